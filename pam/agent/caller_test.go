@@ -106,9 +106,13 @@ type callerProcess struct {
 	took time.Duration // the last answer, seen from there
 }
 
-// newCaller starts a process with these uids; it ends with the test.
+// newCaller starts a process with these uids; it ends with the test. The process starts in a later clock tick than
+// everything that the test did before: the agent refuses a sudo that began in the tick in which rules changed, and
+// lastChange may round that tick up.
 func newCaller(t testing.TB, real, effective int) *callerProcess {
 	t.Helper()
+	called := ticksAfterBoot()
+	waitFor(t, "a later clock tick", func() bool { return ticksAfterBoot() > called+1 })
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = []string{callerEnv + "=" + strconv.Itoa(real) + " " + strconv.Itoa(effective)}
 	in, err := cmd.StdinPipe()

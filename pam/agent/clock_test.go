@@ -60,10 +60,10 @@ func TestClockBehindStartsNothing(t *testing.T) {
 					t.Errorf("said %+v\n%s", got, m.log)
 				}
 				m.clock.set(-shift, 0)
-				waitFor(t, "the window goes on once the clock is right", func() bool {
-					s.Wake.Set()
-					return ask().Allow
-				})
+				s.settle()
+				if got := ask(); !got.Allow {
+					t.Errorf("with the right clock it said %+v\n%s", got, m.log)
+				}
 			})
 		}
 	}
