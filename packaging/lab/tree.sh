@@ -89,6 +89,10 @@ build_tree() { # BASE
   cp -a "$1" "$tree"
   : >"$tree/etc/machine-id"
   : >"$tree/etc/default/locale"
+  # Manuals and translations are a third of all files, and a host lists all files before and after each grant.
+  rm -rf "$tree"/usr/share/{doc,locale,man/man?}/* "$tree"/usr/share/man/??{,_??}
+  # ssh's default key exchange, sntrup761, takes more processor time than the rest of a login.
+  echo 'KexAlgorithms curve25519-sha256' >"$tree/etc/ssh/ssh_config.d/lab.conf"
   add_accounts "$tree"
   add_units "$tree"
   mv "$tree" "$TREE"
