@@ -14,11 +14,13 @@ RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 4 ./...
 LAB_TESTS := -tags lab -count=1 -parallel 8 -timeout 45m
 RUN ?= .
+RUNS ?= 5
+COUNT ?= 50
 FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package lint test unit lab-test demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package lint test unit lab-test stress repeat demo fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
@@ -52,6 +54,10 @@ unit: deps ## the tests that boot no machines
 	@go run ./packaging/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
 	@go run ./packaging/suite "$(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
+stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
+	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
+repeat: deps ## each test that has failed by chance COUNT (50) times, beside two busy processes
+	@.ci/busy .ci/repeat $(COUNT)
 
 demo: deps ## the story, told on real machines
 	@packaging/lab/demo
