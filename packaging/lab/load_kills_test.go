@@ -44,6 +44,9 @@ func TestBrokersUnderLoad(t *testing.T) {
 	s := fullLab{labtest.Up(t, "--brokers", "3", "--off", "db1", "--off", "web1")}
 	seed := randomSeed(t)
 	c := newLoad(t, s)
+	if !isSoak() {
+		c.maxBackoff = 4 * time.Second
+	}
 	c.start(seed)
 	t.Run("killed", func(t *testing.T) { c.killBrokers(t, mathrand.New(mathrand.NewPCG(seed, 9))) })
 	t.Run("apart", func(t *testing.T) { c.partitions(t, mathrand.New(mathrand.NewPCG(seed, 10))) })

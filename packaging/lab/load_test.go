@@ -32,6 +32,7 @@ type load struct {
 	deployment *brokertest.Deployment
 	anyBroker  map[statement.Person]*api.Client // clients that may use any broker
 	eachBroker map[string]*api.Client           // frank's clients, one for each broker
+	maxBackoff time.Duration                    // the longest pause after a slow answer; 0 where times are measured
 
 	busy     sync.RWMutex // held for reading by people between their first statement and the last
 	stop     func()       // makes everybody stop
@@ -149,9 +150,10 @@ func (c *load) start(seed uint64) {
 	c.t.Cleanup(c.finish)
 }
 
-// repeat calls do again and again. It stops between two calls, unless the test is over.
+// repeat calls do again and again. It stops between two calls, unless the test is over. It pauses longer after a slow
+// call: at a fixed rate, the load would slow a busy machine further, and the record to check would grow meanwhile.
 func (c *load) repeat(stop <-chan struct{}, do func()) {
-	pace := time.NewTicker(requestEvery())
+	pace := time.NewTimer(requestEvery())
 	defer pace.Stop()
 	for {
 		select {
@@ -161,8 +163,10 @@ func (c *load) repeat(stop <-chan struct{}, do func()) {
 			return
 		case <-pace.C:
 			c.busy.RLock()
+			begun := time.Now()
 			do()
 			c.busy.RUnlock()
+			pace.Reset(max(requestEvery()-time.Since(begun), min(9*time.Since(begun), c.maxBackoff)))
 		}
 	}
 }
