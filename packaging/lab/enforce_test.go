@@ -29,7 +29,7 @@ func (s *hostLab) observeRestores(t *testing.T, host string) {
 	s.Put(t, host, "/etc/at.deny", 0o644, []byte("guest\nftp\n"))
 	s.root(t, host, "pim-hostd observe").Want(t, 0)
 	observing := s.etc(t, host)
-	for sentence, line := range map[string]string{"stopped": "systemctl stop pim-hostd.service",
+	for sentence, line := range map[string]string{"stopped": "systemctl stop pim-hostd.socket pim-hostd.service",
 		"not enabled": "systemctl disable -q pim-hostd.service"} {
 		s.root(t, host, line).Want(t, 0)
 		if got := s.root(t, host, "pim-hostd enforce").Want(t, 1); !strings.Contains(got.Err,

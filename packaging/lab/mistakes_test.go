@@ -139,7 +139,8 @@ var mistakes = []mistake{
 			"; systemctl restart pim-hostd"},
 	{area: "ours", sentence: "a tabulator in host.yaml", says: hostFile, plant: appended(hostFile, `accept:\n\t- x`)},
 	{area: "ours", sentence: "findings that were written only by half",
-		plant: "systemctl stop pim-hostd; echo '[{' >/run/pim-ssh/holes.json; systemctl start pim-hostd"},
+		plant: "systemctl stop pim-hostd.socket pim-hostd; echo '[{' >/run/pim-ssh/holes.json; " +
+			"systemctl start pim-hostd"},
 	{area: "ours", sentence: "somebody restarts all that begins with pim-hostd",
 		plant: "systemctl restart 'pim-hostd*'"},
 	{area: "ours", sentence: "systemd begins anew", plant: "systemctl daemon-reexec"},

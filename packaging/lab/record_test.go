@@ -122,7 +122,8 @@ func (s fullLab) splitView(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Exec(t, "db1", "systemctl", "stop", "pim-hostd.service").Want(t, 0)
+	// The socket too: any question would start an agent that reads the old checkpoint.
+	s.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd.service").Want(t, 0)
 	s.Put(t, "db1", seenHead, 0o600, another)
 	s.Exec(t, "db1", "systemctl", "start", "pim-hostd.service").Want(t, 0)
 	labtest.WaitFor(t, "db1's journal to tell of it", time.Minute, func() bool {
