@@ -51,7 +51,7 @@ func partition(t *testing.T, mount string) string {
 }
 
 // fill takes every byte that is left.
-func fill(t *testing.T, dir string) (file string) {
+func fill(t testing.TB, dir string) (file string) {
 	t.Helper()
 	filler, err := os.Create(filepath.Join(dir, "filler"))
 	if err != nil {
@@ -83,7 +83,7 @@ func TestFullDisksStillRecordEnds(t *testing.T) {
 			r := newTestClusterIn(t, dir, os.Args[0])
 			b := fullDiskCluster{testCluster: r}
 			b.prepare()
-			filler := fill(t, dir)
+			filler, filled := b.fillWhileStopped(dir)
 			r.waitFor("what could lead to access is refused", func() bool { return b.refused(b.ask("erin")) })
 			before := len(r.log(""))
 			b.checkNothingOpens()
@@ -99,7 +99,7 @@ func TestFullDisksStillRecordEnds(t *testing.T) {
 			b.checkNothingOpens()
 			r.waitFor("the lapse is recorded", func() bool {
 				return slices.ContainsFunc(r.log(""), func(e broker.Event) bool {
-					return e.Head().Kind == "GrantLapsed"
+					return e.Head().Kind == "GrantLapsed" && e.Head().At >= filled
 				})
 			})
 			after := r.log("")
@@ -138,6 +138,16 @@ func (b *fullDiskCluster) prepare() {
 	}
 	b.keptGrant = b.file("erin", b.ask("erin"))
 	b.lapsing = b.file("erin", b.deployment.Ask("erin", "web-deploy", "web1", 20, b.deployment.Keys["erin"], nil))
+}
+
+// fillWhileStopped fills the disk while no broker runs, so that the lapse is recorded afterwards, however long that
+// takes. It returns the file and the time at which the disk was full.
+func (b *fullDiskCluster) fillWhileStopped(dir string) (filler string, at statement.Time) {
+	for _, name := range b.names {
+		b.signal(name, syscall.SIGSTOP)
+		defer b.signal(name, syscall.SIGCONT)
+	}
+	return fill(b.t, dir), brokertest.Now()
 }
 
 func (b *fullDiskCluster) file(person statement.Person, p statement.Proof) statement.Proof {
@@ -203,15 +213,16 @@ func (b *fullDiskCluster) endLot(lot int) {
 		Request: string(request), How: statement.Withdraw}, "bob"))
 }
 
-// checkOnlyEnds holds what was recorded on the full disk to ends alone, the lapse among them.
+// checkOnlyEnds holds what was recorded on the full disk to ends alone. The lapse may be before these events.
 func (b *fullDiskCluster) checkOnlyEnds(events []broker.Event) {
 	b.t.Helper()
 	counts := map[broker.EventKind]int{}
 	for _, event := range events {
 		counts[event.Head().Kind]++
 	}
+	delete(counts, "GrantLapsed")
 	want := fmt.Sprint(map[broker.EventKind]int{"GrantReturned": endsPerLot, "GrantRevoked": endsPerLot,
-		"DecisionFiled": 1, "RequestDenied": 1, "RequestWithdrawn": 1, "GrantLapsed": 1})
+		"DecisionFiled": 1, "RequestDenied": 1, "RequestWithdrawn": 1})
 	if got := fmt.Sprint(counts); got != want {
 		b.t.Errorf("on a full disk\n%s\nwere recorded, want\n%s", got, want)
 	}
