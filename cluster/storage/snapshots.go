@@ -28,6 +28,10 @@ const (
 	snapshotSum   = "meta.sha256" // ours
 )
 
+// unfinishedSuffix ends the name of a snapshot's directory while raft writes it. raft leaves the directory after a
+// crash and after most failed writes, so that a full disk would stay full.
+const unfinishedSuffix = ".tmp"
+
 // KeptSnapshots is how many snapshots a disk holds.
 const KeptSnapshots = 2
 
@@ -77,7 +81,7 @@ func snapshotNames(dir string) ([]string, error) {
 	}
 	var names []string
 	for _, entry := range entries {
-		if parseSnapshotName(entry.Name()) != nil && filepath.Ext(entry.Name()) != ".tmp" {
+		if parseSnapshotName(entry.Name()) != nil && filepath.Ext(entry.Name()) != unfinishedSuffix {
 			names = append(names, entry.Name())
 		}
 	}
@@ -145,7 +149,16 @@ func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots,
 	for _, name := range names { // a crash may have left a sum out
 		err = errors.Join(err, s.writeSum(name))
 	}
-	return s, err
+	return s, errors.Join(err, s.removeUnfinished("*"))
+}
+
+// removeUnfinished removes the unfinished snapshots whose ids match a pattern.
+func (s CheckedSnapshots) removeUnfinished(pattern string) error {
+	names, err := fs.Glob(os.DirFS(s.dir), pattern+unfinishedSuffix)
+	for _, name := range names {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, name)))
+	}
+	return err
 }
 
 // writeSum writes a snapshot's sum, if it has none.
@@ -167,7 +180,7 @@ func (s CheckedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	transport raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(version, index, term, members, membersIndex, transport)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
 	return checkedSink{sink, s}, nil
 }
@@ -191,7 +204,7 @@ func (s checkedSink) Write(data []byte) (n int, err error) {
 func (s checkedSink) Close() error {
 	return s.store.disk.Do(SnapshotsDir, func() error {
 		if err := s.SnapshotSink.Close(); err != nil {
-			return err
+			return errors.Join(err, s.store.removeUnfinished(s.ID()))
 		}
 		err := s.store.writeSum(s.ID())
 		if errors.Is(err, fs.ErrNotExist) && s.store.replacedByNewer(s.ID()) {
@@ -199,6 +212,11 @@ func (s checkedSink) Close() error {
 		}
 		return err
 	})
+}
+
+// Cancel removes the snapshot.
+func (s checkedSink) Cancel() error {
+	return errors.Join(s.SnapshotSink.Cancel(), s.store.removeUnfinished(s.ID()))
 }
 
 // replacedByNewer reports whether raft has deleted this snapshot because enough newer ones were completed while it was

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -66,3 +67,39 @@ type losing struct {
 }
 
 func (l losing) Close() error { return errors.Join(l.SnapshotSink.Close(), os.RemoveAll(l.dir)) }
+
+func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir, tooMuch := t.TempDir(), make([]byte, 2<<20)
+	must(syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
+	defer func() { must(syscall.Unmount(dir, syscall.MNT_DETACH)) }()
+	kept, err := OpenSnapshots(dir, &FailStop{}, t.Output())
+	must(err)
+	_, transport := raft.NewInmemTransport("b1")
+	create := func() (raft.SnapshotSink, error) { return kept.Create(1, 44, 5, raft.Configuration{}, 1, transport) }
+	wantNone := func(after string, happened bool) {
+		t.Helper()
+		if left, err := os.ReadDir(kept.dir); !happened || err != nil || len(left) > 0 {
+			t.Errorf("after %s (happened: %t) there is %v: %v", after, happened, left, err)
+		}
+	}
+
+	_, err = create()
+	must(err)
+	_, err = OpenSnapshots(dir, &FailStop{}, t.Output())
+	wantNone("a restart", err == nil)
+
+	sink, err := create()
+	must(err)
+	_, err = sink.Write(tooMuch)
+	wantNone("a snapshot that filled the disk", isFull(err) && isFull(sink.Cancel()))
+
+	filled := os.WriteFile(filepath.Join(dir, "other"), tooMuch, 0o600)
+	_, err = create()
+	wantNone("a snapshot that could not begin", isFull(filled) && isFull(err))
+}
