@@ -84,6 +84,20 @@ func TestALeaderThatHandsOverIsFollowed(t *testing.T) {
 	})
 }
 
+func TestALeaderHandsOverToABrokerThatAnswers(t *testing.T) {
+	for dead := range 2 {
+		clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
+			old, followers := r.Leader(), r.Followers()
+			r.CheckAgreement()
+			r.Stop(followers[dead])
+			if err := r.Node(old).HandOver(); err != nil {
+				t.Fatal(err)
+			}
+			r.WaitFor("the living follower leads", func() bool { return r.Leader() == followers[1-dead] })
+		})
+	}
+}
+
 // TestABrokerThatPolicyDropsHasNoVote drops the leader itself, the hardest case, and then nobody misses it.
 func TestABrokerThatPolicyDropsHasNoVote(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -160,8 +161,41 @@ func (n *Node) HandOver() error {
 	if n.alone() || n.raft.State() != raft.Leader {
 		return nil
 	}
-	if err := n.raft.LeadershipTransfer().Error(); err != nil {
+	var transfer raft.Future
+	if to, found := n.successor(); found {
+		transfer = n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name))
+	} else {
+		transfer = n.raft.LeadershipTransfer()
+	}
+	if err := transfer.Error(); err != nil {
 		return fmt.Errorf("handing leadership over: %w", err)
 	}
 	return nil
+}
+
+// successor returns the first other voter that answers and has nearly all events. raft itself would choose by the
+// length of the log alone, also a broker that is dead.
+func (n *Node) successor() (transport.Seat, bool) {
+	var asked sync.WaitGroup
+	defer asked.Wait()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	voters := slices.DeleteFunc(n.Seats(), func(s transport.Seat) bool { return !s.Votes || s.ID() == n.id })
+	own := n.Status().Events
+	answers := make(chan *transport.Seat, len(voters))
+	for _, seat := range voters {
+		asked.Go(func() {
+			if status, err := n.askStatus(ctx, seat.Name); err == nil && status.Events+withinReach >= own {
+				answers <- &seat
+			} else {
+				answers <- nil
+			}
+		})
+	}
+	for range voters {
+		if seat := <-answers; seat != nil {
+			return *seat, true
+		}
+	}
+	return transport.Seat{}, false
 }
