@@ -15,7 +15,10 @@ import (
 )
 
 // denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.
-var denyFiles = []string{"/etc/cron.deny", "/etc/at.deny"}
+var denyFiles = []string{"/etc/cron.deny", atDeny}
+
+// atDeny is never created: without it and without at.allow only root may use at, and with it everybody else may too.
+const atDeny = "/etc/at.deny"
 
 // undo records what lockSchedulers changed in files of others, so that exactly this can be undone.
 type undo struct {
@@ -31,6 +34,13 @@ func lockSchedulers(ctx context.Context, grantOnly []statement.Account, passwd s
 	u, err := readUndo()
 	if err != nil {
 		return err
+	}
+	if i := slices.Index(u.Created, atDeny); i >= 0 { // by version 0.1.0
+		if err := removeDenied(atDeny, u.Deny[atDeny], true); err != nil {
+			return err
+		}
+		u.Created = slices.Delete(u.Created, i, i+1)
+		delete(u.Deny, atDeny)
 	}
 	for _, file := range denyFiles {
 		if err := denyIn(file, grantOnly, &u); err != nil {
@@ -56,6 +66,9 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if err != nil && file == atDeny {
+		return nil
 	}
 	if err != nil && !slices.Contains(u.Created, file) {
 		u.Created = append(u.Created, file)
@@ -259,7 +272,11 @@ func verifyDenied(deny, account string) []*Problem {
 		}
 		return nil
 	}
-	if text, err := os.ReadFile(deny); err != nil || !slices.Contains(strings.Fields(string(text)), account) {
+	text, err := os.ReadFile(deny)
+	if deny == atDeny && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil || !slices.Contains(strings.Fields(string(text)), account) {
 		return []*Problem{finding("scheduler_open", deny+" "+account, deny+" does not name "+account+
 			", who can schedule jobs that outlive a window", RunEnforce)}
 	}
