@@ -9,12 +9,13 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
 )
 
 // ParseChainFile reads a chain file: one signed policy a line, revision 1 first. It verifies nothing: VerifyChain does.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
-	for number, line := range bytes.Split(bytes.TrimSuffix(data, []byte("\n")), []byte("\n")) {
+	for number, line := range bytes.Split(bytes.TrimRight(textfile.Decode(data), " \n"), []byte("\n")) {
 		if !bytes.HasPrefix(line, []byte("{")) {
 			return nil, fmt.Errorf("line %d is no signed policy", number+1)
 		}

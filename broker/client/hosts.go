@@ -124,8 +124,14 @@ func anyNamed(names []string, asked string) bool {
 		bare, _, _ = strings.Cut(inner, "]")
 	}
 	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.EqualFold(name, asked) || strings.EqualFold(name, bare)
+		return sameName(name, asked) || sameName(name, bare)
 	})
+}
+
+// sameName compares names as DNS does: case and a final dot do not count. Either may be "[name]:port".
+func sameName(a, b string) bool {
+	withoutDot := func(name string) string { return strings.Replace(strings.TrimSuffix(name, "."), ".]", "]", 1) }
+	return strings.EqualFold(withoutDot(a), withoutDot(b))
 }
 
 // Hosts returns the enrolled hosts that verify, by name, and remembers them for KnownHosts.

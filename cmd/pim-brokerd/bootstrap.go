@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
 )
@@ -33,10 +34,10 @@ func bootstrapCommand(words *flag.FlagSet, args []string) error {
 	if err := bootstrap(c, proofs, chain); err != nil {
 		return err
 	}
-	fmt.Printf("deployment %s, policy revision %d; next: systemctl enable --now pim-brokerd\n", chain.Deployment(),
+	fmt.Fprintf(stdout, "deployment %s, policy revision %d; next: systemctl enable --now pim-brokerd\n", chain.Deployment(),
 		chain.Ref().Revision)
 	if all := chain.Current().Brokers; len(all) > 1 {
-		fmt.Printf("the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
+		fmt.Fprintf(stdout, "the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
 			len(all), len(all)/2+1)
 	}
 	return nil
@@ -128,7 +129,7 @@ func readChainFile(path string) ([]statement.Proof, policy.Chain, error) {
 func readChain(data []byte) ([]statement.Proof, policy.Chain, error) {
 	var proofs []statement.Proof
 	var chain policy.Chain
-	for number, line := range bytes.Split(bytes.TrimSuffix(data, []byte("\n")), []byte("\n")) {
+	for number, line := range bytes.Split(bytes.TrimRight(textfile.Decode(data), " \n"), []byte("\n")) {
 		proof, err := statement.ParseProof(line)
 		if err != nil {
 			return nil, chain, fmt.Errorf("line %d: %w", number+1, err)

@@ -205,7 +205,7 @@ func (d *deployment) enrolAndPrint(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, devHint, as)
-	if _, err := os.Stdout.Write(said.Bytes()); err != nil {
+	if _, err := stdout.Write(said.Bytes()); err != nil {
 		return err
 	}
 	ready := filepath.Join(d.dir, "ready")

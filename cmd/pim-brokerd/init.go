@@ -37,7 +37,7 @@ func initCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	return initialise(os.Stdout, c, *name, *address)
+	return initialise(stdout, c, *name, *address)
 }
 
 func initialise(out io.Writer, c config, called, address string) error {

@@ -39,7 +39,7 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add "+
+	fmt.Fprintf(stdout, "deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add "+
 		"%s --disk %s\n", chain.Deployment(), name, disk)
 	return nil
 }
@@ -79,7 +79,7 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd "+
+	fmt.Fprintf(stdout, "the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd "+
 		"restore FILE\n", to)
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 
 	"pim-ssh/cmd/buildinfo"
+	"pim-ssh/cmd/output"
 )
 
 const usage = `usage:
@@ -35,9 +37,12 @@ type missingFlag struct{ command, flag string }
 func (e *missingFlag) Error() string { return e.command + " needs " + e.flag }
 func (e *missingFlag) Unwrap() error { return errUsage }
 
+// stdout takes all results. The program fails if one was not written.
+var stdout = &output.Writer{To: os.Stdout}
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := dispatch(ctx, os.Args[1:])
+	err := cmp.Or(dispatch(ctx, os.Args[1:]), stdout.Err())
 	stop()
 	os.Exit(finish(err))
 }
@@ -48,8 +53,8 @@ func finish(err error) int {
 	case err == nil:
 		return 0
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Print(usage)
-		return 0
+		fmt.Fprint(stdout, usage)
+		return finish(stdout.Err())
 	case errors.As(err, new(*missingFlag)):
 		printError(err)
 		return 2
@@ -96,7 +101,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case "version":
 		_, err := parse(words, args[1:], 0)
 		if err == nil {
-			fmt.Println("pim-brokerd", version, buildinfo.Commit(commit), runtime.Version())
+			fmt.Fprintln(stdout, "pim-brokerd", version, buildinfo.Commit(commit), runtime.Version())
 		}
 		return err
 	case "preflight": // run's own, in a process that may die of what it finds

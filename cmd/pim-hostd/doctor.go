@@ -69,9 +69,9 @@ func runDoctor(ctx context.Context, args []string) error {
 		return err
 	}
 	if e.json {
-		err = json.NewEncoder(os.Stdout).Encode(r)
+		err = json.NewEncoder(stdout).Encode(r)
 	} else {
-		err = printReport(os.Stdout, r)
+		err = printReport(stdout, r)
 	}
 	if err == nil && slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return !f.Accepted }) {
 		return errFindings

@@ -34,13 +34,13 @@ func enforceHere(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
+	fmt.Fprintf(stdout, "%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
 		accounts(plan))
 	for _, e := range plan.Exempt {
-		fmt.Printf("exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands))
+		fmt.Fprintf(stdout, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands))
 	}
 	if begins {
-		f.printFirstEnforce(ctx, os.Stdout, os.Stderr)
+		f.printFirstEnforce(ctx, stdout, os.Stderr)
 	}
 	if why != nil {
 		fmt.Fprintf(os.Stderr, "pim-hostd: %v; its last valid content still counts\n", why)
@@ -80,14 +80,14 @@ func observeHere(ctx context.Context) error {
 	if err := enforce.Observe(ctx); err != nil {
 		return err
 	}
-	fmt.Println("this host observes: it refuses nothing, and logs what it would refuse")
+	fmt.Fprintln(stdout, "this host observes: it refuses nothing, and logs what it would refuse")
 	printEffectiveAgain(back)
 	config, why := currentConfig(configFile, lastConfig)
 	if why != nil {
 		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
 	}
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
-		f.printRefused(os.Stdout, "by enforce", countSudoCommands(readJournal(ctx, "sudo")),
+		f.printRefused(stdout, "by enforce", countSudoCommands(readJournal(ctx, "sudo")),
 			countLogins(readJournal(ctx, "sshd")))
 	}
 	return nil
@@ -98,7 +98,7 @@ func releaseHere(ctx context.Context) error {
 	if err := enforce.Release(ctx); err != nil {
 		return err
 	}
-	fmt.Println("all changes in /etc are undone: logins and sudo work as before")
+	fmt.Fprintln(stdout, "all changes in /etc are undone: logins and sudo work as before")
 	printEffectiveAgain(back)
 	return nil
 }
@@ -107,6 +107,6 @@ func releaseHere(ctx context.Context) error {
 // meanwhile.
 func printEffectiveAgain(rules []string) {
 	for _, rule := range rules {
-		fmt.Println("counts again:", rule)
+		fmt.Fprintln(stdout, "counts again:", rule)
 	}
 }

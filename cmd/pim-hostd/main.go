@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,10 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/textfile"
 	"pim-ssh/cmd/buildinfo"
 	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/output"
 	"pim-ssh/pam/enforce"
 )
 
@@ -33,8 +36,11 @@ const usage = `usage:
 // errUsage makes the exit code 2.
 var errUsage = errors.New("usage")
 
+// stdout takes all results. The program fails if one was not written.
+var stdout = &output.Writer{To: os.Stdout}
+
 func main() {
-	err := dispatch(context.Background(), os.Args[1:])
+	err := cmp.Or(dispatch(context.Background(), os.Args[1:]), stdout.Err())
 	switch {
 	case errors.Is(err, errUsage):
 		fmt.Fprint(os.Stderr, usage)
@@ -61,7 +67,7 @@ func printError(err error) {
 func dispatch(ctx context.Context, args []string) error {
 	switch {
 	case slices.Contains(args, "--help") || slices.Contains(args, "-h"):
-		fmt.Print(usage)
+		fmt.Fprint(stdout, usage)
 		return nil
 	case len(args) == 2 && args[0] == "enrol":
 		return enrol(args[1])
@@ -86,7 +92,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case "release":
 		return withLock(ctx, releaseHere)
 	case "version":
-		fmt.Println("pim-hostd", version, buildinfo.Commit(commit), runtime.Version())
+		fmt.Fprintln(stdout, "pim-hostd", version, buildinfo.Commit(commit), runtime.Version())
 		return nil
 	default:
 		return errUsage
@@ -111,11 +117,11 @@ func enrol(tokenFile string) error {
 	if spool.Removed() {
 		next = "systemctl restart pim-hostd"
 	}
-	host, err := spool.Enrol(data, machineID, random)
+	host, err := spool.Enrol(textfile.Decode(data), machineID, random)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("enrolled as %s%s; next: %s\n", host.Name, labels(host.Labels), next)
+	fmt.Fprintf(stdout, "enrolled as %s%s; next: %s\n", host.Name, labels(host.Labels), next)
 	return nil
 }
 

@@ -46,7 +46,7 @@ func printScan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return json.MarshalWrite(os.Stdout, found, json.Deterministic(true))
+	return json.MarshalWrite(stdout, found, json.Deterministic(true))
 }
 
 // standingHere is `pim-hostd standing`. It lists who is privileged on this machine without a grant.
@@ -56,7 +56,7 @@ func standingHere(ctx context.Context) error {
 		return err
 	}
 	for _, item := range found.Standing {
-		fmt.Println(item.Text())
+		fmt.Fprintln(stdout, item.Text())
 	}
 	for _, why := range append(found.Failed, found.Snapshot.LeftOut...) {
 		fmt.Fprintln(os.Stderr, "pim-hostd: not known:", why)

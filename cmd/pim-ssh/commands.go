@@ -35,7 +35,7 @@ func commands(env *cli.Env) *cobra.Command {
 		},
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetOut(env.Stdout)
+	root.SetOut(&env.Results)
 	root.SetErr(env.Stderr)
 	root.SetFlagErrorFunc(cli.FlagError)
 	flags := root.PersistentFlags()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
 // realEnv is the environment of the program. Only this file touches the real one.
@@ -25,10 +27,10 @@ func run(env *cli.Env, args []string) int {
 	env.OpenTerminal()
 	root := commands(env)
 	cli.CheckTopics(root)
-	root.SetArgs(args)
+	root.SetArgs(ssh.HostFirst(args))
 	finished := make(chan error, 1)
 	go func() { finished <- root.ExecuteContext(ctx) }() // ends with the process at the latest
-	err := cli.Cause(await(ctx, finished))
+	err := cmp.Or(cli.Cause(await(ctx, finished)), env.Results.Err())
 	env.ShowError(err)
 	env.SaveRefusal(err)
 	return cli.ExitCode(err)

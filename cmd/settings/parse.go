@@ -9,12 +9,13 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/textfile"
 )
 
 // Parse reads text into a pointer to a struct with yaml tags. An empty text changes nothing. An unknown or repeated key
 // is an error with path, line and column, and the nearest of keys.
 func Parse(path string, text []byte, keys []string, into any) error {
-	err := yaml.NewDecoder(bytes.NewReader(text), yaml.Strict()).Decode(into)
+	err := yaml.NewDecoder(bytes.NewReader(textfile.Decode(text)), yaml.Strict()).Decode(into)
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -95,10 +96,15 @@ func keyFrom(source string) func(string) (statement.Key, error) {
 
 // parseKey reads a key as in a .pub file, and drops the comment at its end.
 func parseKey(written string) (statement.Key, error) {
-	if words := strings.SplitN(written, " ", 3); len(words) == 3 {
-		written = words[0] + " " + words[1]
+	_, _, options, _, err := ssh.ParseAuthorizedKey([]byte(written))
+	if err != nil {
+		return "", fmt.Errorf("%.40q is no public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…",
+			written)
 	}
-	return statement.ParseKey(written)
+	if len(options) > 0 {
+		return "", fmt.Errorf("key %.40q: remove the options before the key's type, nothing would enforce them", written)
+	}
+	return statement.ParseKey(strings.Join(strings.Fields(written)[:2], " "))
 }
 
 func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {

@@ -235,15 +235,8 @@ func (r *reader) reason(n ast.Node) int {
 
 // boolean reads true or false.
 func (r *reader) boolean(n ast.Node, what string) bool {
-	switch n.GetToken().Value {
-	case "true":
-		if _, is := n.(*ast.BoolNode); is {
-			return true
-		}
-	case "false":
-		if _, is := n.(*ast.BoolNode); is {
-			return false
-		}
+	if scalar, is := n.(*ast.BoolNode); is {
+		return scalar.Value
 	}
 	r.report(placeOf(n), "%s must be true or false", what)
 	return false

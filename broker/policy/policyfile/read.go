@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
 )
 
 // Lifetime is the default lifetime of a revision.
@@ -70,6 +71,7 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 		r.checkRules(root, &file.Document)
 	}
 	if len(r.problems) > 0 {
+		r.explainPasted()
 		r.problems.sort()
 		return File{}, nil, r.problems
 	}
@@ -100,6 +102,7 @@ func (e Errors) sort() {
 // reader collects the problems of one file. Its results are used only if there are none.
 type reader struct {
 	name     string
+	source   string // the decoded text
 	problems Errors
 }
 
@@ -118,10 +121,14 @@ func (r *reader) report(p place, format string, args ...any) {
 
 // parseYAML returns the root of the file, which consists only of mappings, lists and one-line scalars.
 func (r *reader) parseYAML(text []byte) ast.Node {
+	if len(text) <= 2*maxFile { // as UTF-16; checkText refuses a longer one at once
+		text = textfile.Decode(text)
+	}
 	if !r.checkText(text) {
 		return nil
 	}
-	tokens := lexer.Tokenize(string(text))
+	r.source = string(text)
+	tokens := lexer.Tokenize(r.source)
 	if !r.checkTokens(tokens) {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (r *reader) checkText(text []byte) bool {
 	for number, line := range bytes.Split(text, []byte("\n")) {
 		line = bytes.TrimSuffix(line, []byte("\r"))
 		if !utf8.Valid(line) {
-			r.report(place{number + 1, 1}, "not UTF-8")
+			r.report(place{number + 1, 1}, "not UTF-8: save the file as UTF-8")
 			continue
 		}
 		if at := bytes.IndexFunc(line, invisible); at >= 0 {

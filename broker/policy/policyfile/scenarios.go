@@ -83,6 +83,7 @@ func ParseScenarios(name string, text []byte, doc *policy.Document, now statemen
 		read = s.file(root)
 	}
 	if len(r.problems) > 0 {
+		r.explainPasted()
 		r.problems.sort()
 		return Scenarios{}, r.problems
 	}

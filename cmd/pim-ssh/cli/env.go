@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/output"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -28,7 +29,8 @@ type Env struct {
 	Quiet   bool
 	NoInput bool
 
-	Term *term.Terminal
+	Term    *term.Terminal
+	Results output.Writer // Stdout, for Term and help texts
 
 	Command string // the words that were typed, such as "policy sign"
 	Subject string // its first argument
@@ -38,7 +40,8 @@ type Env struct {
 func (e *Env) OpenTerminal() {
 	info, err := e.Stderr.Stat()
 	isTerminal := err == nil && info.Mode()&os.ModeCharDevice != 0
-	e.Term = term.New(e.Stdout, e.Stderr, term.Options{Quiet: e.Quiet, NoInput: e.NoInput,
+	e.Results.To = e.Stdout
+	e.Term = term.New(&e.Results, e.Stderr, term.Options{Quiet: e.Quiet, NoInput: e.NoInput,
 		Colour: term.Colour(isTerminal, e.Getenv)})
 }
 

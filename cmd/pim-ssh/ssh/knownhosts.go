@@ -1,8 +1,12 @@
 package ssh
 
 import (
+	"errors"
+	"strings"
+
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/client"
 	"pim-ssh/certs"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -17,12 +21,16 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 			"ssh, write in ~/.ssh/config:  KnownHostsCommand /usr/bin/pim-ssh known-hosts %H",
 		Args: cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return printKnownHosts(env, args[0])
+			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.
+			if err := printKnownHosts(env, args[0]); !errors.Is(err, client.ErrNotJoined) {
+				env.ShowError(err)
+			}
+			return nil
 		},
 	}
 }
 
-// printKnownHosts succeeds for an unknown host too: ssh gives up on a command that fails, and asks for every host.
+// printKnownHosts prints nothing for an unknown host.
 func printKnownHosts(env *cli.Env, asked string) error {
 	c, err := env.Offline()
 	if err != nil {
@@ -34,7 +42,7 @@ func printKnownHosts(env *cli.Env, asked string) error {
 	}
 	for _, host := range hosts {
 		if host.AnswersTo(asked) {
-			env.Term.Bytes([]byte(certs.KnownHosts([]string{asked}, host.Keys)))
+			env.Term.Bytes([]byte(certs.KnownHosts([]string{strings.ToLower(asked)}, host.Keys)))
 		}
 	}
 	return nil

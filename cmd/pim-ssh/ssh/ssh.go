@@ -27,8 +27,9 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "ssh to a host under a live grant",
 		Long: "Finds the live grant for ACCOUNT on HOST, makes sure that ssh finds its certificate, and becomes\n" +
 			"ssh, which checks the host's key against the one that operators signed for. ssh's own options go\n" +
-			"after the host. Plain ssh works too once the certificate is in the ssh-agent.",
-		Example: "  pim-ssh ssh postgres@db1\n  pim-ssh ssh postgres@db1 -v -- psql -l",
+			"before or after the host. Plain ssh works too once the certificate is in the ssh-agent.",
+		Example: "  pim-ssh ssh postgres@db1\n  pim-ssh ssh postgres@db1 -v -- psql -l\n" +
+			"  rsync -e 'pim-ssh ssh' dump.sql postgres@db1:",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Usage("pim-ssh ssh postgres@db1", "name a host")

@@ -11,7 +11,7 @@ import (
 const quiet = 4
 
 // Picture draws a square of dark and light modules on /dev/tty, and the lines below it: for what a camera reads from
-// the screen and no file should hold. It is ErrNoInput when nobody looks.
+// the screen and no file should hold. Without modules it writes only the lines. It is ErrNoInput when nobody looks.
 func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	if t.opt.NoInput {
 		return ErrNoInput
@@ -22,7 +22,7 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	}
 	defer tty.Close()
 	var b strings.Builder
-	for row := -quiet; row < len(dark)+quiet; row += 2 {
+	for row := -quiet; len(dark) > 0 && row < len(dark)+quiet; row += 2 {
 		b.WriteString(t.paintRow(dark, row) + "\n")
 	}
 	for _, line := range below {

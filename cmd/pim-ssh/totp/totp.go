@@ -93,13 +93,20 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 	}
 	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each serves once, and they " +
 		"are never shown again")
+	if err := printRecoveryCodes(c, seed); err != nil {
+		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...)) // they exist nowhere else
+	}
+	return nil
+}
+
+func printRecoveryCodes(c *cli.Connection, seed totp.Seed) error {
 	if c.JSON() {
 		return c.Term.JSON(enrolledJSON{Person: c.Person(), Recovery: seed.Recovery})
 	}
 	for _, code := range seed.Recovery {
 		c.Term.Result("%s", code)
 	}
-	return nil
+	return c.Results.Err()
 }
 
 // showSeed shows a seed on the terminal and nowhere else.

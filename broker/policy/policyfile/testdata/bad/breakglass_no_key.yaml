@@ -32,4 +32,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:23:9: key "lost": want type and base64 as in a .pub file, without comment
+# want: policy.yaml:23:9: "lost" is no public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…

@@ -30,4 +30,4 @@ roles:
     hook: {url: "https://hook.example.org/", key: "ssh-dss AAAA"}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:51: key "ssh-dss AAAA": ssh: short read
+# want: policy.yaml:30:51: "ssh-dss AAAA" is no public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:16: key "ssh-ed25519 AAAA": ssh: short read
+# want: policy.yaml:4:16: "ssh-ed25519 AAAA" is no public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…

@@ -1,0 +1,64 @@
+package ssh
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and the value if it is attached.
+	valueOption = regexp.MustCompile(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
+	userSetting = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
+	// ownFlag matches the flags of pim-ssh itself, with their values attached.
+	ownFlag = regexp.MustCompile(`^(--.+|-[qh]|-q?o=?(json|text))$`)
+)
+
+// HostFirst rewrites the command line "ssh OPTIONS HOST …", as rsync and git write it, to "ssh HOST OPTIONS …", which
+// Command parses. An account in -l or -o User goes before the host. It returns other command lines unchanged.
+func HostFirst(args []string) []string {
+	if len(args) == 0 || args[0] != "ssh" {
+		return args
+	}
+	own, rest := []string{"ssh"}, args[1:]
+	var options []string
+	var account string
+	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") {
+		option := rest[:optionLength(rest[0])]
+		rest = rest[len(option):]
+		if joined := strings.Join(option, ""); ownFlag.MatchString(joined) {
+			own = append(own, option...)
+		} else {
+			options, account = append(options, option...), cmp.Or(account, accountIn(joined))
+		}
+	}
+	if len(rest) == 0 {
+		return own
+	}
+	host := rest[0]
+	if account != "" { // ssh takes the first account that it reads
+		host = account + "@" + host[strings.LastIndex(host, "@")+1:]
+	}
+	return slices.Concat(own, []string{host}, options, rest[1:])
+}
+
+// optionLength returns 2 for an option whose value is the next argument, and else 1.
+func optionLength(option string) int {
+	if m := valueOption.FindStringSubmatch(option); option == "--output" || m != nil && m[2] == "" {
+		return 2
+	}
+	return 1
+}
+
+// accountIn returns the account that an option with its value attached names, or "".
+func accountIn(option string) string {
+	m := valueOption.FindStringSubmatch(option)
+	switch {
+	case m != nil && m[1] == "l":
+		return m[2]
+	case m != nil && m[1] == "o" && userSetting.MatchString(m[2]):
+		return userSetting.FindStringSubmatch(m[2])[1]
+	}
+	return ""
+}
