@@ -34,10 +34,12 @@ func bootstrapCommand(words *flag.FlagSet, args []string) error {
 	if err := bootstrap(c, proofs, chain); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "deployment %s, policy revision %d; next: systemctl enable --now pim-brokerd\n", chain.Deployment(),
+	fmt.Fprintf(stdout,
+		"deployment %s, policy revision %d; next: systemctl enable --now pim-brokerd\n", chain.Deployment(),
 		chain.Ref().Revision)
 	if all := chain.Current().Brokers; len(all) > 1 {
-		fmt.Fprintf(stdout, "the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
+		fmt.Fprintf(stdout,
+			"the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
 			len(all), len(all)/2+1)
 	}
 	return nil

@@ -52,8 +52,9 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 			"pim-brokerd: the last %d events stood in raft's log alone; the leader may have acknowledged them\n",
 			found.FromRaftLog)
 	}
-	fmt.Fprintf(stdout, "%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why "+
-		"TEXT -o restore\n",
+	fmt.Fprintf(stdout,
+		"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why "+
+			"TEXT -o restore\n",
 		files[0], signed.Size, signed.Root, filepath.Base(files[0]))
 	return nil
 }

@@ -39,8 +39,9 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add "+
-		"%s --disk %s\n", chain.Deployment(), name, disk)
+	fmt.Fprintf(stdout,
+		"deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add "+
+			"%s --disk %s\n", chain.Deployment(), name, disk)
 	return nil
 }
 
@@ -79,7 +80,8 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd "+
-		"restore FILE\n", to)
+	fmt.Fprintf(stdout,
+		"the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd "+
+			"restore FILE\n", to)
 	return nil
 }

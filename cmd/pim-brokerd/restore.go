@@ -42,10 +42,12 @@ func restoreCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", files[0], err)
 	}
-	fmt.Fprintf(stdout, "epoch %d begins with %d events, by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
+	fmt.Fprintf(stdout,
+		"epoch %d begins with %d events, by %s: %s; next: systemctl start pim-brokerd\n", body.Epoch, body.Size,
 		body.Person, body.Why)
 	if brokers > 1 {
-		fmt.Fprintf(stdout, "the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
+		fmt.Fprintf(stdout,
+			"the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",
 			brokers, brokers/2+1)
 	}
 	return nil

@@ -34,7 +34,8 @@ func enforceHere(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
+	fmt.Fprintf(stdout,
+		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
 		accounts(plan))
 	for _, e := range plan.Exempt {
 		fmt.Fprintf(stdout, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands))

@@ -102,7 +102,8 @@ func parseKey(written string) (statement.Key, error) {
 			written)
 	}
 	if len(options) > 0 {
-		return "", fmt.Errorf("key %.40q: remove the options before the key's type, nothing would enforce them", written)
+		return "", fmt.Errorf("key %.40q: remove the options before the key's type, nothing would enforce them",
+			written)
 	}
 	return statement.ParseKey(strings.Join(strings.Fields(written)[:2], " "))
 }

@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and the value if it is attached.
+	// valueOption matches options of ssh(1) of which the last takes a value: its letter, and an attached value.
 	valueOption = regexp.MustCompile(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
 	userSetting = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches the flags of pim-ssh itself, with their values attached.

@@ -183,7 +183,7 @@ func (l *Lab) Command(args ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "LAB="+l.name)
 	// Processes that a command leaves in a machine may keep its output open. Do not wait for them.
 	cmd.WaitDelay = time.Second
-	// In a session of its own, so that it can be ended with all it started. Linux also shares processor time by session:
+	// In a session of its own, so that it can be ended with all it started. Linux shares processor time by session:
 	// in ours, the commands of all tests together would get as much as one service of one machine.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	return cmd
