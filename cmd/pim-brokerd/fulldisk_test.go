@@ -105,7 +105,7 @@ func TestFullDisksStillRecordEnds(t *testing.T) {
 			after := r.log("")
 			r.must(os.Remove(filler))
 			r.waitFor("requests are taken again", func() bool { return !b.refused(b.ask("erin")) })
-			b.checkOnlyEnds(after[before:])
+			b.checkOnlyEnds(after, before)
 			for _, name := range r.names {
 				r.must(r.waitUntilAnswers(name))
 				if events := r.log(name); len(events) < len(after) {
@@ -213,16 +213,17 @@ func (b *fullDiskCluster) endLot(lot int) {
 		Request: string(request), How: statement.Withdraw}, "bob"))
 }
 
-// checkOnlyEnds holds what was recorded on the full disk to ends alone. The lapse may be before these events.
-func (b *fullDiskCluster) checkOnlyEnds(events []broker.Event) {
+// checkOnlyEnds checks that the events from an index on are the ends alone. The one lapse may come earlier.
+func (b *fullDiskCluster) checkOnlyEnds(events []broker.Event, from int) {
 	b.t.Helper()
 	counts := map[broker.EventKind]int{}
-	for _, event := range events {
-		counts[event.Head().Kind]++
+	for i, event := range events {
+		if kind := event.Head().Kind; i >= from || kind == "GrantLapsed" {
+			counts[kind]++
+		}
 	}
-	delete(counts, "GrantLapsed")
 	want := fmt.Sprint(map[broker.EventKind]int{"GrantReturned": endsPerLot, "GrantRevoked": endsPerLot,
-		"DecisionFiled": 1, "RequestDenied": 1, "RequestWithdrawn": 1})
+		"DecisionFiled": 1, "RequestDenied": 1, "RequestWithdrawn": 1, "GrantLapsed": 1})
 	if got := fmt.Sprint(counts); got != want {
 		b.t.Errorf("on a full disk\n%s\nwere recorded, want\n%s", got, want)
 	}

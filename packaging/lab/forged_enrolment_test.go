@@ -158,9 +158,10 @@ func (g *attackedHost) copiedIdentity(t *testing.T, from *attackedHost) {
 	d := g.deployment.Dossier("erin", "keeper", hostName(from.host), 300, key, "gwen")
 	from.show(t, d)
 	from.awaitGrant(t, d)
-	image := from.run(t, "tar -C /var/lib/pim-ssh -cz --exclude=floor host | base64")
+	// Without stderr: tar warns there of files that the agent changes meanwhile.
+	image := from.root(t, from.host, "tar -C /var/lib/pim-ssh -cz --exclude=floor host | base64").Out
 	g.Put(t, g.host, "/root/image", 0o600, []byte(image))
-	g.run(t, "base64 -d /root/image | tar -C /var/lib/pim-ssh -xz")
+	g.root(t, g.host, "base64 -d /root/image | tar -C /var/lib/pim-ssh -xz").Want(t, 0)
 	since := g.journalEnd(t)
 	g.run(t, "systemctl start pim-hostd.socket pim-hostd.service")
 	g.wantJournal(t, since, "this spool belongs to another machine-id")

@@ -166,6 +166,7 @@ func (c *load) repeat(stop <-chan struct{}, do func()) {
 			begun := time.Now()
 			do()
 			c.busy.RUnlock()
+			// Nine times as long: this caller then keeps the brokers busy for a tenth of the time.
 			pace.Reset(max(requestEvery()-time.Since(begun), min(9*time.Since(begun), c.maxBackoff)))
 		}
 	}

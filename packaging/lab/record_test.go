@@ -92,13 +92,17 @@ func (s fullLab) reportedHeads(t *testing.T) {
 }
 
 func (s fullLab) changedByte(t *testing.T) {
-	tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+
-		" && find tile/entries -type f | sort | head -n 1").Want(t, 0).Out)
-	s.Exec(t, "b1", "sh", "-c", "printf X | dd of="+recordDir+tile+" bs=1 seek=300 conv=notrunc").Want(t, 0)
-	got := s.pim(t, "frank", "audit", "verify").Want(t, 1)
-	if !strings.Contains(got.Err, "the record of b1: "+tile) ||
-		!strings.Contains(got.Err, tile+": event 0: it was changed after it was signed") {
-		t.Errorf("it says %s", got.Err)
+	var got labtest.Result
+	// The next event replaces the tile with a whole one, and db1 may report at any time.
+	if !labtest.Poll(timeout, func() bool {
+		tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+
+			" && find tile/entries -type f | sort | head -n 1").Want(t, 0).Out)
+		s.Exec(t, "b1", "sh", "-c", "printf '!' | dd of="+recordDir+tile+" bs=1 seek=300 conv=notrunc,nocreat")
+		got = s.pim(t, "frank", "audit", "verify")
+		return got.Code == 1 && strings.Contains(got.Err, "the record of b1: "+tile) &&
+			strings.Contains(got.Err, tile+": event 0: it was changed after it was signed")
+	}) {
+		t.Errorf("exit code %d, and it says %s%s", got.Code, got.Out, got.Err)
 	}
 	s.Exec(t, "b1", "systemctl", "restart", "pim-brokerd").Want(t, 0)
 	labtest.WaitFor(t, "a sound record again", time.Minute, func() bool {
