@@ -174,7 +174,7 @@ func (n *Node) HandOver() error {
 }
 
 // successor returns the first other voter that answers and has nearly all events. raft itself would choose by the
-// length of the log alone, also a broker that is dead.
+// length of the log alone, and could choose a dead broker.
 func (n *Node) successor() (transport.Seat, bool) {
 	var asked sync.WaitGroup
 	defer asked.Wait()

@@ -31,6 +31,18 @@ func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	return known, err
 }
 
+// HasSeenHost reports whether a client with this Config.Dir has seen a host of that name. It verifies nothing, so it
+// answers also when Open fails.
+func HasSeenHost(dir, name string) bool {
+	data, _ := os.ReadFile(filepath.Join(dir, hostsFile)) // a file that cannot be read names no host
+	for line := range strings.Lines(string(data)) {
+		if names, _, _ := strings.Cut(line, " "); anyNamed(strings.Split(names, ","), name) {
+			return true
+		}
+	}
+	return false
+}
+
 func (c *Client) writeHosts(known map[statement.HostName]Host) error {
 	var lines bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(known)) {

@@ -10,13 +10,9 @@ import (
 // Decode returns the text of a file in UTF-8, without a byte order mark, and with "\n" at the end of lines. Lines keep
 // their numbers. Bytes that it cannot decode stay as they are, for the caller's parser to refuse.
 //
-// A carriage return alone ends a line only in a file without any "\n". Elsewhere it stays: on a terminal it hides the
-// text before it from a reviewer.
+// A carriage return alone ends no line and stays: on a terminal it hides the text before it from a reviewer.
 func Decode(data []byte) []byte {
 	text := bytes.TrimPrefix(fromUTF16(data), []byte("\ufeff"))
-	if !bytes.Contains(text, []byte("\n")) {
-		return bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
-	}
 	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 }
 

@@ -7,7 +7,6 @@ func TestDecode(t *testing.T) {
 		"nothing":                        {"", ""},
 		"plain UTF-8":                    {"ä\nb\n", "ä\nb\n"},
 		"a byte order mark and CRLF":     {"\ufeffä\r\nb\r\n", "ä\nb\n"},
-		"CR alone":                       {"a\rb\r", "a\nb\n"},
 		"PowerShell's UTF-16":            {"\xff\xfe\xe4\x00\r\x00\n\x00", "ä\n"},
 		"big-endian UTF-16, a surrogate": {"\xfe\xff\xd8\x3d\xdd\x11\x00\n", "🔑\n"},
 		"a CR that hides text stays":     {"a: b\r# comment\n", "a: b\r# comment\n"},

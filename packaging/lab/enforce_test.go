@@ -20,6 +20,7 @@ func TestEnforceAndObserve(t *testing.T) {
 	s.Renew(t, host, "--new")
 	s.enrol(t, host, map[string]string{"tier": "db"})
 	t.Run("observe gives back what enforce took", func(t *testing.T) { s.observeRestores(t, host) })
+	t.Run("lost output is an error", func(t *testing.T) { s.root(t, host, "pim-hostd version >/dev/full").Want(t, 1) })
 	t.Run("user managers from before", func(t *testing.T) { s.earlierUserManagers(t, host) })
 }
 

@@ -24,23 +24,22 @@ var pastedTexts = []struct {
 	{regexp.MustCompile(`[“”„‘]`), `YAML does not read this typographic quote as a quote: type "`},
 }
 
-// explainPasted names pasted text in a file that has problems, in place of the other problems of its line: the parser
-// reports only what follows from it. A file without problems may have such text, for example in a key's comment.
+// explainPasted adds the probable cause to problems that are near pasted text: the parser reports only what follows
+// from it. Elsewhere such text is allowed, for example in a key's comment.
 func (r *reader) explainPasted() {
+	var causes Errors
 	for i, line := range strings.Split(r.source, "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		inLine := func(e Error) bool { return e.Line == i+1 }
 		// The parser may notice the problem one line earlier or later.
-		isNear := func(e Error) bool { return e.Line >= i && e.Line <= i+2 }
-		if !slices.ContainsFunc(r.problems, isNear) {
+		if !slices.ContainsFunc(r.problems, func(e Error) bool { return e.Line >= i && e.Line <= i+2 }) {
 			continue
 		}
 		for _, pasted := range pastedTexts {
 			if at := pasted.pattern.FindStringIndex(line); at != nil {
-				r.problems = slices.DeleteFunc(r.problems, inLine)
-				r.report(place{i + 1, utf8.RuneCountInString(line[:at[0]]) + 1}, "%s", pasted.advice)
+				causes = append(causes, Error{r.name, i + 1, utf8.RuneCountInString(line[:at[0]]) + 1, pasted.advice})
 				break
 			}
 		}
 	}
+	r.problems = append(causes, r.problems...)
 }

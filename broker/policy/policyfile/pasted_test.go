@@ -22,7 +22,6 @@ func TestPolicyIsTheSameHoweverItIsSaved(t *testing.T) {
 		"with a byte order mark":             "\ufeff" + plain,
 		"in UTF-16":                          string(utf16),
 		"with CRLF":                          strings.ReplaceAll(plain, "\n", "\r\n"),
-		"with CR":                            strings.ReplaceAll(plain, "\n", "\r"),
 		"with True":                          strings.ReplaceAll(plain, ": true", ": True"),
 		"with two spaces in keys":            strings.ReplaceAll(plain, " AAAA", "  AAAA"),
 		"with a no-break space in a comment": "# a\u00a0b\n" + plain,
@@ -41,6 +40,7 @@ func TestPastedTextIsNamed(t *testing.T) {
 	for sentence, c := range map[string]struct{ old, pasted, want string }{
 		"a no-break space after a colon": {"keys: ", "keys:\u00a0", "type a plain space"},
 		"no-break spaces that indent":    {"\n  alice", "\n\u00a0\u00a0alice", "type a plain space"},
+		"a line that ends with CR":       {"\n", "\r", "LF or CRLF"},
 		"typographic quotes":             {key, "“" + key + "”", "typographic quote"},
 		"a key with options":             {key, "restrict " + key, "remove the options"},
 		"a key without its type":         {key, blob, "ssh-ed25519 AAAA"},

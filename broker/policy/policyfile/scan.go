@@ -32,6 +32,10 @@ func (r *reader) checkText(text []byte) bool {
 			r.report(place{number + 1, 1}, "not UTF-8: save the file as UTF-8")
 			continue
 		}
+		if bytes.ContainsRune(line, '\r') {
+			r.report(place{number + 1, 1}, "a CR alone hides text on a terminal: save the file with LF or CRLF")
+			continue
+		}
 		if at := bytes.IndexFunc(line, invisible); at >= 0 {
 			odd, _ := utf8.DecodeRune(line[at:])
 			r.report(place{number + 1, utf8.RuneCount(line[:at]) + 1},

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -80,7 +81,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	if bytes.HasPrefix(data, []byte(`{"payload"`)) {
+	if bytes.HasPrefix(textfile.Decode(data), []byte(`{"payload"`)) {
 		return cosign(ctx, env, flags, data)
 	}
 	chain, err := chainToFollow(env, flags)

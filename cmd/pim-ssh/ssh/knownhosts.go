@@ -1,7 +1,6 @@
 package ssh
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,12 +21,17 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 		Args: cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.
-			if err := printKnownHosts(env, args[0]); !errors.Is(err, client.ErrNotJoined) {
-				env.ShowError(err)
+			if err := printKnownHosts(env, args[0]); err != nil && isOurs(env, args[0]) {
+				return err
 			}
 			return nil
 		},
 	}
+}
+
+func isOurs(env *cli.Env, host string) bool {
+	state, err := env.StateDir()
+	return err == nil && client.HasSeenHost(state, host)
 }
 
 // printKnownHosts prints nothing for an unknown host.

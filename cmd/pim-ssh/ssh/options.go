@@ -12,16 +12,17 @@ var (
 	valueOption = regexp.MustCompile(`(?s)^-[46AaCfGgKkMNnqsTtVvXxYy]*([BbcDEeFIiJLlmOoPpQRSWw])(.*)$`)
 	userSetting = regexp.MustCompile(`^(?i:user)[ =]+"?([^"]+)"?$`)
 	// ownFlag matches the flags of pim-ssh itself, with their values attached.
-	ownFlag = regexp.MustCompile(`^(--.+|-[qh]|-q?o=?(json|text))$`)
+	ownFlag = regexp.MustCompile(`^(--.*|-[qh]|-q?o=?(json|text))$`)
 )
 
 // HostFirst rewrites the command line "ssh OPTIONS HOST …", as rsync and git write it, to "ssh HOST OPTIONS …", which
 // Command parses. An account in -l or -o User goes before the host. It returns other command lines unchanged.
 func HostFirst(args []string) []string {
-	if len(args) == 0 || args[0] != "ssh" {
+	command := slices.IndexFunc(args, func(arg string) bool { return !ownFlag.MatchString(arg) })
+	if command < 0 || args[command] != "ssh" {
 		return args
 	}
-	own, rest := []string{"ssh"}, args[1:]
+	own, rest := slices.Clone(args[:command+1]), args[command+1:]
 	var options []string
 	var account string
 	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") {

@@ -16,7 +16,9 @@ func TestHostFirst(t *testing.T) {
 		"ssh -o SendEnv=A -p22 git@db1 upload":  "ssh git@db1 -o SendEnv=A -p22 upload",
 		`ssh -tt -o User="root" --no-input db1`: `ssh --no-input root@db1 -tt -o User="root"`,
 		"ssh -vlroot postgres@db1":              "ssh root@db1 -vlroot",
-		"ssh -o UserKnownHostsFile=x -- db1 ls": "ssh db1 -o UserKnownHostsFile=x -- ls",
+		"ssh -o UserKnownHostsFile=x -- db1 ls": "ssh -- db1 -o UserKnownHostsFile=x ls",
+		"ssh -- db1 -t top":                     "ssh -- db1 -t top",
+		"--no-input ssh -l root db1":            "--no-input ssh root@db1 -l root",
 		"ssh -l root":                           "ssh",
 	} {
 		if got := strings.Join(HostFirst(strings.Fields(typed)), " "); got != want {
