@@ -25,7 +25,7 @@ func (r *testCluster) initBroker(name statement.BrokerName) {
 	r.t.Helper()
 	dir := r.t.TempDir()
 	b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: os.Args[0],
-		output: &output{}}
+		output: &processOutput{}}
 	keys, err := makeKeys(b.dir, name)
 	r.must(err)
 	keys.Address = b.address

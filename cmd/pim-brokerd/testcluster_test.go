@@ -46,30 +46,30 @@ type testBroker struct {
 
 	mu     sync.Mutex
 	cmd    *exec.Cmd // nil while it does not run
-	output *output
+	output *processOutput
 }
 
-// output is what a process said so far. It may be read while more is said.
-type output struct {
+// processOutput is what a process said so far. It may be read while more is said.
+type processOutput struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (s *output) Write(p []byte) (int, error) {
+func (s *processOutput) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(p)
 }
 
 // String is all of it.
-func (s *output) String() string {
+func (s *processOutput) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
 }
 
 // reset begins anew.
-func (s *output) reset() {
+func (s *processOutput) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.text.Reset()
@@ -103,7 +103,8 @@ func newTestClusterWith(t testing.TB, dir, build string, change func(*policy.Doc
 		brokers: map[statement.BrokerName]*testBroker{}}
 	listed := map[statement.BrokerName]policy.Broker{}
 	for _, name := range r.names {
-		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build, output: &output{}}
+		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build,
+			output: &processOutput{}}
 		keys, err := makeKeys(b.dir, name)
 		r.must(err)
 		keys.Address = b.address
