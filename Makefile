@@ -46,7 +46,7 @@ lint: deps ## gofmt, vet, shellcheck and staticcheck
 	go vet -tags lab,onhost ./... && shellcheck -x -P packaging/lab packaging/lab/{lab,demo,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} pam/module/enter.sh .ci/*
 	go run $(STATICCHECK) -tags lab,onhost ./...
 
-test: deps ## every test; of what is random a short slice (make soak has the rest)
+test: deps ## every test, and a short slice of the random ones (make soak has the rest)
 	@go run ./packaging/suite "$(UNIT_TESTS)" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "$(LAB_TESTS) ./packaging/lab/..."

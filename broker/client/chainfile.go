@@ -15,13 +15,14 @@ import (
 // ParseChainFile reads a chain file: one signed policy a line, revision 1 first. It verifies nothing: VerifyChain does.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
-	for number, line := range bytes.Split(bytes.TrimRight(textfile.Decode(data), " \n"), []byte("\n")) {
+	for number, line := range bytes.Split(bytes.TrimSpace(textfile.Decode(data)), []byte("\n")) {
 		if !bytes.HasPrefix(line, []byte("{")) {
 			return nil, fmt.Errorf("line %d is no signed policy", number+1)
 		}
 		proof, err := statement.ParseProof(line)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", number+1, err)
+			return nil, fmt.Errorf("line %d: %w; pass it on as a file, because pasting breaks its lines",
+				number+1, err)
 		}
 		proofs = append(proofs, proof)
 	}

@@ -1,7 +1,6 @@
 package ssh
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,21 +23,20 @@ func HostFirst(args []string) []string {
 	}
 	own, rest := slices.Clone(args[:command+1]), args[command+1:]
 	var options []string
-	var account string
 	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") {
 		option := rest[:optionLength(rest[0])]
 		rest = rest[len(option):]
-		if joined := strings.Join(option, ""); ownFlag.MatchString(joined) {
+		if ownFlag.MatchString(strings.Join(option, "")) {
 			own = append(own, option...)
 		} else {
-			options, account = append(options, option...), cmp.Or(account, accountIn(joined))
+			options = append(options, option...)
 		}
 	}
 	if len(rest) == 0 {
 		return own
 	}
 	host := rest[0]
-	if account != "" { // ssh takes the first account that it reads
+	if account := accountIn(options); account != "" { // ssh takes the first account that it reads
 		host = account + "@" + host[strings.LastIndex(host, "@")+1:]
 	}
 	return slices.Concat(own, []string{host}, options, rest[1:])
@@ -52,14 +50,17 @@ func optionLength(option string) int {
 	return 1
 }
 
-// accountIn returns the account that an option with its value attached names, or "".
-func accountIn(option string) string {
-	m := valueOption.FindStringSubmatch(option)
-	switch {
-	case m != nil && m[1] == "l":
-		return m[2]
-	case m != nil && m[1] == "o" && userSetting.MatchString(m[2]):
-		return userSetting.FindStringSubmatch(m[2])[1]
+// accountIn returns the first account that the options at the start of args name, or "".
+func accountIn(args []string) string {
+	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--" {
+		length := min(optionLength(args[0]), len(args))
+		switch m := valueOption.FindStringSubmatch(strings.Join(args[:length], "")); {
+		case m != nil && m[1] == "l":
+			return m[2]
+		case m != nil && m[1] == "o" && userSetting.MatchString(m[2]):
+			return userSetting.FindStringSubmatch(m[2])[1]
+		}
+		args = args[length:]
 	}
 	return ""
 }

@@ -47,7 +47,7 @@ func Command(env *cli.Env) *cobra.Command {
 func login(ctx context.Context, env *cli.Env, destination string, rest []string) error {
 	account, asked, named := strings.Cut(destination, "@")
 	if !named {
-		account, asked = "", destination
+		account, asked = accountIn(rest), destination
 	}
 	c, err := env.Offline()
 	if err != nil {
