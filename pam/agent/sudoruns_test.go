@@ -105,8 +105,9 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			[]sessions.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
 			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + reports.Unlogged}, nil},
 		"what sudo refused": {sudoLogEntry(now, 0, 6, "reject", "root", "/a") +
-			sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
-			nil, []string{"refused alice sudo: command not allowed: /a as root"}, nil},
+			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
+			nil, []string{"refused alice sudo: command not allowed: /a as root",
+				"refused alice sudo: command not allowed: /b as root"}, nil},
 		"open_session asked": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
 			[]sessions.Session{{Caller: "alice", Account: "root", Asked: now.Add(300 * time.Millisecond).UnixNano()}},
 			[]string{"ran s-1 root /a"}, nil},

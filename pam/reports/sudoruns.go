@@ -207,16 +207,17 @@ func (r *SudoRuns) reportUnmatched(l entryLine) {
 }
 
 // reportRefusal reports what sudo itself refused. What the agent refused through PAM was reported then. The same
-// refusal is reported once a minute, whatever command it was for.
+// refusal is reported once a minute for each command: sudo gives one reason for most, so a harmless command would
+// hide the next.
 func (r *SudoRuns) reportRefusal(l entryLine) {
 	account, err := statement.ParseAccount(l.Caller)
-	if err != nil || isFromPAM(l.Reason) || r.reports.RefusedRecently(account, "sudo refused\x00"+l.Reason) {
+	why := display.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
+	if err != nil || isFromPAM(l.Reason) || r.reports.RefusedRecently(account, why) {
 		return
 	}
 	stem, _ := r.grantOf(l.Caller)
 	report := statement.Report{What: statement.SessionRefused, Service: "sudo", Account: account,
-		At:  statement.TimeOf(l.Started),
-		Why: display.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)}
+		At: statement.TimeOf(l.Started), Why: why}
 	if stem != "" {
 		report.Grant = string(stem.Grant())
 	}
