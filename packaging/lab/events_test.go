@@ -131,7 +131,7 @@ func (s fullLab) runsWhileCutOff(t *testing.T) {
 	s.Cut(t, "db1")
 	s.ExecAs(t, "db1", "alice", "sh", "-c", "for i in 1 2 3; do sudo -n -u postgres echo cut-off-$i; done").Want(t, 0)
 	labtest.WaitFor(t, "the reports in the spool", time.Minute, func() bool {
-		return strings.TrimSpace(s.Exec(t, "db1", "sh", "-c", "ls /var/lib/pim-ssh/host/reports | wc -l").Out) >= "9"
+		return len(strings.Fields(s.Exec(t, "db1", "ls", "/var/lib/pim-ssh/host/reports").Out)) >= 9
 	})
 	s.Exec(t, "db1", "systemctl", "kill", "-s", "KILL", "pim-hostd").Want(t, 0)
 	s.Heal(t, "db1")

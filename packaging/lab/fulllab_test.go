@@ -61,7 +61,7 @@ func (s fullLab) ssh(t testing.TB, person, destination, line string) labtest.Res
 }
 
 func sshLine(destination, line string) []string {
-	return []string{"ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=5", destination, line}
+	return []string{"ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=30", destination, line}
 }
 
 // awaitSuccess waits until a shell line in a person's own account on a machine succeeds: a host opens a grant a moment

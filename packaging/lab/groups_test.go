@@ -339,12 +339,12 @@ func (s fullLab) unixGroup(t *testing.T) {
 		t.Error("alice is in www-data without a grant")
 	}
 	grant := s.grant(t, "alice", "web-deploy@web1", "5m")
-	labtest.WaitFor(t, "alice in www-data", 10*time.Second, has)
+	labtest.WaitFor(t, "alice in www-data", timeout, has)
 	if got := s.ssh(t, "erin", "erin@web1", "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
 		t.Errorf("erin has %s", got.Out)
 	}
 	s.pim(t, "alice", "return", grant).Want(t, 0)
-	labtest.WaitFor(t, "alice out of www-data", 10*time.Second, func() bool {
+	labtest.WaitFor(t, "alice out of www-data", timeout, func() bool {
 		return !has() && s.ssh(t, "alice", "alice@web1", "true").Code == 0
 	})
 }

@@ -109,12 +109,13 @@ func TestLabVerbs(t *testing.T) {
 
 	t.Run("cut takes the network and nothing else; heal gives it back", func(t *testing.T) {
 		l.Cut(t, "db1")
-		ssh := []string{"ssh", "-o", "ConnectTimeout=1", "alice@db1", "true"}
-		l.As(t, "alice", ssh...).Want(t, 255)
+		l.As(t, "alice", "ssh", "-o", "ConnectTimeout=1", "alice@db1", "true").Want(t, 255)
 		l.Exec(t, "db1", "true").Want(t, 0)
 		l.As(t, "alice", "ssh", "alice@web1", "true").Want(t, 0)
 		l.Heal(t, "db1")
-		l.As(t, "alice", ssh...).Want(t, 0)
+		labtest.WaitFor(t, "a login", timeout, func() bool {
+			return l.As(t, "alice", "ssh", "alice@db1", "true").Code == 0
+		})
 	})
 
 	t.Run("cut --to loses what goes one way, between those two alone", func(t *testing.T) {

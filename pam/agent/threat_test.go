@@ -361,15 +361,22 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 // somebody's processes are frozen.
 func TestThreatHangingToolIsKilled(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "said")
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := proc.RunTool(ctx, nil, "/bin/sh", "-c", "trap 'echo >"+marker+"; exit 1' TERM; sleep 120 & echo $! >"+
-		marker+".pid; wait"); err == nil {
+	ended := make(chan error, 1)
+	go func() {
+		_, err := proc.RunTool(ctx, nil, "/bin/sh", "-c",
+			"trap 'echo >"+marker+"; exit 1' TERM; sleep 120 & echo $! >"+marker+".pid; wait")
+		ended <- err
+	}()
+	var text []byte
+	waitFor(t, "the tool's child", func() bool {
+		text, _ = os.ReadFile(marker + ".pid")
+		return len(text) > 0
+	})
+	cancel()
+	if <-ended == nil {
 		t.Error("it ended well")
-	}
-	text, err := os.ReadFile(marker + ".pid")
-	if err != nil {
-		t.Fatal(err)
 	}
 	started, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
