@@ -23,7 +23,7 @@ func HostFirst(args []string) []string {
 	}
 	own, rest := slices.Clone(args[:command+1]), args[command+1:]
 	var options []string
-	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") {
+	for len(rest) > 1 && strings.HasPrefix(rest[0], "-") && !slices.Contains(own, "--") {
 		option := rest[:optionLength(rest[0])]
 		rest = rest[len(option):]
 		if ownFlag.MatchString(strings.Join(option, "")) {

@@ -19,6 +19,7 @@ func TestHostFirst(t *testing.T) {
 		"ssh -o UserKnownHostsFile=x -- db1 ls": "ssh -- db1 -o UserKnownHostsFile=x ls",
 		"ssh -- db1 -t top":                     "ssh -- db1 -t top",
 		"--no-input ssh -l root db1":            "--no-input ssh root@db1 -l root",
+		"ssh -- -oProxyCommand=x db1":           "ssh -- -oProxyCommand=x db1",
 		"ssh -l root":                           "ssh",
 	} {
 		if got := strings.Join(HostFirst(strings.Fields(typed)), " "); got != want {
