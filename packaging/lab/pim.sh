@@ -88,6 +88,17 @@ set_up_pim() {
     jobs+=($!)
   done < <(machines)
   await "${jobs[@]}"
+  await_reports "${#jobs[@]}"
+}
+
+# await_reports HOSTS: wait until the brokers know that all hosts enforce. A copy of the lab from before that would
+# start with brokers that list them as observing.
+await_reports() {
+  local deadline=$((SECONDS + 60))
+  until [ "$(as dave pim-ssh host list -o json | grep -c '"mode":"enforcing"')" = "$1" ]; do
+    [ $SECONDS -lt $deadline ] || die "not every host reported that it enforces: $(as dave pim-ssh host list)"
+    pause 0.2
+  done
 }
 
 set_up_broker() { # MACHINE: every broker gets the same policy and commands
