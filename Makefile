@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync
+PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.2.0
 CC := gcc
@@ -20,7 +20,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package lint test unit lab-test stress repeat demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test unit lab-test stress repeat demo fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
@@ -41,9 +41,14 @@ build/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module
 package: build ## the Debian packages, into build/: the same bytes for the same commit
 	@VERSION=$(VERSION) packaging/deb/build.sh
 
+archives: deps ## pim-ssh for macOS and Windows, into build/
+	@VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
+
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
-	go vet -tags lab,onhost ./... && shellcheck -x -P packaging/lab packaging/lab/{lab,demo,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} pam/module/enter.sh .ci/*
+	go vet -tags lab,onhost ./...
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
+	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost ./...
 
 test: deps ## every test, and a short slice of the random ones (make soak has the rest)

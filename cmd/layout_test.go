@@ -225,7 +225,7 @@ var dependencies = map[string]string{
 	"github.com/msteinert/pam/v2":         "drives real libpam in tests and doctor",
 	"github.com/boombuler/barcode":        "the QR code of a new secret; otp brings it along anyway",
 	"github.com/pquerna/otp":              "RFC 6238's codes, and the URI that apps read; oathtool is its oracle",
-	"github.com/rogpeppe/go-internal":     "testscript: the CLI's stories",
+	"github.com/rogpeppe/go-internal":     "file locks on every system, and testscript for the CLI's tests",
 	"github.com/spf13/cobra":              "the CLI's commands and completions",
 	"github.com/spf13/pflag":              "cobra's flags: the manual names every one",
 	"go.etcd.io/bbolt":                    "the event log beside raft's",

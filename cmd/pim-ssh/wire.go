@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -16,8 +17,12 @@ import (
 
 // realEnv is the environment of the program. Only this file touches the real one.
 func realEnv() *cli.Env {
-	return &cli.Env{Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Random: rand.Reader,
+	env := &cli.Env{Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Random: rand.Reader,
 		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost}
+	if runtime.GOOS == "windows" {
+		env.Windows, env.Getenv = true, cli.WindowsEnvironment(os.Getenv)
+	}
+	return env
 }
 
 // run runs one command and returns the exit code.

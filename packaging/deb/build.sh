@@ -65,7 +65,7 @@ install_files() { # PACKAGE: what its list says, programs without symbols
 install_documents() { # PACKAGE: licences, changelog, and the manuals of its programs
   local doc=$STAGE/$1/usr/share/doc/$1 page name section owner
   mkdir -p "$doc"
-  licences "$(program_of "$1")" >"$doc/copyright"
+  packaging/licences.sh "build/$(program_of "$1")" >"$doc/copyright"
   gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
   for page in packaging/man/*; do
     name=${page##*/} section=${page##*.}
@@ -86,20 +86,6 @@ program_of() { # PACKAGE
     pim-ssh-broker) echo pim-brokerd ;;
     pim-ssh-host) echo pim-hostd ;;
   esac
-}
-
-# licences PROGRAM: our licence, and that of every module linked into the program
-licences() {
-  local modules module release dir file
-  cat packaging/copyright
-  modules=$(go version -m "build/$1" | awk '$1 == "dep" { print $2 }')
-  # shellcheck disable=SC2086
-  go list -m -f '{{.Path}} {{.Version}} {{.Dir}}' $modules | while read -r module release dir; do
-    printf '\n---- %s %s\n' "$module" "$release"
-    for file in "$dir"/LICEN[CS]E* "$dir"/COPYING* "$dir"/NOTICE*; do
-      [ ! -f "$file" ] || { echo; cat "$file"; }
-    done
-  done
 }
 
 install_completions() {

@@ -72,6 +72,10 @@ func (a *custodianAgent) close() {
 func (a *custodianAgent) socket() string { return filepath.Join(a.dir, "agent") }
 
 func (a *custodianAgent) listen() error {
+	if a.Windows {
+		return cli.Invalid("pim-ssh breakglass kit, and the ssh command on its page",
+			"ssh for Windows cannot use the socket on which this command offers the custodians' keys")
+	}
 	listener, err := net.Listen("unix", a.socket())
 	if err != nil {
 		return err

@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"pim-ssh/pam/atomicfile"
 	"strconv"
-	"syscall"
+
+	"pim-ssh/pam/atomicfile"
 )
 
 // programDir is the folder of pim-ssh in each XDG directory.
@@ -43,7 +43,11 @@ func (e *Env) xdgDir(variable, underHome string) (string, error) {
 // directory.
 func (e *Env) RuntimeDir() (string, error) {
 	dir := e.runtimePath()
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	mkdir := os.Mkdir
+	if e.Windows { // no login makes its parent there
+		mkdir = os.MkdirAll
+	}
+	if err := mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", fmt.Errorf("runtime directory: %w", err)
 	}
 	return dir, e.CheckPrivate(dir)
@@ -67,8 +71,7 @@ func (e *Env) CheckPrivate(dir string) error {
 	if err != nil {
 		return fmt.Errorf("runtime directory: %w", err)
 	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || !ok || int(owner.Uid) != e.UID {
+	if !info.IsDir() || !isPrivate(info, e.UID) {
 		return Invalid("export XDG_RUNTIME_DIR=a directory of yours with mode 0700",
 			"%s is not a directory that only you can enter", dir)
 	}

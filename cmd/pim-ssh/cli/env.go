@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"syscall"
 	"time"
 
 	"pim-ssh/broker/statement"
@@ -22,6 +21,7 @@ type Env struct {
 	Now            func() time.Time
 	Random         io.Reader
 	UID            int
+	Windows        bool   // this is Windows; Getenv is then a WindowsEnvironment
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
 
@@ -38,11 +38,9 @@ type Env struct {
 
 // OpenTerminal makes the terminal, with what the flags say so far.
 func (e *Env) OpenTerminal() {
-	info, err := e.Stderr.Stat()
-	isTerminal := err == nil && info.Mode()&os.ModeCharDevice != 0
 	e.Results.To = e.Stdout
 	e.Term = term.New(&e.Results, e.Stderr, term.Options{Quiet: e.Quiet, NoInput: e.NoInput,
-		Colour: term.Colour(isTerminal, e.Getenv)})
+		Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv)})
 }
 
 // JSON reports whether results are printed as JSON.
@@ -111,5 +109,5 @@ func Exec(name, hint string, args []string) error {
 	if err != nil {
 		return Invalid(hint, "there is no %s here: %v", name, err)
 	}
-	return fmt.Errorf("starting %s: %w", path, syscall.Exec(path, append([]string{name}, args...), os.Environ()))
+	return fmt.Errorf("starting %s: %w", path, replaceProcess(path, append([]string{name}, args...)))
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -19,7 +21,7 @@ import (
 // Agent is a connection to an ssh-agent.
 type Agent struct {
 	agent.ExtendedAgent
-	connection net.Conn
+	connection io.Closer
 }
 
 var errNoAgent = errors.New("no ssh-agent is running here")
@@ -29,11 +31,24 @@ func DialAgent(socket string) (*Agent, error) {
 	if socket == "" {
 		return nil, errNoAgent
 	}
-	connection, err := net.DialTimeout("unix", socket, 3*time.Second)
+	connection, err := dial(socket)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoAgent, err)
 	}
-	return &Agent{agent.NewClient(connection), connection}, nil
+	// Without Close the library writes and reads in turn. On a named pipe, a read that waits would block the write.
+	return &Agent{agent.NewClient(struct{ io.ReadWriter }{connection}), connection}, nil
+}
+
+func dial(socket string) (io.ReadWriteCloser, error) {
+	if isNamedPipe(socket) {
+		return os.OpenFile(socket, os.O_RDWR, 0)
+	}
+	return net.DialTimeout("unix", socket, 3*time.Second)
+}
+
+// isNamedPipe reports whether an ssh-agent is one of Windows.
+func isNamedPipe(socket string) bool {
+	return strings.HasPrefix(strings.ReplaceAll(socket, `\`, "/"), "//./pipe/")
 }
 
 // Close closes the connection.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
@@ -42,7 +41,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 	cmd := exec.CommandContext(ctx, "ssh-keygen", "-Y", "sign", "-q", "-f", k.path, "-n", kind.Namespace())
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(payload), &armoured, &complaint
 	if k.noInput { // without a terminal and a helper ssh-keygen asks nobody
-		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+		cmd.SysProcAttr = withoutTerminal()
 		cmd.Env = append(os.Environ(), "SSH_ASKPASS_REQUIRE=never")
 	}
 	k.term.Info("touch the security key %s", k.path)

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -177,25 +176,6 @@ func exchange(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 		return wire.Answer{}, err
 	}
 	return wire.ReadAnswer(conn)
-}
-
-// checkRoot refuses a socket on which anybody else than root listens.
-func checkRoot(conn *net.UnixConn) error {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var peer *syscall.Ucred
-	var inner error
-	if err := raw.Control(func(fd uintptr) {
-		peer, inner = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	}); err != nil || inner != nil {
-		return errors.Join(err, inner)
-	}
-	if peer.Uid != 0 {
-		return fmt.Errorf("uid %d listens in its place", peer.Uid)
-	}
-	return nil
 }
 
 // accountName returns the name of the account that runs this. A name that only a directory server knows is in the

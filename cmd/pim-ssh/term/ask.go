@@ -45,7 +45,7 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if t.opt.NoInput {
 		return "", ErrNoInput
 	}
-	tty, err := os.OpenFile(t.opt.TTY, os.O_RDWR, 0)
+	tty, err := os.OpenFile(ttyInput, os.O_RDWR, 0)
 	if err != nil {
 		return "", fmt.Errorf("%w (%s)", ErrNoInput, err)
 	}
@@ -53,8 +53,8 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	if state, err := xterm.GetState(int(tty.Fd())); err == nil {
 		defer xterm.Restore(int(tty.Fd()), state)
 	}
-	if _, err := io.WriteString(tty, prompt); err != nil {
-		return "", fmt.Errorf("asking on %s: %w", t.opt.TTY, err)
+	if err := writeTTY(prompt); err != nil {
+		return "", err
 	}
 	type answered struct {
 		text string
@@ -70,7 +70,7 @@ func (t *Terminal) ask(ctx context.Context, prompt string, read func(*os.File) (
 	case a := <-answers:
 		return a.text, a.err
 	case <-ctx.Done():
-		io.WriteString(tty, "\n")
+		writeTTY("\n")
 		return "", context.Cause(ctx)
 	}
 }
@@ -85,6 +85,19 @@ func readLine(tty *os.File) (string, error) {
 
 func readHidden(tty *os.File) (string, error) {
 	secret, err := xterm.ReadPassword(int(tty.Fd()))
-	io.WriteString(tty, "\n")
+	writeTTY("\n")
 	return string(secret), err
 }
+
+func writeTTY(text string) error {
+	tty, err := os.OpenFile(ttyOutput, os.O_RDWR, 0) // Go knows a Windows console only if it may read it
+	if err != nil {
+		return fmt.Errorf("%w (%s)", ErrNoInput, err)
+	}
+	defer tty.Close()
+	_, err = io.WriteString(tty, text)
+	return err
+}
+
+// IsTerminal reports whether a file is a terminal.
+func IsTerminal(file *os.File) bool { return xterm.IsTerminal(int(file.Fd())) }

@@ -1,9 +1,6 @@
 package term
 
 import (
-	"fmt"
-	"io"
-	"os"
 	"strings"
 )
 
@@ -16,11 +13,6 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	if t.opt.NoInput {
 		return ErrNoInput
 	}
-	tty, err := os.OpenFile(t.opt.TTY, os.O_WRONLY, 0)
-	if err != nil {
-		return fmt.Errorf("%w (%s)", ErrNoInput, err)
-	}
-	defer tty.Close()
 	var b strings.Builder
 	for row := -quiet; len(dark) > 0 && row < len(dark)+quiet; row += 2 {
 		b.WriteString(t.paintRow(dark, row) + "\n")
@@ -28,8 +20,7 @@ func (t *Terminal) Picture(dark [][]bool, below ...string) error {
 	for _, line := range below {
 		b.WriteString(Escape(line) + "\n")
 	}
-	_, err = io.WriteString(tty, b.String())
-	return err
+	return writeTTY(b.String())
 }
 
 // paintRow draws two rows of modules in one line: light is white where colours are shown, and a block where they are

@@ -12,10 +12,9 @@ import (
 
 // Options say how a Terminal prints and asks.
 type Options struct {
-	Quiet   bool   // no Info: only results, warnings and questions
-	NoInput bool   // never ask: every question is ErrNoInput
-	Colour  bool   // Strong and Bad text carries SGR colours
-	TTY     string // where questions are asked; "" means /dev/tty
+	Quiet   bool // no Info: only results, warnings and questions
+	NoInput bool // never ask: every question is ErrNoInput
+	Colour  bool // Strong and Bad text carries SGR colours
 }
 
 // Terminal prints what one command has to say, and asks. Every argument of its printing methods is escaped; only the
@@ -27,9 +26,6 @@ type Terminal struct {
 
 // New returns a terminal that writes results to out and everything else to messages.
 func New(out, messages io.Writer, opt Options) *Terminal {
-	if opt.TTY == "" {
-		opt.TTY = "/dev/tty"
-	}
 	return &Terminal{out: out, messages: messages, opt: opt}
 }
 

@@ -1,0 +1,26 @@
+package cli
+
+import "cmp"
+
+// WindowsEnvironment answers for the variables of Unix with what Windows has in their place.
+func WindowsEnvironment(getenv func(string) string) func(string) string {
+	return func(name string) string {
+		switch name {
+		case "HOME": // OpenSSH for Windows ignores HOME too
+			return getenv("USERPROFILE")
+		case "XDG_CONFIG_HOME":
+			return getenv("APPDATA")
+		case "XDG_STATE_HOME":
+			return getenv("LOCALAPPDATA")
+		case "XDG_RUNTIME_DIR":
+			return getenv("LOCALAPPDATA") + `\Temp`
+		case "SSH_AUTH_SOCK":
+			return cmp.Or(getenv(name), `\\.\pipe\openssh-ssh-agent`)
+		case "TERM": // the console before Windows Terminal prints the codes of colours as text
+			if getenv("WT_SESSION") == "" {
+				return "dumb"
+			}
+		}
+		return getenv(name)
+	}
+}

@@ -1,0 +1,27 @@
+package sudo
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+)
+
+// checkRoot refuses a socket on which anybody else than root listens.
+func checkRoot(conn *net.UnixConn) error {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var peer *syscall.Ucred
+	var inner error
+	if err := raw.Control(func(fd uintptr) {
+		peer, inner = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	}); err != nil || inner != nil {
+		return errors.Join(err, inner)
+	}
+	if peer.Uid != 0 {
+		return fmt.Errorf("uid %d listens in its place", peer.Uid)
+	}
+	return nil
+}

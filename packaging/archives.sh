@@ -1,0 +1,24 @@
+#!/bin/bash
+# archives.sh BUILD…: builds pim-ssh for macOS and Windows with the command BUILD, and packs it into build/. The same
+# commit gives the same bytes. `make archives` calls it, in the top folder, with VERSION.
+set -euo pipefail
+: "${VERSION:?make archives sets it}"
+date=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+stage=build/archives
+umask 022
+
+for target in {darwin,windows}_{amd64,arm64}; do
+  name=pim-ssh_${VERSION}_$target
+  rm -rf "${stage:?}/$name" "build/$name".*
+  mkdir -p "$stage/$name/man"
+  CGO_ENABLED=0 GOOS=${target%_*} GOARCH=${target#*_} "$@" -o "$stage/$name/" ./cmd/pim-ssh
+  packaging/licences.sh "$stage/$name"/pim-ssh* >"$stage/$name/copyright"
+  install -m 644 LICENSE CHANGELOG.md "$stage/$name/"
+  install -m 644 packaging/man/*.[157] "$stage/$name/man/"
+  find "$stage/$name" -exec touch -d "@$date" {} +
+  case $target in
+    darwin*) tar -C $stage --sort=name --owner=0 --group=0 --numeric-owner -c "$name" | gzip -n >"build/$name.tar.gz" ;;
+    windows*) (cd $stage && find "$name" | LC_ALL=C sort | TZ=UTC zip -q -X -@ "../$name.zip") ;;
+  esac
+  echo "build/$name".*
+done

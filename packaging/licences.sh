@@ -1,0 +1,12 @@
+#!/bin/bash
+# licences.sh PROGRAM: prints our licence, and that of every module linked into the program.
+set -euo pipefail
+cat packaging/copyright
+modules=$(go version -m "$1" | awk '$1 == "dep" { print $2 }')
+# shellcheck disable=SC2086
+go list -m -f '{{.Path}} {{.Version}} {{.Dir}}' $modules | while read -r module release dir; do
+  printf '\n---- %s %s\n' "$module" "$release"
+  for file in "$dir"/LICEN[CS]E* "$dir"/COPYING* "$dir"/NOTICE*; do
+    [ ! -f "$file" ] || { echo; cat "$file"; }
+  done
+done
