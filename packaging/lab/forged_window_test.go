@@ -26,16 +26,16 @@ var forgedWindows = []forgedWindow{
 	{sentence: "asked for longer than the role allows: the role's longest", lasts: 4 * 3600,
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(func(r *statement.Request) { r.Duration = 100 * 3600 })
-			return dossierOf(r, a.approveAsBob(r))
+			return dossierOf(r, a.after(r, "bob", 0))
 		}},
 	{sentence: "narrowed by the approver: what is left", lasts: 120, forge: func(a attempt) broker.Dossier {
 		r := a.ask(nil)
-		return dossierOf(r, a.Approve("bob", r, shorter(120)))
+		return dossierOf(r, a.narrowed(r, "bob", 120))
 	}},
 	{sentence: "narrowed by one approver of three: the least, though two would have done", lasts: 180,
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "root", hostName(a.host), 600, a.key, nil)
-			return dossierOf(r, a.approveAsBob(r), a.Approve("carol", r, nil), a.Approve("gwen", r, shorter(180)))
+			return dossierOf(r, a.after(r, "bob", 0), a.after(r, "carol", 0), a.narrowed(r, "gwen", 180))
 		}},
 	{sentence: "approved again later: from the first approval that filled the quorum", from: 5, lasts: 600,
 		forge: func(a attempt) broker.Dossier {
@@ -60,6 +60,11 @@ var forgedWindows = []forgedWindow{
 
 func shorter(s statement.Seconds) func(*statement.Decision) {
 	return func(d *statement.Decision) { d.Duration = s }
+}
+
+// narrowed is a person's approval for a shorter time, in the second of the request.
+func (a attempt) narrowed(request statement.Proof, p statement.Person, to statement.Seconds) statement.Proof {
+	return a.Approve(p, request, func(d *statement.Decision) { d.Created, d.Duration = madeAt(a.T, request), to })
 }
 
 // after is a person's approval this long after the request.
