@@ -2,7 +2,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip
+PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip \
+  ansible-core python3-paramiko gpg-agent
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.2.0
 CC := gcc

@@ -226,7 +226,7 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 	case err != nil && ctx.Err() != nil:
 		return statement.Proof{}, err
 	case err != nil:
-		return statement.Proof{}, broker.Refusef(broker.Invalid, "", "%v", err)
+		return statement.Proof{}, broker.Refusef(broker.Invalid, "", "%w", err)
 	}
 	return proof, nil
 }

@@ -47,8 +47,7 @@ func commands(env *cli.Env) *cobra.Command {
 		commands  []*cobra.Command
 	}{
 		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), whoamiCommand(env), rolesCommand(env),
-			explainCommand(env),
-			totp.Command(env), versionCommand(env)}},
+			ssh.SetupCommand(env), explainCommand(env), totp.Command(env), versionCommand(env)}},
 		{"engineers", "For engineers:", []*cobra.Command{requestCommand(env), confirmCommand(env), sudo.Command(env),
 			statusCommand(env),
 			extendCommand(env), withdrawCommand(env), returnCommand(env), renewCommand(env), ssh.Command(env),
@@ -60,7 +59,7 @@ func commands(env *cli.Env) *cobra.Command {
 			breakglass.Command(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env)}},
-		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env)}},
+		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})
 		for _, cmd := range group.commands {

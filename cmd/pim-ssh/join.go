@@ -77,7 +77,7 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 	env.Term.Result("%s", deployment)
 	env.Term.Info("joined as %s, policy revision %d; compare the deployment's id above with your steward's",
 		settings.Person, ref.Revision)
-	env.Term.Info("go on with: pim-ssh whoami")
+	env.Term.Info("go on with: pim-ssh whoami, and for plain ssh: pim-ssh setup")
 	return nil
 }
 

@@ -82,15 +82,6 @@ func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-func TestLaterCommandsAreAbsent(t *testing.T) {
-	root := commands(realEnv())
-	for _, later := range []string{"setup", "login", "ssh-ready", "report"} {
-		if cmd, _, err := root.Find([]string{later}); err == nil && cmd != root {
-			t.Errorf("%s is there", later)
-		}
-	}
-}
-
 func TestBreakGlassManualIsCorrect(t *testing.T) {
 	text, err := os.ReadFile("../../packaging/man/pim-ssh-breakglass.7")
 	if err != nil {

@@ -34,7 +34,7 @@ func requestCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "request ROLE[@SCOPE]",
 		Short: "ask for a role on hosts, for a while, with a reason",
-		Long: "Asks for a role and waits until it is granted. Then the certificate is in the ssh-agent until the\n" +
+		Long: "Asks for a role and waits until it is granted. Then ssh finds the certificate until the\n" +
 			"window ends. SCOPE is a host, several with commas, or labels such as tier=db, which are turned into\n" +
 			"host names here and shown. The first line on stdout is the request's id, the next ones are the ssh\n" +
 			"commands that work.\n\n" +
@@ -75,6 +75,12 @@ func roleAndScope(cmd *cobra.Command, args []string) error {
 		hint = "pim-ssh request " + strings.Join(args, "@")
 	}
 	return cli.OneArg("ROLE[@SCOPE]", hint)(cmd, args)
+}
+
+func requester(env *cli.Env) ssh.Requester {
+	return func(ctx context.Context, subject, reason, ticket string) error {
+		return runRequest(ctx, env, subject, requestFlags{reason: reason, ticket: ticket})
+	}
 }
 
 func runRequest(ctx context.Context, env *cli.Env, subject string, flags requestFlags) error {
@@ -326,8 +332,12 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	for _, line := range loginCommands(*r.Grant) {
 		c.Term.Result("%s", line)
 	}
-	if where != keys.InAgent {
-		c.Term.Info("no ssh-agent took the key: use pim-ssh ssh, or ssh -i %s", where)
+	switch {
+	case ssh.IsSetUp(c.Env):
+	case where == keys.InAgent:
+		c.Term.Info("if ssh does not find host or certificate, type once: pim-ssh setup")
+	default:
+		c.Term.Warn("no ssh-agent took the key; so that ssh finds it, type once: pim-ssh setup")
 	}
 	c.Term.Info("for more time: %s", extendCommandLine(r))
 	return nil

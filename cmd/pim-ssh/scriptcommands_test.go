@@ -125,6 +125,27 @@ func (s *script) approveFirst(ts *testscript.TestScript, _ bool, args []string) 
 	})
 }
 
+// reply QUESTION ANSWER COMMAND ARG... runs a command on a terminal and answers it. Its output is where phone puts it.
+func (s *script) reply(ts *testscript.TestScript, neg bool, args []string) {
+	s.onTerminal(ts, neg, args[2:], args[0], func(string) string { return args[1] })
+}
+
+// gpgagent makes a real gpg-agent without keys the ssh-agent. It keeps its files in $GNUPGHOME.
+func (s *script) gpgAgent(ts *testscript.TestScript, _ bool, _ []string) {
+	home, err := os.MkdirTemp("", "gpg") // the path of a socket must be short
+	ts.Check(err)
+	s.stops = append(s.stops, func() {
+		exec.Command("gpgconf", "--homedir", home, "--kill", "gpg-agent").Run()
+		os.RemoveAll(home)
+	})
+	ts.Check(exec.Command("gpg-agent", "--homedir", home, "--enable-ssh-support", "--disable-scdaemon", "--daemon",
+		"--pinentry-program", ts.MkAbs("pinentry")).Run())
+	socket, err := exec.Command("gpgconf", "--homedir", home, "--list-dirs", "agent-ssh-socket").Output()
+	ts.Check(err)
+	ts.Setenv("GNUPGHOME", home)
+	ts.Setenv("SSH_AUTH_SOCK", strings.TrimSpace(string(socket)))
+}
+
 // onTerminal runs a command on a terminal and answers the one question that it asks there.
 func (s *script) onTerminal(ts *testscript.TestScript, fails bool, args []string, question string,
 	answer func(shown string) string) {

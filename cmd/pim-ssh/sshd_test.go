@@ -82,13 +82,13 @@ func publicKeyIn(ts *testscript.TestScript, path string) statement.Key {
 	return key
 }
 
-// sshd start|allow PRINCIPAL starts a real sshd on $PORT with the host key ./hostkey. Root can log in with a
-// certificate of the deployment's CA that names an allowed principal. The PAM module and the agent take no part: the
+// sshd start|allow ID starts a real sshd on $PORT with the host key ./hostkey. Root can log in with a
+// certificate of the deployment's CA for the allowed request or grant. The PAM module and the agent take no part: the
 // lab tests them.
 func (s *script) sshd(ts *testscript.TestScript, _ bool, args []string) {
 	principals := filepath.Join(s.work, "principals")
 	if args[0] == "allow" {
-		ts.Check(os.WriteFile(principals, []byte(args[1]+"\n"), 0o600))
+		ts.Check(os.WriteFile(principals, []byte("pim-g-"+args[1][len(args[1])-26:]+"\n"), 0o600))
 		return
 	}
 	port, err := freePort()
@@ -98,8 +98,9 @@ func (s *script) sshd(ts *testscript.TestScript, _ bool, args []string) {
 	config := fmt.Sprintf("ListenAddress 127.0.0.1:%s\nHostKey %s\nPidFile none\nUsePAM no\nStrictModes "+
 		"no\nAuthorizedKeysFile none\n"+
 		"PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitRootLogin yes\nTrustedUserCAKeys "+
-		"%s\nAuthorizedPrincipalsFile %s\n",
-		port, ts.MkAbs("hostkey"), ts.MkAbs("ca.pub"), principals)
+		"%s\nAuthorizedPrincipalsFile %s\nSubsystem sftp internal-sftp\n"+
+		"KexAlgorithms curve25519-sha256@libssh.org\nSetEnv HOME=%s\n",
+		port, ts.MkAbs("hostkey"), ts.MkAbs("ca.pub"), principals, s.work)
 	path := filepath.Join(s.work, "sshd_config")
 	ts.Check(os.WriteFile(path, []byte(config), 0o600))
 	var output bytes.Buffer

@@ -60,6 +60,9 @@ func (e *TimedOut) Error() string {
 	return fmt.Sprintf("nobody answered %s in time", cmp.Or(string(e.Request), "you"))
 }
 
+// ErrNo makes a command exit with 1 and print nothing: the program that ran it asked a question.
+var ErrNo = errors.New("no")
+
 // ErrInterrupted is the cause of a context that Ctrl-C ended.
 var ErrInterrupted = errors.New("interrupted")
 
@@ -95,14 +98,14 @@ func ExitCode(err error) int {
 func Cause(err error) error {
 	var refused *keys.AgentRefusal
 	if errors.As(err, &refused) {
-		return Denied("ssh-add -l; if it is locked: ssh-add -X", "%v", refused)
+		return Denied(refused.Hint(), "%v", refused)
 	}
 	return err
 }
 
 // ShowError prints what went wrong and what to type next.
 func (e *Env) ShowError(err error) {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrNo) {
 		return
 	}
 	for _, one := range separate(err) {

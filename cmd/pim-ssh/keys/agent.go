@@ -109,6 +109,14 @@ func (e *AgentRefusal) Error() string {
 	return fmt.Sprintf("the ssh-agent does not sign with %s: %v", ssh.FingerprintSHA256(e.key), e.err)
 }
 
+// Hint is what to type next.
+func (e *AgentRefusal) Hint() string {
+	if isSecurityKey(e.key) {
+		return "plug the key in and touch it; if it has a PIN: the same with --key FILE, or pim-ssh join with it"
+	}
+	return "ssh-add -l; if it is locked: ssh-add -X"
+}
+
 func (e *AgentRefusal) Unwrap() error { return e.err }
 
 // load adds a private key with its certificate until the certificate's end.

@@ -2,7 +2,7 @@
 // the keys and certificates of grants where ssh finds them.
 //
 // It decides which of the keys that the policy lists signs a statement, and never what is signed. No private key of a
-// person leaves its place; the keys that pim-ssh makes for certificates are kept in memory, in the ssh-agent, or in the
+// person leaves its place; the keys that pim-ssh makes for certificates are kept in memory, in the ssh-agent and in the
 // runtime directory, and nowhere else.
 //
 // It sits between broker/client, whose statements it signs, and cmd/pim-ssh. Read find.go first, then grants.go.

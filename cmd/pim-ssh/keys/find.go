@@ -91,11 +91,13 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 			"key %s in %s is not yours in the policy",
 			file.Key.Fingerprint(), path)
 	}
-	if signer, held := inAgent[file.Key]; held {
+	signer, held := inAgent[file.Key]
+	switch {
+	case file.Key.SecurityKey():
+		return &keygenSigner{path: file.Path, public: file.public, inAgent: signer, noInput: f.NoInput, term: f.Term},
+			nil
+	case held:
 		return signer, nil
-	}
-	if file.Key.SecurityKey() {
-		return &keygenSigner{path: file.Path, public: file.public, noInput: f.NoInput, term: f.Term}, nil
 	}
 	return file, nil
 }

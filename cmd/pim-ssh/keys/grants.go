@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
@@ -21,20 +20,18 @@ import (
 	"pim-ssh/pam/atomicfile"
 )
 
-// Grants keeps the keys and certificates of a person's grants where ssh finds them: in the ssh-agent until the window
-// ends, or in the runtime directory where no ssh-agent takes them.
+// Grants keeps the keys and certificates of a person's grants where ssh clients find them: in the runtime directory,
+// and in the ssh-agent if that takes them.
 //
-// pim-ssh makes a new key for each request. It is written, mode 0600 and only in the runtime directory, in two cases:
-// when pim-ssh stops waiting before the certificate is there, since an ssh-agent cannot give a key back to be joined
-// with its certificate later; and when no ssh-agent takes it. The directory is in memory on most machines and goes with
-// the login. A lost key costs one more signature: `pim-ssh cert` names a new one.
+// pim-ssh makes a new key for each request, which opens nothing after its window. The directory is in memory on most
+// machines and goes with the login. A lost key costs one more signature: `pim-ssh cert` names a new one.
 type Grants struct {
 	*client.Client
 	Dir    func() (string, error) // the runtime directory, made if need be
 	Socket string                 // of the ssh-agent; "": none is running
 }
 
-// InAgent is where Put and Certificate say that a certificate is, when it is in no file.
+// InAgent is where Put and Certificate say that a certificate is, when the ssh-agent has it.
 const InAgent = "ssh-agent"
 
 // Suffixes of the files beside a private key: its certificate, and the dossier that proves the grant.
@@ -133,24 +130,49 @@ func (g Grants) Saved() ([]client.Request, error) {
 	return saved, nil
 }
 
-// Put puts a key with its certificate where ssh finds them, and returns where that is: InAgent, or the path of the key.
+// Put puts a key with its certificate where ssh finds them. It returns InAgent, or else the path of the key.
 func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate) (string, error) {
-	agent, err := DialAgent(g.Socket)
-	if err == nil {
-		defer agent.Close()
-		comment := fmt.Sprintf("pim-ssh %s %s", grant.ID, grant.Role)
-		if err = agent.load(private, certificate, comment, g.Clock()); err == nil {
-			return InAgent, g.removeKey(grant.Stem)
-		}
-	}
-	if err := g.SaveKey(grant.Stem, private); err != nil {
-		return "", err
-	}
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
 		return "", err
 	}
-	return path, atomicfile.WriteNoDirSync(path+CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
+	if err := g.SaveKey(grant.Stem, private); err != nil {
+		return "", err
+	}
+	line := ssh.MarshalAuthorizedKey(certificate)
+	if err := atomicfile.WriteNoDirSync(path+CertificateSuffix, line, 0o600); err != nil {
+		return "", err
+	}
+	if g.loadIntoAgent(grant, private, certificate) {
+		path = InAgent
+	}
+	return path, g.LinkLogins()
+}
+
+// loadIntoAgent reports whether the ssh-agent has the certificate afterwards. Some say yes and keep only the key.
+func (g Grants) loadIntoAgent(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate) bool {
+	if storesKeys(g.Socket) {
+		return false
+	}
+	agent, err := DialAgent(g.Socket)
+	if err != nil {
+		return false
+	}
+	defer agent.Close()
+	if agent.load(private, certificate, fmt.Sprintf("pim-ssh %s %s", grant.ID, grant.Role), g.Clock()) != nil {
+		return false
+	}
+	held, err := agent.certificates(grant.Stem.Principal())
+	return err == nil && len(held) > 0
+}
+
+// storesKeys recognises gpg-agent and the agent of Windows. They would keep every grant's key on the disk for ever.
+func storesKeys(socket string) bool {
+	if isNamedPipe(socket) {
+		return true
+	}
+	target, err := filepath.EvalSymlinks(socket)
+	return err == nil && filepath.Base(target) == "S.gpg-agent.ssh"
 }
 
 // Certificate returns a certificate of the grant that ssh can use now, and where it is, as Put says it; nil when there
@@ -165,34 +187,38 @@ func (g Grants) Certificate(grant broker.Grant) (certificate *ssh.Certificate, w
 			}
 		}
 	}
+	return g.CertificateInFile(grant)
+}
+
+// CertificateInFile is Certificate for the runtime directory alone.
+func (g Grants) CertificateInFile(grant broker.Grant) (certificate *ssh.Certificate, keyPath string) {
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
 		return nil, ""
 	}
-	line, err := os.ReadFile(path + CertificateSuffix)
-	if err != nil {
-		return nil, ""
-	}
-	certificate, err = certs.Parse([]byte(strings.TrimSpace(string(line))))
+	certificate, err = ReadCertificate(path)
 	if err != nil || g.CheckCertificate(grant, certificate, grant.Keys...) != nil {
-		return nil, ""
-	}
-	if _, err := os.Stat(path); err != nil {
 		return nil, ""
 	}
 	return certificate, path
 }
 
-// RemoveEnded removes the certificates from the ssh-agent whose grants are over, as a broker says: ssh offers every one
-// it finds, and a server accepts few attempts. Where the broker is wrong, `pim-ssh cert` collects the certificate
-// again.
-func (g Grants) RemoveEnded(ctx context.Context) error {
-	agent, err := DialAgent(g.Socket)
-	if err != nil {
-		return nil // it holds none
+// ReadCertificate reads the certificate beside a private key. It verifies nothing.
+func ReadCertificate(keyPath string) (*ssh.Certificate, error) {
+	if _, err := os.Stat(keyPath); err != nil {
+		return nil, err
 	}
-	defer agent.Close()
-	held, err := agent.grantPrincipals(g.Chain())
+	line, err := os.ReadFile(keyPath + CertificateSuffix)
+	if err != nil {
+		return nil, err
+	}
+	return certs.Parse(line)
+}
+
+// RemoveEnded removes the keys and certificates whose grants are over, as a broker says: ssh offers every one it finds,
+// and a server accepts few attempts. Where the broker is wrong, `pim-ssh cert` collects the certificate again.
+func (g Grants) RemoveEnded(ctx context.Context) error {
+	held, err := g.heldPrincipals()
 	if err != nil || len(held) == 0 {
 		return err
 	}
@@ -206,13 +232,31 @@ func (g Grants) RemoveEnded(ctx context.Context) error {
 	}
 	for _, view := range views {
 		if view.Phase == broker.PhaseWaiting || view.Phase == broker.PhaseActive {
-			delete(held, "pim-"+string(view.ID))
+			delete(held, view.ID.Stem().Principal())
 		}
 	}
 	for principal := range held {
-		err = errors.Join(err, agent.removeCertificates(principal))
+		if stem, invalid := broker.ParsePrincipal(principal); invalid == nil {
+			err = errors.Join(err, g.Remove(stem))
+		}
 	}
 	return err
+}
+
+// heldPrincipals returns the principals of the grants in the ssh-agent and in the runtime directory.
+func (g Grants) heldPrincipals() (map[string]bool, error) {
+	held := map[string]bool{}
+	if agent, err := DialAgent(g.Socket); err == nil {
+		defer agent.Close()
+		if held, err = agent.grantPrincipals(g.Chain()); err != nil {
+			return nil, err
+		}
+	}
+	saved, err := g.Saved()
+	for _, r := range saved {
+		held[r.Grant.Stem.Principal()] = true
+	}
+	return held, err
 }
 
 // Remove removes a grant's key and certificate from the ssh-agent and the runtime directory.
@@ -222,7 +266,7 @@ func (g Grants) Remove(stem broker.Stem) error {
 		defer agent.Close()
 		problems = agent.removeCertificates(stem.Principal())
 	}
-	return errors.Join(problems, g.removeFiles(stem))
+	return errors.Join(problems, g.removeFiles(stem), g.LinkLogins())
 }
 
 // HasFiles reports whether the runtime directory holds anything that belongs to a request or grant.
@@ -237,22 +281,11 @@ func (g Grants) removeFiles(stem broker.Stem) error {
 	if err != nil {
 		return err
 	}
-	problems := g.removeKey(stem)
-	for _, suffix := range []string{CertificateSuffix, dossierSuffix} {
+	var problems error
+	for _, suffix := range []string{"", CertificateSuffix, dossierSuffix} {
 		if err := os.Remove(path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			problems = errors.Join(problems, err)
 		}
 	}
 	return problems
-}
-
-func (g Grants) removeKey(stem broker.Stem) error {
-	path, err := g.KeyPath(stem)
-	if err == nil {
-		err = os.Remove(path)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }

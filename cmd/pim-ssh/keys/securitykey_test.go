@@ -4,6 +4,8 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/pem"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -45,7 +47,7 @@ func TestSSHKeygenSignsStatements(t *testing.T) {
 			if err := os.WriteFile(path+".pub", ssh.MarshalAuthorizedKey(signer.PublicKey()), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			k := &keygenSigner{path: path, public: signer.PublicKey(), noInput: true,
+			k := &keygenSigner{path: path, public: signer.PublicKey(), noInput: true, inAgent: lockedSigner{signer},
 				term: term.New(t.Output(), t.Output(), term.Options{})}
 			proof, err := k.SignPayload(t.Context(), statement.KindRequest, []byte("words"))
 			if broker.KindOf(err) != c.want || (err == nil) != (c.want == "") {
@@ -57,4 +59,11 @@ func TestSSHKeygenSignsStatements(t *testing.T) {
 			}
 		})
 	}
+}
+
+// lockedSigner is a key in an ssh-agent that cannot ask for the PIN.
+type lockedSigner struct{ ssh.Signer }
+
+func (lockedSigner) Sign(io.Reader, []byte) (*ssh.Signature, error) {
+	return nil, errors.New("agent refused operation")
 }

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
 )
 
 // certJSON is what `cert -o json` prints.
@@ -26,10 +27,9 @@ func CertCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cert ID",
 		Short: "make sure a grant's certificate is where ssh finds it",
-		Long: "Collects the certificate of a granted request, checks it against what was granted and loads it into\n" +
-			"the ssh-agent until the window ends (or into the runtime directory when there is no ssh-agent). When\n" +
-			"the key made for the request is gone, it makes a new one and signs for it. Prints the public\n" +
-			"certificate.",
+		Long: "Collects the certificate of a granted request, checks it against what was granted, and puts it with\n" +
+			"its key into the runtime directory and the ssh-agent. When the key made for the request is gone, it\n" +
+			"makes a new one and signs for it. Prints the public certificate.",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, OwnGrants),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -73,6 +73,10 @@ func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error
 	if refused := r.Refusal(c.Clock()); refused != nil {
 		return cli.Missing("", "%s", refused.Msg)
 	}
+	return pendingError(r)
+}
+
+func pendingError(r client.Request) error {
 	return cli.Missing("pim-ssh status "+cli.ShortID(r.ID()), "%s is pending: it waits for approvals", r.ID())
 }
 
@@ -82,8 +86,8 @@ func Collect(ctx context.Context, c *cli.Connection,
 	if err := CheckUsable(c, r); err != nil {
 		return nil, "", err
 	}
-	if certificate, where := c.Grants.Certificate(*r.Grant); certificate != nil {
-		return certificate, where, nil
+	if certificate, where := c.Grants.Certificate(*r.Grant); where == keys.InAgent {
+		return certificate, where, c.Grants.LinkLogins()
 	}
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
 	if err == nil && private == nil { // the key of the request is not on this machine
@@ -105,13 +109,14 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	if certificate, err = c.Certificate(ctx, &r, key); err != nil {
 		return nil, "", err
 	}
+	if err := c.Grants.RemoveEnded(ctx); err != nil {
+		c.Term.Warn("certificates of grants that are over are not removed: %s", err)
+	}
 	if err := c.Grants.SaveDossier(r.Dossier); err != nil {
 		return nil, "", err
 	}
-	if err := c.Grants.RemoveEnded(ctx); err != nil {
-		c.Term.Warn("certificates of grants that are over stay in the ssh-agent: %s", err)
-	}
 	where, err = c.Grants.Put(*r.Grant, private, certificate)
+	forgetLogins(c.Env)
 	return certificate, where, err
 }
 

@@ -1,8 +1,8 @@
-// Package ssh is the commands with which people log in under a grant: pim-ssh ssh, pim-ssh cert, which collects the
-// certificate, and pim-ssh known-hosts, which ssh itself runs.
+// Package ssh is the commands with which people log in under a grant: pim-ssh ssh, cert and setup, and the two that ssh
+// itself runs, match and known-hosts.
 //
-// It never connects to a host: stock ssh does, with arguments that leave it one key for the host and one certificate to
-// offer.
+// It never connects to a host: stock ssh does, with options that name the host's keys and one certificate.
 //
-// It sits above cmd/pim-ssh/keys and cmd/pim-ssh/hosts and below cmd/pim-ssh. Read ssh.go first.
+// It sits above cmd/pim-ssh/keys and cmd/pim-ssh/hosts and below cmd/pim-ssh. Read ssh.go first, then identity.go; for
+// plain ssh, setup.go and match.go.
 package ssh

@@ -16,8 +16,8 @@ func KnownHostsCommand(env *cli.Env) *cobra.Command {
 		Use:   "known-hosts HOST",
 		Short: "print the ssh keys of an enrolled host (for ssh's KnownHostsCommand)",
 		Long: "Answers offline from the enrolments seen last, each verified here: signed by the host under a token\n" +
-			"that an operator of this deployment signed. Prints nothing for a host that is not enrolled. For plain\n" +
-			"ssh, write in ~/.ssh/config:  KnownHostsCommand /usr/bin/pim-ssh known-hosts %H",
+			"that an operator of this deployment signed. Prints nothing for a host that is not enrolled. After\n" +
+			"pim-ssh setup, ssh runs this.",
 		Args: cli.OneArg("HOST", "pim-ssh known-hosts db1"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			// ssh asks for every host, also for those that are not ours, and refuses the host if this command fails.

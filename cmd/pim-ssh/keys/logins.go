@@ -1,0 +1,93 @@
+package keys
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/atomicfile"
+)
+
+// LoginName is the name of the file for an account on a host.
+func LoginName(account statement.Account, host string) string {
+	return strings.ReplaceAll(string(account), `\`, "+") + "@" + host
+}
+
+// LinkLogins gives the key and certificate of each grant the names ACCOUNT@HOST and ACCOUNT@HOST-cert.pub, for programs
+// that need a path that stays the same from grant to grant. It removes the names of grants that are gone. They are hard
+// links, because Windows lets only administrators make symbolic ones.
+func (g Grants) LinkLogins() error {
+	dir, err := g.Dir()
+	if err != nil {
+		return err
+	}
+	logins, err := g.grantsByLogin()
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if name := strings.TrimSuffix(entry.Name(), CertificateSuffix); strings.Contains(name, "@") &&
+			logins[name] == nil {
+			err = errors.Join(err, atomicfile.RemoveNoSync(filepath.Join(dir, entry.Name())))
+		}
+	}
+	for name, grant := range logins {
+		key, link := filepath.Join(dir, string(grant.ID)), filepath.Join(dir, name)
+		err = errors.Join(err, relink(key, link), relink(key+CertificateSuffix, link+CertificateSuffix))
+	}
+	return err
+}
+
+func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
+	saved, err := g.Saved()
+	logins := map[string]*broker.Grant{}
+	for _, r := range saved {
+		if certificate, _ := g.CertificateInFile(*r.Grant); certificate == nil {
+			continue
+		}
+		for _, name := range loginNames(r.Grant) {
+			if other := logins[name]; other == nil || Prefer(*r.Grant, *other, g.Clock()) < 0 {
+				logins[name] = r.Grant
+			}
+		}
+	}
+	return logins, err
+}
+
+func loginNames(grant *broker.Grant) []string {
+	var names []string
+	for _, host := range grant.Hosts {
+		for _, account := range grant.Accounts {
+			names = append(names, LoginName(account, string(host)))
+		}
+	}
+	return names
+}
+
+// Prefer orders the grants for one login: first the one that can be used soonest, then the one that lasts longest.
+func Prefer(a, b broker.Grant, now statement.Time) int {
+	return cmp.Or(cmp.Compare(max(a.From, now), max(b.From, now)), cmp.Compare(b.Until, a.Until))
+}
+
+func relink(target, link string) error {
+	want, err := os.Stat(target)
+	if err != nil {
+		return err
+	}
+	if have, err := os.Stat(link); err == nil && os.SameFile(have, want) {
+		return nil
+	}
+	if err := atomicfile.RemoveNoSync(link); err != nil {
+		return err
+	}
+	if err := os.Link(target, link); !errors.Is(err, fs.ErrExist) { // another pim-ssh may have made it meanwhile
+		return err
+	}
+	return nil
+}

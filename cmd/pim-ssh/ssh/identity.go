@@ -1,0 +1,211 @@
+package ssh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// identity is an account on a host, and what ssh offers for it.
+type identity struct {
+	account statement.Account
+	key     string // path of a grant's key, with the certificate beside it; "": the person's own keys
+	inAgent bool   // only the ssh-agent has that key
+}
+
+// options make ssh offer the grant's certificate first, and no other key of the ssh-agent.
+func (id identity) options() []string {
+	certificate := quotePath(id.key + keys.CertificateSuffix)
+	switch {
+	case id.key == "":
+		return nil
+	case id.inAgent: // with CertificateFile ssh would look for the key in a file first
+		return []string{"IdentitiesOnly yes", "IdentityFile " + certificate}
+	}
+	return []string{"IdentitiesOnly yes", "IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
+}
+
+var errNoCertificate = errors.New("there is no certificate here")
+
+// savedIdentity finds the identity among the certificates that were collected. It asks no broker.
+func savedIdentity(c *cli.Connection, host client.Host, account statement.Account) (identity, error) {
+	live, err := c.Grants.Saved()
+	if err != nil {
+		return identity{}, err
+	}
+	if len(live) == 0 && account == "" {
+		return identity{}, errNoCertificate
+	}
+	r, account, err := chooseGrant(c, live, host, account)
+	if err != nil || r == nil {
+		return identity{account: account}, err
+	}
+	return identityOf(c, *r.Grant, account)
+}
+
+// collectIdentity finds the identity among the grants that brokers show, and collects its certificate.
+func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
+	account statement.Account) (identity, error) {
+	live, err := OwnGrants(ctx, c)
+	if err != nil {
+		return identity{}, err
+	}
+	chosen, account, err := chooseGrant(c, live, host, account)
+	if err != nil || chosen == nil {
+		return identity{account: account}, err
+	}
+	unlock, err := lockCollecting(c)
+	if err != nil {
+		return identity{}, err
+	}
+	defer unlock()
+	r, err := c.Grant(ctx, string(chosen.GrantID()))
+	if err != nil {
+		return identity{}, err
+	}
+	if id, err := identityOf(c, *r.Grant, account); err == nil {
+		return id, nil
+	}
+	if _, _, err := Collect(ctx, c, r); err != nil {
+		return identity{}, err
+	}
+	path, err := c.Grants.KeyPath(r.Grant.Stem)
+	return identity{account: account, key: path}, err
+}
+
+// lockCollecting lets one of the logins that ansible starts together collect the certificate. Else each would sign for
+// a key of its own.
+func lockCollecting(c *cli.Connection) (unlock func(), err error) {
+	dir, err := c.RuntimeDir()
+	if err != nil {
+		return nil, err
+	}
+	return lockedfile.MutexAt(filepath.Join(dir, "lock")).Lock()
+}
+
+func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account) (identity, error) {
+	if certificate, path := c.Grants.CertificateInFile(grant); certificate != nil {
+		return identity{account: account, key: path}, nil
+	}
+	certificate, _ := c.Grants.Certificate(grant) // as in an ssh-agent that was forwarded to this machine
+	if certificate == nil {
+		return identity{}, errNoCertificate
+	}
+	path, err := c.Grants.KeyPath(grant.Stem)
+	if err != nil {
+		return identity{}, err
+	}
+	return identity{account: account, key: path, inAgent: true},
+		cli.WriteFile(path+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
+}
+
+// chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account.
+func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
+	account statement.Account) (*client.Request, statement.Account, error) {
+	own := c.Policy().People[c.Person()].Account
+	now := c.Clock()
+	here := slices.DeleteFunc(live, func(r client.Request) bool {
+		phase := r.Grant.Phase(now)
+		return !slices.Contains(r.Grant.Hosts, host.Token.Name) || phase != broker.PhaseActive &&
+			phase != broker.PhaseWaiting
+	})
+	if account == "" {
+		var err error
+		if account, err = onlyAccount(here, own, host.Token.Name); err != nil {
+			return nil, "", err
+		}
+	}
+	if account == own {
+		return nil, own, nil
+	}
+	slices.SortFunc(here, func(a, b client.Request) int { return keys.Prefer(*a.Grant, *b.Grant, now) })
+	for _, r := range here {
+		if !slices.Contains(r.Grant.Accounts, account) {
+			continue
+		}
+		if r.Grant.Phase(now) == broker.PhaseActive {
+			return &r, account, nil
+		}
+		c.Term.Warn("%s starts %s", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
+	}
+	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s", account,
+		host.Token.Name)
+}
+
+// onlyAccount returns the one account that the live grants on the host open, or the person's own when they open none.
+func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
+	var opened []statement.Account
+	for _, r := range here {
+		opened = append(opened, r.Grant.Accounts...)
+	}
+	slices.Sort(opened)
+	opened = slices.Compact(opened)
+	switch len(opened) {
+	case 0:
+		return own, nil
+	case 1:
+		return opened[0], nil
+	}
+	return "", cli.Usage(fmt.Sprintf("pim-ssh ssh %s@%s", opened[0], host),
+		"your grants open several accounts on %s: %s", host, cli.List(opened))
+}
+
+// requestFor returns the request that would open an account, when there is a role for it.
+func requestFor(c *cli.Connection, host client.Host, account statement.Account) string {
+	name := roleFor(c, host, account)
+	if name == "" {
+		return "pim-ssh roles"
+	}
+	return fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", name, host.Token.Name,
+		cli.Duration(c.Policy().Roles[name].Default))
+}
+
+// roleFor returns a role that opens the account and that the person may ask for, or "". It is never an emergency role.
+func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
+	doc := c.Policy()
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		if role := doc.Roles[name]; opens(role, host, account) && !role.Emergency && doc.Eligible(c.Person(), name) {
+			return name
+		}
+	}
+	return ""
+}
+
+func opens(role policy.Role, host client.Host, account statement.Account) bool {
+	return slices.Contains(role.Accounts, account) && role.Hosts.Selects(host.Token.Name, host.Token.Labels)
+}
+
+// OwnGrants returns the person's waiting and active grants.
+func OwnGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+	all, err := AllGrants(ctx, c)
+	return slices.DeleteFunc(all, func(r client.Request) bool { return r.Person != c.Person() }), err
+}
+
+// AllGrants returns the waiting and active grants that concern the person.
+func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	views, err := brokers.Grants(ctx)
+	var found []client.Request
+	for _, view := range views {
+		if r, err := c.VerifyDossier(view.Dossier); err == nil && r.Grant != nil {
+			found = append(found, r)
+		}
+	}
+	return found, err
+}

@@ -1,0 +1,183 @@
+package ssh
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Requester does what `pim-ssh request SUBJECT --why REASON --ticket TICKET` does.
+type Requester func(ctx context.Context, subject, reason, ticket string) error
+
+// MatchCommand is pim-ssh match.
+func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
+	var port string
+	cmd := &cobra.Command{
+		Use:   "match ACCOUNT@HOST",
+		Short: "prepare a login to an enrolled host (for ssh's Match exec)",
+		Long: "After pim-ssh setup, ssh runs this before each connection. For an enrolled host it writes address\n" +
+			"and certificate where ssh reads them next. For another host it prints nothing and exits with 1.",
+		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh setup"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			// ansible and editors read ssh's messages, and nobody watches their terminal
+			env.NoInput = env.NoInput || !term.IsTerminal(env.Stderr)
+			env.OpenTerminal()
+			account, host := splitLogin(args[0])
+			return match(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
+		},
+	}
+	cmd.Flags().StringVar(&port, "port", defaultPort, "the `PORT` that ssh is about to dial")
+	return cmd
+}
+
+const defaultPort = "22"
+
+// destination is where ssh is about to log in, after the person's own ssh_config.
+type destination struct {
+	account    statement.Account
+	host, port string
+}
+
+// address is the destination as known_hosts and tokens write it.
+func (d destination) address() string {
+	if d.port == defaultPort {
+		return d.host
+	}
+	return "[" + d.host + "]:" + d.port
+}
+
+// find returns the enrolled host that is meant. Another port of that machine is another server.
+func (d destination) find(known map[statement.HostName]client.Host) (client.Host, bool) {
+	if host, named := known[d.hostName()]; named && d.port == defaultPort {
+		return host, true
+	}
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		if slices.ContainsFunc(known[name].Token.Addresses, func(address string) bool {
+			_, port := hosts.SplitAddress(address)
+			return cmp.Or(port, defaultPort) == d.port
+		}) {
+			return known[name], true
+		}
+	}
+	return client.Host{}, false
+}
+
+func (d destination) hostName() statement.HostName {
+	return statement.HostName(strings.ToLower(strings.TrimSuffix(d.host, ".")))
+}
+
+// match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in.
+func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
+	file, err := loginFileOf(env, d)
+	if err != nil {
+		return cli.ErrNo
+	}
+	if file.hasValidCertificate() {
+		return nil
+	}
+	if !isOurs(env, d.address()) {
+		return cli.ErrNo
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return err
+	}
+	known, err := c.KnownHosts(d.address())
+	if err != nil {
+		return err
+	}
+	host, enrolled := d.find(known)
+	if !enrolled {
+		return cli.ErrNo
+	}
+	id, err := findIdentity(ctx, c, host, d.account, request)
+	env.ShowError(cli.Cause(err))
+	return file.write(host, id)
+}
+
+// brokerTimeout is how long a login waits for the first answer of a broker.
+const brokerTimeout = 5 * time.Second
+
+// findIdentity tries the certificates that are here, then the brokers, then the person.
+func findIdentity(ctx context.Context, c *cli.Connection, host client.Host, account statement.Account,
+	request Requester) (identity, error) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(c.Policy().Roles)),
+		func(role policy.Role) bool { return opens(role, host, account) }) {
+		return identity{}, nil
+	}
+	if id, err := savedIdentity(c, host, account); err == nil {
+		return id, nil
+	}
+	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	if err := c.Update(soon); err != nil {
+		return identity{}, err
+	}
+	id, noGrant := collectIdentity(ctx, c, host, account)
+	if broker.KindOf(noGrant) != broker.Missing {
+		return id, noGrant
+	}
+	if err := checkNonePending(ctx, c, host, account); err != nil {
+		return identity{}, err
+	}
+	role := roleFor(c, host, account)
+	reason, ticket := offerRequest(ctx, c, role, host)
+	if reason == "" {
+		return identity{}, noGrant
+	}
+	if err := request(ctx, string(role)+"@"+string(host.Token.Name), reason, ticket); err != nil {
+		return identity{}, err
+	}
+	return savedIdentity(c, host, account)
+}
+
+// checkNonePending names the person's pending request for a login, so that they file no second one.
+func checkNonePending(ctx context.Context, c *cli.Connection, host client.Host, account statement.Account) error {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	views, err := brokers.Requests(ctx)
+	for _, view := range views {
+		r, invalid := c.VerifyView(view)
+		if invalid == nil && r.Person == c.Person() && r.State(c.Clock()) == api.Pending && r.At <= c.Clock() &&
+			slices.Contains(r.Hosts, host.Token.Name) && opens(c.Policy().Roles[r.Role], host, account) {
+			return pendingError(r)
+		}
+	}
+	return err
+}
+
+// offerRequest asks the person for a reason. It returns none if they give none, or if nobody can be asked.
+func offerRequest(ctx context.Context, c *cli.Connection, name statement.RoleName,
+	host client.Host) (reason, ticket string) {
+	role, exists := c.Policy().Roles[name]
+	if !exists {
+		return "", ""
+	}
+	reason, err := c.Term.Ask(ctx,
+		fmt.Sprintf("pim-ssh: no grant. To request %s@%s for %s, type a reason (or only Enter)",
+			name, host.Token.Name, cli.Duration(role.Default)))
+	if err == nil && reason != "" && role.Ticket != "" {
+		ticket, err = c.Term.Ask(ctx, "ticket")
+	}
+	if err != nil {
+		return "", ""
+	}
+	return reason, ticket
+}
