@@ -150,6 +150,32 @@ func (r *Record) awaitCheckpoint(ctx context.Context, chain policy.Chain, name s
 	return err
 }
 
+// AwaitNewest reads checkpoints again until one has every event that the cluster has now: a broker signs a checkpoint a
+// moment after the event. It warns if none gets there.
+func AwaitNewest(ctx context.Context, c *cli.Connection, all []Record) error {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	cluster, err := brokers.Cluster(ctx)
+	if err != nil {
+		c.Term.Warn("the newest events may be left out: %s", err)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 4*publishTimeout)
+	defer cancel()
+	for !slices.ContainsFunc(all, func(r Record) bool { return r.Err != nil || r.Signed.Size >= cluster.Events }) {
+		if !pause(ctx) {
+			c.Term.Warn("no broker has signed all %d events: the newest are left out", cluster.Events)
+			break
+		}
+		for i := range all {
+			_ = all[i].readCheckpoint(c.Chain(), statement.BrokerName(all[i].Name)) // the one from before stays
+		}
+	}
+	return nil
+}
+
 // pause waits before the next attempt, and reports whether there is time for one.
 func pause(ctx context.Context) bool {
 	select {

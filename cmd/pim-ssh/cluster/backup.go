@@ -65,6 +65,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is neither operator nor auditor", c.Person())
 	}
 	all, err := audit.BrokerRecords(ctx, c)
+	if err == nil {
+		err = audit.AwaitNewest(ctx, c, all)
+	}
 	if err != nil {
 		return err
 	}
