@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -84,7 +85,7 @@ func (s *testBroker) startHosts(order simulation, names []statement.HostName, n 
 // reconnectAll lets all hosts connect and measures until each has had its first beat.
 func reconnectAll(fleets []*hostProcess) (c reconnectCost) {
 	var before, at runtime.MemStats
-	runtime.GC()
+	debug.FreeOSMemory() // else the memory of an earlier measurement is used again, and not counted
 	runtime.ReadMemStats(&before)
 	used, start := cpuTime(), time.Now()
 	for _, f := range fleets {
@@ -98,7 +99,8 @@ func reconnectAll(fleets []*hostProcess) (c reconnectCost) {
 	}
 	c.wall, c.broker = time.Since(start), cpuTime()-used
 	runtime.ReadMemStats(&at)
-	c.grown, c.peak = (at.Sys-min(before.Sys, at.Sys))>>20, peakMemory()>>20
+	had, has := before.Sys-before.HeapReleased, at.Sys-at.HeapReleased
+	c.grown, c.peak = (has-min(had, has))>>20, peakMemory()>>20
 	return c
 }
 

@@ -106,9 +106,13 @@ func BenchmarkRefusals(b *testing.B) {
 	}
 }
 
-// BenchmarkHoleEndsGrants measures from a finding on the host to the end of what runs under grants there.
+// BenchmarkHoleEndsGrants measures from a finding on the host to the end of what runs there under a role with
+// on_finding: withhold.
 func BenchmarkHoleEndsGrants(b *testing.B) {
-	s, host, _ := openGrant(b)
+	s := newHostLab(b, 1)
+	host := s.hosts[0]
+	s.addClosedRole(b, host)
+	s.addDossier(b, host, s.deployment.Dossier("alice", "db-closed", hostName(host), 3600, newKey(b), "bob"))
 	h := readHoles(b)["sshd-a-match-for-a-network"]
 	var took time.Duration
 	for b.Loop() {
