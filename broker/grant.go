@@ -22,6 +22,7 @@ type Grant struct {
 	Accounts []statement.Account  `json:"accounts"` // SSH logins
 	Sudo     []policy.SudoRule    `json:"sudo"`
 	Groups   []policy.UnixGroup   `json:"groups,omitempty"` // the holder is a member on the hosts during the window
+	Permit   []policy.Permission  `json:"permit,omitempty"`
 	Offline  policy.Offline       `json:"offline"`
 	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
 
@@ -39,6 +40,15 @@ type Grant struct {
 	// Only Prove sets these two; they are never stored.
 	Asked          statement.Time `json:"-"` // when the request was created
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
+}
+
+// Extensions returns what the grant's certificates may have beside permit-pty.
+func (g Grant) Extensions() []string {
+	var names []string
+	for _, permission := range g.Permit {
+		names = append(names, "permit-"+string(permission))
+	}
+	return names
 }
 
 // Phase is the stage of a grant's life. Waiting, active and lapsed are computed from time.

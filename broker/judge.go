@@ -210,7 +210,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Person: d.Request.Person, Account: doc.People[d.Request.Person].Account, Role: d.Request.Role,
 		Hosts: d.hosts, From: from, Until: until, Keys: slices.Clone(d.Request.Keys),
 		Accounts: d.Role.Accounts, Sudo: d.Role.Sudo, Groups: d.Role.Groups, RootEquivalent: d.Role.RootEquivalent,
-		Offline: d.Role.Offline, Reach: d.Role.Hosts,
+		Permit: append([]policy.Permission(nil), d.Role.Permit...), Offline: d.Role.Offline, Reach: d.Role.Hosts,
 		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
 		Asked: d.Request.Created,

@@ -23,6 +23,8 @@ type Want struct {
 	From      statement.Time  // the grant's window; the certificate must not be valid outside it
 	Until     statement.Time
 	CAs       []statement.Key // of the brokers in the current policy
+
+	Extensions []string // that it may have beside permit-pty
 }
 
 // Parse reads one line "type base64", with or without a newline at its end, in canonical form only: no options, no
@@ -114,8 +116,8 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return errors.New("certificate: carries critical options")
 	}
 	for name, value := range cert.Extensions {
-		if name != permitPTY || value != "" {
-			return errors.New("certificate: carries extensions beyond permit-pty")
+		if name != permitPTY && !slices.Contains(w.Extensions, name) || value != "" {
+			return errors.New("certificate: carries extensions beyond permit-pty and what the role permits")
 		}
 	}
 	if len(cert.Reserved) != 0 {

@@ -19,6 +19,8 @@ type Spec struct {
 	Until     statement.Time // valid until, exclusive: the end of the grant's window
 	Serial    uint64         // index of the event that recorded the issue: log before sign
 	KeyID     string         // what sshd logs: 1 to 128 of a-z A-Z 0-9 and . _ - : @ =
+
+	Extensions []string // beside permit-pty
 }
 
 const (
@@ -44,6 +46,9 @@ func Draft(s Spec) (*ssh.Certificate, error) {
 		ValidAfter:      uint64(s.From),
 		ValidBefore:     uint64(s.Until),
 		Permissions:     ssh.Permissions{Extensions: map[string]string{permitPTY: ""}},
+	}
+	for _, name := range s.Extensions {
+		cert.Extensions[name] = ""
 	}
 	if err := s.want(nil).checkContents(cert); err != nil {
 		return nil, err
@@ -100,7 +105,8 @@ func (s Spec) check() error {
 }
 
 func (s Spec) want(cas []statement.Key) Want {
-	return Want{Principal: s.Principal, Keys: []statement.Key{s.Key}, From: s.From, Until: s.Until, CAs: cas}
+	return Want{Principal: s.Principal, Keys: []statement.Key{s.Key}, From: s.From, Until: s.Until, CAs: cas,
+		Extensions: s.Extensions}
 }
 
 // checkPrincipal checks that a principal matches ^pim-g-[a-z2-7]{26}$, which no login name can.

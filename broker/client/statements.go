@@ -115,6 +115,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 func (c *Client) CheckCertificate(grant broker.Grant, certificate *ssh.Certificate, keys ...statement.Key) error {
 	return certs.Check(certificate, certs.Want{
 		Principal: grant.Stem.Principal(), Keys: keys, From: grant.From, Until: grant.Until, CAs: c.Policy().CAKeys(),
+		Extensions: grant.Extensions(),
 	}, max(c.Clock(), grant.From))
 }
 

@@ -63,8 +63,8 @@ func certificateSpecs(r fsm.Request) []certs.Spec {
 	for _, issued := range r.Issued {
 		all = append(all, certs.Spec{
 			Principal: r.Grant.Stem.Principal(), Key: issued.Key, From: r.Grant.From, Until: r.Grant.Until,
-			Serial: issued.Serial,
-			KeyID:  string(r.Grant.Person) + ":" + string(r.Grant.ID),
+			Serial: issued.Serial, Extensions: r.Grant.Extensions(),
+			KeyID: string(r.Grant.Person) + ":" + string(r.Grant.ID),
 		})
 	}
 	return all

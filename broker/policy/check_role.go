@@ -104,9 +104,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	c.checkOnFinding(path, role.OnFinding)
 	c.checkDurations(path, role)
 	c.checkOffline(below(path, "offline"), role.Offline)
-	if len(role.Permit) > 0 {
-		c.report(below(path, "permit"), "is not enforced yet, so it must be empty")
-	}
+	c.checkPermit(below(path, "permit"), role)
 }
 
 func (c *checker) checkSelector(path []string, s Selector) {

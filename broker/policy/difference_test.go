@@ -190,7 +190,7 @@ func withEveryField() Document {
 		r.Hours = &Hours{Zone: "Europe/Berlin", Weekly: []Span{{480, 1080}, {1920, 2520}}}
 		r.Networks = []string{"10.0.0.0/8", "2001:db8::/32"}
 		r.Hook = &Hook{URL: "https://hook.example.org/", Key: key("hook")}
-		r.OnFinding = OnFindingWithhold
+		r.OnFinding, r.Permit = OnFindingWithhold, []Permission{PortForwarding}
 	})
 	changeRole(&d, "db-admin", func(r *Role) {
 		r.Emergency, r.PlainKey = true, true
@@ -216,7 +216,7 @@ func TestFixtureHasEveryField(t *testing.T) {
 		}
 	}
 	for i := range reflect.TypeFor[Role]().NumField() {
-		if name := reflect.TypeFor[Role]().Field(i).Name; !fieldsSet[name] && name != "Permit" {
+		if name := reflect.TypeFor[Role]().Field(i).Name; !fieldsSet[name] {
 			t.Errorf("no role of the fixture says %s", name)
 		}
 	}

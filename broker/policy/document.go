@@ -75,7 +75,7 @@ type Role struct {
 	Default   statement.Seconds   `json:"default"` // when a request names no duration
 	Pending   statement.Seconds   `json:"pending"` // a request without an answer expires after this
 	Offline   Offline             `json:"offline"`
-	Permit    []string            `json:"permit"` // ssh permissions beyond a pty; none is enforced yet, so it is empty
+	Permit    []Permission        `json:"permit"` // what ssh may do beside a terminal; empty before version 4
 
 	// From here on, zero fields are left out.
 	Dated  []Eligibility `json:"dated,omitempty"`  // who else may ask: for a while, or on some hosts
@@ -183,7 +183,7 @@ func (d *Document) MinVersion() int {
 	oldest := OldestVersion
 	for _, role := range d.Roles {
 		switch {
-		case role.OnFinding != OnFindingContinue:
+		case role.OnFinding != OnFindingContinue || len(role.Permit) > 0:
 			return 4
 		case role.givesUnixGroups():
 			oldest = 3

@@ -119,6 +119,7 @@ func (d Document) Sorted() Document {
 func (r Role) sorted() Role {
 	r.Hosts.Names = slices.Sorted(slices.Values(r.Hosts.Names))
 	r.Accounts = slices.Sorted(slices.Values(r.Accounts))
+	r.Permit = slices.Sorted(slices.Values(r.Permit))
 	r.Eligible = slices.Sorted(slices.Values(r.Eligible))
 	r.Approvals.From = slices.Sorted(slices.Values(r.Approvals.From))
 	r.Sudo = slices.Clone(r.Sudo)

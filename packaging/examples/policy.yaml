@@ -145,7 +145,7 @@ roles:
     default: 1h                     # when a request names no duration; 1h, or longest if that is less, is the default
     pending: 24h                    # an unanswered request expires after this; the default
     offline: {grace: 15m}           # a host cut off from every broker starts nothing new after this; the default
-    permit: []                      # no ssh forwarding of any kind; the default
+    permit: []                      # no forwarding, the default; editors need [port-forwarding]
 
   # Tier 2. Deploying is not gated, only recorded and timed. Without approval it wants a security key's touch; "plain_key: true"
   # would let any key of theirs open it.

@@ -351,7 +351,7 @@ func (a *Agent) judgeCertificate(ctx context.Context, account statement.Account,
 	}
 	s := a.Snapshot()
 	want := certs.Want{Principal: v.Stem.Principal(), Keys: v.Keys, From: v.From, Until: v.Certified,
-		CAs: s.Chain.Current().CAKeys()}
+		CAs: s.Chain.Current().CAKeys(), Extensions: v.Extensions()}
 	if err := certs.Check(cert, want, s.Now()); err != nil {
 		return grants.View{}, fmt.Errorf("grant %s: %w", v.ID, err)
 	}

@@ -18,9 +18,10 @@ type Plan struct {
 	ExemptPeople []statement.Account // people's own accounts in Exempt, which Check refuses
 	People       []statement.Account // accounts of people, who may hold a grant: sorted, unique
 
-	Console      policy.ConsoleMode // whether root's password opens the console
-	Breakglass   *policy.Breakglass // nil: no custodians
-	AccountTaken bool               // the account breakglass belongs to somebody else, so there are no custodians here
+	Permit       []policy.Permission // that any role here gives
+	Console      policy.ConsoleMode  // whether root's password opens the console
+	Breakglass   *policy.Breakglass  // nil: no custodians
+	AccountTaken bool                // the account breakglass belongs to somebody else, so there are no custodians here
 }
 
 // Exempt lets a service account run named commands without a grant. No role may give the account.
@@ -33,10 +34,12 @@ type Exempt struct {
 // PlanFor returns the plan for a host by its name and its labels, which an operator signed.
 func PlanFor(doc *policy.Document, name statement.HostName, labels map[string]string, exempt []Exempt) Plan {
 	grantOnly := map[statement.Account]bool{}
+	var permit []policy.Permission
 	for _, role := range doc.Roles {
 		if !role.Hosts.Selects(name, labels) {
 			continue
 		}
+		permit = append(permit, role.Permit...)
 		for _, a := range role.Accounts {
 			grantOnly[a] = true
 		}
@@ -52,7 +55,8 @@ func PlanFor(doc *policy.Document, name statement.HostName, labels map[string]st
 		}
 	}
 	return Plan{GrantOnly: sorted(grantOnly), CAs: doc.CAKeys(), Exempt: exempt, ExemptPeople: sorted(personal),
-		People: sorted(people), Console: doc.Console, Breakglass: doc.Breakglass}
+		People: sorted(people), Console: doc.Console, Breakglass: doc.Breakglass,
+		Permit: slices.Compact(slices.Sorted(slices.Values(permit)))}
 }
 
 // Check refuses exemptions that would open a way around grants: for a grant-only account, for a person's own account,
@@ -152,6 +156,21 @@ var sshdKeywords = slices.Concat([][2]string{
 	{"PermitUserRC", "no"},
 })
 
+// forbiddenBy has the permission that a keyword of sshdKeywords forbids.
+var forbiddenBy = map[string]policy.Permission{
+	"AllowTcpForwarding":         policy.PortForwarding,
+	"AllowStreamLocalForwarding": policy.PortForwarding,
+	"AllowAgentForwarding":       policy.AgentForwarding,
+}
+
+// keywords returns sshdKeywords without those that forbid what a role permits here. For that, the host's own setting
+// counts, and the certificate: the agent refuses one that permits more than its role.
+func (p Plan) keywords() [][2]string {
+	return slices.DeleteFunc(slices.Clone(sshdKeywords), func(kv [2]string) bool {
+		return slices.Contains(p.Permit, forbiddenBy[kv[0]])
+	})
+}
+
 // SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks: outside, a certificate that names an
 // account would open it without asking the agent. Settings for other accounts stay as they were. Only the log level
 // changes, because at INFO sshd does not log whose certificate it refused, and by which CA.
@@ -164,7 +183,7 @@ func (p Plan) SSHD() string {
 	b.WriteString("LogLevel VERBOSE\n")
 	if len(p.GrantOnly) > 0 {
 		b.WriteString("Match User " + joinAccounts(p.GrantOnly) + "\n")
-		for _, kv := range sshdKeywords {
+		for _, kv := range p.keywords() {
 			b.WriteString("    " + kv[0] + " " + kv[1] + "\n")
 		}
 	}

@@ -155,7 +155,7 @@ func (p Plan) verifyFirst(config string, all []directive) []*Problem {
 			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
 	}
 	ours := map[string]string{}
-	for _, kv := range sshdKeywords {
+	for _, kv := range p.keywords() {
 		ours[strings.ToLower(kv[0])] = kv[1]
 	}
 	var found []*Problem

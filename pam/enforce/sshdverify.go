@@ -65,7 +65,7 @@ func (p Plan) verifyAccounts(ctx context.Context, s sshd, all []directive) []*Pr
 			if err != nil {
 				return append(found, s.refuses(err))
 			}
-			found = append(found, slices.DeleteFunc(verifyGrantOnly(s, string(a), c, have), func(p *Problem) bool {
+			found = append(found, slices.DeleteFunc(p.verifyGrantOnly(s, string(a), c, have), func(p *Problem) bool {
 				again := reported[p.ID+p.Where]
 				reported[p.ID+p.Where] = true
 				return again
@@ -110,11 +110,11 @@ func (s sshd) refuses(err error) *Problem {
 		" -t")
 }
 
-// verifyGoverned compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole server
-// and is reported once.
-func verifyGrantOnly(s sshd, account string, c connection, have map[string]string) []*Problem {
+// verifyGrantOnly compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole
+// server and is reported once.
+func (p Plan) verifyGrantOnly(s sshd, account string, c connection, have map[string]string) []*Problem {
 	var found []*Problem
-	for _, kv := range sshdKeywords {
+	for _, kv := range p.keywords() {
 		want := strings.ToLower(kv[1])
 		if got := strings.ToLower(have[strings.ToLower(kv[0])]); !sameValue(got, want) {
 			found = append(found, findingAbout(aboutKeyword(kv[0]), "sshd_overruled", s.String()+" "+kv[0]+" "+account,

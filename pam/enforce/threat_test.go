@@ -115,11 +115,11 @@ func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
 	for _, kv := range sshdKeywords {
 		have[strings.ToLower(kv[0])] = strings.ToLower(kv[1])
 	}
-	if found := verifyGrantOnly(sshd{}, "root", localConnection, have); len(found) > 0 {
+	if found := (Plan{}).verifyGrantOnly(sshd{}, "root", localConnection, have); len(found) > 0 {
 		t.Errorf("%q", ids(found))
 	}
 	have["pamservicename"] = "other"
-	if found := ids(verifyGrantOnly(sshd{}, "root", localConnection, have)); !slices.Equal(found,
+	if found := ids((Plan{}).verifyGrantOnly(sshd{}, "root", localConnection, have)); !slices.Equal(found,
 		[]string{"sshd_without_pam"}) {
 		t.Errorf("%q", found)
 	}

@@ -173,7 +173,7 @@ func (r *reader) role(n ast.Node) policy.Role {
 		{"default", false, func(n ast.Node) { role.Default = r.duration(n, "default") }},
 		{"pending", false, func(n ast.Node) { role.Pending = r.duration(n, "pending") }},
 		{"offline", false, func(n ast.Node) { role.Offline = r.offline(n) }},
-		{"permit", false, r.permit},
+		{"permit", false, func(n ast.Node) { role.Permit = textList(r, n, "permit", policy.ParsePermission) }},
 		{"second_factor", false, func(n ast.Node) { factors = r.secondFactor(n) }},
 	}, r.conditions(&role)...)...)
 	role.Factors = factors.factorsFor(role)
@@ -185,12 +185,6 @@ func (r *reader) role(n ast.Node) policy.Role {
 
 // anyName accepts every word. Check finds out whether it is a group or a person.
 func anyName(written string) (policy.Name, error) { return policy.Name(written), nil }
-
-func (r *reader) permit(n ast.Node) {
-	if list, is := n.(*ast.SequenceNode); !is || len(list.Values) > 0 {
-		r.report(placeOf(n), "permit is not enforced yet: it must be [] or left out")
-	}
-}
 
 func (r *reader) selector(n ast.Node) policy.Selector {
 	var selector policy.Selector

@@ -219,7 +219,7 @@ func TestEveryFieldOfARoleCanBeWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	written := map[string]bool{"Permit": true} // must be empty until something enforces it
+	written := map[string]bool{}
 	for _, role := range doc.Roles {
 		for field, value := range reflect.ValueOf(role).Fields() {
 			written[field.Name] = written[field.Name] || !value.IsZero()

@@ -91,6 +91,9 @@ func RoleGives(role policy.Role) []string {
 	for _, account := range role.Accounts {
 		lines = append(lines, "log in as "+string(account))
 	}
+	for _, permission := range role.Permit {
+		lines = append(lines, "ssh with "+string(permission))
+	}
 	for _, rule := range role.Sudo {
 		for _, command := range rule.Commands {
 			text := string(command)

@@ -51,6 +51,9 @@ func (y *yamlText) limits(r policy.Role) {
 	if r.RootEquivalent {
 		y.line(2, "root_equivalent: true")
 	}
+	if len(r.Permit) > 0 {
+		y.line(2, "permit: %s", list(r.Permit))
+	}
 	if r.OnFinding != policy.OnFindingContinue {
 		y.line(2, "on_finding: %s", r.OnFinding)
 	}

@@ -54,6 +54,7 @@ roles:
   by-label:
     hosts: {labels: {tier: web, site: zrh-1}}
     accounts: [www-data, deploy]
+    permit: [port-forwarding, agent-forwarding]
     eligible: [everybody]
     approvals: none
     longest: 7d

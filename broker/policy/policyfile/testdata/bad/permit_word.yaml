@@ -27,7 +27,7 @@ roles:
     approvals:
       count: 1
       from: [approvers]
-    permit: [port-forwarding]
+    permit: [forwarding]
     longest: 4h
     default: 1h
-# want: policy.yaml:30:13: permit is not enforced yet: it must be [] or left out
+# want: policy.yaml:30:14: permit "forwarding": want port-forwarding or agent-forwarding

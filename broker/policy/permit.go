@@ -1,0 +1,38 @@
+package policy
+
+import "fmt"
+
+// Permission is something that ssh may do beside a terminal. Certificates have it as the extension permit-NAME.
+type Permission string
+
+// The closed set of permissions.
+const (
+	AgentForwarding Permission = "agent-forwarding"
+	PortForwarding  Permission = "port-forwarding" // of TCP ports and Unix sockets, in both directions
+)
+
+// ParsePermission reads one word of a role's permit.
+func ParsePermission(s string) (Permission, error) {
+	if p := Permission(s); p == AgentForwarding || p == PortForwarding {
+		return p, nil
+	}
+	return "", fmt.Errorf("permit %.40q: want %s or %s", s, PortForwarding, AgentForwarding)
+}
+
+func (c *checker) checkPermit(path []string, role Role) {
+	if len(role.Permit) == 0 {
+		return
+	}
+	if c.doc.V < 4 {
+		c.report(path, "needs a document of version 4, not %d", c.doc.V)
+	}
+	if len(role.Accounts) == 0 {
+		c.report(path, "is about logins, and this role has no accounts: remove it")
+	}
+	checkSet(c, path, role.Permit)
+	for _, p := range role.Permit {
+		if _, err := ParsePermission(string(p)); err != nil {
+			c.report(below(path, string(p)), "%v", err)
+		}
+	}
+}
