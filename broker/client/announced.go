@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -90,49 +88,6 @@ func (c *Client) noteAnnounced(proof *statement.Proof) error {
 		"unless the stewards sign another", commaList(next.By), next.Revision, c.announced.From)
 	c.config.Warn("what it changes: pim-ssh policy log; if the stewards are not lost, tell them now")
 	return nil
-}
-
-// PublishPolicy files signed policy revisions that the brokers do not have yet, and returns how many those were.
-func (c *Client) PublishPolicy(ctx context.Context,
-	proofs []statement.Proof) (newest statement.PolicyRef, filed int, err error) {
-	if err := c.checkOvertaken(proofs); err != nil {
-		return newest, 0, err
-	}
-	if err := c.follow(proofs, fromFile); err != nil {
-		return newest, 0, err
-	}
-	chain := c.chain
-	if c.announced != nil { // the brokers take it, though this client does not follow it yet
-		if chain, err = VerifyChain(proofs); err != nil {
-			return newest, 0, err
-		}
-	}
-	brokers, err := c.brokers()
-	if err != nil {
-		return newest, 0, err
-	}
-	held, err := brokers.Policies(ctx, 0)
-	if err != nil {
-		return newest, 0, err
-	}
-	all := chain.Proofs()
-	for _, proof := range all[min(len(held.Policies), len(all)):] {
-		if _, err := brokers.Submit(ctx, proof); err != nil {
-			return newest, filed, err
-		}
-		filed++
-	}
-	return chain.Ref(), filed, nil
-}
-
-// checkOvertaken refuses another revision in place of one that custodians signed, once the brokers follow that.
-func (c *Client) checkOvertaken(proofs []statement.Proof) error {
-	a := c.announced
-	if a == nil || !a.InForce || uint64(len(proofs)) < a.Revision || proofs[a.Revision-1].Hash() == a.Proof.Hash() {
-		return nil
-	}
-	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, with the file that the custodians hand out",
-		"custodians %s signed another revision %d, and the brokers follow it", commaList(a.By), a.Revision)
 }
 
 func commaList(names []policy.CustodianName) string {

@@ -107,11 +107,25 @@ func (c *Client) Update(ctx context.Context) error {
 		c.Close()
 		c.unsignedReads, c.signedReads = nil, nil
 	}
-	if expires := c.Policy().Expires; c.warnedOf != c.chain.Ref() && expires <= c.Clock() {
-		c.warnedOf = c.chain.Ref()
-		c.config.Warn("the policy expired at %s: nothing starts before the stewards sign a new revision", expires)
-	}
+	c.warnOfExpiry()
 	return nil
+}
+
+// expiryNotice is how long before the policy expires people are warned.
+const expiryNotice = 14 * statement.Day
+
+func (c *Client) warnOfExpiry() {
+	expires := c.Policy().Expires
+	if c.warnedOf == c.chain.Ref() || c.Clock().Add(expiryNotice) < expires {
+		return
+	}
+	c.warnedOf = c.chain.Ref()
+	if expires <= c.Clock() {
+		c.config.Warn("the policy expired at %s: nothing starts before the stewards sign a new revision", expires)
+		return
+	}
+	c.config.Warn("the policy expires at %s, and then nothing starts; the stewards %s renew it with: pim-ssh policy "+
+		"sign policy.yaml", expires, c.Policy().Stewards.People)
 }
 
 // brokers returns the connection that signs no reads.

@@ -11,12 +11,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Files of Config.Dir. The chain is what Pin fixed, and never goes back; a fork is evidence for people, and stops
-// everything until somebody removes it.
-const (
-	chainFile = "chain"
-	forkFile  = "fork"
-)
+// chainFile, in Config.Dir, is what Pin fixed. It never goes back.
+const chainFile = "chain"
 
 const joinHint = "pim-ssh join CHAINFILE, with the file a steward hands out"
 
@@ -59,12 +55,6 @@ func Join(config Config, file []byte) (*Client, error) {
 
 // readPinned reads what Pin wrote, and verifies the chain again from its first revision.
 func readPinned(dir string) (policy.Chain, error) {
-	if _, err := os.Lstat(filepath.Join(dir, forkFile)); err == nil {
-		return policy.Chain{}, broker.Refusef(broker.Denied,
-			"show the file to the stewards; remove it when they have settled which revision holds",
-			"the policy forked: the evidence is in %s, and nothing is signed until that is settled",
-			filepath.Join(dir, forkFile))
-	}
 	data, err := os.ReadFile(filepath.Join(dir, chainFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return policy.Chain{}, ErrNotJoined
@@ -113,7 +103,7 @@ const (
 func (c *Client) Adopt(proofs []statement.Proof) error { return c.follow(proofs, fromPerson) }
 
 // follow goes forward along signed revisions, and never back. Revisions that are known are passed over. A fork is kept
-// as evidence and stops everything. What custodians signed in place of the stewards waits, with all that follows it,
+// as evidence: see fork.go. What custodians signed in place of the stewards waits, with all that follows it,
 // until its delay is over. Anything else that does not follow is refused.
 func (c *Client) follow(proofs []statement.Proof, from origin) error {
 	before := c.chain.Ref()
@@ -128,12 +118,14 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 			continue
 		case errors.Is(err, errDelayed):
 			return c.pinMoved(before)
+		case errors.As(err, &fork) && from == fromBrokers:
+			c.config.Warn("%s", err)
+			return c.keepFork(fork)
 		case errors.As(err, &fork):
 			return errors.Join(c.keepFork(fork), broker.Refusef(broker.Denied, "stop, and show this to the stewards",
 				"%w", err))
 		case err != nil:
-			return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, if a steward handed out a newer file",
-				"a policy was shown that is not this deployment's: %w", err)
+			return foreignPolicy(err)
 		}
 		c.chain, c.announced = next, nil
 	}
@@ -148,11 +140,7 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 	return c.Pin()
 }
 
-// keepFork keeps both revisions, until people have settled which one holds.
-func (c *Client) keepFork(fork *policy.Fork) error {
-	evidence, err := FormatChainFile([]statement.Proof{fork.Known, fork.Other})
-	if err != nil {
-		return err
-	}
-	return c.write(forkFile, evidence)
+func foreignPolicy(err error) error {
+	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, if a steward handed out a newer file",
+		"a policy was shown that is not this deployment's: %w", err)
 }

@@ -37,7 +37,7 @@ func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 	}
 	reader := &api.Reader{
 		Person: c.Person(), Deployment: c.chain.Deployment(), Signer: signer, Now: c.Clock, Random: c.config.Random,
-		Policy: func() statement.PolicyRef { return c.chain.Ref() },
+		Policy: func() statement.PolicyRef { return c.undisputed() },
 	}
 	key, err := statement.KeyOf(signer.PublicKey())
 	if err != nil {

@@ -161,7 +161,7 @@ func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.He
 	}
 	now := c.Clock()
 	return statement.Head{
-		V: statement.Version, Kind: kind, Deployment: c.chain.Deployment(), Policy: c.chain.Ref(), Person: c.Person(),
+		V: statement.Version, Kind: kind, Deployment: c.chain.Deployment(), Policy: c.undisputed(), Person: c.Person(),
 		Nonce: hex.EncodeToString(nonce), Created: now, NotAfter: now.Add(life),
 	}, nil
 }
@@ -196,6 +196,9 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 		return statement.Proof{}, &broker.Error{Kind: broker.Invalid, Hint: "the same command, with that changed",
 			Msg: err.Error(),
 			Err: ErrArgument}
+	}
+	if err := c.checkNotDisputed(body); err != nil {
+		return statement.Proof{}, err
 	}
 	signer, err := c.signerFor(ctx, touch)
 	if err != nil {

@@ -266,20 +266,21 @@ func (s *deployment) skipping() statement.Proof {
 	return s.revise(next, func(doc *policy.Document) { doc.Expires += 2 })
 }
 
-// Two revisions with one number, both signed by the steward, are kept as evidence. Nothing is signed after that, also
-// when the broker is honest again.
-func TestForkedPolicyStopsEverything(t *testing.T) {
+// Two revisions with one number, both signed by the steward, are kept as evidence. Nothing that gives access is signed
+// after that, also when the broker is honest again, until the next revision.
+func TestForkedPolicyStopsRequests(t *testing.T) {
 	o := startHostileBroker(t, listedIdentity)
 	alice := o.user("alice")
 	first, err := o.chain.Advance(o.revise(o.chain, func(doc *policy.Document) { doc.Expires++ }))
 	o.must(err)
 	fork := o.revise(o.chain, func(doc *policy.Document) { doc.Auditors = []statement.Person{"mallory"} })
+	o.hosts = []statement.Proof{o.enrol("db1", map[string]string{"tier": "db"})}
 	o.chain = first
 	if _, stderr, code := alice.run("roles"); code != 0 || !strings.Contains(stderr, "revision 2 is now in force") {
 		t.Fatalf("exit %d\n%s", code, stderr)
 	}
 	o.policies = func(uint64) []statement.Proof { return []statement.Proof{fork} }
-	if _, stderr, code := alice.run("roles"); code != 3 || !strings.Contains(stderr, "same revision number") {
+	if _, stderr, code := alice.run("roles"); code != 0 || !strings.Contains(stderr, "same revision number") {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}
 	o.policies = func(uint64) []statement.Proof { return nil }

@@ -81,10 +81,10 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	if bytes.HasPrefix(textfile.Decode(data), []byte(`{"payload"`)) {
+	if bytes.HasPrefix(bytes.TrimSpace(textfile.Decode(data)), []byte(`{"payload"`)) {
 		return cosign(ctx, env, flags, data)
 	}
-	chain, err := chainToFollow(env, flags)
+	chain, err := chainToFollow(ctx, env, flags)
 	if err != nil {
 		return err
 	}
@@ -100,18 +100,35 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
+	warnOfUndoing(env, chain, doc)
 	return addSignature(ctx, env, flags, revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}})
 }
 
+// warnOfUndoing names what a revision takes back of the one before it: the steward may have edited an old copy.
+func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
+	earlier, exists := chain.At(chain.Ref().Revision - 1)
+	if !exists {
+		return
+	}
+	newest := *chain.Current()
+	newest.Expires = earlier.Expires // every revision changes that
+	stays := policy.Difference(earlier, next)
+	for _, change := range policy.Difference(earlier, &newest) {
+		if !slices.Contains(stays, change) {
+			env.Term.Warn("this replaces a change of revision %d: %s", chain.Ref().Revision, change)
+		}
+	}
+}
+
 // chainToFollow returns the chain that the new revision follows.
-func chainToFollow(env *cli.Env, flags signFlags) (policy.Chain, error) {
+func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.Chain, error) {
 	switch {
 	case flags.first && flags.chain != "":
 		return policy.Chain{}, cli.Usage("pim-ssh policy sign FILE --first", "--first and --chain exclude each other")
 	case flags.first:
 		return policy.Chain{}, nil
 	case flags.chain == "":
-		c, err := env.Offline()
+		c, err := env.ConnectOrOffline(ctx)
 		if errors.Is(err, client.ErrNotJoined) {
 			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, "+
 				"with the file a steward hands out",
@@ -179,9 +196,8 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if _, err := r.signatures(); err != nil {
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
-	if c, err := env.Offline(); err == nil && !followsPinned(c, r) {
-		return cli.Denied("do not sign; show the file to the other stewards",
-			"%s does not follow the deployment you joined", flags.file)
+	if err := checkFollowsJoined(ctx, env, r, flags.file); err != nil {
+		return err
 	}
 	if !flags.yes {
 		agreed, err := env.Term.Confirm(ctx, r.change(), "add your signature to this revision?")
@@ -215,9 +231,22 @@ func (r revision) checkBrokers() error {
 
 var errNotSigned = errors.New("nothing was signed")
 
-// followsPinned reports whether the revision follows the pinned chain.
-func followsPinned(c *cli.Connection, r revision) bool {
-	return r.before.Deployment() == c.Chain().Deployment() && c.Chain().Place(r.before.Ref()) != policy.Foreign
+// checkFollowsJoined refuses a revision that does not follow the newest one of the deployment that the person joined.
+// Custodians and the first stewards may not have joined one.
+func checkFollowsJoined(ctx context.Context, env *cli.Env, r revision, file string) error {
+	c, err := env.ConnectOrOffline(ctx)
+	switch {
+	case errors.Is(err, client.ErrNotJoined):
+		return nil
+	case err != nil:
+		return err
+	case r.before.Deployment() != c.Chain().Deployment() || c.Chain().Place(r.before.Ref()) == policy.Foreign:
+		return cli.Denied("do not sign; show the file to the other stewards",
+			"%s does not follow the deployment you joined", file)
+	case c.Chain().Place(statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}) == policy.Foreign:
+		return client.Overtaken(r.doc.Revision)
+	}
+	return nil
 }
 
 // addSignature signs, and writes the chain file: whole, or partial while stewards are missing.

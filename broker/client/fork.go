@@ -1,0 +1,67 @@
+package client
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// forkFile, in Config.Dir, has two revisions of one number that the stewards both signed. Until a later revision says
+// which one holds, the client signs nothing that leads to access. It still reads, and still ends access.
+const forkFile = "fork"
+
+// keepFork keeps both revisions, as evidence.
+func (c *Client) keepFork(fork *policy.Fork) error {
+	evidence, err := FormatChainFile([]statement.Proof{fork.Known, fork.Other})
+	if err != nil {
+		return err
+	}
+	return c.write(forkFile, evidence)
+}
+
+// isForked reports whether the newest revision is disputed. Evidence that cannot be read counts.
+func (c *Client) isForked() bool {
+	data, err := os.ReadFile(filepath.Join(c.config.Dir, forkFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	proofs, err := ParseChainFile(data)
+	if err != nil {
+		return true
+	}
+	doc, err := policy.Parse(proofs[0].Payload)
+	return err != nil || doc.Revision >= c.chain.Ref().Revision
+}
+
+// undisputed returns the newest revision that brokers on either side of a fork know.
+func (c *Client) undisputed() statement.PolicyRef {
+	if newest := c.chain.Ref().Revision; newest > 1 && c.isForked() {
+		return c.chain.Until(newest - 1).Ref()
+	}
+	return c.chain.Ref()
+}
+
+// checkNotDisputed refuses a statement that could lead to access while the policy is forked.
+func (c *Client) checkNotDisputed(body statement.Body) error {
+	switch body := body.(type) {
+	case statement.End, statement.Review, statement.Removal, statement.Session:
+		return nil
+	case statement.Decision:
+		if body.Verdict == statement.Deny {
+			return nil
+		}
+	}
+	if !c.isForked() {
+		return nil
+	}
+	return broker.Refusef(broker.Denied,
+		"show the file to the stewards; if they go on from the other revision, remove it and the file chain beside "+
+			"it, and join again",
+		"the policy forked at revision %d: nothing that gives access is signed before the next one; the evidence is %s",
+		c.chain.Ref().Revision, filepath.Join(c.config.Dir, forkFile))
+}
