@@ -11,6 +11,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -103,6 +104,7 @@ func (e Errors) sort() {
 type reader struct {
 	name     string
 	source   string // the decoded text
+	tokens   token.Tokens
 	problems Errors
 }
 
@@ -128,11 +130,11 @@ func (r *reader) parseYAML(text []byte) ast.Node {
 		return nil
 	}
 	r.source = string(text)
-	tokens := lexer.Tokenize(r.source)
-	if !r.checkTokens(tokens) {
+	r.tokens = lexer.Tokenize(r.source)
+	if !r.checkTokens(r.tokens) {
 		return nil
 	}
-	tree, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
+	tree, err := parser.Parse(r.tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		r.reportSyntax(err)
 		return nil

@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"pim-ssh/pam/atomicfile"
 )
 
 // programDir is the folder of pim-ssh in each XDG directory.
@@ -74,17 +72,6 @@ func (e *Env) CheckPrivate(dir string) error {
 	if !info.IsDir() || !isPrivate(info, e.UID) {
 		return Invalid("export XDG_RUNTIME_DIR=a directory of yours with mode 0700",
 			"%s is not a directory that only you can enter", dir)
-	}
-	return nil
-}
-
-// WriteFile replaces a file whole or not at all. It makes the directory if need be.
-func WriteFile(path string, data []byte, mode fs.FileMode) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	if err := atomicfile.WriteNoDirSync(path, data, mode); err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	return nil
 }

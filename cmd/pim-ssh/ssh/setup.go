@@ -81,7 +81,7 @@ func removeSetup(env *cli.Env) error {
 	if err := errors.Join(editConfig(env, ""), os.RemoveAll(included)); err != nil {
 		return err
 	}
-	env.Term.Info("%s does not run pim-ssh any more", configPath(env))
+	env.Term.Info("the Include is out of %s", configPath(env))
 	return nil
 }
 
@@ -196,21 +196,15 @@ func withLast(config, lines string) string {
 	return config + lines
 }
 
-// editConfig applies withLast to the person's ssh_config. A symbolic link to it stays one.
+// editConfig applies withLast to the person's ssh_config.
 func editConfig(env *cli.Env, lines string) error {
-	path, mode := configPath(env), fs.FileMode(0o600)
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
-	}
+	path := configPath(env)
 	before, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if after := withLast(string(before), lines); after != string(before) {
-		return cli.WriteFile(path, []byte(after), mode)
+		return cli.RewriteFile(path, []byte(after))
 	}
 	return nil
 }

@@ -1,0 +1,152 @@
+package policyfile
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+)
+
+// Editor changes a policy.yaml in place: every byte that a change does not concern stays. Printing the parser's tree
+// again would lose empty lines and the columns of comments.
+type Editor struct {
+	name, text string
+	root       ast.Node
+	spans      map[*token.Token]span
+	err        error // the first; no change is made after it
+}
+
+// span is the bytes text[start:end].
+type span struct{ start, end int }
+
+// NewEditor starts from a text that Parse accepts.
+func NewEditor(name string, text []byte) *Editor {
+	e := &Editor{name: name}
+	e.load(string(text))
+	return e
+}
+
+// Text returns the changed file in UTF-8 with LF. The caller parses it, to check the policy's rules.
+func (e *Editor) Text() ([]byte, error) { return []byte(e.text), e.err }
+
+// load parses a text and finds each token in it: the lexer's own offsets drift after comments.
+func (e *Editor) load(text string) {
+	r := &reader{name: e.name}
+	root := r.parseYAML([]byte(text))
+	if len(r.problems) > 0 {
+		e.err = r.problems
+		return
+	}
+	e.text, e.root, e.spans = r.source, root, map[*token.Token]span{}
+	end := 0
+	for _, t := range r.tokens {
+		written := strings.TrimSpace(t.Origin)
+		gap, _, found := strings.Cut(e.text[end:], written)
+		if !found || strings.TrimSpace(gap) != "" {
+			e.err = fmt.Errorf("%s:%d: cannot keep this line as it is written", e.name, t.Position.Line)
+			return
+		}
+		e.spans[t] = span{end + len(gap), end + len(gap) + len(written)}
+		end = e.spans[t].end
+	}
+}
+
+// find returns the value under a path of keys, or nil.
+func (e *Editor) find(path ...string) ast.Node {
+	node := e.root
+	for _, key := range path {
+		node, _ = descend(node, key)
+	}
+	return node
+}
+
+// collection is a list or a mapping.
+type collection struct {
+	items       []ast.Node
+	open, close *token.Token // the brackets; close is nil if each item has its own lines
+}
+
+func collectionOf(n ast.Node) collection {
+	var c collection
+	switch n := n.(type) {
+	case *ast.SequenceNode:
+		c = collection{n.Values, n.Start, n.End}
+	case *ast.MappingNode:
+		c = collection{nil, n.Start, n.End}
+		for _, pair := range n.Values {
+			c.items = append(c.items, pair)
+		}
+	}
+	return c
+}
+
+func (e *Editor) spanOf(n ast.Node) span {
+	if pair, is := n.(*ast.MappingValueNode); is {
+		return span{e.spanOf(pair.Key).start, e.spanOf(pair.Value).end}
+	}
+	switch c := collectionOf(n); {
+	case c.close != nil:
+		return span{e.spans[c.open].start, e.spans[c.close].end}
+	case len(c.items) > 0:
+		return span{e.spanOf(c.items[0]).start, e.spanOf(c.items[len(c.items)-1]).end}
+	}
+	return e.spans[n.GetToken()]
+}
+
+// lines widens a span to whole lines.
+func (e *Editor) lines(s span) span {
+	rest, _, _ := strings.Cut(e.text[s.end:], "\n")
+	return span{strings.LastIndex(e.text[:s.start], "\n") + 1, min(s.end+len(rest)+1, len(e.text))}
+}
+
+// add writes an item after the last one of a list or mapping, in the same style.
+func (e *Editor) add(to ast.Node, item string) {
+	if e.err != nil {
+		return
+	}
+	c := collectionOf(to)
+	if len(c.items) == 0 {
+		at := e.spans[c.open].end
+		e.load(e.text[:at] + item + e.text[at:])
+		return
+	}
+	last := e.spanOf(c.items[len(c.items)-1])
+	if c.close != nil {
+		e.load(e.text[:last.end] + ", " + item + e.text[last.end:])
+		return
+	}
+	lines := e.lines(last)
+	e.load(strings.TrimSuffix(e.text[:lines.end], "\n") + "\n" + e.text[lines.start:last.start] + item + "\n" +
+		e.text[lines.end:])
+}
+
+var (
+	commaAfter  = regexp.MustCompile(`^\s*, *`)
+	commaBefore = regexp.MustCompile(`, *$`)
+)
+
+// removeFirst removes the first matching item of a list or mapping, and reports whether there was one. An item that has
+// lines of its own goes with the comments on them.
+func (e *Editor) removeFirst(from ast.Node, matches func(ast.Node) bool) bool {
+	c := collectionOf(from)
+	at := slices.IndexFunc(c.items, matches)
+	if at < 0 || e.err != nil {
+		return false
+	}
+	item := e.spanOf(c.items[at])
+	before, after, lines := e.text[:item.start], e.text[item.end:], e.lines(item)
+	switch {
+	case c.close != nil && commaAfter.MatchString(after):
+		e.load(before + commaAfter.ReplaceAllString(after, ""))
+	case c.close != nil:
+		e.load(commaBefore.ReplaceAllString(before, "") + after)
+	case len(c.items) == 1: // no lines at all would be null
+		e.load(e.text[:lines.start] + strings.Repeat(" ", item.start-lines.start) + "[]\n" + e.text[lines.end:])
+	default:
+		e.load(e.text[:lines.start] + e.text[lines.end:])
+	}
+	return true
+}

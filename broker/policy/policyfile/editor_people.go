@@ -1,0 +1,91 @@
+package policyfile
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+var plainWord = regexp.MustCompile(`^[a-z_][a-z0-9_.-]*$`)
+
+// Word writes a name or key as YAML, in quotes unless it is a plain word.
+func Word[T ~string](text T) string {
+	if plainWord.MatchString(string(text)) && !token.IsNeedQuoted(string(text)) {
+		return string(text)
+	}
+	return strconv.Quote(string(text))
+}
+
+// AddPerson adds a person without keys. The account may be empty.
+func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
+	more := ""
+	if account != "" {
+		more = ", account: " + Word(account)
+	}
+	e.add(e.find("people"), fmt.Sprintf("%s: {keys: []%s}", Word(person), more))
+}
+
+// AddKey gives a person of the file another key.
+func (e *Editor) AddKey(person statement.Person, key statement.Key) {
+	e.add(e.find("people", string(person), "keys"), Word(key))
+}
+
+// RemoveKey removes a key of a person.
+func (e *Editor) RemoveKey(person statement.Person, key statement.Key) {
+	e.removeFirst(e.find("people", string(person), "keys"), func(item ast.Node) bool {
+		written, _ := parseKey(item.GetToken().Value) // Parse has accepted it
+		return written == key
+	})
+}
+
+// Join puts a person into a group of the file.
+func (e *Editor) Join(person statement.Person, group policy.GroupName) {
+	e.add(e.find("groups", string(group)), Word(person))
+}
+
+// Leave takes a person out of a group.
+func (e *Editor) Leave(person statement.Person, group policy.GroupName) {
+	e.removeFirst(e.find("groups", string(group)), names(person))
+}
+
+// RemovePerson removes a person from everywhere. Accounts, hosts and custodians of the same name stay.
+func (e *Editor) RemovePerson(person statement.Person) {
+	for removed := true; removed; { // each removal parses the text again
+		removed = slices.ContainsFunc(e.listsOfPeople(), func(list ast.Node) bool {
+			return e.removeFirst(list, names(person))
+		})
+	}
+}
+
+func (e *Editor) listsOfPeople() []ast.Node {
+	lists := []ast.Node{e.find("people"), e.find("stewards", "people"), e.find("operators"), e.find("auditors")}
+	for _, group := range collectionOf(e.find("groups")).items {
+		lists = append(lists, group.(*ast.MappingValueNode).Value)
+	}
+	for _, node := range ast.Filter(ast.MappingValueType, e.root) {
+		pair := node.(*ast.MappingValueNode)
+		if pair.Value.Type() == ast.SequenceType &&
+			slices.Contains([]string{"eligible", "active", "from"}, pair.Key.GetToken().Value) {
+			lists = append(lists, pair.Value)
+		}
+	}
+	return lists
+}
+
+// names matches the items NAME, NAME: … and {who: NAME, …}.
+func names(person statement.Person) func(ast.Node) bool {
+	return func(item ast.Node) bool {
+		if pair, is := item.(*ast.MappingValueNode); is {
+			return sameText(pair.Key, string(person))
+		}
+		who, _ := descend(item, "who")
+		return sameText(item, string(person)) || sameText(who, string(person))
+	}
+}

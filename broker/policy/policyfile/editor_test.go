@@ -1,0 +1,60 @@
+package policyfile
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pim-ssh/broker/statement/signtest"
+)
+
+func TestEditorKeepsTheRest(t *testing.T) {
+	remove := func(e *Editor) { e.RemovePerson("al") }
+	join := func(e *Editor) { e.Join("null", "g") }
+	for name, c := range map[string]struct {
+		edit          func(*Editor)
+		before, after string
+	}{
+		"first, middle, last, only": {remove, "groups: {a: [al, b], b: [b, 'al', c], c: [b, al], d: [al]}  # é al\n",
+			"groups: {a: [b], b: [b, c], c: [b], d: []}  # é al\n"},
+		"an entry of several lines": {remove, "people:\n  # ops\n  al:  # left\n    keys:\n    - k\n\n  b: {}\n",
+			"people:\n  # ops\n\n  b: {}\n"},
+		"the only line of a list": {remove, "auditors:\n- al\nx: 1\n", "auditors:\n  []\nx: 1\n"},
+		"a dated eligibility": {remove, "roles:\n r:\n  eligible:\n  - who: al\n    until: x\n  - b\n",
+			"roles:\n r:\n  eligible:\n  - b\n"},
+		"a host of the same name": {remove, "roles: {r: {hosts: {names: [al]}, approvals: [{from: [al, b]}]}}",
+			"roles: {r: {hosts: {names: [al]}, approvals: [{from: [b]}]}}"},
+		"brackets over several lines": {remove, "operators: [\n  b,  # one\n  al]\n",
+			"operators: [\n  b,  # one\n  ]\n"},
+		"into an empty list":  {join, "groups: {g: []}", `groups: {g: ["null"]}`},
+		"after the last line": {join, "groups:\n g:\n  - b # x", "groups:\n g:\n  - b # x\n  - \"null\"\n"},
+	} {
+		e := NewEditor("policy.yaml", []byte(c.before))
+		c.edit(e)
+		if got, err := e.Text(); err != nil || string(got) != c.after {
+			t.Errorf("%s: %q, %v; want %q", name, got, err, c.after)
+		}
+	}
+}
+
+func TestAddingAndRemovingAPersonGivesTheSameFile(t *testing.T) {
+	paths, _ := filepath.Glob("testdata/good/*.yaml")
+	for _, path := range append(paths, "../../../packaging/examples/policy.yaml") {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := NewEditor(path, text)
+		before, _ := e.Text()
+		e.AddPerson("newcomer", "new")
+		e.AddKey("newcomer", signtest.Public(signtest.Ed25519("newcomer")))
+		added, _ := e.Text()
+		if doc, err := Read(path, added); err != nil || doc.People["newcomer"].Account != "new" {
+			t.Errorf("%s: not added: %v", path, err)
+		}
+		e.RemovePerson("newcomer")
+		if after, err := e.Text(); err != nil || string(after) != string(before) {
+			t.Errorf("%s: %v\n%s", path, err, after)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package policyfile
+
+import (
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"regexp"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
+)
+
+// ssh2Key matches a public key of RFC 4716, as PuTTY saves it. The group is what follows the headers.
+var ssh2Key = regexp.MustCompile(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
+
+// ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format.
+func ReadKeys(data []byte) ([]statement.Key, error) {
+	text := string(textfile.Decode(data))
+	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
+		return nil, errors.New("this is a private key, which nobody else may see: use its public half")
+	}
+	if public, err := otherFormat(text); err != nil {
+		return nil, err
+	} else if public != nil {
+		text = string(ssh.MarshalAuthorizedKey(public))
+	}
+	var keys []statement.Key
+	for line := range strings.Lines(text) {
+		if line = strings.Join(strings.Fields(line), " "); line == "" || line[0] == '#' {
+			continue
+		}
+		key, err := parseKey(line)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("there is no key in it")
+	}
+	return keys, nil
+}
+
+// otherFormat returns the key of a text in SSH2 or PEM format, and nil for any other text.
+func otherFormat(text string) (ssh.PublicKey, error) {
+	if found := ssh2Key.FindStringSubmatch(text); found != nil {
+		blob, err := base64.StdEncoding.DecodeString(found[1])
+		if err != nil {
+			return nil, errors.New("this key in SSH2 format is damaged")
+		}
+		return ssh.ParsePublicKey(blob)
+	}
+	block, _ := pem.Decode([]byte(text))
+	if block == nil {
+		return nil, nil
+	}
+	public, err := x509.ParsePKIXPublicKey(block.Bytes)
+	if err != nil {
+		public, err = x509.ParsePKCS1PublicKey(block.Bytes)
+	}
+	if err != nil {
+		return nil, errors.New("this PEM file has no public key")
+	}
+	return ssh.NewPublicKey(public)
+}

@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+)
+
+// PublicKeys reads an argument that is a file of public keys, or the line of one.
+func PublicKeys(argument string) ([]statement.Key, error) {
+	const hint = "name a file such as id_ed25519.pub"
+	data, err := ReadFile(argument, statement.MaxPayload)
+	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
+		data, argument, err = []byte(argument), "the key", nil
+	}
+	if err != nil {
+		return nil, Invalid(hint, "%v", err)
+	}
+	keys, err := policyfile.ReadKeys(data)
+	if err != nil {
+		return nil, Invalid(hint, "%s: %v", argument, err)
+	}
+	return keys, nil
+}
+
+// KeyNamed matches the keys that an argument names: by a fingerprint, or as for PublicKeys.
+func KeyNamed(argument string) func(statement.Key) bool {
+	keys, _ := PublicKeys(argument) // none for a fingerprint
+	return func(key statement.Key) bool { return key.Fingerprint() == argument || slices.Contains(keys, key) }
+}

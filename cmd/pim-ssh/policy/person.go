@@ -1,0 +1,197 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// personChange is one command of policy person: its flags, and the file that it changes.
+type personChange struct {
+	path, account       string
+	addKeys, removeKeys []string
+	join, leave         []string
+
+	person statement.Person
+	before policy.Document
+	editor *policyfile.Editor
+}
+
+func personCommand(env *cli.Env) *cobra.Command {
+	var c personChange
+	add := c.command(env, c.add, "add NAME", "add a person to policy.yaml, or to groups",
+		"  pim-ssh policy person add hana --key hana.pub --group engineers\n"+
+			"  pim-ssh policy person add erin --group approvers --leave engineers")
+	add.Flags().StringArrayVar(&c.addKeys, "key", nil, "a `FILE` with public keys of a new person, or the line of one")
+	add.Flags().StringVar(&c.account, "account", "", "a new person's own `ACCOUNT` on hosts (default: NAME)")
+	add.Flags().StringSliceVar(&c.join, "group", nil, "a `GROUP` that the person joins")
+	add.Flags().StringSliceVar(&c.leave, "leave", nil, "a `GROUP` that the person leaves")
+	remove := c.command(env, c.remove, "remove NAME", "remove a person from all of policy.yaml, or from groups",
+		"  pim-ssh policy person remove erin")
+	remove.Flags().StringSliceVar(&c.leave, "group", nil, "only from this `GROUP`")
+	key := c.command(env, c.changeKeys, "key NAME", "add or remove keys of a person in policy.yaml",
+		"  pim-ssh policy person key alice --remove all --add new.pub")
+	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys, or the line of one")
+	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "a `KEY`: SHA256:…, a file, or all")
+	cmd := &cobra.Command{Use: "person", Short: "prepare the revision for somebody who joins, leaves or has a new key"}
+	cmd.AddCommand(add, remove, key)
+	return cli.Group(cmd)
+}
+
+func (c *personChange) command(env *cli.Env, edit func() error, use, short, example string) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Example: example,
+		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
+		RunE: func(_ *cobra.Command, args []string) error { return c.run(env, args[0], edit) }}
+	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the `FILE` to change")
+	return cmd
+}
+
+// editedJSON is what policy person prints with -o json.
+type editedJSON struct {
+	File    string   `json:"file"`
+	Changes []string `json:"changes"`
+}
+
+func (c *personChange) run(env *cli.Env, name string, edit func() error) (err error) {
+	if c.person, err = statement.ParsePerson(name); err != nil {
+		return cli.Usage("a plain name, and the login with --account", "%v", err)
+	}
+	text, err := cli.ReadFile(c.path, 2*statement.MaxPolicy)
+	if err != nil {
+		return cli.Invalid("--policy FILE, or: pim-ssh policy show -o yaml >policy.yaml", "%v", err)
+	}
+	if c.before, err = policyfile.Read(c.path, text); err != nil {
+		return err
+	}
+	c.editor = policyfile.NewEditor(c.path, text)
+	if err := edit(); err != nil {
+		return err
+	}
+	changes, err := c.save(bytes.Contains(text, []byte("\r")))
+	if err != nil {
+		return err
+	}
+	if env.JSON() {
+		return env.Term.JSON(editedJSON{c.path, changes})
+	}
+	for _, change := range changes {
+		env.Term.Result("%s", change)
+	}
+	env.Term.Info("%s is changed; go on with: pim-ssh policy sign %s", c.path, c.path)
+	return nil
+}
+
+// save writes the file if it is still a sound policy, and returns what changed in words.
+func (c *personChange) save(crlf bool) ([]string, error) {
+	text, err := c.editor.Text()
+	if err != nil {
+		return nil, cli.Invalid("make this change in an editor", "%v", err)
+	}
+	after, err := policyfile.Read(c.path, text)
+	var mistakes policyfile.Errors
+	if errors.As(err, &mistakes) {
+		return nil, cli.Invalid("mend that first, or in the same edit", "%s is not changed, because then %s", c.path,
+			mistakes[0].Msg)
+	}
+	changes := policy.Difference(&c.before, &after)
+	if len(changes) == 0 {
+		return nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
+	}
+	if crlf {
+		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
+	}
+	return changes, cli.RewriteFile(c.path, text)
+}
+
+func (c *personChange) add() error {
+	_, known := c.before.People[c.person]
+	switch {
+	case known && (len(c.addKeys) > 0 || c.account != ""):
+		return cli.Usage("pim-ssh policy person key "+string(c.person)+" --add FILE, if it is the same person",
+			"%s is in %s already", c.person, c.path)
+	case !known && len(c.addKeys) == 0:
+		return cli.Usage("the same with --key FILE", "%s is new, and needs a public key", c.person)
+	case !known:
+		c.editor.AddPerson(c.person, statement.Account(c.account))
+	}
+	return cmp.Or(c.addNamedKeys(), c.changeGroups())
+}
+
+func (c *personChange) remove() error {
+	if len(c.leave) == 0 {
+		c.editor.RemovePerson(c.person)
+	}
+	return cmp.Or(c.checkKnown(), c.changeGroups())
+}
+
+func (c *personChange) changeKeys() error {
+	if err := c.checkKnown(); err != nil {
+		return err
+	}
+	if err := c.addNamedKeys(); err != nil {
+		return err
+	}
+	held := c.before.People[c.person].Keys
+	for _, name := range c.removeKeys {
+		matches := cli.KeyNamed(name)
+		gone := slices.DeleteFunc(slices.Clone(held),
+			func(key statement.Key) bool { return name != "all" && !matches(key) })
+		if len(gone) == 0 {
+			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is no key of %s", name, c.person)
+		}
+		for _, key := range gone {
+			c.editor.RemoveKey(c.person, key)
+		}
+	}
+	return nil
+}
+
+func (c *personChange) addNamedKeys() error {
+	for _, argument := range c.addKeys {
+		keys, err := cli.PublicKeys(argument)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			c.editor.AddKey(c.person, key)
+		}
+	}
+	return nil
+}
+
+func (c *personChange) changeGroups() error {
+	for _, name := range slices.Concat(c.join, c.leave) {
+		group := policy.GroupName(name)
+		members, known := c.before.Groups[group]
+		switch member := slices.Contains(members, c.person); {
+		case !known:
+			return cli.Missing("one of: "+cli.List(slices.Sorted(maps.Keys(c.before.Groups))), "%s has no group %s",
+				c.path,
+				name)
+		case slices.Contains(c.leave, name) && !member:
+			return cli.Missing("pim-ssh policy show", "%s is not in group %s", c.person, name)
+		case slices.Contains(c.leave, name):
+			c.editor.Leave(c.person, group)
+		case !member:
+			c.editor.Join(c.person, group)
+		}
+	}
+	return nil
+}
+
+func (c *personChange) checkKnown() error {
+	if _, known := c.before.People[c.person]; known {
+		return nil
+	}
+	return cli.Missing("pim-ssh policy show", "%s has no person %s%s", c.path, c.person,
+		cli.DidYouMean(string(c.person), cli.Strings(slices.Sorted(maps.Keys(c.before.People)))))
+}
