@@ -273,6 +273,17 @@ type HostRemoved struct {
 	Proof     statement.Proof    `json:"proof"`
 }
 
+// KeysBlocked: brokers refuse these keys of a person from now on. The ends of what the keys signed follow.
+type KeysBlocked struct {
+	EventHead `json:",embed"`
+	Person    statement.Person `json:"person"` // who blocked them
+	Of        statement.Person `json:"of"`
+	Proof     statement.Proof  `json:"proof"`
+}
+
+// KeysUnblocked: a steward lifted a block.
+type KeysUnblocked KeysBlocked
+
 func (RequestFiled) kind() EventKind      { return "RequestFiled" }
 func (DecisionFiled) kind() EventKind     { return "DecisionFiled" }
 func (RequestApproved) kind() EventKind   { return "RequestApproved" }
@@ -301,3 +312,5 @@ func (RenewalAsked) kind() EventKind      { return "RenewalAsked" }
 func (FactorEnrolled) kind() EventKind    { return "FactorEnrolled" }
 func (FactorReset) kind() EventKind       { return "FactorReset" }
 func (HostRemoved) kind() EventKind       { return "HostRemoved" }
+func (KeysBlocked) kind() EventKind       { return "KeysBlocked" }
+func (KeysUnblocked) kind() EventKind     { return "KeysUnblocked" }

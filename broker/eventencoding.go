@@ -87,6 +87,8 @@ var eventDecoders = map[EventKind]func([]byte) (Event, error){
 	"FactorEnrolled":    decodeEvent[FactorEnrolled],
 	"FactorReset":       decodeEvent[FactorReset],
 	"HostRemoved":       decodeEvent[HostRemoved],
+	"KeysBlocked":       decodeEvent[KeysBlocked],
+	"KeysUnblocked":     decodeEvent[KeysUnblocked],
 }
 
 func decodeEvent[T any, E interface {
@@ -198,6 +200,10 @@ func ProofIn(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *HostRemoved:
 		return e.Proof, true
+	case *KeysBlocked:
+		return e.Proof, true
+	case *KeysUnblocked:
+		return e.Proof, true
 	default:
 		return statement.Proof{}, false
 	}
@@ -240,6 +246,8 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindFactor
 	case *HostRemoved:
 		return statement.KindRemoval
+	case *KeysBlocked, *KeysUnblocked:
+		return statement.KindBlock
 	default:
 		return ""
 	}

@@ -232,6 +232,13 @@ func (c *Client) Entries(ctx context.Context) ([]EntryView, error) {
 	}
 }
 
+// BlockedKeys returns the caller's blocked keys, or, to operators, auditors and stewards, everybody's.
+func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
+	var answer BlockedKeys
+	err := c.get(ctx, "/v1/blocked-keys", &answer)
+	return answer.Keys, err
+}
+
 // Renewals returns the caller's open requests for a later end of an eligibility, or, to a steward, everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 	var answer Renewals

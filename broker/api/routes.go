@@ -62,6 +62,7 @@ const (
 	RouteInbox       RouteName = "inbox"
 	RouteReviews     RouteName = "reviews"
 	RouteEntries     RouteName = "entries"
+	RouteBlockedKeys RouteName = "blocked-keys"
 	RouteRenewals    RouteName = "renewals"
 	RouteHosts       RouteName = "hosts"
 	RouteHostReports RouteName = "standing"
@@ -118,6 +119,8 @@ func Routes() []Route {
 			"who entered a host by break-glass or at its console, until somebody reviewed it: those after an event"},
 		{RouteRenewals, http.MethodGet, "/v1/renewals", nil, PersonConcerned, 0,
 			"requests for a later end of an eligibility: the caller's own; all for stewards"},
+		{RouteBlockedKeys, http.MethodGet, "/v1/blocked-keys", nil, PersonConcerned, 0,
+			"blocked keys: the caller's own; all for operators, auditors and stewards"},
 		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0, "the enrolled hosts with their enrolment proofs"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"what hosts reported of their readiness, and of what is privileged there without a grant: those after a " +

@@ -162,6 +162,11 @@ type EntryView struct {
 	More   int                `json:"more,omitzero"` // how many later ones only the record has
 }
 
+// BlockedKeys answers GET /v1/blocked-keys.
+type BlockedKeys struct {
+	Keys []broker.BlockedKey `json:"keys"`
+}
+
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest
 // first.
 type Renewals struct {

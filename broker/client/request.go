@@ -172,7 +172,7 @@ func (r Request) State(now statement.Time) api.State {
 	switch ended := r.Dossier.Ended; {
 	case ended != nil && ended.How == broker.EndedByWithdraw:
 		return api.Withdrawn
-	case ended != nil && (ended.How == broker.EndedByRestore || r.Orphaned()):
+	case ended != nil && (ended.How == broker.EndedByRestore || ended.How == broker.EndedByRevoke && r.Grant == nil):
 		return api.Expired
 	case r.denied() != nil:
 		return api.Denied
@@ -216,6 +216,9 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 		if r.Orphaned() {
 			return broker.Refusef(broker.Expired, "", "%s is over: %s, which it was to extend, was ended", r.ID(),
 				r.Extends)
+		}
+		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
+			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked", r.ID())
 		}
 		return broker.Refusef(broker.Expired, "", "%s expired unanswered", r.ID())
 	default:

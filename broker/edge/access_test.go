@@ -89,6 +89,8 @@ func newAccessTable(t *testing.T) *accessTable {
 		Role: "fire", Until: brokertest.Now() + 7200, Reason: "matrix"}, "erin"))
 	m.grant = s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	s.submitReport("db1", askReport(askCode, "alice"))
+	s.mustSubmit(s.deployment.Sign(statement.Block{Head: s.deployment.Head(statement.KindBlock, "dave"), Of: "erin",
+		Keys: []statement.Key{signtest.Public(old)}, Why: "matrix"}, "dave"))
 	s.removeKey("erin", signtest.Public(old))
 	gone, goneSigner := brokertest.PrivateKey(t)
 	s.revise(func(doc *policy.Document) {
@@ -227,6 +229,16 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteRenewals:
 		all, err := c.client.Renewals(ctx)
 		return okCount(len(all)), err
+	case api.RouteBlockedKeys:
+		all, err := c.client.BlockedKeys(ctx)
+		return okCount(len(all)), err
+	}
+	return m.callMachineRoute(ctx, route, c)
+}
+
+// callMachineRoute calls the routes about hosts, brokers and their record.
+func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c accessCaller) (string, error) {
+	switch route.Name {
 	case api.RouteHosts:
 		all, err := c.client.Hosts(ctx)
 		return okCount(len(all.Hosts)), err

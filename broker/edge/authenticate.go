@@ -2,12 +2,14 @@ package edge
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -77,7 +79,11 @@ func openHeader(values []string) (*statement.Opened, error) {
 
 // reader returns the person who reads: somebody of the current policy, by a key that they hold now. The read must have
 // been fresh when it arrived; a session must last until now.
-func (e signedRead) reader(chain policy.Chain, arrived, now statement.Time) (statement.Person, error) {
+func (e signedRead) reader(state *fsm.State, arrived, now statement.Time) (statement.Person, error) {
+	if err := state.CheckNotBlocked(cmp.Or(e.session, &e.read).Signers[0].Key); err != nil {
+		return "", err
+	}
+	chain := state.Chain()
 	if err := checkFresh(chain, e.read, arrived); err != nil {
 		return "", err
 	}

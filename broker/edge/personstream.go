@@ -28,7 +28,7 @@ type personReader struct {
 func (p *personReader) name() string { return "person " + string(p.read.body.Person) }
 
 func (p *personReader) checkAccess(state *fsm.State) error {
-	person, err := p.read.reader(state.Chain(), p.opened, p.now())
+	person, err := p.read.reader(state, p.opened, p.now())
 	if err != nil {
 		return err
 	}
@@ -168,6 +168,10 @@ func subjectOf(event broker.Event) (statement.Person, broker.Stem) {
 		return e.Person, ""
 	case *broker.FactorEnrolled:
 		return e.Person, ""
+	case *broker.KeysBlocked:
+		return e.Of, ""
+	case *broker.KeysUnblocked:
+		return e.Of, ""
 	case *broker.FactorReset:
 		return e.Of, ""
 	case *broker.StatementRefused:

@@ -33,7 +33,7 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 		var body any
 		err = s.view(r.Context(), func(state *fsm.State) error {
 			now := s.now()
-			person, err := shown.reader(state.Chain(), now, now)
+			person, err := shown.reader(state, now, now)
 			if err == nil {
 				body, err = answer(personRead{state, state.Chain().Current(), now, person, r})
 			}
@@ -144,6 +144,12 @@ func whoami(a personRead) (any, error) {
 		}
 	}
 	return who, nil
+}
+
+func blockedKeys(a personRead) (any, error) {
+	return api.BlockedKeys{Keys: slices.DeleteFunc(a.state.BlockedKeys(), func(b broker.BlockedKey) bool {
+		return b.Of != a.person && !a.seesAllHosts()
+	})}, nil
 }
 
 func roles(a personRead) (any, error) {

@@ -57,7 +57,7 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	}
 	return s.view(r.Context(), func(state *fsm.State) error {
 		now := s.now()
-		person, err := evidence.reader(state.Chain(), now, now)
+		person, err := evidence.reader(state, now, now)
 		if doc := state.Chain().Current(); err == nil && !doc.Auditor(person) && !doc.Operator(person) {
 			err = broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", person)
 		}

@@ -141,6 +141,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteInbox:       s.requests(inbox),
 		api.RouteReviews:     s.read(reviews),
 		api.RouteEntries:     s.entries,
+		api.RouteBlockedKeys: s.read(blockedKeys),
 		api.RouteRenewals:    s.read(renewals),
 		api.RouteHosts:       s.read(s.hosts),
 		api.RouteHostReports: s.hostReports,

@@ -24,7 +24,7 @@ const (
 
 // alarmKinds are the kinds of event that may cause an alarm.
 var alarmKinds = []broker.EventKind{"GrantOpened", "HostReported", "StatementRefused", "FactorEnrolled", "FactorReset",
-	"HostRemoved", "PolicyAnnounced"}
+	"HostRemoved", "PolicyAnnounced", "KeysBlocked", "KeysUnblocked"}
 
 // Alarm writes a line to this broker's journal for everything that somebody should look at: a grant that nobody
 // approved, codes that are locked, a second factor that is new or was reset, a review that nobody does, and on hosts:
@@ -144,6 +144,10 @@ func (a *Alarm) handle(leaf []byte) error {
 			string(e.Person)+": pim-ssh totp reset "+string(e.Person)+" --why TEXT")
 	case *broker.FactorReset:
 		a.Log.Warn("ALARM: a second factor was taken away", "person", e.Of, "by", e.Person, "at", at)
+	case *broker.KeysBlocked:
+		a.Log.Warn("ALARM: keys were blocked", "person", e.Of, "by", e.Person, "at", at, "hint", "pim-ssh key list")
+	case *broker.KeysUnblocked:
+		a.Log.Warn("ALARM: a block of keys was lifted", "person", e.Of, "by", e.Person, "at", at)
 	case *broker.PolicyAnnounced:
 		a.Log.Warn("ALARM: custodians signed a policy revision in place of the stewards", "revision", e.Revision,
 			"at", at, "from", e.From,
@@ -153,6 +157,9 @@ func (a *Alarm) handle(leaf []byte) error {
 	case *broker.HostRemoved:
 		delete(a.enforcing, e.Host) // another machine may get that name
 	case *broker.StatementRefused:
+		if e.Why.Code == "key-blocked" {
+			a.Log.Warn("ALARM: a blocked key was used", "why", e.Why.String(), "statement", e.Statement, "at", at)
+		}
 		return a.lockout(e)
 	}
 	return nil

@@ -31,6 +31,7 @@ const (
 	ReviewGrant      CommandKind = "ReviewGrant"
 	AskRenewal       CommandKind = "AskRenewal"
 	RemoveHost       CommandKind = "RemoveHost"
+	BlockKeys        CommandKind = "BlockKeys"
 	Tick             CommandKind = "Tick"
 )
 
@@ -113,6 +114,8 @@ func commandKind(b statement.Body) (CommandKind, error) {
 		return AskRenewal, nil
 	case statement.Removal:
 		return RemoveHost, nil
+	case statement.Block:
+		return BlockKeys, nil
 	default:
 		return "", broker.Refuse(broker.Invalid, "statement-not-filed", b.Header().Kind)
 	}

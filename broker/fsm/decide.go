@@ -54,7 +54,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	var err error
 	switch c.Kind {
 	case FileRequest, FileDecision, EndAccess, IssueCertificate, EnrolHost, ReportHost, ChangeFactor, ReviewGrant,
-		AskRenewal, RemoveHost:
+		AskRenewal, RemoveHost, BlockKeys:
 		out, err = t.decideStatement(c)
 	case ChangeCluster, RaiseRules:
 		out, err = t.decideCluster(c)
@@ -169,6 +169,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := broker.CheckHead(t.chain, o.Body.Header()); err != nil {
 		return err
 	}
+	if err := t.state.checkSignerNotBlocked(o); err != nil {
+		return err
+	}
 	if err := t.checkPolicyInForce(o.Body); err != nil {
 		return err
 	}
@@ -198,16 +201,21 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		return t.askRenewal(body, p)
 	case statement.Removal:
 		return t.removeHost(body, p)
+	case statement.Block:
+		if body.Lift {
+			return t.unblockKeys(body, p)
+		}
+		return t.blockKeys(body, p)
 	default:
 		return broker.Refuse(broker.Invalid, "statement-not-filed", body.Header().Kind)
 	}
 }
 
 // checkPolicyInForce refuses what could lead to access while the policy is expired or forked. Ends, denials, removals,
-// reports, reviews and changes of the cluster always pass.
+// blocks, reports, reviews and changes of the cluster always pass.
 func (t *transition) checkPolicyInForce(b statement.Body) error {
 	switch b.(type) {
-	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal:
+	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block:
 		return nil
 	}
 	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {

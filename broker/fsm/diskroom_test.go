@@ -33,6 +33,7 @@ func TestOnlyEndsOfAccessNeedLittleDiskRoom(t *testing.T) {
 		"a removed broker":     {Command{Kind: ChangeCluster}, RoomLeast},
 		"a restore":            {Command{Kind: BeginEpoch}, RoomLeast},
 		"a removed host":       {dep.command(dep.signRemoval("dave", "db1")), RoomLeast},
+		"a blocked key":        {Command{Kind: BlockKeys}, RoomLeast},
 		"a review":             {dep.command(dep.signReview("carol", p)), RoomLeast},
 		"a second factor":      {dep.command(dep.signFactor("alice", "123456", "")), RoomPlenty},
 		"a renewal":            {dep.command(dep.signRenewal("alice", "root", startTime.Add(3600))), RoomPlenty},

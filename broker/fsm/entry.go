@@ -47,6 +47,8 @@ func needsRules5(b statement.Body) bool {
 		return b.What.Entry()
 	case statement.Review:
 		return !b.Entry.IsZero()
+	case statement.Block:
+		return true
 	default:
 		return false
 	}

@@ -76,6 +76,10 @@ func (s *State) apply(e broker.Event) {
 		s.raiseRules(e.Rules)
 	case *broker.EpochBegun:
 		s.beginEpoch(e)
+	case *broker.KeysBlocked:
+		s.applyBlock(e.Proof)
+	case *broker.KeysUnblocked:
+		s.applyBlock(e.Proof)
 	case *broker.StatementRefused:
 		s.recordRefusedCode(e)
 	default:

@@ -25,6 +25,7 @@ func everyEvent(t *testing.T) *deployment {
 	addEveryEvent(t, dep)
 	addEntries(t, dep)
 	addAnnouncedRevision(t, dep)
+	addBlocks(dep)
 	return dep
 }
 

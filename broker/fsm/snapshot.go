@@ -37,8 +37,9 @@ type snapshot struct {
 	Former   []*RemovedHost    `json:"former,omitempty"`
 	Asks     []Ask             `json:"asks,omitempty"`
 
-	Announced *Announced     `json:"announced,omitzero"`
-	Entries   []broker.Entry `json:"entries,omitempty"`
+	Announced *Announced          `json:"announced,omitzero"`
+	Entries   []broker.Entry      `json:"entries,omitempty"`
+	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 }
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. It takes a few milliseconds
@@ -71,6 +72,9 @@ func (s *State) Digest() statement.Hash {
 	}
 	if s.announced != nil {
 		parts = append(parts, s.announced)
+	}
+	if len(s.blocked) > 0 {
+		parts = append(parts, s.BlockedKeys())
 	}
 	return hashOf(parts)
 }
@@ -110,7 +114,8 @@ func hashOf(value any) statement.Hash {
 func EncodeState(s *State) ([]byte, error) {
 	form := snapshot{V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted,
 		Forked: s.forked, Cluster: s.cluster, Reviews: s.Reviews(), Renewals: s.Renewals(),
-		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries()}
+		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries(),
+		Blocked: s.BlockedKeys()}
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
@@ -209,6 +214,9 @@ func (form snapshot) state() (*State, error) {
 	}
 	for _, e := range form.Entries {
 		s.putEntry(e)
+	}
+	for _, b := range form.Blocked {
+		s.blocked[b.Key] = b
 	}
 	return s, nil
 }

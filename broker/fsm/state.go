@@ -34,6 +34,7 @@ type State struct {
 
 	announced *Announced               // nil: none
 	entries   map[statement.Hash]entry // by the report
+	blocked   map[statement.Key]broker.BlockedKey
 
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
@@ -74,6 +75,7 @@ func NewState() *State {
 		removedHosts: map[statement.Key]*RemovedHost{},
 		asks:         map[statement.AskCode]Ask{},
 		entries:      map[statement.Hash]entry{},
+		blocked:      map[statement.Key]broker.BlockedKey{},
 		open:         map[broker.Stem]statement.Time{},
 		openBy:       map[statement.Person]int{},
 		pending:      map[requestKey]broker.Stem{},

@@ -90,6 +90,8 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 		return decodeAs[Renewal](payload)
 	case KindRemoval:
 		return decodeAs[Removal](payload)
+	case KindBlock:
+		return decodeAs[Block](payload)
 	case KindPolicy:
 		return nil, errors.New("policy: has its own chain; it is no statement to open here")
 	default:

@@ -27,6 +27,7 @@ const (
 	KindReview      Kind = "review"
 	KindRenewal     Kind = "renewal"
 	KindRemoval     Kind = "removal"
+	KindBlock       Kind = "block"
 )
 
 // PolicyRef is the newest policy revision the signer had verified when signing.
@@ -50,7 +51,7 @@ type Head struct {
 }
 
 // Body is the content of one statement: Request, Decision, Certificate, End, Session, Read, HostToken, Enrolment,
-// Report, Cluster, Restore, Factor, Review, Renewal or Removal.
+// Report, Cluster, Restore, Factor, Review, Renewal, Removal or Block.
 type Body interface {
 	// Header returns the common head.
 	Header() Head

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/keyblock"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/sudo"
@@ -56,7 +57,7 @@ func commands(env *cli.Env) *cobra.Command {
 			denyCommand(env),
 			revokeCommand(env), reviewCommand(env)}},
 		{"operators", "For operators:", []*cobra.Command{hosts.Command(env), cluster.Command(env),
-			breakglass.Command(env)}},
+			breakglass.Command(env), keyblock.Command(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env)}},
 		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},

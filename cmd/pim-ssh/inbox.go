@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/keyblock"
 )
 
 func inboxCommand(env *cli.Env) *cobra.Command {
@@ -29,6 +30,7 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			keyblock.WarnStewards(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
 			}

@@ -47,6 +47,10 @@ func describe(event broker.Event) description {
 	case *broker.HostRemoved:
 		return description{string(e.Person), "", fmt.Sprintf("removes host %s: %s", e.Host,
 			reasonIn(e.Proof, func(r statement.Removal) string { return r.Why }))}
+	case *broker.KeysBlocked:
+		return description{string(e.Person), "", "blocks " + reasonIn(e.Proof, blockText)}
+	case *broker.KeysUnblocked:
+		return description{string(e.Person), "", "unblocks " + reasonIn(e.Proof, blockText)}
 	case *broker.HostReported:
 		return describeReport(e)
 	case *broker.BrokerAdded, *broker.BrokerRemoved, *broker.RulesRaised, *broker.EpochBegun:
@@ -57,6 +61,10 @@ func describe(event broker.Event) description {
 	default:
 		return describeGrant(event)
 	}
+}
+
+func blockText(b statement.Block) string {
+	return fmt.Sprintf("%s of %s: %s", strings.Join(cli.Fingerprints(b.Keys), ", "), b.Of, b.Why)
 }
 
 func describeCluster(event broker.Event) description {

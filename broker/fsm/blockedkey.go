@@ -1,0 +1,111 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// BlockedKeys returns the blocked keys, the oldest first. A key stays blocked after it has left the policy, so that an
+// old copy of policy.yaml does not bring it back.
+func (s *State) BlockedKeys() []broker.BlockedKey {
+	return slices.SortedFunc(maps.Values(s.blocked), func(a, b broker.BlockedKey) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Key, b.Key))
+	})
+}
+
+// CheckNotBlocked refuses a blocked key. Signatures on policies are never checked with it: one operator could then lock
+// the stewards out.
+func (s *State) CheckNotBlocked(key statement.Key) error {
+	if b, blocked := s.blocked[key]; blocked {
+		return broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.By)
+	}
+	return nil
+}
+
+// checkSignerNotBlocked refuses what a blocked key signed. For an enrolment that is the operator's token.
+func (s *State) checkSignerNotBlocked(o statement.Opened) error {
+	if enrolment, is := o.Body.(statement.Enrolment); is {
+		return s.CheckNotBlocked(signerOf(enrolment.Token))
+	}
+	return s.CheckNotBlocked(o.Signers[0].Key)
+}
+
+// signerOf returns the key of a proof that Decide has verified before.
+func signerOf(p statement.Proof) statement.Key {
+	o, err := statement.Open(p)
+	if err != nil {
+		return ""
+	}
+	return o.Signers[0].Key
+}
+
+// blockKeys lets operators and stewards block anybody's keys, and everybody their own.
+func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
+	doc := t.chain.Current()
+	if b.Person != b.Of && !doc.Operator(b.Person) && !doc.Steward(b.Person) {
+		return broker.Refuse(broker.Denied, "block-not-operator", b.Person)
+	}
+	for _, key := range b.Keys {
+		if !doc.HoldsKey(b.Of, key) {
+			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
+		}
+	}
+	t.addEvent(&broker.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
+	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
+		t.endIfSigned(t.state.requests[stem], b)
+	}
+	return nil
+}
+
+// endIfSigned ends a request or grant that one of the keys asked for, approved, or named a key for.
+func (t *transition) endIfSigned(r *Request, b statement.Block) {
+	var signed []statement.Proof
+	if r.Body.Person == b.Of {
+		signed = append(slices.Clone(r.Dossier.Certificates), r.Dossier.Request)
+	}
+	for i, approval := range r.approvals {
+		if approval.Person == b.Of {
+			signed = append(signed, r.Dossier.Decisions[i])
+		}
+	}
+	at := slices.IndexFunc(signed, func(p statement.Proof) bool { return slices.Contains(b.Keys, signerOf(p)) })
+	if at < 0 {
+		return
+	}
+	why := t.reasonFor(broker.Refuse(broker.Denied, "key-blocked", signerOf(signed[at]).Fingerprint(), b.Of, b.Person))
+	switch {
+	case r.live(t.now):
+		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
+	case r.StateAt(t.now) == broker.StatePending:
+		t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
+	}
+}
+
+// unblockKeys lets a steward lift the block of somebody else's keys. What the block ended stays ended.
+func (t *transition) unblockKeys(b statement.Block, p statement.Proof) error {
+	if b.Person == b.Of || !t.chain.Current().Steward(b.Person) {
+		return broker.Refuse(broker.Denied, "block-not-steward", b.Person)
+	}
+	for _, key := range b.Keys {
+		if t.state.blocked[key].Of != b.Of {
+			return broker.Refuse(broker.Missing, "block-missing", key.Fingerprint())
+		}
+	}
+	t.addEvent(&broker.KeysUnblocked{Person: b.Person, Of: b.Of, Proof: p})
+	return nil
+}
+
+func (s *State) applyBlock(p statement.Proof) {
+	b := bodyOf[statement.Block](p)
+	for _, key := range b.Keys {
+		if b.Lift {
+			delete(s.blocked, key)
+			continue
+		}
+		s.blocked[key] = broker.BlockedKey{Key: key, Of: b.Of, By: b.Person, At: s.now, Why: b.Why}
+	}
+}

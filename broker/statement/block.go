@@ -1,0 +1,30 @@
+package statement
+
+import (
+	"errors"
+	"strings"
+)
+
+// Block says that keys of a person may be in the wrong hands, so that brokers refuse them. With Lift it takes that
+// back.
+type Block struct {
+	Head `json:",embed"`
+	Of   Person `json:"of"`
+	Keys []Key  `json:"keys"` // sorted, unique
+	Lift bool   `json:"lift,omitzero"`
+	Why  string `json:"why"` // 1–1000 bytes of UTF-8
+}
+
+const maxBlockedKeys = 256
+
+func (b Block) check() error {
+	if strings.Trim(b.Why, " ") == "" {
+		return errors.New("why: none given: say it with --why")
+	}
+	return firstError(
+		b.Head.check(KindBlock, byPerson),
+		checkParses("of", b.Of, ParsePerson),
+		checkSorted("keys", b.Keys, 1, maxBlockedKeys, ParseKey),
+		inField("why", CheckText(b.Why, MaxReason)),
+	)
+}
