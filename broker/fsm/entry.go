@@ -44,7 +44,8 @@ func (s *State) Entries() []broker.Entry {
 func needsRules5(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Report:
-		return b.What.Entry()
+		unknown := func(a statement.Account) bool { return a != "" && !a.IsPlain() }
+		return b.What.Entry() || unknown(b.Account) || b.Asked != nil && unknown(b.Asked.As)
 	case statement.Review:
 		return !b.Entry.IsZero()
 	case statement.Block:

@@ -118,11 +118,11 @@ func (c *checker) checkPeople() {
 		}
 		c.checkKeys(path, entry.Keys, string(person), owners)
 		c.checkOwnAccount(path, entry.Account, grantOnly)
-		if other, taken := accounts[entry.Account]; taken {
+		if other, taken := accounts[entry.Account.Folded()]; taken {
 			c.report(below(path, "account"), "%s is already the account of %s: every person needs their own",
 				entry.Account, other)
 		}
-		accounts[entry.Account] = person
+		accounts[entry.Account.Folded()] = person
 	}
 }
 
@@ -146,26 +146,32 @@ func (c *checker) checkKeys(path []string, keys []statement.Key, person string, 
 func (c *checker) checkOwnAccount(path []string, account statement.Account,
 	grantOnly map[statement.Account]statement.RoleName) {
 	path = below(path, "account")
-	if _, err := statement.ParseAccount(string(account)); err != nil {
-		c.report(path, "%v", err)
-	}
-	if why, is := reserved[account]; is {
+	c.checkAccountName(path, account)
+	if why, is := reserved[account.Folded()]; is {
 		c.report(path, "%s is %s, so it cannot be a person's own account", account, why)
 		return
 	}
-	if role, is := grantOnly[account]; is {
+	if role, is := grantOnly[account.Folded()]; is {
 		c.report(path, "%s is given by role %s, so it cannot be a person's own account", account, role)
 	}
 }
 
-// accountsOfRoles maps each account that a role gives, on any host, to the first such role.
+func (c *checker) checkAccountName(path []string, account statement.Account) {
+	if _, err := statement.ParseAccount(string(account)); err != nil {
+		c.report(path, "%v", err)
+	} else if c.doc.V < 4 && !account.IsPlain() {
+		c.report(path, "account %s needs a document of version 4, not %d", account, c.doc.V)
+	}
+}
+
+// accountsOfRoles maps each account that a role gives, on any host and in lower case, to the first such role.
 func (d *Document) accountsOfRoles() map[statement.Account]statement.RoleName {
 	grantOnly := map[statement.Account]statement.RoleName{}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(d.Roles))) {
 		accounts := map[statement.Account]bool{}
 		d.Roles[name].addAccounts(accounts)
 		for account := range accounts {
-			grantOnly[account] = name
+			grantOnly[account.Folded()] = name
 		}
 	}
 	return grantOnly

@@ -134,10 +134,8 @@ func (c *checker) checkSelector(path []string, s Selector) {
 func (c *checker) checkGivenAccounts(path []string, accounts []statement.Account) {
 	checkSet(c, path, accounts)
 	for _, account := range accounts {
-		if _, err := statement.ParseAccount(string(account)); err != nil {
-			c.report(below(path, string(account)), "%v", err)
-		}
-		if why, is := reserved[account]; is && account != "root" {
+		c.checkAccountName(below(path, string(account)), account)
+		if why, is := reserved[account.Folded()]; is && account != "root" {
 			c.report(below(path, string(account)), "%s is %s, and no role gives it", account, why)
 		}
 	}

@@ -177,7 +177,7 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
 // so that brokers and hosts of older builds can read them as long as possible.
 func (d *Document) MinVersion() int {
-	if d.Console != ConsoleOpens || d.Breakglass != nil {
+	if d.Console != ConsoleOpens || d.Breakglass != nil || !d.hasPlainAccounts() {
 		return 4
 	}
 	oldest := OldestVersion
@@ -190,4 +190,18 @@ func (d *Document) MinVersion() int {
 		}
 	}
 	return oldest
+}
+
+func (d *Document) hasPlainAccounts() bool {
+	accounts := make([]statement.Account, 0, len(d.People))
+	for _, person := range d.People {
+		accounts = append(accounts, person.Account)
+	}
+	for _, role := range d.Roles {
+		accounts = append(accounts, role.Accounts...)
+		for _, rule := range role.Sudo {
+			accounts = append(accounts, rule.As)
+		}
+	}
+	return !slices.ContainsFunc(accounts, func(a statement.Account) bool { return !a.IsPlain() })
 }

@@ -40,7 +40,7 @@ func RootEquivalents() []UnixGroup { return slices.Sorted(maps.Keys(rootEquivale
 
 // ParseUnixGroup reads the name of a host's group.
 func ParseUnixGroup(s string) (UnixGroup, error) {
-	if _, err := statement.ParseAccount(s); err != nil {
+	if !statement.Account(s).IsPlain() {
 		return "", fmt.Errorf("group %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
 	}
 	return UnixGroup(s), nil

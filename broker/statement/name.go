@@ -8,9 +8,6 @@ import (
 // Person is a human in the policy: ^[a-z_][a-z0-9_-]{0,30}$.
 type Person string
 
-// Account is a Unix login name on a host: ^[a-z_][a-z0-9_-]{0,30}$.
-type Account string
-
 // HostName is a host's own name in the deployment: lower-case DNS labels, at most 253 bytes, never an address.
 type HostName string
 
@@ -35,14 +32,6 @@ func ParsePerson(s string) (Person, error) {
 		return "", fmt.Errorf("person %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
 	}
 	return Person(s), nil
-}
-
-// ParseAccount reads a Unix login name.
-func ParseAccount(s string) (Account, error) {
-	if !matches(s, lower+"_", lower+digits+"_-", 31) {
-		return "", fmt.Errorf("account %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
-	}
-	return Account(s), nil
 }
 
 // ParseRoleName reads the name of a role.

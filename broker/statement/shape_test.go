@@ -160,7 +160,7 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		"a report with lines in its why": {edit(bodyOfType[rep](t), func(r *rep) { r.Why = "a\nb" }), "why"},
 		"a report of an odd session":     {edit(bodyOfType[rep](t), func(r *rep) { r.Session = "c1;id" }), "session"},
 		"a report of an odd grant":       {edit(bodyOfType[rep](t), func(r *rep) { r.Grant = "g-x" }), "grant"},
-		"a report of an odd account":     {edit(bodyOfType[rep](t), func(r *rep) { r.Account = "Root" }), "account"},
+		"a report of an odd account":     {edit(bodyOfType[rep](t), func(r *rep) { r.Account = "%adm" }), "account"},
 		"a cluster changed by a host": {edit(bodyOfType[clu](t), func(c *clu) {
 			c.Head = hostHead(statement.KindCluster)
 		}), "want a person"},
@@ -286,7 +286,7 @@ func TestInvalidNamesAreRefused(t *testing.T) {
 			[]string{"", "Alice", "2bob", "-x", "a.b", "a b", "a\n", "a\x00", "é", "a%", "a#b", "root+", "a/b",
 				long[:32]}},
 		{account, []string{"postgres", "_apt", "www-data"},
-			[]string{"", "0", "1000", "Root", "a.b", "a#", "a%", "a+", "a\\", "a:", "a,b", "ALL"}},
+			[]string{"", "0", "1000", "a#", "a%", "a+", "a\\", "a:", "a,b", "ALL"}},
 		{host, []string{"db1", "a", "1a", "db1.example.org", "10.example", long + "." + long},
 			[]string{"", ".", "a.", ".a", "a..b", "-a", "a-", "DB1", "a_b", "*", "@tier=db", "10.0.0.1", "7", "a b",
 				"a\n", "ａ", long + "a", strings.Repeat("a.", 127)}},

@@ -330,7 +330,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 		return c.Term.JSON(newGrantJSON(r, now))
 	}
 	for _, line := range loginCommands(*r.Grant) {
-		c.Term.Result("%s", line)
+		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
 	switch {
 	case ssh.IsSetUp(c.Env):
@@ -352,7 +352,7 @@ func loginCommands(g broker.Grant) []string {
 	}
 	for _, host := range g.Hosts {
 		for _, account := range accounts {
-			out = append(out, fmt.Sprintf("ssh %s@%s", account, host))
+			out = append(out, "ssh "+cli.ShellWord(string(account)+"@"+string(host)))
 		}
 	}
 	return out

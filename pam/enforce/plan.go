@@ -102,7 +102,7 @@ func (p Plan) Sudoers() string {
 	b.WriteString("ALL, !\\#0 ALL=(ALL:ALL) !ALL\n")
 	for _, e := range p.Exempt {
 		for _, c := range e.Commands {
-			b.WriteString(string(e.Account) + " ALL=(" + string(e.As) + ") NOPASSWD: " + c.Sudoers() + "\n")
+			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
 		}
 	}
 	b.WriteString("@includedir /run/pim-ssh/sudoers.d\n")
@@ -213,7 +213,11 @@ func joinAccounts(accounts []statement.Account) string {
 	for _, a := range accounts {
 		out = append(out, string(a))
 	}
-	return strings.Join(out, ",")
+	list := strings.Join(out, ",")
+	if strings.Contains(list, "'") { // newer versions of sshd read it as a quote
+		return `"` + list + `"`
+	}
+	return list
 }
 
 func sorted(set map[statement.Account]bool) []statement.Account {

@@ -19,7 +19,7 @@ enum {
 	PIM_PREFIX = 4,           /* size of the length prefix */
 	PIM_DEADLINE_MS = 800,    /* to connect, ask and read the answer; sshd delays a refusal to up to twice its time */
 	PIM_SUDO_MS = 1600,       /* the same for sudo, which adds no delay: a restarting agent can still answer */
-	PIM_MAX_NAME = 32         /* length of an account's name */
+	PIM_MAX_NAME = 128        /* length of an account's name */
 };
 
 /* A question. Fields are NUL-terminated; a NULL field is empty. */

@@ -119,6 +119,9 @@ func (r *Reporter) Refused(service string, account statement.Account, grant brok
 	}
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: r.clock.Now(),
 		Why: why}
+	if account != "" && !account.IsPlain() { // no policy need have the name, so brokers may be too old to read it
+		report.Account, report.Why = "", string(account)+": "+why
+	}
 	if grant != "" {
 		report.Grant = string(grant.Grant())
 	}

@@ -142,5 +142,5 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 
 // logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
 func logDefaults(account statement.Account, path string) string {
-	return fmt.Sprintf("Defaults:%s log_format=json, logfile=%s, log_allowed, log_denied\n", account, path)
+	return fmt.Sprintf("Defaults:%s log_format=json, logfile=%s, log_allowed, log_denied\n", account.Sudoers(), path)
 }

@@ -54,7 +54,8 @@ func render(stem broker.Stem, rules []Rule) ([]byte, error) {
 		if err := r.check(); err != nil {
 			return nil, err
 		}
-		fmt.Fprintf(&b, "%s ALL=(%s) NOTAFTER=%s NOPASSWD: %s\n", r.Account, r.As, r.NotAfter, r.Command.Sudoers())
+		fmt.Fprintf(&b, "%s ALL=(%s) NOTAFTER=%s NOPASSWD: %s\n", r.Account.Sudoers(), r.As.Sudoers(), r.NotAfter,
+			r.Command.Sudoers())
 	}
 	return b.Bytes(), nil
 }

@@ -1,6 +1,7 @@
 package sudoers
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,6 +54,16 @@ func TestSudoReadsRulesAsMeant(t *testing.T) {
 			t.Fatalf("%v\n%s", err, text)
 		}
 	})
+}
+
+func TestSudoReadsAccountsOfDirectories(t *testing.T) {
+	for _, account := range []statement.Account{"ALICE", "NOPASSWD", `CORP\xab`, "o'brien@corp.example", "josé", "1.2.3.4"} {
+		want := []Rule{{account, account, "20301231235959Z", "ALL"}}
+		text, err := render("", want)
+		if err = errors.Join(err, tools.verify(t.Context(), text, want)); err != nil {
+			t.Errorf("%v\n%s", err, text)
+		}
+	}
 }
 
 // The comparison gives the protection: it refuses every text with another meaning, even if sudo can parse it.

@@ -69,7 +69,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	r.eachEntry(n, "people", func(e entry) {
 		person, err := statement.ParsePerson(e.key)
 		if err != nil {
-			r.report(e.at, "%v", err)
+			r.report(e.at, "%v; a login that is spelled otherwise goes into account", err)
 			return
 		}
 		one := policy.PersonEntry{Account: statement.Account(person)}

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:4:3: person "bob@example.org": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -
+# want: policy.yaml:4:3: person "bob@example.org": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -; a login that is spelled otherwise goes into account

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:24:13: account "%root": want a lower-case letter or _, then at most 30 of a-z 0-9 _ -
+# want: policy.yaml:24:13: account "%root": want a login such as alice, Alice.Smith, alice@corp.example or CORP\alice, without spaces and of at most 128 bytes

@@ -1,0 +1,46 @@
+package statement
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+)
+
+// Account is a login name on a host, as passwd, LDAP, Active Directory or Entra spell it: alice, Alice.Smith,
+// alice@corp.example, CORP\alice.
+type Account string
+
+// MaxAccount is the longest account in bytes. pam/module/client.h has the same limit.
+const MaxAccount = 128
+
+// accountName has no character that sshd's patterns, lists or paths give a meaning. Its letters are the Latin ones, by
+// number: Unicode's classes change with Go's version, and all brokers must decide alike.
+var accountName = regexp.MustCompile(strings.ReplaceAll(`^([L][L.-]*\\)?[L][L.@'-]*$`, "L",
+	`\w\x{C0}-\x{D6}\x{D8}-\x{F6}\x{F8}-\x{17F}`))
+
+// ParseAccount reads a login name. It refuses a number, which tools take for a uid, and sudo's word ALL.
+func ParseAccount(s string) (Account, error) {
+	if strings.ContainsFunc(s, unicode.IsControl) {
+		return "", fmt.Errorf("account %.40q has a control character: in YAML, a backslash needs single quotes", s)
+	}
+	if !Account(s).IsPlain() && (len(s) > MaxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL") {
+		return "", fmt.Errorf(`account %.40q: want a login such as alice, Alice.Smith, alice@corp.example or CORP\alice, `+
+			"without spaces and of at most %d bytes", s, MaxAccount)
+	}
+	return Account(s), nil
+}
+
+// IsPlain reports whether the name needs quotes nowhere. Release 0.1.0 knows no other names.
+func (a Account) IsPlain() bool { return matches(string(a), lower+"_", lower+digits+"_-", 31) }
+
+// Sudoers returns the name as sudoers reads it. Without quotes a name in capitals would be an alias.
+func (a Account) Sudoers() string {
+	if a.IsPlain() {
+		return string(a)
+	}
+	return `"` + string(a) + `"`
+}
+
+// Folded returns the name in lower case. sudo and most directories take names that differ in case for the same.
+func (a Account) Folded() Account { return Account(strings.ToLower(string(a))) }

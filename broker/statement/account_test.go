@@ -1,0 +1,23 @@
+package statement_test
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+func TestAccountsOfDirectories(t *testing.T) {
+	for _, name := range []string{"alice.smith", "alice@corp.example", `CORP\alice`, "ALICE", "o'brien@corp.example",
+		"josé", "4711a", strings.Repeat("a", statement.MaxAccount)} {
+		if account, err := statement.ParseAccount(name); err != nil || account.IsPlain() {
+			t.Errorf("%s: %v, plain: %v", name, err, account.IsPlain())
+		}
+	}
+	for _, name := range []string{"", "ALL", "0", "#0", "%sudo", "+group", "-l", "..", "a/b", "a b", "a,b", "a*", "!a",
+		`a"`, `a\`, `a\\b`, `a\'b`, "a:b", "a$b", "a\n", "r\u043eot", "a\xff", strings.Repeat("a", statement.MaxAccount+1)} {
+		if _, err := statement.ParseAccount(name); err == nil {
+			t.Errorf("%q is taken", name)
+		}
+	}
+}
