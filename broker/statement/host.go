@@ -17,7 +17,7 @@ func (t HostToken) check() error {
 		t.Head.check(KindHostToken, byPerson),
 		checkParses("name", t.Name, ParseHostName),
 		CheckLabels(t.Labels),
-		checkSorted("addresses", t.Addresses, 1, maxAddresses, parseAddress),
+		checkSorted("addresses", t.Addresses, 1, maxAddresses, ParseAddress),
 		checkIdentity("key", t.Key),
 		checkBetween("expires", t.Expires, t.Created+1, t.Created.Add(MaxLifetime)),
 	)
@@ -97,8 +97,8 @@ func CheckLabels(labels map[string]string) error {
 
 const labelValue = lower + "ABCDEFGHIJKLMNOPQRSTUVWXYZ" + digits + "._-"
 
-// parseAddress accepts addresses that ssh clients can dial: names, IPv4, IPv6 and [host]:port, in lower case.
-func parseAddress(s string) (string, error) {
+// ParseAddress accepts addresses that ssh clients can dial: names, IPv4, IPv6 and [host]:port, in lower case.
+func ParseAddress(s string) (string, error) {
 	if !matches(s, lower+digits+":[", lower+digits+".:-]", 253) {
 		return "", fmt.Errorf("%.80q: want a lower-case name, an address or [host]:port", s)
 	}

@@ -75,6 +75,7 @@ func listInbox(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
+	c.LearnHosts(ctx)
 	var rows [][]string
 	for _, item := range items {
 		if c.JSON() {

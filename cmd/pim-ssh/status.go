@@ -52,6 +52,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		return err
 	}
+	c.LearnHosts(ctx)
 	now := c.Clock()
 	var own []client.Request
 	for _, r := range verifiedRequests(c, views) {

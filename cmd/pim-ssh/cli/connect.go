@@ -131,3 +131,8 @@ func (c *Connection) Oversees() bool {
 	return doc.Operator(c.Person()) || slices.Contains(doc.Auditors, c.Person()) ||
 		slices.Contains(doc.Stewards.People, c.Person())
 }
+
+// LearnHosts updates the hosts and keys that ssh is told of.
+func (c *Connection) LearnHosts(ctx context.Context) {
+	_, _ = c.Hosts(ctx) // the caller has its own reads, which report a broker's or a key's fault
+}

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -35,20 +36,30 @@ type tokenFile struct {
 // tokenFlags are those of host token, and its argument.
 type tokenFlags struct {
 	name, expires, file string
+	from                string
 	labels, addresses   []string
 }
 
 func tokenCommand(env *cli.Env) *cobra.Command {
 	var flags tokenFlags
 	cmd := &cobra.Command{
-		Use:   "token NAME",
+		Use:   "token NAME | --from FILE",
 		Short: "make the file with which one machine enrols under NAME",
 		Long: "Signs, with your own key, that a machine may enrol as NAME with these labels and addresses, and\n" +
 			"writes the token to a file that only you can read. Move it to the machine and run there: pim-hostd\n" +
 			"enrol FILE",
-		Example: "  pim-ssh host token db1 --label tier=db --address db1 -o db1.token",
-		Args:    cli.OneArg("NAME", "pim-ssh host token db1 --label tier=db"),
+		Example: "  pim-ssh host token db1 --label tier=db --address db1 -o db1.token\n" +
+			"  pim-ssh host token --from hosts.txt -o tokens    # a line: db1 tier=db 10.0.0.5",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if flags.from != "" {
+				return cli.NoArgs("pim-ssh host token --from hosts.txt")(cmd, args)
+			}
+			return cli.OneArg("NAME", "pim-ssh host token db1 --label tier=db")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.from != "" {
+				return runTokens(cmd.Context(), env, flags)
+			}
 			flags.name = args[0]
 			return runToken(cmd.Context(), env, flags)
 		},
@@ -57,6 +68,8 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 	set.StringSliceVar(&flags.labels, "label", nil, "a label `k=v` that roles select hosts by; repeat it for more")
 	set.StringSliceVar(&flags.addresses, "address", nil,
 		"the `ADDRESS` that ssh dials: name, IP address or [host]:port; repeat it for more (default: NAME)")
+	set.StringVar(&flags.from, "from", "",
+		"a `FILE` with a line for each host: name, labels, addresses; -o is a directory")
 	set.StringVar(&flags.expires, "expires", "24h", "the `DURATION` that the machine has to enrol")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
 		"the file to write (default: NAME.token); json or text: how to print the result")
@@ -68,34 +81,46 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+	c, life, err := connectAsOperator(ctx, env, flags)
+	if err != nil {
+		return err
+	}
+	path := cmp.Or(flags.file, flags.name+".token")
+	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
+		return err
+	}
+	env.Term.Info("%s may enrol until %s; move the file there and run: pim-hostd enrol %s", body.Name,
+		cli.Time(env.Clock().Add(life), env.Clock()), filepath.Base(path))
+	return nil
+}
+
+func connectAsOperator(ctx context.Context, env *cli.Env,
+	flags tokenFlags) (*cli.Connection, statement.Seconds, error) {
 	life, err := cli.ParseDuration(flags.expires)
 	if err != nil {
-		return err
+		return nil, 0, err
 	}
 	c, err := env.Connect(ctx)
-	if err != nil {
-		return err
+	if err == nil && !c.Policy().Operator(c.Person()) {
+		err = cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are no operator")
 	}
-	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are no operator")
-	}
+	return c, life, err
+}
+
+// issueToken signs a token, writes it and prints where it is.
+func issueToken(ctx context.Context, c *cli.Connection, body statement.HostToken, life statement.Seconds,
+	path string) error {
 	file, err := signToken(ctx, c, body, life)
 	if err != nil {
 		return err
 	}
-	path := flags.file
-	if path == "" {
-		path = flags.name + ".token"
-	}
 	if err := writeTokenFile(path, file); err != nil {
 		return err
 	}
-	if env.JSON() {
-		return env.Term.JSON(map[string]any{"name": body.Name, "file": path, "expires": env.Clock().Add(life)})
+	if c.JSON() {
+		return c.Term.JSON(map[string]any{"name": body.Name, "file": path, "expires": c.Clock().Add(life)})
 	}
-	env.Term.Result("%s", path)
-	env.Term.Info("%s may enrol until %s; move the file there and run: pim-hostd enrol %s", body.Name,
-		cli.Time(env.Clock().Add(life), env.Clock()), filepath.Base(path))
+	c.Term.Result("%s", path)
 	return nil
 }
 
@@ -119,6 +144,11 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	addresses := slices.Compact(slices.Sorted(slices.Values(flags.addresses)))
 	if len(addresses) == 0 {
 		addresses = []string{string(name)}
+	}
+	for _, address := range addresses {
+		if _, err := statement.ParseAddress(address); err != nil {
+			return statement.HostToken{}, cli.Usage("--address db1.example.org", "%v", err)
+		}
 	}
 	return statement.HostToken{Name: name, Labels: labels, Addresses: addresses}, nil
 }

@@ -1,0 +1,108 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const (
+	maxHostList = 16 << 20
+	listHint    = "one host a line, such as: db1 tier=db 10.0.0.5"
+)
+
+// runTokens is host token --from. It skips hosts that are enrolled or have a token, so it can be typed again after an
+// interruption, or with a longer list.
+func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
+	bodies, err := readHostList(flags)
+	if err != nil {
+		return err
+	}
+	c, life, err := connectAsOperator(ctx, env, flags)
+	if err != nil {
+		return err
+	}
+	enrolled, err := c.Hosts(ctx)
+	if err != nil {
+		return err
+	}
+	dir := cmp.Or(flags.file, "tokens")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	written := 0
+	for _, body := range bodies {
+		path := filepath.Join(dir, string(body.Name)+".token")
+		if _, is := enrolled[body.Name]; is {
+			continue
+		}
+		if _, err := os.Lstat(path); err == nil {
+			env.Term.Info("%s is there already: remove it to get a new one", path)
+			continue
+		}
+		if err := cmp.Or(issueToken(ctx, c, body, life, path), context.Cause(ctx)); err != nil {
+			return err
+		}
+		written++
+	}
+	env.Term.Info("%s, valid until %s; hosts that are enrolled or have one: %d", cli.Count(written, "new token"),
+		cli.Time(env.Clock().Add(life), env.Clock()), len(bodies)-written)
+	return nil
+}
+
+// readHostList reads the whole list before anything is signed. The labels of --label go to every host.
+func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
+	if len(flags.addresses) > 0 {
+		return nil, cli.Usage(listHint, "with --from, each host's addresses are in the file")
+	}
+	data, err := cli.ReadFile(flags.from, maxHostList)
+	if err != nil {
+		return nil, cli.Invalid(listHint, "%v", err)
+	}
+	var bodies []statement.HostToken
+	lineOf := map[statement.HostName]int{}
+	for i, line := range strings.Split(strings.ReplaceAll(string(textfile.Decode(data)), "\r", "\n"), "\n") {
+		host := parseHostLine(line, flags.labels)
+		if host.name == "" {
+			continue
+		}
+		body, err := host.body()
+		if err != nil {
+			return nil, cli.Invalid(listHint, "%s:%d: %v", flags.from, i+1, err)
+		}
+		if first := lineOf[body.Name]; first != 0 {
+			return nil, cli.Invalid(listHint, "%s:%d: %s is in line %d already", flags.from, i+1, body.Name, first)
+		}
+		bodies, lineOf[body.Name] = append(bodies, body), i+1
+	}
+	if len(bodies) == 0 {
+		return nil, cli.Invalid(listHint, "%s names no host", flags.from)
+	}
+	return bodies, nil
+}
+
+// parseHostLine also takes the separators and quotes that a spreadsheet writes.
+func parseHostLine(line string, labels []string) tokenFlags {
+	line, _, _ = strings.Cut(line, "#")
+	host := tokenFlags{labels: slices.Clone(labels)}
+	separates := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"`, r) }
+	for i, word := range strings.FieldsFunc(line, separates) {
+		switch {
+		case i == 0:
+			host.name = strings.ToLower(word)
+		case strings.Contains(word, "="):
+			host.labels = append(host.labels, word)
+		default:
+			host.addresses = append(host.addresses, strings.ToLower(word))
+		}
+	}
+	return host
+}
