@@ -239,6 +239,13 @@ func (c *Client) BlockedKeys(ctx context.Context) ([]broker.BlockedKey, error) {
 	return answer.Keys, err
 }
 
+// Activity returns one page of what hosts reported of a grant. The first is the one after 0.
+func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) (Activity, error) {
+	var answer Activity
+	err := c.get(ctx, fmt.Sprintf("/v1/activity/%s?after=%d", id, after), &answer)
+	return answer, err
+}
+
 // Renewals returns the caller's open requests for a later end of an eligibility, or, to a steward, everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 	var answer Renewals

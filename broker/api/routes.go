@@ -63,6 +63,7 @@ const (
 	RouteReviews     RouteName = "reviews"
 	RouteEntries     RouteName = "entries"
 	RouteBlockedKeys RouteName = "blocked-keys"
+	RouteActivity    RouteName = "activity"
 	RouteRenewals    RouteName = "renewals"
 	RouteHosts       RouteName = "hosts"
 	RouteHostReports RouteName = "standing"
@@ -112,6 +113,8 @@ func Routes() []Route {
 			"grants that concern the caller; all=true also ended ones"},
 		{RouteGrant, http.MethodGet, "/v1/grants/{id}", nil, PersonConcerned, 0,
 			"one grant; for its holder with certificates"},
+		{RouteActivity, http.MethodGet, "/v1/activity/{id}", []string{"after"}, PersonConcerned, 0,
+			"what hosts reported of one grant, by its whole id: logins, commands, leftovers; those after an event"},
 		{RouteInbox, http.MethodGet, "/v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
 		{RouteReviews, http.MethodGet, "/v1/reviews", nil, PersonConcerned, 0,
 			"emergency grants that nobody has looked at and whose review the caller may close; all for auditors"},

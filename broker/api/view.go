@@ -167,6 +167,12 @@ type BlockedKeys struct {
 	Keys []broker.BlockedKey `json:"keys"`
 }
 
+// Activity answers GET /v1/activity/{id}.
+type Activity struct {
+	Reports []statement.Proof `json:"reports"`
+	After   uint64            `json:"after,omitzero"` // the record was read up to this event only: ask again with it
+}
+
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest
 // first.
 type Renewals struct {

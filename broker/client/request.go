@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,6 +23,7 @@ type Request struct {
 	Needs        []broker.Need    // approvals that are missing
 	Grant        *broker.Grant    // nil while it is none
 	Invalid      error            // why it cannot become a grant, apart from missing approvals
+	Under        *policy.Document // the revision in force, or for a grant that is over the last that allowed it
 	AwaitsBroker bool             // the signed statements make it a grant, and the broker waits for more
 
 	// What brokers alone say of the request, and of its grant where Grant or Wait returned it. Nobody else can check
@@ -36,7 +38,7 @@ type Request struct {
 type Decision struct {
 	statement.Decision
 	Signer statement.Signer
-	Counts bool // under the policy in force the person could decide this request at that time
+	Counts bool // by Request.Under the person could decide this request at that time
 }
 
 // ID returns the request's id.
@@ -61,34 +63,45 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 		if decision.Request != r.Hash {
 			return Request{}, fmt.Errorf("a decision of %s is on another request than %s", decision.Person, r.ID())
 		}
-		doc := c.Policy()
-		counts := doc.HoldsKey(decision.Person, signer.Key) && decision.Person != request.Person &&
-			doc.Decides(decision.Person, request.Role, decision.Created.Sub(request.Created))
-		r.Decisions = append(r.Decisions, Decision{decision, signer, counts})
+		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: signer})
 	}
 	slices.SortStableFunc(r.Decisions, func(a, b Decision) int { return int(a.Created - b.Created) })
-	r.prove(c.chain, c.Clock())
+	r.Under = r.prove(c.chain, c.Clock())
+	for i, d := range r.Decisions {
+		doc := r.Under
+		if d.Verdict == statement.Deny && !r.decidesUnder(doc, d) { // a denial stays one after its key is replaced
+			doc, _ = c.chain.At(d.Policy.Revision)
+		}
+		r.Decisions[i].Counts = r.decidesUnder(doc, d)
+	}
 	return r, nil
 }
 
-// prove computes the grant as a host does. It ignores Ended, which can only remove access. A grant that a newer policy
-// ended is shown under the newest revision that allowed it.
-func (r *Request) prove(chain policy.Chain, now statement.Time) {
+func (r Request) decidesUnder(doc *policy.Document, d Decision) bool {
+	return doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
+		doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
+}
+
+// prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
+// access. A grant that is over is shown under the newest revision that allowed it.
+func (r *Request) prove(chain policy.Chain, now statement.Time) *policy.Document {
 	open := r.Dossier
 	open.Ended = nil
-	grant, err := broker.Prove(chain, open)
-	for earlier := chain; err != nil && r.Dossier.Ended != nil && earlier.Ref().Revision > r.Policy.Revision; {
-		earlier = earlier.Until(earlier.Ref().Revision - 1)
-		grant, err = broker.Prove(earlier, open)
-	}
-	if err == nil {
-		grant.Ended = r.Dossier.Ended
-		r.Grant = &grant
-		return
+	var refused error
+	for revision := chain.Ref().Revision; revision >= r.Policy.Revision; revision-- {
+		then := chain.Until(revision)
+		grant, err := broker.Prove(then, open)
+		if err == nil && (refused == nil || r.Dossier.Ended != nil || grant.Until <= now) {
+			grant.Ended = r.Dossier.Ended
+			r.Grant = &grant
+			return then.Current()
+		}
+		refused = cmp.Or(refused, err)
 	}
 	if r.Needs = broker.Needs(chain, open, now); len(r.Needs) == 0 {
-		r.Invalid = err
+		r.Invalid = refused
 	}
+	return chain.Current()
 }
 
 // openStatement opens a proof as one kind of statement: of this deployment, under a policy of the chain, signed with a
@@ -129,7 +142,7 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 	}
 	r.View = view
 	if r.Grant != nil && r.Grant.Ended == nil && (view.State == api.Pending || view.State == api.Expired) {
-		r.AwaitsBroker, r.Grant, r.Needs = true, nil, view.Needs
+		r.AwaitsBroker, r.Grant, r.Needs, r.Under = true, nil, view.Needs, c.Policy()
 	}
 	return r, nil
 }
@@ -218,7 +231,8 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 				r.Extends)
 		}
 		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
-			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked", r.ID())
+			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked",
+				r.ID())
 		}
 		return broker.Refusef(broker.Expired, "", "%s expired unanswered", r.ID())
 	default:

@@ -217,6 +217,9 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteGrant:
 		grant, err := c.client.Grant(ctx, string(m.grant))
 		return map[int]string{0: "ok", 1: "certificate"}[len(grant.Certificates)], err
+	case api.RouteActivity:
+		_, err := c.client.Activity(ctx, m.grant, 0)
+		return "ok", err
 	case api.RouteInbox:
 		all, err := c.client.Inbox(ctx)
 		return okCount(len(all)), err

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
@@ -89,8 +90,13 @@ func TestReviewsAndRenewalsAreShownToWhoMayCloseThem(t *testing.T) {
 	if at < 0 || roles[at].EligibleUntil != ends || !roles[at].Emergency || roles[at].Approvals != 0 {
 		t.Errorf("erin's roles: %+v", roles)
 	}
-	s.mustSubmit(s.deployment.Sign(statement.Review{Head: s.deployment.Head(statement.KindReview, "carol"),
-		Grant: string(grant), Reason: "looked"}, "carol"))
+	review := s.deployment.Sign(statement.Review{Head: s.deployment.Head(statement.KindReview, "carol"),
+		Grant: string(grant), Reason: "looked"}, "carol")
+	if _, err := s.clientOf("carol").Submit(t.Context(), review); broker.KindOf(err) != broker.Conflict {
+		t.Errorf("the review of an open grant: %v", err)
+	}
+	s.mustSubmit(s.endOf("dave", grant, statement.Revoke))
+	s.mustSubmit(review)
 	if reviews, _ := see("frank"); reviews != 0 {
 		t.Error("a review that was done is still open")
 	}

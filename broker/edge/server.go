@@ -142,6 +142,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteReviews:     s.read(reviews),
 		api.RouteEntries:     s.entries,
 		api.RouteBlockedKeys: s.read(blockedKeys),
+		api.RouteActivity:    s.activity,
 		api.RouteRenewals:    s.read(renewals),
 		api.RouteHosts:       s.read(s.hosts),
 		api.RouteHostReports: s.hostReports,

@@ -81,7 +81,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	var before uint64
 	var checks *neededChecks
 	limiter, steward := &s.unknownKeys, false
-	if err := s.cluster.View(ctx, func(state *fsm.State) {
+	if err := s.view(ctx, func(state *fsm.State) error {
 		before = state.Index()
 		person, isPerson := state.Chain().Current().KeyOwner(key)
 		steward = isPerson && state.Chain().Current().Steward(person)
@@ -89,6 +89,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			limiter = &s.knownKeys
 		}
 		checks = s.checksFor(state, proof, body, key)
+		return checkReviewable(state, body, person, s.now())
 	}); err != nil {
 		return fsm.Outcome{}, err
 	}
@@ -113,6 +114,22 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		limiter.refund(key, weight)
 	}
 	return outcome, err
+}
+
+// checkReviewable refuses the review of a grant that is not over: more may happen under it. The rules accept such a
+// review, and records have some.
+func checkReviewable(state *fsm.State, body statement.Body, signer statement.Person, now statement.Time) error {
+	review, is := body.(statement.Review)
+	if !is || review.Grant == "" {
+		return nil
+	}
+	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
+	if !held || r.Grant == nil || !live(*r.Grant, now) ||
+		!broker.MayReview(state.Chain().Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role}, signer) {
+		return nil
+	}
+	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,
+		"%s is open until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
 }
 
 // checkSignatureCount refuses a large policy with more signatures than there are stewards, before any is verified.

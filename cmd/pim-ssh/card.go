@@ -21,13 +21,12 @@ func requestCard(c *cli.Connection, r client.Request) term.Card {
 	return card
 }
 
-// signedCard shows what was verified of a request: who asks, what that gives by the policy in force here, where, for
-// how long, and why.
+// signedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
 func signedCard(c *cli.Connection, r client.Request) term.Card {
-	role, now := c.Policy().Roles[r.Role], c.Clock()
+	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
 		{Label: "state", Lines: []string{string(r.State(now))}},
-		{Label: "who", Lines: []string{fmt.Sprintf("%s, account %s", r.Person, c.Policy().People[r.Person].Account)}},
+		{Label: "who", Lines: []string{fmt.Sprintf("%s, account %s", r.Person, r.Under.People[r.Person].Account)}},
 		{Label: "role", Lines: []string{string(r.Role)}},
 		{Label: "hosts", Lines: cli.Strings(r.Hosts)},
 		{Label: "gives", Lines: cli.RoleGives(role)},

@@ -6,6 +6,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // requestJSON is a request as -o json prints it, from verified bytes.
@@ -28,6 +29,8 @@ type requestJSON struct {
 	Extends broker.GrantID   `json:"extends,omitzero"`     // whose sessions go on under its grant
 	Factor  secondFactorJSON `json:"factor,omitzero"`      // what its signature shows beside the key
 	Brokers *unverifiedJSON  `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
+
+	Activity []hosts.Activity `json:"activity,omitempty"` // with show
 }
 
 // secondFactorJSON is a second factor that a signature shows.
@@ -46,6 +49,7 @@ type grantJSON struct {
 	Phase    broker.Phase         `json:"phase"`
 	EndedBy  statement.Person     `json:"ended_by"` // "" when nobody did, or it is not known
 	EndedOn  []broker.EndedOn     `json:"ended_on,omitempty"`
+	Activity []hosts.Activity     `json:"activity,omitempty"` // with show
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {

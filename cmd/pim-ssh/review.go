@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // reviewedJSON is what `review -o json` prints.
@@ -66,7 +67,8 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 		return err
 	}
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
-		c.Term.StderrCard(requestCard(c, r))
+		c.Term.StderrCard(requestCard(c, r).With(
+			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), r.Hosts))))
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
@@ -86,6 +88,21 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 	}
 	c.Term.Result("%s", stem.Grant())
 	c.Term.Info("reviewed")
+	return nil
+}
+
+// showOpenReview shows what was done under an emergency grant that brokers hold for its review alone.
+func showOpenReview(ctx context.Context, c *cli.Connection, id string, missing error) error {
+	found, err := reviewsNamed(ctx, c, id)
+	if err != nil || len(found) != 1 {
+		return missing
+	}
+	activity := hosts.ActivityOf(ctx, c, found[0], nil)
+	if c.JSON() {
+		return c.Term.JSON(map[string]any{"review": found[0], "activity": activity})
+	}
+	c.Term.Card(term.Card{Title: string(found[0]) + " is over and waits for a review",
+		Fields: hosts.ActivityFields(activity)})
 	return nil
 }
 
@@ -111,19 +128,9 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 	if err := client.CheckID(id); err != nil {
 		return "", err
 	}
-	brokers, err := c.API(ctx)
+	found, err := reviewsNamed(ctx, c, id)
 	if err != nil {
 		return "", err
-	}
-	open, err := brokers.Reviews(ctx)
-	if err != nil {
-		return "", err
-	}
-	var found []broker.GrantID
-	for _, r := range open {
-		if strings.HasPrefix(string(r.Grant), "g-"+client.BareID(id)) {
-			found = append(found, r.Grant)
-		}
 	}
 	switch len(found) {
 	case 0:
@@ -135,4 +142,22 @@ func findReview(ctx context.Context, c *cli.Connection, id string) (broker.Stem,
 		return broker.ParseStem(client.BareID(string(found[0])))
 	}
 	return "", broker.Refusef(broker.Conflict, "pim-ssh inbox", "%s could be %s or %s", id, found[0], found[1])
+}
+
+func reviewsNamed(ctx context.Context, c *cli.Connection, id string) ([]broker.GrantID, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	open, err := brokers.Reviews(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var found []broker.GrantID
+	for _, r := range open {
+		if strings.HasPrefix(string(r.Grant), "g-"+client.BareID(id)) {
+			found = append(found, r.Grant)
+		}
+	}
+	return found, nil
 }

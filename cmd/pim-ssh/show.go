@@ -30,6 +30,9 @@ func showCommand(env *cli.Env) *cobra.Command {
 				return hosts.ShowEntry(cmd.Context(), c, args[0])
 			}
 			r, err := c.Find(cmd.Context(), args[0])
+			if broker.KindOf(err) == broker.Missing {
+				return showOpenReview(cmd.Context(), c, args[0], err)
+			}
 			if err != nil {
 				return err
 			}
@@ -49,15 +52,21 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		c.Term.Warn("the broker says that %s is %s; the signed statements it shows say %s", cli.ShortID(r.ID()),
 			r.View.State, state)
 	}
+	var activity []hosts.Activity
+	if r.Grant != nil {
+		activity = hosts.ActivityOf(ctx, c, r.GrantID(), r.Hosts)
+	}
 	switch {
 	case !c.JSON():
-		c.Term.Card(requestCard(c, r))
+		c.Term.Card(requestCard(c, r).With(hosts.ActivityFields(activity)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
-		return c.Term.JSON(newGrantJSON(withEnd(ctx, c, r), now))
+		out := newGrantJSON(withEnd(ctx, c, r), now)
+		out.Activity = activity
+		return c.Term.JSON(out)
 	}
 	out, unverified := newRequestJSON(r, now), newUnverifiedJSON(c, r)
-	out.Brokers = &unverified
+	out.Brokers, out.Activity = &unverified, activity
 	return c.Term.JSON(out)
 }
 

@@ -134,6 +134,7 @@ func (l *usedDeployment) continueRequests(b build) {
 	l.approve(b, "pending", "carol")
 	l.awaitOpen("db1", "pending")
 	l.ask(b, "coded again", "alice", "coded@db1", "--ticket", "INC-43", "--for", "10m", "--totp", l.phone.recovery[0])
+	l.people["bob"].mustRun(b, 0, "revoke", "g-"+l.stems["emergency"], "--no-wait")
 	l.people["bob"].mustRun(b, 0, "review", "g-"+l.stems["emergency"], "--why", "read the log")
 	l.people["erin"].mustRun(b, 0, "return", "g-"+l.stems["scheduled"], "--no-wait")
 	l.enrolMachine(b, "late")

@@ -100,6 +100,14 @@ func describeGrant(event broker.Event) description {
 		return description{string(e.Person), e.Grant.Stem(), "reviewed"}
 	case *broker.EntryReviewed:
 		return description{string(e.Person), "", "reviewed " + hosts.EntryID(e.Session, e.Host)}
+	case *broker.GrantStarted:
+		return description{"", e.Grant.Stem(), "started"}
+	case *broker.RenewalAsked:
+		return description{string(e.Person), "", fmt.Sprintf("asks to be eligible for %s until %s", e.Role, e.Until)}
+	case *broker.FactorEnrolled:
+		return description{string(e.Person), "", "enrols codes"}
+	case *broker.FactorReset:
+		return description{string(e.Person), "", "resets the codes of " + string(e.Of)}
 	case *broker.GrantLapsed:
 		return description{"", e.Grant.Stem(), "lapsed"}
 	case *broker.CertificateIssued:
@@ -121,7 +129,6 @@ func describeReport(e *broker.HostReported) description {
 		text.stem = broker.Stem(grant)
 	}
 	if e.Missed > 0 {
-		// first: a list cuts long lines
 		text.what = fmt.Sprintf("%d reports before it never came; %s", e.Missed, text.what)
 	}
 	return text

@@ -107,6 +107,9 @@ func (l eventLog) printAll(env *cli.Env) error {
 		if text.stem != "" {
 			about = cli.ShortID(text.stem.Request())
 		}
+		if why := listedReason(e.Event); why != "" {
+			text.what += ": " + why
+		}
 		mark := ""
 		if e.Index >= l.result.Failed {
 			mark = "!"
@@ -115,7 +118,7 @@ func (l eventLog) printAll(env *cli.Env) error {
 			text.who, about, text.what})
 	}
 	if len(rows) > 0 {
-		env.Term.Table([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
+		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
 	}
 	return l.err
 }
@@ -248,6 +251,26 @@ func reasonOf(event broker.Event) string {
 		return e.Why.String()
 	}
 	return ""
+}
+
+// listedReason is reasonOf, with the events whose why is empty in the JSON of release 0.1.0.
+func listedReason(event broker.Event) string {
+	switch e := event.(type) {
+	case *broker.RequestWithdrawn:
+		return reasonIn(e.Proof, func(end statement.End) string { return end.Reason })
+	case *broker.GrantReturned:
+		return reasonIn(e.Proof, func(end statement.End) string { return end.Reason })
+	case *broker.RenewalAsked:
+		return reasonIn(e.Proof, func(r statement.Renewal) string { return r.Reason })
+	case *broker.FactorReset:
+		return reasonIn(e.Proof, func(f statement.Factor) string { return f.Reason })
+	case *broker.HostReported:
+		var report statement.Report
+		if statement.DecodeStrict(e.Proof.Payload, &report) == nil && report.What == statement.SessionRefused {
+			return report.Why
+		}
+	}
+	return reasonOf(event)
 }
 
 func reasonIn[B any](proof statement.Proof, reason func(B) string) string {

@@ -166,7 +166,7 @@ func (i inventory) print(c *cli.Connection) {
 				since, p.Used, p.Instead})
 		}
 		if len(rows) > 0 {
-			c.Term.Table([]string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"}, rows)
+			c.Term.WholeTable([]string{"HOST", part.title, "WHO", "HOW", "SINCE", "USED", "INSTEAD"}, rows)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func printExceptions(c *cli.Connection) error {
 		rows[i] = []string{string(one.Exception), string(one.Role), cli.List(one.People), one.Hosts, until, one.Signed,
 			strings.Join(one.Gives, "; ")}
 	}
-	c.Term.Table([]string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"}, rows)
+	c.Term.WholeTable([]string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"}, rows)
 	return nil
 }
 

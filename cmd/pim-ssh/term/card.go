@@ -2,6 +2,8 @@ package term
 
 import (
 	"io"
+	"math"
+	"slices"
 	"strings"
 )
 
@@ -21,6 +23,9 @@ type Card struct {
 	Title  string
 	Fields []Field
 }
+
+// With returns the card with more fields at its end.
+func (c Card) With(more []Field) Card { return Card{c.Title, slices.Concat(c.Fields, more)} }
 
 // Card writes a card to stdout.
 func (t *Terminal) Card(c Card) { io.WriteString(t.out, c.text()) }
@@ -57,8 +62,14 @@ func (f Field) wrapped() []string {
 
 // Table writes rows to stdout under a header, in columns as wide as their content. Every cell but a row's last is
 // cut to cellColumns; the last to lastColumns.
-func (t *Terminal) Table(header []string, rows [][]string) {
-	const cellColumns, lastColumns = 40, 80
+func (t *Terminal) Table(header []string, rows [][]string) { t.table(header, rows, 40, 80) }
+
+// WholeTable is Table without cutting, for auditors.
+func (t *Terminal) WholeTable(header []string, rows [][]string) {
+	t.table(header, rows, math.MaxInt32, math.MaxInt32)
+}
+
+func (t *Terminal) table(header []string, rows [][]string, cellColumns, lastColumns int) {
 	cut := make([][]string, 0, len(rows)+1)
 	for _, row := range append([][]string{header}, rows...) {
 		cells := make([]string, len(row))

@@ -1,0 +1,94 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Activity is one thing that a host reported of a grant, as the host signed it.
+type Activity struct {
+	At      statement.Time       `json:"at"`
+	Host    statement.HostName   `json:"host"`
+	What    statement.ReportWhat `json:"what"`
+	Account statement.Account    `json:"account,omitzero"`
+	Detail  []string             `json:"detail,omitempty"` // the command, why it was refused, or what was left behind
+}
+
+// activityTimeout is how long brokers may search their record.
+const activityTimeout = 20 * time.Second
+
+// ActivityOf returns logins, commands, refusals and leftovers of a grant. It warns if that may not be all. Any host can
+// name any grant, so it leaves out those that are not granted; nil: these are not known.
+func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, granted []statement.HostName) []Activity {
+	proofs, err := readActivity(ctx, c, id)
+	var enrolled map[statement.HostName]client.Host
+	if len(proofs) > 0 {
+		enrolled, _ = c.Hosts(ctx) // without them no report verifies, which is said below
+	}
+	var all []Activity
+	for _, proof := range proofs {
+		var r statement.Report
+		if statement.DecodeStrict(proof.Payload, &r) != nil || r.Grant != string(id) || !isActivity(r) ||
+			granted != nil && !slices.Contains(granted, r.Host) {
+			continue
+		}
+		if _, unsigned := enrolled[r.Host].Report(&proof, r.What); unsigned != nil {
+			err = fmt.Errorf("a report of %s: %w", r.Host, unsigned)
+			continue
+		}
+		all = append(all, Activity{r.At, r.Host, r.What, r.Account,
+			append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
+	}
+	if err != nil {
+		c.Term.Warn("not all that hosts reported is shown (%s); auditors see it with: pim-ssh audit show %s", err, id)
+	}
+	slices.SortStableFunc(all, func(a, b Activity) int { return cmp.Compare(a.At, b.At) })
+	return all
+}
+
+func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]statement.Proof, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, activityTimeout)
+	defer cancel()
+	var proofs []statement.Proof
+	for after := uint64(0); ; {
+		page, err := brokers.Activity(ctx, id, after)
+		if proofs = append(proofs, page.Reports...); err != nil || page.After <= after {
+			return proofs, err
+		}
+		after = page.After
+	}
+}
+
+var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "logged in",
+	statement.CommandRan:     "sudo ran",
+	statement.SessionRefused: "refused", statement.ResidueFound: "left"}
+
+// isActivity leaves out the sessions of sudo, whose commands are shown.
+func isActivity(r statement.Report) bool {
+	return activityLabels[r.What] != "" && (r.What != statement.SessionOpened || r.Service == "sshd")
+}
+
+// ActivityFields shows activity on a card.
+func ActivityFields(all []Activity) []term.Field {
+	var fields []term.Field
+	for _, a := range all {
+		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
+		fields = append(fields, term.Field{Label: activityLabels[a.What], Lines: []string{a.At.String() + " " + where}},
+			term.Field{Lines: a.Detail, Quoted: true})
+	}
+	return fields
+}
