@@ -27,7 +27,8 @@ const usage = `usage:
   pim-hostd doctor [--holes | --rest] [-o json]
                               find out what is wrong with this host, and what to do
   pim-hostd drilled [WHAT]    record that custodians tested break-glass, and each thing that failed
-  pim-hostd standing          list who is privileged here without a grant
+  pim-hostd standing [-o json]
+                              list who is privileged here without a grant
   pim-hostd surface           print the snapshot that is compared before and after a grant
   pim-hostd release           undo all changes to this host; removing the package does this
   pim-hostd version           print the version of pim-hostd
@@ -75,6 +76,8 @@ func dispatch(ctx context.Context, args []string) error {
 		return runDoctor(ctx, args[1:])
 	case len(args) > 0 && args[0] == "drilled":
 		return recordDrill(ctx, args[1:])
+	case slices.Equal(args, []string{"standing", "-o", "json"}):
+		return printInventory(ctx)
 	case len(args) != 1:
 		return errUsage
 	}

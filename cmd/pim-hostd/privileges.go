@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +10,13 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/journal"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/inventory"
 	"pim-ssh/pam/privileges"
 )
 
@@ -64,10 +68,40 @@ func standingHere(ctx context.Context) error {
 	return nil
 }
 
-func scan(ctx context.Context) (privileges.Look, error) {
-	config, why := currentConfig(configFile, lastConfig)
+// printInventory is `pim-hostd standing -o json`.
+func printInventory(ctx context.Context) error {
+	found, err := scan(ctx)
+	if err != nil {
+		return err
+	}
+	host, err := thisMachine().Inventory(ctx)
+	if host.Unknown = append(found.Failed, found.Snapshot.LeftOut...); err != nil {
+		host.Unknown = append(host.Unknown, err.Error())
+	}
+	for _, item := range found.Standing {
+		host.Standing = append(host.Standing, inventory.Standing{What: item.What, Subject: item.Subject,
+			Detail: item.Detail})
+	}
+	_, enrolled, err := enrolmentHere()
+	if err != nil {
+		return err
+	}
+	host.Host = cmp.Or(string(enrolled.Name), host.Host)
+	line, err := json.Marshal(host, jsontext.AllowInvalidUTF8(true))
+	fmt.Fprintf(stdout, "%s\n", line)
+	return err
+}
+
+func thisMachine() privileges.Machine {
 	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Run: enforce.Run}
 	m.Limits.Time = scanTime
+	m.Hostname, _ = os.Hostname() // it cannot fail on Linux
+	return m
+}
+
+func scan(ctx context.Context) (privileges.Look, error) {
+	config, why := currentConfig(configFile, lastConfig)
+	m := thisMachine()
 	d := privileges.Configuration{Enforcing: enforce.Enforcing(), BreakGlass: []string{"breakglass"},
 		EqualsRoot: func(group string) bool {
 			return policy.RootEquivalent(policy.UnixGroup(group)) != ""
@@ -96,14 +130,7 @@ func scan(ctx context.Context) (privileges.Look, error) {
 
 // grantOnlyHere returns the accounts that only a grant opens here: none if the machine was never enrolled.
 func grantOnlyHere(config config) ([]string, error) {
-	if _, err := os.Lstat(filepath.Join(spoolDir, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	spool, err := openSpool(journal.New())
-	if err != nil {
-		return nil, err
-	}
-	chain, host, err := spool.Policy()
+	chain, host, err := enrolmentHere()
 	if err != nil {
 		return nil, err
 	}
@@ -112,4 +139,16 @@ func grantOnlyHere(config config) ([]string, error) {
 		names = append(names, string(a))
 	}
 	return names, nil
+}
+
+// enrolmentHere returns zero values if the machine was never enrolled.
+func enrolmentHere() (policy.Chain, broker.Host, error) {
+	if _, err := os.Lstat(filepath.Join(spoolDir, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
+		return policy.Chain{}, broker.Host{}, nil
+	}
+	spool, err := openSpool(journal.New())
+	if err != nil {
+		return policy.Chain{}, broker.Host{}, err
+	}
+	return spool.Policy()
 }

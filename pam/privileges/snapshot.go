@@ -11,6 +11,7 @@ import (
 
 // Machine is the machine that is read. Root is "/" except in tests. All fields are required.
 type Machine struct {
+	Hostname  string // as sudo knows it
 	Root      string
 	GrantOnly []string // accounts that only a grant opens: their shell start files are watched too
 	Now       func() time.Time

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/pam/inventory"
 )
 
 // StandingPrivilege is one privilege that needs no grant.
@@ -215,6 +217,14 @@ func (n *collector) addKeysAndPasswords(ctx context.Context) {
 
 // addKeys adds the keys that sshd accepts for the account.
 func (n *collector) addKeys(ctx context.Context, a Account, by string) {
+	n.eachKey(ctx, a, func(key ssh.PublicKey, line inventory.Key, changed time.Time) {
+		detail := fmt.Sprintf("%s %s %s, in %s; %s", key.Type(), ssh.FingerprintSHA256(key), line.Comment,
+			line.File, by)
+		n.add(StandingPrivilege{What: "key", Subject: a.Name, Detail: detail, Since: changed})
+	})
+}
+
+func (n *collector) eachKey(ctx context.Context, a Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
 	files, err := n.keyFiles(ctx, a)
 	if err != nil {
 		n.failed = append(n.failed, err)
@@ -229,12 +239,12 @@ func (n *collector) addKeys(ctx context.Context, a Account, by string) {
 			continue
 		}
 		for line := range strings.Lines(string(text)) {
-			key, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(line))
+			key, comment, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
 			if err != nil {
 				continue // a comment, or a line that sshd ignores
 			}
-			detail := fmt.Sprintf("%s %s %s, in %s; %s", key.Type(), ssh.FingerprintSHA256(key), comment, file, by)
-			n.add(StandingPrivilege{What: "key", Subject: a.Name, Detail: detail, Since: info.ModTime()})
+			written := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
+			visit(key, inventory.Key{Key: written, Comment: comment, Options: options, File: file}, info.ModTime())
 		}
 	}
 }

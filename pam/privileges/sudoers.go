@@ -24,6 +24,9 @@ type Rule struct {
 	As       string    // the account that the commands run as
 	Commands string
 	Password bool // sudo asks for it
+
+	spec sudoers.Spec // the whole line
+	part sudoers.SpecCommands
 }
 
 const (
@@ -76,7 +79,8 @@ func (m Machine) included(from, line string) ([]string, bool) {
 	if len(words) != 2 || !slices.Contains([]string{"@include", "#include", "@includedir", "#includedir"}, words[0]) {
 		return nil, false
 	}
-	path := strings.Trim(words[1], `"`)
+	short, _, _ := strings.Cut(m.Hostname, ".")
+	path := strings.ReplaceAll(strings.Trim(words[1], `"`), "%h", short)
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(from), path)
 	}
@@ -143,7 +147,7 @@ func rulesOf(s sudoers.Spec, file sudoersFile) []Rule {
 	for _, user := range s.Users {
 		for _, c := range s.Commands {
 			r := Rule{File: file.path, Since: file.since, Who: user.String(), As: sudoers.FormatItems(c.Users),
-				Commands: sudoers.FormatItems(c.Commands), Password: true}
+				Commands: sudoers.FormatItems(c.Commands), Password: true, spec: s, part: c}
 			if r.As == "" && len(c.Groups) == 0 {
 				r.As = "root"
 			}

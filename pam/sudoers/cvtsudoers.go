@@ -48,6 +48,8 @@ func (i Item) String() string {
 		case "negated":
 			not = "!"
 			continue
+		case "sha224", "sha256", "sha384", "sha512":
+			continue
 		case "usergroup":
 			is = "%" + is
 		case "userid":

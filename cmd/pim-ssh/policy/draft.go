@@ -1,0 +1,175 @@
+package policy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/textfile"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/policy/draft"
+	"pim-ssh/pam/inventory"
+)
+
+const (
+	inventoryHint = "on each host, as root: pim-hostd standing -o json >HOST.json"
+	maxInventory  = 256 << 20 // bytes of one file, which may have many hosts
+)
+
+// draftFlags are those of policy draft.
+type draftFlags struct {
+	draft.Options
+	dir, brokers string
+	stewards     []string
+}
+
+// draftJSON is what policy draft prints with -o json.
+type draftJSON struct {
+	Files    []string `json:"files"`
+	Unmapped []string `json:"unmapped"`
+}
+
+func draftCommand(env *cli.Env) *cobra.Command {
+	var flags draftFlags
+	cmd := &cobra.Command{
+		Use:   "draft FILE...",
+		Short: "write a policy.yaml from the access that hosts give today",
+		Long: "Reads what `pim-hostd standing -o json` printed on hosts. It writes people with their keys, roles\n" +
+			"for sudo rules, groups and shared accounts, and for each host the commands that its services run.\n" +
+			"Comments say where each came from. It lists what it could not map.",
+		Example: "  pim-ssh policy draft standing/*.json --brokers brokers.yaml --steward dave,gwen",
+		Args:    cli.SomeArgs("FILE", inventoryHint),
+		RunE:    func(_ *cobra.Command, args []string) error { return runDraft(env, args, flags) },
+	}
+	set := cmd.Flags()
+	set.StringVar(&flags.dir, "dir", "draft", "the new `DIRECTORY` to write")
+	set.StringVar(&flags.brokers, "brokers", "", "a `FILE` with what pim-brokerd init printed on each broker")
+	set.StringSliceVar(&flags.stewards, "steward", nil,
+		"a `PERSON` who signs policies (default: two who are root today)")
+	set.StringSliceVar(&flags.Services, "service", nil, "an `ACCOUNT` that is shared or a program's, and no person's")
+	set.StringSliceVar(&flags.People, "person", nil, "an `ACCOUNT` that is a person's, despite its name or uid")
+	return cmd
+}
+
+func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
+	hosts, err := readInventories(paths)
+	if err != nil {
+		return err
+	}
+	d := draft.New(hosts, flags.Options)
+	stewards, errStewards := chooseStewards(d.Humans(), flags.stewards)
+	brokers, errBrokers := readBrokers(flags.brokers)
+	if err := cmp.Or(errStewards, errBrokers); err != nil {
+		return err
+	}
+	if err := os.Mkdir(flags.dir, 0o755); err != nil {
+		return cli.Usage("--dir with a new name", "%v", err)
+	}
+	files := []string{filepath.Join(flags.dir, "policy.yaml")}
+	err = cli.WriteFile(files[0], []byte(d.Policy(stewards, brokers)), 0o644)
+	for _, host := range hosts {
+		if text := d.Settings(host.Host); text != "" && err == nil {
+			files = append(files, filepath.Join(flags.dir, "hosts", host.Host+".yaml"))
+			err = cli.WriteFile(files[len(files)-1], []byte(text), 0o644)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if env.JSON() {
+		return env.Term.JSON(draftJSON{files, d.Unmapped()})
+	}
+	for _, file := range files {
+		env.Term.Result("%s", file)
+	}
+	for _, sentence := range d.Unmapped() {
+		env.Term.Warn("%s", sentence)
+	}
+	env.Term.Info("read the top of %s, then: pim-ssh policy check %[1]s", files[0])
+	return nil
+}
+
+func chooseStewards(people, named []string) ([]string, error) {
+	if len(people) == 0 {
+		return nil, cli.Invalid("--person ACCOUNT, or: pim-ssh policy init",
+			"no person's account on these hosts has a key")
+	}
+	for _, name := range named {
+		if !slices.Contains(people, name) {
+			return nil, cli.Missing("leave --steward out, and add them with: pim-ssh policy person add",
+				"these hosts have no key of %s%s", name, cli.DidYouMean(name, people))
+		}
+	}
+	if len(named) == 0 {
+		return people[:min(2, len(people))], nil
+	}
+	return named, nil
+}
+
+// readBrokers returns a line of YAML for each broker. Without a file it is one that policy check asks to fill in.
+func readBrokers(path string) ([]string, error) {
+	if path == "" {
+		return []string{
+			`b1: {address: "b1:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}`}, nil
+	}
+	data, err := cli.ReadFile(path, statement.MaxPayload)
+	var lines []string
+	for line := range strings.Lines(string(textfile.Decode(data))) {
+		if strings.Contains(line, ": {address: ") {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+	}
+	if len(lines) == 0 {
+		return nil, cli.Invalid("on each broker: pim-brokerd init --name b1 --address b1:7443", "%v",
+			cmp.Or(err, errors.New(path+" has no broker's line")))
+	}
+	return lines, nil
+}
+
+// readInventories returns the hosts of all files, sorted by name.
+func readInventories(paths []string) ([]inventory.Host, error) {
+	hosts := map[string]inventory.Host{}
+	for _, path := range paths {
+		data, err := cli.ReadFile(path, maxInventory)
+		if err != nil {
+			return nil, cli.Invalid(inventoryHint, "%v", err)
+		}
+		if err := addHosts(hosts, textfile.Decode(data)); err != nil {
+			return nil, cli.Invalid(inventoryHint, "%s: %v", path, err)
+		}
+	}
+	return slices.SortedFunc(maps.Values(hosts),
+		func(a, b inventory.Host) int { return cmp.Compare(a.Host, b.Host) }), nil
+}
+
+func addHosts(hosts map[string]inventory.Host, data []byte) error {
+	decoder := jsontext.NewDecoder(bytes.NewReader(data))
+	for read := 0; ; read++ {
+		var host inventory.Host
+		switch err := json.UnmarshalDecode(decoder, &host); {
+		case errors.Is(err, io.EOF) && read > 0:
+			return nil
+		case err != nil || len(host.Accounts) == 0:
+			return fmt.Errorf("not the whole JSON of pim-hostd standing, after %s", cli.Count(read, "host"))
+		}
+		if _, err := statement.ParseHostName(host.Host); err != nil {
+			return err
+		}
+		if _, twice := hosts[host.Host]; twice {
+			return fmt.Errorf("host %s is there twice", host.Host)
+		}
+		hosts[host.Host] = host
+	}
+}

@@ -1,0 +1,188 @@
+package draft
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/inventory"
+)
+
+// Options correct what the draft guesses.
+type Options struct {
+	People, Services []string // accounts
+}
+
+// Draft is the access of a fleet in the terms of a policy.
+type Draft struct {
+	Options
+	holders  map[string]*holder        // by account
+	owners   map[statement.Key]*holder // of each key
+	roles    map[string]*role          // by what they give to whom
+	exempt   map[string][]exemption    // by host
+	shared   map[string]bool           // accounts that roles give
+	unmapped map[string][]string       // the hosts of each sentence
+}
+
+// holder is an account with keys of its own: a person's, or a service's.
+type holder struct {
+	name    statement.Person
+	account string
+	service bool
+	keys    map[statement.Key]string // with where it was found first
+}
+
+// New drafts the access of hosts, whose names differ.
+func New(hosts []inventory.Host, options Options) *Draft {
+	d := &Draft{Options: options, holders: map[string]*holder{}, owners: map[statement.Key]*holder{},
+		roles: map[string]*role{}, exempt: map[string][]exemption{}, shared: map[string]bool{},
+		unmapped: map[string][]string{}}
+	d.findHolders(hosts, false)
+	d.findHolders(hosts, true) // after the people: a person's key in a service's account stays the person's
+	for _, host := range hosts {
+		d.mapLogins(host)
+		d.markRunAs(host)
+	}
+	for _, host := range hosts {
+		d.mapSudo(host)
+		d.mapGroups(host)
+		d.listRest(host)
+	}
+	for _, host := range hosts {
+		d.dropExemptionsOfRoleHolders(host.Host)
+	}
+	return d
+}
+
+var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|borg|restic|deploy|git|jenkins|ci|` +
+	`nagios|icinga|zabbix|prometheus|monitor|monitoring|puppet|salt|rundeck|terraform|` +
+	`admin|debian|ubuntu|ec2|azureuser|vagrant|app|oracle)([-_.0-9]|$)`)
+
+// isService guesses whether no single person owns an account.
+func (d *Draft) isService(a inventory.Account) bool {
+	const firstHuman = 1000
+	return !slices.Contains(d.People, a.Name) &&
+		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName.MatchString(a.Name))
+}
+
+func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
+	for _, host := range hosts {
+		for _, a := range host.Accounts {
+			if a.UID != 0 && d.isService(a) == services {
+				d.addKeys(host.Host, a)
+			}
+		}
+	}
+}
+
+func (d *Draft) addKeys(host string, a inventory.Account) {
+	for _, line := range a.Keys {
+		key, err := usableKey(a, line)
+		switch owner := d.owners[key]; {
+		case err == nil && owner == nil:
+			d.owners[key] = d.holderOf(a)
+			d.owners[key].keys[key] = strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
+		case d.isService(a):
+		case err != nil:
+			d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
+		case owner.account != a.Name:
+			d.note(host,
+				"%s: key %q opens account %s too, and is taken for its own; if one is shared: --service ACCOUNT",
+				line.File, line.Comment, owner.account)
+		}
+	}
+}
+
+// usableKey refuses a key with options: in a policy it would be free of them.
+func usableKey(a inventory.Account, line inventory.Key) (statement.Key, error) {
+	if _, err := statement.ParseAccount(a.Name); err != nil {
+		return "", err
+	}
+	if len(line.Options) > 0 {
+		return "", fmt.Errorf("a policy cannot limit it by %s", strings.Join(line.Options, ","))
+	}
+	return statement.ParseKey(line.Key)
+}
+
+func (d *Draft) holderOf(a inventory.Account) *holder {
+	if d.holders[a.Name] == nil {
+		login, _, _ := strings.Cut(a.Name[strings.Index(a.Name, `\`)+1:], "@")
+		name := freeName(login, func(name string) bool { return d.accountOf(name) != "" })
+		d.holders[a.Name] = &holder{statement.Person(name), a.Name, d.isService(a), map[statement.Key]string{}}
+	}
+	return d.holders[a.Name]
+}
+
+// accountOf returns the account of a name in the draft, or "".
+func (d *Draft) accountOf(name string) string {
+	for _, h := range d.holders {
+		if string(h.name) == name {
+			return h.account
+		}
+	}
+	return ""
+}
+
+var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
+
+// freeName makes a name that fits people, groups and roles, and is not taken.
+func freeName(from string, taken func(string) bool) string {
+	base := strings.Trim(notInNames.ReplaceAllString(strings.ToLower(from), "-"), "-")
+	if base == "" || base[0] <= '9' {
+		base = "u" + base
+	}
+	base = base[:min(len(base), 25)]
+	name := base
+	for n := 2; taken(name); n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
+
+// Humans returns the names of the people who are no services: first those who are root on most hosts.
+func (d *Draft) Humans() []string {
+	rootOn := map[string]int{}
+	for _, h := range d.holders {
+		if !h.service {
+			rootOn[string(h.name)] = 0
+		}
+	}
+	for _, r := range d.roles {
+		for _, name := range r.people {
+			if r.root && !r.active {
+				rootOn[name] += len(r.hosts)
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Keys(rootOn), func(a, b string) int {
+		return cmp.Or(cmp.Compare(rootOn[b], rootOn[a]), cmp.Compare(a, b))
+	})
+}
+
+func (d *Draft) note(host, format string, args ...any) {
+	sentence := fmt.Sprintf(format, args...)
+	d.unmapped[sentence] = append(d.unmapped[sentence], host)
+}
+
+// Unmapped returns a sentence for each thing that the draft leaves out, or that the steward has to do.
+func (d *Draft) Unmapped() []string {
+	var all []string
+	for _, sentence := range slices.Sorted(maps.Keys(d.unmapped)) {
+		all = append(all, someHosts(d.unmapped[sentence])+": "+sentence)
+	}
+	return all
+}
+
+func someHosts(hosts []string) string {
+	const named = 3
+	if hosts = set(hosts); len(hosts) > named {
+		return fmt.Sprintf("%s and %d more", strings.Join(hosts[:named], ","), len(hosts)-named)
+	}
+	return strings.Join(hosts, ",")
+}
+
+func set(words []string) []string { return slices.Compact(slices.Sorted(slices.Values(words))) }

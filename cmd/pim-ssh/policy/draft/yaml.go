@@ -1,0 +1,121 @@
+package draft
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/pam/display"
+)
+
+func list(words []string) string {
+	written := make([]string, len(words))
+	for i, word := range words {
+		written[i] = policyfile.Word(word)
+	}
+	return "[" + strings.Join(written, ", ") + "]"
+}
+
+// comment writes text of a host so that it stays a comment.
+func comment(text string) string { return "# " + display.Printable(text) }
+
+// Policy returns policy.yaml. The brokers are lines that pim-brokerd init printed.
+func (d *Draft) Policy(stewards, brokers []string) string {
+	var b strings.Builder
+	b.WriteString("# Drafted from today's access. Before you sign, ask each person whether these keys are theirs,\n" +
+		"# choose stewards and approvers, and add breakglass: see policy.yaml(5).\n")
+	if len(d.unmapped) > 0 {
+		b.WriteString("#\n# Not mapped, or left to you:\n")
+	}
+	for _, sentence := range d.Unmapped() {
+		b.WriteString(comment("- "+sentence) + "\n")
+	}
+	b.WriteString("version: 1\n\npeople:\n")
+	d.writePeople(&b)
+	groups, roles := d.groupsAndRoles(stewards)
+	fmt.Fprintf(&b, "\ngroups:\n%s\nstewards: {threshold: 1, people: %s}\noperators: %[2]s\nauditors: %[2]s\n", groups,
+		list(stewards))
+	fmt.Fprintf(&b, "\nbrokers:\n  %s\n", strings.Join(brokers, "\n  "))
+	if roles != "" {
+		b.WriteString("\nroles:" + roles)
+	}
+	return b.String()
+}
+
+// inPolicy reports whether the policy lists an account: a service only if it has a role.
+func (d *Draft) inPolicy(account string) bool {
+	h := d.holders[account]
+	return h != nil && (!h.service || slices.ContainsFunc(slices.Collect(maps.Values(d.roles)),
+		func(r *role) bool { return slices.Contains(r.people, string(h.name)) }))
+}
+
+func (d *Draft) writePeople(b *strings.Builder) {
+	for _, account := range slices.Sorted(maps.Keys(d.holders)) {
+		if !d.inPolicy(account) {
+			continue
+		}
+		h := d.holders[account]
+		fmt.Fprintf(b, "  %s:\n", policyfile.Word(h.name))
+		if string(h.name) != account {
+			fmt.Fprintf(b, "    account: %s\n", policyfile.Word(account))
+		}
+		b.WriteString("    keys:\n")
+		for _, key := range slices.Sorted(maps.Keys(h.keys)) {
+			fmt.Fprintf(b, "      - %s  %s\n", policyfile.Word(key), comment(h.keys[key]))
+		}
+	}
+}
+
+func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
+	membersOf, taken := map[string]string{}, map[string]bool{}
+	group := func(from string, people []string, source string) string {
+		name := freeName(from, func(name string) bool {
+			return d.accountOf(name) != "" || membersOf[name] != "" && membersOf[name] != list(people)
+		})
+		if membersOf[name] == "" {
+			membersOf[name] = list(people)
+			groups += fmt.Sprintf("  %s: %s  %s\n", policyfile.Word(name), list(people), comment(source))
+		}
+		return name
+	}
+	humans := d.Humans()
+	approvers := group("approvers", set(slices.Concat(stewards, humans[:min(3, len(humans))])),
+		"a guess: the stewards, and those who are root on most hosts")
+	for _, key := range slices.Sorted(maps.Keys(d.roles)) {
+		r := *d.roles[key]
+		if r.group != "" {
+			r.people = []string{group(r.group, r.people, someHosts(r.hosts)+":/etc/group")}
+		}
+		r.name = freeName(r.name, func(name string) bool { return taken[name] })
+		taken[r.name] = true
+		roles += r.yaml(approvers)
+	}
+	return groups, roles
+}
+
+func (r role) yaml(approvers string) string {
+	who := "eligible: " + list(r.people)
+	if r.active {
+		who = "active: " + list(r.people) + "  # a service: its requests need no approval"
+	}
+	return "\n  " + strings.Join(slices.Concat(
+		[]string{policyfile.Word(r.name) + ":  " + comment(r.source), "hosts: {names: " + list(set(r.hosts)) + "}"},
+		r.gives,
+		[]string{who, "approvals: {count: 1, from: [" + approvers + "]}", "longest: 4h"},
+	), "\n    ") + "\n"
+}
+
+// Settings returns the host.yaml of a host, or "" if it needs none.
+func (d *Draft) Settings(host string) string {
+	if len(d.exempt[host]) == 0 {
+		return ""
+	}
+	text := comment("/etc/pim-ssh/host.yaml of "+host+": what services run without a grant.") + "\nexempt:\n"
+	for _, e := range d.exempt[host] {
+		text += fmt.Sprintf("  %s\n  - {account: %s, as: %s, commands: %s}\n", comment(e.source),
+			policyfile.Word(e.account), policyfile.Word(e.as), list(e.commands))
+	}
+	return text
+}
