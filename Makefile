@@ -79,6 +79,6 @@ soak: chaos ## what is long by nature: chaos, then every random run, then kills 
 	@go run ./packaging/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/edge ./broker/effect ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) go run ./packaging/suite "-tags lab -count=1 -parallel 2 -timeout 60m ./packaging/lab"
 clean: ## forget build/ and the cached Debian tree
-	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }
+	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree-* || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }
 	rm -rf --one-file-system build .cache
 .ONESHELL:

@@ -29,10 +29,10 @@ make_people_keys() {
 # mount_tree MACHINE: mount the shared Debian, the packages for its kind and the disk from a saved lab, if there is one
 mount_tree() {
   local disk=$DISKS/$1 layer
-  layer=$STATE/layers/$(kind_of "$1")
+  layer=$STATE/layers/$(layer_of "$1")
   mkdir -p "$disk/upper" "$disk/work" "$disk/root" "$layer" # a bare machine's layer is empty
   [ ! -e "$STATE/saved" ] || layer=$STATE/saved/$1:$layer
-  mount -t overlay lab -o "lowerdir=$layer:$TREE,upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on" "$disk/root"
+  mount -t overlay lab -o "lowerdir=$layer:$(tree_of "$1"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on" "$disk/root"
 }
 
 # configure_machine MACHINE: mount its tree and write its own files

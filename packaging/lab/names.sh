@@ -56,6 +56,23 @@ kind_of() {
   esac
 }
 
+# suite_of MACHINE: its release of Debian
+suite_of() {
+  if [ -e "$STATE/machines/$1/trixie" ]; then echo trixie; else echo bookworm; fi
+}
+
+# tree_of MACHINE: the tree of its release
+tree_of() {
+  cat "$STATE/tree-$(suite_of "$1")"
+}
+
+# layer_of MACHINE: the name of the layer with pim-ssh's packages for its kind and tree
+layer_of() {
+  local tree
+  tree=$(tree_of "$1")
+  echo "$(kind_of "$1")-${tree##*/}"
+}
+
 # tier_of MACHINE: the `tier` label that it gets at enrolment, if any
 tier_of() {
   case $1 in

@@ -2,34 +2,32 @@
 # manual.
 # shellcheck shell=bash
 
-# install_layers: install pim-ssh's packages once for each kind of machine, as an overlay over the shared tree. Cached.
+# install_layers: install pim-ssh's packages once for each kind of machine, as an overlay over its tree. Cached.
 # LAB_PACKAGED is set when the caller has already made the packages.
 install_layers() {
-  local layers kind jobs=()
+  local layers machine name jobs=() names=' '
   exec 8>"$LAB_CACHE/build.lock"
   flock 8
   [ -n "${LAB_PACKAGED:-}" ] || make -s -C "$REPO" package 8>&-
-  layers=$LAB_CACHE/layers-$(digest "$TREE $(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
-  if [ ! -d "$layers" ]; then
-    echo "lab: installing pim-ssh's packages for brokers, hosts and desk (once)" >&2
-    rm -rf "$layers.part"
-    for kind in broker host desk; do
-      unshare --mount "$HERE/lab" _build layer "$TREE" "$layers.part" $kind 8>&- &
-      jobs+=($!)
-    done
-    await "${jobs[@]}"
-    rmdir "$layers.part"/*.made
-    mv "$layers.part" "$layers"
-  fi
+  layers=$LAB_CACHE/layers-$(digest "$(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
+  while read -r machine; do
+    name=$(layer_of "$machine")
+    [[ ! -d $layers/$name && $names != *" $name "* ]] || continue
+    [ "$names" != ' ' ] || echo "lab: installing pim-ssh's packages (once)" >&2
+    names+="$name "
+    unshare --mount "$HERE/lab" _build layer "$(tree_of "$machine")" "$layers" "$name" 8>&- </dev/null &
+    jobs+=($!)
+  done < <(machines)
+  await "${jobs[@]}"
   ln -s "$layers" "$STATE/layers"
   forget_old_layers
   exec 8>&-
 }
 
-# make_layer TREE LAYERS KIND: runs in its own mount namespace
+# make_layer TREE LAYERS NAME: runs in its own mount namespace
 make_layer() {
   local package packages root=$2/$3.made/root
-  case $3 in
+  case ${3%%-*} in
     broker) packages=(pim-ssh-broker) ;;
     host) packages=(pim-ssh-host pim-ssh) ;;
     desk) packages=(pim-ssh) ;;
@@ -42,10 +40,13 @@ make_layer() {
   mount -t tmpfs lab "$root/tmp"
   mount -t proc proc "$root/proc"
   for package in "${packages[@]}"; do cp "$REPO/build/${package}_"*.deb "$root/tmp/"; done
+  # The pid namespace ends what dpkg's hooks leave running.
   env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
-    chroot "$root" sh -c 'dpkg --force-unsafe-io -i /tmp/*.deb' >"$2/$3.log" 2>&1 || die "${packages[*]}: $(tail -n 5 "$2/$3.log")"
+    unshare --pid --fork chroot "$root" sh -c 'dpkg --force-unsafe-io -i /tmp/*.deb' >"$2/$3.log" 2>&1 || die "${packages[*]}: $(tail -n 5 "$2/$3.log")"
   umount -R "$root"
-  cp -a "$2/$3.made/upper" "$2/$3"
+  rm -rf "$2/$3.part"
+  cp -a "$2/$3.made/upper" "$2/$3.part"
+  mv "$2/$3.part" "$2/$3"
 }
 
 # forget_old_layers: remove layers that no lab uses

@@ -49,7 +49,7 @@ keep_disk() {
 # pim-ssh's packages. Runs in the holder's namespaces, with the machine off.
 renew_disk() {
   local disk=$DISKS/$1 layer lower
-  layer=$STATE/layers/$(kind_of "$1")
+  layer=$STATE/layers/$(layer_of "$1")
   [ -d "$disk/configured" ] || cp -a "$disk/upper" "$disk/configured" # it has never been on
   case $2 in
     kept) lower=$disk/kept:$disk/configured:$layer ;;
@@ -60,5 +60,5 @@ renew_disk() {
   umount "$disk/root"
   rm -rf "$disk/upper" "$disk/work"
   mkdir "$disk/upper" "$disk/work"
-  mount -t overlay lab -o "lowerdir=$lower:$(<"$STATE/tree"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on" "$disk/root"
+  mount -t overlay lab -o "lowerdir=$lower:$(tree_of "$1"),upperdir=$disk/upper,workdir=$disk/work,redirect_dir=on" "$disk/root"
 }

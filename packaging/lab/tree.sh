@@ -1,18 +1,32 @@
-# tree.sh: make the Debian tree that all machines share. mmdebstrap installs it once; then it gets accounts and the
-# lab's units. It is cached and read-only. It contains no keys: each `up` makes its own (configure.sh).
+# tree.sh: make the tree that all machines of a Debian release share. mmdebstrap installs it once; then it gets
+# accounts and the lab's units. It is cached and read-only. It contains no keys: each `up` makes its own (configure.sh).
 # shellcheck shell=bash
 . "$HERE/progress.sh"
-SUITE=bookworm
 PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
 PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,opendoas,rsync,netcat-openbsd
 
-# ensure_tree: set TREE. Builds the tree if there is none for this version of the lab.
+# Machines of Debian 13 also have what Ubuntu has in apt's hook, and what Ansible needs.
+TRIXIE_PACKAGES=login,needrestart,python3,python3-apt
+
+# verb_trees: build the trees of both releases side by side
+verb_trees() {
+  local suite jobs=()
+  need_programs
+  for suite in bookworm trixie; do
+    ensure_tree $suite &
+    jobs+=($!)
+  done
+  await "${jobs[@]}"
+}
+
+# ensure_tree SUITE: build the release's tree if there is none for this version of the lab, and note it for the lab
 ensure_tree() {
-  local base
-  base=$LAB_CACHE/base-$(digest "$SUITE $PACKAGES")
-  TREE=$LAB_CACHE/tree-$(digest "$base $(<"$HERE/tree.sh") ${PEOPLE[*]} $FIRST_UID")
+  local SUITE=$1 PACKAGES=$PACKAGES TREE base
+  [ "$SUITE" != trixie ] || PACKAGES+=,$TRIXIE_PACKAGES
+  base=$LAB_CACHE/base-$SUITE-$(digest "$PACKAGES")
+  TREE=$LAB_CACHE/tree-$SUITE-$(digest "$base $(<"$HERE/tree.sh") ${PEOPLE[*]} $FIRST_UID")
   mkdir -p "$LAB_CACHE"
-  exec 8>"$LAB_CACHE/tree.lock"
+  exec 8>"$LAB_CACHE/$SUITE.lock"
   flock -s 8
   if [ ! -d "$TREE" ]; then
     flock -u 8
@@ -21,14 +35,14 @@ ensure_tree() {
     [ -d "$TREE" ] || build_tree "$base"
     forget_old_trees "$base"
   fi
-  echo "$TREE" >"$STATE/tree"
+  [ ! -d "$STATE" ] || [ -e "$STATE/ready" ] || echo "$TREE" >"$STATE/tree-$SUITE"
   exec 8>&-
 }
 
 digest() { printf %s "$1" | sha256sum | cut -c1-12; }
 
 build_base() { # DIR
-  local debs=$LAB_CACHE/debs built=$LAB_CACHE/package.log try=1 # what one try fetched, the next need not
+  local debs=$LAB_CACHE/debs-$SUITE built=$LAB_CACHE/package-$SUITE.log try=1 # what one try fetched, the next need not
   echo "lab: installing Debian $SUITE into $1 and compiling pim-ssh (about two minutes, once)" >&2
   mkdir -p "$debs"
   compile_meanwhile "$built" &
@@ -60,11 +74,15 @@ compile_meanwhile() {
 # which takes minutes. The apt in the new tree downloads what is missing. Of the files in DIR it checks only the size
 # (see drop_altered).
 fetch() {
-  local root=(-o Dir::State::status=/dev/null -o Acquire::ForceHash=SHA256 -t "$SUITE")
+  local root=(-o Dir::State::status=/dev/null -o Acquire::ForceHash=SHA256 -o Dir::Cache="$1"
+    -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$1/lists" -o Acquire::Languages=none)
+  mkdir -p "$1"/{lists,archives}/partial
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $SUITE main" >"$1/sources.list"
+  apt-get "${root[@]}" update --error-on=any >"$1/log" 2>&1 || die "apt-get update: $(tail -n 3 "$1/log") (another mirror: LAB_MIRROR=URL)"
   apt-get "${root[@]}" install -y --no-install-recommends --print-uris '?priority(required)' apt ${PACKAGES//,/ } 2>/dev/null |
     sed -nE "s/^'([^']+)' ([^ ]+) .* SHA256:([0-9a-f]{64})$/\1 \2 \3/p" >"$1/list"
   # shellcheck disable=SC2016
-  [ -n "${LAB_MIRROR:-}" ] || (cd "$1" && xargs -r -P 8 -n 3 sh -c '[ -e "$1" ] || { wget -q -T 20 -t 2 -O "$1.part" "$0" && mv "$1.part" "$1"; }' <list) || true
+  (cd "$1" && xargs -r -P 8 -n 3 sh -c '[ -e "$1" ] || { wget -q -T 20 -t 2 -O "$1.part" "$0" && mv "$1.part" "$1"; }' <list) || true
   drop_altered "$1"
 }
 
@@ -88,7 +106,7 @@ build_tree() { # BASE
   rm -rf "$tree"
   cp -a "$1" "$tree"
   : >"$tree/etc/machine-id"
-  : >"$tree/etc/default/locale"
+  rm -f "$tree/etc/default/locale" && : >"$tree/etc/default/locale"
   # Manuals and translations are a third of all files, and a host lists all files before and after each grant.
   rm -rf "$tree"/usr/share/{doc,locale,man/man?}/* "$tree"/usr/share/man/??{,_??}
   # ssh's default key exchange, sntrup761, takes more processor time than the rest of a login.
@@ -168,8 +186,8 @@ UNIT
 # forget_old_trees KEEP: remove trees of other versions that no lab uses
 forget_old_trees() {
   local tree
-  for tree in "$LAB_CACHE"/base-* "$LAB_CACHE"/tree-*; do
+  for tree in "$LAB_CACHE"/{base,tree}-"$SUITE"-*; do
     case $tree in "$1" | "$1".* | "$TREE") continue ;; esac
-    grep -qsxF "$tree" /run/pim-lab/*/tree || rm -rf "$tree"
+    grep -qsxF "$tree" /run/pim-lab/*/tree-* || rm -rf "$tree"
   done
 }

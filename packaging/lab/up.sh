@@ -10,7 +10,7 @@ verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
-  local brokers=1 hosts=2 bare='' policy=$HERE/policy.yaml hybrid='' keep='' idle='' off=() machine
+  local brokers=1 hosts=2 bare='' policy=$HERE/policy.yaml hybrid='' keep='' idle='' off=() trixie=() machine
   while [ $# -gt 0 ]; do
     case $1 in
       --brokers) brokers=${2:?}; shift 2 ;;
@@ -20,6 +20,7 @@ verb_up() {
       --bare) bare=y; shift ;;
       --keep) keep=y; shift ;;
       --idle) idle=y; shift ;;
+      --trixie) trixie+=("${2:?}"); shift 2 ;;
       --off) off+=("${2:?}"); shift 2 ;;
       *) die "lab up: unknown option \"$1\" (see: lab help)" 2 ;;
     esac
@@ -41,6 +42,10 @@ verb_up() {
   for machine in "${off[@]}"; do
     need_machine "$machine"
     touch "$STATE/machines/$machine/off"
+  done
+  for machine in "${trixie[@]}"; do
+    need_machine "$machine"
+    touch "$STATE/machines/$machine/trixie"
   done
   build </dev/null 9>&- &
   if ! wait $!; then
@@ -107,7 +112,8 @@ build() {
   local machine
   trap - EXIT INT TERM HUP
   join_cgroup up
-  ensure_tree
+  ensure_tree bookworm
+  ! compgen -G "$STATE/machines/*/trixie" >/dev/null || ensure_tree trixie
   [ ! -e "$STATE/policy.yaml" ] || install_layers
   start_holder
   if [ -e "$STATE/policy.yaml" ] && [ -d "$STATE/machines/b1" ] && [ ! -e "$STATE/idle" ]; then
@@ -132,7 +138,7 @@ start_holder() {
   echo $pid >"$STATE/holder"
 }
 
-verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE FROM: what must run in the holder's namespaces; layer TREE LAYERS KIND: in its own
+verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE FROM: what must run in the holder's namespaces; layer TREE LAYERS NAME: in its own
   local machine booted=()
   case $1 in
     boot) boot "$2"; await_boot "$2"; return ;;
@@ -145,7 +151,6 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
   ! compgen -G "$STATE/machines/*/hybrid" >/dev/null || [ ${#CGROUPS[@]} = 2 ] || make_hybrid
   mkdir "$DISKS"
   mount -t tmpfs -o mode=755 lab "$DISKS"
-  TREE=$(<"$STATE/tree")
   make_room
   make_network
   if [ -e "$STATE/saved" ]; then

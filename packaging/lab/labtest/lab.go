@@ -39,6 +39,15 @@ func Up(t testing.TB, flags ...string) *Lab {
 	return l
 }
 
+// InstallTrees installs both releases of Debian if they are not cached. A test that needs Debian 13 calls it before
+// t.Parallel: beside the machines of other tests it would take many times as long.
+func InstallTrees(t testing.TB) {
+	t.Helper()
+	if out, err := exec.Command(program(), "trees").CombinedOutput(); err != nil {
+		t.Fatalf("lab trees: %v\n%s", err, out)
+	}
+}
+
 // boot starts a lab and the guard process that takes it down; letGo ends the guard.
 func boot(t testing.TB, flags []string) (l *Lab, letGo func()) {
 	t.Helper()
