@@ -38,7 +38,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 		return deny(err, "")
 	}
 	r = a.moveIntoUnit(live, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service, Connected: room,
-		Caller: statement.Account(q.User)}, p)
+		Caller: statement.Account(q.User), Cmdline: p.Cmdline()}, p)
 	if room {
 		r.runAs = as // else open_session is asked too
 	}
@@ -99,7 +99,7 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdic
 		return deny(err, "")
 	}
 	return a.moveIntoUnit(live, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service, Account: as,
-		Caller: statement.Account(q.RUser)}, p)
+		Caller: statement.Account(q.RUser), Cmdline: p.Cmdline()}, p)
 }
 
 func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *proc.Peer) verdict {

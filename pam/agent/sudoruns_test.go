@@ -24,7 +24,7 @@ func sudoLogEntry(begin time.Time, from, to int, kind, as, command string) strin
 		t := begin.Add(time.Duration(ms) * time.Millisecond)
 		return fmt.Sprintf(`{"seconds": %d, "nanoseconds": %d}`, t.Unix(), t.Nanosecond())
 	}
-	return fmt.Sprintf(`{"%s": {"server_time": %s, "submit_time": %s, "submituser": "alice", "runuser": "%s", "command": "%s", "runargv": ["x"], "reason": "command not allowed"}}`,
+	return fmt.Sprintf(`{"%s": {"server_time": %s, "submit_time": %s, "submituser": "alice", "runuser": "%s", "command": "%s", "runargv": ["%[5]s"], "reason": "command not allowed"}}`,
 		kind, at(to), at(from), as, command)
 }
 
@@ -78,6 +78,11 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 		return sessions.Session{Caller: "alice", Account: as,
 			Asked: now.Add(time.Duration(ms) * time.Millisecond).UnixNano(), Connected: true}
 	}
+	typed := func(ms int, command string) sessions.Session {
+		s := asked(ms, "root")
+		s.Cmdline = "sudo\x00-n\x00" + command + "\x00"
+		return s
+	}
 	for sentence, c := range map[string]struct {
 		log      string
 		sessions []sessions.Session
@@ -95,6 +100,10 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			sudoLogEntry(now, 1, 5, "accept", "postgres", "/b"),
 			[]sessions.Session{asked(3, "postgres"), asked(3, "root")},
 			[]string{"ran s-1 postgres /b", "ran s-2 root /a"}, nil},
+		"sudo 1.9.16, logged in another order": {sudoLogEntry(now, 50, 50, "accept", "root", "/bin/bash") +
+			sudoLogEntry(now, 60, 60, "accept", "root", "/b") + sudoLogEntry(now, 70, 70, "accept", "root", "/a"),
+			[]sessions.Session{typed(1, "/a"), typed(2, "/b"), typed(3, "-i")},
+			[]string{"ran s-2 root /b", "ran s-1 root /a", "ran s-3 root /bin/bash"}, nil},
 		"each line once": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 1, 7, "accept", "root", "/b"),
 			[]sessions.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
@@ -117,5 +126,16 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 				t.Error(diff)
 			}
 		})
+	}
+}
+
+func TestAnyReasonIsReported(t *testing.T) {
+	a := newMachine(t, brokertest.New(t, nil)).startAgent()
+	for _, why := range []string{"two\nlines", "\xff", strings.Repeat("é", statement.MaxReason)} {
+		a.Reports.Refused("sudo", "alice", "", why)
+	}
+	a.Reports.WriteQueued()
+	if names, err := a.Spool.List(spool.ReportDir); len(names) != 3 {
+		t.Errorf("reports: %v, %v", names, err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 
@@ -128,4 +129,16 @@ func ParseRealUID(pid int, status []byte) (uint32, error) {
 		return uint32(uid), err
 	}
 	return 0, fmt.Errorf("process %d: no Uid in its status", pid)
+}
+
+// Cmdline returns the first 4 KiB of the process's arguments, each followed by a NUL; "" if it is gone.
+func (p *Peer) Cmdline() string {
+	file, err := os.Open(fmt.Sprintf("/proc/%d/cmdline", p.PID))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	var line [4096]byte
+	n, _ := file.Read(line[:])
+	return string(line[:n])
 }

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/display"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 )
@@ -270,7 +271,7 @@ func (r *Reporter) write(report statement.Report, head statement.Head) (err erro
 	if report.Sequence, err = r.files.NextSequence(1 + len(r.Queue)); err != nil {
 		return err
 	}
-	report.Head = head
+	report.Head, report.Why = head, display.Shorten(display.Printable(report.Why), statement.MaxReason)
 	report.Log, report.Epoch = r.host.SeenRecord()
 	proof, err := statement.Sign(report, r.Signer)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,11 +21,10 @@ import (
 // SudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
 // sudo run.
 //
-// sudo's log names no process. An entry has the caller, the account that the command runs as, the time when sudo
-// started and the time when it wrote the entry. Between these two times sudo asked the agent for a session. So an
-// entry belongs to the session with the same caller and account that was asked for between the two. Only two runs by
-// one person as one account within those few milliseconds can be confused. They are under the same grants, and each
-// entry is reported once, in the order in which the sessions were asked for.
+// sudo's log names no process. An entry belongs to a session with the same caller and account that was asked for before
+// the entry was written, and whose sudo has the entry's words at the end of its own command line. For sudo -i and -s
+// the words differ, and time alone decides. Only runs by one person as one account can be confused. They are under the
+// same grants, and each entry is reported once, in the order in which the sessions were asked for.
 type SudoRuns struct {
 	reports *Reporter
 	clock   clock.Clock
@@ -141,24 +141,22 @@ func (r *SudoRuns) read(now time.Duration) {
 func (r *SudoRuns) match(now time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	left := r.lines[:0]
-	for _, l := range r.lines {
-		i := slices.IndexFunc(r.sessions, l.isOf)
+	for _, rule := range matchRules {
+		r.lines = slices.DeleteFunc(r.lines, func(l entryLine) bool {
+			return l.Accepted && now-l.read >= rule.after && r.reportMatched(l, rule.fits)
+		})
+	}
+	r.lines = slices.DeleteFunc(r.lines, func(l entryLine) bool {
 		switch {
 		case !l.Accepted:
 			r.reportRefusal(l)
-		case now-l.read < minWait:
-			left = append(left, l)
-		case i >= 0:
-			r.report(r.sessions[i], l.Command)
-			r.sessions = slices.Delete(r.sessions, i, i+1)
-		case now-l.read < maxWait:
-			left = append(left, l)
-		default:
+		case now-l.read >= maxWait:
 			r.reportUnmatched(l)
+		default:
+			return false
 		}
-	}
-	r.lines = left
+		return true
+	})
 	wall := r.clock.Wall()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s sessions.Session) bool {
 		if wall.Sub(time.Unix(0, s.Asked)) < MaxSessionWait {
@@ -173,14 +171,39 @@ func (r *SudoRuns) match(now time.Duration) {
 // entry.
 const Unlogged = "(sudo's log does not say what ran)"
 
-// isOf reports whether an entry belongs to a session.
-func (l entryLine) isOf(s sessions.Session) bool {
-	asked, slack := time.Unix(0, s.Asked), clockSlack
+// matchRules are tried in this order, each for all entries that have waited long enough.
+var matchRules = []struct {
+	after time.Duration
+	fits  func(entryLine, sessions.Session) bool
+}{
+	{minWait, func(l entryLine, s sessions.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
+	// sudo 1.9.16 takes the time of its start after it has asked
+	{minWait, entryLine.isTypedIn},
+	{minWait, func(l entryLine, s sessions.Session) bool { return l.beganBy(s, clockSlack) }},
+	{maxWait, func(l entryLine, s sessions.Session) bool { return l.beganBy(s, maxWait) }},
+}
+
+func (l entryLine) isTypedIn(s sessions.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
+
+func (l entryLine) beganBy(s sessions.Session, slack time.Duration) bool {
+	return l.Started.Add(-slack).UnixNano() <= s.Asked
+}
+
+func (r *SudoRuns) reportMatched(l entryLine, fits func(entryLine, sessions.Session) bool) bool {
+	i := slices.IndexFunc(r.sessions, func(s sessions.Session) bool { return l.mayBeOf(s) && fits(l, s) })
+	if i >= 0 {
+		r.report(r.sessions[i], l.Command)
+		r.sessions = slices.Delete(r.sessions, i, i+1)
+	}
+	return i >= 0
+}
+
+func (l entryLine) mayBeOf(s sessions.Session) bool {
+	slack := clockSlack
 	if !s.Connected {
 		slack = lateSlack
 	}
-	return string(s.Caller) == l.Caller && string(s.Account) == l.RunAs && !asked.Before(l.Started.Add(-clockSlack)) &&
-		!asked.After(l.Logged.Add(slack))
+	return string(s.Caller) == l.Caller && string(s.Account) == l.RunAs && s.Asked <= l.Logged.Add(slack).UnixNano()
 }
 
 func (r *SudoRuns) report(s sessions.Session, command string) {
@@ -227,6 +250,6 @@ func (r *SudoRuns) reportRefusal(l entryLine) {
 
 // isFromPAM reports whether sudo's reason is that PAM's account phase refused.
 func isFromPAM(why string) bool {
-	return slices.Contains([]string{"PAM account management error: Permission denied",
-		"account validation failure, is your account locked?"}, why)
+	return strings.HasPrefix(why, "PAM account management error: ") || // libpam translates what follows
+		why == "account validation failure, is your account locked?"
 }

@@ -34,6 +34,8 @@ type Session struct {
 	Caller  statement.Account `json:"caller,omitzero"` // of sudo: the account that ran it
 	// of sudo: wall time in nanoseconds at which it asked for the session
 	Asked int64 `json:"asked,omitzero"`
+	// of sudo: its own command line, as /proc has it. Its caller chose it, so it decides nothing.
+	Cmdline string `json:"-"`
 
 	// the connection that started it is open and may report more; the session is not removed before it closes
 	Connected bool             `json:"-"`

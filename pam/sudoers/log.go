@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -82,6 +83,7 @@ type LogEntry struct {
 	Started  time.Time // when sudo started
 	Logged   time.Time // when sudo wrote the entry
 	Command  string    // escaped, in one line
+	Argv     string    // its words as they were typed, each between two NULs
 }
 
 // jsonEntry is the part of an entry that is read. The environment is left out: it may hold secrets.
@@ -137,7 +139,8 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 		words = append(words, e.Args[1:]...)
 	}
 	return LogEntry{Accepted: ran, Reason: display.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
-		Started: e.Asked.time(), Logged: e.Logged.time(), Command: display.CommandLine(words)}
+		Started: e.Asked.time(), Logged: e.Logged.time(), Command: display.CommandLine(words),
+		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00"}
 }
 
 // logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
