@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -29,8 +30,9 @@ func runInUnit(ctx context.Context, unit string, limit time.Duration, properties
 		defer os.Remove(file)
 		args = append(args, "--property="+stream+"=truncate:"+file)
 	}
-	complaint, failed := exec.CommandContext(ctx, "/usr/bin/systemd-run",
-		append(append(args, properties...), program...)...).CombinedOutput()
+	cmd := exec.CommandContext(ctx, "/usr/bin/systemd-run", slices.Concat(args, properties, program)...)
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin"} // with NOTIFY_SOCKET it would report its own exit as the agent's
+	complaint, failed := cmd.CombinedOutput()
 	out, err := os.ReadFile(files["StandardOutput"])
 	errs, unread := os.ReadFile(files["StandardError"])
 	if err := errors.Join(err, unread); err != nil {

@@ -59,6 +59,8 @@ func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 		p.openConsole,
 		func() error { return p.writeBreakglass(ctx) },
 		func() error { return lockSchedulers(ctx, p.GrantOnly, passwd) },
+		writeNeedrestart,
+		writePenalties,
 		func() error { return writeSSHD(ctx, p) },
 		func() error { return writeSudoers(ctx, p) },
 		func() error { return enableProfiles(ctx, "pim-ssh", "systemd+pim-ssh") },
@@ -234,6 +236,8 @@ func Undo(ctx context.Context) error {
 		atomicfile.RemoveNoSync(sudoersDropIn),
 		atomicfile.RemoveNoSync(sshdDropIn),
 		atomicfile.RemoveNoSync(caFile),
+		atomicfile.RemoveNoSync(penaltiesDropIn),
+		removeNeedrestart(),
 		unlockSchedulers(ctx),
 		reloadSSH(ctx),
 	)

@@ -108,6 +108,7 @@ func (p Plan) Sudoers() string {
 	b.WriteString("@includedir /run/pim-ssh/sudoers.d\n")
 	b.WriteString("Defaults:ALL,!\\#0 passwd_tries=1, passprompt=\"" + noGrantPrompt + "\", authfail_message=\"" +
 		noGrantFailure + "\"\n")
+	b.WriteString("Defaults:ALL,!\\#0 verifypw=any\n")           // else sudo -v asks for a password
 	for _, scope := range []string{"Defaults", "Defaults!ALL"} { // settings for commands override settings for all
 		b.WriteString(scope + " pam_acct_mgmt, pam_session, pam_setcred, !intercept\n")
 		b.WriteString(scope + " pam_service=sudo, pam_login_service=sudo-i, pam_askpass_service=sudo\n")

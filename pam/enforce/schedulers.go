@@ -161,6 +161,7 @@ func unlockSchedulers(ctx context.Context) error {
 		errs = append(errs, WriteFile(filepath.Join(lingerDir, account), "", 0o644))
 		// starts the manager that enforce ended; without logind it starts at the next boot
 		_, _ = run(ctx, "loginctl", "enable-linger", account)
+		_, _ = run(ctx, "systemctl", "start", "--no-block", managerUnit(account, nil)) // logind 257 does not
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err

@@ -16,6 +16,11 @@ const RunEnforce = "pim-hostd enforce"
 func (p Plan) Changes() []string {
 	files := []string{sshdDropIn, caFile, sudoersDropIn, "PAM's stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"user managers of accounts that only a grant opens (masked)"}
+	for _, file := range []string{needrestartDropIn, penaltiesDropIn} {
+		if _, err := os.Lstat(file); err == nil {
+			files = append(files, file)
+		}
+	}
 	if p.Breakglass != nil {
 		files = append(files, "an account breakglass", custodianKeys, breakglassUnit)
 	}

@@ -72,6 +72,7 @@ static enum service_kind kind_of(const char *service)
 		{ "runuser", SERVICE_BACKGROUND },
 		{ "runuser-l", SERVICE_BACKGROUND },
 		{ "cron", SERVICE_BACKGROUND },
+		{ "crond", SERVICE_BACKGROUND }, /* cronie */
 		{ "atd", SERVICE_BACKGROUND },
 		{ "systemd-user", SERVICE_BACKGROUND },
 	};

@@ -1,0 +1,220 @@
+//go:build lab
+
+package lab
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// twoReleases has one broker, db1 with Debian 12, and web1 with Debian 13 that is set up as Ubuntu is.
+type twoReleases struct {
+	fullLab
+	id string // of alice's grant of root on both
+}
+
+var bothHosts = []string{"db1", "web1"}
+
+// Accounts as directories spell them: erin's own, and one that a role gives.
+const (
+	directoryAccount = `CORP\Erin.Smith@engineering.corp.example`
+	sharedAccount    = `CORP\SQL`
+)
+
+func TestHostsOfBothReleases(t *testing.T) {
+	labtest.InstallTrees(t)
+	t.Parallel()
+	s := &twoReleases{fullLab: fullLab{labtest.Up(t, "--trixie", "web1")}}
+	for _, chapter := range []struct {
+		sentence string
+		run      func(*testing.T)
+	}{
+		{"set up", s.setUp},
+		{"refused logins shut nobody else out", s.refusals},
+		{"a grant opens ssh and sudo", s.open},
+		{"only a role with permit forwards", s.forwarding},
+		{"accounts of a directory", s.directory},
+		{"each of 40 runs at once is reported with its session", s.manyRuns},
+		{"an upgrade with needrestart ends no session", s.upgrade},
+		{"the window ends with everything dead", s.deadEnd},
+		{"purge", s.purge},
+	} {
+		if !t.Run(chapter.sentence, chapter.run) {
+			return
+		}
+	}
+}
+
+func (s *twoReleases) root(t *testing.T, host, line string) string {
+	t.Helper()
+	return s.Exec(t, host, "sh", "-ec", line).Want(t, 0).Out
+}
+
+func (s *twoReleases) awaitSSH(t *testing.T, person, destination, line string) {
+	t.Helper()
+	var got labtest.Result
+	if !labtest.Poll(timeout, func() bool { got = s.ssh(t, person, destination, line); return got.Code == 0 }) {
+		got.Want(t, 0)
+	}
+}
+
+func (s *twoReleases) setUp(t *testing.T) {
+	s.root(t, "db1", `grep -q ^12 /etc/debian_version`)
+	s.root(t, "web1", `grep -q ^13 /etc/debian_version
+		echo '$nrconf{restart} = "a"; $nrconf{override_rc}{qr(^lab)} = 0;' >/etc/needrestart/conf.d/ubuntu.conf
+		systemctl disable --now ssh.service; systemctl enable --now ssh.socket`)
+	for _, host := range bothHosts {
+		s.Put(t, host, "/root/more", 0o644, []byte(directoryAccount+":*:2001:100::/home/corp:/bin/sh\n"+
+			sharedAccount+":*:2002:100::/:/bin/sh\n"))
+		s.root(t, host, "cp -r /home/erin /home/corp; chown -R 2001 /home/corp; cat /root/more >>/etc/passwd")
+	}
+	s.revise(t, "erin: {", fmt.Sprintf("erin: {account: %q, ", directoryAccount), "roles:\n", fmt.Sprintf(
+		"roles:\n  sql: {hosts: any, accounts: [%q], sudo: [{as: %[1]q, commands: [ALL]}], eligible: [erin],\n"+
+			"    permit: [port-forwarding], approvals: {count: 1, from: [approvers]}, longest: 2h}\n",
+		sharedAccount))
+	for _, host := range bothHosts {
+		s.awaitSuccess(t, host, "root", "grep -q SQL /etc/ssh/sshd_config.d/00-pim-ssh.conf")
+		s.root(t, host, "pim-hostd enforce") // it waits until the agent has reloaded sshd
+		s.awaitSSH(t, "alice", host, "true")
+	}
+	s.root(t, "desk", "cp /etc/ssh/ssh_known_hosts /home/mallory/.ssh/known_hosts; rm /etc/ssh/ssh_known_hosts")
+	for _, person := range []string{"alice", "erin"} {
+		s.pim(t, person, "setup").Want(t, 0)
+	}
+}
+
+func (s *twoReleases) refusals(t *testing.T) {
+	s.wantNoAccess(t, "alice", "db1", "root")
+	s.wantNoAccess(t, "alice", "web1", "root")
+	got := s.As(t, "mallory", "sh", "-c", "for i in $(seq 8); do ssh -o BatchMode=yes root@web1 true; done")
+	if strings.Count(got.Err, "Permission denied") != 8 {
+		t.Errorf("want 8 refusals of the key:\n%s", got.Err)
+	}
+	s.ssh(t, "alice", "web1", "true").Want(t, 0)
+}
+
+func (s *twoReleases) open(t *testing.T) {
+	request := s.ask(t, "alice", "root@db1,web1", "1h")
+	s.approve(t, request, "bob", "carol")
+	s.id = grantOf(request)
+	for _, host := range bothHosts {
+		s.awaitSSH(t, "alice", host, "sudo -n -v && sudo -n setsid -f sleep 7601 >/dev/null 2>&1")
+		s.ssh(t, "alice", "root@"+host, "setsid -f sleep 7602 >/dev/null 2>&1").Want(t, 0)
+	}
+}
+
+// As in VS Code, the forwarded connection goes to a port of the host itself.
+func (s *twoReleases) forwarding(t *testing.T) {
+	id := s.grant(t, "erin", "sql@db1,web1", "1h", "bob")
+	var tunnels []*labtest.Session
+	for _, host := range bothHosts {
+		s.awaitSSH(t, "erin", sharedAccount+"@"+host, "true")
+		tunnel := s.Begin(t, "erin", "ssh", "-W", "localhost:22", sharedAccount+"@"+host)
+		tunnel.Expect(t, "SSH-2.0-", timeout)
+		tunnels = append(tunnels, tunnel)
+		s.As(t, "erin", "ssh", "-A", sharedAccount+"@"+host, `test -z "$SSH_AUTH_SOCK"`).Want(t, 0)
+		if got := s.As(t, "alice", "ssh", "-W", "localhost:22", "root@"+host); !strings.Contains(got.Err,
+			"prohibited") {
+			t.Errorf("%s forwards for a role without permit: %s%s", host, got.Out, got.Err)
+		}
+	}
+	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	for _, tunnel := range tunnels {
+		tunnel.Wait(t, timeout).Want(t, 255)
+	}
+}
+
+// The grant ends because its approver's key is blocked.
+func (s *twoReleases) directory(t *testing.T) {
+	s.grant(t, "erin", "sql@db1,web1", "1h", "gwen")
+	for _, host := range bothHosts {
+		s.awaitSSH(t, "erin", directoryAccount+"@"+host,
+			"sudo -n -u '"+sharedAccount+"' setsid -f sleep 7603 >/dev/null 2>&1")
+		s.awaitRunning(t, host, "sleep 7603")
+	}
+	s.pim(t, "dave", "key", "block", "gwen", "--why", "stolen").Want(t, 0)
+	s.awaitGone(t, "sleep 7603")
+}
+
+func (s *twoReleases) awaitGone(t *testing.T, words string) {
+	t.Helper()
+	for _, host := range bothHosts {
+		labtest.WaitFor(t, words+" gone from "+host, timeout,
+			func() bool { return len(s.running(t, host, words)) == 0 })
+	}
+}
+
+func (s *twoReleases) manyRuns(t *testing.T) {
+	const runs = 40
+	got := s.ExecAs(t, "web1", "alice", "sh", "-c", fmt.Sprintf(`for i in $(seq %d); do
+		until sudo -n sed -n "s,^0.*/,run-$i:,p" /proc/self/cgroup; do :; done & done; wait`, runs)).Want(t, 0)
+	labtest.WaitFor(t, "an approver to see all runs", timeout, func() bool {
+		return strings.Count(s.pim(t, "bob", "show", s.id).Want(t, 0).Out, "run-") == runs
+	})
+	commandOf := map[string]string{}
+	for line := range strings.Lines(s.Journal(t, "web1", "pim-hostd")) {
+		if _, rest, is := strings.Cut(line, `"sudo ran" session=`); is {
+			session, command, _ := strings.Cut(rest, " ")
+			commandOf[session] = command
+		}
+	}
+	for _, ran := range strings.Fields(got.Out) {
+		if run, session, _ := strings.Cut(ran, ":"); !strings.Contains(commandOf[session], run+":") {
+			t.Errorf("%s was in session %s, which is reported with %q", run, session, commandOf[session])
+		}
+	}
+}
+
+// A replaced program makes needrestart restart every service that runs it.
+func (s *twoReleases) upgrade(t *testing.T) {
+	next := read(t, newer(t, packages(t)["pim-ssh-host"]))
+	service := s.root(t, "web1", "systemctl start postgresql; systemctl show -P MainPID postgresql")
+	s.root(t, "web1", "cp /usr/bin/sleep /usr/bin/sleep.new; mv /usr/bin/sleep.new /usr/bin/sleep")
+	for _, host := range bothHosts {
+		s.Put(t, host, "/tmp/next.deb", 0o644, next)
+		s.ssh(t, "alice", "root@"+host, "DEBIAN_FRONTEND=noninteractive apt-get install -y /tmp/next.deb").Want(t, 0)
+		s.awaitSSH(t, "alice", host, "sudo -n true")
+		if len(s.running(t, host, "sleep 7601")) == 0 || len(s.running(t, host, "sleep 7602")) == 0 {
+			t.Errorf("a session on %s has ended", host)
+		}
+	}
+	if s.root(t, "web1", "systemctl show -P MainPID postgresql") == service {
+		t.Error("needrestart restarted nothing")
+	}
+}
+
+func (s *twoReleases) deadEnd(t *testing.T) {
+	from, err := time.Parse(time.RFC3339, s.showJSON(t, "alice", s.id)["from"].(string))
+	if err != nil {
+		t.Fatal(err)
+	}
+	length := (time.Since(from) + 20*time.Second).Truncate(time.Second)
+	s.revise(t, "longest: 1h", fmt.Sprintf("longest: %.0fs", length.Seconds()))
+	for _, host := range bothHosts { // on a slow machine the window may be over already
+		s.awaitSuccess(t, host, "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | "+
+			"grep -q '%s' || ! pgrep -x -f 'sleep 7601'", s.id, from.Add(length).Format(time.DateTime)))
+	}
+	for _, machine := range append([]string{"b1"}, bothHosts...) {
+		s.Kill(t, machine)
+	}
+	s.awaitGone(t, "sleep 7601")
+	s.awaitGone(t, "sleep 7602")
+	for _, host := range bothHosts {
+		s.wantNoAccess(t, "alice", host, "root")
+	}
+}
+
+func (s *twoReleases) purge(t *testing.T) {
+	for _, host := range bothHosts {
+		s.root(t, host, "dpkg --purge pim-ssh-host")
+		left := s.Exec(t, host, "sh", "-c", "find /etc -name '*pim-*'; grep -rl pam_pim /etc").Out
+		if left != "" {
+			t.Errorf("left on %s:\n%s", host, left)
+		}
+		s.awaitSSH(t, "alice", host, "true")
+	}
+}
