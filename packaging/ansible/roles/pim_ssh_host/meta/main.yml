@@ -1,0 +1,4 @@
+dependencies:
+  - role: pim_ssh_packages
+    pim_ssh_install: [pim-ssh-host, pim-ssh]
+    tags: [packages]
