@@ -42,6 +42,12 @@ type Grant struct {
 	RootEquivalent bool           `json:"-"` // the role says that a member of one of Groups is as good as root
 }
 
+// RaisesAlarm is Alarm, except for a grant that the stewards approved beforehand by an active assignment: the jobs of
+// services would bury the alarms of emergencies.
+func (g Grant) RaisesAlarm(doc *policy.Document) bool {
+	return g.Alarm && (doc.Roles[g.Role].Emergency || !doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From))
+}
+
 // Extensions returns what the grant's certificates may have beside permit-pty.
 func (g Grant) Extensions() []string {
 	var names []string

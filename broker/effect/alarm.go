@@ -134,7 +134,11 @@ func (a *Alarm) handle(leaf []byte) error {
 	at := event.Head().At
 	switch e := event.(type) {
 	case *broker.GrantOpened:
-		if e.Grant.Alarm {
+		alarm := false
+		if err := a.Events.Local(func(s *fsm.State) { alarm = e.Grant.RaisesAlarm(s.Chain().Current()) }); err != nil {
+			return err
+		}
+		if alarm {
 			a.Log.Warn("ALARM: a grant opened that nobody approved", "grant", e.Grant.ID, "person", e.Grant.Person,
 				"role", e.Grant.Role,
 				"hosts", e.Grant.Hosts, "until", e.Grant.Until, "at", at, "hint", "pim-ssh show "+string(e.Grant.ID))

@@ -114,7 +114,7 @@ func outcomeFields(r client.Request, now statement.Time) []term.Field {
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
 			{Label: "window", Lines: []string{fmt.Sprintf("%s to %s", r.Grant.From, cli.Time(r.Grant.Until, now))}},
 			{Label: "ended", Lines: endedText(r)},
-			{Label: "alarm", Lines: alarmText(r.Grant)},
+			{Label: "alarm", Lines: alarmText(r)},
 			{Label: "longer", Lines: extendText(r, now)},
 		}
 	case r.Invalid != nil:
@@ -124,8 +124,8 @@ func outcomeFields(r client.Request, now statement.Time) []term.Field {
 }
 
 // alarmText says that nobody approved a grant beforehand.
-func alarmText(g *broker.Grant) []string {
-	if !g.Alarm {
+func alarmText(r client.Request) []string {
+	if !r.Grant.RaisesAlarm(r.Under) {
 		return nil
 	}
 	return []string{"nobody approved it beforehand: every alarm was raised"}

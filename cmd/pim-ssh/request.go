@@ -323,7 +323,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if r.Grant.From > now {
 		c.Term.Info("it starts at %s; checked again then", cli.Time(r.Grant.From, now))
 	}
-	if r.Grant.Alarm {
+	if r.Grant.RaisesAlarm(r.Under) {
 		c.Term.Warn("nobody approves it: every alarm is raised when it opens")
 	}
 	if c.JSON() {

@@ -14,7 +14,7 @@ const LevelAlert = slog.LevelError + 4
 // so itself, before anything can start, so no broker can keep the line out of the journal. A grant that an earlier
 // agent opened has its alert already.
 func (a *Agent) alertIfUnapproved(g broker.Grant) {
-	if _, exists := a.Units.Cgroup(g.Stem); !g.Alarm || exists {
+	if _, exists := a.Units.Cgroup(g.Stem); !g.RaisesAlarm(a.Ledger.Facts().Chain.Current()) || exists {
 		return
 	}
 	a.Log.Log(context.Background(), LevelAlert, "A GRANT OPENS THAT NOBODY APPROVED", "grant", g.ID, "person", g.Person,

@@ -19,6 +19,7 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 		"a role without approval": {func(r *policy.Role) {
 			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
 		}, 1},
+		"an active assignment":          {func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "alice"}} }, 0},
 		"an emergency role":             {func(r *policy.Role) { r.Emergency, r.PlainKey = true, true }, 1},
 		"a role that somebody approved": {func(*policy.Role) {}, 0},
 	} {

@@ -195,12 +195,12 @@ func (i inventory) check() error {
 }
 
 // replacement returns the request that would replace a privilege: for a role that reaches the host, gives as much, and
-// that a person who has the privilege may ask for. "" when there is none.
+// that a person who has the privilege may ask for, and not only in an emergency. "" when there is none.
 func replacement(doc *policy.Document, host statement.HostName, labels map[string]string, p privilege) string {
 	people := holders(doc, p)
 	var fitting []string
 	for name, role := range doc.Roles {
-		if !role.Hosts.Selects(host, labels) || !replaces(role, p) {
+		if role.Emergency || !role.Hosts.Selects(host, labels) || !replaces(role, p) {
 			continue
 		}
 		eligible := doc.Members(role.Eligible)

@@ -39,6 +39,7 @@ func TestReplacementNamesARoleThatGivesAsMuch(t *testing.T) {
 		Roles: map[statement.RoleName]policy.Role{
 			"db-admin": role("db", policy.Role{Accounts: []statement.Account{"postgres"},
 				Sudo: []policy.SudoRule{{As: "postgres", Commands: []policy.Command{policy.All}}}}),
+			"alarm":  role("db", policy.Role{Groups: []policy.UnixGroup{"docker"}, Emergency: true}),
 			"docker": role("db", policy.Role{Groups: []policy.UnixGroup{"docker"}}),
 			"web": role("web", policy.Role{Sudo: []policy.SudoRule{{As: "root",
 				Commands: []policy.Command{policy.All}}}}),
