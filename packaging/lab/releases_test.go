@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -16,8 +17,6 @@ type twoReleases struct {
 	fullLab
 	id string // of alice's grant of root on both
 }
-
-var bothHosts = []string{"db1", "web1"}
 
 // Accounts as directories spell them: erin's own, and one that a role gives.
 const (
@@ -41,6 +40,7 @@ func TestHostsOfBothReleases(t *testing.T) {
 		{"each of 40 runs at once is reported with its session", s.manyRuns},
 		{"an upgrade with needrestart ends no session", s.upgrade},
 		{"the window ends with everything dead", s.deadEnd},
+		{"doctor names an account that no grant can use", s.unusableAccount},
 		{"purge", s.purge},
 	} {
 		if !t.Run(chapter.sentence, chapter.run) {
@@ -150,10 +150,16 @@ func (s *twoReleases) awaitGone(t *testing.T, words string) {
 
 func (s *twoReleases) manyRuns(t *testing.T) {
 	const runs = 40
+	// On an overloaded machine the module refuses some runs, because the agent answers too late.
 	got := s.ExecAs(t, "web1", "alice", "sh", "-c", fmt.Sprintf(`for i in $(seq %d); do
-		until sudo -n sed -n "s,^0.*/,run-$i:,p" /proc/self/cgroup; do :; done & done; wait`, runs)).Want(t, 0)
+		for try in $(seq 20); do sudo -n sed -n "s,^0.*/,run-$i:,p" /proc/self/cgroup && break; done &
+		done; wait`, runs))
+	if len(strings.Fields(got.Out)) != runs {
+		t.Fatalf("not all have run:\n%s%s", got.Out, got.Err)
+	}
 	labtest.WaitFor(t, "an approver to see all runs", timeout, func() bool {
-		return strings.Count(s.pim(t, "bob", "show", s.id).Want(t, 0).Out, "run-") == runs
+		shown := s.pim(t, "bob", "show", s.id).Want(t, 0).Out
+		return strings.Count(shown, "│ /usr/bin/sed -n") >= runs
 	})
 	commandOf := map[string]string{}
 	for line := range strings.Lines(s.Journal(t, "web1", "pim-hostd")) {
@@ -178,12 +184,22 @@ func (s *twoReleases) upgrade(t *testing.T) {
 		s.Put(t, host, "/tmp/next.deb", 0o644, next)
 		s.ssh(t, "alice", "root@"+host, "DEBIAN_FRONTEND=noninteractive apt-get install -y /tmp/next.deb").Want(t, 0)
 		s.awaitSSH(t, "alice", host, "sudo -n true")
-		if len(s.running(t, host, "sleep 7601")) == 0 || len(s.running(t, host, "sleep 7602")) == 0 {
-			t.Errorf("a session on %s has ended", host)
-		}
 	}
+	s.wantSessions(t, true)
 	if s.root(t, "web1", "systemctl show -P MainPID postgresql") == service {
 		t.Error("needrestart restarted nothing")
+	}
+}
+
+// wantSessions checks what alice left running by sudo and by ssh.
+func (s *twoReleases) wantSessions(t *testing.T, alive bool) {
+	t.Helper()
+	for _, host := range bothHosts {
+		for _, words := range []string{"sleep 7601", "sleep 7602"} {
+			if runs := len(s.running(t, host, words)) > 0; runs != alive {
+				t.Fatalf("%s runs on %s: %v", words, host, runs)
+			}
+		}
 	}
 }
 
@@ -192,19 +208,30 @@ func (s *twoReleases) deadEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	length := (time.Since(from) + 20*time.Second).Truncate(time.Second)
+	length := (time.Since(from) + 45*time.Second).Truncate(time.Second)
 	s.revise(t, "longest: 1h", fmt.Sprintf("longest: %.0fs", length.Seconds()))
-	for _, host := range bothHosts { // on a slow machine the window may be over already
+	for _, host := range bothHosts {
 		s.awaitSuccess(t, host, "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | "+
-			"grep -q '%s' || ! pgrep -x -f 'sleep 7601'", s.id, from.Add(length).Format(time.DateTime)))
+			"grep -q '%s'", s.id, from.Add(length).Format(time.DateTime)))
 	}
 	for _, machine := range append([]string{"b1"}, bothHosts...) {
 		s.Kill(t, machine)
 	}
-	s.awaitGone(t, "sleep 7601")
-	s.awaitGone(t, "sleep 7602")
+	s.wantSessions(t, true)
+	until(statement.TimeOf(from.Add(length)), endsBy)
+	s.wantSessions(t, false)
 	for _, host := range bothHosts {
 		s.wantNoAccess(t, "alice", host, "root")
+	}
+}
+
+func (s *twoReleases) unusableAccount(t *testing.T) {
+	for _, host := range bothHosts {
+		got := s.root(t, host, `chage -M 60 -d 2026-01-01 root; echo DenyGroups users >/etc/ssh/sshd_config.d/x.conf
+			pim-hostd doctor --rest || true; rm /etc/ssh/sshd_config.d/x.conf`)
+		if strings.Count(got, "account_unusable") != 2 || !strings.Contains(got, "root: its password has expired") {
+			t.Errorf("%s:\n%s", host, got)
+		}
 	}
 }
 

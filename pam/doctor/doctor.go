@@ -66,7 +66,7 @@ type Report struct {
 func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
-		checkAgent, checkBrokers,
+		checkAgent, checkBrokers, checkAccounts,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills} {
 		r.Findings = append(r.Findings, check(ctx, p)...)
 	}

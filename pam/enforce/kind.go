@@ -137,6 +137,7 @@ var meanings = map[string]Meaning{
 	"breakglass_unit":           {Mended, "", "a session of custodians has no fixed end, or does not start"},
 	"breakglass_unit overruled": {Unfit, "", "a session of custodians has no fixed end, or does not start"},
 
+	"account_unusable":     {Unfit, "", "the host refuses the login despite a grant"},
 	"agent_behind":         {Unfit, "", "the agent judges by an older policy until it reads the spool again"},
 	"agent_not_enabled":    {Unfit, "", "after a reboot nothing starts under a grant"},
 	"clock_skew":           {Unfit, "", "windows begin and end by this clock"},
