@@ -52,7 +52,7 @@ build_base() { # DIR
   until
     rm -rf "$1.part"
     # shellcheck disable=SC2016
-    mmdebstrap --mode=root --variant=minbase --include="$PACKAGES" --skip=download/empty --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
+    unshare --mount mmdebstrap --mode=root --variant=minbase --include="$PACKAGES" --skip=download/empty --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
       --setup-hook="find '$debs' -name '*.deb' -exec cp -t \"\$1/var/cache/apt/archives\" {} +" "$SUITE" "$1.part" "$(mirror)" >"$1.log" 2>&1
   do
     [ $((try++)) -lt 3 ] || die "mmdebstrap: $(tail -n 3 "$1.log") (all of it: $1.log; another mirror: LAB_MIRROR=URL)"
@@ -79,6 +79,7 @@ fetch() {
   mkdir -p "$1"/{lists,archives}/partial
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $SUITE main" >"$1/sources.list"
   apt-get "${root[@]}" update --error-on=any >"$1/log" 2>&1 || die "apt-get update: $(tail -n 3 "$1/log") (another mirror: LAB_MIRROR=URL)"
+  # shellcheck disable=SC2086
   apt-get "${root[@]}" install -y --no-install-recommends --print-uris '?priority(required)' apt ${PACKAGES//,/ } 2>/dev/null |
     sed -nE "s/^'([^']+)' ([^ ]+) .* SHA256:([0-9a-f]{64})$/\1 \2 \3/p" >"$1/list"
   # shellcheck disable=SC2016
