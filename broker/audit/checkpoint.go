@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"bytes"
 	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/hex"
@@ -117,11 +116,13 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 		if err != nil {
 			return Signed{}, fmt.Errorf("checkpoint: %w", err)
 		}
-		if whole := opened.Text + "\n— " + opened.Sigs[0].Name + " " + opened.Sigs[0].Base64 +
-			"\n"; whole != string(text) || !canonical(opened.Sigs[0].Base64) {
+		// Lines of witnesses may follow the broker's own. As C2SP's signed-note says, they are ignored.
+		own := opened.Text + "\n— " + opened.Sigs[0].Name + " " + opened.Sigs[0].Base64 + "\n"
+		others, first := strings.CutPrefix(string(text), own)
+		if !first || strings.Contains(others, "— "+opened.Sigs[0].Name+" ") || !canonical(opened.Sigs[0].Base64) {
 			return Signed{}, errors.New("checkpoint: not in canonical form")
 		}
-		return Signed{Checkpoint: checkpoint, Broker: name, Text: bytes.Clone(text)}, nil
+		return Signed{Checkpoint: checkpoint, Broker: name, Text: []byte(own)}, nil
 	}
 	return Signed{}, fmt.Errorf("checkpoint: %w", why)
 }

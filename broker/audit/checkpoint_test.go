@@ -57,6 +57,14 @@ func TestEachChangedByteOfACheckpointIsRefused(t *testing.T) {
 	}
 }
 
+func TestSignaturesOfWitnessesAreIgnored(t *testing.T) {
+	own := string(signed(t, head, signtest.Ed25519("b1 log")))
+	witnessed := own + "— witness.example " + strings.Repeat("QUJD", 25) + "\n"
+	if opened, err := Open([]byte(witnessed), here, brokers); err != nil || string(opened.Text) != own {
+		t.Errorf("%v\n%s", err, opened.Text)
+	}
+}
+
 func TestCheckpointsWithoutAValidSignatureAreRefused(t *testing.T) {
 	elsewhere := head
 	elsewhere.Deployment = statement.HashOf([]byte("elsewhere"))

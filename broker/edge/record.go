@@ -34,6 +34,9 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 		return nil, err
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
+	if path == audit.PathCheckpoint {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	}
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(data) // an error means that the connection is closed
 	return nil, nil
