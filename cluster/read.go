@@ -29,7 +29,7 @@ var (
 
 // View lets fn look at a state that holds everything acknowledged before View was called, whoever leads: a leader makes
 // sure that it still does, any other broker asks the leader how far the log has come and waits until it has come as
-// far. It fails with Unavailable when that takes longer than an election does: a broker cut off from the majority shows
+// far. It fails with Unavailable when that takes longer than viewTimeout: a broker cut off from the majority shows
 // nothing. fn must neither keep the state nor take long.
 func (n *Node) View(ctx context.Context, fn func(*fsm.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)

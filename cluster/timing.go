@@ -16,7 +16,7 @@ const (
 	enqueueTimeout = 5 * time.Second
 	readyEvery     = 10 * time.Millisecond
 
-	heartbeatTimeout = 500 * time.Millisecond  // a silent leader is doubted after one to two of these
+	heartbeatTimeout = 500 * time.Millisecond  // a silent leader is doubted after one to three of these
 	electionTimeout  = 1000 * time.Millisecond // a candidate that nobody elected waits one to two of these
 	// a leader that no majority hears stops leading: before anybody doubts it
 	leaseTimeout = 400 * time.Millisecond

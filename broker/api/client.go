@@ -34,7 +34,7 @@ const (
 const (
 	nextDialTimeout   = 1 * time.Second
 	nextAnswerTimeout = 6 * time.Second // longer than a running broker takes to answer that it is unavailable
-	electionTime      = 6 * time.Second // brokers replace a dead leader within three
+	electionTime      = 6 * time.Second // brokers mostly replace a dead leader within three
 	firstPause        = 50 * time.Millisecond
 	lastPause         = 400 * time.Millisecond
 )
