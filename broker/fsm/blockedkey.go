@@ -61,8 +61,32 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 	return nil
 }
 
-// endIfSigned ends a request or grant that one of the keys asked for, approved, or named a key for.
+// endIfSigned ends a request or grant that rests on one of the keys. An extension rests on the grant that it extends,
+// while that is open: else the access would return at that grant's old end.
 func (t *transition) endIfSigned(r *Request, b statement.Block) {
+	key := r.signedWith(b)
+	for base := t.extendedBy(r); key == "" && base != nil && base.live(t.now); base = t.extendedBy(base) {
+		key = base.signedWith(b)
+	}
+	if key == "" {
+		return
+	}
+	why := t.reasonFor(broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.Person))
+	switch {
+	case r.live(t.now):
+		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
+	case r.StateAt(t.now) == broker.StatePending:
+		t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
+	}
+}
+
+// extendedBy returns the request whose grant r extends, or nil.
+func (t *transition) extendedBy(r *Request) *Request {
+	return t.state.requests[broker.GrantID(r.Body.Extends).Stem()]
+}
+
+// signedWith returns a key of the block that asked, approved, or named a key for a certificate; or "".
+func (r *Request) signedWith(b statement.Block) statement.Key {
 	var signed []statement.Proof
 	if r.Body.Person == b.Of {
 		signed = append(slices.Clone(r.Dossier.Certificates), r.Dossier.Request)
@@ -72,17 +96,12 @@ func (t *transition) endIfSigned(r *Request, b statement.Block) {
 			signed = append(signed, r.Dossier.Decisions[i])
 		}
 	}
-	at := slices.IndexFunc(signed, func(p statement.Proof) bool { return slices.Contains(b.Keys, signerOf(p)) })
-	if at < 0 {
-		return
+	for _, p := range signed {
+		if key := signerOf(p); slices.Contains(b.Keys, key) {
+			return key
+		}
 	}
-	why := t.reasonFor(broker.Refuse(broker.Denied, "key-blocked", signerOf(signed[at]).Fingerprint(), b.Of, b.Person))
-	switch {
-	case r.live(t.now):
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
-	case r.StateAt(t.now) == broker.StatePending:
-		t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
-	}
+	return ""
 }
 
 // unblockKeys lets a steward lift the block of somebody else's keys. What the block ended stays ended.
@@ -104,8 +123,8 @@ func (s *State) applyBlock(p statement.Proof) {
 	for _, key := range b.Keys {
 		if b.Lift {
 			delete(s.blocked, key)
-			continue
+		} else if _, already := s.blocked[key]; !already {
+			s.blocked[key] = broker.BlockedKey{Key: key, Of: b.Of, By: b.Person, At: s.now, Why: b.Why}
 		}
-		s.blocked[key] = broker.BlockedKey{Key: key, Of: b.Of, By: b.Person, At: s.now, Why: b.Why}
 	}
 }

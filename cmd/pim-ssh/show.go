@@ -54,6 +54,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	}
 	var activity []hosts.Activity
 	if r.Grant != nil {
+		r = withEnd(ctx, c, r)
 		activity = hosts.ActivityOf(ctx, c, r.GrantID(), r.Hosts)
 	}
 	switch {
@@ -61,7 +62,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		c.Term.Card(requestCard(c, r).With(hosts.ActivityFields(activity)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
-		out := newGrantJSON(withEnd(ctx, c, r), now)
+		out := newGrantJSON(r, now)
 		out.Activity = activity
 		return c.Term.JSON(out)
 	}

@@ -296,6 +296,7 @@ func (r *restoration) print(body statement.Restore) error {
 	r.Term.Info("signed; good until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
+	r.Term.Info("then block again each key that was blocked after the backup: pim-ssh key list")
 	return nil
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -37,12 +37,12 @@ func Command(env *cli.Env) *cobra.Command {
 
 func changeCommand(env *cli.Env, lift bool, cmd *cobra.Command) *cobra.Command {
 	body := statement.Block{Lift: lift}
-	hint := "pim-ssh key " + cmd.Name() + " alice --why \"…\""
-	cmd.Args = cli.OneArg("KEY or PERSON", hint)
+	hint := func(name string) string { return cmd.CommandPath() + " " + name + " --why \"…\"" }
+	cmd.Args = cli.OneArg("KEY or PERSON", "pim-ssh policy show")
 	cmd.Flags().StringVar(&body.Why, "why", "", "the reason, in a `TEXT` that stays in the record")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if body.Why == "" {
-			return cli.Usage(hint, "say why: it stays in the record")
+			return cli.Usage(hint(args[0]), "say why: it stays in the record")
 		}
 		return change(cmd.Context(), env, args[0], body)
 	}
@@ -61,17 +61,13 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if err != nil {
 		return err
 	}
-	if body.Of, body.Keys, err = findKeys(c.Policy(), name); err != nil {
+	if body.Of, body.Keys, err = findKeys(ctx, c, name, body.Lift); err != nil {
 		return err
-	}
-	if body.Lift {
-		if body.Keys, err = onlyBlocked(ctx, c, body.Keys); err != nil {
-			return err
-		}
 	}
 	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
 		return err
 	}
+	open, _ := liveGrants(ctx, c) // only to say what ends
 	answer, err := c.Submit(ctx, body)
 	if err != nil {
 		return err
@@ -79,6 +75,7 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if env.JSON() {
 		return env.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
+	printEnded(ctx, c, open)
 	printChange(c, body)
 	return nil
 }
@@ -92,7 +89,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 		c.Term.Info("unblocked %s of %s; what the block ended stays ended", keys, body.Of)
 		return
 	}
-	c.Term.Info("blocked %s of %s, and ended what was asked for or approved with that", keys, body.Of)
+	c.Term.Info("blocked %s of %s; no grant or request that rests on that is open", keys, body.Of)
 	c.Term.Info("a steward goes on with: %s", replaceCommand(body.Of, body.Keys[0]))
 	c.Term.Info("hosts' authorized_keys are not changed: the account %s may still open",
 		c.Policy().People[body.Of].Account)
@@ -106,31 +103,65 @@ func replaceCommand(of statement.Person, key statement.Key) string {
 	return "pim-ssh policy person key " + string(of) + " --remove " + key.Fingerprint() + " --add NEW.pub"
 }
 
-// findKeys returns all keys of a person, or the one key of the policy that a fingerprint or file names.
-func findKeys(doc *policy.Document, name string) (statement.Person, []statement.Key, error) {
-	if entry, known := doc.People[statement.Person(name)]; known {
-		return statement.Person(name), entry.Keys, nil
+// findKeys returns the keys that a person's name, a fingerprint or a file means: among those of the policy, or among
+// the blocked ones, which may have left it.
+func findKeys(ctx context.Context, c *cli.Connection, name string,
+	blocked bool) (statement.Person, []statement.Key, error) {
+	owners, err := keyOwners(ctx, c, blocked)
+	if err != nil {
+		return "", nil, err
 	}
-	matches := cli.KeyNamed(name)
-	for person, entry := range doc.People {
-		if at := slices.IndexFunc(entry.Keys, matches); at >= 0 {
-			return person, entry.Keys[at : at+1], nil
-		}
+	matches := func(key statement.Key) bool { return string(owners[key]) == name }
+	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
+		matches = cli.KeyNamed(name)
 	}
-	return "", nil, cli.Missing("pim-ssh policy show", "%s is no person and no key of the policy%s", name,
-		cli.DidYouMean(name, cli.Strings(slices.Sorted(maps.Keys(doc.People)))))
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(owners)), func(key statement.Key) bool { return !matches(key) })
+	switch {
+	case len(keys) == 0 && blocked:
+		return "", nil, cli.Missing("pim-ssh key list", "%s is not blocked", name)
+	case len(keys) == 0:
+		return "", nil, cli.Missing("pim-ssh policy show", "%s is no person and no key of the policy%s", name,
+			cli.DidYouMean(name, cli.Strings(slices.Sorted(maps.Values(owners)))))
+	case slices.ContainsFunc(keys, func(key statement.Key) bool { return owners[key] != owners[keys[0]] }):
+		return "", nil, cli.Usage("one command for each person", "%s has keys of several people", name)
+	}
+	return owners[keys[0]], keys, nil
 }
 
-// onlyBlocked leaves out the keys that are not blocked. If none is left it returns all, and the broker says why.
-func onlyBlocked(ctx context.Context, c *cli.Connection, keys []statement.Key) ([]statement.Key, error) {
-	blocked, err := blockedKeys(ctx, c)
-	left := slices.DeleteFunc(slices.Clone(keys), func(key statement.Key) bool {
-		return !slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == key })
-	})
-	if len(left) == 0 {
-		return keys, err
+func keyOwners(ctx context.Context, c *cli.Connection, blocked bool) (map[statement.Key]statement.Person, error) {
+	owners := map[statement.Key]statement.Person{}
+	if blocked {
+		all, err := blockedKeys(ctx, c)
+		for _, b := range all {
+			owners[b.Key] = b.Of
+		}
+		return owners, err
 	}
-	return left, err
+	for person, entry := range c.Policy().People {
+		for _, key := range entry.Keys {
+			owners[key] = person
+		}
+	}
+	return owners, nil
+}
+
+func liveGrants(ctx context.Context, c *cli.Connection) ([]api.GrantView, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return brokers.Grants(ctx)
+}
+
+// printEnded names the grants that were open before, and are not now. Whoever blocked their own key cannot read that.
+func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView) {
+	now, err := liveGrants(ctx, c)
+	for _, g := range before {
+		if err == nil && !slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID }) {
+			c.Term.Info("%s has ended: %s as %s on %s%s", cli.ShortID(g.ID), g.Person, g.Role, cli.List(g.Hosts),
+				cli.Unverified)
+		}
+	}
 }
 
 func blockedKeys(ctx context.Context, c *cli.Connection) ([]broker.BlockedKey, error) {
