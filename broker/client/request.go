@@ -228,7 +228,8 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 	case api.Expired:
 		if r.Orphaned() {
 			return broker.Refusef(broker.Expired, "",
-				"%s is over: %s, which it was to extend, was ended, or a key that signed it was blocked", r.ID(), r.Extends)
+				"%s is over: %s, which it was to extend, was ended, or a key that signed it was blocked", r.ID(),
+				r.Extends)
 		}
 		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
 			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked",

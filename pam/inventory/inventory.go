@@ -14,10 +14,11 @@ type Host struct {
 
 // Account is an account of /etc/passwd.
 type Account struct {
-	Name   string   `json:"name"`
-	UID    uint32   `json:"uid"`
-	Groups []string `json:"groups"`
-	Keys   []Key    `json:"keys"`
+	Name    string   `json:"name"`
+	UID     uint32   `json:"uid"`
+	Groups  []string `json:"groups"`
+	Keys    []Key    `json:"keys"`
+	Expired bool     `json:"expired"` // nobody can log in to it
 }
 
 // Key is a line of authorized_keys.
@@ -35,7 +36,8 @@ type SudoRule struct {
 	Who      string   `json:"who"`
 	As       []string `json:"as"`
 	Commands []string `json:"commands"`
-	Limits   []string `json:"limits"` // what else narrows it: other hosts, excepted users, NOEXEC, dates, digests
+	Password bool     `json:"password"` // sudo asks for it
+	Limits   []string `json:"limits"`   // what else narrows it: other hosts, excepted users, NOEXEC, dates, digests
 }
 
 // Standing is one privilege that needs no grant.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Account is a line of /etc/passwd.
@@ -66,8 +67,9 @@ func ParseGroup(text string) []Group {
 // Password is an account's entry in shadow: whether a password opens the account, and when it last changed.
 type Password struct {
 	Usable  bool
-	Empty   bool // anybody can log in
-	Changed int  // days since 1970; 0: unknown
+	Empty   bool      // anybody can log in
+	Changed int       // days since 1970; 0: unknown
+	Expires time.Time // the account; zero: never
 }
 
 // ParseShadow reads the lines of shadow by account.
@@ -79,8 +81,12 @@ func ParseShadow(text string) map[string]Password {
 			continue
 		}
 		days, _ := strconv.Atoi(f[2]) // 0 if the field is empty
+		var expires time.Time
+		if day, err := strconv.ParseUint(field(f, 7), 10, 31); err == nil {
+			expires = time.Unix(int64(day)*86400, 0)
+		}
 		passwords[f[0]] = Password{Usable: f[1] == "" || strings.HasPrefix(f[1], "$") || len(f[1]) == 13 &&
-			!strings.ContainsAny(f[1], "!*"), Empty: f[1] == "", Changed: days}
+			!strings.ContainsAny(f[1], "!*"), Empty: f[1] == "", Changed: days, Expires: expires}
 	}
 	return passwords
 }

@@ -19,10 +19,12 @@ func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
 	accounts, errAccounts := m.Accounts()
 	groups, errGroups := m.Groups()
 	rules, errRules := m.Rules(ctx)
-	n := &collector{Machine: m, failed: []error{errAccounts, errGroups, errRules}}
+	passwords, errShadow := m.passwords()
+	n := &collector{Machine: m, failed: []error{errAccounts, errGroups, errRules, errShadow}}
 	host := inventory.Host{Host: strings.ToLower(m.Hostname)}
 	for _, a := range accounts {
-		account := inventory.Account{Name: a.Name, UID: a.UID}
+		expires := passwords[a.Name].Expires
+		account := inventory.Account{Name: a.Name, UID: a.UID, Expired: !expires.IsZero() && expires.Before(m.Now())}
 		for _, g := range groups {
 			if g.GID == a.GID || slices.Contains(g.Members, a.Name) {
 				account.Groups = append(account.Groups, g.Name)
@@ -38,7 +40,7 @@ func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
 	for _, r := range rules {
 		if !strings.HasPrefix(r.File, "/run/pim-ssh/") && !r.spec.DeniesAll() {
 			host.Sudo = append(host.Sudo, inventory.SudoRule{File: r.File, Who: r.Who, As: strings.Split(r.As, ", "),
-				Commands: itemTexts(r.part.Commands), Limits: m.limitsOf(r)})
+				Commands: itemTexts(r.part.Commands), Password: r.Password, Limits: m.limitsOf(r)})
 		}
 	}
 	return host, errors.Join(n.failed...)

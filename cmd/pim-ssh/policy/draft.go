@@ -68,6 +68,9 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 	if err != nil {
 		return err
 	}
+	if err := checkAccounts(hosts, slices.Concat(flags.People, flags.Services)); err != nil {
+		return err
+	}
 	d := draft.New(hosts, flags.Options)
 	stewards, errStewards := chooseStewards(d.Humans(), flags.stewards)
 	brokers, errBrokers := readBrokers(flags.brokers)
@@ -98,6 +101,18 @@ func runDraft(env *cli.Env, paths []string, flags draftFlags) error {
 		env.Term.Warn("%s", sentence)
 	}
 	env.Term.Info("read the top of %s, then: pim-ssh policy check %[1]s", files[0])
+	return nil
+}
+
+func checkAccounts(hosts []inventory.Host, named []string) error {
+	for _, host := range hosts {
+		for _, a := range host.Accounts {
+			named = slices.DeleteFunc(named, func(name string) bool { return name == a.Name })
+		}
+	}
+	if len(named) > 0 {
+		return cli.Missing("correct --service or --person", "no host has an account %s", named[0])
+	}
 	return nil
 }
 
@@ -158,11 +173,12 @@ func addHosts(hosts map[string]inventory.Host, data []byte) error {
 	decoder := jsontext.NewDecoder(bytes.NewReader(data))
 	for read := 0; ; read++ {
 		var host inventory.Host
+		rest := bytes.TrimSpace(data[decoder.InputOffset():])
 		switch err := json.UnmarshalDecode(decoder, &host); {
 		case errors.Is(err, io.EOF) && read > 0:
 			return nil
 		case err != nil || len(host.Accounts) == 0:
-			return fmt.Errorf("not the whole JSON of pim-hostd standing, after %s", cli.Count(read, "host"))
+			return fmt.Errorf("want one whole JSON object for each host, and nothing else; it stops at: %.40s", rest)
 		}
 		if _, err := statement.ParseHostName(host.Host); err != nil {
 			return err

@@ -41,6 +41,7 @@ func New(hosts []inventory.Host, options Options) *Draft {
 	d := &Draft{Options: options, holders: map[string]*holder{}, owners: map[statement.Key]*holder{},
 		roles: map[string]*role{}, exempt: map[string][]exemption{}, shared: map[string]bool{},
 		unmapped: map[string][]string{}}
+	hosts = d.withoutExpired(hosts)
 	d.findHolders(hosts, false)
 	d.findHolders(hosts, true) // after the people: a person's key in a service's account stays the person's
 	for _, host := range hosts {
@@ -56,6 +57,20 @@ func New(hosts []inventory.Host, options Options) *Draft {
 		d.dropExemptionsOfRoleHolders(host.Host)
 	}
 	return d
+}
+
+// withoutExpired leaves out the accounts of people who have left.
+func (d *Draft) withoutExpired(hosts []inventory.Host) []inventory.Host {
+	hosts = slices.Clone(hosts)
+	for i, host := range hosts {
+		hosts[i].Accounts = slices.DeleteFunc(slices.Clone(host.Accounts), func(a inventory.Account) bool {
+			if a.Expired && len(a.Keys) > 0 {
+				d.note(host.Host, "account %s has keys, but has expired", a.Name)
+			}
+			return a.Expired
+		})
+	}
+	return hosts
 }
 
 var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|borg|restic|deploy|git|jenkins|ci|` +
@@ -91,8 +106,8 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 			d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
 		case owner.account != a.Name:
 			d.note(host,
-				"%s: key %q opens account %s too, and is taken for its own; if one is shared: --service ACCOUNT",
-				line.File, line.Comment, owner.account)
+				"key %q opens the accounts %s and %s, and the draft gives it to %[2]s; if one of them is shared, "+
+					"name it with --service", line.Comment, owner.account, a.Name)
 		}
 	}
 }

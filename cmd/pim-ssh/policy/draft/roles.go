@@ -73,6 +73,12 @@ func (d *Draft) personWith(a inventory.Account, line inventory.Key) string {
 // markRunAs notes the accounts that roles will run commands as. Only a grant opens them then.
 func (d *Draft) markRunAs(host inventory.Host) {
 	for _, rule := range host.Sudo {
+		hasRole := func(a inventory.Account) bool {
+			return d.isPersonal(a.Name) || d.holders[a.Name] != nil && slices.Contains(rule.Commands, "ALL")
+		}
+		if len(rule.Limits) > 0 || denies(rule) || !slices.ContainsFunc(members(host, rule.Who), hasRole) {
+			continue
+		}
 		for _, as := range d.runAs(rule) {
 			d.shared[as] = true
 		}
@@ -155,6 +161,9 @@ func (d *Draft) mapRule(host inventory.Host, rule inventory.SudoRule, source str
 			r.people = append(r.people, string(h.name))
 		case d.shared[a.Name]:
 			d.note(host.Host, "%s: %s is an account that roles give, and runs no sudo itself", source, a.Name)
+		case d.isService(a) && rule.Password:
+			d.note(host.Host, "%s: %s needs its password for it, so it is no job; if it is a person: --person %[2]s",
+				source, a.Name)
 		case d.isService(a) && !all:
 			d.addExemptions(host.Host, d.runAs(rule), exemption{account: a.Name, source: source, commands: commands})
 		case h == nil:
@@ -164,6 +173,10 @@ func (d *Draft) mapRule(host inventory.Host, rule inventory.SudoRule, source str
 				source: source})
 			d.note(host.Host, "%s may run anything, which no exemption allows: each of its jobs must begin with "+
 				"pim-ssh request, for its role with \"active\"", a.Name)
+		}
+		if a.UID != 0 && slices.Contains(rule.As, "ALL") {
+			d.note(host.Host, "rules with (ALL) run as root only in the draft: add each other account that is used "+
+				"with sudo -u or become_user")
 		}
 	}
 	d.addRole(host.Host, r)
