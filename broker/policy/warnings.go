@@ -17,6 +17,10 @@ func (d *Document) Warnings(now statement.Time) Problems {
 		path, role := at("roles", string(name)), c.doc.Roles[name]
 		c.warnNoApproval(path, role)
 		c.warnUnixGroups(path, role)
+		if slices.Contains(role.Permit, AgentForwarding) {
+			c.report(below(path, "permit"),
+				"root on a host can use a forwarded ssh-agent to ask and approve as its person")
+		}
 		c.warnFewApprovers(path, role)
 		c.warnSecurityKeys(path, role)
 		c.warnEnded(path, role, now)

@@ -64,6 +64,9 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 			own = append(own, r)
 		}
 	}
+	if err := c.Grants.LinkLogins(); err != nil {
+		c.Term.Warn("the files ACCOUNT@HOST are not up to date: %s", err)
+	}
 	entered := hosts.EntriesOrWarn(ctx, c)
 	if c.JSON() {
 		return printStatusJSON(ctx, c, own, entered)

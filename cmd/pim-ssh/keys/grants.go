@@ -159,6 +159,7 @@ func (g Grants) loadIntoAgent(grant broker.Grant, private ed25519.PrivateKey, ce
 		return false
 	}
 	defer agent.Close()
+	_ = agent.removeCertificates(grant.Stem.Principal()) // ssh would offer an outdated one first
 	if agent.load(private, certificate, fmt.Sprintf("pim-ssh %s %s", grant.ID, grant.Role), g.Clock()) != nil {
 		return false
 	}
@@ -182,7 +183,7 @@ func (g Grants) Certificate(grant broker.Grant) (certificate *ssh.Certificate, w
 		defer agent.Close()
 		held, _ := agent.certificates(grant.Stem.Principal())
 		for _, certificate := range held {
-			if g.CheckCertificate(grant, certificate, grant.Keys...) == nil {
+			if g.fits(grant, certificate) {
 				return certificate, InAgent
 			}
 		}
@@ -197,10 +198,16 @@ func (g Grants) CertificateInFile(grant broker.Grant) (certificate *ssh.Certific
 		return nil, ""
 	}
 	certificate, err = ReadCertificate(path)
-	if err != nil || g.CheckCertificate(grant, certificate, grant.Keys...) != nil {
+	if err != nil || !g.fits(grant, certificate) {
 		return nil, ""
 	}
 	return certificate, path
+}
+
+// fits is false also for a certificate from before the role permitted more, so that a new one is collected.
+func (g Grants) fits(grant broker.Grant, certificate *ssh.Certificate) bool {
+	return g.CheckCertificate(grant, certificate, grant.Keys...) == nil &&
+		len(certificate.Extensions) > len(grant.Permit)
 }
 
 // ReadCertificate reads the certificate beside a private key. It verifies nothing.

@@ -176,8 +176,10 @@ func requestFor(c *cli.Connection, host client.Host, account statement.Account) 
 // roleFor returns a role that opens the account and that the person may ask for, or "". It is never an emergency role.
 func roleFor(c *cli.Connection, host client.Host, account statement.Account) statement.RoleName {
 	doc := c.Policy()
+	covers := func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) }
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
-		if role := doc.Roles[name]; opens(role, host, account) && !role.Emergency && doc.Eligible(c.Person(), name) {
+		if role := doc.Roles[name]; opens(role, host, account) && !role.Emergency &&
+			slices.ContainsFunc(doc.EligibilityOf(c.Person(), name), covers) {
 			return name
 		}
 	}

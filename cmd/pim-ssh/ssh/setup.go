@@ -60,6 +60,9 @@ func setup(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	if err := checkConfig(ctx, env); err != nil {
+		return err
+	}
 	include := "Include " + quotePath(included)
 	if err := editConfig(env, includeComment+"\nHost *\n\t"+include+"\n"); err != nil {
 		return cli.Invalid("end your ssh_config with two lines yourself: Host *, and "+include, "%v", err)
@@ -71,6 +74,27 @@ func setup(ctx context.Context, env *cli.Env) error {
 	env.Term.Info("ssh uses your grants now; programs that read no ssh_config find the key in %s",
 		filepath.Join(keys, "ACCOUNT@HOST"))
 	return nil
+}
+
+// checkConfig refuses an ssh_config that ssh cannot read, and warns of one that lets it accept any host key.
+func checkConfig(ctx context.Context, env *cli.Env) error {
+	if _, err := os.Lstat(configPath(env)); err != nil {
+		return nil
+	}
+	out, err := readBySSH(ctx, configPath(env))
+	if err != nil {
+		return cli.Invalid("mend it, and save it as UTF-8", "ssh cannot read %s: %.200s", configPath(env), out)
+	}
+	if strings.Contains(out, "stricthostkeychecking false") {
+		env.Term.Warn("your StrictHostKeyChecking no counts first: ssh accepts any key for enrolled hosts too")
+	}
+	return nil
+}
+
+// readBySSH returns the settings that ssh takes from a file for a host that is not ours, or its complaint.
+func readBySSH(ctx context.Context, path string) (string, error) {
+	out, err := exec.CommandContext(ctx, "ssh", "-T", "-G", "-F", path, "pim-ssh.invalid").CombinedOutput()
+	return strings.TrimSpace(string(out)), err
 }
 
 func removeSetup(env *cli.Env) error {
@@ -113,7 +137,7 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := errors.Join(errPath, errLogins, errProgram); err != nil {
 		return "", err
 	}
-	if err := checkPaths(`"%$*?[`+"\n", path, logins, program); err != nil {
+	if err := checkPaths(`"%$*?[\`+"\n", path, logins, program); err != nil {
 		return "", err
 	}
 	criteria, err := matchCriteria(program, env.Windows)
@@ -125,10 +149,9 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
 		return "", err
 	}
-	if out, err := exec.CommandContext(ctx, "ssh", "-G", "-F", path, "pim-ssh.invalid").CombinedOutput(); err != nil {
+	if out, err := readBySSH(ctx, path); err != nil {
 		os.Remove(path)
-		return "", cli.Invalid("install OpenSSH 8.5 or later", "ssh does not accept the settings: %v: %s", err,
-			strings.TrimSpace(string(out)))
+		return "", cli.Invalid("install OpenSSH 8.5 or later", "ssh does not accept the settings: %v: %s", err, out)
 	}
 	return path, nil
 }
@@ -164,9 +187,9 @@ func matchCriteria(program string, windows bool) (string, error) {
 
 func checkPaths(special string, paths ...string) error {
 	for _, path := range paths {
-		if at := strings.IndexAny(path, special); at >= 0 {
+		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
 			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
-				"ssh_config cannot name %s, because of its %q", path, path[at])
+				"ssh_config cannot name %s, because of its %s", path, path[at:at+1])
 		}
 	}
 	return nil
