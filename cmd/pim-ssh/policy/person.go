@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -76,7 +77,7 @@ func (c *personChange) run(env *cli.Env, name string, edit func() error) (err er
 	if err := edit(); err != nil {
 		return err
 	}
-	changes, err := c.save(bytes.Contains(text, []byte("\r")))
+	changes, err := c.save(env, bytes.Contains(text, []byte("\r")))
 	if err != nil {
 		return err
 	}
@@ -91,7 +92,7 @@ func (c *personChange) run(env *cli.Env, name string, edit func() error) (err er
 }
 
 // save writes the file if it is still a sound policy, and returns what changed in words.
-func (c *personChange) save(crlf bool) ([]string, error) {
+func (c *personChange) save(env *cli.Env, crlf bool) ([]string, error) {
 	text, err := c.editor.Text()
 	if err != nil {
 		return nil, cli.Invalid("make this change in an editor", "%v", err)
@@ -99,12 +100,18 @@ func (c *personChange) save(crlf bool) ([]string, error) {
 	after, err := policyfile.Read(c.path, text)
 	var mistakes policyfile.Errors
 	if errors.As(err, &mistakes) {
-		return nil, cli.Invalid("mend that first, or in the same edit", "%s is not changed, because then %s", c.path,
-			mistakes[0].Msg)
+		return nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor",
+			mistakes[0].Line), "%s is not changed, because then %s", c.path, mistakes[0].Msg)
 	}
 	changes := policy.Difference(&c.before, &after)
 	if len(changes) == 0 {
 		return nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
+	}
+	known := c.before.Warnings(env.Clock())
+	for _, warning := range after.Warnings(env.Clock()) {
+		if !slices.ContainsFunc(known, func(old policy.Problem) bool { return old.Error() == warning.Error() }) {
+			env.Term.Warn("warning: %s", warning.Error())
+		}
 	}
 	if crlf {
 		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))

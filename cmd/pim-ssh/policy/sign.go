@@ -101,23 +101,8 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 		return err
 	}
 	warnOfUndoing(env, chain, doc)
+	warnOfReturningKeys(env, chain, doc)
 	return addSignature(ctx, env, flags, revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}})
-}
-
-// warnOfUndoing names what a revision takes back of the one before it: the steward may have edited an old copy.
-func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
-	earlier, exists := chain.At(chain.Ref().Revision - 1)
-	if !exists {
-		return
-	}
-	newest := *chain.Current()
-	newest.Expires = earlier.Expires // every revision changes that
-	stays := policy.Difference(earlier, next)
-	for _, change := range policy.Difference(earlier, &newest) {
-		if !slices.Contains(stays, change) {
-			env.Term.Warn("this replaces a change of revision %d: %s", chain.Ref().Revision, change)
-		}
-	}
 }
 
 // chainToFollow returns the chain that the new revision follows.
@@ -128,7 +113,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	case flags.first:
 		return policy.Chain{}, nil
 	case flags.chain == "":
-		c, err := env.ConnectOrOffline(ctx)
+		c, err := newestKnown(ctx, env)
 		if errors.Is(err, client.ErrNotJoined) {
 			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, "+
 				"with the file a steward hands out",
@@ -149,6 +134,19 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 			flags.chain, err)
 	}
 	return chain, nil
+}
+
+// newestKnown asks the brokers for newer revisions. It goes on without them: a revision may be what repairs them.
+func newestKnown(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
+	c, err := env.Offline()
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Update(ctx); err != nil {
+		env.Term.Warn("revision %d is the newest seen here, and the brokers do not confirm it: %s",
+			c.Chain().Ref().Revision, err)
+	}
+	return c, nil
 }
 
 // revision is a policy revision that is being signed.
@@ -234,12 +232,10 @@ var errNotSigned = errors.New("nothing was signed")
 // checkFollowsJoined refuses a revision that does not follow the newest one of the deployment that the person joined.
 // Custodians and the first stewards may not have joined one.
 func checkFollowsJoined(ctx context.Context, env *cli.Env, r revision, file string) error {
-	c, err := env.ConnectOrOffline(ctx)
+	c, err := newestKnown(ctx, env)
 	switch {
-	case errors.Is(err, client.ErrNotJoined):
-		return nil
 	case err != nil:
-		return err
+		return nil
 	case r.before.Deployment() != c.Chain().Deployment() || c.Chain().Place(r.before.Ref()) == policy.Foreign:
 		return cli.Denied("do not sign; show the file to the other stewards",
 			"%s does not follow the deployment you joined", file)
@@ -252,6 +248,9 @@ func checkFollowsJoined(ctx context.Context, env *cli.Env, r revision, file stri
 // addSignature signs, and writes the chain file: whole, or partial while stewards are missing.
 func addSignature(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {
 	if err := r.checkBrokers(); err != nil {
+		return err
+	}
+	if err := context.Cause(ctx); err != nil { // Ctrl-C while no broker answered
 		return err
 	}
 	signer, err := findSigner(ctx, env, flags, r)

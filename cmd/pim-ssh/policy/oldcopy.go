@@ -1,0 +1,48 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// warnOfUndoing names what a revision takes back of the one before it: the steward may have edited an old copy.
+func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
+	earlier, exists := chain.At(chain.Ref().Revision - 1)
+	if !exists {
+		return
+	}
+	newest := *chain.Current()
+	newest.Expires = earlier.Expires // every revision changes that
+	stays := policy.Difference(earlier, next)
+	for _, change := range policy.Difference(earlier, &newest) {
+		if !slices.Contains(stays, change) {
+			env.Term.Warn("this replaces a change of revision %d: %s", chain.Ref().Revision, change)
+		}
+	}
+}
+
+// warnOfReturningKeys names the keys that any earlier revision removed, and that this one lists again.
+func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
+	for _, person := range slices.Sorted(maps.Keys(next.People)) {
+		for _, key := range next.People[person].Keys {
+			if last := lastListing(chain, key); last > 0 && last < chain.Ref().Revision {
+				env.Term.Warn("this brings back key %s of %s, which revision %d removed", key.Fingerprint(), person,
+					last+1)
+			}
+		}
+	}
+}
+
+// lastListing returns the newest revision that lists a key, or 0.
+func lastListing(chain policy.Chain, key statement.Key) uint64 {
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		if _, listed := chain.Until(revision).Current().KeyOwner(key); listed {
+			return revision
+		}
+	}
+	return 0
+}
