@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -44,18 +45,33 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		if _, is := enrolled[body.Name]; is {
 			continue
 		}
-		if _, err := os.Lstat(path); err == nil {
-			env.Term.Info("%s is there already: remove it to get a new one", path)
+		if old, there := tokenIn(path); there && old.Expires <= env.Clock() {
+			os.Remove(path)
+		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
 			continue
+		} else if there {
+			return cli.Invalid("remove it, and every copy", "%s has other labels or addresses, and is valid until %s",
+				path, old.Expires)
 		}
+		env.Term.Info("%s: labels %s, addresses %s", body.Name, cmp.Or(cli.Labels(body.Labels), "none"),
+			cli.List(body.Addresses))
 		if err := cmp.Or(issueToken(ctx, c, body, life, path), context.Cause(ctx)); err != nil {
 			return err
 		}
 		written++
 	}
-	env.Term.Info("%s, valid until %s; hosts that are enrolled or have one: %d", cli.Count(written, "new token"),
-		cli.Time(env.Clock().Add(life), env.Clock()), len(bodies)-written)
+	env.Term.Info("%s for %s; hosts that are enrolled or have one: %d", cli.Count(written, "new token"),
+		cli.Duration(life), len(bodies)-written)
 	return nil
+}
+
+// tokenIn reads a token that an earlier command wrote.
+func tokenIn(path string) (token statement.HostToken, there bool) {
+	var file tokenFile
+	data, err := os.ReadFile(path)
+	there = err == nil && statement.DecodeStrict(data, &file) == nil &&
+		statement.DecodeStrict(file.Token.Payload, &token) == nil
+	return token, there
 }
 
 // readHostList reads the whole list before anything is signed. The labels of --label go to every host.
@@ -73,6 +89,9 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 		host := parseHostLine(line, flags.labels)
 		if host.name == "" {
 			continue
+		}
+		if len(bodies) == 0 && slices.Contains([]string{"name", "host", "hostname"}, host.name) {
+			return nil, cli.Invalid("put # before it", "%s:%d looks like a header", flags.from, i+1)
 		}
 		body, err := host.body()
 		if err != nil {
