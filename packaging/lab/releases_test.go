@@ -243,5 +243,8 @@ func (s *twoReleases) purge(t *testing.T) {
 			t.Errorf("left on %s:\n%s", host, left)
 		}
 		s.awaitSSH(t, "alice", host, "true")
+		if journal := s.Journal(t, host, "ssh"); strings.Contains(journal, "Cannot bind") {
+			t.Errorf("sshd died on %s:\n%s", host, journal)
+		}
 	}
 }

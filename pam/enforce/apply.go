@@ -209,7 +209,16 @@ func reloadSSH(ctx context.Context) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil // no systemd runs here (a container, or an image being built), and so no sshd that it started
 	}
-	if _, err := run(ctx, "systemctl", "try-reload-or-restart", "ssh.service"); err != nil {
+	verb := "try-reload-or-restart"
+	if _, err := run(ctx, "systemctl", "is-active", "ssh.socket"); err == nil {
+		// On Debian 13 an sshd that the socket started dies at SIGHUP. A restart ends no session.
+		if _, err := run(ctx, "sshd", "-t"); err != nil {
+			return problem(err.Error(), "sshd refuses its configuration; run: sshd -t")
+		}
+		_, _ = run(ctx, "systemctl", "reset-failed", "ssh.service") // resets the limit of starts too
+		verb = "try-restart"
+	}
+	if _, err := run(ctx, "systemctl", verb, "ssh.service"); err != nil {
 		return problem(err.Error(), "systemctl status ssh")
 	}
 	return nil
