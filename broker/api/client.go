@@ -246,6 +246,13 @@ func (c *Client) Activity(ctx context.Context, id broker.GrantID, after uint64) 
 	return answer, err
 }
 
+// Unready returns the hosts of a request on which its grant may not work.
+func (c *Client) Unready(ctx context.Context, id broker.RequestID) (Unready, error) {
+	var answer Unready
+	err := c.get(ctx, "/v1/unready/"+string(id), &answer)
+	return answer, err
+}
+
 // Renewals returns the caller's open requests for a later end of an eligibility, or, to a steward, everybody's.
 func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 	var answer Renewals

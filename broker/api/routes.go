@@ -64,6 +64,7 @@ const (
 	RouteEntries     RouteName = "entries"
 	RouteBlockedKeys RouteName = "blocked-keys"
 	RouteActivity    RouteName = "activity"
+	RouteUnready     RouteName = "unready"
 	RouteRenewals    RouteName = "renewals"
 	RouteHosts       RouteName = "hosts"
 	RouteHostReports RouteName = "standing"
@@ -115,6 +116,8 @@ func Routes() []Route {
 			"one grant; for its holder with certificates"},
 		{RouteActivity, http.MethodGet, "/v1/activity/{id}", []string{"after"}, PersonConcerned, 0,
 			"what hosts reported of one grant, by its whole id: logins, commands, leftovers; those after an event"},
+		{RouteUnready, http.MethodGet, "/v1/unready/{id}", nil, PersonConcerned, 0,
+			"the hosts of one request that only observe, or have findings"},
 		{RouteInbox, http.MethodGet, "/v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
 		{RouteReviews, http.MethodGet, "/v1/reviews", nil, PersonConcerned, 0,
 			"emergency grants that nobody has looked at and whose review the caller may close; all for auditors"},

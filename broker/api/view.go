@@ -173,6 +173,12 @@ type Activity struct {
 	After   uint64            `json:"after,omitzero"` // the record was read up to this event only: ask again with it
 }
 
+// Unready answers GET /v1/unready/{id}.
+type Unready struct {
+	Observing []statement.HostName `json:"observing"`
+	Findings  []statement.HostName `json:"findings"` // of those that enforce
+}
+
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest
 // first.
 type Renewals struct {

@@ -220,6 +220,9 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteActivity:
 		_, err := c.client.Activity(ctx, m.grant, 0)
 		return "ok", err
+	case api.RouteUnready:
+		_, err := c.client.Unready(ctx, m.grant.Stem().Request())
+		return "ok", err
 	case api.RouteInbox:
 		all, err := c.client.Inbox(ctx)
 		return okCount(len(all)), err

@@ -143,6 +143,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteEntries:     s.entries,
 		api.RouteBlockedKeys: s.read(blockedKeys),
 		api.RouteActivity:    s.activity,
+		api.RouteUnready:     s.read(unready),
 		api.RouteRenewals:    s.read(renewals),
 		api.RouteHosts:       s.read(s.hosts),
 		api.RouteHostReports: s.hostReports,

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/totp"
@@ -175,6 +176,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if err := printRequest(c, r); err != nil {
 		return err
 	}
+	hosts.PrintUnready(ctx, c, r.ID())
 	return awaitGrant(ctx, c, r, private, flags.noWait, timeout)
 }
 
