@@ -30,6 +30,10 @@ func (n *Node) watchLeadership() {
 			if leads {
 				n.startLeading()
 			}
+		case <-n.handOverSoon:
+			if err := n.HandOver(); err != nil {
+				n.log.Warn("this broker goes on leading", "error", err)
+			}
 		case <-look.C:
 			n.savePolicies()
 			is := n.heldCandidate()
@@ -161,13 +165,11 @@ func (n *Node) HandOver() error {
 	if n.alone() || n.raft.State() != raft.Leader {
 		return nil
 	}
-	var transfer raft.Future
-	if to, found := n.successor(); found {
-		transfer = n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name))
-	} else {
-		transfer = n.raft.LeadershipTransfer()
+	to, found := n.successor()
+	if !found {
+		return errors.New("handing leadership over: no other broker answers and has caught up")
 	}
-	if err := transfer.Error(); err != nil {
+	if err := n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name)).Error(); err != nil {
 		return fmt.Errorf("handing leadership over: %w", err)
 	}
 	return nil

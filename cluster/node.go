@@ -35,27 +35,28 @@ func (c Config) StorageOptions() storage.Options {
 
 // Node is one member of the cluster. It is safe for concurrent use.
 type Node struct {
-	name        statement.BrokerName
-	id          raft.ServerID // what raft knows it by
-	founding    storage.Founding
-	machine     *machine
-	raft        *raft.Raft
-	policies    *knownPolicies
-	entries     raft.LogStore
-	admission   *transport.Admission
-	transport   *transport.Transport
-	clocks      *transport.Clocks
-	peers       transport.Peers // nil: alone
-	now         func() statement.Time
-	seams       Seams
-	log         *slog.Logger
-	leaderIndex sharedQuestions
-	reserve     *storage.Reserve
-	room        room
-	distrusted  map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
-	closing     chan struct{}
-	background  sync.WaitGroup
-	closers     []func() error // in the order to close
+	name         statement.BrokerName
+	id           raft.ServerID // what raft knows it by
+	founding     storage.Founding
+	machine      *machine
+	raft         *raft.Raft
+	policies     *knownPolicies
+	entries      raft.LogStore
+	admission    *transport.Admission
+	transport    *transport.Transport
+	clocks       *transport.Clocks
+	peers        transport.Peers // nil: alone
+	now          func() statement.Time
+	seams        Seams
+	log          *slog.Logger
+	leaderIndex  sharedQuestions
+	reserve      *storage.Reserve
+	room         room
+	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
+	closing      chan struct{}
+	handOverSoon chan struct{} // tells watchLeadership to hand over
+	background   sync.WaitGroup
+	closers      []func() error // in the order to close
 
 	// What keep alone uses, while this node leads.
 	foundedTerm uint64                 // the term in which the founding was made sure of
@@ -95,7 +96,8 @@ func Open(config Config) (*Node, error) {
 	node := &Node{name: config.Name, machine: newMachine(log, disk, config.Now, said, config.Seams),
 		peers: config.Network.Peers, now: config.Now, seams: config.Seams, log: said,
 		distrusted: map[statement.BrokerName]bool{}, closing: make(chan struct{}), caughtUp: map[transport.Seat]int{},
-		reserve: kept, closers: []func() error{store.Close, log.Close, kept.Close}}
+		reserve: kept, closers: []func() error{store.Close, log.Close, kept.Close},
+		handOverSoon: make(chan struct{}, 1)}
 	disk.Fail = node.machine.fail
 	node.leaderIndex.ask = node.readIndex
 	if err := node.start(config, mark, store); err != nil {

@@ -101,8 +101,9 @@ func (n *Node) handOverForTime(ahead statement.Time) error {
 		n.noHandOverBefore = time.Now().Add(handOverEvery)
 		n.log.Error("CLOCK: the log's time is ahead of this broker's clock; it stamps nothing until that is settled",
 			"log", ahead, "clock", n.now())
-		if !n.alone() {
-			n.raft.LeadershipTransfer() // settles by itself
+		select {
+		case n.handOverSoon <- struct{}{}:
+		default:
 		}
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the log's time %s is ahead of this broker's clock",

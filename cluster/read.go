@@ -158,7 +158,7 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 	n.mu.Unlock()
 	if caughtUp && n.allVote() {
 		committed := n.raft.CommitIndex()
-		if err := await(ctx, n.seams.verify(n.raft)); err != nil {
+		if err := n.verifyLeader(ctx, term); err != nil {
 			return err
 		}
 		if n.raft.CurrentTerm() == term && n.allVote() {
@@ -172,6 +172,34 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 	defer n.mu.Unlock()
 	n.barrierTerm, n.barrierIndex = term, last
 	return nil
+}
+
+// verifyLeader waits until a majority has answered a request that was sent after the call. Raft's VerifyLeader also
+// counts answers to earlier requests, and their senders may have elected another leader since.
+func (n *Node) verifyLeader(ctx context.Context, term uint64) error {
+	if n.seams.Verify != nil {
+		return await(ctx, n.seams.Verify(n.raft))
+	}
+	call := n.transport.Answers.Next()
+	for n.raft.CurrentTerm() == term {
+		if err := await(ctx, n.raft.VerifyLeader()); err != nil {
+			return err
+		}
+		margin := 0
+		for _, seat := range n.Seats() {
+			switch {
+			case !seat.Votes:
+			case seat.ID() == n.id || n.transport.Answers.After(call, term, seat.ID()):
+				margin++
+			default:
+				margin--
+			}
+		}
+		if margin > 0 {
+			return nil
+		}
+	}
+	return raft.ErrLeadershipLost
 }
 
 // allVote reports whether every member has a vote. Raft's VerifyLeader takes any member's answer for a vote: beside one

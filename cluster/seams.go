@@ -58,13 +58,6 @@ func (s Seams) tune(config *raft.Config) *raft.Config {
 	return config
 }
 
-func (s Seams) verify(r *raft.Raft) raft.Future {
-	if s.Verify != nil {
-		return s.Verify(r)
-	}
-	return r.VerifyLeader()
-}
-
 func (s Seams) evolve(state *fsm.State, event broker.Event) {
 	if s.Evolve != nil {
 		s.Evolve(state, event)

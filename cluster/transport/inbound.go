@@ -20,6 +20,7 @@ import (
 // Raft itself believes the sender, so a broker without a vote could stand for election in the name of a voter.
 type Transport struct {
 	*raft.NetworkTransport // outbound; it accepts nothing
+	Answers                Answers
 
 	outbound   outbound
 	admission  *Admission

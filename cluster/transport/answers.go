@@ -1,0 +1,53 @@
+package transport
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// Answers numbers the AppendEntries requests of this broker, and knows the newest that each other broker answered.
+type Answers struct {
+	mu     sync.Mutex
+	sent   uint64
+	newest map[raft.ServerID]answered
+}
+
+type answered struct{ number, term uint64 }
+
+// Next returns a number above those of all requests so far, and below those of all later ones.
+func (a *Answers) Next() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.sent++
+	return a.sent
+}
+
+// After reports whether a broker accepted this one as leader of the term, in a request that was sent after number.
+func (a *Answers) After(number, term uint64, id raft.ServerID) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.newest[id].number > number && a.newest[id].term == term
+}
+
+func (a *Answers) put(id raft.ServerID, answer answered) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.newest == nil {
+		a.newest = map[raft.ServerID]answered{}
+	}
+	if answer.number > a.newest[id].number {
+		a.newest[id] = answer
+	}
+}
+
+// AppendEntries sends raft's request, and notes the answer in Answers before raft sees it.
+func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
+	response *raft.AppendEntriesResponse) error {
+	number := t.Answers.Next()
+	err := t.NetworkTransport.AppendEntries(id, to, request, response)
+	if err == nil && response.Success {
+		t.Answers.put(id, answered{number, request.Term})
+	}
+	return err
+}
