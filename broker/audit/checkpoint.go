@@ -40,22 +40,33 @@ func origin(deployment statement.Hash) string { return "pim-ssh/" + deployment.S
 
 const stateLine = "state "
 
-func (c Checkpoint) text() string {
-	return fmt.Sprintf("%s\n%d\n%s\n%s%s\n", origin(c.Deployment), c.Size, base64.StdEncoding.EncodeToString(c.Root[:]),
+func (c Checkpoint) text(origin string) string {
+	return fmt.Sprintf("%s\n%d\n%s\n%s%s\n", origin, c.Size, base64.StdEncoding.EncodeToString(c.Root[:]),
 		stateLine, c.State)
 }
 
 // Sign returns the checkpoint as a signed note. The key must be ssh-ed25519.
-func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) {
+func Sign(c Checkpoint, key ssh.Signer) ([]byte, error) { return c.sign(origin(c.Deployment), key) }
+
+// SignForWitnesses signs the checkpoint under an origin that names the epoch. A restore may drop the end of the record.
+// Hosts and people accept that by the operator's statement; a C2SP witness would take it for a fork.
+func SignForWitnesses(c Checkpoint, epoch uint64, key ssh.Signer) ([]byte, error) {
+	return c.sign(origin(c.Deployment)+"/"+EpochDir(epoch), key)
+}
+
+// EpochDir is the directory of a record that has the checkpoint for witnesses.
+func EpochDir(epoch uint64) string { return fmt.Sprintf("epoch-%d", epoch) }
+
+func (c Checkpoint) sign(origin string, key ssh.Signer) ([]byte, error) {
 	public, err := statement.KeyOf(key.PublicKey())
 	if err != nil {
 		return nil, fmt.Errorf("log key: %w", err)
 	}
-	known, err := verifier(c.Deployment, public)
+	known, err := verifier(origin, public)
 	if err != nil {
 		return nil, err
 	}
-	text, err := note.Sign(&note.Note{Text: c.text()}, noteSigner{known, key})
+	text, err := note.Sign(&note.Note{Text: c.text(origin)}, noteSigner{known, key})
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint of %d entries: %w", c.Size, err)
 	}
@@ -78,7 +89,7 @@ func (s noteSigner) Sign(text []byte) ([]byte, error) {
 }
 
 // verifier verifies notes that a broker's log key signed.
-func verifier(deployment statement.Hash, key statement.Key) (note.Verifier, error) {
+func verifier(origin string, key statement.Key) (note.Verifier, error) {
 	public, isCrypto := key.Public().(ssh.CryptoPublicKey)
 	if !isCrypto {
 		return nil, fmt.Errorf("log key %.40q: no key", string(key))
@@ -87,7 +98,7 @@ func verifier(deployment statement.Hash, key statement.Key) (note.Verifier, erro
 	if !isEd25519 || key.Type() != ssh.KeyAlgoED25519 {
 		return nil, fmt.Errorf("log key %s: want ssh-ed25519", key.Type())
 	}
-	text, err := note.NewEd25519VerifierKey(origin(deployment), raw)
+	text, err := note.NewEd25519VerifierKey(origin, raw)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +113,7 @@ func Open(text []byte, deployment statement.Hash, keys map[statement.BrokerName]
 	}
 	var why error = errors.New("no broker's log key is known")
 	for name, key := range keys {
-		known, err := verifier(deployment, key)
+		known, err := verifier(origin(deployment), key)
 		if err != nil {
 			why = err
 			continue
@@ -150,7 +161,7 @@ func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	}
 	copy(c.Root[:], root)
 	copy(c.State[:], state)
-	if c.text() != text {
+	if c.text(lines[0]) != text {
 		return Checkpoint{}, errors.New("not in canonical form")
 	}
 	return c, nil

@@ -49,6 +49,7 @@ type Record struct {
 	Log    *slog.Logger
 
 	head    statement.LogHead // what the files hold
+	epoch   uint64            // of the state that is being published
 	loaded  bool
 	newest  atomic.Pointer[audit.Signed]
 	damaged atomic.Bool // a file was altered: write all of them again
@@ -89,6 +90,7 @@ func (r *Record) Publish() error {
 	err := r.Events.Local(func(state *fsm.State) {
 		checkpoint.Size, checkpoint.Deployment, checkpoint.State = state.Index(), state.Chain().Deployment(),
 			state.Digest()
+		r.epoch = state.Epoch().Number
 	})
 	if err != nil || checkpoint.Size == 0 {
 		return err
@@ -220,7 +222,26 @@ func (r *Record) sign(checkpoint audit.Checkpoint) error {
 		return err
 	}
 	r.newest.Store(&audit.Signed{Checkpoint: checkpoint, Text: text})
-	return r.removePartials(before)
+	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
+}
+
+// signForWitnesses publishes a restored record a second time, as a log with an origin of its own.
+func (r *Record) signForWitnesses(checkpoint audit.Checkpoint) error {
+	if r.epoch == 0 {
+		return nil
+	}
+	text, err := audit.SignForWitnesses(checkpoint, r.epoch, r.Key)
+	if err != nil {
+		return err
+	}
+	dir := audit.EpochDir(r.epoch)
+	if err := r.write(dir+"/"+audit.PathCheckpoint, text); err != nil {
+		return err
+	}
+	if err := os.Symlink("../"+tileDir, filepath.Join(r.Dir, dir, tileDir)); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
 }
 
 // files reads the record's own files.
