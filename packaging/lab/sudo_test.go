@@ -134,7 +134,14 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	other := s.deployment.Dossier("alice", "root", hostName(host), 1200, newKey(t), "bob", "carol")
 	s.awaitGrant(t, host, s.addDossier(t, host, first))
 	s.awaitGrant(t, host, s.addDossier(t, host, other))
-	s.startSleep(t, host, "7804")
+	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "--user=postgres", "sleep", "7804")
+	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7805")
+	s.awaitSleep(t, host, "7804")
+	s.awaitSleep(t, host, "7805")
+	if in := s.ExecAs(t, host, "alice", "sudo", "-n", "cat", "/proc/self/cgroup").Want(t, 0).Out; !strings.Contains(in,
+		other.Stem().Unit()) {
+		t.Errorf("a run that only the longer grant allows is in:\n%s", in)
+	}
 	s.root(t, host, "systemctl stop pim-hostd.service pim-hostd.socket").Want(t, 0)
 	s.awaitSleep(t, host, "7804")
 	s.root(t, host, "systemctl start pim-hostd.socket pim-hostd.service").Want(t, 0)
@@ -145,6 +152,7 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Code == 0
 	})
 	s.ExecAs(t, host, "alice", "sudo", "-n", "id").Refused(t)
+	s.awaitSleep(t, host, "7805") // only the first grant allows it
 }
 
 // revoke tells a host that a grant was revoked.

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/pam/grants"
 	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/wire"
 )
 
@@ -32,13 +33,18 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	if err := a.checkRulesUsed(live, statement.Account(q.User), caller.uid, p); err != nil {
 		return deny(err, "")
 	}
-	as := runAs(live)
+	as, cmdline := runAs(live), p.Cmdline()
+	if run, known := sudoers.ParseCmdline(cmdline); known && slices.Contains(strings.Fields(as), string(run.As)) {
+		if owners := grants.OwnersOfRun(live, run.MayMatch); len(owners) > 0 && len(owners) < len(live) {
+			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
+		}
+	}
 	room := len(as) <= maxRunAs && a.sessions.Connections() < a.limits.connections
 	if live, err = a.addGroupGrants(live, statement.Account(q.User), p); err != nil {
 		return deny(err, "")
 	}
 	r = a.moveIntoUnit(live, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service, Connected: room,
-		Caller: statement.Account(q.User), Cmdline: p.Cmdline()}, p)
+		Caller: statement.Account(q.User), Cmdline: cmdline}, p)
 	if room {
 		r.runAs = as // else open_session is asked too
 	}

@@ -138,7 +138,7 @@ func (p *Peer) Cmdline() string {
 		return ""
 	}
 	defer file.Close()
-	var line [4096]byte
+	var line [BufferSize]byte
 	n, _ := file.Read(line[:])
 	return string(line[:n])
 }

@@ -1,0 +1,70 @@
+package sudoers
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/proc"
+)
+
+// Run is what sudo's command line asks for. The caller cannot change the command line of a setuid program.
+type Run struct {
+	As    statement.Account // a guess until open_session: sudoers may have another runas_default
+	words []string          // nil: sudo chooses the program, as for -i and -s
+}
+
+// ParseCmdline reads sudo's /proc/PID/cmdline. It knows the common short options, and returns false for all else.
+func ParseCmdline(cmdline string) (Run, bool) {
+	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
+	if len(cmdline) >= proc.BufferSize || path.Base(words[0]) != "sudo" {
+		return Run{}, false
+	}
+	run, shell := Run{As: "root"}, false
+	words = words[1:]
+	for len(words) > 0 && strings.HasPrefix(words[0], "-") && words[0] != "--" {
+		options := words[0][1:]
+		last := strings.TrimLeft(options, "AbEHkKnPSis") // those without a value
+		shell = shell || strings.ContainsAny(options, "is")
+		switch {
+		case last == "" && options != "":
+			words = words[1:]
+		case last == "u" && len(words) > 1:
+			run.As, words = statement.Account(words[1]), words[2:]
+		case last == "p" && len(words) > 1:
+			words = words[2:]
+		default:
+			return Run{}, false
+		}
+	}
+	if len(words) > 0 && words[0] == "--" {
+		words = words[1:]
+	}
+	if len(words) > 0 && strings.Contains(words[0], "=") { // more options may follow a variable
+		return Run{}, false
+	}
+	if !shell && len(words) > 0 {
+		run.words = words
+	}
+	return run, true
+}
+
+// MayMatch returns the commands among the rules by which sudo may have allowed the run.
+func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
+	var commands []policy.Command
+	for _, rule := range rules {
+		if strings.EqualFold(string(rule.As), string(r.As)) { // as sudo compares them
+			commands = append(commands, rule.Commands...)
+		}
+	}
+	return slices.DeleteFunc(commands, func(command policy.Command) bool {
+		if command == policy.All || r.words == nil {
+			return false
+		}
+		program, arguments, _ := strings.Cut(string(command), " ")
+		typed := strings.Join(r.words[1:], " ")
+		return path.Base(program) != path.Base(r.words[0]) || typed != arguments && typed != `""`
+	})
+}
