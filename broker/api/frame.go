@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net/netip"
+
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
@@ -14,8 +16,8 @@ const BeatEvery = 5
 // MaxFrame is the largest frame in bytes, newline included.
 const MaxFrame = 4 << 20
 
-// Frame is one line of a watch stream. Exactly one of Event, Policy, Announced, Restore, Dossier, Ended, Removal and
-// Beat is set.
+// Frame is one line of a watch stream. Exactly one of Event, Policy, Announced, Restore, Dossier, Ended, Removal,
+// CopyAt and Beat is set.
 //
 // A person's stream has Event and Beat. A host's stream has Policy, Announced, Restore, Dossier, Ended and Beat. If the
 // brokers were ever restored, Restore comes before any Dossier or Beat. A host that an operator removed gets only the
@@ -37,6 +39,9 @@ type Frame struct {
 	// Announced is a policy that custodians signed in place of the stewards. Hosts of 0.1.0 do not get it.
 	Announced *statement.Proof `json:"announced,omitzero"`
 
+	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
+	CopyAt netip.Addr `json:"copy_at,omitzero"`
+
 	// with a host's beat: the newest signed checkpoint of the broker's record
 	Checkpoint string `json:"checkpoint,omitzero"`
 	// with a host's beat: those in force. Hosts of 0.1.0 send reports only after they got them
@@ -54,7 +59,7 @@ type EndedFrame struct {
 func (f Frame) valid() bool {
 	set := 0
 	for _, is := range []bool{f.Event != nil, f.Policy != nil, f.Announced != nil, f.Restore != nil,
-		f.Dossier != nil, f.Ended != nil, f.Removal != nil, f.Beat != 0} {
+		f.Dossier != nil, f.Ended != nil, f.Removal != nil, f.CopyAt.IsValid(), f.Beat != 0} {
 		if is {
 			set++
 		}

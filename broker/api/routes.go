@@ -20,6 +20,7 @@ const (
 	OperatorAuditorOrHost        // the same, or an enrolled host by its TLS key
 	Broker                       // another broker of the current policy, by its TLS key
 	OperatorAuditorOrSteward     // an operator, an auditor or a steward, by a read proof
+	KeyHolder                    // anybody with a TLS key, who learns only about that key
 )
 
 // String returns the caller's name.
@@ -41,6 +42,8 @@ func (w Who) String() string {
 		return "broker"
 	case OperatorAuditorOrSteward:
 		return "operator, auditor or steward"
+	case KeyHolder:
+		return "key holder"
 	default:
 		return "nobody"
 	}
@@ -70,6 +73,7 @@ const (
 	RouteHostReports RouteName = "standing"
 	RouteAsk         RouteName = "ask"
 	RouteWatch       RouteName = "watch"
+	RouteIdentityUse RouteName = "identity-use"
 	RouteCheckpoint  RouteName = "checkpoint"
 	RouteTile        RouteName = "tile"
 	RouteCluster     RouteName = "cluster"
@@ -135,6 +139,8 @@ func Routes() []Route {
 			"what the caller asked for on a host, by the code that was shown there"},
 		{RouteWatch, http.MethodGet, "/v1/watch", []string{"after"}, PersonOrHost, 0,
 			"a stream of frames after an index"},
+		{RouteIdentityUse, http.MethodPost, "/v1/identity-use", nil, KeyHolder, 0,
+			"whether a host with the caller's TLS key has a stream here; such a stream is told so and ended"},
 		{RouteCheckpoint, http.MethodGet, "/v1/checkpoint", nil, OperatorAuditorOrHost, 0,
 			"the newest signed checkpoint of this broker's record"},
 		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,

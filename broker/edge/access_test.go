@@ -257,6 +257,10 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		return okCount(n), err
 	case api.RouteWatch:
 		return m.watch(ctx, c)
+	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
+		_, err := c.client.IdentityInUse(ctx)
+		m.broker.must(err)
+		return "own key"
 	case api.RouteCheckpoint:
 		text, err := c.client.Record(ctx)(audit.PathCheckpoint)
 		if err == nil {

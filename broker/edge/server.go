@@ -94,6 +94,7 @@ type Server struct {
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
 	streams      streamCounts
+	hostStreams  hostStreams
 	events       eventCache
 	encoded      encodedPolicies
 	knownKeys    rateLimiter // for the keys of people and hosts
@@ -149,6 +150,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteHostReports: s.hostReports,
 		api.RouteAsk:         s.askByCode,
 		api.RouteWatch:       s.watch,
+		api.RouteIdentityUse: s.identityUse,
 		api.RouteCheckpoint:  s.recordFile,
 		api.RouteTile:        s.recordFile,
 		api.RouteCluster:     s.clusterStatus,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -128,6 +129,11 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	defer s.streams.remove(who.name())
 	defer keepConnection(r.Context())()
+	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
+		var remove func()
+		st.copyAt, remove = s.hostStreams.add(host.identity)
+		defer remove()
+	}
 	if err := st.start(opening); err != nil {
 		return nil, err
 	}
@@ -155,7 +161,8 @@ type stream struct {
 	reader   streamReader
 	out      http.ResponseWriter
 	control  *http.ResponseController
-	next     uint64 // index of the first event that is not sent yet
+	next     uint64          // index of the first event that is not sent yet
+	copyAt   chan netip.Addr // nil for people
 	lastView stateView
 	sentView stateView // the newest one whose events have all been sent
 }
@@ -239,6 +246,8 @@ func (st *stream) follow(ctx context.Context) error {
 		}
 		select {
 		case <-grown:
+		case address := <-st.copyAt:
+			return st.write([]api.Frame{{CopyAt: address}})
 		case <-beats.C:
 			due = st.lastView.number + 1
 		case <-ctx.Done():

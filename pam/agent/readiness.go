@@ -87,7 +87,7 @@ func (r *readiness) report() {
 	if r.a.isEnforcing() {
 		mode = statement.Enforcing
 	}
-	found := slices.Concat(findings, r.others)
+	found := slices.Concat(findings, r.others, r.a.Copies())
 	summary := fmt.Sprint(mode, r.a.Version)
 	for _, h := range found {
 		summary += "\n" + h.ID + " " + h.Where

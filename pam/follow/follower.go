@@ -62,7 +62,9 @@ type Follower struct {
 	Skip             int                          // how many brokers were skipped since the start
 	diskFailedAt     time.Duration                // boottime at which the disk last refused something; 0: never
 	announced        *announced                   // nil: no revision is announced
-	RemovalStored    bool                         // this host was removed, and the removal is in the spool
+	unique           bool                         // no other running machine had this identity when the agent started
+	seenCopy         atomic.Pointer[seenCopy]
+	RemovalStored    bool // this host was removed, and the removal is in the spool
 }
 
 // Follow keeps one watch stream open until ctx ends. It verifies everything that arrives, as if it came from disk: a
@@ -75,7 +77,7 @@ func (f *Follower) Follow(ctx context.Context) {
 	for ctx.Err() == nil && !f.RemovalStored {
 		before := after
 		err := f.followOnce(ctx, &after)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || errors.Is(err, errCopy) {
 			return
 		}
 		if after != before { // a broker sent something: the next attempt comes soon
@@ -112,6 +114,9 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 		return err
 	}
 	defer client.Close()
+	if err := f.checkNotACopy(ctx, client); err != nil {
+		return err
+	}
 	submit := func(ctx context.Context, p statement.Proof) error {
 		_, err := client.Submit(ctx, p)
 		return err
@@ -207,6 +212,8 @@ func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
 		err := f.TakeRestore(*frame.Restore)
 		l.Shown = err == nil
 		return err
+	case frame.CopyAt.IsValid():
+		f.seenCopy.Store(&seenCopy{frame.CopyAt, f.Clock.Boot()})
 	case frame.Removal != nil:
 		return f.TakeRemoval(*frame.Removal)
 	case frame.Dossier != nil:

@@ -134,6 +134,7 @@ type Ledger struct {
 	NewestTime statement.Time
 	Epoch      spool.Epoch
 	Unread     error // why nothing may start at all: the epoch is not known
+	Copy       error // set if this machine is a copy of a running host
 	Halt       error // why nothing may start at all: the policy is not complete or has a fork
 	Removed    error // why nothing may start at all: this host was removed
 	Disk       error // why nothing may start at all, unless Roomy: the spool cannot be written
@@ -216,8 +217,8 @@ func (l *Ledger) Facts() Facts {
 	if l.Roomy {
 		disk = nil
 	}
-	return Facts{l.Host, l.Chain, l.Contact, l.NewestTime, errors.Join(l.Removed, l.Unread, l.Halt, disk), l.Epoch,
-		l.Findings,
+	return Facts{l.Host, l.Chain, l.Contact, l.NewestTime, errors.Join(l.Removed, l.Copy, l.Unread, l.Halt, disk),
+		l.Epoch, l.Findings,
 		l.Unfit}
 }
 

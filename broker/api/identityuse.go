@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+)
+
+// IdentityUse is the answer to POST /v1/identity-use.
+type IdentityUse struct {
+	InUse bool `json:"in_use"`
+}
+
+// IdentityInUse asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
+func (c *Client) IdentityInUse(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	answers, errs := make([]IdentityUse, len(c.addresses)), make([]error, len(c.addresses))
+	var asked sync.WaitGroup
+	for i, address := range c.addresses {
+		asked.Go(func() {
+			response, err := c.send(ctx, address, http.MethodPost, "/v1/identity-use", nil)
+			if errs[i] = err; err == nil {
+				_ = readAnswer(response, &answers[i]) // brokers of 0.1.0 refuse, which means "not in use"
+			}
+		})
+	}
+	asked.Wait()
+	c.Close() // a host needs no connection to each broker
+	if !slices.Contains(errs, nil) {
+		return false, c.unreachable(errs)
+	}
+	return slices.Contains(answers, IdentityUse{InUse: true}), nil
+}
