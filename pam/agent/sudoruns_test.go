@@ -117,6 +117,12 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
 			nil, []string{"refused alice sudo: command not allowed: /a as root",
 				"refused alice sudo: command not allowed: /b as root"}, nil},
+		"a sub-command takes no later session": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
+			sudoLogEntry(now, 0, 104, "accept", "root", "/sub") + sudoLogEntry(now, 100, 106, "accept", "root", "/b"),
+			[]sessions.Session{asked(3, "root"), asked(103, "root")},
+			[]string{"ran s-1 root /a", "ran s-1 root /sub", "ran s-2 root /b"}, nil},
+		"PAM's refusal in German is not reported again": {strings.Replace(sudoLogEntry(now, 0, 6, "alert", "root",
+			"/a"), "command not allowed", "PAM account management error: Zugriff verweigert", 1), nil, nil, nil},
 		"open_session asked": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
 			[]sessions.Session{{Caller: "alice", Account: "root", Asked: now.Add(300 * time.Millisecond).UnixNano()}},
 			[]string{"ran s-1 root /a"}, nil},

@@ -35,8 +35,9 @@ type SudoRuns struct {
 	mu       sync.Mutex
 	sessions []sessions.Session // sudo sessions without a log entry yet, sorted by Asked
 
-	lines []entryLine // entries without a session yet; only Run uses them
-	taken bool        // Log.Taken is kept until the last of lines is reported; only Run uses it
+	lines []entryLine  // entries without a session yet; only Run uses them
+	runs  []matchedRun // the last maxRuns; only Run uses them
+	taken bool         // Log.Taken is kept until the last of lines is reported; only Run uses it
 }
 
 // entryLine is an entry of sudo's log that waits for its session.
@@ -44,6 +45,14 @@ type entryLine struct {
 	sudoers.LogEntry
 	read time.Duration // boottime
 }
+
+// matchedRun is an entry with its session, in which its sub-commands run too.
+type matchedRun struct {
+	entry   sudoers.LogEntry
+	session sessions.Session
+}
+
+const maxRuns = 256
 
 // How long entries and sessions wait for each other.
 const (
@@ -151,7 +160,9 @@ func (r *SudoRuns) match(now time.Duration) {
 		case !l.Accepted:
 			r.reportRefusal(l)
 		case now-l.read >= maxWait:
-			r.reportUnmatched(l)
+			if !r.reportSubCommand(l) {
+				r.reportUnmatched(l)
+			}
 		default:
 			return false
 		}
@@ -191,11 +202,27 @@ func (l entryLine) beganBy(s sessions.Session, slack time.Duration) bool {
 
 func (r *SudoRuns) reportMatched(l entryLine, fits func(entryLine, sessions.Session) bool) bool {
 	i := slices.IndexFunc(r.sessions, func(s sessions.Session) bool { return l.mayBeOf(s) && fits(l, s) })
+	if i >= 0 && !l.isTypedIn(r.sessions[i]) && r.reportSubCommand(l) {
+		return true
+	}
 	if i >= 0 {
 		r.report(r.sessions[i], l.Command)
+		l.Argv = "" // it can be long
+		r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, r.sessions[i]})
 		r.sessions = slices.Delete(r.sessions, i, i+1)
 	}
 	return i >= 0
+}
+
+func (r *SudoRuns) reportSubCommand(l entryLine) bool {
+	for _, run := range slices.Backward(r.runs) {
+		if l.IsSubCommandOf(run.entry) {
+			run.session.Opened = statement.TimeOf(l.Logged)
+			r.report(run.session, l.Command)
+			return true
+		}
+	}
+	return false
 }
 
 func (l entryLine) mayBeOf(s sessions.Session) bool {

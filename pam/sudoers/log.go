@@ -76,17 +76,19 @@ func (l Log) RemoveTaken() error { return atomicfile.RemoveNoSync(l.Taken) }
 
 // LogEntry is one entry of sudo's log.
 type LogEntry struct {
-	Accepted bool      // sudo allowed the command
-	Reason   string    // why sudo refused it
-	Caller   string    // who ran sudo
-	RunAs    string    // the account that the command runs as
-	Started  time.Time // when sudo started
-	Logged   time.Time // when sudo wrote the entry
-	Command  string    // escaped, in one line
-	Argv     string    // its words as they were typed, each between two NULs
+	Accepted    bool      // sudo allowed the command
+	Reason      string    // why sudo refused it
+	Caller      string    // who ran sudo
+	RunAs       string    // the account that the command runs as
+	Started     time.Time // when sudo started
+	Logged      time.Time // when sudo wrote the entry
+	Command     string    // escaped, in one line
+	Argv        string    // its words as they were typed, each between two NULs
+	Terminal    string
+	SudoCommand string // $SUDO_COMMAND, which sub-commands inherit
 }
 
-// jsonEntry is the part of an entry that is read. The environment is left out: it may hold secrets.
+// jsonEntry is the part of an entry that is read. The environment may hold secrets, and is not kept.
 type jsonEntry struct {
 	Reason  string   `json:"reason"`
 	Logged  jsonTime `json:"server_time"`
@@ -95,6 +97,8 @@ type jsonEntry struct {
 	As      string   `json:"runuser"`
 	Command string   `json:"command"`
 	Args    []string `json:"runargv"`
+	Env     []string `json:"runenv"`
+	TTY     string   `json:"ttyname"`
 }
 
 type jsonTime struct {
@@ -138,9 +142,23 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 	if len(e.Args) > 1 {
 		words = append(words, e.Args[1:]...)
 	}
+	inherited := ""
+	for _, variable := range e.Env {
+		if value, is := strings.CutPrefix(variable, "SUDO_COMMAND="); is {
+			inherited = display.Shorten(value, display.MaxCommandLine)
+		}
+	}
 	return LogEntry{Accepted: ran, Reason: display.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
 		Started: e.Asked.time(), Logged: e.Logged.time(), Command: display.CommandLine(words),
-		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00"}
+		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
+}
+
+// IsSubCommandOf reports whether log_subcmds logged this entry for a program that an earlier run started. sudo 1.9.13
+// gives both one time. With 1.9.16 only the environment shows it, which a sub-command may have cleared.
+func (e LogEntry) IsSubCommandOf(run LogEntry) bool {
+	inherits := run.SudoCommand != "" && (e.SudoCommand == "" || e.SudoCommand == run.SudoCommand)
+	return e.Caller == run.Caller && e.RunAs == run.RunAs && e.Logged.After(run.Logged) &&
+		(e.Started.Equal(run.Started) || inherits && e.Terminal == run.Terminal && e.Command != run.Command)
 }
 
 // logDefaults makes sudo log what an account runs under a grant to the file path, in addition to syslog.
