@@ -16,7 +16,7 @@ func TestAnswersToEarlierHeartbeatsConfirmNoLeader(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
 		leader := r.Leader()
 		r.File(leader)
-		time.Sleep(time.Second)
+		_ = network.Sleep(t.Context(), time.Second)
 		cut := func(requests, answers bool) {
 			for _, name := range []statement.BrokerName{"b1", "b2", "b3"} {
 				r.Network.Set(leader, name, network.LinkState{Cut: requests})
@@ -25,7 +25,7 @@ func TestAnswersToEarlierHeartbeatsConfirmNoLeader(t *testing.T) {
 		}
 		defer cut(false, false)
 		cut(false, true)
-		time.Sleep(150 * time.Millisecond)
+		_ = network.Sleep(t.Context(), 150*time.Millisecond)
 		time.AfterFunc(10*time.Millisecond, func() { cut(true, false) })
 		if r.Node(leader).Lead(t.Context(), func(*fsm.State) {}) == nil {
 			t.Fatal("a leader that reaches nobody shows a state")

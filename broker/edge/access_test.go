@@ -259,8 +259,7 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		return m.watch(ctx, c)
 	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
 		_, err := c.client.IdentityInUse(ctx)
-		m.broker.must(err)
-		return "own key"
+		return "own-key", err
 	case api.RouteCheckpoint:
 		text, err := c.client.Record(ctx)(audit.PathCheckpoint)
 		if err == nil {

@@ -34,10 +34,12 @@ func TestHostsOfBothReleases(t *testing.T) {
 	}{
 		{"set up", s.setUp},
 		{"refused logins shut nobody else out", s.refusals},
+		{"a rule of polkit opens neither pkexec nor run0", s.polkit},
 		{"a grant opens ssh and sudo", s.open},
 		{"only a role with permit forwards", s.forwarding},
 		{"accounts of a directory", s.directory},
 		{"each of 40 runs at once is reported with its session", s.manyRuns},
+		{"sub-commands are reported with the session of their run", s.subCommands},
 		{"an upgrade with needrestart ends no session", s.upgrade},
 		{"the window ends with everything dead", s.deadEnd},
 		{"doctor names an account that no grant can use", s.unusableAccount},
@@ -95,6 +97,38 @@ func (s *twoReleases) refusals(t *testing.T) {
 		t.Errorf("want 8 refusals of the key:\n%s", got.Err)
 	}
 	s.ssh(t, "alice", "web1", "true").Want(t, 0)
+}
+
+func (s *twoReleases) polkit(t *testing.T) {
+	const rule = "/etc/polkit-1/rules.d/10-all.rules"
+	s.Put(t, "web1", rule, 0o644, []byte("polkit.addRule(function() { return polkit.Result.YES; });\n"))
+	defer s.root(t, "web1", "rm "+rule)
+	s.awaitSuccess(t, "web1", "mallory", "pkexec --user erin true")
+	for _, line := range []string{"pkexec id", "pkexec --user '" + sharedAccount + "' id", "run0 id"} {
+		if got := s.ExecAs(t, "web1", "mallory", "sh", "-c", line); got.Code == 0 || got.Out != "" {
+			t.Errorf("%s: %s%s", line, got.Out, got.Err)
+		}
+	}
+	s.root(t, "web1", "pkexec true; run0 true; pim-hostd standing | grep -q "+rule)
+	s.root(t, "web1", "pim-hostd observe; loginctl enable-linger root; pim-hostd enforce; pim-hostd observe")
+	s.awaitSuccess(t, "web1", "root", "systemctl is-active user@0")
+	s.ExecAs(t, "web1", "mallory", "sh", "-ec", "run0 true; pkexec true").Want(t, 0)
+	for _, service := range []string{"systemd-run0", "polkit-1"} {
+		s.awaitSuccess(t, "web1", "root", "journalctl -u pim-hostd | grep -q 'would refuse.*service="+service+"'")
+	}
+	s.root(t, "web1", "pim-hostd enforce")
+}
+
+func (s *twoReleases) subCommands(t *testing.T) {
+	for _, host := range bothHosts {
+		s.Put(t, host, "/etc/sudoers.d/sub", 0o440, []byte("Defaults log_subcmds\n"))
+		s.awaitSuccess(t, host, "root", "pim-hostd enforce")
+		got := s.ExecAs(t, host, "alice", "sh", "-ec", `sudo -n sh -c 'sed -n "s,^0.*/,,p" /proc/self/cgroup
+			/bin/true inner'; sudo -n /bin/true later`).Want(t, 0)
+		s.awaitSuccess(t, host, "root", `journalctl -u pim-hostd | grep -q '"sudo ran" session=`+
+			strings.TrimSpace(got.Out)+` .*command="[a-z/]*/true inner"'`)
+		s.root(t, host, "rm /etc/sudoers.d/sub")
+	}
 }
 
 func (s *twoReleases) open(t *testing.T) {
@@ -222,6 +256,7 @@ func (s *twoReleases) deadEnd(t *testing.T) {
 	s.wantSessions(t, false)
 	for _, host := range bothHosts {
 		s.wantNoAccess(t, "alice", host, "root")
+		s.ExecAs(t, host, "alice", "env", "TZ=right/UTC", "sudo", "-n", "true").Refused(t)
 	}
 }
 
@@ -243,6 +278,9 @@ func (s *twoReleases) purge(t *testing.T) {
 			t.Errorf("left on %s:\n%s", host, left)
 		}
 		s.awaitSSH(t, "alice", host, "true")
+		if journal := s.Journal(t, host, "pim-hostd"); strings.Contains(journal, "only permitted for main PID") {
+			t.Errorf("a child spoke for the agent on %s:\n%s", host, journal)
+		}
 		if journal := s.Journal(t, host, "ssh"); strings.Contains(journal, "Cannot bind") {
 			t.Errorf("sshd died on %s:\n%s", host, journal)
 		}

@@ -6,7 +6,7 @@ PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh
 PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,opendoas,rsync,netcat-openbsd
 
 # Machines of Debian 13 also have what Ubuntu has in apt's hook, and what Ansible needs.
-TRIXIE_PACKAGES=login,needrestart,python3,python3-apt
+TRIXIE_PACKAGES=login,needrestart,pkexec,python3,python3-apt
 
 # verb_trees: build the trees of both releases side by side
 verb_trees() {

@@ -75,7 +75,7 @@ func (a *Agent) openSession(ctx context.Context, q *wire.Open, p *proc.Peer) ver
 	case "sshd":
 		return a.openLogin(ctx, q, p)
 	default:
-		return deny(fmt.Errorf("%s opens no sessions under a grant", q.Service), "")
+		return deny(fmt.Errorf("%s opens no sessions under a grant", q.Service), "sudo")
 	}
 }
 

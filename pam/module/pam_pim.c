@@ -23,6 +23,7 @@
 
 #include <security/pam_ext.h>
 #include <security/pam_modules.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -48,6 +49,10 @@ enum service_kind {
 	SERVICE_SUDO,
 	/* the same by other programs: refused while the host enforces, except for root */
 	SERVICE_CALLER,
+	/* polkit's helper, whose real uid says nothing (account), and pkexec as PAM_USER (session only) */
+	SERVICE_POLKIT,
+	/* commands as PAM_USER, started by PID 1 after polkit allowed it */
+	SERVICE_RUN0,
 	/* becoming PAM_USER: refused if only a grant opens the account, except for root */
 	SERVICE_TARGET,
 	/* started by root or a schedule, guarded by deny files and masks: refused only with a group by a grant */
@@ -64,7 +69,8 @@ static enum service_kind kind_of(const char *service)
 		{ "sudo", SERVICE_SUDO },
 		{ "sudo-i", SERVICE_SUDO },
 		{ "doas", SERVICE_CALLER },
-		{ "polkit-1", SERVICE_CALLER },
+		{ "polkit-1", SERVICE_POLKIT },
+		{ "systemd-run0", SERVICE_RUN0 },
 		{ "su", SERVICE_TARGET },
 		{ "su-l", SERVICE_TARGET },
 		{ "chfn", SERVICE_TARGET }, /* PAM_USER is the caller: adduser calls chfn and chsh as root */
@@ -136,7 +142,10 @@ static void show_text(pam_handle_t *pamh, struct pim_answer *a, int flags)
 	pim_make_printable(a->text);
 	if (a->text[0] == 0 || (a->allow && ((unsigned)flags & PAM_SILENT)))
 		return;
-	(void)pam_prompt(pamh, a->allow ? PAM_TEXT_INFO : PAM_ERROR_MSG, NULL, "%s", a->text);
+	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_POLKIT) /* pkexec aborts at any conversation */
+		(void)dprintf(STDERR_FILENO, "%s\n", a->text);
+	else
+		(void)pam_prompt(pamh, a->allow ? PAM_TEXT_INFO : PAM_ERROR_MSG, NULL, "%s", a->text);
 }
 
 static struct pim_question question(pam_handle_t *pamh, char kind)
@@ -240,6 +249,14 @@ static bool needs_grant(pam_handle_t *pamh, const struct settings *s)
 	       (pim_is_grant_only(pamh, s->state, name) || pim_has_grant_group(pamh, s->members, name));
 }
 
+/* The caller can forge this, but whom polkit allows run0 it allows systemd-run too, which asks no PAM. */
+static bool is_run0_by_root(pam_handle_t *pamh)
+{
+	const char *uid = pam_getenv(pamh, "SUDO_UID");
+
+	return uid && strcmp(uid, "0") == 0;
+}
+
 /* Whether the agent must allow this ('A', 'O') or be told of its end ('C'). */
 static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 {
@@ -251,7 +268,12 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 	case SERVICE_SUDO:
 		return !root && !pim_is_custodian(pamh);
 	case SERVICE_CALLER:
-		return kind == 'A' && !root && !pim_observing(s->state);
+		return kind == 'A' && !root;
+	case SERVICE_POLKIT: /* pkexec keeps its caller's real uid only if PAM_USER is root */
+		return kind == 'A' || (kind == 'O' && (getuid() != 0 ||
+			(strcmp(item(pamh, PAM_USER), "root") != 0 && needs_grant(pamh, s))));
+	case SERVICE_RUN0:
+		return kind == 'A' && !is_run0_by_root(pamh) && (pim_observing(s->state) || needs_grant(pamh, s));
 	case SERVICE_TARGET:
 		return kind == 'A' && !root && needs_grant(pamh, s);
 	case SERVICE_LOGIN:

@@ -54,7 +54,7 @@ func newStack(s *sandbox, t testing.TB, module string, grantOnly []string) stack
 func (st stack) setLine(t testing.TB, call string) {
 	t.Helper()
 	text := "account required " + call + "\nsession required " + call + "\n"
-	for _, service := range strings.Fields("sshd sudo sudo-i su su-l login doas polkit-1 runuser cron atd " +
+	for _, service := range strings.Fields("sshd sudo sudo-i su su-l login doas polkit-1 runuser cron crond atd " +
 		"systemd-user chfn chsh other") {
 		if err := os.WriteFile(filepath.Join(st.conf, service), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -146,6 +146,9 @@ func TestWhichCallsAskTheAgent(t *testing.T) {
 			results("account", denied)},
 		"polkit is asked whoever PAM_USER is": {grantOnly, call("polkit-1", "alice", aliceUID, "A"),
 			"A polkit-1", results("account", denied)},
+		"polkit 127's helper has root's real uid": {grantOnly, call("polkit-1", "alice", 0, "A"),
+			"A polkit-1", results("account", denied)},
+		"cronie runs root's jobs": {grantOnly, call("crond", "root", 0, "A"), "", results("account", "success")},
 		"cron as a grant-only account goes on": {grantOnly, call("cron", "postgres", 0, "AOC"), "",
 			results("account", "success", "open", "success", "close", "success")},
 		"a user manager goes on": {grantOnly, call("systemd-user", "postgres", 0, "AO"), "",
@@ -160,7 +163,7 @@ func TestWhichCallsAskTheAgent(t *testing.T) {
 			"A sshd, O sshd, C sshd", results("account", "success", "open", "success", "close", "success")},
 		"observing: su is not asked": {nil, call("su", "postgres", aliceUID, "AO"), "",
 			results("account", "success", "open", "success")},
-		"observing: doas is not asked": {nil, call("doas", "alice", aliceUID, "AO"), "",
+		"observing: doas is asked and continues": {nil, call("doas", "alice", aliceUID, "AO"), "A doas",
 			results("account", "success", "open", "success")},
 	} {
 		t.Run(sentence, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 // StandingPrivilege is one privilege that needs no grant.
 type StandingPrivilege struct {
-	// a closed set: uid 0, sudo rule, exempt, group, key, password, setuid, capability, break-glass
+	// a closed set: uid 0, sudo rule, polkit rule, exempt, group, key, password, setuid, capability, break-glass
 	What    string    `json:"what"`
 	Subject string    `json:"subject"`        // an account, a group or a path
 	Detail  string    `json:"detail"`         // in words
@@ -63,6 +63,7 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	n.addRootAccounts()
 	n.addGroups()
 	n.addSudoRules(ctx)
+	n.addPolkitRules()
 	n.addKeysAndPasswords(ctx)
 	n.addUnpackaged(p)
 	slices.SortStableFunc(n.items, func(a, b StandingPrivilege) int { return strings.Compare(a.Text(), b.Text()) })

@@ -240,7 +240,7 @@ func (d *Draft) listRest(host inventory.Host) {
 		}
 	}
 	for _, item := range host.Standing {
-		if slices.Contains([]string{"uid 0", "password", "setuid", "capability"}, item.What) {
+		if slices.Contains([]string{"uid 0", "polkit rule", "password", "setuid", "capability"}, item.What) {
 			d.note(host.Host, "%s: %s: %s", item.What, item.Subject, item.Detail)
 		}
 	}
