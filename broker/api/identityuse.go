@@ -12,8 +12,8 @@ type IdentityUse struct {
 	InUse bool `json:"in_use"`
 }
 
-// IdentityInUse asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
-func (c *Client) IdentityInUse(ctx context.Context) (bool, error) {
+// ClaimIdentity asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
+func (c *Client) ClaimIdentity(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	answers, errs := make([]IdentityUse, len(c.addresses)), make([]error, len(c.addresses))

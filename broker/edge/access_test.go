@@ -258,7 +258,7 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RouteWatch:
 		return m.watch(ctx, c)
 	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
-		_, err := c.client.IdentityInUse(ctx)
+		_, err := c.client.ClaimIdentity(ctx)
 		return "own-key", err
 	case api.RouteCheckpoint:
 		text, err := c.client.Record(ctx)(audit.PathCheckpoint)

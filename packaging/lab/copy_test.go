@@ -26,6 +26,7 @@ func TestACopyOfARunningHostIsRefused(t *testing.T) {
 	labtest.WaitFor(t, "an alarm", timeout, func() bool {
 		return strings.Contains(s.Journal(t, "b1", "pim-brokerd"), "machine_copied")
 	})
+	s.awaitSuccess(t, "db1", "root", "pim-hostd doctor | grep -q machine_copied")
 	s.pim(t, "alice", "roles").Want(t, 0)
 	if now := s.pim(t, "alice", "known-hosts", "db1").Want(t, 0).Out; now != keys || keys == "" {
 		t.Errorf("db1 had the keys\n%sand has\n%s", keys, now)

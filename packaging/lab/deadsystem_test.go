@@ -110,7 +110,7 @@ func (s *hostLab) lapse(t *testing.T, host string, logindDead bool, shapes []esc
 	if logindDead {
 		s.root(t, host, "systemctl mask --now --runtime systemd-logind.service").Want(t, 0)
 	}
-	// Two overlapping grants: each sudo run belongs to both, and must end with the first, although the other goes on.
+	// Two overlapping grants: with a long option a sudo run belongs to both, and must end with the first.
 	key := newKey(t)
 	first := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")
 	other := s.deployment.Dossier("alice", "root", hostName(host), 900, key, "bob", "carol")
@@ -159,7 +159,8 @@ func (s *hostLab) openEscapes(t *testing.T, host, login string, shapes []escape)
 	t.Helper()
 	there := map[string]string{}
 	for _, shape := range shapes {
-		line := "S='" + strings.ReplaceAll(login, "'", `'\''`) + "'; " + shape.open
+		line := "S='" + strings.ReplaceAll(login, "'", `'\''`) + "'; " +
+			strings.Replace(shape.open, "sudo -n", "sudo --non-interactive", 1)
 		switch {
 		case shape.tty:
 			s.BeginLab(t, "exec", host, "--as", "alice", "-t", "--", "sh", "-c", line)

@@ -40,6 +40,8 @@ type verdict struct {
 func deny(why error, hint string) verdict {
 	if s := grants.StaleError(""); errors.As(why, &s) {
 		hint = grants.StaleHint
+	} else if errors.Is(why, grants.ErrCopy) {
+		hint = "the original, and tell an operator"
 	}
 	return verdict{why: why, hint: hint}
 }

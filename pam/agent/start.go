@@ -35,7 +35,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	}
 	as, cmdline := runAs(live), p.Cmdline()
 	if run, known := sudoers.ParseCmdline(cmdline); known && slices.Contains(strings.Fields(as), string(run.As)) {
-		if owners := grants.OwnersOfRun(live, run.MayMatch); len(owners) > 0 && len(owners) < len(live) {
+		if owners := a.ownersOfRun(live, run, p); len(owners) < len(live) {
 			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
 		}
 	}
@@ -49,6 +49,18 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 		r.runAs = as // else open_session is asked too
 	}
 	return r
+}
+
+// ownersOfRun returns the grants that allow a run, or all if the run would else leave the grant of its session.
+func (a *Agent) ownersOfRun(live []grants.View, run sudoers.Run, p *proc.Peer) []grants.View {
+	owners := grants.OwnersOfRun(live, run.MayMatch)
+	if len(owners) == 0 || len(owners) == len(live) {
+		return live
+	}
+	if _, err := a.addGroupGrants(slices.Clip(owners), live[0].Account, p); err != nil {
+		return live
+	}
+	return owners
 }
 
 // maxRunAs keeps an answer below wire.MaxAnswer.
@@ -100,6 +112,10 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdic
 	if !slices.Contains(strings.Fields(runAs(live)), string(as)) {
 		return deny(fmt.Errorf("no live grant runs commands as %q", as),
 			a.suggestCommand(statement.Account(q.RUser), ""))
+	}
+	if run, known := sudoers.ParseCmdline(p.Cmdline()); known {
+		run.As = as
+		live = a.ownersOfRun(live, run, p)
 	}
 	if live, err = a.addGroupGrants(live, statement.Account(q.RUser), p); err != nil {
 		return deny(err, "")

@@ -17,6 +17,7 @@ type Status struct {
 	Granting bool              `json:"granting"`         // whether anything may start here at all
 	Why      string            `json:"why"`              // why not; cut to maxWhy bytes
 	Removed  bool              `json:"removed,omitzero"` // from the deployment: nothing will ever start here
+	CopyAt   string            `json:"copy_at,omitzero"` // the address of a copy of this machine
 }
 
 const maxWhy = 300
@@ -29,6 +30,9 @@ func (a *Agent) status() string {
 	a.Ledger.RUnlock()
 	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: skew, Granting: s.Halt == nil,
 		Removed: a.Removed() != nil}
+	for _, found := range a.Copies() {
+		status.CopyAt = found.Where
+	}
 	if s.Halt != nil {
 		status.Why = display.Shorten(display.Printable(s.Halt.Error()), maxWhy)
 	} else if s.Now().Add(clock.MaxBehind) < s.Floor {

@@ -67,6 +67,11 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 			fmt.Sprintf("the agent judges by policy revision %d, the spool holds %d", status.Revision,
 				p.Chain.Ref().Revision), "systemctl reload pim-hostd"))
 	}
+	if status.CopyAt != "" {
+		found = append(found, finding("machine_copied", status.CopyAt,
+			"a copy of this machine runs at "+status.CopyAt+", with this host's keys",
+			"stop the copy, or enrol it by its own token: see THE LIFE OF A HOST in pim-hostd(8)"))
+	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, finding("clock_skew", "clock",
 			fmt.Sprintf("this clock is %+d s from the clock of the last broker that answered", status.Skew),

@@ -146,6 +146,7 @@ var meanings = map[string]Meaning{
 	"file_altered":         {Unfit, "", "dpkg compares programs, and does not say what they do"},
 	"granting_stopped":     {Unfit, "", "the agent starts nothing, and says why"},
 	"host_removed":         {Unfit, "", "the agent starts nothing for ever"},
+	"machine_copied":       {Connection, "", "the agent reports it by itself"},
 	"not_enrolled":         {Unfit, "", "there are no grants here"},
 	"package_unknown":      {Unfit, "", "dpkg does not know our package, and updates will not come"},
 	"policy_expired":       {Unfit, "", "nothing starts under an expired policy"},

@@ -20,7 +20,7 @@ var pamServices = []pamService{
 	{"su", []string{"account"}},
 	{"su-l", []string{"account"}},
 	{"login", []string{"account"}},
-	{"polkit-1", []string{"account"}},
+	{"polkit-1", []string{"account", "session"}},
 	{"cron", []string{"account"}},
 	{"atd", []string{"account"}},
 	{"systemd-user", []string{"account"}}, // its processes would keep a group of a grant after the window

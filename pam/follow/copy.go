@@ -2,7 +2,6 @@ package follow
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 	"time"
 
@@ -11,43 +10,46 @@ import (
 )
 
 const (
-	copyProofs    = 3                // streams that another machine must open before this one counts as its copy
+	copyStreams   = 3                // that another machine must open before this one counts as its copy
 	reconnectTime = 10 * time.Second // in which a running machine opens its stream again
-	copyAskPause  = time.Second
-	copyShownFor  = 24 * time.Hour
+	rebootTime    = 15 * time.Minute // for which the original may be gone before its copy takes its place
 )
 
-var errCopy = errors.New("this machine is a copy of a host that is running; remove /var/lib/pim-ssh/host, " +
-	"enrol it by its own token (pim-ssh host token NAME) and restart pim-hostd")
-
-// checkNotACopy asks the brokers, before this agent's first stream, whether another running machine has its identity.
-// The machine that ran first stays the host. A machine that was moved or restored has no such rival, and passes.
+// checkNotACopy returns when no other running machine has this identity. It asks the brokers before this agent's first
+// stream, so the machine that ran first stays the host.
 func (f *Follower) checkNotACopy(ctx context.Context, client *api.Client) error {
-	proofs, until := 0, time.Duration(0)
 	for !f.unique {
-		inUse, err := client.IdentityInUse(ctx)
+		inUse, err := client.ClaimIdentity(ctx)
 		if err != nil {
 			return err
 		}
 		if inUse {
-			proofs, until = proofs+1, f.Clock.Boot()+reconnectTime
+			f.rivalStreams, f.rivalSeen = f.rivalStreams+1, f.Clock.Boot()
 		}
-		if proofs == copyProofs {
-			f.Log.Error("granting has stopped on this host", "why", errCopy)
-			f.Ledger.Lock()
-			f.Ledger.Copy = errCopy
-			f.Ledger.Unlock()
-			f.Wake.Set()
-			return errCopy
+		pause, patience := time.Second, reconnectTime
+		if f.rivalStreams >= copyStreams {
+			pause, patience = time.Minute, rebootTime
+			f.Log.Error("granting has stopped on this host", "why", grants.ErrCopy, "hint", "if this is the original, "+
+				"stop the other machine and restart pim-hostd; else see THE LIFE OF A HOST in pim-hostd(8)")
+			f.setCopy(grants.ErrCopy)
+			f.EndUnlisted(nil) // it would not hear of their revocation
 		}
-		if f.unique = f.Clock.Boot() >= until; !f.unique {
-			select {
-			case <-ctx.Done():
-			case <-f.Clock.After(copyAskPause):
-			}
+		if f.unique = f.rivalStreams == 0 || f.Clock.Boot()-f.rivalSeen >= patience; f.unique {
+			f.setCopy(nil)
+			break
+		}
+		select {
+		case <-ctx.Done():
+		case <-f.Clock.After(pause):
 		}
 	}
 	return nil
+}
+
+func (f *Follower) setCopy(why error) {
+	f.Ledger.Lock()
+	defer f.Ledger.Unlock()
+	f.Ledger.Copy = why
 }
 
 // seenCopy is a machine that showed a broker this host's identity.
@@ -56,12 +58,12 @@ type seenCopy struct {
 	at      time.Duration // boottime
 }
 
-// Copies returns a finding for a day after a broker named a copy of this machine.
+// Copies returns a finding while a copy of this machine asks the brokers.
 func (f *Follower) Copies() []grants.Finding {
 	seen := f.seenCopy.Load()
-	if seen == nil || f.Clock.Boot()-seen.at > copyShownFor {
+	if seen == nil || f.Clock.Boot()-seen.at > rebootTime {
 		return nil
 	}
 	return []grants.Finding{{ID: "machine_copied", Where: seen.address.String(),
-		What: "a copy of this machine started there, with this host's keys; enrol the copy by its own token"}}
+		What: "a copy of this machine runs there, with this host's keys"}}
 }

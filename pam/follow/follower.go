@@ -63,6 +63,8 @@ type Follower struct {
 	diskFailedAt     time.Duration                // boottime at which the disk last refused something; 0: never
 	announced        *announced                   // nil: no revision is announced
 	unique           bool                         // no other running machine had this identity when the agent started
+	rivalStreams     int                          // how often one had it
+	rivalSeen        time.Duration                // boottime of the last time
 	seenCopy         atomic.Pointer[seenCopy]
 	RemovalStored    bool // this host was removed, and the removal is in the spool
 }
@@ -77,7 +79,7 @@ func (f *Follower) Follow(ctx context.Context) {
 	for ctx.Err() == nil && !f.RemovalStored {
 		before := after
 		err := f.followOnce(ctx, &after)
-		if ctx.Err() != nil || errors.Is(err, errCopy) {
+		if ctx.Err() != nil {
 			return
 		}
 		if after != before { // a broker sent something: the next attempt comes soon

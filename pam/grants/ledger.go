@@ -320,3 +320,6 @@ func (s Snapshot) MayStartPart(part Part, g broker.Grant) error {
 	}
 	return s.WhyWithheld(part, g)
 }
+
+// ErrCopy is why nothing starts on a copy of a running host.
+var ErrCopy = errors.New("this machine is a copy of a host that is running")

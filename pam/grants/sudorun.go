@@ -6,7 +6,7 @@ import (
 	"pim-ssh/broker/policy"
 )
 
-// OwnersOfRun picks the live grants with whose first end a sudo run ends. mayMatch returns the commands by which sudo
+// OwnersOfRun picks the live grants to which a sudo run belongs. mayMatch returns the commands by which sudo
 // may have allowed it: PAM does not see which one did. If grants give all of these, the run belongs to the one that
 // ends last. Otherwise it belongs to each grant that may have allowed it.
 func OwnersOfRun(live []View, mayMatch func([]policy.SudoRule) []policy.Command) []View {

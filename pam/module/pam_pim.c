@@ -249,7 +249,7 @@ static bool needs_grant(pam_handle_t *pamh, const struct settings *s)
 	       (pim_is_grant_only(pamh, s->state, name) || pim_has_grant_group(pamh, s->members, name));
 }
 
-/* The caller can forge this, but whom polkit allows run0 it allows systemd-run too, which asks no PAM. */
+/* The caller can forge this. But anybody who may use run0 may use systemd-run, which asks no PAM. */
 static bool is_run0_by_root(pam_handle_t *pamh)
 {
 	const char *uid = pam_getenv(pamh, "SUDO_UID");

@@ -156,7 +156,8 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 // IsSubCommandOf reports whether log_subcmds logged this entry for a program that an earlier run started. sudo 1.9.13
 // gives both one time. With 1.9.16 only the environment shows it, which a sub-command may have cleared.
 func (e LogEntry) IsSubCommandOf(run LogEntry) bool {
-	inherits := run.SudoCommand != "" && (e.SudoCommand == "" || e.SudoCommand == run.SudoCommand)
+	cleared := e.SudoCommand == "" && e.Logged.Sub(run.Logged) < time.Minute
+	inherits := run.SudoCommand != "" && (cleared || e.SudoCommand == run.SudoCommand)
 	return e.Caller == run.Caller && e.RunAs == run.RunAs && e.Logged.After(run.Logged) &&
 		(e.Started.Equal(run.Started) || inherits && e.Terminal == run.Terminal && e.Command != run.Command)
 }

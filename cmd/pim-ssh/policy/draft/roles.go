@@ -127,7 +127,7 @@ func (d *Draft) mapSudo(host inventory.Host) {
 		case len(members(host, rule.Who)) == 0:
 			d.note(host.Host, "%s: names no account of /etc/passwd; add the people of a directory yourself", source)
 		case len(rule.Limits) > 0:
-			d.note(host.Host, "%s: a role cannot limit it by %s", source, strings.Join(rule.Limits, "; "))
+			d.note(host.Host, "%s: left out, a role cannot limit it by %s", source, strings.Join(rule.Limits, "; "))
 		case denies(rule):
 			d.note(host.Host, "%s: a role cannot make exceptions", source)
 		case !slices.Contains(rule.As, "ALL") && len(d.runAs(rule)) < len(set(rule.As)):
