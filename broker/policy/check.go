@@ -99,6 +99,7 @@ func (c *checker) checkRules() {
 	c.checkBrokers()
 	c.checkConsole()
 	c.checkBreakglass()
+	c.checkAlerts()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}

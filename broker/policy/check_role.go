@@ -102,6 +102,8 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	c.checkConditions(path, name, role)
 	c.checkUnixGroups(path, role)
 	c.checkOnFinding(path, role.OnFinding)
+	c.checkOnAlert(path, role)
+	c.checkEligibilityReview(path, name, role.Review)
 	c.checkDurations(path, role)
 	c.checkOffline(below(path, "offline"), role.Offline)
 	c.checkPermit(below(path, "permit"), role)

@@ -41,6 +41,7 @@ func Difference(old, new *Document) []string {
 	}
 	c.console()
 	c.breakglass()
+	c.alerts()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)
 	}

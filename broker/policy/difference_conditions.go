@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// conditions reports changes of the fields that came with version 2 of documents, and of on_finding.
+// conditions reports changes of the fields that came with versions 2 and 4 of documents.
 func (c *changes) conditions(name statement.RoleName, before, after Role) {
 	c.changedOrRemoved(name, "opens without approval for", "is not opened without approval any more",
 		openingKeys(before), openingKeys(after))
@@ -34,6 +34,9 @@ func (c *changes) conditions(name statement.RoleName, before, after Role) {
 	c.changedOrRemoved(name, "on a host with another way to privilege",
 		"no longer ends on a host with another way to privilege",
 		onFinding(before.OnFinding), onFinding(after.OnFinding))
+	c.onAlert(name, before, after)
+	c.changedOrRemoved(name, "has its eligibility reviewed", "has no review of eligibility", before.Review.text(),
+		after.Review.text())
 }
 
 // changedOrRemoved reports a changed field of a role; if the field is empty now, in the words of removedText.

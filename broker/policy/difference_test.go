@@ -191,7 +191,10 @@ func withEveryField() Document {
 		r.Networks = []string{"10.0.0.0/8", "2001:db8::/32"}
 		r.Hook = &Hook{URL: "https://hook.example.org/", Key: key("hook")}
 		r.OnFinding, r.Permit = OnFindingWithhold, []Permission{PortForwarding}
+		r.OnAlert = map[AlertRule]AlertAction{NewNetwork: EndGrant}
+		r.Review = &EligibilityReview{90 * statement.Day, statement.Day, []Name{"bob", "dave"}, true}
 	})
+	d.Alerts = map[AlertRule]AlertSetting{Denials: {Critical, 2}}
 	changeRole(&d, "db-admin", func(r *Role) {
 		r.Emergency, r.PlainKey = true, true
 		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true

@@ -3,7 +3,7 @@
 // It checks documents (Check), warns of probable mistakes (Warnings), describes what changes between two revisions
 // (Difference), answers who is a member, an approver or a steward (member.go), and verifies that a revision follows the
 // one before it (Chain). Whether a grant is valid is decided in package broker. The package never reads YAML (package
-// policyfile does), a clock, a disk or the network, and imports only package statement.
+// policyfile does), a clock, a disk or the network, and imports only statement and shellescape.
 //
 // The zero value denies, everywhere: a zero Document has no people, a zero Selector selects no host, a zero Chain has
 // no revision, and an empty list means nobody.

@@ -30,8 +30,9 @@ type Document struct {
 	Roles     map[statement.RoleName]Role      `json:"roles"`
 
 	// From version 4 on. Zero fields are left out.
-	Console    ConsoleMode `json:"console,omitzero"`
-	Breakglass *Breakglass `json:"breakglass,omitzero"`
+	Console    ConsoleMode                `json:"console,omitzero"`
+	Breakglass *Breakglass                `json:"breakglass,omitzero"`
+	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
 	owners map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 }
@@ -104,7 +105,9 @@ type Role struct {
 	RootEquivalent bool        `json:"root_equivalent,omitzero"` // confirms that one of Groups is as good as root
 
 	// From version 4 on.
-	OnFinding OnFinding `json:"on_finding,omitzero"`
+	OnFinding OnFinding                 `json:"on_finding,omitzero"`
+	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // only brokers can check it
+	Review    *EligibilityReview        `json:"review,omitzero"`
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.
@@ -177,13 +180,13 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
 // so that brokers and hosts of older builds can read them as long as possible.
 func (d *Document) MinVersion() int {
-	if d.Console != ConsoleOpens || d.Breakglass != nil || !d.hasPlainAccounts() {
+	if d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts() {
 		return 4
 	}
 	oldest := OldestVersion
 	for _, role := range d.Roles {
 		switch {
-		case role.OnFinding != OnFindingContinue || len(role.Permit) > 0:
+		case role.OnFinding != OnFindingContinue || len(role.Permit) > 0 || len(role.OnAlert) > 0 || role.Review != nil:
 			return 4
 		case role.givesUnixGroups():
 			oldest = 3

@@ -127,6 +127,11 @@ func (r Role) sorted() Role {
 		r.Sudo[i].Commands = slices.Sorted(slices.Values(r.Sudo[i].Commands))
 	}
 	slices.SortStableFunc(r.Sudo, func(a, b SudoRule) int { return strings.Compare(string(a.As), string(b.As)) })
+	if r.Review != nil {
+		review := *r.Review
+		review.By = slices.Sorted(slices.Values(review.By))
+		r.Review = &review
+	}
 	return r.sortedConditions()
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/policy/shellescape"
 	"pim-ssh/broker/statement"
 )
 
@@ -147,5 +148,18 @@ func (c *checker) warnEnded(path []string, role Role, now statement.Time) {
 	}
 	if over > 0 && len(role.Eligible) == 0 && over == len(role.Dated)+len(role.Active) {
 		c.report(below(path, "eligible"), "names nobody who may still ask: nobody can get this role any more")
+	}
+}
+
+// warnCommands warns of commands that give more than their name says.
+func (c *checker) warnCommands(at []string, rule SudoRule) {
+	for _, command := range rule.Commands {
+		if command == All && rule.As == "root" {
+			c.report(below(at, string(All)),
+				"is everything: its holder is root for the window, and can change the host for good")
+		}
+		if why := shellescape.Reason(string(command)); why != "" {
+			c.report(below(at, string(command)), "is as good as ALL as %s: %s", rule.As, why)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/policy/shellescape"
 	"pim-ssh/broker/statement"
 )
 
@@ -160,7 +161,7 @@ func TestCommandsThatGiveEverything(t *testing.T) {
 		All: false, "/usr/bin/id": false, "/usr/bin/pg_dump": false, "/usr/local/bin/deploy": false,
 		"/usr/bin/journalctl -u x": false,
 	} {
-		if why := givesEverything(command); (why != "") != gives {
+		if why := shellescape.Reason(string(command)); (why != "") != gives {
 			t.Errorf("%s: %q", command, why)
 		}
 	}

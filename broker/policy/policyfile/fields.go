@@ -17,7 +17,7 @@ import (
 var (
 	notYetInFile   = []string{"witnesses", "notify", "hooks", "reviews", "approval_hours"}
 	notYetInPerson = []string{"until", "totp", "email", "notify"}
-	notYetInRole   = []string{"reauthenticate", "review", "extend", "ceiling", "until"}
+	notYetInRole   = []string{"reauthenticate", "extend", "ceiling", "until"}
 )
 
 // Defaults of optional keys of a role.
@@ -43,6 +43,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"roles", false, func(n ast.Node) { d.Roles = r.roles(n) }},
 		field{"console", false, func(n ast.Node) { d.Console = r.console(n) }},
 		field{"breakglass", false, func(n ast.Node) { d.Breakglass = r.breakglass(n) }},
+		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()

@@ -34,6 +34,8 @@ func (r *reader) conditions(role *policy.Role) []field {
 		{"groups", false, func(n ast.Node) { role.Groups = r.unixGroups(n) }},
 		{"root_equivalent", false, func(n ast.Node) { role.RootEquivalent = r.boolean(n, "root_equivalent") }},
 		{"on_finding", false, func(n ast.Node) { role.OnFinding = r.onFinding(n) }},
+		{"on_alert", false, func(n ast.Node) { role.OnAlert = r.onAlert(n) }},
+		{"review", false, func(n ast.Node) { role.Review = r.eligibilityReview(n) }},
 	}
 }
 

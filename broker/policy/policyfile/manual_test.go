@@ -80,7 +80,8 @@ func TestManualMarksFieldsThatOnlyBrokersCheck(t *testing.T) {
 			marked = append(marked, name)
 		}
 	}
-	if diff := cmp.Diff([]string{"second_factor", "budget", "hours", "networks", "hook"}, marked); diff != "" {
+	if diff := cmp.Diff([]string{"second_factor", "budget", "hours", "networks", "hook", "on_alert"},
+		marked); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
 }

@@ -37,6 +37,7 @@ func yamlOf(doc *policy.Document) string {
 			quoted(b.Identity), quoted(b.CA), quoted(b.Log))
 	}
 	y.breakglass(doc)
+	y.alerts(doc)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")
 	}
@@ -64,6 +65,22 @@ func (y *yamlText) breakglass(doc *policy.Document) {
 	}
 	y.line(1, "longest: %s", cli.DurationInOneUnit(b.Longest))
 	y.line(1, "delay: %s", cli.DurationInOneUnit(b.Delay))
+}
+
+func (y *yamlText) alerts(doc *policy.Document) {
+	if len(doc.Alerts) > 0 {
+		y.line(0, "alerts:")
+	}
+	for _, rule := range slices.Sorted(maps.Keys(doc.Alerts)) {
+		var given []string
+		if severity := doc.Alerts[rule].Severity; severity != "" {
+			given = append(given, "severity: "+string(severity))
+		}
+		if threshold := doc.Alerts[rule].Threshold; threshold != 0 {
+			given = append(given, "threshold: "+rule.ThresholdText(threshold))
+		}
+		y.line(1, "%s: {%s}", rule, strings.Join(given, ", "))
+	}
 }
 
 // yamlText collects lines at a depth.

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/policy"
@@ -56,6 +58,16 @@ func (y *yamlText) limits(r policy.Role) {
 	}
 	if r.OnFinding != policy.OnFindingContinue {
 		y.line(2, "on_finding: %s", r.OnFinding)
+	}
+	if len(r.OnAlert) > 0 {
+		y.line(2, "on_alert:")
+	}
+	for _, rule := range slices.Sorted(maps.Keys(r.OnAlert)) {
+		y.line(3, "%s: %s", rule, r.OnAlert[rule])
+	}
+	if v := r.Review; v != nil {
+		y.line(2, "review: {every: %s, within: %s, by: %s, silence: %s}", cli.DurationInOneUnit(v.Every),
+			cli.DurationInOneUnit(v.Within), list(v.By), v.Silence())
 	}
 	if r.Hook != nil {
 		y.line(2, "hook: {url: %s, key: %s}", quoted(r.Hook.URL), quoted(r.Hook.Key))

@@ -94,6 +94,8 @@ roles:
     plain_key: false
     groups: [www-data, adm]
     on_finding: withhold
+    on_alert: {new_network: end, residue: review}
+    review: {every: 90d, by: [zoe, 'on'], silence: remove}
     longest: 2h
   rescue:
     hosts: any
@@ -125,3 +127,7 @@ roles:
     approvals: {count: 1, from: [zoe]}
     second_factor: totp
     longest: 1h
+alerts:
+  same_pair: {severity: off}
+  denials: {threshold: 2}
+  fast_approval: {severity: warning, threshold: 10s}

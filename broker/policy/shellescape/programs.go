@@ -1,4 +1,4 @@
-package policy
+package shellescape
 
 import (
 	"path"
@@ -48,25 +48,9 @@ func byProgram(lists map[string]string) map[string]string {
 	return by
 }
 
-// warnCommands warns of commands that give more than their name says.
-func (c *checker) warnCommands(at []string, rule SudoRule) {
-	for _, command := range rule.Commands {
-		if command == All && rule.As == "root" {
-			c.report(below(at, string(All)),
-				"is everything: its holder is root for the window, and can change the host for good")
-		}
-		if why := givesEverything(command); why != "" {
-			c.report(below(at, string(command)), "is as good as ALL as %s: %s", rule.As, why)
-		}
-	}
-}
-
-// givesEverything says how a command gives everything, or "" if none of the known reasons applies.
-func givesEverything(command Command) string {
-	if command == All {
-		return ""
-	}
-	words := strings.Split(string(command), " ")
+// Reason says how a command gives everything, or "" if none of the known reasons applies.
+func Reason(command string) string {
+	words := strings.Split(command, " ")
 	program := path.Base(words[0])
 	switch program {
 	case "env":
@@ -84,7 +68,7 @@ func givesEverything(command Command) string {
 	return program + " " + why
 }
 
-// envGives is givesEverything for env: some variables, such as LD_PRELOAD, make any program do anything.
+// envGives is Reason for env: some variables, such as LD_PRELOAD, make any program do anything.
 func envGives(args []string) string {
 	for i, arg := range args {
 		name, _, assigns := strings.Cut(arg, "=")
@@ -92,7 +76,7 @@ func envGives(args []string) string {
 		case strings.HasPrefix(arg, "-"):
 			return "env " + runsOthers
 		case !assigns && strings.HasPrefix(arg, "/"):
-			return givesEverything(Command(strings.Join(args[i:], " ")))
+			return Reason(strings.Join(args[i:], " "))
 		case !assigns:
 			return "env searches " + arg + " in PATH"
 		case !slices.Contains([]string{"LANG", "LC_ALL", "TZ", "TERM"}, name):
@@ -109,7 +93,7 @@ var systemctlVerbs = strings.Fields("start stop restart try-restart reload reloa
 // systemctlOptions do not change that.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")
 
-// systemctlGives is givesEverything for systemctl: a rule must name a harmless verb and exact units.
+// systemctlGives is Reason for systemctl: a rule must name a harmless verb and exact units.
 func systemctlGives(args []string) string {
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return slices.Contains(systemctlOptions, arg)

@@ -1,0 +1,208 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"pim-ssh/broker/statement"
+)
+
+// AlertRule names one kind of unusual use. Package alert has the rules, and pim-ssh-alerts(7) describes them.
+type AlertRule string
+
+// The closed set of alert rules.
+const (
+	NewNetwork         AlertRule = "new_network"
+	UnusualHour        AlertRule = "unusual_hour"
+	FirstUse           AlertRule = "first_use"
+	ManyActivations    AlertRule = "many_activations"
+	SamePair           AlertRule = "same_pair"
+	FastApproval       AlertRule = "fast_approval"
+	Denials            AlertRule = "denials"
+	FactorFailures     AlertRule = "factor_failures"
+	UnusedRole         AlertRule = "unused_role"
+	EmergencyGrant     AlertRule = "emergency"
+	UnapprovedGrant    AlertRule = "unapproved_grant"
+	BreakglassEntry    AlertRule = "breakglass"
+	Residue            AlertRule = "residue"
+	StandingPrivilege  AlertRule = "standing_privilege"
+	HostSilent         AlertRule = "host_silent"
+	HostObserving      AlertRule = "host_observing"
+	HostFinding        AlertRule = "host_finding"
+	ReportsMissing     AlertRule = "reports_missing"
+	ClockSkew          AlertRule = "clock_skew"
+	PolicyChange       AlertRule = "policy_change"
+	PolicyContested    AlertRule = "policy_contested"
+	ClusterChange      AlertRule = "cluster_change"
+	FactorChange       AlertRule = "factor_change"
+	KeyBlock           AlertRule = "key_block"
+	RecordContradicted AlertRule = "record_contradicted"
+	DrillFailed        AlertRule = "drill_failed"
+	ReviewOverdue      AlertRule = "review_overdue"
+	EligibilityDue     AlertRule = "eligibility_due"
+)
+
+// Severity says how urgent an alert is.
+type Severity string
+
+// The closed set of severities.
+const (
+	Off      Severity = "off"
+	Info     Severity = "info"
+	Warning  Severity = "warning"
+	Critical Severity = "critical"
+)
+
+var severities = []Severity{Off, Info, Warning, Critical}
+
+// AtLeast reports whether s is as urgent as another severity.
+func (s Severity) AtLeast(other Severity) bool {
+	return slices.Index(severities, s) >= slices.Index(severities, other)
+}
+
+// ParseSeverity reads a severity.
+func ParseSeverity(text string) (Severity, error) {
+	if !slices.Contains(severities, Severity(text)) {
+		return "", fmt.Errorf("severity %.40q: want off, info, warning or critical", text)
+	}
+	return Severity(text), nil
+}
+
+// AlertSetting is what a policy says about one rule. A zero field means the default.
+type AlertSetting struct {
+	Severity  Severity `json:"severity,omitzero"`
+	Threshold int      `json:"threshold,omitzero"` // a count, or seconds
+}
+
+const secondsPerDay = int(statement.Day)
+
+var alertRules = map[AlertRule]struct {
+	severity  Severity
+	threshold int
+	seconds   bool // the threshold is a duration
+	ofGrant   bool // a role may act on it
+}{
+	NewNetwork:         {severity: Warning, threshold: 5, ofGrant: true},
+	UnusualHour:        {severity: Warning, threshold: 10, ofGrant: true},
+	FirstUse:           {severity: Off, threshold: 1, ofGrant: true},
+	ManyActivations:    {severity: Warning, threshold: 3, ofGrant: true},
+	SamePair:           {severity: Info, threshold: 20, ofGrant: true},
+	FastApproval:       {severity: Info, threshold: 5, seconds: true, ofGrant: true},
+	Denials:            {severity: Warning, threshold: 3},
+	FactorFailures:     {severity: Warning, threshold: 3},
+	UnusedRole:         {severity: Info, threshold: 90 * secondsPerDay, seconds: true},
+	EmergencyGrant:     {severity: Critical, threshold: 1},
+	UnapprovedGrant:    {severity: Warning, threshold: 1, ofGrant: true},
+	BreakglassEntry:    {severity: Critical, threshold: 1},
+	Residue:            {severity: Warning, threshold: 1, ofGrant: true},
+	StandingPrivilege:  {severity: Warning, threshold: 1},
+	HostSilent:         {severity: Warning, threshold: 26 * 3600, seconds: true},
+	HostObserving:      {severity: Critical, threshold: 1},
+	HostFinding:        {severity: Warning, threshold: 1},
+	ReportsMissing:     {severity: Warning, threshold: 1},
+	ClockSkew:          {severity: Warning, threshold: 30, seconds: true},
+	PolicyChange:       {severity: Warning, threshold: 1},
+	PolicyContested:    {severity: Critical, threshold: 1},
+	ClusterChange:      {severity: Warning, threshold: 1},
+	FactorChange:       {severity: Warning, threshold: 1},
+	KeyBlock:           {severity: Warning, threshold: 1},
+	RecordContradicted: {severity: Critical, threshold: 1},
+	DrillFailed:        {severity: Warning, threshold: 1},
+	ReviewOverdue:      {severity: Warning, threshold: secondsPerDay, seconds: true},
+	EligibilityDue:     {severity: Warning, threshold: 7 * secondsPerDay, seconds: true},
+}
+
+// AlertRules returns all rules, sorted.
+func AlertRules() []AlertRule { return slices.Sorted(maps.Keys(alertRules)) }
+
+// HasDuration reports whether the rule's threshold is a duration.
+func (r AlertRule) HasDuration() bool { return alertRules[r].seconds }
+
+// ThresholdText writes a threshold of the rule as policy.yaml has it.
+func (r AlertRule) ThresholdText(threshold int) string {
+	if r.HasDuration() {
+		return duration(statement.Seconds(threshold))
+	}
+	return strconv.Itoa(threshold)
+}
+
+// Alert returns a rule's setting, with the defaults filled in.
+func (d *Document) Alert(rule AlertRule) AlertSetting {
+	set, usual := d.Alerts[rule], alertRules[rule]
+	return AlertSetting{cmp.Or(set.Severity, usual.severity), cmp.Or(set.Threshold, usual.threshold)}
+}
+
+// AlertAction is what an alert does to the grant that it is about.
+type AlertAction string
+
+// The closed set of actions.
+const (
+	DemandReview AlertAction = "review"
+	EndGrant     AlertAction = "end"
+)
+
+func (c *checker) checkAlerts() {
+	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
+		path, set := at("alerts", string(rule)), c.doc.Alert(rule)
+		if !c.checkAlertRule(path, rule) {
+			continue
+		}
+		if _, err := ParseSeverity(string(set.Severity)); err != nil {
+			c.report(path, "%v", err)
+		}
+		most := 1000
+		if rule.HasDuration() {
+			most = 366 * secondsPerDay
+		}
+		if set.Threshold < 1 || set.Threshold > most {
+			c.report(path, "threshold must be %s to %s", rule.ThresholdText(1), rule.ThresholdText(most))
+		}
+	}
+}
+
+func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
+	if c.doc.V < 4 {
+		c.report(path, "needs a document of version 4, not %d", c.doc.V)
+	}
+	_, known := alertRules[rule]
+	if !known {
+		c.report(path, "pim-ssh-alerts(7) has no rule %.40q%s", rule, suggestion(c, string(rule), alertRules))
+	}
+	return known
+}
+
+func (c *checker) checkOnAlert(path []string, role Role) {
+	for _, rule := range slices.Sorted(maps.Keys(role.OnAlert)) {
+		switch path, action := below(path, "on_alert", string(rule)), role.OnAlert[rule]; {
+		case !c.checkAlertRule(path, rule):
+		case action != DemandReview && action != EndGrant:
+			c.report(path, "must be review or end, not %.40q", action)
+		case !alertRules[rule].ofGrant:
+			c.report(path, "a role cannot act on this rule: remove it")
+		case c.doc.Alert(rule).Severity == Off:
+			c.report(path, "the rule is off: give it a severity under alerts")
+		}
+	}
+}
+
+func (c *changes) alerts() {
+	for _, rule := range keysOfBoth(c.old.Alerts, c.new.Alerts) {
+		text := func(d *Document) string {
+			return fmt.Sprintf("%s, with the threshold %s", d.Alert(rule).Severity,
+				rule.ThresholdText(d.Alert(rule).Threshold))
+		}
+		if c.old.Alerts[rule] != c.new.Alerts[rule] {
+			c.add("the alert %s is %s%s", rule, text(c.new), was(text(c.old)))
+		}
+	}
+}
+
+func (c *changes) onAlert(name statement.RoleName, before, after Role) {
+	for _, rule := range keysOfBoth(before.OnAlert, after.OnAlert) {
+		c.changedOrRemoved(name, "acts on the alert "+string(rule)+":", "no longer acts on the alert "+string(rule),
+			string(before.OnAlert[rule]), string(after.OnAlert[rule]))
+	}
+}

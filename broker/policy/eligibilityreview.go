@@ -1,0 +1,74 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// EligibilityReview says how the eligibility for a role is reviewed. A round changes no access: it prepares a revision.
+type EligibilityReview struct {
+	Every          statement.Seconds `json:"every"`
+	Within         statement.Seconds `json:"within"` // after this, no answer counts as silence
+	By             []Name            `json:"by"`
+	SilenceRemoves bool              `json:"silence_removes"`
+}
+
+// ReviewsEligibility reports whether a person answers in the reviews of a role.
+func (d *Document) ReviewsEligibility(person statement.Person, role statement.RoleName) bool {
+	review := d.Roles[role].Review
+	return review != nil && d.includes(review.By, person)
+}
+
+// EligiblePeople returns who is eligible for a role now or later, sorted.
+func (d *Document) EligiblePeople(name statement.RoleName, now statement.Time) []statement.Person {
+	role := d.Roles[name]
+	names := slices.Clone(role.Eligible)
+	for _, e := range slices.Concat(role.Dated, role.Active) {
+		if e.Until == 0 || now < e.Until {
+			names = append(names, e.Who)
+		}
+	}
+	return d.Members(names)
+}
+
+func (c *checker) checkEligibilityReview(path []string, name statement.RoleName, review *EligibilityReview) {
+	if review == nil {
+		return
+	}
+	path = below(path, "review")
+	if c.doc.V < 4 {
+		c.report(path, "needs a document of version 4, not %d", c.doc.V)
+	}
+	if review.Every < statement.Day || review.Every > 366*statement.Day {
+		c.report(below(path, "every"), "must be 1d to 366d")
+	} else if review.Within < 1 || review.Within >= review.Every {
+		c.report(below(path, "within"), "must be shorter than every")
+	}
+	if !c.checkNames(below(path, "by"), review.By) {
+		return
+	}
+	switch by := c.doc.Members(review.By); {
+	case len(by) == 0:
+		c.report(below(path, "by"), "names nobody")
+	case len(by) == 1 && c.doc.Eligible(by[0], name):
+		c.report(below(path, "by"), "%s is eligible, and needs another reviewer: add one", by[0])
+	}
+}
+
+func (r *EligibilityReview) text() string {
+	if r == nil {
+		return ""
+	}
+	return fmt.Sprintf("every %s by %s, within %s; silence means %s", duration(r.Every), list(r.By),
+		duration(r.Within), r.Silence())
+}
+
+// Silence returns what silence means, as policy.yaml has it.
+func (r *EligibilityReview) Silence() string {
+	if r.SilenceRemoves {
+		return "remove"
+	}
+	return "keep"
+}
