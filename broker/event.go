@@ -1,6 +1,9 @@
 package broker
 
-import "pim-ssh/broker/statement"
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
 
 // EventVersion is the only event encoding this code understands.
 const EventVersion = 1
@@ -284,33 +287,63 @@ type KeysBlocked struct {
 // KeysUnblocked: a steward lifted a block.
 type KeysUnblocked KeysBlocked
 
-func (RequestFiled) kind() EventKind      { return "RequestFiled" }
-func (DecisionFiled) kind() EventKind     { return "DecisionFiled" }
-func (RequestApproved) kind() EventKind   { return "RequestApproved" }
-func (RequestDenied) kind() EventKind     { return "RequestDenied" }
-func (RequestWithdrawn) kind() EventKind  { return "RequestWithdrawn" }
-func (RequestExpired) kind() EventKind    { return "RequestExpired" }
-func (GrantOpened) kind() EventKind       { return "GrantOpened" }
-func (GrantReturned) kind() EventKind     { return "GrantReturned" }
-func (GrantRevoked) kind() EventKind      { return "GrantRevoked" }
-func (GrantLapsed) kind() EventKind       { return "GrantLapsed" }
-func (CertificateIssued) kind() EventKind { return "CertificateIssued" }
-func (PolicyAdopted) kind() EventKind     { return "PolicyAdopted" }
-func (PolicyAnnounced) kind() EventKind   { return "PolicyAnnounced" }
-func (PolicyForked) kind() EventKind      { return "PolicyForked" }
-func (HostEnrolled) kind() EventKind      { return "HostEnrolled" }
-func (HostReported) kind() EventKind      { return "HostReported" }
-func (BrokerAdded) kind() EventKind       { return "BrokerAdded" }
-func (BrokerRemoved) kind() EventKind     { return "BrokerRemoved" }
-func (RulesRaised) kind() EventKind       { return "RulesRaised" }
-func (EpochBegun) kind() EventKind        { return "EpochBegun" }
-func (StatementRefused) kind() EventKind  { return "StatementRefused" }
-func (GrantStarted) kind() EventKind      { return "GrantStarted" }
-func (GrantReviewed) kind() EventKind     { return "GrantReviewed" }
-func (EntryReviewed) kind() EventKind     { return "EntryReviewed" }
-func (RenewalAsked) kind() EventKind      { return "RenewalAsked" }
-func (FactorEnrolled) kind() EventKind    { return "FactorEnrolled" }
-func (FactorReset) kind() EventKind       { return "FactorReset" }
-func (HostRemoved) kind() EventKind       { return "HostRemoved" }
-func (KeysBlocked) kind() EventKind       { return "KeysBlocked" }
-func (KeysUnblocked) kind() EventKind     { return "KeysUnblocked" }
+// AlertsAcknowledged: somebody has looked at alerts.
+type AlertsAcknowledged struct {
+	EventHead `json:",embed"`
+	Person    statement.Person `json:"person"`
+	Proof     statement.Proof  `json:"proof"`
+}
+
+// EligibilityReviewed: a reviewer answered whether people should stay eligible.
+type EligibilityReviewed AlertsAcknowledged
+
+// NotifyTested: an operator asked for a test message to each address.
+type NotifyTested AlertsAcknowledged
+
+// GrantAlerted: the leader found an alert on which the grant's role acts. For an end, GrantRevoked follows.
+type GrantAlerted struct {
+	EventHead  `json:",embed"`
+	GrantAlert `json:",embed"`
+	Action     policy.AlertAction `json:"action"`
+}
+
+// GrantAlert is the leader's word that a rule fired for a grant. It can only take access away.
+type GrantAlert struct {
+	Grant GrantID          `json:"grant"`
+	Rule  policy.AlertRule `json:"rule"`
+}
+
+func (RequestFiled) kind() EventKind        { return "RequestFiled" }
+func (DecisionFiled) kind() EventKind       { return "DecisionFiled" }
+func (RequestApproved) kind() EventKind     { return "RequestApproved" }
+func (RequestDenied) kind() EventKind       { return "RequestDenied" }
+func (RequestWithdrawn) kind() EventKind    { return "RequestWithdrawn" }
+func (RequestExpired) kind() EventKind      { return "RequestExpired" }
+func (GrantOpened) kind() EventKind         { return "GrantOpened" }
+func (GrantReturned) kind() EventKind       { return "GrantReturned" }
+func (GrantRevoked) kind() EventKind        { return "GrantRevoked" }
+func (GrantLapsed) kind() EventKind         { return "GrantLapsed" }
+func (CertificateIssued) kind() EventKind   { return "CertificateIssued" }
+func (PolicyAdopted) kind() EventKind       { return "PolicyAdopted" }
+func (PolicyAnnounced) kind() EventKind     { return "PolicyAnnounced" }
+func (PolicyForked) kind() EventKind        { return "PolicyForked" }
+func (HostEnrolled) kind() EventKind        { return "HostEnrolled" }
+func (HostReported) kind() EventKind        { return "HostReported" }
+func (BrokerAdded) kind() EventKind         { return "BrokerAdded" }
+func (BrokerRemoved) kind() EventKind       { return "BrokerRemoved" }
+func (RulesRaised) kind() EventKind         { return "RulesRaised" }
+func (EpochBegun) kind() EventKind          { return "EpochBegun" }
+func (StatementRefused) kind() EventKind    { return "StatementRefused" }
+func (GrantStarted) kind() EventKind        { return "GrantStarted" }
+func (GrantReviewed) kind() EventKind       { return "GrantReviewed" }
+func (EntryReviewed) kind() EventKind       { return "EntryReviewed" }
+func (RenewalAsked) kind() EventKind        { return "RenewalAsked" }
+func (FactorEnrolled) kind() EventKind      { return "FactorEnrolled" }
+func (FactorReset) kind() EventKind         { return "FactorReset" }
+func (HostRemoved) kind() EventKind         { return "HostRemoved" }
+func (KeysBlocked) kind() EventKind         { return "KeysBlocked" }
+func (KeysUnblocked) kind() EventKind       { return "KeysUnblocked" }
+func (NotifyTested) kind() EventKind        { return "NotifyTested" }
+func (EligibilityReviewed) kind() EventKind { return "EligibilityReviewed" }
+func (AlertsAcknowledged) kind() EventKind  { return "AlertsAcknowledged" }
+func (GrantAlerted) kind() EventKind        { return "GrantAlerted" }

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -33,11 +35,15 @@ func DecodeEvent(data []byte) (Event, error) {
 	if head.V != EventVersion {
 		return nil, fmt.Errorf("event version %d: %w", head.V, ErrUnknownVersion)
 	}
-	decode, known := eventDecoders[head.Kind]
+	empty, known := eventTypes[head.Kind]
 	if !known {
 		return nil, fmt.Errorf("event kind %.40q: %w", head.Kind, ErrUnknownVersion)
 	}
-	e, err := decode(data)
+	e := empty()
+	err := statement.DecodeStrict(data, e)
+	if err == nil {
+		err = cmp.Or(checkRulesIn(e), checkStatementKind(e))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("event %s: %w", head.Kind, err)
 	}
@@ -51,6 +57,18 @@ func DecodeEvent(data []byte) (Event, error) {
 	return e, nil
 }
 
+// ReadEvent is DecodeEvent without its checks, for a leaf that is known to be the one that brokers wrote.
+func ReadEvent(leaf []byte) (Event, error) {
+	_, rest, _ := bytes.Cut(leaf, []byte(`"kind":"`))
+	kind, _, _ := bytes.Cut(rest, []byte(`"`))
+	empty, known := eventTypes[EventKind(kind)]
+	if !known {
+		return nil, fmt.Errorf("event kind %.40q: %w", kind, ErrUnknownVersion)
+	}
+	e := empty()
+	return e, json.Unmarshal(leaf, e)
+}
+
 // MayBeKind reports whether a leaf can be an event of one of the kinds, without decoding it. Text inside an event
 // cannot match, because its quotes are escaped.
 func MayBeKind(leaf []byte, kinds ...EventKind) bool {
@@ -58,51 +76,51 @@ func MayBeKind(leaf []byte, kinds ...EventKind) bool {
 		func(kind EventKind) bool { return bytes.Contains(leaf, []byte(`"kind":"`+string(kind)+`"`)) })
 }
 
-var eventDecoders = map[EventKind]func([]byte) (Event, error){
-	"RequestFiled":      decodeEvent[RequestFiled],
-	"DecisionFiled":     decodeEvent[DecisionFiled],
-	"RequestApproved":   decodeEvent[RequestApproved],
-	"RequestDenied":     decodeEvent[RequestDenied],
-	"RequestWithdrawn":  decodeEvent[RequestWithdrawn],
-	"RequestExpired":    decodeEvent[RequestExpired],
-	"GrantOpened":       decodeEvent[GrantOpened],
-	"GrantReturned":     decodeEvent[GrantReturned],
-	"GrantRevoked":      decodeEvent[GrantRevoked],
-	"GrantLapsed":       decodeEvent[GrantLapsed],
-	"CertificateIssued": decodeEvent[CertificateIssued],
-	"PolicyAdopted":     decodeEvent[PolicyAdopted],
-	"PolicyAnnounced":   decodeEvent[PolicyAnnounced],
-	"PolicyForked":      decodeEvent[PolicyForked],
-	"HostEnrolled":      decodeEvent[HostEnrolled],
-	"HostReported":      decodeEvent[HostReported],
-	"BrokerAdded":       decodeEvent[BrokerAdded],
-	"BrokerRemoved":     decodeEvent[BrokerRemoved],
-	"RulesRaised":       decodeEvent[RulesRaised],
-	"EpochBegun":        decodeEvent[EpochBegun],
-	"StatementRefused":  decodeEvent[StatementRefused],
-	"GrantStarted":      decodeEvent[GrantStarted],
-	"GrantReviewed":     decodeEvent[GrantReviewed],
-	"EntryReviewed":     decodeEvent[EntryReviewed],
-	"RenewalAsked":      decodeEvent[RenewalAsked],
-	"FactorEnrolled":    decodeEvent[FactorEnrolled],
-	"FactorReset":       decodeEvent[FactorReset],
-	"HostRemoved":       decodeEvent[HostRemoved],
-	"KeysBlocked":       decodeEvent[KeysBlocked],
-	"KeysUnblocked":     decodeEvent[KeysUnblocked],
+// EventKinds returns all kinds of events.
+func EventKinds() []EventKind { return slices.Sorted(maps.Keys(eventTypes)) }
+
+var eventTypes = map[EventKind]func() Event{
+	"RequestFiled":        newEvent[RequestFiled],
+	"DecisionFiled":       newEvent[DecisionFiled],
+	"RequestApproved":     newEvent[RequestApproved],
+	"RequestDenied":       newEvent[RequestDenied],
+	"RequestWithdrawn":    newEvent[RequestWithdrawn],
+	"RequestExpired":      newEvent[RequestExpired],
+	"GrantOpened":         newEvent[GrantOpened],
+	"GrantReturned":       newEvent[GrantReturned],
+	"GrantRevoked":        newEvent[GrantRevoked],
+	"GrantLapsed":         newEvent[GrantLapsed],
+	"CertificateIssued":   newEvent[CertificateIssued],
+	"PolicyAdopted":       newEvent[PolicyAdopted],
+	"PolicyAnnounced":     newEvent[PolicyAnnounced],
+	"PolicyForked":        newEvent[PolicyForked],
+	"HostEnrolled":        newEvent[HostEnrolled],
+	"HostReported":        newEvent[HostReported],
+	"BrokerAdded":         newEvent[BrokerAdded],
+	"BrokerRemoved":       newEvent[BrokerRemoved],
+	"RulesRaised":         newEvent[RulesRaised],
+	"EpochBegun":          newEvent[EpochBegun],
+	"StatementRefused":    newEvent[StatementRefused],
+	"GrantStarted":        newEvent[GrantStarted],
+	"GrantReviewed":       newEvent[GrantReviewed],
+	"EntryReviewed":       newEvent[EntryReviewed],
+	"RenewalAsked":        newEvent[RenewalAsked],
+	"FactorEnrolled":      newEvent[FactorEnrolled],
+	"FactorReset":         newEvent[FactorReset],
+	"HostRemoved":         newEvent[HostRemoved],
+	"KeysBlocked":         newEvent[KeysBlocked],
+	"KeysUnblocked":       newEvent[KeysUnblocked],
+	"GrantAlerted":        newEvent[GrantAlerted],
+	"AlertsAcknowledged":  newEvent[AlertsAcknowledged],
+	"EligibilityReviewed": newEvent[EligibilityReviewed],
+	"NotifyTested":        newEvent[NotifyTested],
 }
 
-func decodeEvent[T any, E interface {
+func newEvent[T any, E interface {
 	*T
 	Event
-}](data []byte) (Event, error) {
-	e := E(new(T))
-	if err := statement.DecodeStrict(data, e); err != nil {
-		return nil, err
-	}
-	if err := checkRulesIn(e); err != nil {
-		return nil, err
-	}
-	return e, checkStatementKind(e)
+}]() Event {
+	return E(new(T))
 }
 
 // checkRulesIn checks that this code knows the rules that an event puts in force.
@@ -204,6 +222,12 @@ func ProofIn(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *KeysUnblocked:
 		return e.Proof, true
+	case *AlertsAcknowledged:
+		return e.Proof, true
+	case *EligibilityReviewed:
+		return e.Proof, true
+	case *NotifyTested:
+		return e.Proof, true
 	default:
 		return statement.Proof{}, false
 	}
@@ -248,6 +272,12 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindRemoval
 	case *KeysBlocked, *KeysUnblocked:
 		return statement.KindBlock
+	case *AlertsAcknowledged:
+		return statement.KindAcknowledgement
+	case *EligibilityReviewed:
+		return statement.KindAttestation
+	case *NotifyTested:
+		return statement.KindNotifyTest
 	default:
 		return ""
 	}

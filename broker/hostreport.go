@@ -28,3 +28,6 @@ type EndedOn struct {
 
 // AskCodeLife is how many seconds the code of `pim-ssh sudo` is valid.
 const AskCodeLife statement.Seconds = 10 * 60
+
+// SkewText is the text of a host's finding clock_skew. Brokers read the seconds from it, so it must not change.
+const SkewText = "this clock is %+d s from the clock of the last broker that answered"

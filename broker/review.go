@@ -57,6 +57,9 @@ type Entry struct {
 	More       int                `json:"more,omitzero"`        // later ones, too many to keep apart: see the record
 }
 
+// MaxEntries is how many entries of one host are kept apart, because each stays until somebody has reviewed it.
+const MaxEntries = 100
+
 // MayReviewEntry reports whether a person may review an entry: operators and auditors may, except for the custodians
 // who entered.
 func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool {

@@ -69,21 +69,21 @@ func TestCheckpointsWithoutAValidSignatureAreRefused(t *testing.T) {
 	elsewhere := head
 	elsewhere.Deployment = statement.HashOf([]byte("elsewhere"))
 	good := string(signed(t, head, signtest.Ed25519("b1 log")))
-	twice, err := note.Sign(&note.Note{Text: head.text()}, noteSignerFor(t, "b1 log"), noteSignerFor(t, "b2 log"))
+	twice, err := note.Sign(&note.Note{Text: headText}, noteSignerFor(t, "b1 log"), noteSignerFor(t, "b2 log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for what, text := range map[string]string{
-		"nothing": "", "no signature": head.text() + "\n",
+		"nothing": "", "no signature": headText + "\n",
 		"a key that no broker has": string(signed(t, head, signtest.Ed25519("mallory"))),
 		"another deployment's":     string(signed(t, elsewhere, signtest.Ed25519("b1 log"))),
 		"two signatures":           string(twice),
 		"trailing data":            good + "\n", "signed twice by one": good + good[strings.Index(good, "\n—")+1:],
-		"a size with a plus":  signNote(t, strings.Replace(head.text(), "42", "+42", 1)),
-		"a size with a zero":  signNote(t, strings.Replace(head.text(), "42", "042", 1)),
-		"a line more":         signNote(t, head.text()+"more\n"),
-		"a state in capitals": signNote(t, strings.ToUpper(head.text())),
-		"an absurd size":      signNote(t, strings.Replace(head.text(), "42", "1099511627777", 1)), "too long": good +
+		"a size with a plus":  signNote(t, strings.Replace(headText, "42", "+42", 1)),
+		"a size with a zero":  signNote(t, strings.Replace(headText, "42", "042", 1)),
+		"a line more":         signNote(t, headText+"more\n"),
+		"a state in capitals": signNote(t, strings.ToUpper(headText)),
+		"an absurd size":      signNote(t, strings.Replace(headText, "42", "1099511627777", 1)), "too long": good +
 			strings.Repeat("x", MaxCheckpoint),
 	} {
 		if opened, err := Open([]byte(text), here, brokers); err == nil {
@@ -100,7 +100,7 @@ func TestCheckpointsWithoutAValidSignatureAreRefused(t *testing.T) {
 
 func noteSignerFor(t *testing.T, name string) note.Signer {
 	t.Helper()
-	known, err := verifier(here, logKey(name))
+	known, err := verifier(origin(here), logKey(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func signNote(t *testing.T, text string) string {
 
 func FuzzOpen(f *testing.F) {
 	f.Add(signed(f, head, signtest.Ed25519("b1 log")))
-	f.Add([]byte(head.text()))
+	f.Add([]byte(headText))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		opened, err := Open(text, here, brokers)
 		if err == nil && string(signed(t, opened.Checkpoint,
@@ -151,3 +151,5 @@ func FuzzPath(f *testing.F) {
 		}
 	})
 }
+
+var headText = head.text(origin(here))

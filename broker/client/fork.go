@@ -49,7 +49,8 @@ func (c *Client) undisputed() statement.PolicyRef {
 // checkNotDisputed refuses a statement that could lead to access while the policy is forked.
 func (c *Client) checkNotDisputed(body statement.Body) error {
 	switch body := body.(type) {
-	case statement.End, statement.Review, statement.Removal, statement.Block, statement.Session:
+	case statement.End, statement.Review, statement.Removal, statement.Block, statement.Session,
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest:
 		return nil
 	case statement.Decision:
 		if body.Verdict == statement.Deny {

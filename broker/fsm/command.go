@@ -17,22 +17,26 @@ type CommandKind string
 
 // The command kinds.
 const (
-	FileRequest      CommandKind = "FileRequest"
-	FileDecision     CommandKind = "FileDecision"
-	EndAccess        CommandKind = "EndAccess"
-	IssueCertificate CommandKind = "IssueCertificate"
-	AdoptPolicy      CommandKind = "AdoptPolicy"
-	EnrolHost        CommandKind = "EnrolHost"
-	ReportHost       CommandKind = "ReportHost"
-	ChangeCluster    CommandKind = "ChangeCluster"
-	RaiseRules       CommandKind = "RaiseRules"
-	BeginEpoch       CommandKind = "BeginEpoch" // the first command on restored disks
-	ChangeFactor     CommandKind = "ChangeFactor"
-	ReviewGrant      CommandKind = "ReviewGrant"
-	AskRenewal       CommandKind = "AskRenewal"
-	RemoveHost       CommandKind = "RemoveHost"
-	BlockKeys        CommandKind = "BlockKeys"
-	Tick             CommandKind = "Tick"
+	FileRequest       CommandKind = "FileRequest"
+	FileDecision      CommandKind = "FileDecision"
+	EndAccess         CommandKind = "EndAccess"
+	IssueCertificate  CommandKind = "IssueCertificate"
+	AdoptPolicy       CommandKind = "AdoptPolicy"
+	EnrolHost         CommandKind = "EnrolHost"
+	ReportHost        CommandKind = "ReportHost"
+	ChangeCluster     CommandKind = "ChangeCluster"
+	RaiseRules        CommandKind = "RaiseRules"
+	BeginEpoch        CommandKind = "BeginEpoch" // the first command on restored disks
+	ChangeFactor      CommandKind = "ChangeFactor"
+	ReviewGrant       CommandKind = "ReviewGrant"
+	AskRenewal        CommandKind = "AskRenewal"
+	RemoveHost        CommandKind = "RemoveHost"
+	BlockKeys         CommandKind = "BlockKeys"
+	AcknowledgeAlerts CommandKind = "AcknowledgeAlerts"
+	ReviewEligibility CommandKind = "ReviewEligibility"
+	SendTestMessage   CommandKind = "SendTestMessage"
+	ActOnAlert        CommandKind = "ActOnAlert"
+	Tick              CommandKind = "Tick"
 )
 
 // Command is one proposal to the cluster. The leader sets At, and Checks where a role demands a check. What people want
@@ -43,10 +47,11 @@ type Command struct {
 	Kind     CommandKind           `json:"kind"`
 	Rules    int                   `json:"rules"`             // see WithRulesOf
 	Founding uint64                `json:"founding,omitzero"` // in the first only: the founding policy revisions
-	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but Tick
+	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but Tick and ActOnAlert
 	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
 	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // by the leader
 	Starts   []broker.StartCheck   `json:"starts,omitempty"`  // for Tick only, by the leader
+	Alert    broker.GrantAlert     `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same
@@ -116,6 +121,12 @@ func commandKind(b statement.Body) (CommandKind, error) {
 		return RemoveHost, nil
 	case statement.Block:
 		return BlockKeys, nil
+	case statement.Acknowledgement:
+		return AcknowledgeAlerts, nil
+	case statement.Attestation:
+		return ReviewEligibility, nil
+	case statement.NotifyTest:
+		return SendTestMessage, nil
 	default:
 		return "", broker.Refuse(broker.Invalid, "statement-not-filed", b.Header().Kind)
 	}

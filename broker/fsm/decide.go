@@ -54,7 +54,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	var err error
 	switch c.Kind {
 	case FileRequest, FileDecision, EndAccess, IssueCertificate, EnrolHost, ReportHost, ChangeFactor, ReviewGrant,
-		AskRenewal, RemoveHost, BlockKeys:
+		AskRenewal, RemoveHost, BlockKeys, AcknowledgeAlerts, ReviewEligibility, SendTestMessage:
 		out, err = t.decideStatement(c)
 	case ChangeCluster, RaiseRules:
 		out, err = t.decideCluster(c)
@@ -62,6 +62,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		out, err = t.beginEpoch(c)
 	case AdoptPolicy:
 		out, err = t.adoptPolicy(c)
+	case ActOnAlert:
+		t.actOnAlert(c.Alert)
 	case Tick:
 		out, err = t.tick(c.State)
 	default:
@@ -206,6 +208,12 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 			return t.unblockKeys(body, p)
 		}
 		return t.blockKeys(body, p)
+	case statement.Acknowledgement:
+		return t.acknowledgeAlerts(body, p)
+	case statement.Attestation:
+		return t.reviewEligibility(body, p)
+	case statement.NotifyTest:
+		return t.sendTestMessage(body, p)
 	default:
 		return broker.Refuse(broker.Invalid, "statement-not-filed", body.Header().Kind)
 	}
@@ -215,7 +223,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 // blocks, reports, reviews and changes of the cluster always pass.
 func (t *transition) checkPolicyInForce(b statement.Body) error {
 	switch b.(type) {
-	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block:
+	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block,
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest:
 		return nil
 	}
 	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {

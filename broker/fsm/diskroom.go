@@ -8,7 +8,7 @@ type DiskRoom int
 // The zero value is the greatest: an unknown command could lead to access.
 const (
 	RoomPlenty DiskRoom = iota // it could lead to access
-	RoomSome                   // a host's report; there may be many
+	RoomSome                   // it changes no access, like a host's report; there may be many
 	RoomLeast                  // it takes access away, or changes the brokers
 )
 
@@ -16,14 +16,14 @@ const (
 // so that ends of access can still be recorded.
 func (c Command) DiskRoom() DiskRoom {
 	switch c.Kind {
-	case EndAccess, BlockKeys, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant:
+	case EndAccess, BlockKeys, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert:
 		return RoomLeast
 	case FileDecision:
 		if bodyOf[statement.Decision](c.Proof).Verdict == statement.Deny {
 			return RoomLeast
 		}
 		return RoomPlenty
-	case ReportHost:
+	case ReportHost, AcknowledgeAlerts, ReviewEligibility, SendTestMessage:
 		return RoomSome
 	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, AskRenewal:
 		return RoomPlenty

@@ -25,6 +25,9 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if err != nil {
 		return err
 	}
+	endedWith := func(of broker.GrantID) broker.Reason {
+		return t.reasonFor(broker.Refuse(broker.Conflict, "ended-with-extended", of, e.Person))
+	}
 	if e.How == statement.Return {
 		if e.Person != r.Body.Person {
 			return broker.Refuse(broker.Denied, "return-not-holder", r.Body.Person, e.Grant)
@@ -33,7 +36,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 			return err
 		}
 		t.addEvent(&broker.GrantReturned{Grant: r.Grant.ID, Person: e.Person, Proof: p})
-		t.endExtensions(r.Grant.ID, e.Person)
+		t.endExtensions(r.Grant.ID, e.Person, endedWith)
 		return nil
 	}
 	if !mayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
@@ -43,14 +46,14 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		return err
 	}
 	t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: e.Person, Why: broker.Reason{Text: e.Reason}, Proof: &p})
-	t.endExtensions(r.Grant.ID, e.Person)
+	t.endExtensions(r.Grant.ID, e.Person, endedWith)
 	return nil
 }
 
 // endExtensions ends what extends a grant that a person ended, and what extends that. Otherwise access that was taken
 // away or given back would return at the grant's old end. After an end by a policy or at a start this is not needed,
 // because those check each extension too.
-func (t *transition) endExtensions(of broker.GrantID, by statement.Person) {
+func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reason func(broker.GrantID) broker.Reason) {
 	var extensions []broker.Stem
 	for stem := range t.state.open {
 		if broker.GrantID(t.state.requests[stem].Body.Extends) == of {
@@ -59,11 +62,11 @@ func (t *transition) endExtensions(of broker.GrantID, by statement.Person) {
 	}
 	slices.Sort(extensions)
 	for _, stem := range extensions {
-		why := t.reasonFor(broker.Refuse(broker.Conflict, "ended-with-extended", of, by))
+		why := reason(of)
 		switch r := t.state.requests[stem]; {
 		case r.live(t.now):
 			t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: why})
-			t.endExtensions(r.Grant.ID, by)
+			t.endExtensions(r.Grant.ID, by, reason)
 		case r.StateAt(t.now) == broker.StatePending:
 			t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
 		}

@@ -16,9 +16,6 @@ type entry struct {
 	sum statement.Hash
 }
 
-// mostEntries is how many entries of one host are kept apart, because each stays until somebody has reviewed it.
-const mostEntries = 100
-
 // longestEntry is how long an entry can last. After that it can be reviewed even without a report of its end: a host
 // that died sends none.
 func longestEntry(doc *policy.Document) statement.Seconds {
@@ -48,7 +45,7 @@ func needsRules5(b statement.Body) bool {
 		return b.What.Entry() || unknown(b.Account) || b.Asked != nil && unknown(b.Asked.As)
 	case statement.Review:
 		return !b.Entry.IsZero()
-	case statement.Block:
+	case statement.Block, statement.Acknowledgement, statement.Attestation, statement.NotifyTest:
 		return true
 	default:
 		return false
@@ -92,7 +89,7 @@ func (s *State) addEntry(e *broker.HostReported, report statement.Report) {
 			last = other.Entry
 		}
 	}
-	if ofHost >= mostEntries {
+	if ofHost >= broker.MaxEntries {
 		added = last
 		added.More++
 	}

@@ -156,13 +156,14 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 // A compromised host can report a thousand entries. A broker keeps a limited number and counts the rest.
 func TestThreatOneHostsEntriesStayBounded(t *testing.T) {
 	dep := newFourBrokers(t)
-	for i := range mostEntries + 7 {
+	for i := range broker.MaxEntries + 7 {
 		dep.accept(dep.signReport("db1", entryReport(fmt.Sprintf("e-%d", i+1), "c1", "c2")))
 	}
 	dep.accept(dep.signReport("db2", entryReport("e-1", "c1", "c2")))
 	open := dep.state.Entries()
-	if len(open) != mostEntries+1 || open[mostEntries-1].More != 7 || open[mostEntries].Host != "db2" ||
-		open[mostEntries].More != 0 {
+	if len(open) != broker.MaxEntries+1 || open[broker.MaxEntries-1].More != 7 ||
+		open[broker.MaxEntries].Host != "db2" ||
+		open[broker.MaxEntries].More != 0 {
 		t.Errorf("%d entries, the last %+v", len(open), open[len(open)-2:])
 	}
 }

@@ -109,6 +109,8 @@ func (s *State) applyGrant(e broker.Event) {
 		s.addCertificate(e)
 	case *broker.GrantStarted:
 		s.changeRequest(e.Grant.Stem(), func(r *Request) { r.Waiting = false })
+	case *broker.GrantAlerted:
+		s.applyAlert(e)
 	case *broker.GrantReviewed:
 		delete(s.reviews, e.Grant)
 	case *broker.EntryReviewed:

@@ -26,6 +26,7 @@ func everyEvent(t *testing.T) *deployment {
 	addEntries(t, dep)
 	addAnnouncedRevision(t, dep)
 	addBlocks(dep)
+	addAlertsAndAnswers(t, dep)
 	return dep
 }
 

@@ -27,6 +27,7 @@ type Request struct {
 	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`   // decisions with a code, or soon after one
 	EndedOn          []broker.EndedOn    `json:"ended_on,omitempty"` // hosts that reported the end, sorted by name
 	WindowOver       statement.Time      `json:"over,omitzero"`      // see updateWindowOver
+	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`  // the alerts that its role has acted on
 
 	Body      statement.Request `json:"-"` // what Dossier.Request says
 	approvals []broker.Approval // in the order filed

@@ -32,7 +32,7 @@ func (t *transition) checkOpenReviews(person statement.Person, role policy.Role)
 	}
 	open := 0
 	for _, r := range t.state.reviews {
-		if r.Person == person {
+		if r.Person == person && t.countsAsEmergency(r) {
 			open++
 		}
 	}
@@ -40,6 +40,12 @@ func (t *transition) checkOpenReviews(person statement.Person, role policy.Role)
 		return nil
 	}
 	return broker.Refuse(broker.Conflict, "reviews-too-many", open, person)
+}
+
+// countsAsEmergency is false for a review that only an alert demands: those must not close the emergency role.
+func (t *transition) countsAsEmergency(r broker.Review) bool {
+	role := t.chain.Current().Roles[r.Role]
+	return role.Emergency || len(role.OnAlert) == 0
 }
 
 // reviewGrant decides whether a person may review an emergency grant.
@@ -80,4 +86,22 @@ func (s *State) dropAnsweredRenewals() {
 			delete(s.renewals, key)
 		}
 	}
+}
+
+// reviewEligibility only records the answer: the stewards make a revision of it.
+func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proof) error {
+	doc := t.chain.Current()
+	if !doc.ReviewsEligibility(a.Person, a.Role) {
+		return broker.Refuse(broker.Denied, "attestation-not-reviewer", a.Person, a.Role)
+	}
+	for _, person := range a.People {
+		if person == a.Person && a.Keep {
+			return broker.Refuse(broker.Denied, "attestation-own")
+		}
+		if !doc.Eligible(person, a.Role) {
+			return broker.Refuse(broker.Missing, "not-eligible", person, a.Role)
+		}
+	}
+	t.addEvent(&broker.EligibilityReviewed{Person: a.Person, Proof: p})
+	return nil
 }

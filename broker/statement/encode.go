@@ -92,6 +92,12 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 		return decodeAs[Removal](payload)
 	case KindBlock:
 		return decodeAs[Block](payload)
+	case KindAcknowledgement:
+		return decodeAs[Acknowledgement](payload)
+	case KindAttestation:
+		return decodeAs[Attestation](payload)
+	case KindNotifyTest:
+		return decodeAs[NotifyTest](payload)
 	case KindPolicy:
 		return nil, errors.New("policy: has its own chain; it is no statement to open here")
 	default:

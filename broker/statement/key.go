@@ -191,3 +191,12 @@ func checkEd25519Point(point []byte) error {
 	}
 	return nil
 }
+
+// Label returns the key's fingerprint and kind, as people are shown it.
+func (k Key) Label() string {
+	kind := strings.TrimPrefix(k.Type(), "ssh-")
+	if k.SecurityKey() {
+		kind = "security key"
+	}
+	return fmt.Sprintf("%s (%s)", k.Fingerprint(), kind)
+}

@@ -11,23 +11,26 @@ type Kind string
 
 // The closed set of kinds.
 const (
-	KindPolicy      Kind = "policy"
-	KindRequest     Kind = "request"
-	KindDecision    Kind = "decision"
-	KindCertificate Kind = "certificate"
-	KindEnd         Kind = "end"
-	KindSession     Kind = "session"
-	KindRead        Kind = "read"
-	KindHostToken   Kind = "host-token"
-	KindEnrolment   Kind = "enrolment"
-	KindReport      Kind = "report"
-	KindCluster     Kind = "cluster"
-	KindRestore     Kind = "restore"
-	KindFactor      Kind = "factor"
-	KindReview      Kind = "review"
-	KindRenewal     Kind = "renewal"
-	KindRemoval     Kind = "removal"
-	KindBlock       Kind = "block"
+	KindPolicy          Kind = "policy"
+	KindRequest         Kind = "request"
+	KindDecision        Kind = "decision"
+	KindCertificate     Kind = "certificate"
+	KindEnd             Kind = "end"
+	KindSession         Kind = "session"
+	KindRead            Kind = "read"
+	KindHostToken       Kind = "host-token"
+	KindEnrolment       Kind = "enrolment"
+	KindReport          Kind = "report"
+	KindCluster         Kind = "cluster"
+	KindRestore         Kind = "restore"
+	KindFactor          Kind = "factor"
+	KindReview          Kind = "review"
+	KindRenewal         Kind = "renewal"
+	KindRemoval         Kind = "removal"
+	KindBlock           Kind = "block"
+	KindAcknowledgement Kind = "acknowledgement"
+	KindAttestation     Kind = "attestation"
+	KindNotifyTest      Kind = "notify-test"
 )
 
 // PolicyRef is the newest policy revision the signer had verified when signing.
@@ -50,8 +53,7 @@ type Head struct {
 	NotAfter   Time      `json:"not_after"`
 }
 
-// Body is the content of one statement: Request, Decision, Certificate, End, Session, Read, HostToken, Enrolment,
-// Report, Cluster, Restore, Factor, Review, Renewal, Removal or Block.
+// Body is the content of one statement. Each Kind but the policy has a type.
 type Body interface {
 	// Header returns the common head.
 	Header() Head

@@ -118,6 +118,9 @@ func (r *Replay) checkPlace(event broker.Event) error {
 func (r *Replay) decide(event broker.Event) error {
 	head := event.Head()
 	command := fsm.TickAt(head.At, nil)
+	if alerted, is := event.(*broker.GrantAlerted); is {
+		command = fsm.ActOn(alerted.GrantAlert, head.At)
+	}
 	proof, carries := broker.ProofIn(event)
 	if carries {
 		var err error

@@ -1,0 +1,44 @@
+package audit
+
+import "pim-ssh/broker/statement"
+
+// Reader reads single entries of a record, and proves that each is under a head. Its cost does not depend on the
+// record's size. It keeps the last bundle.
+type Reader struct {
+	Source Source
+	Head   statement.LogHead
+
+	first   uint64
+	entries [][]byte
+	tiles   map[string][]byte
+}
+
+// Entry returns the entry at an index below the head's size.
+func (r *Reader) Entry(index uint64) ([]byte, error) {
+	if first := First(index); r.entries == nil || first != r.first {
+		width := min(r.Head.Size-first, Width)
+		name := path(bundle(first/Width, width))
+		data, err := r.Source(name)
+		if err == nil {
+			err = CheckFile(r.tile, r.Head, name, data)
+		}
+		if err != nil {
+			return nil, err
+		}
+		r.first = first
+		r.entries, _ = readEntries(data, width) // CheckFile has read them
+	}
+	return r.entries[index-r.first], nil
+}
+
+// tile caches the tiles near the root, which every proof needs.
+func (r *Reader) tile(name string) (data []byte, err error) {
+	if r.tiles == nil || len(r.tiles) > Width {
+		r.tiles = map[string][]byte{}
+	}
+	if data = r.tiles[name]; data == nil {
+		data, err = r.Source(name)
+		r.tiles[name] = data
+	}
+	return data, err
+}

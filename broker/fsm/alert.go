@@ -1,0 +1,58 @@
+package fsm
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// ActOn returns the command that makes a grant's role act on an alert. It changes nothing a second time.
+func ActOn(alert broker.GrantAlert, at statement.Time) Command {
+	return Command{V: CommandVersion, At: at, Kind: ActOnAlert, Alert: alert}
+}
+
+func (t *transition) actOnAlert(alert broker.GrantAlert) {
+	r := t.state.requests[alert.Grant.Stem()]
+	if r == nil || r.Grant == nil || slices.Contains(r.Alerted, alert.Rule) {
+		return
+	}
+	action := t.chain.Current().Roles[r.Body.Role].OnAlert[alert.Rule]
+	if action == "" {
+		return
+	}
+	t.addEvent(&broker.GrantAlerted{GrantAlert: alert, Action: action})
+	if action == policy.EndGrant && r.live(t.now) {
+		why := t.reasonFor(broker.Refuse(broker.Denied, "alert-ends-grant", r.Body.Role, alert.Rule))
+		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Why: why})
+		t.endExtensions(r.Grant.ID, "", func(broker.GrantID) broker.Reason { return why })
+	}
+}
+
+func (s *State) applyAlert(e *broker.GrantAlerted) {
+	s.changeRequest(e.Grant.Stem(), func(r *Request) {
+		r.Alerted = append(slices.Clip(r.Alerted), e.Rule)
+		if _, open := s.reviews[e.Grant]; e.Action == policy.DemandReview && !open {
+			s.reviews[e.Grant] = broker.Review{Grant: e.Grant, Person: r.Body.Person, Role: r.Body.Role,
+				At: r.FiledAt, Reason: r.Body.Reason}
+		}
+	})
+}
+
+// acknowledgeAlerts only records the statement: alerts follow from the record, and are not in the state.
+func (t *transition) acknowledgeAlerts(a statement.Acknowledgement, p statement.Proof) error {
+	if doc := t.chain.Current(); !doc.Operator(a.Person) && !doc.Auditor(a.Person) {
+		return broker.Refuse(broker.Denied, "alerts-not-allowed", a.Person)
+	}
+	t.addEvent(&broker.AlertsAcknowledged{Person: a.Person, Proof: p})
+	return nil
+}
+
+func (t *transition) sendTestMessage(n statement.NotifyTest, p statement.Proof) error {
+	if doc := t.chain.Current(); !doc.Operator(n.Person) && !doc.Auditor(n.Person) {
+		return broker.Refuse(broker.Denied, "alerts-not-allowed", n.Person)
+	}
+	t.addEvent(&broker.NotifyTested{Person: n.Person, Proof: p})
+	return nil
+}

@@ -1,0 +1,71 @@
+package statement
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// AlertID names an alert: a-4711.2 is the second one after event 4711 of the record.
+type AlertID struct {
+	Event uint64
+	N     int // from 1
+}
+
+// ParseAlertID reads the form that String writes.
+func ParseAlertID(text string) (id AlertID, err error) {
+	if _, err := fmt.Sscanf(text, "a-%d.%d", &id.Event, &id.N); err != nil || id.N < 1 || id.String() != text {
+		return AlertID{}, fmt.Errorf("alert %.40q: want an id such as a-4711.1", text)
+	}
+	return id, nil
+}
+
+func (id AlertID) String() string { return fmt.Sprintf("a-%d.%d", id.Event, id.N) }
+
+// Compare orders alerts as they were raised.
+func (id AlertID) Compare(other AlertID) int {
+	return cmp.Or(cmp.Compare(id.Event, other.Event), cmp.Compare(id.N, other.N))
+}
+
+// MarshalText is String.
+func (id AlertID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+
+// UnmarshalText is ParseAlertID.
+func (id *AlertID) UnmarshalText(b []byte) error { return parseInto(id, b, ParseAlertID) }
+
+// MaxListed is how many alerts or people one statement may name.
+const MaxListed = 500
+
+// Acknowledgement says that the signer has looked at alerts.
+type Acknowledgement struct {
+	Head   `json:",embed"`
+	Alerts []AlertID `json:"alerts"`
+	Reason string    `json:"reason"`
+}
+
+func (a Acknowledgement) check() error {
+	if len(a.Alerts) == 0 || len(a.Alerts) > MaxListed {
+		return fmt.Errorf("alerts: %d given: want 1 to %d", len(a.Alerts), MaxListed)
+	}
+	return firstError(a.Head.check(KindAcknowledgement, byPerson), checkReason(a.Reason, true))
+}
+
+// Attestation is a reviewer's answer: whether people should stay eligible for a role.
+type Attestation struct {
+	Head   `json:",embed"`
+	Role   RoleName `json:"role"`
+	People []Person `json:"people"` // sorted, unique
+	Keep   bool     `json:"keep"`
+	Reason string   `json:"reason"`
+}
+
+func (a Attestation) check() error {
+	return firstError(a.Head.check(KindAttestation, byPerson), checkParses("role", a.Role, ParseRoleName),
+		checkSorted("people", a.People, 1, MaxListed, ParsePerson), checkReason(a.Reason, true))
+}
+
+// NotifyTest asks the brokers for one message to each of their addresses.
+type NotifyTest struct {
+	Head `json:",embed"`
+}
+
+func (n NotifyTest) check() error { return n.Head.check(KindNotifyTest, byPerson) }
