@@ -1,0 +1,117 @@
+package alert
+
+import (
+	"fmt"
+	"slices"
+	"sort"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Alert is one finding of a rule.
+type Alert struct {
+	ID       statement.AlertID  `json:"id"`
+	At       statement.Time     `json:"at"`
+	Rule     policy.AlertRule   `json:"rule"`
+	Severity policy.Severity    `json:"severity"`
+	Person   statement.Person   `json:"person,omitzero"` // cannot acknowledge it
+	Role     statement.RoleName `json:"role,omitzero"`
+	Host     statement.HostName `json:"host,omitzero"`
+	Request  broker.RequestID   `json:"request,omitzero"`
+	Network  string             `json:"network,omitzero"`
+	Text     string             `json:"text"` // may quote people and hosts
+	Next     string             `json:"next"` // the command to type
+
+	AcknowledgedBy statement.Person `json:"acknowledged_by,omitzero"`
+}
+
+// Summary returns the alert as a row beside those of events.
+func (a Alert) Summary() summary.Event {
+	row := summary.Event{ID: a.ID.String(), Index: a.ID.Event, At: a.At, Kind: summary.KindAlert,
+		Detail: string(a.Rule), Severity: a.Severity, Person: a.Person, Role: a.Role, Request: a.Request, What: a.Text,
+		Next: a.Next}
+	if a.Host != "" {
+		row.Hosts = []statement.HostName{a.Host}
+	}
+	return row
+}
+
+// After returns the alerts after an id, the oldest first. The caller must not keep the slice.
+func (d *Detector) After(id statement.AlertID) []Alert {
+	return d.Alerts[sort.Search(len(d.Alerts), func(i int) bool { return d.Alerts[i].ID.Compare(id) > 0 }):]
+}
+
+// raise adds an alert, unless its rule is off.
+func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) {
+	if a.Severity = d.doc.Alert(rule).Severity; a.Severity == policy.Off {
+		return
+	}
+	d.Raised++
+	a.ID, a.At, a.Rule, a.Text = d.Position(), d.Now, rule, fmt.Sprintf(format, args...)
+	if d.Alerts = append(d.Alerts, a); len(d.Alerts) > MaxAlerts {
+		d.dropAlerts()
+	}
+	if r := d.Requests[a.Request]; r != nil && !slices.Contains(r.Fired, rule) {
+		if r.Fired = append(r.Fired, rule); r.Granted {
+			d.addDue(a.Request, rule)
+		}
+	}
+}
+
+// MaxAlerts is how many alerts are kept.
+const MaxAlerts = 50_000
+
+// dropAlerts drops the older half of the most frequent rule's alerts, so that one flood does not displace all others.
+func (d *Detector) dropAlerts() {
+	counts := map[policy.AlertRule]int{}
+	for _, a := range d.Alerts {
+		counts[a.Rule]++
+	}
+	most := slices.MaxFunc(policy.AlertRules(), func(a, b policy.AlertRule) int { return counts[a] - counts[b] })
+	left := counts[most] / 2
+	d.Alerts = slices.DeleteFunc(d.Alerts, func(a Alert) bool {
+		if a.Rule == most {
+			left--
+		}
+		return a.Rule == most && left >= 0
+	})
+}
+
+// occurred raises an alert if this has happened to its person or host as often today as the rule's threshold says.
+func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) {
+	if least := d.threshold(rule); least > 1 {
+		key := fmt.Sprint(rule, " ", a.Person, " ", a.Host)
+		if d.Today[key]++; d.Today[key] < least {
+			return
+		}
+		format, args = format+"; %d times today", append(args, d.Today[key])
+	}
+	d.raise(rule, a, format, args...)
+}
+
+func (d *Detector) threshold(rule policy.AlertRule) int { return d.doc.Alert(rule).Threshold }
+
+func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
+	return statement.Seconds(d.threshold(rule))
+}
+
+// acknowledge closes alerts. An acknowledged hour or network is usual from then on.
+func (d *Detector) acknowledge(body statement.Acknowledgement) {
+	for _, id := range body.Alerts {
+		later := d.After(statement.AlertID{Event: id.Event, N: id.N - 1})
+		if len(later) == 0 || later[0].ID != id || later[0].Person == body.Person || later[0].AcknowledgedBy != "" {
+			continue
+		}
+		a := &later[0]
+		a.AcknowledgedBy = body.Person
+		switch a.Rule {
+		case policy.UnusualHour:
+			entry(d.People, a.Person).Hours.add(a.At)
+		case policy.NewNetwork:
+			entry(d.People, a.Person).addNetwork(a.Network)
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package alert
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/statement"
+)
+
+// baseline is what is usual for one person.
+type baseline struct {
+	Hours      usualHours
+	Networks   []string `json:",omitempty"` // the last maxNetworks
+	Located    int      `json:",omitzero"`  // activations with a known network
+	Denials    int      `json:",omitzero"`  // in a row
+	WrongCodes int      `json:",omitzero"`  // in a row
+}
+
+const maxNetworks = 64
+
+func (b *baseline) addNetwork(network string) {
+	if network == "" {
+		return
+	}
+	b.Located++
+	others := slices.DeleteFunc(b.Networks, func(known string) bool { return known == network })
+	b.Networks = append(others[len(others)/maxNetworks:], network)
+}
+
+// networkOf returns the /24 or /48 of an address, or "".
+func networkOf(source string) string {
+	address, err := netip.ParseAddr(source)
+	if err != nil {
+		return ""
+	}
+	bits := 48
+	if address.Is4() {
+		bits = 24
+	}
+	return netip.PrefixFrom(address, bits).Masked().String()
+}
+
+// usualHours counts activations in each hour of the day, on working days and at weekends. Hours are UTC: brokers do
+// not know a person's time zone, which shifts all hours alike.
+type usualHours [2][24]uint32
+
+// nearHours is how many hours before and after an activation are usual too.
+const nearHours = 2
+
+func slotOf(at statement.Time) (weekend, hour int) {
+	if day := at.Std().Weekday(); day == time.Saturday || day == time.Sunday {
+		weekend = 1
+	}
+	return weekend, at.Std().Hour()
+}
+
+func (u *usualHours) add(at statement.Time) {
+	weekend, hour := slotOf(at)
+	u[weekend][hour]++
+}
+
+// count returns the activations in so many hours from one on.
+func (u *usualHours) count(weekend, from, hours int) (n int) {
+	for i := range hours {
+		n += int(u[weekend][(from+i+24)%24])
+	}
+	return n
+}
+
+func (u *usualHours) total() int { return u.count(0, 0, 24) + u.count(1, 0, 24) }
+
+func (u *usualHours) near(at statement.Time) int {
+	weekend, hour := slotOf(at)
+	return u.count(weekend, hour-nearHours, 2*nearHours+1)
+}
+
+// describe names the shortest span with nine tenths of the activations on the person's more frequent kind of day.
+func (u *usualHours) describe() string {
+	weekend, days := 0, "on working days"
+	if 2*u.count(1, 0, 24) > u.total() {
+		weekend, days = 1, "at weekends"
+	}
+	for hours := 1; ; hours++ {
+		for from := range 24 {
+			if n := u.count(weekend, from, hours); 10*n >= 9*u.count(weekend, 0, 24) {
+				return fmt.Sprintf("%d of %d activations %s between %02d and %02d h UTC", n, u.total(), days, from,
+					(from+hours)%24)
+			}
+		}
+	}
+}
+
+// roleUse is who is eligible for a role, and how they use it.
+type roleUse struct {
+	People     map[statement.Person]*use
+	FirstRound statement.Time // of the review of eligibility; 0: the role has none
+	Reminded   statement.Time
+}
+
+// use is what is usual for one person and one role.
+type use struct {
+	Eligible   statement.Time   `json:",omitzero"` // since when; 0: not eligible
+	Grants     int              `json:",omitzero"`
+	Last       statement.Time   `json:",omitzero"` // grant
+	OnLastDay  int              `json:",omitzero"`
+	BusiestDay int              `json:",omitzero"` // before the last one
+	Approver   statement.Person `json:",omitzero"` // who last approved first
+	InARow     int              `json:",omitzero"` // by that approver
+	Unused     bool             `json:",omitzero"` // the alert was raised
+	Answer     *answer          `json:",omitzero"`
+}
+
+func (d *Detector) role(name statement.RoleName) *roleUse {
+	role := entry(d.Roles, name)
+	if role.People == nil {
+		role.People = map[statement.Person]*use{}
+	}
+	return role
+}
+
+func (d *Detector) useOf(r *Request) *use { return entry(d.role(r.Role).People, r.Person) }

@@ -1,0 +1,127 @@
+package alert
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// With alice's stolen key somebody asks at night from elsewhere, and opens roles that need no approval.
+func TestThreatOwnRequestsMakeNoHourUsual(t *testing.T) {
+	for _, rule := range []policy.AlertRule{policy.UnusualHour, policy.NewNetwork} {
+		r := newRecord(t, nil)
+		r.activate(12, "bob")
+		r.Now += 18 * hour
+		for n := range 5 {
+			r.Open(r.Ask("alice", "web-deploy", "web1", "192.0.2.1", "x"))
+			if len(r.alerts(rule)) != n+1 {
+				t.Fatalf("%s is silent at attempt %d", rule, n)
+			}
+			r.acknowledge("alice", r.alerts(rule)[n])
+		}
+		r.acknowledge("frank", r.alerts(rule)[0])
+		if r.ask("192.0.2.1"); len(r.alerts(rule)) != 5 {
+			t.Errorf("%s fires after an auditor has accepted it", rule)
+		}
+	}
+}
+
+func TestHoursWrapAtMidnightAndKnowWeekends(t *testing.T) {
+	var u usualHours
+	late := monday + 14*hour
+	if u.add(late); u.near(late+2*hour) != 1 || u.near(late+3*hour) != 0 || u.near(late+5*day) != 0 {
+		t.Errorf("%v", u)
+	}
+}
+
+func TestAGrantThatAnAlertEndsMakesNothingUsual(t *testing.T) {
+	r := newRecord(t, changeRole("db-admin", func(r *policy.Role) {
+		r.OnAlert = map[policy.AlertRule]policy.AlertAction{policy.NewNetwork: policy.EndGrant}
+	}))
+	r.activate(5, "bob")
+	r.ask("192.0.2.1")
+	r.Open(r.ask("192.0.2.1"), "bob")
+	r.Open(r.ask("192.0.2.1"), "bob")
+	if len(r.alerts(policy.NewNetwork)) != 3 || len(r.detector.Due) != 2 {
+		t.Errorf("due: %v", r.detector.Due)
+	}
+}
+
+func TestAFloodDisplacesOnlyItsOwnRule(t *testing.T) {
+	r := newRecord(t, nil)
+	r.report(statement.HostEntered, "")
+	for range MaxAlerts {
+		r.Add(&broker.FactorEnrolled{Person: "mallory"})
+	}
+	if len(r.alerts(policy.BreakglassEntry)) != 1 || len(r.detector.Alerts) > MaxAlerts {
+		t.Errorf("%d alerts are kept", len(r.detector.Alerts))
+	}
+}
+
+func TestRoundsOfAReview(t *testing.T) {
+	r := newRecord(t, reviewed)
+	want := func(afterDays statement.Time, text string) {
+		t.Helper()
+		r.Now = monday + afterDays*day
+		r.alerts("")
+		got := ""
+		for _, e := range r.detector.Eligibilities("db-admin", r.Now) {
+			got += fmt.Sprintf("%s %s/%s ", e.Person, e.Recommended, e.Outcome)
+		}
+		if got != text {
+			t.Errorf("day %d: %q, want %q", afterDays, got, text)
+		}
+	}
+	answer := func(person statement.Person, keep bool) {
+		r.Add(&broker.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(
+			statement.Attestation{Role: "db-admin", People: []statement.Person{person}, Keep: keep})})
+	}
+	want(9, "alice keep/open erin keep/open ")
+	r.activate(1, "bob")
+	answer("alice", true)
+	r.revise(changeRole("db-admin", func(r *policy.Role) { r.Eligible = []policy.Name{"engineers", "frank"} }))
+	want(10, "alice keep/keep erin keep/remove frank keep/ ")
+	want(30, "alice keep/open erin remove/open frank keep/open ")
+	answer("erin", false)
+	want(60, "alice remove/open erin remove/remove frank remove/open ")
+}
+
+// The manual states these figures.
+func TestFalseAlertsOfAThousandPeople(t *testing.T) {
+	start := statement.TimeOf(time.Date(2026, 10, 2, 0, 0, 0, 0, time.UTC))
+	d := New()
+	var grants, warnings, infos [3]int
+	for _, e := range brokertest.NewCompany(t, 1, start, 90).Events {
+		if d.Observe(e).Kind == "GrantOpened" {
+			grants[min(2, (d.Now-start)/(30*day))]++
+		}
+	}
+	byRule := map[policy.AlertRule][3]int{}
+	for _, a := range d.Alerts {
+		month, counts := (a.At-start)/(30*day), byRule[a.Rule]
+		if month > 2 || a.Rule == policy.EmergencyGrant || a.Rule == policy.Residue {
+			continue
+		}
+		if counts[month]++; a.Severity == policy.Info {
+			infos[month]++
+		} else {
+			warnings[month]++
+		}
+		byRule[a.Rule] = counts
+	}
+	manual, _ := os.ReadFile("../../packaging/man/pim-ssh-alerts.7")
+	for month := range grants {
+		row := fmt.Sprintf(".It %d Ta %d Ta %.1f Ta %.1f\n", month+1, grants[month]/30, float64(warnings[month])/30,
+			float64(infos[month])/30)
+		if !strings.Contains(string(manual), row) {
+			t.Errorf("the manual lacks %s by rule: %v", row, byRule)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package alert
+
+import (
+	"cmp"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// observeDeployment applies the rules about policies, brokers, keys and reviews.
+func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
+	switch e := event.(type) {
+	case *broker.PolicyAdopted:
+		d.adoptPolicy(e)
+	case *broker.PolicyAnnounced:
+		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards are not lost, they sign another before " +
+			"that: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d "+
+			"counts from %s", e.Revision, e.From)
+	case *broker.PolicyForked:
+		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
+			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
+	case *broker.BrokerAdded, *broker.BrokerRemoved, *broker.RulesRaised, *broker.EpochBegun:
+		d.occurred(policy.ClusterChange, Alert{Next: "pim-ssh cluster status"}, "%s", row.Sentence())
+	case *broker.FactorEnrolled:
+		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if it was somebody else: pim-ssh totp reset " +
+			string(e.Person)}, "a second factor was enrolled with a key of %s", e.Person)
+	case *broker.FactorReset:
+		d.occurred(policy.FactorChange, Alert{Person: e.Of, Next: "pim-ssh totp enrol"}, "%s", row.Sentence())
+	case *broker.KeysBlocked, *broker.KeysUnblocked:
+		d.occurred(policy.KeyBlock, Alert{Person: row.Person, Next: "pim-ssh key list"}, "%s", row.Sentence())
+	case *broker.StatementRefused:
+		if e.Why.Code == "key-blocked" {
+			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
+				"a blocked key was used: %s", e.Why)
+		}
+	case *broker.HostEnrolled:
+		d.Hosts[e.Host] = &host{Reported: e.At}
+	case *broker.HostRemoved:
+		delete(d.Hosts, e.Host)
+	case *broker.GrantReviewed:
+		delete(d.Unreviewed, string(e.Grant))
+	case *broker.EntryReviewed:
+		delete(d.Unreviewed, summary.EntryID(e.Session, e.Host))
+	case *broker.AlertsAcknowledged:
+		d.acknowledge(summary.Body[statement.Acknowledgement](e.Proof))
+	case *broker.EligibilityReviewed:
+		d.addAnswers(e)
+	}
+}
+
+// adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
+func (d *Detector) adoptPolicy(e *broker.PolicyAdopted) {
+	next, err := policy.Parse(e.Proof.Payload)
+	if err != nil {
+		return // brokers adopt no such policy
+	}
+	if e.Index > 0 {
+		changes := policy.Difference(d.doc, next)
+		d.occurred(policy.PolicyChange, Alert{Next: "pim-ssh policy show"}, "policy revision %d: %s", e.Revision,
+			cmp.Or(summary.Some(changes, "; "), "nothing changes"))
+	}
+	d.doc, d.Policy = next, e.Proof.Payload
+	d.updateEligibility()
+	d.remindReviewers()
+}

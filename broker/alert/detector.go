@@ -1,0 +1,87 @@
+package alert
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Detector is what the rules remember of the events so far. Its fields are exported so that it can be saved as JSON.
+// It is not safe for concurrent use.
+type Detector struct {
+	Events  uint64         // how many it has seen
+	Raised  int            // alerts since the last event
+	Now     statement.Time // of the last event or hourly check
+	Checked statement.Time // the last full hour that was checked
+	Policy  []byte         // the payload in force
+
+	Alerts []Alert             // sorted by id
+	Due    []broker.GrantAlert // on which a role has not acted yet
+
+	Requests   map[broker.RequestID]*Request // until requestLife after their end
+	People     map[statement.Person]*baseline
+	Roles      map[statement.RoleName]*roleUse
+	Hosts      map[statement.HostName]*host
+	Unreviewed map[string]*unreviewed // by the id of the grant or entry
+	Today      map[string]int         // see occurred
+
+	doc *policy.Document
+}
+
+// New returns a Detector before the first event.
+func New() *Detector {
+	return &Detector{Requests: map[broker.RequestID]*Request{}, People: map[statement.Person]*baseline{},
+		Roles: map[statement.RoleName]*roleUse{}, Hosts: map[statement.HostName]*host{},
+		Unreviewed: map[string]*unreviewed{}, Today: map[string]int{}, doc: &policy.Document{}}
+}
+
+// Resume makes a Detector ready that was read from JSON.
+func (d *Detector) Resume() (err error) {
+	d.doc, err = policy.Parse(d.Policy)
+	return err
+}
+
+// Document returns the policy in force.
+func (d *Detector) Document() *policy.Document { return d.doc }
+
+// Position returns the id after which the next alert comes.
+func (d *Detector) Position() statement.AlertID {
+	return statement.AlertID{Event: max(d.Events, 1) - 1, N: d.Raised}
+}
+
+// Observe applies the rules to the next event. It returns the event's row, with its request's person and role.
+func (d *Detector) Observe(event broker.Event) summary.Event {
+	row := summary.Of(event)
+	if d.Events == 0 || row.At.Add(hour) < d.Checked { // a clock was ahead
+		d.Checked = row.At - row.At%hour
+	}
+	d.Advance(row.At)
+	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
+	if filed, is := event.(*broker.RequestFiled); is {
+		d.observeFiled(filed)
+	} else if r := d.Requests[row.Request]; r != nil {
+		r.Last, row.Person, row.Role = row.Index, r.Person, r.Role
+		d.observeRequest(event, row.Request, r)
+	}
+	if reported, is := event.(*broker.HostReported); is {
+		d.observeReport(reported, row)
+	}
+	d.observeCodes(broker.ProposerChecksIn(event), statement.Person(row.Actor))
+	d.observeDeployment(event, row)
+	return row
+}
+
+// entry returns a map's value, which it adds if there is none.
+func entry[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
+	}
+	return m[key]
+}
+
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

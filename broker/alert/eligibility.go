@@ -1,0 +1,150 @@
+package alert
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Eligibility is one person's eligibility for a role, with its use and its review.
+type Eligibility struct {
+	Role        statement.RoleName `json:"role"`
+	Person      statement.Person   `json:"person"`
+	Since       statement.Time     `json:"since"`
+	Grants      int                `json:"grants"`
+	LastUsed    statement.Time     `json:"last_used,omitzero"`
+	Recommended Outcome            `json:"recommended"`
+	Due         statement.Time     `json:"due,omitzero"`     // of the present round, if the person is in it
+	Outcome     Outcome            `json:"outcome,omitzero"` // none without a round
+	By          statement.Person   `json:"by,omitzero"`      // who answered; none for silence
+	Answer      uint64             `json:"answer,omitzero"`  // the index of that event
+}
+
+// Outcome is the result of a review for one person.
+type Outcome string
+
+// The closed set of outcomes.
+const (
+	Open   Outcome = "open"
+	Keep   Outcome = "keep"
+	Remove Outcome = "remove"
+)
+
+// answer is the last answer of a reviewer.
+type answer struct {
+	Index uint64
+	At    statement.Time
+	By    statement.Person
+	Keep  bool
+}
+
+func (d *Detector) addAnswers(e *broker.EligibilityReviewed) {
+	body := summary.Body[statement.Attestation](e.Proof)
+	for _, person := range body.People {
+		entry(d.role(body.Role).People, person).Answer = &answer{e.Index, e.At, e.Person, body.Keep}
+	}
+}
+
+// updateEligibility notes who became eligible, who no longer is, and which roles have a review.
+func (d *Detector) updateEligibility() {
+	maps.DeleteFunc(d.Roles, func(name statement.RoleName, _ *roleUse) bool {
+		_, exists := d.doc.Roles[name]
+		return !exists
+	})
+	for name, written := range d.doc.Roles {
+		role, eligible := d.role(name), d.doc.EligiblePeople(name, d.Now)
+		if role.FirstRound = cmp.Or(role.FirstRound, d.Now); written.Review == nil {
+			role.FirstRound = 0
+		}
+		for _, person := range eligible {
+			use := entry(role.People, person)
+			use.Eligible = cmp.Or(use.Eligible, d.Now)
+		}
+		for person, use := range role.People {
+			if _, is := slices.BinarySearch(eligible, person); !is {
+				use.Eligible, use.Unused, use.Answer = 0, false, nil
+			}
+		}
+	}
+}
+
+// roundStart returns when the present round of a role's review opened.
+func (d *Detector) roundStart(name statement.RoleName, now statement.Time) statement.Time {
+	every, first := d.doc.Roles[name].Review.Every, d.Roles[name].FirstRound
+	return first.Add(now.Sub(first) / every * every)
+}
+
+// Eligibilities returns who is eligible for a role, sorted by person.
+func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []Eligibility {
+	var all []Eligibility
+	role, period := d.doc.Roles[name], d.duration(policy.UnusedRole)
+	if role.Review != nil {
+		period = role.Review.Every
+	}
+	for _, person := range d.doc.EligiblePeople(name, max(now, d.Now)) {
+		use := cmp.Or(d.Roles[name].People[person], &use{})
+		e := Eligibility{Role: name, Person: person, Since: use.Eligible, Grants: use.Grants, LastUsed: use.Last,
+			Recommended: Keep}
+		if now.Sub(max(use.Eligible, use.Last)) >= period && !role.Emergency {
+			e.Recommended = Remove
+		}
+		if role.Review != nil {
+			e.addOutcome(role.Review, d.roundStart(name, now), use.Answer, now)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// addOutcome sets the result of the round that opened at start. An answer to remove holds until the next answer.
+func (e *Eligibility) addOutcome(review *policy.EligibilityReview, start statement.Time, last *answer,
+	now statement.Time) {
+	if e.Since <= start {
+		e.Due = start.Add(review.Within)
+	}
+	switch {
+	case last != nil && !last.Keep:
+		e.Outcome, e.By, e.Answer = Remove, last.By, last.Index
+	case last != nil && last.At >= start:
+		e.Outcome, e.By, e.Answer = Keep, last.By, last.Index
+	case e.Due == 0:
+	case now < e.Due:
+		e.Outcome = Open
+	default:
+		e.Outcome = Outcome(review.Silence())
+	}
+}
+
+// remindReviewers raises an alert when a round opens or closes, and again and again while something is left to do.
+func (d *Detector) remindReviewers() {
+	for _, name := range sortedKeys(d.Roles) {
+		role, review := d.Roles[name], d.doc.Roles[name].Review
+		if review == nil {
+			continue
+		}
+		start := d.roundStart(name, d.Now)
+		due := start.Add(review.Within)
+		changed := role.Reminded < start || role.Reminded < due && d.Now >= due
+		if !changed && d.Now.Sub(role.Reminded) < d.duration(policy.EligibilityDue) {
+			continue
+		}
+		role.Reminded = d.Now
+		counts := map[Outcome]int{}
+		for _, e := range d.Eligibilities(name, d.Now) {
+			counts[e.Outcome]++
+		}
+		if counts[Open] > 0 {
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
+				"the review of %s is open until %s; people without an answer: %d; silence means %s", name, due,
+				counts[Open], review.Silence())
+		} else if counts[Remove] > 0 {
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "a steward: pim-ssh policy prune"},
+				"the review of %s is done; people to remove: %d", name, counts[Remove])
+		}
+	}
+}

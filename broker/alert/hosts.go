@@ -1,0 +1,106 @@
+package alert
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// host is what a host reported last.
+type host struct {
+	Reported   statement.Time
+	Silent     bool     `json:",omitzero"` // the alert was raised
+	Skewed     bool     `json:",omitzero"` // the same
+	Enforcing  bool     `json:",omitzero"`
+	Listed     bool     `json:",omitzero"`  // it has reported its standing privileges
+	Privileges []uint64 `json:",omitempty"` // their hashes
+}
+
+var entryTexts = map[string]string{
+	summary.ByBreakglass: "somebody entered %s by break-glass: %s",
+	summary.ByConsole:    "root logged in at the console of %s: %s",
+	summary.ByGap:        "%s cannot say who entered it by break-glass or at its console: %s",
+}
+
+func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
+	h, report := entry(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
+	h.Reported, h.Silent = e.At, false
+	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
+	if e.Missed > 0 {
+		d.occurred(policy.ReportsMissing, about, "reports of a host never came: %d of %s", e.Missed, e.Host)
+	}
+	d.checkClock(h, about, report)
+	switch report.What {
+	case statement.HostReady:
+		if len(report.Items) > 0 && (report.Mode == statement.Enforcing || h.Enforcing) {
+			d.occurred(policy.HostFinding, about, "%s is not as it should be: %s", e.Host, items)
+		}
+		if report.Mode == statement.Observing && h.Enforcing {
+			d.occurred(policy.HostObserving, about, "%s enforced grants, and only observes now", e.Host)
+		}
+		h.Enforcing = report.Mode == statement.Enforcing
+	case statement.HostPrivileges:
+		d.comparePrivileges(h, e.Host, report.Items)
+	case statement.ResidueFound:
+		about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+		about.Next = "pim-ssh show " + report.Grant
+		d.occurred(policy.Residue, about, "something was left behind on %s after a grant: %s", e.Host, items)
+	case statement.HostEntered:
+		id := summary.EntryID(report.Session, e.Host)
+		about.Next = "pim-ssh show " + id
+		d.awaitReview(id, about)
+		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], e.Host, items)
+	case statement.HostDrilled:
+		if len(report.Items) > 0 {
+			d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", e.Host,
+				items)
+		}
+	case statement.LogRefused:
+		about.Next = "pim-ssh audit verify"
+		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts what it has "+
+			"seen: %s", e.Host, report.Why)
+	}
+}
+
+var skewItem = "clock_skew: clock: " + strings.Replace(broker.SkewText, "%+d", "%d", 1)
+
+// checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
+// that is behind is known by the host's own finding.
+func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
+	skew := max(0, report.Created.Sub(d.Now))
+	if report.What == statement.HostReady {
+		for _, item := range report.Items {
+			_, _ = fmt.Sscanf(item, skewItem, &skew) // other items do not match
+		}
+	}
+	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)
+	if skewed && !h.Skewed {
+		about.Next = "on the host and on the brokers: timedatectl"
+		d.raise(policy.ClockSkew, about, "the clock of %s is %+d s from the brokers'", about.Host, skew)
+	}
+	h.Skewed = skewed || h.Skewed && report.What != statement.HostReady
+}
+
+func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []string) {
+	var hashes []uint64
+	var appeared []string
+	for _, privilege := range summary.EffectivePrivileges(items) {
+		hash := statement.HashOf([]byte(privilege))
+		hashes = append(hashes, binary.BigEndian.Uint64(hash[:]))
+		if h.Listed && !slices.Contains(h.Privileges, hashes[len(hashes)-1]) {
+			appeared = append(appeared, privilege)
+		}
+	}
+	if len(appeared) > 0 {
+		d.occurred(policy.StandingPrivilege, Alert{Host: name, Next: "pim-ssh standing"},
+			"privileges without a grant on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
+			summary.Some(appeared, "; "))
+	}
+	h.Listed, h.Privileges = true, hashes
+}

@@ -1,0 +1,111 @@
+package alert
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+const (
+	hour = 3600
+	day  = 24 * hour
+
+	requestLife = 7 * day   // hosts report late, and receivers may be down for days
+	longestGap  = 400 * day // of a longer time without events, only the end is checked
+)
+
+// Advance applies the rules about time, at each full hour up to a moment. No later event may be older than it.
+func (d *Detector) Advance(to statement.Time) {
+	d.Checked = max(d.Checked, to-to%hour-longestGap)
+	for d.Events > 0 && d.Checked+hour <= to {
+		d.Checked += hour
+		d.Now = d.Checked
+		d.findSilentHosts()
+		d.remindOfReviews()
+		d.remindReviewers()
+		if d.Now%day == 0 {
+			d.updateEligibility()
+			d.findUnusedRoles()
+			d.dropOld()
+		}
+	}
+}
+
+// findSilentHosts raises one alert for all: a broken network silences thousands.
+func (d *Detector) findSilentHosts() {
+	var silent []statement.HostName
+	limit := d.duration(policy.HostSilent)
+	for name, h := range d.Hosts {
+		if !h.Silent && d.Now.Sub(h.Reported) >= limit {
+			h.Silent, silent = true, append(silent, name)
+		}
+	}
+	if slices.Sort(silent); len(silent) > 0 {
+		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts reported nothing for %s: %s",
+			len(silent), len(d.Hosts), summary.Span(limit), summary.Some(silent, ", "))
+	}
+}
+
+func (d *Detector) findUnusedRoles() {
+	limit := d.duration(policy.UnusedRole)
+	for _, role := range sortedKeys(d.Roles) {
+		if d.doc.Roles[role].Emergency {
+			continue // it is meant to stay unused
+		}
+		var idle []statement.Person
+		for person, use := range d.Roles[role].People {
+			if use.Eligible != 0 && !use.Unused && d.Now.Sub(max(use.Eligible, use.Last)) >= limit {
+				use.Unused, idle = true, append(idle, person)
+			}
+		}
+		if slices.Sort(idle); len(idle) > 0 {
+			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh eligibility list " + string(role)},
+				"%s was not used for %s by %d of %d eligible people: %s", role, summary.Span(limit), len(idle),
+				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "))
+		}
+	}
+}
+
+// unreviewed is a grant or an entry that waits for its review.
+type unreviewed struct {
+	Person          statement.Person   `json:",omitzero"`
+	Role            statement.RoleName `json:",omitzero"`
+	Host            statement.HostName `json:",omitzero"`
+	Since, Reminded statement.Time
+}
+
+func (d *Detector) awaitReview(id string, about Alert) {
+	entries := 0
+	for _, u := range d.Unreviewed {
+		if u.Host != "" && u.Host == about.Host {
+			entries++
+		}
+	}
+	if entries < broker.MaxEntries {
+		d.Unreviewed[id] = &unreviewed{about.Person, about.Role, about.Host, d.Now, d.Now}
+	}
+}
+
+func (d *Detector) remindOfReviews() {
+	for _, id := range sortedKeys(d.Unreviewed) {
+		if u := d.Unreviewed[id]; d.Now.Sub(u.Reminded) >= d.duration(policy.ReviewOverdue) {
+			u.Reminded = d.Now
+			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh review " + id}
+			d.raise(policy.ReviewOverdue, about, "nobody has reviewed %s for %d hours", id, d.Now.Sub(u.Since)/hour)
+		}
+	}
+}
+
+func (d *Detector) dropOld() {
+	clear(d.Today)
+	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
+		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil
+	})
+	d.Due = slices.DeleteFunc(d.Due, func(due broker.GrantAlert) bool {
+		return d.Requests[due.Grant.Stem().Request()] == nil
+	})
+}

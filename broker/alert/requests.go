@@ -1,0 +1,182 @@
+package alert
+
+import (
+	"cmp"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Request is what the rules know of a request and its grant.
+type Request struct {
+	Index       uint64 // of its first event
+	Last        uint64 // of its last one
+	At          statement.Time
+	Person      statement.Person
+	Role        statement.RoleName
+	Network     string             `json:",omitzero"`
+	First       bool               `json:",omitzero"` // the person never had the role; also while the rule is off
+	UnusualHour bool               `json:",omitzero"` // also while the rule is off
+	Fired       []policy.AlertRule `json:",omitempty"`
+	Approvals   int                `json:",omitzero"`
+	Granted     bool               `json:",omitzero"`
+	Ended       statement.Time     `json:",omitzero"`
+}
+
+func (r *Request) alert(id broker.RequestID) Alert {
+	return Alert{Person: r.Person, Role: r.Role, Request: id, Network: r.Network, Next: "pim-ssh show " + string(id)}
+}
+
+func (d *Detector) observeFiled(e *broker.RequestFiled) {
+	r := &Request{Index: e.Index, Last: e.Index, At: e.At, Person: e.Person, Role: e.Role,
+		Network: networkOf(e.Checks.Source)}
+	d.Requests[e.Request] = r
+	usual, about := entry(d.People, e.Person), r.alert(e.Request)
+	before := d.useOf(r).Grants
+	if r.First = before == 0; before < d.threshold(policy.FirstUse) {
+		d.raise(policy.FirstUse, about, "%s asks for %s, and has had it %d times", r.Person, r.Role, before)
+	}
+	from := ""
+	if r.Network != "" {
+		from = " from " + r.Network
+	}
+	if from != "" && usual.Located >= d.threshold(policy.NewNetwork) && !slices.Contains(usual.Networks, r.Network) {
+		from += ", first seen"
+		d.raise(policy.NewNetwork, about, "%s: %d activations from %s; this one%s", r.Person, usual.Located,
+			summary.Some(usual.Networks, ", "), from)
+	}
+	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0
+	if r.UnusualHour {
+		d.raise(policy.UnusualHour, about, "%s: %s; this one on %s%s", r.Person, usual.Hours.describe(),
+			e.At.Std().Format("Monday at 15:04"), from)
+	}
+}
+
+func (d *Detector) observeRequest(event broker.Event, id broker.RequestID, r *Request) {
+	switch e := event.(type) {
+	case *broker.DecisionFiled:
+		if e.Verdict == statement.Approve {
+			d.observeApproval(e.Person, id, r)
+		}
+	case *broker.GrantOpened:
+		d.observeGrant(e.Grant, r)
+	case *broker.GrantAlerted:
+		if d.Acted(e.GrantAlert); e.Action == policy.DemandReview {
+			d.awaitReview(string(e.Grant), r.alert(id))
+		}
+	case *broker.RequestDenied:
+		r.Ended = d.Now
+		usual := entry(d.People, r.Person)
+		if usual.Denials++; usual.Denials%d.threshold(policy.Denials) == 0 {
+			d.raise(policy.Denials, r.alert(id), "%s: %d requests denied in a row, the last for %s by %s", r.Person,
+				usual.Denials, r.Role, e.Person)
+		}
+	case *broker.RequestWithdrawn, *broker.RequestExpired, *broker.GrantReturned, *broker.GrantRevoked,
+		*broker.GrantLapsed:
+		r.Ended = d.Now
+	}
+}
+
+func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
+	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
+		d.raise(policy.FastApproval, r.alert(id), "%s approved %s for %s %d s after the request; %d s is the least "+
+			"expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
+	}
+	if r.Approvals++; r.Approvals > 1 {
+		return
+	}
+	use := d.useOf(r)
+	if use.Approver != by {
+		use.Approver, use.InARow = by, 0
+	}
+	if use.InARow++; use.InARow != d.threshold(policy.SamePair) {
+		return
+	}
+	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
+	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
+		d.raise(policy.SamePair, r.alert(id), "%s approved the last %d requests of %s for %s, which %d people can "+
+			"approve", by, use.InARow, r.Person, r.Role, len(able))
+	}
+}
+
+func (d *Detector) observeGrant(g broker.Grant, r *Request) {
+	id := g.Stem.Request()
+	r.Granted = true
+	for _, rule := range r.Fired {
+		d.addDue(id, rule)
+	}
+	d.learn(r)
+	d.countGrant(id, r)
+	if !g.RaisesAlarm(d.doc) {
+		return
+	}
+	rule := policy.UnapprovedGrant
+	if d.doc.Roles[g.Role].Emergency {
+		rule = policy.EmergencyGrant
+		d.awaitReview(string(g.ID), r.alert(id))
+	}
+	d.occurred(rule, r.alert(id), "a grant opened that nobody approved: %s has %s on %s for %s", g.Person, g.Role,
+		summary.Some(g.Hosts, ", "), summary.Span(g.Until.Sub(g.From)))
+}
+
+// learn adds a grant to its person's baseline. What was unusual counts only if another person approved it: a stolen
+// key must not make the night usual by itself. A grant that the alert ends counts for nothing.
+func (d *Detector) learn(r *Request) {
+	usual := entry(d.People, r.Person)
+	accepted := func(rule policy.AlertRule) bool {
+		return r.Approvals > 0 && d.doc.Roles[r.Role].OnAlert[rule] != policy.EndGrant
+	}
+	if !r.UnusualHour || accepted(policy.UnusualHour) {
+		usual.Hours.add(r.At)
+	}
+	if !slices.Contains(r.Fired, policy.NewNetwork) || accepted(policy.NewNetwork) {
+		usual.addNetwork(r.Network)
+	}
+	if r.Approvals > 0 {
+		usual.Denials = 0
+	}
+}
+
+// quietDay is the least that counts as a person's busiest day.
+const quietDay = 3
+
+func (d *Detector) countGrant(id broker.RequestID, r *Request) {
+	use := d.useOf(r)
+	if use.Last/day != d.Now/day {
+		use.BusiestDay, use.OnLastDay = max(use.BusiestDay, use.OnLastDay), 0
+	}
+	use.Grants, use.OnLastDay, use.Last, use.Unused = use.Grants+1, use.OnLastDay+1, d.Now, false
+	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
+	if beyond == 1 || beyond > 1 && d.doc.Roles[r.Role].OnAlert[policy.ManyActivations] != "" {
+		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the busiest day before had %d",
+			r.Person, use.OnLastDay, r.Role, use.BusiestDay)
+	}
+}
+
+func (d *Detector) addDue(id broker.RequestID, rule policy.AlertRule) {
+	if d.doc.Roles[d.Requests[id].Role].OnAlert[rule] != "" {
+		d.Due = append(d.Due, broker.GrantAlert{Grant: id.Stem().Grant(), Rule: rule})
+	}
+}
+
+// Acted removes an alert from Due.
+func (d *Detector) Acted(on broker.GrantAlert) {
+	d.Due = slices.DeleteFunc(d.Due, func(due broker.GrantAlert) bool { return due == on })
+}
+
+func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.Person) {
+	code := cmp.Or(checks.Old, checks.Code)
+	if code == nil {
+		return
+	}
+	usual := entry(d.People, person)
+	if usual.WrongCodes++; code.Right {
+		usual.WrongCodes = 0
+	} else if usual.WrongCodes%d.threshold(policy.FactorFailures) == 0 {
+		d.raise(policy.FactorFailures, Alert{Person: person, Next: "if it was somebody else: pim-ssh key block " +
+			string(person)}, "%s: %d wrong codes in a row, signed with this person's key", person, usual.WrongCodes)
+	}
+}

@@ -1,0 +1,192 @@
+package alert
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+var (
+	emergency = changeRole("db-admin", func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })
+	reviewed  = changeRole("db-admin", func(r *policy.Role) {
+		r.Review = &policy.EligibilityReview{Every: 30 * day, Within: 10 * day, By: []policy.Name{"bob"},
+			SilenceRemoves: true}
+	})
+)
+
+func setting(rule policy.AlertRule, severity policy.Severity, threshold int) func(*policy.Document) {
+	return func(doc *policy.Document) {
+		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{rule: {Severity: severity, Threshold: threshold}}
+	}
+}
+
+// ruleCases has for each rule a near miss, which raises nothing, and then the step that raises one alert.
+var ruleCases = map[policy.AlertRule]struct {
+	edit       func(*policy.Document)
+	near, step func(*record)
+	want       string
+}{
+	policy.NewNetwork: {nil,
+		func(r *record) { r.activate(4, "bob"); r.ask("192.0.2.1"); r.activate(1, "bob"); r.ask("10.1.1.200") },
+		func(r *record) { r.ask("203.0.113.9") },
+		"alice: 5 activations from 10.1.1.0/24; this one from 203.0.113.0/24, first seen"},
+	policy.UnusualHour: {nil,
+		func(r *record) { r.activate(10, "bob"); r.Now = monday + 3*hour - 1; r.ask(office) },
+		func(r *record) { r.Now++; r.ask("2001:db8:1:2::3") },
+		"alice: 10 of 10 activations on working days between 09 and 10 h UTC; this one on Monday at 12:00 from " +
+			"2001:db8:1::/48, first seen"},
+	policy.FirstUse: {nil,
+		func(r *record) {
+			r.activate(1, "bob")
+			r.revise(setting(policy.FirstUse, policy.Info, 0))
+			r.ask(office)
+		},
+		func(r *record) { r.Ask("alice", "root", "db1", "", "x") }, "alice asks for root, and has had it 0 times"},
+	policy.ManyActivations: {nil,
+		func(r *record) { r.activate(5, "bob"); r.Now += day; r.activate(15, "bob") },
+		func(r *record) { r.activate(3, "bob") }, "16 activations of db-admin today; the busiest day before had 5"},
+	policy.SamePair: {nil,
+		func(r *record) { r.activate(19, "bob"); r.activate(1, "carol"); r.activate(19, "bob") },
+		func(r *record) { r.activate(2, "bob") }, "bob approved the last 20 requests of alice for db-admin, which 3"},
+	policy.FastApproval: {nil,
+		func(r *record) { g := r.ask(office); r.Now += 5; r.Open(g, "bob") },
+		func(r *record) { g := r.ask(office); r.Now += 4; r.Open(g, "bob") }, "for alice 4 s after the request"},
+	policy.Denials: {nil,
+		func(r *record) { r.deny(2); r.activate(1, "bob"); r.deny(2) },
+		func(r *record) { r.deny(1) }, "alice: 3 requests denied in a row"},
+	policy.FactorFailures: {nil,
+		func(r *record) {
+			for _, right := range []bool{false, false, true, false, false} {
+				r.Code("alice", right)
+			}
+			r.Code("erin", false)
+		},
+		func(r *record) { r.Code("alice", false) }, "alice: 3 wrong codes in a row"},
+	policy.UnusedRole: {func(doc *policy.Document) { delete(doc.Roles, "root"); delete(doc.Roles, "web-deploy") },
+		func(r *record) { r.Now += 89 * day; r.activate(1, "bob"); r.Now += day - hour },
+		func(r *record) { r.Now += 5 * day }, "db-admin was not used for 90d by 1 of 2 eligible people: erin"},
+	policy.EmergencyGrant: {emergency,
+		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) },
+		func(r *record) { r.Open(r.ask(office)) }, "nobody approved: alice has db-admin on db1 for 1h"},
+	policy.UnapprovedGrant: {
+		changeRole("db-admin", func(r *policy.Role) {
+			r.Active = []policy.Eligibility{{Who: "mallory", Until: 1 << 31}}
+		}),
+		func(r *record) { r.activate(1, "bob"); r.Open(r.Ask("mallory", "db-admin", "db1", "", "a job")) },
+		func(r *record) { r.Open(r.Ask("alice", "web-deploy", "web1", "", "x")) }, "alice has web-deploy"},
+	policy.BreakglassEntry: {nil,
+		func(r *record) { r.report(statement.HostDrilled, ""); r.report(statement.HostLeft, "") },
+		func(r *record) { r.report(statement.HostEntered, "", "custodian: a") }, "entered db1 by break-glass"},
+	policy.Residue: {setting(policy.Residue, "", 2),
+		func(r *record) { r.report(statement.ResidueFound, "", "a"); r.Now += day; r.report("residue", "", "a") },
+		func(r *record) { r.report(statement.ResidueFound, "", "%d") }, "after a grant: %d; 2 times today"},
+	policy.StandingPrivilege: {nil,
+		func(r *record) {
+			r.report(statement.HostPrivileges, "", "key: a: x; since 2026-01-01", "key: b: x")
+			r.report(statement.HostPrivileges, "", "key: a: x; since 2026-01-02; used 2026-11-16",
+				"sudo rule: c: ALL, void while this host enforces")
+		},
+		func(r *record) { r.report(statement.HostPrivileges, "", "key: a: x", "key: b: x") },
+		"on db1: 2, of which 1 new: key: b: x"},
+	policy.HostSilent: {nil,
+		func(r *record) {
+			r.Add(&broker.HostEnrolled{Host: "db1"}, &broker.HostEnrolled{Host: "x"}, &broker.HostRemoved{Host: "x"})
+			r.Now += day
+			r.report(statement.HostReady, statement.Enforcing)
+			r.Now += 26*hour - 1
+		},
+		func(r *record) { r.Now += day }, "1 of 1 hosts reported nothing for 1d2h: db1"},
+	policy.HostObserving: {nil,
+		func(r *record) {
+			r.report(statement.HostReady, "observing")
+			r.report(statement.HostReady, "enforcing")
+		},
+		func(r *record) { r.report(statement.HostReady, statement.Observing) }, "db1 enforced grants"},
+	policy.HostFinding: {nil,
+		func(r *record) {
+			r.report(statement.HostReady, "observing", "x")
+			r.report(statement.HostReady, "enforcing")
+		},
+		func(r *record) {
+			r.report(statement.HostReady, statement.Enforcing, strings.Fields("a b c d e f g")...)
+		},
+		"a; b; c; d; e and 2 more"},
+	policy.ReportsMissing: {nil,
+		func(r *record) { r.Add(&broker.HostReported{Host: "db1"}) },
+		func(r *record) { r.Add(&broker.HostReported{Host: "db1", Missed: 2}) }, "never came: 2 of db1"},
+	policy.ClockSkew: {nil,
+		func(r *record) {
+			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 29}})
+			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now - day}})
+		},
+		func(r *record) {
+			r.report(statement.HostReady, "", fmt.Sprintf("clock_skew: clock: "+broker.SkewText, -30))
+			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 40}})
+		}, "the clock of db1 is -30 s"},
+	policy.PolicyChange: {nil,
+		func(*record) {}, // the first policy
+		func(r *record) { r.revise(setting(policy.PolicyChange, policy.Off, 0)); r.revise(emergency) },
+		"the alert policy_change is off"},
+	policy.PolicyContested: {nil,
+		func(r *record) { r.revise(emergency) },
+		func(r *record) { r.Add(&broker.PolicyAnnounced{Revision: 3}) }, "custodians signed"},
+	policy.ClusterChange: {nil,
+		func(r *record) { r.Add(&broker.HostEnrolled{Host: "db1"}) },
+		func(r *record) { r.Add(&broker.BrokerAdded{Broker: "b4", Person: "dave"}) }, "dave adds broker b4"},
+	policy.FactorChange: {nil,
+		func(r *record) { r.Code("alice", true) },
+		func(r *record) { r.Add(&broker.FactorEnrolled{Person: "alice"}) }, "enrolled with a key of alice"},
+	policy.KeyBlock: {nil,
+		func(r *record) { r.Code("alice", false) },
+		func(r *record) {
+			r.Add(&broker.StatementRefused{Why: broker.Reason{Code: "key-blocked", Args: []string{"k", "bob", "dave"}}})
+		}, "a blocked key was used: key k of bob"},
+	policy.RecordContradicted: {nil,
+		func(r *record) { r.report(statement.SessionRefused, "") },
+		func(r *record) { r.report(statement.LogRefused, "") }, "a broker showed db1"},
+	policy.DrillFailed: {nil,
+		func(r *record) { r.report(statement.HostDrilled, "") },
+		func(r *record) { r.report(statement.HostDrilled, "", "sudo") }, "it failed: sudo"},
+	policy.ReviewOverdue: {emergency,
+		func(r *record) {
+			g := r.ask(office)
+			r.Open(g)
+			r.report(statement.HostEntered, "")
+			r.Now += day - 1
+			r.Add(&broker.GrantReviewed{Grant: g.ID})
+		},
+		func(r *record) { r.Now += day }, "nobody has reviewed e-1@db1 for 24 hours"},
+	policy.EligibilityDue: {nil,
+		func(r *record) { r.revise(emergency) },
+		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people without an answer: 2"},
+}
+
+func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
+	manual, err := os.ReadFile("../../packaging/man/pim-ssh-alerts.7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rule := range policy.AlertRules() {
+		t.Run(string(rule), func(t *testing.T) {
+			c := ruleCases[rule]
+			r := newRecord(t, c.edit)
+			if c.near(r); len(r.alerts(rule)) > 0 {
+				t.Fatalf("the near miss raises %+v", r.alerts(rule))
+			}
+			c.step(r)
+			if got := r.alerts(rule); len(got) != 1 || !strings.Contains(got[0].Text, c.want) || got[0].Next == "" {
+				t.Errorf("want %q, got %+v", c.want, got)
+			}
+			usual := new(policy.Document).Alert(rule)
+			entry := fmt.Sprintf(".It Cm %s Pq %s, %s\n", rule, usual.Severity, rule.ThresholdText(usual.Threshold))
+			if !strings.Contains(string(manual), entry) {
+				t.Errorf("the manual lacks %s", entry)
+			}
+		})
+	}
+}

@@ -1,0 +1,118 @@
+package brokertest
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Log makes events without deciding or signing them, for what only reads a record.
+type Log struct {
+	Now    statement.Time
+	Policy *policy.Document
+	Events []broker.Event
+	asked  int
+}
+
+// NewLog returns a log that begins with the deployment's policy.
+func (d *Deployment) NewLog(start statement.Time) *Log {
+	l := &Log{Now: start, Policy: d.Chain.Current()}
+	l.Add(&broker.PolicyAdopted{Revision: 1, Proof: d.Chain.Proofs()[0]})
+	return l
+}
+
+// Add stamps events with the log's time, and adds them.
+func (l *Log) Add(events ...broker.Event) {
+	for _, e := range events {
+		broker.Stamp(e, uint64(len(l.Events)), l.Now)
+		l.Events = append(l.Events, e)
+	}
+}
+
+var noSignature = [][]byte{make([]byte, 190)} // as long as a real one
+
+// Unsigned returns a proof whose signature is not valid.
+func Unsigned(body statement.Body) statement.Proof {
+	payload, err := json.Marshal(body)
+	if err != nil {
+		panic(err)
+	}
+	return statement.Proof{Payload: payload, Signatures: noSignature}
+}
+
+// Ask adds a request for an hour, and returns the grant that it would become.
+func (l *Log) Ask(person statement.Person, role statement.RoleName, host statement.HostName,
+	source, why string) broker.Grant {
+	l.asked++
+	hosts := []statement.HostName{host}
+	proof := Unsigned(statement.Request{Head: statement.Head{Person: person, Nonce: strconv.Itoa(l.asked)}, Role: role,
+		Hosts: hosts, Duration: 3600, Reason: why})
+	stem := broker.StemOf(proof.Hash())
+	l.Add(&broker.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,
+		Checks: broker.ProposerChecks{Source: source}})
+	return broker.Grant{ID: stem.Grant(), Stem: stem, Request: proof.Hash(), Person: person,
+		Account: statement.Account(person), Role: role, Hosts: hosts}
+}
+
+// Open adds approvals, and opens a grant.
+func (l *Log) Open(g broker.Grant, approvers ...statement.Person) {
+	for _, by := range approvers {
+		l.Add(&broker.DecisionFiled{Request: g.Stem.Request(), Person: by, Verdict: statement.Approve,
+			Proof: Unsigned(statement.Decision{Request: g.Request})})
+	}
+	g.From, g.Until, g.Alarm = l.Now, l.Now+3600, len(approvers) == 0
+	l.Add(&broker.RequestApproved{Request: g.Stem.Request()}, &broker.GrantOpened{By: g.Request, Grant: g})
+}
+
+// Report adds a host's report.
+func (l *Log) Report(host statement.HostName, r statement.Report) {
+	r.Host, r.Created = host, cmp.Or(r.Created, l.Now)
+	l.Add(&broker.HostReported{Host: host, Proof: Unsigned(r)})
+}
+
+// Code adds the check of a person's second factor.
+func (l *Log) Code(person statement.Person, right bool) {
+	l.Add(&broker.StatementRefused{Person: person, Statement: statement.KindRequest, Why: broker.Reason{Text: "code"},
+		Checks: broker.ProposerChecks{Code: &broker.CodeCheck{Right: right}}, Proof: Unsigned(statement.Request{})})
+}
+
+// Leaves is an event log in memory, as cluster.Node serves it.
+type Leaves struct {
+	mu  sync.Mutex
+	all [][]byte
+}
+
+// Follow appends the events of a log that are new.
+func (s *Leaves) Follow(l *Log) *Leaves {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range l.Events[len(s.all):] {
+		leaf, err := broker.EncodeEvent(e)
+		if err != nil {
+			panic(err)
+		}
+		s.all = append(s.all, leaf)
+	}
+	return s
+}
+
+// Events returns at most limit events from index on.
+func (s *Leaves) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rest := s.all[min(int(index), len(s.all)):]
+	return rest[:min(limit, len(rest))], nil, nil
+}
+
+// Sum returns the hash of the last of so many events.
+func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
+	last, _, _ := s.Events(events-1, 1)
+	return statement.HashOf(slices.Concat(last...)), nil
+}

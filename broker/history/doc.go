@@ -1,0 +1,8 @@
+// Package history is what a broker derives from its whole event log: alerts, and which events are whose. The state
+// cannot tell, because it drops what ended an hour ago.
+//
+// Every broker follows its own log, behind the decisions. Its file only shortens the next start: one that is missing or
+// damaged is made again.
+//
+// Read history.go first, then run.go.
+package history

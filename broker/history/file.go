@@ -1,0 +1,59 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/atomicfile"
+)
+
+// fileVersion changes with the fields or the rules of package alert: a file of another version is made again.
+const fileVersion = 1
+
+// saved is the file's content. The SHA-256 of its JSON stands before it.
+type saved struct {
+	Version int
+	Sum     statement.Hash // of the events that it follows from
+	Derived derived
+}
+
+// Save writes the history to a file.
+func (h *History) Save(path string) error {
+	h.mu.RLock()
+	sum, sumErr := h.log.Sum(h.derived.Detector.Events)
+	data, err := json.Marshal(saved{fileVersion, sum, h.derived})
+	h.mu.RUnlock()
+	if err = cmp.Or(sumErr, err); err != nil {
+		return err
+	}
+	check := statement.HashOf(data)
+	return atomicfile.WriteNoSync(path, append(check[:], data...))
+}
+
+// Load continues from a file, if that is whole and follows from this log.
+func (h *History) Load(path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	const size = len(statement.Hash{})
+	var file saved
+	if len(data) < size || statement.HashOf(data[size:]) != statement.Hash(data) ||
+		json.Unmarshal(data[size:], &file) != nil || file.Version != fileVersion {
+		return fmt.Errorf("%s is damaged, or of another version", path)
+	}
+	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
+		return fmt.Errorf("%s follows from other events, as after a restore", path)
+	}
+	if err := file.Derived.Detector.Resume(); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.derived = file.Derived
+	return nil
+}

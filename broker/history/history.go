@@ -1,0 +1,124 @@
+package history
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Log is this broker's committed events.
+type Log interface {
+	// Events returns at most limit events from index on, and a channel that is closed once there are more.
+	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+	// Sum returns the hash chain's value after the first so many events.
+	Sum(events uint64) (statement.Hash, error)
+}
+
+// History is safe for concurrent use.
+type History struct {
+	log  Log
+	tell func(summary.Event)
+
+	mu      sync.RWMutex // held for writing while one batch is read
+	derived derived
+}
+
+// derived is all that follows from the events.
+type derived struct {
+	Detector *alert.Detector
+	ByPerson map[statement.Person]indexes
+}
+
+// indexes is a rising list of event indexes, as the varints of their differences: about two bytes each.
+type indexes struct {
+	Last  uint64
+	Steps []byte
+}
+
+const batchSize = 256
+
+// New returns the history of a log, of which it has read nothing yet. It calls tell for each event and alert.
+func New(log Log, tell func(summary.Event)) *History {
+	return &History{log: log, tell: tell, derived: derived{alert.New(), map[statement.Person]indexes{}}}
+}
+
+// CatchUp reads the events that are new. If ctx ends first, it returns Unavailable.
+func (h *History) CatchUp(ctx context.Context) error {
+	for ctx.Err() == nil {
+		if n, err := h.readBatch(); n < batchSize || err != nil {
+			return err
+		}
+	}
+	return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still reading its record")
+}
+
+func (h *History) readBatch() (n int, err error) {
+	h.change(func(d *alert.Detector) (rows []summary.Event) {
+		var leaves [][]byte
+		leaves, _, err = h.log.Events(d.Events, batchSize)
+		for _, leaf := range leaves {
+			var event broker.Event
+			if event, err = broker.ReadEvent(leaf); err != nil {
+				break
+			}
+			row := d.Observe(event)
+			for _, person := range row.People() {
+				list := h.derived.ByPerson[person]
+				h.derived.ByPerson[person] = indexes{row.Index, binary.AppendUvarint(list.Steps, row.Index-list.Last)}
+			}
+			rows = append(rows, row)
+		}
+		n = len(rows)
+		return rows
+	})
+	return n, err
+}
+
+// change calls fn under the lock, and then tells the rows that it returns and the alerts that it raised.
+func (h *History) change(fn func(*alert.Detector) []summary.Event) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	before := h.derived.Detector.Position()
+	for _, row := range fn(h.derived.Detector) {
+		h.tell(row)
+	}
+	for _, a := range h.derived.Detector.After(before) {
+		h.tell(a.Summary())
+	}
+}
+
+// View calls fn with the detector. fn must neither change nor keep it.
+func (h *History) View(fn func(*alert.Detector)) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	fn(h.derived.Detector)
+}
+
+// Request returns what is known of a request, until a week after its end.
+func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
+	h.View(func(d *alert.Detector) {
+		if known = d.Requests[id] != nil; known {
+			r = *d.Requests[id]
+		}
+	})
+	return r, known
+}
+
+// EventsOf returns the indexes of at most limit events by or about a person, from an index on.
+func (h *History) EventsOf(person statement.Person, from uint64, limit int) []uint64 {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	var found []uint64
+	for steps, index := h.derived.ByPerson[person].Steps, uint64(0); len(steps) > 0 && len(found) < limit; {
+		step, size := binary.Uvarint(steps)
+		if steps, index = steps[size:], index+step; index >= from {
+			found = append(found, index)
+		}
+	}
+	return found
+}

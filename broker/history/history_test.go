@@ -1,0 +1,60 @@
+package history
+
+import (
+	"bytes"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func ignore(summary.Event) {}
+
+// One broker reads all at once. The other restarts from its file, and its own clock starts the hourly checks.
+func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
+	c := brokertest.NewCompany(t, 2, statement.TimeOf(time.Date(2026, 12, 3, 0, 0, 0, 0, time.UTC)), 4)
+	c.Now = c.Now.Add(3 * statement.Day)
+	c.Code("p001", false)
+	whole := New(new(brokertest.Leaves).Follow(c.Log), ignore)
+	must(t, whole.CatchUp(t.Context()))
+
+	var leaves brokertest.Leaves
+	stepwise, file := New(&leaves, ignore), t.TempDir()+"/history"
+	for _, n := range []int{1, 3000, len(c.Events) - 1} {
+		leaves.Follow(&brokertest.Log{Events: c.Events[:n]})
+		must(t, stepwise.CatchUp(t.Context()))
+		stepwise.derived.Detector.Advance(c.Events[n].Head().At.Add(-settled))
+		must(t, stepwise.Save(file))
+		stepwise = New(&leaves, ignore)
+		must(t, stepwise.Load(file))
+	}
+	leaves.Follow(c.Log)
+	must(t, stepwise.CatchUp(t.Context()))
+	a, _ := json.Marshal(whole.derived, json.Deterministic(true))
+	b, _ := json.Marshal(stepwise.derived, json.Deterministic(true))
+	if !bytes.Equal(a, b) || !bytes.Contains(a, []byte(policy.HostSilent)) {
+		t.Error("the histories differ, or lack the hourly alert")
+	}
+
+	if New(new(brokertest.Leaves), ignore).Load(file) == nil {
+		t.Error("the file of another log is taken")
+	}
+	data, _ := os.ReadFile(file)
+	must(t, os.WriteFile(file, bytes.Replace(data, []byte("p001"), []byte("p00x"), 1), 0o600))
+	if New(&leaves, ignore).Load(file) == nil {
+		t.Error("an altered file is taken")
+	}
+}

@@ -1,0 +1,92 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Position is a place among events and alerts. The zero value is before the first event.
+type Position struct {
+	Events uint64 `json:"events"` // before it
+	Alerts int    `json:"alerts"` // between the last of these and it
+}
+
+// Compare orders positions.
+func (p Position) Compare(other Position) int {
+	return cmp.Or(cmp.Compare(p.Events, other.Events), cmp.Compare(p.Alerts, other.Alerts))
+}
+
+// Row is an event or an alert, with the position after it.
+type Row struct {
+	summary.Event
+	End Position
+}
+
+// End returns the position after all that was read.
+func (h *History) End() (end Position) {
+	h.View(func(d *alert.Detector) { end = Position{d.Events, d.Raised} })
+	return end
+}
+
+// Rows returns some of the events and alerts after a position, in order; none at the end.
+func (h *History) Rows(after Position) ([]Row, error) {
+	end := min(h.End().Events, after.Events+batchSize)
+	if end < after.Events || end == 0 {
+		return nil, nil
+	}
+	var rows []Row
+	for index := after.Events; index < end; index++ {
+		row, err := h.row(index)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, Row{row, Position{index + 1, 0}})
+	}
+	h.View(func(d *alert.Detector) {
+		for _, a := range d.After(statement.AlertID{Event: max(after.Events, 1) - 1, N: after.Alerts}) {
+			if a.ID.Event >= end {
+				break
+			}
+			rows = append(rows, Row{a.Summary(), Position{a.ID.Event + 1, a.ID.N}})
+		}
+	})
+	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
+	return rows, nil
+}
+
+func (h *History) row(index uint64) (summary.Event, error) {
+	event, err := h.Event(index)
+	if err != nil {
+		return summary.Event{}, err
+	}
+	row := summary.Of(event)
+	if r, known := h.Request(row.Request); known && r.Index < index {
+		filed, err := h.row(r.Index)
+		return row.WithRequest(filed), err
+	}
+	return row, nil
+}
+
+// Event reads one event.
+func (h *History) Event(index uint64) (broker.Event, error) {
+	leaves, _, err := h.log.Events(index, 1)
+	if len(leaves) == 0 {
+		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
+	}
+	return broker.ReadEvent(leaves[0])
+}
+
+// FirstAt returns the index of the first event at or after a time, among those that were read.
+func (h *History) FirstAt(at statement.Time) uint64 {
+	return uint64(sort.Search(int(h.End().Events), func(i int) bool {
+		event, err := h.Event(uint64(i))
+		return err != nil || event.Head().At >= at
+	}))
+}

@@ -1,0 +1,85 @@
+package history
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Cluster is what Runner needs of the cluster.
+type Cluster interface {
+	// Propose has the cluster decide a command, if this broker leads.
+	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
+	// View returns when this broker has all that is committed.
+	View(ctx context.Context, fn func(*fsm.State)) error
+	// Low reports whether the disk is almost full.
+	Low() bool
+}
+
+const (
+	readEvery = 100 * time.Millisecond
+	saveEvery = 10 * time.Minute
+	// settled is how long after a full hour no event from before it can come any more.
+	settled statement.Seconds = 120
+)
+
+// Runner keeps a history up to date and saved, and has roles act on alerts.
+type Runner struct {
+	*History
+	File    string
+	Cluster Cluster
+	Now     func() statement.Time
+	Log     *slog.Logger
+}
+
+// Run works until ctx ends.
+func (r Runner) Run(ctx context.Context) {
+	read, save := time.Tick(readEvery), time.Tick(saveEvery)
+	saved := r.End()
+	for ctx.Err() == nil {
+		select {
+		case <-read:
+			if r.CatchUp(ctx) == nil { // a log that cannot be read stops the broker
+				r.act(ctx)
+				r.advance(ctx)
+			}
+			continue
+		case <-save:
+		case <-ctx.Done():
+		}
+		if end := r.End(); end != saved && !r.Cluster.Low() {
+			if err := r.Save(r.File); err != nil {
+				r.Log.Warn("the history is not saved: the next start reads more events", "error", err)
+			}
+			saved = end
+		}
+	}
+}
+
+func (r Runner) act(ctx context.Context) {
+	var due []broker.GrantAlert
+	r.View(func(d *alert.Detector) { due = slices.Clone(d.Due) })
+	for _, one := range due {
+		if _, err := r.Cluster.Propose(ctx, fsm.ActOn(one, r.Now())); err != nil {
+			return // another broker leads, or the next round tries again
+		}
+		r.change(func(d *alert.Detector) []summary.Event { d.Acted(one); return nil })
+	}
+}
+
+// advance applies the rules about time when no event does. A broker that is cut off must not: every host would seem
+// silent to it.
+func (r Runner) advance(ctx context.Context) {
+	to, due := r.Now().Add(-settled), false
+	r.View(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
+	if due && r.Cluster.View(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
+		r.change(func(d *alert.Detector) []summary.Event { d.Advance(to); return nil })
+	}
+}

@@ -1,0 +1,152 @@
+package summary
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// KindAlert is the kind of a row that is an alert, not an event of the record.
+const KindAlert broker.EventKind = "Alert"
+
+// Event is one row. Its JSON is a released format.
+type Event struct {
+	ID       string               `json:"id"` // the index, or an alert's id
+	Index    uint64               `json:"index"`
+	At       statement.Time       `json:"at"`
+	Kind     broker.EventKind     `json:"kind"`
+	Detail   string               `json:"detail,omitzero"` // a report's kind, a verdict, or an alert's rule
+	Severity policy.Severity      `json:"severity"`
+	Actor    string               `json:"actor,omitzero"`  // the person or host that acted
+	Person   statement.Person     `json:"person,omitzero"` // whom it is about
+	Role     statement.RoleName   `json:"role,omitzero"`
+	Hosts    []statement.HostName `json:"hosts,omitempty"`
+	Request  broker.RequestID     `json:"request,omitzero"`
+	Duration statement.Seconds    `json:"duration,omitzero"`
+	Ticket   string               `json:"ticket,omitzero"`
+	Source   string               `json:"source,omitzero"` // an IP address, by the leader's word
+	What     string               `json:"what"`
+	Why      string               `json:"why,omitzero"`
+	Next     string               `json:"next,omitzero"` // the command to type
+}
+
+// Of returns the row of an event. WithRequest adds what only the request's own event has.
+func Of(event broker.Event) Event {
+	head, text := event.Head(), Describe(event)
+	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
+		Severity: policy.Info, Actor: text.Who, Source: broker.ProposerChecksIn(event).Source, What: text.What}
+	if text.Stem != "" {
+		row.Request = text.Stem.Request()
+	}
+	switch e := event.(type) {
+	case *broker.RequestFiled:
+		r := Body[statement.Request](e.Proof)
+		row.Person, row.Role, row.Hosts, row.Duration, row.Ticket = r.Person, r.Role, r.Hosts, r.Duration, r.Ticket
+		if row.Why = r.Reason; r.At != 0 {
+			row.What += " from " + r.At.String()
+		}
+		return row
+	case *broker.DecisionFiled:
+		row.Detail = string(e.Verdict)
+	case *broker.GrantOpened:
+		g := e.Grant
+		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
+	case *broker.HostReported:
+		row.Hosts, row.Detail = []statement.HostName{e.Host}, string(Body[statement.Report](e.Proof).What)
+	case *broker.HostEnrolled:
+		row.Hosts = []statement.HostName{e.Host}
+	case *broker.HostRemoved:
+		row.Hosts = []statement.HostName{e.Host}
+	case *broker.StatementRefused:
+		row.Person, row.Detail = e.Person, string(e.Statement)
+	case *broker.RenewalAsked:
+		row.Person, row.Role = e.Person, e.Role
+	case *broker.FactorEnrolled:
+		row.Person = e.Person
+	case *broker.FactorReset:
+		row.Person = e.Of
+	case *broker.KeysBlocked:
+		row.Person = e.Of
+	case *broker.KeysUnblocked:
+		row.Person = e.Of
+	}
+	row.Why = listedReason(event)
+	return row
+}
+
+// WithRequest fills in person, role and hosts from the row of the request.
+func (e Event) WithRequest(filed Event) Event {
+	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
+	if len(e.Hosts) == 0 {
+		e.Hosts = filed.Hosts
+	}
+	return e
+}
+
+// People returns who acted and whom the event is about.
+func (e Event) People() []statement.Person {
+	var people []statement.Person
+	if e.Person != "" {
+		people = append(people, e.Person)
+	}
+	byHost := e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "StatementRefused"
+	if actor := statement.Person(e.Actor); actor != "" && actor != e.Person && !byHost {
+		people = append(people, actor)
+	}
+	return people
+}
+
+// Sentence says who did what.
+func (e Event) Sentence() string {
+	what := e.What
+	switch {
+	case e.Kind == "StatementRefused":
+		what = "was " + what
+	case e.Kind == "DecisionFiled" && what == string(statement.Approve):
+		what = "approved"
+	case e.Kind == "DecisionFiled" && what == string(statement.Deny):
+		what = "denied"
+	}
+	return strings.TrimSpace(e.Actor + " " + what)
+}
+
+// Body decodes the statement of an event. Brokers have verified it, so there is no error to return.
+func Body[B statement.Body](proof statement.Proof) (body B) {
+	_ = json.Unmarshal(proof.Payload, &body)
+	return body
+}
+
+// Join is strings.Join for names.
+func Join[T ~string](names []T, separator string) string {
+	texts := make([]string, len(names))
+	for i, name := range names {
+		texts[i] = string(name)
+	}
+	return strings.Join(texts, separator)
+}
+
+// Some lists the first five names, and counts the rest.
+func Some[T ~string](names []T, separator string) string {
+	const shown = 5
+	if len(names) <= shown {
+		return Join(names, separator)
+	}
+	return Join(names[:shown], separator) + " and " + strconv.Itoa(len(names)-shown) + " more"
+}
+
+// Span writes a duration as 45s, 1h30m or 2d4h.
+func Span(d statement.Seconds) string {
+	text := ""
+	for i, unit := range []statement.Seconds{statement.Day, 3600, 60, 1} {
+		if d >= unit {
+			text, d = text+strconv.Itoa(int(d/unit))+"dhms"[i:i+1], d%unit
+		}
+	}
+	return cmp.Or(text, "0s")
+}
