@@ -54,34 +54,39 @@ type RouteName string
 
 // All routes.
 const (
-	RoutePolicy      RouteName = "policy"
-	RouteStatements  RouteName = "statements"
-	RouteWhoami      RouteName = "whoami"
-	RouteRoles       RouteName = "roles"
-	RouteRequests    RouteName = "requests"
-	RouteRequest     RouteName = "request"
-	RouteGrants      RouteName = "grants"
-	RouteGrant       RouteName = "grant"
-	RouteInbox       RouteName = "inbox"
-	RouteReviews     RouteName = "reviews"
-	RouteEntries     RouteName = "entries"
-	RouteBlockedKeys RouteName = "blocked-keys"
-	RouteActivity    RouteName = "activity"
-	RouteUnready     RouteName = "unready"
-	RouteRenewals    RouteName = "renewals"
-	RouteHosts       RouteName = "hosts"
-	RouteHostReports RouteName = "standing"
-	RouteAsk         RouteName = "ask"
-	RouteWatch       RouteName = "watch"
-	RouteIdentityUse RouteName = "identity-use"
-	RouteCheckpoint  RouteName = "checkpoint"
-	RouteTile        RouteName = "tile"
-	RouteCluster     RouteName = "cluster"
-	RouteHealth      RouteName = "health"
-	RoutePeerIndex   RouteName = "peer index"
-	RoutePeerEvents  RouteName = "peer events"
-	RoutePeerSum     RouteName = "peer sum"
-	RoutePeerStatus  RouteName = "peer status"
+	RoutePolicy         RouteName = "policy"
+	RouteStatements     RouteName = "statements"
+	RouteWhoami         RouteName = "whoami"
+	RouteRoles          RouteName = "roles"
+	RouteRequests       RouteName = "requests"
+	RouteRequest        RouteName = "request"
+	RouteGrants         RouteName = "grants"
+	RouteGrant          RouteName = "grant"
+	RouteInbox          RouteName = "inbox"
+	RouteReviews        RouteName = "reviews"
+	RouteEntries        RouteName = "entries"
+	RouteBlockedKeys    RouteName = "blocked-keys"
+	RouteActivity       RouteName = "activity"
+	RouteUnready        RouteName = "unready"
+	RouteRenewals       RouteName = "renewals"
+	RouteHosts          RouteName = "hosts"
+	RouteHostReports    RouteName = "standing"
+	RouteAsk            RouteName = "ask"
+	RouteWatch          RouteName = "watch"
+	RouteIdentityUse    RouteName = "identity-use"
+	RouteCheckpoint     RouteName = "checkpoint"
+	RouteTile           RouteName = "tile"
+	RouteCluster        RouteName = "cluster"
+	RouteHealth         RouteName = "health"
+	RouteAlerts         RouteName = "alerts"
+	RouteEligibility    RouteName = "eligibility"
+	RouteEventsOf       RouteName = "events-of"
+	RouteDeliveries     RouteName = "deliveries"
+	RoutePeerDeliveries RouteName = "peer deliveries"
+	RoutePeerIndex      RouteName = "peer index"
+	RoutePeerEvents     RouteName = "peer events"
+	RoutePeerSum        RouteName = "peer sum"
+	RoutePeerStatus     RouteName = "peer status"
 )
 
 // Route is one route of a broker's API.
@@ -148,6 +153,16 @@ func Routes() []Route {
 		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorOrAuditor, 0,
 			"the brokers: who leads, who votes, who answers, and how far behind"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
+		{RouteAlerts, http.MethodGet, "/v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,
+			"open alerts after an id; all=true also acknowledged ones"},
+		{RouteEligibility, http.MethodGet, "/v1/eligibility/{role}", nil, PersonConcerned, 0,
+			"who is eligible for a role and used it: for its reviewers, and operators, auditors and stewards"},
+		{RouteEventsOf, http.MethodGet, "/v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
+			"the indexes of the events by or about a person"},
+		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
+			"how far the leader has served each address of broker.yaml"},
+		{RoutePeerDeliveries, http.MethodGet, "/v1/peer/deliveries", nil, Broker, 0,
+			"the same, as this broker knows it"},
 		{RoutePeerIndex, http.MethodGet, "/v1/peer/index", nil, Broker, 0,
 			"how many events there are; only from the broker that leads"},
 		{RoutePeerEvents, http.MethodGet, "/v1/peer/events", []string{"from"}, Broker, 0,

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -48,13 +47,13 @@ func TestAccessOfEveryCallerToEveryRoute(t *testing.T) {
 	for i, c := range m.callers {
 		names[i] = fmt.Sprintf("%-12s", c.name)
 	}
-	fmt.Fprintf(&got, "%-26s%s\n", "", strings.TrimRight(strings.Join(names, ""), " "))
+	fmt.Fprintf(&got, "%-28s%s\n", "", strings.TrimRight(strings.Join(names, ""), " "))
 	for _, route := range api.Routes() {
 		cells := make([]string, len(m.callers))
 		for i, c := range m.callers {
 			cells[i] = fmt.Sprintf("%-12s", m.call(route, c))
 		}
-		fmt.Fprintf(&got, "%-26s%s\n", route.Method+" "+route.Path, strings.TrimRight(strings.Join(cells, ""), " "))
+		fmt.Fprintf(&got, "%-28s%s\n", route.Method+" "+route.Path, strings.TrimRight(strings.Join(cells, ""), " "))
 	}
 	if *update {
 		m.broker.must(os.WriteFile(accessFile, []byte(got.String()), 0o600))
@@ -238,6 +237,21 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteBlockedKeys:
 		all, err := c.client.BlockedKeys(ctx)
 		return okCount(len(all)), err
+	case api.RouteAlerts:
+		_, err := c.client.Alerts(ctx, true)
+		return "ok", err
+	case api.RouteEligibility:
+		all, err := c.client.Eligibilities(ctx, "db-admin")
+		return okCount(len(all.People)), err
+	case api.RouteEventsOf:
+		all, err := c.client.EventsOf(ctx, "carol", 0)
+		return okCount(len(all)), err
+	case api.RouteDeliveries:
+		_, err := c.client.Deliveries(ctx)
+		return "ok", err
+	case api.RoutePeerDeliveries:
+		_, err := c.peers.Deliveries(ctx, m.broker.deployment.Chain.Current().Brokers["b1"])
+		return "ok", err
 	}
 	return m.callMachineRoute(ctx, route, c)
 }
@@ -372,7 +386,7 @@ func TestEveryRouteHasAHandler(t *testing.T) {
 		if !strings.HasPrefix(route.Path, "/v1/") && route.Path != "/healthz" {
 			t.Errorf("%s is outside /v1/", route.Path)
 		}
-		if (route.MaxBody > 0) != (route.Method == http.MethodPost) {
+		if (route.MaxBody > 0) != (route.Name == api.RouteStatements) {
 			t.Errorf("%s %s takes %d bytes", route.Method, route.Path, route.MaxBody)
 		}
 		delete(bound, route.Name)

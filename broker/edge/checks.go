@@ -22,6 +22,7 @@ type neededChecks struct {
 	hook      judge.Evaluation
 	code      string // to check against the sealed seed; "" for none
 	sealed    []byte
+	isRequest bool              // its source is recorded, for the alert new_network
 	enrolment *statement.Factor // the statement itself, when it enrols a seed
 }
 
@@ -41,7 +42,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
-		asked, q.code = b, b.Code
+		asked, q.code, q.isRequest = b, b.Code, true
 	case statement.Decision:
 		r, held := state.Request(broker.StemOf(b.Request).Request())
 		if !held || b.Verdict != statement.Approve {
@@ -76,7 +77,7 @@ func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, now state
 // runChecks runs all checks but the hook.
 func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerChecks, error) {
 	var j broker.ProposerChecks
-	if source.IsValid() && (len(q.role.Networks) > 0 || q.role.Hook != nil) {
+	if source.IsValid() && (q.isRequest || len(q.role.Networks) > 0 || q.role.Hook != nil) {
 		j.Source = source.String()
 	}
 	if q.role.Hours != nil {

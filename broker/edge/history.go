@@ -2,160 +2,36 @@ package edge
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"sync"
+	"net/http"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
 
-// history is what the log shows of people's earlier grants: who had which role first, and at which hours people work.
-// The state cannot tell, because it drops what ended an hour ago. It is read from the log when somebody asks, and kept
-// while the broker runs.
-type history struct {
-	reading sync.Mutex // held while the log is read
-
-	mu      sync.Mutex // guards the rest; not held while the log is read
-	next    uint64     // the first event that is not read yet
-	first   map[personRole]uint64
-	hours   map[statement.Person]*usualHours
-	unusual map[broker.Stem]bool // requests at an hour that is unusual for their person, until they or their grants end
-}
-
-// personRole is the key of what is known of one person and one role.
-type personRole struct {
-	Person statement.Person   `json:"person"`
-	Role   statement.RoleName `json:"role"`
-}
-
-// Limits of one reading, for which a caller waits. The next one continues.
 const (
-	historyReadTime = time.Second
-	historyBatch    = 1024
+	historyReadTime = time.Second // for which a caller waits until the history has read the log
+	historyPage     = 1024
 )
 
-// update reads the events since the last call. While another caller reads, it returns at once, and what is not read is
-// not known.
-func (h *history) update(ctx context.Context, read func(index uint64, limit int) ([][]byte, <-chan struct{}, error)) {
-	if !h.reading.TryLock() {
-		return
-	}
-	defer h.reading.Unlock()
-	for end := time.Now().Add(historyReadTime); ctx.Err() == nil && time.Now().Before(end); {
-		leaves, _, err := read(h.next, historyBatch) // only the holder of reading changes next
-		if err != nil || len(leaves) == 0 {
-			return
-		}
-		h.addAll(leaves)
-	}
-}
-
-func (h *history) addAll(leaves [][]byte) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.first == nil {
-		h.first, h.hours, h.unusual = map[personRole]uint64{}, map[statement.Person]*usualHours{},
-			map[broker.Stem]bool{}
-	}
-	for _, leaf := range leaves {
-		h.add(leaf)
-		h.next++
-	}
-}
-
-func (h *history) add(leaf []byte) {
-	switch {
-	case broker.MayBeKind(leaf, "RequestFiled"):
-		h.addRequest(leaf)
-	case broker.MayBeKind(leaf, "GrantOpened"):
-		h.addGrant(leaf)
-	case len(h.unusual) > 0 && broker.MayBeKind(leaf, "RequestWithdrawn", "RequestDenied", "RequestExpired",
-		"GrantReturned", "GrantRevoked", "GrantLapsed"):
-		h.addEnd(leaf)
-	}
-}
-
-// addEnd forgets a request that has ended, so that repeated requests and withdrawals fill no memory.
-func (h *history) addEnd(leaf []byte) {
-	var over struct {
-		Request broker.RequestID `json:"request"`
-		Grant   broker.GrantID   `json:"grant"`
-	}
-	if err := json.Unmarshal(leaf, &over); err != nil {
-		return
-	}
-	delete(h.unusual, over.Request.Stem())
-	delete(h.unusual, over.Grant.Stem())
-}
-
-// addRequest compares a request with the hours of its person's earlier grants. Requests do not count as usual hours
-// themselves: with a stolen key somebody could request and withdraw at night until the night is usual.
-func (h *history) addRequest(leaf []byte) {
-	var filed struct {
-		At      statement.Time   `json:"at"`
-		Request broker.RequestID `json:"request"`
-		Person  statement.Person `json:"person"`
-	}
-	if err := json.Unmarshal(leaf, &filed); err != nil || filed.At == 0 {
-		return
-	}
-	if usual := h.hours[filed.Person]; usual != nil && usual.unusual(filed.At) {
-		h.unusual[filed.Request.Stem()] = true
-	}
-}
-
-// addGrant counts a grant: its role as known to the person and, when somebody else approved it, its hour as usual.
-func (h *history) addGrant(leaf []byte) {
-	var opened struct {
-		Index uint64         `json:"index"`
-		At    statement.Time `json:"at"`
-		By    statement.Hash `json:"by"`
-		Grant struct {
-			personRole
-			Request statement.Hash `json:"request"`
-		} `json:"grant"`
-	}
-	if err := json.Unmarshal(leaf, &opened); err != nil {
-		return
-	}
-	if _, had := h.first[opened.Grant.personRole]; !had {
-		h.first[opened.Grant.personRole] = opened.Index
-	}
-	if opened.By == opened.Grant.Request {
-		return
-	}
-	usual := h.hours[opened.Grant.Person]
-	if usual == nil {
-		usual = new(usualHours)
-		h.hours[opened.Grant.Person] = usual
-	}
-	usual.add(opened.At)
-}
-
-// isUnusual reports whether a request came at an hour that is known to be unusual for its person.
-func (h *history) isUnusual(request broker.Stem) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.unusual[request]
-}
-
-// isFirst reports whether the person is known to have never had the role before this request.
-func (h *history) isFirst(r fsm.Request) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	had, ever := h.first[personRole{r.Body.Person, r.Body.Role}]
-	return r.Index < h.next && (!ever || had > r.Index)
+func (s *Server) updateHistory(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, historyReadTime)
+	defer cancel()
+	return s.history.CatchUp(ctx)
 }
 
 // addHistory adds what the log shows of a request: the results of the checks when it was filed, and whether it is the
 // first of its kind.
 func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
-	view.First, view.Unusual = s.history.isFirst(r), s.history.isUnusual(r.ID.Stem())
+	known, _ := s.history.Request(r.ID)
+	view.First, view.Unusual = known.First, known.UnusualHour && known.Ended == 0
 	leaves, _, err := s.cluster.Events(r.Index, 1)
 	if err != nil || len(leaves) == 0 || !bytes.Contains(leaves[0], []byte(`"judged":`)) {
 		return
@@ -169,4 +45,88 @@ func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
 	if view.Judged = filed.Judged; view.Judged.Code != nil {
 		view.Judged.Code.Seed = statement.Hash{} // not for display
 	}
+}
+
+// openHistory lets a person read the history if check accepts them, and brings it up to date.
+func (s *Server) openHistory(r *http.Request, check func(personRead) error) error {
+	if _, err := s.read(func(a personRead) (any, error) { return nil, check(a) })(nil, r); err != nil {
+		return err
+	}
+	return s.updateHistory(r.Context())
+}
+
+func operatorOrAuditor(a personRead) error {
+	if a.doc.Operator(a.person) || a.doc.Auditor(a.person) {
+		return nil
+	}
+	return broker.Refuse(broker.Denied, "alerts-not-allowed", a.person)
+}
+
+func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var after statement.AlertID
+	query := r.URL.Query()
+	if query.Has("after") {
+		if err := after.UnmarshalText([]byte(query.Get("after"))); err != nil {
+			return nil, broker.Refusef(broker.Invalid, "", "after: %w", err)
+		}
+	}
+	if err := s.openHistory(r, operatorOrAuditor); err != nil {
+		return nil, err
+	}
+	var page api.Alerts
+	s.history.View(func(d *alert.Detector) {
+		for _, a := range d.After(after) {
+			if page.More = len(page.Alerts) == historyPage; page.More {
+				return
+			}
+			if a.AcknowledgedBy == "" || query.Get("all") == "true" {
+				page.Alerts = append(page.Alerts, a)
+			}
+		}
+	})
+	return page, nil
+}
+
+func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error) {
+	role := statement.RoleName(r.PathValue("role"))
+	if err := s.openHistory(r, func(a personRead) error {
+		if a.seesAllHosts() || a.doc.ReviewsEligibility(a.person, role) {
+			return nil
+		}
+		return broker.Refuse(broker.Denied, "attestation-not-reviewer", a.person, role)
+	}); err != nil {
+		return nil, err
+	}
+	answer := api.Eligibilities{Answers: map[uint64]statement.Proof{}}
+	s.history.View(func(d *alert.Detector) { answer.People = d.Eligibilities(role, s.now()) })
+	for _, e := range answer.People {
+		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
+			continue
+		}
+		event, err := s.history.Event(e.Answer)
+		if err != nil {
+			return nil, err
+		}
+		answer.Answers[e.Answer], _ = broker.ProofIn(event)
+	}
+	return answer, nil
+}
+
+func (s *Server) eventsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
+	from, _, err := number(r, "from")
+	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
+		return nil, err
+	}
+	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, 8*historyPage)}, nil
+}
+
+func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any, error) {
+	if passed, err := s.forward(w, r, nil); passed || err != nil {
+		return nil, err
+	}
+	return s.read(func(a personRead) (any, error) { return s.deliveries(), operatorOrAuditor(a) })(w, r)
+}
+
+func (s *Server) peerDeliveries(_ http.ResponseWriter, r *http.Request) (any, error) {
+	return s.deliveries(), s.checkPeer(r)
 }

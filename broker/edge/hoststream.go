@@ -66,6 +66,17 @@ func (s *lastSeen) of(host statement.HostName) statement.Time {
 	return s.at[host]
 }
 
+func (s *lastSeen) since(oldest statement.Time) (hosts int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, at := range s.at {
+		if at >= oldest {
+			hosts++
+		}
+	}
+	return hosts
+}
+
 // openingFrames returns these policies, or the whole chain, and every dossier of this host whose window is not over.
 // Ended ones are included: a host that lost its disk must learn what was ended.
 func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof, whole bool) []api.Frame {

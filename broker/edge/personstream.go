@@ -158,6 +158,8 @@ func subjectOf(event broker.Event) (statement.Person, broker.Stem) {
 		return "", e.Grant.Stem()
 	case *broker.CertificateIssued:
 		return "", e.Grant.Stem()
+	case *broker.GrantAlerted:
+		return "", e.Grant.Stem()
 	case *broker.GrantStarted:
 		return "", e.Grant.Stem()
 	case *broker.GrantReviewed:

@@ -62,7 +62,7 @@ func (t *policyLog) between(read func(index uint64, limit int) ([][]byte, <-chan
 func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{}, error), from,
 	to uint64) (found []loggedPolicy, err error) {
 	for from < to {
-		leaves, _, err := read(from, int(min(to-from, historyBatch)))
+		leaves, _, err := read(from, int(min(to-from, historyPage)))
 		if err != nil {
 			return nil, err
 		}

@@ -96,7 +96,7 @@ func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler 
 		if err != nil {
 			return nil, err
 		}
-		s.history.update(r.Context(), s.cluster.Events)
+		_ = s.updateHistory(r.Context()) // what is not read yet gives no hint
 		for i, one := range found {
 			s.addHistory(&answer.Requests[i], one)
 		}

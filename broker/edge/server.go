@@ -19,8 +19,10 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/edge/judge"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Cluster is what this package needs of the cluster. Its methods may be called concurrently.
@@ -73,6 +75,9 @@ type Config struct {
 	Now     func() statement.Time
 	Random  io.Reader
 	Log     *slog.Logger
+
+	History    *history.History      // nil: the server has one of its own
+	Deliveries func() api.Deliveries // nil: it notifies nobody
 }
 
 // Server answers every route of package api.
@@ -100,7 +105,8 @@ type Server struct {
 	knownKeys    rateLimiter // for the keys of people and hosts
 	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
 	lastSeen     lastSeen
-	history      history
+	history      *history.History
+	deliveries   func() api.Deliveries
 	policies     policyLog
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams
@@ -114,7 +120,13 @@ func New(config Config) *Server {
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
-		stopping: make(chan struct{}),
+		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
+	}
+	if s.history == nil {
+		s.history = history.New(config.Cluster, func(summary.Event) {})
+	}
+	if s.deliveries == nil {
+		s.deliveries = func() api.Deliveries { return nil }
 	}
 	bound := s.handlers()
 	for _, route := range api.Routes() {
@@ -131,34 +143,39 @@ type handler func(w http.ResponseWriter, r *http.Request) (any, error)
 // handlers maps the names of api.Routes to their handlers. A route without one is refused.
 func (s *Server) handlers() map[api.RouteName]handler {
 	return map[api.RouteName]handler{
-		api.RoutePolicy:      s.policy,
-		api.RouteStatements:  s.statements,
-		api.RouteWhoami:      s.read(whoami),
-		api.RouteRoles:       s.read(roles),
-		api.RouteRequests:    s.requests(requests),
-		api.RouteRequest:     s.request,
-		api.RouteGrants:      s.read(grants),
-		api.RouteGrant:       s.grant,
-		api.RouteInbox:       s.requests(inbox),
-		api.RouteReviews:     s.read(reviews),
-		api.RouteEntries:     s.entries,
-		api.RouteBlockedKeys: s.read(blockedKeys),
-		api.RouteActivity:    s.activity,
-		api.RouteUnready:     s.read(unready),
-		api.RouteRenewals:    s.read(renewals),
-		api.RouteHosts:       s.read(s.hosts),
-		api.RouteHostReports: s.hostReports,
-		api.RouteAsk:         s.askByCode,
-		api.RouteWatch:       s.watch,
-		api.RouteIdentityUse: s.identityUse,
-		api.RouteCheckpoint:  s.recordFile,
-		api.RouteTile:        s.recordFile,
-		api.RouteCluster:     s.clusterStatus,
-		api.RouteHealth:      s.health,
-		api.RoutePeerIndex:   s.peerIndex,
-		api.RoutePeerEvents:  s.peerEvents,
-		api.RoutePeerSum:     s.peerSum,
-		api.RoutePeerStatus:  s.peerStatus,
+		api.RoutePolicy:         s.policy,
+		api.RouteStatements:     s.statements,
+		api.RouteWhoami:         s.read(whoami),
+		api.RouteRoles:          s.read(roles),
+		api.RouteRequests:       s.requests(requests),
+		api.RouteRequest:        s.request,
+		api.RouteGrants:         s.read(grants),
+		api.RouteGrant:          s.grant,
+		api.RouteInbox:          s.requests(inbox),
+		api.RouteReviews:        s.read(reviews),
+		api.RouteEntries:        s.entries,
+		api.RouteBlockedKeys:    s.read(blockedKeys),
+		api.RouteActivity:       s.activity,
+		api.RouteUnready:        s.read(unready),
+		api.RouteRenewals:       s.read(renewals),
+		api.RouteHosts:          s.read(s.hosts),
+		api.RouteHostReports:    s.hostReports,
+		api.RouteAsk:            s.askByCode,
+		api.RouteWatch:          s.watch,
+		api.RouteIdentityUse:    s.identityUse,
+		api.RouteCheckpoint:     s.recordFile,
+		api.RouteTile:           s.recordFile,
+		api.RouteCluster:        s.clusterStatus,
+		api.RouteHealth:         s.health,
+		api.RouteAlerts:         s.alerts,
+		api.RouteEligibility:    s.eligibility,
+		api.RouteEventsOf:       s.eventsOf,
+		api.RouteDeliveries:     s.leadersDeliveries,
+		api.RoutePeerDeliveries: s.peerDeliveries,
+		api.RoutePeerIndex:      s.peerIndex,
+		api.RoutePeerEvents:     s.peerEvents,
+		api.RoutePeerSum:        s.peerSum,
+		api.RoutePeerStatus:     s.peerStatus,
 	}
 }
 
@@ -172,6 +189,9 @@ func (s *Server) view(ctx context.Context, ask func(*fsm.State) error) error {
 // Malformed returns how many bodies and headers held no well-signed statement. They are counted and leave no other
 // trace.
 func (s *Server) Malformed() uint64 { return s.malformed.Load() }
+
+// ConnectedHosts returns how many hosts this broker served during the last three beats.
+func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 * api.BeatEvery)) }
 
 // ServeHTTP refuses paths that are not in their shortest form, and routes all others.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {

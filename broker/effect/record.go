@@ -21,7 +21,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Log is what Record and Alarm need of the cluster: this broker's own committed events, whichever broker leads.
+// Log is what Record needs of the cluster: this broker's own committed events, whichever broker leads.
 type Log interface {
 	// Local calls fn with the state that this broker has applied so far.
 	Local(fn func(*fsm.State)) error

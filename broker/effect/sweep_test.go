@@ -16,6 +16,8 @@ import (
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
+
+	"golang.org/x/crypto/ssh"
 )
 
 // TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
@@ -154,4 +156,42 @@ func enrolment(t *testing.T, d *brokertest.Deployment) statement.Proof {
 		t.Fatal(err)
 	}
 	return proof
+}
+
+// enrol enrols a host and returns its identity key.
+func (g *testLog) enrol(d *brokertest.Deployment, name statement.HostName) ssh.Signer {
+	g.t.Helper()
+	once, identity := brokertest.Key(g.t), brokertest.Key(g.t)
+	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: name,
+		Labels:    map[string]string{"tier": "web"},
+		Addresses: []string{string(name)}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
+	head := d.Head(statement.KindEnrolment, "")
+	head.Host = name
+	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
+		Identity: signtest.Public(identity),
+		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
+	must(g.t, err)
+	g.file(p)
+	return identity
+}
+
+// fileJudged files a statement with the results of the proposer's checks.
+func (g *testLog) fileJudged(p statement.Proof, j broker.ProposerChecks) {
+	g.t.Helper()
+	command, err := fsm.CommandFor(p, brokertest.Now())
+	must(g.t, err)
+	if j.Code != nil {
+		j.Code.Seed = statement.HashOf([]byte("x")) // the only seed there is
+	}
+	command.Checks = j
+	decided, _ := fsm.Decide(g.state, command.WithRulesOf(g.state))
+	if len(decided.Events) == 0 {
+		g.t.Fatal("nothing came of it")
+	}
+	for _, event := range decided.Events {
+		leaf, err := broker.EncodeEvent(event)
+		must(g.t, err)
+		g.leaves = append(g.leaves, leaf)
+		fsm.Evolve(g.state, event)
+	}
 }

@@ -5,13 +5,23 @@ import (
 	"io"
 	"log/slog"
 	"os"
+
+	sdjournal "github.com/coreos/go-systemd/v22/journal"
 )
 
 // alert is pam/agent's LevelAlert: somebody must look at once.
 const alert = slog.LevelError + 4
 
-// New returns a logger that writes to Stderr.
-func New() *slog.Logger { return logTo(Stderr()) }
+// New returns a logger that writes to standard error or, if that is the journal, to journald with fields.
+func New() *slog.Logger { return NewOnHost(func() string { return "" }) }
+
+// NewOnHost is New for the agent, whose lines are all about its own host.
+func NewOnHost(name func() string) *slog.Logger {
+	if is, _ := sdjournal.StderrIsJournalStream(); is {
+		return slog.New(withFields{host: name})
+	}
+	return logTo(Stderr())
+}
 
 // Stderr is standard error for writers of whole lines, such as slog and raft's logger.
 func Stderr() io.Writer {

@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"pim-ssh/broker/notify"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/metrics"
 	"pim-ssh/cmd/settings"
 )
 
@@ -27,6 +29,8 @@ const (
 	caFile       = "ca"
 	logFile      = "log"
 	recordDir    = "record"
+	historyFile  = "history"
+	cursorsFile  = "deliveries.json"
 )
 
 // config is /etc/pim-ssh/broker.yaml; packaging/examples/broker.yaml shows every default. The file is optional, and so
@@ -37,10 +41,14 @@ type config struct {
 	Dir    string               `yaml:"dir"`
 	CA     string               `yaml:"ca"`  // a private key file, or agent:SOCKET#SHA256:…; default: what init made
 	Log    string               `yaml:"log"` // the same, for the key that signs checkpoints of the record
+
+	Notify  []notify.Address `yaml:"notify"`
+	Feed    []notify.Feed    `yaml:"feed"`
+	Metrics metrics.Config   `yaml:"metrics"`
 }
 
 // keys are the names people may write.
-var keys = []string{"name", "listen", "dir", "ca", "log"}
+var keys = []string{"name", "listen", "dir", "ca", "log", "notify", "feed", "metrics"}
 
 // readConfig reads strictly: an unknown or doubled key is an error with file, line and column. Without a path it reads
 // configFile, which need not be there; a file that somebody named must.

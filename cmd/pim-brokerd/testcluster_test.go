@@ -179,6 +179,7 @@ func (r *testCluster) start(name statement.BrokerName) {
 	defer b.mu.Unlock()
 	b.cmd = r.program(name, "run", "--config", b.config)
 	b.cmd.Stderr = b.output
+	b.cmd.Env = append(b.cmd.Env, "CREDENTIALS_DIRECTORY="+filepath.Dir(b.config))
 	r.must(b.cmd.Start())
 }
 

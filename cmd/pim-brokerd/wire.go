@@ -96,7 +96,7 @@ func readSecrets(c config) (secrets, error) {
 // member is one running broker.
 type member struct {
 	name    statement.BrokerName
-	record  string // directory
+	config  config
 	secrets secrets
 	front   *edge.Listener
 	calls   *api.Peers
@@ -111,7 +111,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	if err != nil {
 		return err
 	}
-	m := &member{name: c.Name, record: filepath.Join(c.Dir, recordDir), secrets: held,
+	m := &member{name: c.Name, config: c, secrets: held,
 		calls: api.NewPeers(&held.certificate), log: journal.New()}
 	defer m.calls.Close()
 	if err := preflight(ctx, c.Dir); err != nil {
@@ -138,17 +138,21 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 func (m *member) run(told context.Context, node *cluster.Node, ready func() error) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(told))
 	defer cancel()
-	record := &effect.Record{Dir: m.record, Key: m.secrets.log, Events: node, Log: m.log}
-	server := edge.New(edge.Config{Cluster: node, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
-		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log})
+	record := &effect.Record{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
+	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
+	server := edge.New(edge.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
+		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log,
+		History: oversight.history.History, Deliveries: oversight.notifier.Deliveries})
 	sweep := &effect.Sweep{Cluster: leading{node}, Now: clock, Every: sweepEvery, Hours: judge.Hours, Log: m.log}
-	alarm := &effect.Alarm{Events: node, Now: clock, Log: m.log}
 	parts := []func() error{
 		func() error { return m.front.Run(ctx) },
 		func() error { return server.Serve(ctx, m.front.HTTP()) },
 		func() error { sweep.Run(ctx); return nil },
 		func() error { record.Run(ctx); return nil },
-		func() error { alarm.Run(ctx); return nil },
+		func() error { oversight.history.Run(ctx); return nil },
+		func() error { oversight.writeJournal(ctx); return nil },
+		func() error { oversight.notifier.Run(ctx); return nil },
+		func() error { oversight.metrics(m.config.Metrics, server, decisions).Run(ctx); return nil },
 		func() error { return m.announce(ctx, node, ready) },
 		func() error { m.reportStatus(ctx, node); return nil },
 		func() error { return waitForFailure(ctx, node) },

@@ -9,15 +9,17 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/metrics"
 	"pim-ssh/cmd/settings"
 	"pim-ssh/pam/enforce"
 )
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
 type config struct {
-	Exempt []enforce.Exempt
-	Accept []string // accepted findings of doctor, as "ID WHERE"
-	Broker string   // host:port to dial instead of the policy's addresses; the broker's key must still match
+	Exempt  []enforce.Exempt
+	Accept  []string // accepted findings of doctor, as "ID WHERE"
+	Broker  string   // host:port to dial instead of the policy's addresses; the broker's key must still match
+	Metrics metrics.Config
 }
 
 // configYAML has the keys of the file.
@@ -27,12 +29,13 @@ type configYAML struct {
 		As       string   `yaml:"as"` // default: root
 		Commands []string `yaml:"commands"`
 	} `yaml:"exempt"`
-	Accept []string `yaml:"accept"`
-	Broker string   `yaml:"broker"`
+	Accept  []string       `yaml:"accept"`
+	Broker  string         `yaml:"broker"`
+	Metrics metrics.Config `yaml:"metrics"`
 }
 
 // configKeys are the valid keys.
-var configKeys = []string{"exempt", "account", "as", "commands", "accept", "broker"}
+var configKeys = []string{"exempt", "account", "as", "commands", "accept", "broker", "metrics"}
 
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
@@ -52,7 +55,7 @@ func parseConfig(path string, data []byte) (config, error) {
 	if err := settings.Parse(path, data, configKeys, &w); err != nil {
 		return config{}, err
 	}
-	c := config{Broker: w.Broker}
+	c := config{Broker: w.Broker, Metrics: w.Metrics}
 	for _, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
 			return config{}, fmt.Errorf("%s: accept %q: want \"ID WHERE\", as pim-hostd doctor says it", path, name)

@@ -12,6 +12,7 @@ import (
 	"os/user"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -75,7 +76,9 @@ func clockOf(id int32) func() time.Duration {
 func run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	log := journal.New()
+	var name atomic.Value
+	name.Store("")
+	log := journal.NewOnHost(func() string { return name.Load().(string) })
 	c, err := wire(log)
 	if err != nil {
 		return err
@@ -85,6 +88,9 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer a.Close()
+	name.Store(string(a.Host().Name))
+	config, _ := currentConfig(configFile, lastConfig) // doctor names a mistake
+	go agentMetrics(a, config.Metrics).Run(ctx)
 	sockets, err := listen(log)
 	if err != nil {
 		return err

@@ -9,3 +9,6 @@ accept: []          # other ways to privilege that are meant, as pim-hostd docto
 #  - "sshd_not_included /etc/ssh/sshd_backup"
 
 broker: ""          # host:port to dial in place of the addresses in the policy, a forwarder for example; the keys stay pinned
+
+# Prometheus metrics, /healthz and /readyz: see pim-ssh-alerts(7).
+# metrics: {listen: "127.0.0.1:9444"}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -74,7 +75,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, finding("clock_skew", "clock",
-			fmt.Sprintf("this clock is %+d s from the clock of the last broker that answered", status.Skew),
+			fmt.Sprintf(broker.SkewText, status.Skew),
 			"set the clock that is wrong: timedatectl, on both"))
 	}
 	if now.Sub(status.Heard) > maxSilence {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -40,6 +41,8 @@ type Host interface {
 type Reporter struct {
 	MaxWaiting int // how many reports may wait for a broker
 	MaxRefused int // how many reports that brokers refused are kept
+
+	Sessions, Refusals atomic.Uint64 // since the agent started
 
 	host    Host
 	files   *spool.Spool
@@ -100,6 +103,7 @@ func New(host Host, identity ed25519.PrivateKey, files *spool.Spool, now clock.C
 
 // SessionOpened reports that a session has started.
 func (r *Reporter) SessionOpened(s sessions.Session) {
+	r.Sessions.Add(1)
 	r.putSession(statement.SessionOpened, s, s.Opened)
 }
 
@@ -115,6 +119,7 @@ func (r *Reporter) putSession(what statement.ReportWhat, s sessions.Session, at 
 
 // Refused reports that somebody was refused; grant may be empty.
 func (r *Reporter) Refused(service string, account statement.Account, grant broker.Stem, why string) {
+	r.Refusals.Add(1)
 	if r.RefusedRecently(account, service+"\x00"+why) {
 		return
 	}

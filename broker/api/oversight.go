@@ -1,0 +1,100 @@
+package api
+
+import (
+	"context"
+	"fmt"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Alerts is one page of alerts, the oldest first.
+type Alerts struct {
+	Alerts []alert.Alert `json:"alerts"`
+	More   bool          `json:"more"`
+}
+
+// Alerts returns the alerts that nobody has acknowledged, or all.
+func (c *Client) Alerts(ctx context.Context, all bool) ([]alert.Alert, error) {
+	var found []alert.Alert
+	for after := ""; len(found) <= alert.MaxAlerts; {
+		var page Alerts
+		if err := c.get(ctx, fmt.Sprintf("/v1/alerts?all=%t%s", all, after), &page); err != nil {
+			return nil, err
+		}
+		if found = append(found, page.Alerts...); !page.More || len(page.Alerts) == 0 {
+			break
+		}
+		after = "&after=" + found[len(found)-1].ID.String()
+	}
+	return found, nil
+}
+
+// Eligibilities is who is eligible for one role.
+type Eligibilities struct {
+	People  []alert.Eligibility        `json:"people"`
+	Answers map[uint64]statement.Proof `json:"answers"` // the reviewers' statements, by the index of their events
+}
+
+// Eligibilities returns who is eligible for a role, with use and review.
+func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (Eligibilities, error) {
+	var answer Eligibilities
+	err := c.get(ctx, "/v1/eligibility/"+string(role), &answer)
+	return answer, err
+}
+
+// Indexes names events of the record.
+type Indexes struct {
+	Indexes []uint64 `json:"indexes"` // rising
+}
+
+// EventsOf returns the indexes of some events by or about a person, from an index on; none at the end.
+func (c *Client) EventsOf(ctx context.Context, person statement.Person, from uint64) ([]uint64, error) {
+	var answer Indexes
+	err := c.get(ctx, fmt.Sprintf("/v1/events-of/%s?from=%d", person, from), &answer)
+	return answer.Indexes, err
+}
+
+// Deliveries says how far each address of broker.yaml is served, by its name.
+type Deliveries map[string]Delivery
+
+// Delivery is the cursor of one address. The leader moves it, and the other brokers copy it.
+type Delivery struct {
+	Since   statement.Time `json:"since"`  // when the address was added: nothing older is sent
+	Epoch   uint64         `json:"epoch"`  // to which the cursor belongs
+	Events  uint64         `json:"events"` // that are dealt with
+	Alerts  int            `json:"alerts"` // after the last of these
+	Changes uint64         `json:"changes"`
+
+	Sent     uint64         `json:"sent"`
+	Waiting  statement.Time `json:"waiting,omitzero"` // the time of the oldest message that waits
+	Error    string         `json:"error,omitzero"`   // of the last attempt
+	Failures uint64         `json:"failures"`
+	Invalid  bool           `json:"invalid,omitzero"`   // broker.yaml has a mistake
+	Lost     uint64         `json:"lost"`               // how many messages were given up
+	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the last of them
+}
+
+// GivenUp is a message that was never delivered.
+type GivenUp struct {
+	ID    string           `json:"id"`
+	Index uint64           `json:"index"`
+	At    statement.Time   `json:"at"`
+	To    statement.Person `json:"to,omitzero"`
+	Error string           `json:"error"`
+}
+
+// Deliveries returns the leader's cursors.
+func (c *Client) Deliveries(ctx context.Context) (Deliveries, error) {
+	var answer Deliveries
+	err := c.get(ctx, "/v1/deliveries", &answer)
+	return answer, err
+}
+
+// Deliveries asks another broker for its own cursors.
+func (p *Peers) Deliveries(ctx context.Context, from policy.Broker) (Deliveries, error) {
+	var answer Deliveries
+	err := p.get(ctx, from, "/v1/peer/deliveries", &answer)
+	return answer, err
+}

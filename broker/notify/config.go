@@ -1,0 +1,171 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/summary"
+)
+
+// Endpoint is where messages go.
+type Endpoint struct {
+	Name          string `yaml:"name"`
+	URL           string `yaml:"url"`
+	URLCredential string `yaml:"url_credential"` // a systemd credential with the URL, for one with a secret in it
+	SigningKey    string `yaml:"signing_key"`    // a systemd credential
+	Authorization string `yaml:"authorization"`  // a systemd credential with the value of that header
+	ClientCert    string `yaml:"client_cert"`    // a systemd credential with a certificate and its key
+	CA            string `yaml:"ca"`             // a file, in place of the system's certificates
+}
+
+// Address is one entry of notify in broker.yaml.
+type Address struct {
+	Endpoint `yaml:",inline"`
+	Events   []string `yaml:"events"`
+	Severity string   `yaml:"severity"` // the least of alerts
+	Roles    []string `yaml:"roles"`
+	Digest   string   `yaml:"digest"`
+	Quiet    string   `yaml:"quiet"`
+	GiveUp   string   `yaml:"give_up"`
+}
+
+// Feed is one entry of feed in broker.yaml. It gets every event and alert, and gives nothing up.
+type Feed struct {
+	Endpoint `yaml:",inline"`
+	Format   string `yaml:"format"`
+}
+
+// sender delivers messages for one recipient, or fails. It may return errRejected.
+type sender interface {
+	send(ctx context.Context, batch []message) error
+}
+
+// errRejected says that the receiver works, and will never take this message.
+var errRejected = errors.New("rejected")
+
+// route is an Address or a Feed, ready for use.
+type route struct {
+	filter
+	schedule
+	sender sender
+	batch  int           // messages that one send takes
+	giveUp time.Duration // 0: never
+}
+
+// credentials is the directory of the service's systemd credentials.
+type credentials string
+
+// read returns a credential, or "" for no name.
+func (dir credentials) read(key, name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	data, err := os.ReadFile(filepath.Join(string(dir), filepath.Base(name)))
+	if text := strings.TrimSpace(string(data)); err == nil && dir != "" && text != "" {
+		return text, nil
+	}
+	// The name is not quoted: somebody may have written the secret itself there.
+	return "", fmt.Errorf("%s names no systemd credential: add LoadCredential=NAME:FILE by systemctl edit pim-brokerd",
+		key)
+}
+
+func (e Endpoint) url(dir credentials) (string, error) {
+	if (e.URL == "") == (e.URLCredential == "") {
+		return "", errors.New("want either url or url_credential")
+	}
+	secret, err := dir.read("url_credential", e.URLCredential)
+	return cmp.Or(e.URL, secret), err
+}
+
+func isHTTP(address string) bool {
+	return strings.HasPrefix(address, "https://") || strings.HasPrefix(address, "http://")
+}
+
+func (a Address) route(dir credentials) (r route, err error) {
+	address, err := a.url(dir)
+	if err != nil {
+		return r, err
+	}
+	if r.filter, err = newFilter(a); err != nil {
+		return r, err
+	}
+	if r.schedule, err = newSchedule(a.Digest, a.Quiet); err != nil {
+		return r, err
+	}
+	if r.giveUp, err = time.ParseDuration(cmp.Or(a.GiveUp, "24h")); err != nil || r.giveUp < time.Second {
+		return r, fmt.Errorf("give_up %q: want a duration such as 24h", a.GiveUp)
+	}
+	r.giveUp += r.longestHold()
+	r.batch = 1
+	switch {
+	case isHTTP(address) && a.SigningKey == "":
+		return r, errors.New("a webhook needs signing_key; for Slack, Teams and others see pim-ssh-alerts(7)")
+	case isHTTP(address):
+		r.sender, err = newWebhook(a.Endpoint, address, dir, "application/json", rowJSON)
+		return r, err
+	case a.Endpoint != Endpoint{Name: a.Name, URL: a.URL, URLCredential: a.URLCredential}:
+		return r, errors.New("signing_key, authorization, client_cert and ca are for https addresses: remove them")
+	case r.longestHold() > 0:
+		r.batch = digestLines
+	}
+	r.perPerson = strings.Contains(address, personMark)
+	r.sender, err = newService(address)
+	return r, err
+}
+
+const feedBatch = 500
+
+func (f Feed) route(dir credentials) (route, error) {
+	address, err := f.url(dir)
+	if err != nil {
+		return route{}, err
+	}
+	format, known := map[string]format{"jsonl": rowJSON, "ocsf": ocsfJSON}[cmp.Or(f.Format, "jsonl")]
+	r := route{filter: filter{topics: []string{everything}, severity: policy.Info}, batch: feedBatch}
+	switch {
+	case !known:
+		err = fmt.Errorf("format %q: want jsonl or ocsf", f.Format)
+	case isHTTP(address):
+		r.sender, err = newWebhook(f.Endpoint, address, dir, "application/x-ndjson", format)
+	case strings.HasPrefix(address, syslogScheme):
+		r.sender, err = newSyslog(f.Endpoint, address, dir, format)
+	default:
+		err = errors.New("want a URL that begins with https:// or " + syslogScheme)
+	}
+	return r, err
+}
+
+// format returns what is written as one line of JSON.
+type format func(summary.Event) any
+
+func rowJSON(row summary.Event) any  { return row }
+func ocsfJSON(row summary.Event) any { return row.OCSF() }
+
+func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12}
+	if e.CA != "" {
+		pem, err := os.ReadFile(e.CA)
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("ca: %w", cmp.Or(err, fmt.Errorf("%s has no certificate in PEM", e.CA)))
+		}
+	}
+	pem, err := dir.read("client_cert", e.ClientCert)
+	if pem == "" {
+		return config, err
+	}
+	own, err := tls.X509KeyPair([]byte(pem), []byte(pem))
+	if err != nil {
+		return nil, fmt.Errorf("client_cert: %w", err)
+	}
+	config.Certificates = []tls.Certificate{own}
+	return config, nil
+}

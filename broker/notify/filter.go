@@ -1,0 +1,130 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/history"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// The words of an address's events.
+const (
+	requests   = "requests"
+	outcomes   = "outcomes"
+	ends       = "ends"
+	alerts     = "alerts"
+	everything = "all"
+)
+
+const kindTest broker.EventKind = "NotifyTested"
+
+var topics = map[broker.EventKind]string{
+	"RequestFiled": requests,
+	"GrantOpened":  outcomes, "RequestDenied": outcomes, "RequestWithdrawn": outcomes, "RequestExpired": outcomes,
+	"GrantRevoked": ends, "GrantReturned": ends, "GrantLapsed": ends,
+	summary.KindAlert: alerts,
+}
+
+// filter says which rows an address gets, and for whom.
+type filter struct {
+	topics    []string
+	severity  policy.Severity
+	roles     []string // none: no row is left out for its role
+	perPerson bool
+}
+
+func newFilter(a Address) (f filter, err error) {
+	f = filter{topics: a.Events, roles: a.Roles}
+	if a.Events == nil {
+		f.topics = []string{requests, outcomes, alerts}
+	}
+	for _, word := range f.topics {
+		if !slices.Contains([]string{requests, outcomes, ends, alerts, everything}, word) {
+			return f, fmt.Errorf("events %q: want requests, outcomes, ends, alerts or all", word)
+		}
+	}
+	if f.severity, err = policy.ParseSeverity(cmp.Or(a.Severity, "warning")); err != nil || f.severity == policy.Off {
+		return f, fmt.Errorf("severity %q: want info, warning or critical", a.Severity)
+	}
+	return f, nil
+}
+
+// message is a row on its way to one recipient.
+type message struct {
+	summary.Event
+	to     statement.Person // "": the address is shared
+	before history.Position
+}
+
+// messages returns what an address gets of a row.
+func (f filter) messages(doc *policy.Document, row summary.Event, before history.Position) []message {
+	approvers := approversOf(doc, row)
+	if !f.wants(row, len(approvers) > 0) {
+		return nil
+	}
+	if topics[row.Kind] == requests && len(approvers) > 0 {
+		row.Next = "pim-ssh approve " + string(row.Request)
+	} else if topics[row.Kind] == outcomes {
+		row.Next = "pim-ssh show " + string(row.Request)
+	}
+	if !f.perPerson {
+		return []message{{row, "", before}}
+	}
+	var all []message
+	for _, person := range slices.Compact(slices.Sorted(slices.Values(concerned(doc, row, approvers)))) {
+		if _, known := doc.People[person]; known {
+			all = append(all, message{row, person, before})
+		}
+	}
+	return all
+}
+
+func (f filter) wants(row summary.Event, needsApproval bool) bool {
+	switch topic := topics[row.Kind]; {
+	case row.Kind == kindTest:
+		return true
+	case len(f.roles) > 0 && !slices.Contains(f.roles, string(row.Role)),
+		topic == alerts && !row.Severity.AtLeast(f.severity):
+		return false
+	case slices.Contains(f.topics, everything):
+		return true
+	case (topic == requests || topic == outcomes) && !needsApproval:
+		return false // nobody waits
+	default:
+		return slices.Contains(f.topics, topic)
+	}
+}
+
+// approversOf returns who decides the request of a row; nobody if it opens by itself.
+func approversOf(doc *policy.Document, row summary.Event) []statement.Person {
+	if row.Role == "" || doc.Roles[row.Role].NeedsNoApproval() ||
+		doc.ActiveFor(row.Person, row.Role, row.Hosts, row.At) {
+		return nil
+	}
+	return slices.DeleteFunc(doc.Approvers(row.Role), func(p statement.Person) bool { return p == row.Person })
+}
+
+func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {
+	role, rule := doc.Roles[row.Role], policy.AlertRule(row.Detail)
+	switch topic := topics[row.Kind]; {
+	case topic == requests:
+		return approvers
+	case topic == outcomes:
+		return append(approvers, row.Person)
+	case topic != alerts:
+		return row.People()
+	case rule == policy.EligibilityDue && role.Review != nil:
+		return slices.Concat(doc.Members(role.Review.By), doc.Stewards.People)
+	case rule == policy.PolicyChange || rule == policy.PolicyContested || rule == policy.UnusedRole:
+		return slices.Concat(doc.Operators, doc.Auditors, doc.Stewards.People)
+	case rule == policy.EmergencyGrant || rule == policy.ReviewOverdue:
+		return slices.Concat(doc.Operators, doc.Auditors, row.People(), doc.Approvers(row.Role))
+	default:
+		return slices.Concat(doc.Operators, doc.Auditors, row.People())
+	}
+}

@@ -1,0 +1,161 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/history"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/summary"
+	"pim-ssh/pam/display"
+)
+
+const (
+	readEvery   = 200 * time.Millisecond
+	firstRetry  = time.Second
+	lastRetry   = 5 * time.Minute
+	sendTimeout = 30 * time.Second
+	maxWaiting  = 10_000 // messages of one address in memory; the rest waits in the log
+	maxGivenUp  = 200    // that are listed; the journal has all
+)
+
+// queue serves one address for one term as leader.
+type queue struct {
+	*Notifier
+	route
+	name  string
+	epoch fsm.Epoch
+
+	read     history.Position
+	waiting  []message
+	released int // so many of the first waiting messages are past digest and quiet hours
+	pause    time.Duration
+	retryAt  time.Time
+}
+
+func (q *queue) run(ctx context.Context) {
+	q.read = q.start()
+	for ctx.Err() == nil {
+		if q.released == 0 || q.pause > 0 {
+			sleep(ctx, readEvery)
+			q.fill()
+		}
+		q.sendIfDue(ctx)
+	}
+}
+
+func (q *queue) sendIfDue(ctx context.Context) {
+	if q.released == 0 && q.releases(q.waiting, q.Now()) {
+		q.released = len(q.waiting)
+	}
+	if q.released > 0 && !time.Now().Before(q.retryAt) {
+		q.attempt(ctx)
+	}
+}
+
+func (q *queue) start() history.Position {
+	switch d := q.cursors.copy()[q.name]; {
+	case d.Events == 0:
+		return history.Position{Events: q.History.FirstAt(d.Since)}
+	case d.Epoch != q.epoch.Number && d.Events > q.epoch.Index: // a restore dropped events that were sent
+		return history.Position{Events: q.epoch.Index}
+	default:
+		return positionOf(d)
+	}
+}
+
+// fill turns new rows into messages.
+func (q *queue) fill() {
+	since := q.cursors.copy()[q.name].Since
+	for len(q.waiting) < maxWaiting {
+		rows, _ := q.History.Rows(q.read) // a log that cannot be read stops the broker
+		if len(rows) == 0 {
+			return
+		}
+		var doc *policy.Document
+		q.History.View(func(d *alert.Detector) { doc = d.Document() })
+		for _, row := range rows {
+			if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
+				row.ID += fmt.Sprintf("@%d", q.epoch.Number)
+			}
+			if row.Kind == kindTest {
+				q.retryAt = time.Time{}
+			}
+			if row.At >= since || row.Kind != summary.KindAlert {
+				q.waiting = append(q.waiting, q.messages(doc, row.Event, q.read)...)
+			}
+			q.read = row.End
+		}
+		q.cursors.update(q.name, q.moveCursor)
+	}
+}
+
+// moveCursor sets a cursor before the first message that waits.
+func (q *queue) moveCursor(d *api.Delivery) {
+	at := q.read
+	if d.Waiting = 0; len(q.waiting) > 0 {
+		at, d.Waiting = q.waiting[0].before, q.waiting[0].At
+	}
+	d.Epoch, d.Events, d.Alerts = q.epoch.Number, at.Events, at.Alerts
+}
+
+// attempt sends the first released messages of one recipient.
+func (q *queue) attempt(ctx context.Context) {
+	var batch, others []message
+	for _, m := range q.waiting[:q.released] {
+		if len(batch) == q.batch {
+			break
+		} else if m.to == q.waiting[0].to {
+			batch = append(batch, m)
+		} else {
+			others = append(others, m)
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	err := q.sender.send(limited, batch)
+	if err != nil && ctx.Err() != nil {
+		return
+	}
+	age := q.Now().Sub(batch[len(batch)-1].At).Std()
+	if err != nil && (q.giveUp == 0 || age < q.giveUp && !errors.Is(err, errRejected)) {
+		q.retryLater(err)
+		return
+	}
+	q.waiting, q.released, q.pause = q.waiting[len(batch):], q.released-len(batch), 0
+	copy(q.waiting, others)
+	q.finish(batch, err)
+}
+
+func errorText(err error) string { return display.Shorten(display.Printable(err.Error()), 300) }
+
+func (q *queue) retryLater(err error) {
+	q.pause = min(max(2*q.pause, firstRetry), lastRetry)
+	q.retryAt = time.Now().Add(q.pause)
+	q.Log.Warn("NOTIFY: not delivered yet", "address", q.name, "error", errorText(err), "again_in", q.pause)
+	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
+}
+
+// finish counts messages as sent, or with an error as given up.
+func (q *queue) finish(batch []message, err error) {
+	var lost []api.GivenUp
+	for _, m := range batch {
+		if err != nil {
+			q.Log.Error("NOTIFY: given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
+			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
+		}
+	}
+	q.cursors.update(q.name, func(d *api.Delivery) {
+		q.moveCursor(d)
+		d.Error = ""
+		d.Sent, d.Lost = d.Sent+uint64(len(batch)-len(lost)), d.Lost+uint64(len(lost))
+		d.GivenUp = append(slices.Clip(d.GivenUp), lost...)
+		d.GivenUp = d.GivenUp[max(0, len(d.GivenUp)-maxGivenUp):]
+	})
+}

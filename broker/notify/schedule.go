@@ -1,0 +1,60 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// schedule says when an address takes messages. The zero value takes them at once.
+type schedule struct {
+	digest      time.Duration
+	zone        *time.Location // nil: no quiet hours
+	from, until time.Duration  // since midnight
+}
+
+const day = 24 * time.Hour
+
+func newSchedule(digest, quiet string) (s schedule, err error) {
+	if s.digest, err = time.ParseDuration(cmp.Or(digest, "0")); err != nil || s.digest < 0 || s.digest > day {
+		return s, fmt.Errorf("digest %q: want a duration such as 15m, at most 24h", digest)
+	}
+	if quiet == "" {
+		return s, nil
+	}
+	span, zone, _ := strings.Cut(quiet, " ")
+	first, last, _ := strings.Cut(span, "-")
+	from, errFrom := time.Parse("15:04", first)
+	until, errUntil := time.Parse("15:04", last)
+	s.zone, err = time.LoadLocation(zone)
+	if cmp.Or(errFrom, errUntil, err) != nil || zone == "" || from.Equal(until) {
+		return s, fmt.Errorf("quiet %q: want hours and a zone such as 22:00-07:00 Europe/Berlin", quiet)
+	}
+	s.from, s.until = sinceMidnight(from), sinceMidnight(until)
+	return s, nil
+}
+
+func sinceMidnight(t time.Time) time.Duration {
+	return time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute
+}
+
+func (s schedule) quietLength() time.Duration { return (s.until - s.from + day) % day }
+
+func (s schedule) longestHold() time.Duration { return s.digest + s.quietLength() }
+
+// releases reports whether waiting messages go now. A critical one takes all before it along, to keep the order.
+func (s schedule) releases(waiting []message, now statement.Time) bool {
+	if len(waiting) == 0 {
+		return false
+	}
+	quiet := s.zone != nil && (sinceMidnight(now.Std().In(s.zone))-s.from+day)%day < s.quietLength()
+	return !quiet && max(0, now.Sub(waiting[0].At)).Std() >= s.digest || len(waiting) >= maxWaiting ||
+		slices.ContainsFunc(waiting, func(m message) bool {
+			return m.Severity == policy.Critical || m.Kind == kindTest
+		})
+}

@@ -1,0 +1,102 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/textproto"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nicholas-fedor/shoutrrr/pkg/router"
+	"github.com/nicholas-fedor/shoutrrr/pkg/types"
+)
+
+// personMark in a URL makes it an address for each person.
+const personMark = "{person}"
+
+// service sends text to mail, chat or a pager, by a URL of shoutrrr.
+type service struct {
+	url, scheme string
+	secrets     *strings.Replacer
+	shared      atomic.Pointer[types.Service] // kept, because Matrix logs in each time that one is made
+}
+
+var urlWord = regexp.MustCompile(`[^/:@?&=,]{6,}`)
+
+func newService(address string) (*service, error) {
+	parsed, err := url.Parse(strings.ReplaceAll(address, personMark, "x"))
+	if err != nil {
+		return nil, errors.New("the URL is malformed: write special characters of a password as %XX")
+	}
+	scheme, _, _ := strings.Cut(parsed.Scheme, "+")
+	if known := new(router.ServiceRouter).ListServices(); !slices.Contains(known, scheme) {
+		slices.Sort(known)
+		return nil, fmt.Errorf("want a URL of https, %s", strings.Join(known, ", "))
+	}
+	if query := strings.ToLower(parsed.RawQuery); strings.Contains(query, "usehtml") ||
+		strings.Contains(query, "parsemode") {
+		return nil, errors.New("usehtml and parsemode would turn people's text into markup: remove them")
+	}
+	decoded, _ := url.PathUnescape(address)
+	password, _ := parsed.User.Password()
+	var hidden []string
+	for _, word := range append([]string{password}, urlWord.FindAllString(address+"/"+decoded, -1)...) {
+		if word != "" && (word != parsed.Hostname() || !strings.Contains(word, ".")) {
+			hidden = append(hidden, word, "***")
+		}
+	}
+	return &service{url: address, scheme: scheme, secrets: strings.NewReplacer(hidden...)}, nil
+}
+
+// quotedURL matches the URLs in errors. A service makes them of the secrets, in forms that the address does not have.
+var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
+
+func (s *service) send(ctx context.Context, batch []message) error {
+	done := make(chan error, 1)
+	go func() { done <- s.call(batch) }() // shoutrrr takes no context; this ends with its connection
+	select {
+	case <-ctx.Done():
+		return fmt.Errorf("no answer within %v", sendTimeout)
+	case err := <-done:
+		if err == nil {
+			return nil
+		}
+		text := s.secrets.Replace(quotedURL.ReplaceAllString(err.Error(), "URL"))
+		if reply := (*textproto.Error)(nil); errors.As(err, &reply) && reply.Code >= 550 && reply.Code <= 553 {
+			return fmt.Errorf("%w: %s", errRejected, text)
+		}
+		return errors.New(text)
+	}
+}
+
+func (s *service) call(batch []message) (err error) {
+	defer func() { // a fault in the library must not stop the broker
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%s: %v", s.scheme, cause)
+		}
+	}()
+	to := s.shared.Swap(nil)
+	if to == nil {
+		made, err := new(router.ServiceRouter).Locate(strings.ReplaceAll(s.url, personMark, string(batch[0].to)))
+		if err != nil {
+			return fmt.Errorf("check the URL against shoutrrr's manual: %w", err)
+		}
+		to = &made
+	}
+	title, body := compose(batch, quoteFor(s.scheme))
+	params := types.Params{}
+	switch s.scheme {
+	case "smtp":
+		params.SetTitle(title)
+	case "pagerduty":
+		params["severity"], params["dedup_key"] = string(batch[len(batch)-1].Severity), "pim-ssh-"+batch[0].ID
+	}
+	if err = (*to).Send(title+"\n"+body, &params); err == nil && batch[0].to == "" {
+		s.shared.Store(to)
+	}
+	return err
+}

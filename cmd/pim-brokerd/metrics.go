@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/edge"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/metrics"
+)
+
+// eventMetrics counts events and alerts. Every broker counts all, so queries take the max of the brokers.
+type eventMetrics struct {
+	events, alerts *prometheus.CounterVec
+}
+
+func newEventMetrics() eventMetrics {
+	e := eventMetrics{
+		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_events_total",
+			Help: "Events since this broker started."}, []string{"kind"}),
+		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
+			Help: "Alerts since this broker started."}, []string{"rule"}),
+	}
+	for _, kind := range broker.EventKinds() { // a series that begins at 1 has no increase
+		e.events.WithLabelValues(string(kind))
+	}
+	for _, rule := range policy.AlertRules() {
+		e.alerts.WithLabelValues(string(rule))
+	}
+	return e
+}
+
+func (e eventMetrics) count(row summary.Event) {
+	if row.Kind == summary.KindAlert {
+		e.alerts.WithLabelValues(row.Detail).Inc()
+	} else {
+		e.events.WithLabelValues(string(row.Kind)).Inc()
+	}
+}
+
+// timedCluster measures how long decisions take.
+type timedCluster struct {
+	edge.Cluster
+	seconds prometheus.Histogram
+}
+
+func newTimedCluster(c edge.Cluster) timedCluster {
+	return timedCluster{c, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pim_broker_decision_seconds",
+		Help:    "Time from a verified statement to its committed answer, on the leader.",
+		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})}
+}
+
+// Propose times one decision.
+func (c timedCluster) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
+	defer prometheus.NewTimer(c.seconds).ObserveDuration()
+	return c.Cluster.Propose(ctx, command)
+}
+
+func (o *oversight) metrics(config metrics.Config, server *edge.Server, decisions timedCluster) metrics.Server {
+	node := o.node.Load()
+	scrape := func(s metrics.Scrape) {
+		s.Add("pim_broker_build_info", "The version.", 1, "version", version)
+		s.Flag("pim_broker_leader", "This broker leads.", o.Leads())
+		s.Flag("pim_broker_disk_low", "The disk is almost full.", node.Low())
+		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(server.ConnectedHosts()))
+		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(server.Malformed()))
+		_ = node.Local(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
+		o.scrapeAlerts(s)
+	}
+	return metrics.Server{Config: config, Log: o.log,
+		Collectors: []prometheus.Collector{metrics.Func(scrape), o.counts.events, o.counts.alerts, decisions.seconds},
+		Ready:      func(ctx context.Context) error { return node.View(ctx, func(*fsm.State) {}) }}
+}
+
+func scrapeState(s metrics.Scrape, state *fsm.State) {
+	if state.Index() == 0 {
+		return
+	}
+	var pending, active, oldest, enforcing, findings float64
+	now, hosts := clock(), state.Hosts()
+	for _, r := range state.Requests() {
+		if r.StateAt(now) == broker.StatePending {
+			pending, oldest = pending+1, max(oldest, float64(now-r.FiledAt))
+		} else if r.Grant != nil && r.Grant.Phase(now) == broker.PhaseActive {
+			active++
+		}
+	}
+	for _, h := range hosts {
+		if h.Readiness != nil && h.Readiness.Mode == statement.Enforcing {
+			enforcing, findings = enforcing+1, findings+float64(min(h.Readiness.Items, 1))
+		}
+	}
+	s.Add("pim_broker_record_events", "Events in the record.", float64(state.Index()))
+	s.Add("pim_broker_policy_expiry_timestamp_seconds", "When the policy expires.",
+		float64(state.Chain().Current().Expires))
+	s.Add("pim_broker_requests_pending", "Requests that wait for approval.", pending)
+	s.Add("pim_broker_oldest_request_seconds", "How long the oldest of them has waited.", oldest)
+	s.Add("pim_broker_grants_active", "Open windows.", active)
+	s.Add("pim_broker_reviews_open", "Grants and entries that wait for a review.",
+		float64(len(state.Reviews())+len(state.Entries())))
+	s.Add("pim_broker_hosts_enrolled", "Hosts of the deployment.", float64(len(hosts)))
+	s.Add("pim_broker_hosts_enforcing", "Hosts that enforce, by their last report.", enforcing)
+	s.Add("pim_broker_hosts_with_findings", "Enforcing hosts with findings.", findings)
+}
+
+func (o *oversight) scrapeAlerts(s metrics.Scrape) {
+	open := map[policy.Severity]float64{policy.Info: 0, policy.Warning: 0, policy.Critical: 0}
+	o.history.View(func(d *alert.Detector) {
+		for _, a := range d.Alerts {
+			if a.AcknowledgedBy == "" {
+				open[a.Severity]++
+			}
+		}
+	})
+	for severity, n := range open {
+		s.Add("pim_broker_alerts_open", "Alerts that nobody has acknowledged.", n, "severity", string(severity))
+	}
+	for name, d := range o.notifier.Deliveries() {
+		s.Add("pim_broker_notify_sent_total", "Messages delivered.", float64(d.Sent), "address", name)
+		s.Add("pim_broker_notify_given_up_total", "Messages never delivered.", float64(d.Lost), "address", name)
+		s.Flag("pim_broker_notify_failing", "The last attempt failed.", d.Error != "", "address", name)
+	}
+}

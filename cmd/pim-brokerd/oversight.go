@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/history"
+	"pim-ssh/broker/notify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/pam/display"
+)
+
+// oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.
+type oversight struct {
+	*member
+	started  statement.Time
+	counts   eventMetrics
+	lines    chan summary.Event // for the journal, which may hang
+	dropped  atomic.Uint64
+	history  history.Runner
+	notifier *notify.Notifier
+}
+
+func newOversight(m *member, credentials string) *oversight {
+	node := m.node.Load()
+	o := &oversight{member: m, started: clock(), counts: newEventMetrics(), lines: make(chan summary.Event, 8192)}
+	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
+		Cluster: node, Now: clock, Log: m.log}
+	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.log.Warn("the history is made anew from the events", "error", err)
+	}
+	o.notifier = notify.New(notify.Config{Addresses: m.config.Notify, Feeds: m.config.Feed, Credentials: credentials,
+		File: filepath.Join(m.config.Dir, cursorsFile), History: o.history.History, Cluster: m, Now: clock, Log: m.log})
+	return o
+}
+
+// loggedFor is how old an event may be at the start to be logged. Older ones come when the history is made anew.
+const loggedFor statement.Seconds = 3600
+
+// tell counts an event or alert, and queues it for the journal. Reports that belong to no grant are left out: ten
+// thousand hosts send them daily.
+func (o *oversight) tell(row summary.Event) {
+	if row.At >= o.started {
+		o.counts.count(row)
+	}
+	if row.At < o.started.Add(-loggedFor) || row.Kind == "HostReported" && row.Request == "" {
+		return
+	}
+	select {
+	case o.lines <- row:
+	default:
+		o.dropped.Add(1)
+	}
+}
+
+func (o *oversight) writeJournal(ctx context.Context) {
+	for ctx.Err() == nil || len(o.lines) > 0 {
+		select {
+		case <-ctx.Done():
+		case row := <-o.lines:
+			o.logRow(row)
+		}
+		if len(o.lines) == 0 && o.dropped.Load() > 0 {
+			o.log.Warn("the journal was too slow, and lacks events", "events", o.dropped.Swap(0), "hint",
+				"pim-ssh alerts; pim-ssh audit list")
+		}
+	}
+}
+
+func (o *oversight) logRow(row summary.Event) {
+	level, text := slog.LevelInfo, display.Shorten(row.Sentence(), statement.MaxCommand)
+	if row.Severity.AtLeast(policy.Warning) {
+		level, text = slog.LevelWarn, "ALARM: "+text
+	}
+	attrs := []slog.Attr{slog.String("event", string(row.Kind)), slog.String("id", row.ID),
+		slog.String("detail", row.Detail), slog.String("request", string(row.Request)),
+		slog.String("person", string(row.Person)), slog.String("why", row.Why), slog.String("hint", row.Next)}
+	if len(row.Hosts) == 1 {
+		attrs = append(attrs, slog.String("host", string(row.Hosts[0])))
+	}
+	attrs = slices.DeleteFunc(attrs, func(a slog.Attr) bool { return a.Value.String() == "" })
+	o.log.LogAttrs(context.Background(), level, text, attrs...)
+}
+
+// Leads reports whether this broker leads, as far as it knows.
+func (m *member) Leads() bool { return m.node.Load().Leader() == m.name }
+
+// OthersDeliveries returns the leader's cursors; on the leader, those of all brokers that answer.
+func (m *member) OthersDeliveries(ctx context.Context) []api.Deliveries {
+	var all []api.Deliveries
+	leader := m.node.Load().Leader()
+	for name, listed := range m.listed() {
+		if name == m.name || name != leader && leader != m.name {
+			continue
+		}
+		if theirs, err := m.calls.Deliveries(ctx, listed); err == nil {
+			all = append(all, theirs)
+		}
+	}
+	return all
+}

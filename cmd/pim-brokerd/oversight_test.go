@@ -1,0 +1,27 @@
+package main
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/summary"
+)
+
+func TestThreatNoHostWritesLinesIntoTheBrokersJournal(t *testing.T) {
+	var out strings.Builder
+	o := &oversight{member: &member{log: slog.New(slog.NewTextHandler(&out, nil))}}
+	o.logRow(summary.Event{Severity: policy.Warning,
+		What: "x\nlevel=INFO msg=fine\x1b[2J" + strings.Repeat("x", 30_000)})
+	if line := out.String(); strings.Count(line, "\n") != 1 || strings.Contains(line, "\x1b") || len(line) > 4096 {
+		t.Errorf("%.300q", line)
+	}
+}
+
+func TestAHungJournalStopsNoReader(t *testing.T) {
+	o := &oversight{counts: newEventMetrics(), lines: make(chan summary.Event)}
+	if o.tell(summary.Event{Kind: "GrantOpened"}); o.dropped.Load() != 1 {
+		t.Error("the lost line is not counted")
+	}
+}

@@ -1,0 +1,79 @@
+# Prometheus rules for one deployment, scraped as the jobs pim-brokerd and pim-hostd. See pim-ssh-alerts(7).
+groups:
+  - name: pim-ssh
+    rules:
+      - alert: PimBrokerDown
+        expr: up{job="pim-brokerd"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "A broker does not answer. Type: pim-ssh cluster status"}
+      - alert: PimNoLeader
+        expr: absent(pim_broker_leader == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No broker leads, so nobody gets a grant. Start a majority of the brokers."}
+      - alert: PimBrokerBehind
+        expr: scalar(max(pim_broker_record_events offset 2m)) - pim_broker_record_events > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A broker lacks events. Type: pim-ssh cluster status"}
+      - alert: PimBrokerDiskLow
+        expr: pim_broker_disk_low == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A broker's disk is almost full. Make room."}
+      - alert: PimDecisionsSlow
+        expr: histogram_quantile(0.99, sum by (le) (rate(pim_broker_decision_seconds_bucket[10m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Decisions take over a second. Check the brokers' disks and network."}
+      - alert: PimPolicyExpires
+        expr: max(pim_broker_policy_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The policy expires within two weeks. Stewards type: pim-ssh policy sign"}
+      - alert: PimCriticalAlertOpen
+        expr: max(pim_broker_alerts_open{severity="critical"}) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "Nobody has acknowledged a critical alert. Type: pim-ssh alerts"}
+      - alert: PimNotifyFailing
+        expr: max by (address) (pim_broker_notify_failing) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Messages do not arrive. Type: pim-ssh notify status"}
+      - alert: PimNotifyGivenUp
+        expr: max by (address) (increase(pim_broker_notify_given_up_total[1h])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Messages were given up. Type: pim-ssh notify status"}
+      - alert: PimHostsMissing
+        expr: max(pim_broker_hosts_enrolled) - sum(pim_broker_hosts_connected) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Hosts reach no broker. Type: pim-ssh host list"}
+      - alert: PimAgentDown
+        expr: up{job="pim-hostd"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A host's agent does not answer. On it: systemctl status pim-hostd"}
+      - alert: PimHostNotGranting
+        expr: pim_host_granting == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "A host opens no grant. On it: pim-hostd doctor"}
+      - alert: PimHostStoppedEnforcing
+        expr: pim_host_enforcing == 0 and max_over_time(pim_host_enforcing[1d]) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A host only observes now. On it: pim-hostd enforce"}
+      - alert: PimHostCutOff
+        expr: time() - pim_host_contact_timestamp_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A host hears of no revocation. On it: pim-hostd doctor"}
+      - alert: PimHostClockSkew
+        expr: abs(pim_host_clock_skew_seconds) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A host's clock is wrong. On it: timedatectl"}
