@@ -11,7 +11,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/cluster"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keyblock"
+	"pim-ssh/cmd/pim-ssh/oversight"
 	"pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/report"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/sudo"
 	"pim-ssh/cmd/pim-ssh/totp"
@@ -55,11 +57,13 @@ func commands(env *cli.Env) *cobra.Command {
 			ssh.CertCommand(env)}},
 		{"approvers", "For approvers:", []*cobra.Command{inboxCommand(env), showCommand(env), approveCommand(env),
 			denyCommand(env),
-			revokeCommand(env), reviewCommand(env)}},
+			revokeCommand(env), reviewCommand(env), oversight.EligibilityCommand(env)}},
 		{"operators", "For operators:", []*cobra.Command{hosts.Command(env), cluster.Command(env),
-			breakglass.Command(env), keyblock.Command(env)}},
+			breakglass.Command(env), keyblock.Command(env), oversight.AlertsCommand(env),
+			oversight.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
-		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env)}},
+		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env),
+			report.Command(env)}},
 		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})

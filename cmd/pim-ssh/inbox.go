@@ -14,6 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keyblock"
+	"pim-ssh/cmd/pim-ssh/oversight"
 )
 
 func inboxCommand(env *cli.Env) *cobra.Command {
@@ -31,6 +32,7 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			keyblock.WarnStewards(cmd.Context(), c)
+			oversight.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
 			}

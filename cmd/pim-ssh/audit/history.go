@@ -17,24 +17,45 @@ import (
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func listCommand(env *cli.Env, dir *string) *cobra.Command {
-	return &cobra.Command{
+	var flags selectionFlags
+	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "list every event, one a line",
+		Short: "list every event, or those of a time or person, one a line",
 		Args:  cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			log, err := readLog(cmd.Context(), env, *dir)
+			read := flags.readLog
+			if flags == (selectionFlags{}) {
+				read = readLog
+			}
+			log, err := read(cmd.Context(), env, *dir)
 			if err != nil {
 				return err
 			}
 			return log.printAll(env)
 		},
 	}
+	flags.add(cmd)
+	return cmd
+}
+
+func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
+	log := eventLog{result: replay.Verified{Failed: audit.NoIndex}}
+	s, err := f.open(ctx, env, dir)
+	if err != nil {
+		return log, err
+	}
+	log.err = s.Each(func(event broker.Event, row summary.Event) error {
+		log.events = append(log.events, replay.Event{Event: event, Index: row.Index})
+		return nil
+	})
+	return log, nil
 }
 
 func showCommand(env *cli.Env, dir *string) *cobra.Command {
@@ -102,20 +123,20 @@ func (l eventLog) printAll(env *cli.Env) error {
 			}
 			continue
 		}
-		head, text := e.Head(), describe(e.Event)
+		head, text := e.Head(), summary.Describe(e.Event)
 		about := ""
-		if text.stem != "" {
-			about = cli.ShortID(text.stem.Request())
+		if text.Stem != "" {
+			about = cli.ShortID(text.Stem.Request())
 		}
-		if why := listedReason(e.Event); why != "" {
-			text.what += ": " + why
+		if why := summary.Of(e.Event).Why; why != "" {
+			text.What += ": " + why
 		}
 		mark := ""
 		if e.Index >= l.result.Failed {
 			mark = "!"
 		}
 		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, head.At.String(), string(head.Kind),
-			text.who, about, text.what})
+			text.Who, about, text.What})
 	}
 	if len(rows) > 0 {
 		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
@@ -149,16 +170,16 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 	}
 	history, granted := historyJSON{ID: string(stem.Request()), Sound: l.err == nil}, []statement.HostName{}
 	for _, e := range l.events {
-		text := describe(e.Event)
-		if text.stem != stem && !refusesFor(e.Event, stem) {
+		text := summary.Describe(e.Event)
+		if text.Stem != stem && !refusesFor(e.Event, stem) {
 			continue
 		}
 		if filed, is := e.Event.(*broker.RequestFiled); is {
-			granted = hostsIn(filed.Proof)
+			granted = summary.Body[statement.Request](filed.Proof).Hosts
 		}
 		// any host can name any grant
 		if reported, is := e.Event.(*broker.HostReported); is && !slices.Contains(granted, reported.Host) {
-			text.what = "is no host of it, and reported: " + text.what
+			text.What = "is no host of it, and reported: " + text.What
 		}
 		history.Events = append(history.Events, l.newEventJSON(e, text))
 	}
@@ -170,7 +191,7 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 	history := historyJSON{ID: id, Sound: l.err == nil}
 	for _, e := range l.events {
 		if entryIn(e.Event) == id {
-			history.Events = append(history.Events, l.newEventJSON(e, describe(e.Event)))
+			history.Events = append(history.Events, l.newEventJSON(e, summary.Describe(e.Event)))
 		}
 	}
 	if len(history.Events) == 0 {
@@ -187,22 +208,22 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 func entryIn(event broker.Event) string {
 	switch e := event.(type) {
 	case *broker.EntryReviewed:
-		return hosts.EntryID(e.Session, e.Host)
+		return summary.EntryID(e.Session, e.Host)
 	case *broker.HostReported:
 		var report statement.Report
 		if err := statement.DecodeStrict(e.Proof.Payload, &report); err == nil && report.What.Entry() {
-			return hosts.EntryID(report.Session, report.Host)
+			return summary.EntryID(report.Session, report.Host)
 		}
 	}
 	return ""
 }
 
-func (l eventLog) newEventJSON(e replay.Event, text description) eventJSON {
+func (l eventLog) newEventJSON(e replay.Event, text summary.Description) eventJSON {
 	verdict, holds := signatures(e, l.result.Failed)
 	head := e.Head()
 	// else the tree itself is wrong, and no event is known to be in it
 	holds = holds && (l.err == nil || l.result.Failed != audit.NoIndex)
-	return eventJSON{e.Index, head.At, head.Kind, text.who, text.what, reasonOf(e.Event), holds, verdict}
+	return eventJSON{e.Index, head.At, head.Kind, text.Who, text.What, summary.Reason(e.Event), holds, verdict}
 }
 
 func (l eventLog) print(env *cli.Env, history historyJSON) error {
@@ -220,74 +241,8 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 	return l.err
 }
 
-// sentence says who did what. The fields keep the words that scripts read.
 func (e eventJSON) sentence() string {
-	what := e.What
-	switch {
-	case e.Kind == "StatementRefused":
-		what = "was " + what
-	case e.Kind == "DecisionFiled" && what == string(statement.Approve):
-		what = "approved"
-	case e.Kind == "DecisionFiled" && what == string(statement.Deny):
-		what = "denied"
-	}
-	return strings.TrimSpace(e.Who + " " + what)
-}
-
-// reasonOf returns what a person wrote into the statement.
-func reasonOf(event broker.Event) string {
-	switch e := event.(type) {
-	case *broker.RequestFiled:
-		return reasonIn[statement.Request](e.Proof, func(r statement.Request) string { return r.Reason })
-	case *broker.DecisionFiled:
-		return reasonIn[statement.Decision](e.Proof, func(d statement.Decision) string { return d.Reason })
-	case *broker.GrantReviewed:
-		return reasonIn(e.Proof, func(r statement.Review) string { return r.Reason })
-	case *broker.EntryReviewed:
-		return reasonIn(e.Proof, func(r statement.Review) string { return r.Reason })
-	case *broker.GrantRevoked:
-		return e.Why.String()
-	case *broker.RequestExpired:
-		return e.Why.String()
-	}
-	return ""
-}
-
-// listedReason is reasonOf, with the events whose why is empty in the JSON of release 0.1.0.
-func listedReason(event broker.Event) string {
-	switch e := event.(type) {
-	case *broker.RequestWithdrawn:
-		return reasonIn(e.Proof, func(end statement.End) string { return end.Reason })
-	case *broker.GrantReturned:
-		return reasonIn(e.Proof, func(end statement.End) string { return end.Reason })
-	case *broker.RenewalAsked:
-		return reasonIn(e.Proof, func(r statement.Renewal) string { return r.Reason })
-	case *broker.FactorReset:
-		return reasonIn(e.Proof, func(f statement.Factor) string { return f.Reason })
-	case *broker.HostReported:
-		var report statement.Report
-		if statement.DecodeStrict(e.Proof.Payload, &report) == nil && report.What == statement.SessionRefused {
-			return report.Why
-		}
-	}
-	return reasonOf(event)
-}
-
-func reasonIn[B any](proof statement.Proof, reason func(B) string) string {
-	var body B
-	if err := statement.DecodeStrict(proof.Payload, &body); err != nil {
-		return ""
-	}
-	return reason(body)
-}
-
-// hostsIn returns the hosts that a request names.
-func hostsIn(proof statement.Proof) []statement.HostName {
-	var body statement.Request
-	if err := statement.DecodeStrict(proof.Payload, &body); err != nil {
-		return nil
-	}
-	return body.Hosts
+	return summary.Event{Kind: e.Kind, Actor: e.Who, What: e.What}.Sentence()
 }
 
 // refusesFor reports whether an event refuses a statement about a request.
@@ -316,7 +271,7 @@ func refusesFor(event broker.Event, stem broker.Stem) bool {
 func stemOf(events []replay.Event, id string) (broker.Stem, error) {
 	var found []broker.Stem
 	for _, e := range events {
-		stem := describe(e.Event).stem
+		stem := summary.Describe(e.Event).Stem
 		if refused, is := e.Event.(*broker.StatementRefused); is && refused.Statement == statement.KindRequest {
 			stem = broker.StemOf(refused.Hash)
 		}

@@ -32,9 +32,10 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "read the record of everything, and prove that nobody rewrote it",
 		Long: "Every event is an entry in a log that each broker signs and no broker can change unseen. These\n" +
 			"commands read the brokers' records, or a copy of one (a broker's DIR/record) without any broker. They\n" +
-			"check every signature and decide every event again.",
+			"check every signature and decide every event again, unless only a part of the record is read.",
 	}
-	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), listCommand(env, &dir), showCommand(env, &dir)} {
+	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), listCommand(env, &dir), showCommand(env, &dir),
+		exportCommand(env, &dir)} {
 		sub.Flags().StringVar(&dir, "dir", "",
 			"read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
 		cmd.AddCommand(sub)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 const durationHint = "write it like 1h, 90m, 1h30m or 2d"
@@ -68,22 +69,7 @@ func LastContact(at, now statement.Time) string {
 }
 
 // Duration writes a duration as people do: 1h, 1h30m, 45s, 2d.
-func Duration(d statement.Seconds) string {
-	if d <= 0 {
-		return "0s"
-	}
-	var b strings.Builder
-	for _, unit := range []struct {
-		name string
-		size statement.Seconds
-	}{{"d", statement.Day}, {"h", 3600}, {"m", 60}, {"s", 1}} {
-		if n := d / unit.size; n > 0 {
-			fmt.Fprintf(&b, "%d%s", n, unit.name)
-			d -= n * unit.size
-		}
-	}
-	return b.String()
-}
+func Duration(d statement.Seconds) string { return summary.Span(d) }
 
 // RoughDuration is Duration, cut to the two largest units.
 func RoughDuration(d statement.Seconds) string {

@@ -47,14 +47,8 @@ func Count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// Fingerprint names a key and what kind it is.
-func Fingerprint(key statement.Key) string {
-	kind := strings.TrimPrefix(key.Type(), "ssh-")
-	if key.SecurityKey() {
-		kind = "security key"
-	}
-	return fmt.Sprintf("%s (%s)", key.Fingerprint(), kind)
-}
+// Fingerprint names a key with its kind.
+func Fingerprint(key statement.Key) string { return key.Label() }
 
 // Fingerprints is Fingerprint for each key.
 func Fingerprints(keys []statement.Key) []string {

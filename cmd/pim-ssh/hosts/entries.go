@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -38,32 +39,11 @@ type entryJSON struct {
 	Signed     bool                  `json:"signed"`        // by the machine that is enrolled as that host
 }
 
-// The kinds of entry.
-const (
-	byBreakglass = "break-glass"
-	byConsole    = "console"
-	byGap        = "gap" // the host's own files of entries are not whole
-)
-
-// EntryID is the id of an entry: e-N@HOST.
-func EntryID(session string, host statement.HostName) string { return session + "@" + string(host) }
-
 // IsEntry reports whether an id is that of an entry, not of a request or grant.
 func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") }
 
 // ID returns the id of the entry.
-func (e Entry) ID() string { return EntryID(e.entered.Session, e.entered.Host) }
-
-// EntryKind names the way in: break-glass, console, or gap where the host does not know.
-func EntryKind(r statement.Report) string {
-	switch r.Service {
-	case "sshd":
-		return byBreakglass
-	case "login":
-		return byConsole
-	}
-	return byGap
-}
+func (e Entry) ID() string { return summary.EntryID(e.entered.Session, e.entered.Host) }
 
 // enteredBy names the custodians, root at a console, or what is missing.
 func enteredBy(r statement.Report) string {
@@ -74,7 +54,7 @@ func enteredBy(r statement.Report) string {
 	switch {
 	case len(names) > 0:
 		return strings.Join(names, ", ")
-	case EntryKind(r) == byConsole:
+	case summary.EntryKind(r) == summary.ByConsole:
 		return string(r.Account)
 	}
 	return strings.Join(r.Items, "; ")
@@ -92,7 +72,7 @@ func (e Entry) credentials() []string {
 // JSON returns the entry as commands print it with -o json.
 func (e Entry) JSON() any {
 	out := entryJSON{
-		Entry: e.ID(), Host: e.entered.Host, How: EntryKind(e.entered), At: e.view.At, Over: e.left.At,
+		Entry: e.ID(), Host: e.entered.Host, How: summary.EntryKind(e.entered), At: e.view.At, Over: e.left.At,
 		Custodians: e.entered.Custodians(), Items: e.entered.Items, Recordings: []string{}, More: e.view.More,
 		Signed: e.unverified == nil,
 	}
@@ -178,10 +158,10 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 // text describes the entry in one line.
 func (e Entry) text(now statement.Time) string {
 	when := cli.RoughDuration(now.Sub(e.view.At)) + " ago"
-	switch EntryKind(e.entered) {
-	case byBreakglass:
+	switch summary.EntryKind(e.entered) {
+	case summary.ByBreakglass:
 		return fmt.Sprintf("%s entered %s by break-glass %s", enteredBy(e.entered), e.entered.Host, when)
-	case byConsole:
+	case summary.ByConsole:
 		return fmt.Sprintf("root logged in at the console of %s %s (%s)", e.entered.Host, when,
 			strings.Join(e.entered.Items, "; "))
 	}
@@ -224,7 +204,7 @@ func (e Entry) InboxRow(now statement.Time) []string {
 	if e.unverified != nil {
 		credentials += cli.Unverified
 	}
-	return []string{e.ID(), enteredBy(e.entered), EntryKind(e.entered), string(e.entered.Host), "review",
+	return []string{e.ID(), enteredBy(e.entered), summary.EntryKind(e.entered), string(e.entered.Host), "review",
 		cli.RoughDuration(now.Sub(e.view.At)) + " ago", credentials}
 }
 

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -18,7 +19,7 @@ func (e Entry) card(now statement.Time) term.Card {
 	switch {
 	case e.left.At != 0:
 		over = []string{cli.Time(e.left.At, now)}
-	case EntryKind(e.entered) == byGap:
+	case summary.EntryKind(e.entered) == summary.ByGap:
 		over = nil
 	}
 	signed := []string{"the host " + string(e.entered.Host)}
@@ -27,7 +28,7 @@ func (e Entry) card(now statement.Time) term.Card {
 	}
 	fields := []term.Field{
 		{Label: "host", Lines: []string{string(e.entered.Host)}},
-		{Label: "how", Lines: []string{EntryKind(e.entered)}},
+		{Label: "how", Lines: []string{summary.EntryKind(e.entered)}},
 		{Label: "who", Lines: e.credentials()},
 		{Label: "entered", Lines: []string{cli.Time(e.view.At, now)}},
 		{Label: "over", Lines: over},

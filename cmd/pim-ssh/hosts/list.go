@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -141,7 +142,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 		{"addresses", strings.Join(host.Addresses, ", ")},
 		{"enrolled", host.EnrolledAt.String() + ", by a token of " + string(host.Operator)},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
-		{"keys", KeysText(host.HostKeys)},
+		{"keys", summary.KeysText(host.HostKeys)},
 	} {
 		c.Term.Result("%-10s %s", line[0], cmp.Or(line[1], "-"))
 	}
@@ -280,16 +281,4 @@ func newHost(host client.Host) Host {
 		Name: host.Token.Name, Labels: host.Token.Labels, Addresses: host.Token.Addresses, Operator: host.Token.Person,
 		EnrolledAt: host.Enrolment.Created, HostKeys: host.Keys, enrolled: host,
 	}
-}
-
-// KeysText names the ssh keys of a host.
-func KeysText(keys []statement.Key) string {
-	var all []string
-	for _, key := range keys {
-		all = append(all, key.Fingerprint())
-	}
-	if len(all) == 1 {
-		return "the ssh host key " + all[0]
-	}
-	return "the ssh host keys " + strings.Join(all, ", ")
 }

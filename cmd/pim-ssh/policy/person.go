@@ -66,6 +66,10 @@ func (c *personChange) run(env *cli.Env, name string, edit func() error) (err er
 	if c.person, err = statement.ParsePerson(name); err != nil {
 		return cli.Usage("a plain name, and the login with --account", "%v", err)
 	}
+	return c.editFile(env, edit)
+}
+
+func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	text, err := cli.ReadFile(c.path, 2*statement.MaxPolicy)
 	if err != nil {
 		return cli.Invalid("--policy FILE, or: pim-ssh policy show -o yaml >policy.yaml", "%v", err)

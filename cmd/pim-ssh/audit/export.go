@@ -1,0 +1,63 @@
+package audit
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/csv"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/pam/display"
+)
+
+func exportCommand(env *cli.Env, dir *string) *cobra.Command {
+	var flags selectionFlags
+	var format string
+	cmd := &cobra.Command{
+		Use:     "export",
+		Short:   "print events for a spreadsheet, a script or a SIEM",
+		Example: "  pim-ssh audit export --since 2026-12-01 --person alice --format csv >alice.csv",
+		Args:    cli.NoArgs("pim-ssh audit export >FILE"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains([]string{"jsonl", "csv", "ocsf"}, format) {
+				return cli.Usage("--format jsonl, csv or ocsf", "%q is no format", format)
+			}
+			s, err := flags.open(cmd.Context(), env, *dir)
+			if err != nil {
+				return err
+			}
+			return export(s, format, &env.Results)
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().StringVar(&format, "format", "jsonl", "`jsonl|csv|ocsf`")
+	return cmd
+}
+
+func export(s *Selection, format string, to io.Writer) error {
+	buffered := bufio.NewWriterSize(to, 64<<10)
+	cells, lines := csv.NewWriter(buffered), term.New(buffered, io.Discard, term.Options{})
+	if format == "csv" {
+		_ = cells.Write(summary.CSVHeader()) // Flush returns the error
+	}
+	err := s.Each(func(_ broker.Event, row summary.Event) error {
+		switch format {
+		case "csv":
+			row.What, row.Why, row.Ticket = display.Printable(row.What), display.Printable(row.Why),
+				display.Printable(row.Ticket)
+			return cells.Write(row.CSV())
+		case "ocsf":
+			return lines.JSON(row.OCSF())
+		default:
+			return lines.JSON(row)
+		}
+	})
+	cells.Flush()
+	return cmp.Or(err, buffered.Flush())
+}

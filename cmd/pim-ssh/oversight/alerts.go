@@ -1,0 +1,128 @@
+package oversight
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// AlertsCommand is pim-ssh alerts.
+func AlertsCommand(env *cli.Env) *cobra.Command {
+	var all bool
+	var why string
+	least := string(policy.Info)
+	cmd := &cobra.Command{
+		Use:   "alerts",
+		Short: "list unusual use that nobody has looked at",
+		Args:  cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
+		RunE: connected(env, func(ctx context.Context, c connection, _ []string) error {
+			return c.listAlerts(ctx, all, least)
+		}),
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "also those that were acknowledged")
+	cmd.Flags().StringVar(&least, "severity", least, "only those of this `SEVERITY` and above: warning, critical")
+	ack := &cobra.Command{
+		Use:     "ack ID|RULE…",
+		Short:   "acknowledge alerts, or all open ones of a rule",
+		Example: "  pim-ssh alerts ack a-4711.1 --why \"she is on call this week\"",
+		Args:    cli.SomeArgs("ID", "pim-ssh alerts"),
+		RunE: connected(env, func(ctx context.Context, c connection, names []string) error {
+			return c.acknowledge(ctx, names, why)
+		}),
+	}
+	whyFlag(ack, &why)
+	cmd.AddCommand(ack)
+	return cmd
+}
+
+func (c connection) listAlerts(ctx context.Context, all bool, least string) error {
+	severity, err := policy.ParseSeverity(least)
+	if err != nil {
+		return cli.Usage("--severity warning", "%v", err)
+	}
+	alerts, err := c.brokers.Alerts(ctx, all)
+	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool { return !a.Severity.AtLeast(severity) })
+	if err != nil || c.JSON() {
+		return cmp.Or(err, printJSON(c, alerts))
+	}
+	for _, a := range alerts {
+		c.Term.Result("%s  %s  %s  %s", a.ID, a.At, a.Severity, a.Rule)
+		c.Term.Result("  %s", a.Text)
+		if a.AcknowledgedBy != "" {
+			c.Term.Result("  acknowledged by %s", a.AcknowledgedBy)
+		} else {
+			c.Term.Result("  next: %s", c.nextStep(a))
+		}
+	}
+	if len(alerts) == 0 {
+		c.Term.Info("no alerts")
+	} else if !all {
+		c.Term.Info("when you have looked: pim-ssh alerts ack ID --why TEXT")
+	}
+	return nil
+}
+
+// nextStep sends auditors to the record for an old request: brokers show one until an hour after its end.
+func (c connection) nextStep(a alert.Alert) string {
+	if c.Policy().Auditor(c.Person()) && c.Clock().Sub(a.At).Std() > time.Hour {
+		return strings.Replace(a.Next, "pim-ssh show ", "pim-ssh audit show ", 1)
+	}
+	return a.Next
+}
+
+func (c connection) acknowledge(ctx context.Context, names []string, why string) error {
+	open, err := c.brokers.Alerts(ctx, false)
+	if err != nil {
+		return err
+	}
+	var ids []statement.AlertID
+	for _, name := range names {
+		named, err := c.alertsNamed(open, name)
+		if err != nil {
+			return err
+		}
+		ids = append(ids, named...)
+	}
+	slices.SortFunc(ids, statement.AlertID.Compare)
+	ids = slices.Compact(ids)
+	for some := range slices.Chunk(ids, statement.MaxListed) {
+		if _, err := c.submit(ctx, statement.KindAcknowledgement, func(head statement.Head) statement.Body {
+			return statement.Acknowledgement{Head: head, Alerts: some, Reason: why}
+		}); err != nil {
+			return err
+		}
+	}
+	if c.JSON() {
+		return c.Term.JSON(map[string]any{"acknowledged": ids})
+	}
+	c.Term.Info("acknowledged %s", cli.Count(len(ids), "alert"))
+	return nil
+}
+
+// alertsNamed returns the alerts with this id or rule that are not about the person.
+func (c connection) alertsNamed(open []alert.Alert, name string) (ids []statement.AlertID, err error) {
+	id, _, _ := strings.Cut(name, "@") // messages add the epoch
+	err = cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
+	for _, a := range open {
+		switch {
+		case a.ID.String() != id && string(a.Rule) != name:
+		case a.Person == c.Person():
+			err = cli.Denied("ask another operator or auditor", "%s is about you", a.ID)
+		default:
+			ids = append(ids, a.ID)
+		}
+	}
+	if len(ids) > 0 {
+		return ids, nil
+	}
+	return nil, err
+}

@@ -1,0 +1,193 @@
+package oversight
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// EligibilityCommand is pim-ssh eligibility.
+func EligibilityCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role"}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "list [ROLE]",
+		Short: "show who is eligible, what they used, and how the review stands",
+		Args:  cli.AtMostOneArg("ROLE", "pim-ssh eligibility list"),
+		RunE:  connected(env, listEligibility),
+	},
+		answerCommand(env, alert.Keep, "keep ROLE PERSON…", "answer that people should stay eligible"),
+		answerCommand(env, alert.Remove, "remove ROLE PERSON…", "answer that people should lose the role"),
+		answerCommand(env, alert.Open, "accept ROLE", "answer as recommended for everybody who has no answer yet"))
+	return cli.Group(cmd)
+}
+
+// Eligibilities returns who is eligible for a role. An answer counts only if a reviewer of the role signed it.
+func Eligibilities(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
+	if _, known := c.Policy().Roles[role]; !known {
+		return nil, cli.Missing("pim-ssh roles", "there is no role %s%s", role,
+			cli.DidYouMean(string(role), cli.RoleNames(c.Policy())))
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shown, err := brokers.Eligibilities(ctx, role)
+	signed := map[uint64]statement.Attestation{}
+	for index, proof := range shown.Answers {
+		body, opened, err := broker.OpenStatement[statement.Attestation](c.Chain(), proof)
+		then, known := c.Chain().At(body.Policy.Revision)
+		if err == nil && known && broker.CheckSigner(then, opened) == nil && body.Role == role &&
+			then.ReviewsEligibility(body.Person, role) {
+			signed[index] = body
+		}
+	}
+	for i, e := range shown.People {
+		a := signed[e.Answer]
+		if e.By != "" && (a.Person != e.By || a.Keep != (e.Outcome == alert.Keep) ||
+			!slices.Contains(a.People, e.Person)) {
+			c.Term.Warn("the brokers show an answer about %s that no reviewer of %s signed", e.Person, role)
+			shown.People[i].Outcome, shown.People[i].By = alert.Open, ""
+		}
+	}
+	return shown.People, err
+}
+
+func listEligibility(ctx context.Context, c connection, roles []string) error {
+	if len(roles) == 0 {
+		roles = slices.DeleteFunc(cli.RoleNames(c.Policy()), func(role string) bool {
+			return !c.Oversees() && !c.Policy().ReviewsEligibility(c.Person(), statement.RoleName(role))
+		})
+	}
+	var all []alert.Eligibility
+	for _, role := range roles {
+		some, err := Eligibilities(ctx, c.Connection, statement.RoleName(role))
+		if err != nil {
+			return err
+		}
+		all = append(all, some...)
+	}
+	if c.JSON() {
+		return printJSON(c, all)
+	}
+	if len(all) == 0 {
+		c.Term.Info("you have no eligibility to review")
+		return nil
+	}
+	var rows [][]string
+	for _, e := range all {
+		rows = append(rows, []string{string(e.Role), string(e.Person), date(e.Since), fmt.Sprint(e.Grants),
+			date(e.LastUsed), string(e.Recommended), OutcomeText(e)})
+	}
+	c.Term.WholeTable([]string{"ROLE", "PERSON", "SINCE", "GRANTS", "LAST USED", "RECOMMENDED", "REVIEW"}, rows)
+	if slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == alert.Open }) {
+		c.Term.Info("reviewers answer with: pim-ssh eligibility keep|remove ROLE PERSON…, or: accept ROLE")
+	}
+	return nil
+}
+
+func date(at statement.Time) string {
+	if at == 0 {
+		return "never"
+	}
+	return at.Std().Format(time.DateOnly)
+}
+
+// OutcomeText says how the review of one eligibility stands.
+func OutcomeText(e alert.Eligibility) string {
+	switch {
+	case e.Outcome == "":
+		return "none"
+	case e.Outcome == alert.Open:
+		return "open until " + e.Due.String()
+	case e.By == "":
+		return string(e.Outcome) + ", by silence" + cli.Unverified
+	default:
+		return string(e.Outcome) + ", signed by " + string(e.By)
+	}
+}
+
+// answerCommand gives this answer for the people that are named, or for Open the recommended ones.
+func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra.Command {
+	var why string
+	cmd := &cobra.Command{Use: use, Short: short, Args: cli.SomeArgs("ROLE", "pim-ssh eligibility list")}
+	whyFlag(cmd, &why)
+	cmd.RunE = connected(env, func(ctx context.Context, c connection, args []string) error {
+		if (answer == alert.Open) != (len(args) == 1) {
+			return cli.Usage("pim-ssh eligibility "+use, "keep and remove name people, accept names none")
+		}
+		role, named := statement.RoleName(args[0]), args[1:]
+		all, err := Eligibilities(ctx, c.Connection, role)
+		if err != nil {
+			return err
+		}
+		people := map[alert.Outcome][]statement.Person{}
+		for _, e := range all {
+			if slices.Contains(named, string(e.Person)) {
+				people[answer] = append(people[answer], e.Person)
+			} else if answer == alert.Open && e.Outcome != "" && e.By == "" && e.Person != c.Person() {
+				people[e.Recommended] = append(people[e.Recommended], e.Person)
+			}
+		}
+		for _, name := range named {
+			if !slices.Contains(people[answer], statement.Person(name)) {
+				return cli.Missing("pim-ssh eligibility list "+args[0], "%s is not eligible for %s", name, role)
+			}
+		}
+		return c.attest(ctx, role, people, why)
+	})
+	return cmd
+}
+
+func (c connection) attest(ctx context.Context, role statement.RoleName, people map[alert.Outcome][]statement.Person,
+	why string) error {
+	for _, answer := range []alert.Outcome{alert.Keep, alert.Remove} {
+		for some := range slices.Chunk(people[answer], statement.MaxListed) {
+			if _, err := c.submit(ctx, statement.KindAttestation, func(head statement.Head) statement.Body {
+				return statement.Attestation{Head: head, Role: role, People: some, Keep: answer == alert.Keep,
+					Reason: why}
+			}); err != nil {
+				return err
+			}
+			c.Term.Info("signed for %s: %s %s", role, answer, cli.List(some))
+		}
+	}
+	switch {
+	case c.JSON():
+		return c.Term.JSON(people)
+	case len(people) == 0:
+		c.Term.Info("nobody waits for your answer")
+	case len(people[alert.Remove]) > 0:
+		c.Term.Info("they stay eligible until a steward goes on with: pim-ssh policy prune")
+	}
+	return nil
+}
+
+// RemindOfReviews tells reviewers of open answers, and stewards of removals that are in no revision yet.
+func RemindOfReviews(ctx context.Context, c *cli.Connection) {
+	doc := c.Policy()
+	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		reviews, steward := doc.ReviewsEligibility(c.Person(), role), doc.Steward(c.Person())
+		if doc.Roles[role].Review == nil || !reviews && !steward {
+			continue
+		}
+		all, _ := Eligibilities(ctx, c, role) // only a reminder
+		has := func(outcome alert.Outcome) bool {
+			return slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == outcome })
+		}
+		if reviews && has(alert.Open) {
+			c.Term.Warn("the review of %s is open: pim-ssh eligibility list %s", role, role)
+		}
+		if steward && has(alert.Remove) {
+			c.Term.Warn("the review of %s removes people: pim-ssh policy prune", role)
+		}
+	}
+}

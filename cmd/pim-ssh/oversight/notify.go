@@ -1,0 +1,128 @@
+package oversight
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// NotifyCommand is pim-ssh notify.
+func NotifyCommand(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{Use: "notify", Short: "check the addresses to which brokers send events and alerts"}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "test",
+		Short: "send one message to each address, and say whether it arrived",
+		Args:  cli.NoArgs("pim-ssh notify test"),
+		RunE:  connected(env, testAddresses),
+	}, &cobra.Command{
+		Use:   "status",
+		Short: "show what waits for each address, and what was given up",
+		Args:  cli.NoArgs("pim-ssh notify status"),
+		RunE:  connected(env, showDeliveries),
+	})
+	return cli.Group(cmd)
+}
+
+func (c connection) deliveries(ctx context.Context) (api.Deliveries, error) {
+	all, err := c.brokers.Deliveries(ctx)
+	if err == nil && len(all) == 0 {
+		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see pim-ssh-alerts(7)",
+			"the broker that leads has no addresses")
+	}
+	return all, err
+}
+
+func showDeliveries(ctx context.Context, c connection, _ []string) error {
+	all, err := c.deliveries(ctx)
+	if err != nil {
+		return err
+	}
+	if c.JSON() {
+		return c.Term.JSON(all)
+	}
+	var rows, lost [][]string
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		d := all[name]
+		rows = append(rows, []string{name, fmt.Sprint(d.Sent), fmt.Sprint(d.Lost), d.Waiting.String(), d.Error})
+		for _, m := range d.GivenUp {
+			lost = append(lost, []string{m.ID, m.At.String(), name, string(m.To), m.Error})
+		}
+	}
+	c.Term.WholeTable([]string{"ADDRESS", "SENT", "GIVEN UP", "WAITING SINCE", "ERROR"}, rows)
+	if len(lost) > 0 {
+		c.Term.Result("")
+		c.Term.WholeTable([]string{"GIVEN UP", "AT", "ADDRESS", "TO", "ERROR"}, lost)
+	}
+	return nil
+}
+
+// testResult is what `notify test -o json` prints for one address.
+type testResult struct {
+	Address   string `json:"address"`
+	Delivered bool   `json:"delivered"`
+	Error     string `json:"error,omitzero"`
+}
+
+const testTimeout = time.Minute
+
+func testAddresses(ctx context.Context, c connection, _ []string) error {
+	before, err := c.deliveries(ctx)
+	if err != nil {
+		return err
+	}
+	filed, err := c.submit(ctx, statement.KindNotifyTest,
+		func(head statement.Head) statement.Body { return statement.NotifyTest{Head: head} })
+	if err != nil {
+		return err
+	}
+	failed, end := 0, time.Now().Add(testTimeout)
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		result, err := c.awaitDelivery(ctx, name, filed.Index, before[name].Failures, end)
+		if err != nil {
+			return err
+		}
+		if !result.Delivered {
+			failed++
+		}
+		if !c.JSON() {
+			c.Term.Result("%s: %s", name, cmp.Or(result.Error, "delivered"))
+		} else if err := c.Term.JSON(result); err != nil {
+			return err
+		}
+	}
+	if failed > 0 {
+		return cli.Invalid("correct them, then: pim-ssh notify test", "%d of %d addresses did not get it", failed,
+			len(before))
+	}
+	return nil
+}
+
+// awaitDelivery waits until an event is delivered to an address, or another attempt has failed.
+func (c connection) awaitDelivery(ctx context.Context, name string, index, failures uint64,
+	end time.Time) (testResult, error) {
+	for ; time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		all, err := c.deliveries(ctx)
+		d := all[name]
+		lost := slices.IndexFunc(d.GivenUp, func(m api.GivenUp) bool { return m.Index == index })
+		switch {
+		case err != nil:
+			return testResult{}, err
+		case lost >= 0:
+			return testResult{name, false, d.GivenUp[lost].Error}, nil
+		case d.Events > index:
+			return testResult{name, true, ""}, nil
+		case d.Invalid || d.Error != "" && d.Failures > failures:
+			return testResult{name, false, d.Error}, nil
+		}
+	}
+	return testResult{name, false, "not known after a minute: see pim-ssh notify status"}, nil
+}

@@ -1,0 +1,68 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/oversight"
+)
+
+var errNothingToPrune = errors.New("nothing to prune")
+
+func pruneCommand(env *cli.Env) *cobra.Command {
+	var change personChange
+	cmd := &cobra.Command{
+		Use:   "prune",
+		Short: "prepare the revision that reviews of eligibility ask for",
+		Args:  cli.NoArgs("pim-ssh policy prune --policy FILE"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			err = change.editFile(env, func() error { return change.prune(cmd.Context(), c) })
+			if errors.Is(err, errNothingToPrune) {
+				env.Term.Info("no review removes anybody from %s", change.path)
+				return nil
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&change.path, "policy", "policy.yaml", "the `FILE` to change")
+	return cmd
+}
+
+func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
+	result := errNothingToPrune
+	for _, role := range slices.Sorted(maps.Keys(to.Policy().Roles)) {
+		review := to.Policy().Roles[role].Review
+		if review == nil {
+			continue
+		}
+		all, err := oversight.Eligibilities(ctx, to, role)
+		if err != nil {
+			return err
+		}
+		var people []statement.Person
+		for _, e := range all {
+			if e.Outcome == alert.Remove && (e.By != "" || review.SilenceRemoves) && c.before.Eligible(e.Person, role) {
+				to.Term.Info("%s, %s: %s", role, e.Person, oversight.OutcomeText(e))
+				people = append(people, e.Person)
+			}
+		}
+		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) {
+			to.Term.Warn("nobody would be left for %s, so it stays as it is: remove the role in an editor", role)
+		} else if len(people) > 0 {
+			c.editor.RemoveEligibility(&c.before, role, people)
+			result = nil
+		}
+	}
+	return result
+}

@@ -1,0 +1,63 @@
+package report
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Command is pim-ssh report.
+func Command(env *cli.Env) *cobra.Command {
+	var name, dir, file string
+	cmd := &cobra.Command{
+		Use:     "report",
+		Short:   "write one month of privileged access as a page to read or print",
+		Example: "  pim-ssh report --month 2026-12 -o report.html",
+		Args:    cli.NoArgs("pim-ssh report --month 2026-12"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			start, err := time.Parse("2006-01", cmp.Or(name, env.Clock().Std().Format("2006-01")))
+			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
+				return cli.Usage("write it like 2026-12", "%q is no month that has begun", name)
+			}
+			return write(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
+		},
+	}
+	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: this one)")
+	cmd.Flags().StringVar(&dir, "dir", "", "read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
+	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &file}, "output", "o",
+		"the file to write (default: report-MONTH.html); json or text: how to print the result")
+	return cmd
+}
+
+func write(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
+	events := audit.Selection{Since: m.since.Add(-leadIn), Until: m.until}
+	c, err := events.Open(ctx, env, dir)
+	if err != nil {
+		return err
+	}
+	m.chain = c.Chain()
+	if err := events.Each(m.add); err != nil {
+		return err
+	}
+	if m.Events == 0 {
+		return cli.Missing("another --month", "the record has no events in %s", m.Name())
+	}
+	var text bytes.Buffer
+	if err := m.render(&text, events.Record.Head); err != nil {
+		return err
+	}
+	if err := cli.WriteFile(file, text.Bytes(), 0o600); err != nil {
+		return err
+	}
+	if env.JSON() {
+		return env.Term.JSON(map[string]any{"file": file, "events": m.Events})
+	}
+	env.Term.Result("%s", file)
+	return nil
+}

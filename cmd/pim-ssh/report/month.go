@@ -1,0 +1,178 @@
+package report
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// leadIn is read before the month, for the requests of its first grants and the hosts' last reports.
+const leadIn = 2 * statement.Day
+
+// month is the counts of one month.
+type month struct {
+	since, until statement.Time
+	chain        policy.Chain
+	revision     uint64 // the newest that an event has named
+
+	Events, Ran int
+	Last        statement.Time
+	Unapproved  []*incident // emergencies and entries
+	Residue     []*incident
+	Drills      []*incident
+
+	roles      map[statement.RoleName]*roleCounts
+	requests   map[broker.RequestID]summary.Event // until their grant opens
+	incidents  map[string]*incident               // by the id that a review names
+	commands   map[string]int
+	privileges map[statement.HostName]int
+
+	standingByDay   []int // at the end of each day so far
+	unapprovedByDay []int
+}
+
+type roleCounts struct {
+	Name           statement.RoleName
+	Grants, Denied int
+	Hours          [24]int
+	people         map[statement.Person]bool
+	waits          []statement.Seconds
+}
+
+// incident is one line of a table.
+type incident struct {
+	At               statement.Time
+	Who, Where, What string
+	ReviewedBy       statement.Person
+}
+
+func newMonth(start time.Time) *month {
+	end := start.AddDate(0, 1, 0)
+	return &month{since: statement.TimeOf(start), until: statement.TimeOf(end),
+		roles: map[statement.RoleName]*roleCounts{}, requests: map[broker.RequestID]summary.Event{},
+		incidents: map[string]*incident{}, commands: map[string]int{}, privileges: map[statement.HostName]int{},
+		unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std())}
+}
+
+// Name returns "December 2026".
+func (m *month) Name() string { return m.since.Std().Format("January 2006") }
+
+func (m *month) policy() *policy.Document {
+	if doc, known := m.chain.At(m.revision); known {
+		return doc
+	}
+	return m.chain.Current()
+}
+
+func (m *month) role(name statement.RoleName) *roleCounts {
+	if m.roles[name] == nil {
+		m.roles[name] = &roleCounts{Name: name, people: map[statement.Person]bool{}}
+	}
+	return m.roles[name]
+}
+
+func (m *month) dayOf(at statement.Time) int { return int(at.Sub(m.since) / statement.Day) }
+
+// closeDays notes the standing privileges for each day before this one.
+func (m *month) closeDays(day int) {
+	for len(m.standingByDay) < day {
+		sum := 0
+		for _, n := range m.privileges {
+			sum += n
+		}
+		m.standingByDay = append(m.standingByDay, sum)
+	}
+}
+
+func (m *month) add(event broker.Event, row summary.Event) error {
+	if row.At >= m.until { // a clock was ahead before a restore
+		return nil
+	}
+	m.closeDays(m.dayOf(row.At))
+	var report statement.Report
+	switch e := event.(type) {
+	case *broker.PolicyAdopted:
+		m.revision = e.Revision
+	case *broker.RequestFiled:
+		m.requests[e.Request] = row
+		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
+	case *broker.HostRemoved:
+		delete(m.privileges, e.Host)
+	case *broker.HostReported:
+		if report = summary.Body[statement.Report](e.Proof); report.What == statement.HostPrivileges {
+			m.privileges[e.Host] = len(summary.EffectivePrivileges(report.Items))
+		}
+	}
+	if row.At >= m.since {
+		m.Events, m.Last = m.Events+1, row.At
+		m.count(event, row)
+		m.countReport(report, row)
+	}
+	return nil
+}
+
+func (m *month) count(event broker.Event, row summary.Event) {
+	reviewed := ""
+	switch e := event.(type) {
+	case *broker.GrantOpened:
+		m.countGrant(e, row)
+	case *broker.RequestDenied:
+		m.role(cmp.Or(row.Role, "unknown")).Denied++
+	case *broker.GrantReviewed:
+		reviewed = string(e.Grant)
+	case *broker.EntryReviewed:
+		reviewed = summary.EntryID(e.Session, e.Host)
+	}
+	if one := m.incidents[reviewed]; one != nil {
+		one.ReviewedBy = statement.Person(row.Actor)
+	}
+}
+
+func (m *month) countGrant(e *broker.GrantOpened, row summary.Event) {
+	role := m.role(row.Role)
+	role.Grants++
+	role.Hours[e.Grant.From.Std().Hour()]++
+	role.people[row.Person] = true
+	filed, known := m.requests[row.Request]
+	delete(m.requests, row.Request)
+	if known && !e.Grant.Alarm {
+		role.waits = append(role.waits, row.At.Sub(filed.At))
+	}
+	if e.Grant.RaisesAlarm(m.policy()) {
+		m.unapprovedByDay[m.dayOf(row.At)]++
+	}
+	if m.policy().Roles[row.Role].Emergency {
+		m.addUnapproved(string(e.Grant.ID), &incident{At: row.At, Who: string(row.Person),
+			Where: summary.Some(row.Hosts, ", "), What: string(row.Role) + ": " + filed.Why})
+	}
+}
+
+func (m *month) addUnapproved(id string, one *incident) {
+	m.incidents[id], m.Unapproved = one, append(m.Unapproved, one)
+}
+
+func (m *month) countReport(report statement.Report, row summary.Event) {
+	one := &incident{At: row.At, Who: string(row.Person), Where: row.Actor, What: summary.Some(report.Items, "; ")}
+	switch report.What {
+	case statement.CommandRan:
+		program, _, _ := strings.Cut(report.Command, " ")
+		if strings.HasPrefix(program, "(") { // the host says why it does not know
+			program = report.Command
+		}
+		m.commands[program+" as "+string(report.Account)]++
+		m.Ran++
+	case statement.ResidueFound:
+		m.Residue = append(m.Residue, one)
+	case statement.HostEntered:
+		one.Who = summary.EntryKind(report)
+		m.unapprovedByDay[m.dayOf(row.At)]++
+		m.addUnapproved(summary.EntryID(report.Session, report.Host), one)
+	case statement.HostDrilled:
+		m.Drills = append(m.Drills, one)
+	}
+}

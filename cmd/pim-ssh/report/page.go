@@ -1,0 +1,141 @@
+package report
+
+import (
+	"cmp"
+	_ "embed"
+	"html/template"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/pam/display"
+)
+
+//go:embed page.html
+var pageText string
+
+// page is what page.html shows.
+type page struct {
+	*month
+	Head                    statement.LogHead
+	Deployment              statement.Hash
+	Revision                uint64
+	All                     roleCounts
+	Roles                   []*roleCounts
+	LongestWait             statement.Seconds
+	Commands                []bar
+	Standing, WithoutAnswer []bar
+	Unused                  []unused
+	Idle, Eligible          int
+	FailedDrills            []*incident
+}
+
+// bar is a value with its share of the largest one beside it.
+type bar struct {
+	Label   string
+	N       int
+	Percent int
+}
+
+// unused is who was eligible for a role and had no grant.
+type unused struct {
+	Role     statement.RoleName
+	Eligible int
+	People   []statement.Person
+}
+
+const (
+	maxCommands  = 15
+	maxIncidents = 100 // lines of one table
+)
+
+func (m *month) render(to io.Writer, head statement.LogHead) error {
+	m.closeDays(m.dayOf(m.Last) + 1)
+	p := page{month: m, Head: head, Deployment: m.chain.Deployment(), Revision: m.policy().Revision,
+		Standing: m.dayBars(m.standingByDay), WithoutAnswer: m.dayBars(m.unapprovedByDay), Commands: m.commandBars(),
+		FailedDrills: slices.DeleteFunc(slices.Clone(m.Drills), func(d *incident) bool { return d.What == "" })}
+	p.addRoles()
+	p.addUnused()
+	t, err := template.New("").Funcs(template.FuncMap{
+		"span": summary.Span, "text": display.Printable, "share": percent[int], "wait": percent[statement.Seconds],
+		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
+		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
+		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
+	}).Parse(pageText)
+	if err != nil {
+		return err
+	}
+	return t.Execute(to, &p)
+}
+
+// percent rounds up, so that one among thousands still shows.
+func percent[T ~int | ~int64](n, of T) int { return int((100*n + max(of, 1) - 1) / max(of, 1)) }
+
+func (m *month) dayBars(values []int) []bar {
+	bars := make([]bar, len(m.unapprovedByDay))
+	for i := range bars {
+		if bars[i].Label = strconv.Itoa(i + 1); i < len(values) {
+			bars[i].N, bars[i].Percent = values[i], percent(values[i], slices.Max(values))
+		}
+	}
+	return bars
+}
+
+func (m *month) commandBars() []bar {
+	names := slices.SortedFunc(maps.Keys(m.commands), func(a, b string) int {
+		return cmp.Or(m.commands[b]-m.commands[a], cmp.Compare(a, b))
+	})
+	var bars []bar
+	for _, name := range names[:min(len(names), maxCommands)] {
+		bars = append(bars, bar{name, m.commands[name], percent(m.commands[name], m.commands[names[0]])})
+	}
+	return bars
+}
+
+func (p *page) addRoles() {
+	p.Roles = slices.SortedFunc(maps.Values(p.roles), func(a, b *roleCounts) int {
+		return cmp.Or(b.Grants-a.Grants, cmp.Compare(a.Name, b.Name))
+	})
+	p.All.people = map[statement.Person]bool{}
+	for _, r := range p.Roles {
+		p.All.Grants, p.All.waits = p.All.Grants+r.Grants, append(p.All.waits, r.waits...)
+		maps.Copy(p.All.people, r.people)
+		p.LongestWait = max(p.LongestWait, r.Wait(95))
+	}
+}
+
+func (p *page) addUnused() {
+	doc := p.policy()
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		if doc.Roles[name].Emergency {
+			continue
+		}
+		eligible := doc.EligiblePeople(name, p.Last)
+		u := unused{name, len(eligible),
+			slices.DeleteFunc(eligible, func(person statement.Person) bool { return p.role(name).people[person] })}
+		if p.Idle, p.Eligible = p.Idle+len(u.People), p.Eligible+u.Eligible; len(u.People) > 0 {
+			p.Unused = append(p.Unused, u)
+		}
+	}
+}
+
+// People returns how many had the role.
+func (r *roleCounts) People() int { return len(r.people) }
+
+// Approved returns how many grants waited for approval.
+func (r *roleCounts) Approved() int { return len(r.waits) }
+
+// Busiest returns the grants of the busiest hour.
+func (r *roleCounts) Busiest() int { return slices.Max(r.Hours[:]) }
+
+// Wait returns a percentile of the time from request to grant, by the nearest rank.
+func (r *roleCounts) Wait(percentile int) statement.Seconds {
+	if len(r.waits) == 0 {
+		return 0
+	}
+	slices.Sort(r.waits)
+	return r.waits[(len(r.waits)*percentile+99)/100-1]
+}

@@ -1,0 +1,87 @@
+package report
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+var keep = flag.String("keep", "", "write the company's page to this file, to look at it")
+
+var december = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
+
+func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*month, string) {
+	m := newMonth(december)
+	m.chain = d.Chain
+	filed := map[broker.RequestID]summary.Event{}
+	for _, e := range log.Events {
+		if e.Head().At < m.since.Add(-leadIn) {
+			continue
+		}
+		row := summary.Of(e)
+		if row.Kind == "RequestFiled" {
+			filed[row.Request] = row
+		}
+		_ = m.add(e, row.WithRequest(filed[row.Request]))
+	}
+	var page strings.Builder
+	if err := m.render(&page, statement.LogHead{Size: uint64(len(log.Events))}); err != nil {
+		t.Fatal(err)
+	}
+	return m, page.String()
+}
+
+func TestFiguresOfAMonth(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december) - 1)
+	log.Open(log.Ask("erin", "db-admin", "db1", "", "in November"), "bob")
+	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x", "key: b: x"}})
+	for minutes := range statement.Time(20) {
+		g := log.Ask("alice", "db-admin", "db1", "", "work")
+		log.Now += 60 * (minutes + 1)
+		log.Open(g, "bob")
+	}
+	log.Now = log.Now.Add(2 * statement.Day)
+	log.Report("db1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
+	log.Open(log.Ask("alice", "web-deploy", "web1", "", "work"))
+	m, page := pageOf(t, d, log)
+	for _, want := range []string{"<b>21</b>activations", "<b>10m</b>to approve (p95: 19m)", `title="0 h: 10"`,
+		`db-admin<td class="n">1 of 2`, `"names">erin<`} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+	if got := fmt.Sprint(m.standingByDay, m.unapprovedByDay[:4]); got != "[2 2 1] [0 0 1 0]" {
+		t.Errorf("by day: %s", got)
+	}
+}
+
+func TestHostileTextStaysText(t *testing.T) {
+	c := brokertest.NewCompany(t, 1, statement.TimeOf(december).Add(-60*statement.Day), 90)
+	hostile := "</table><script>alert(1)</script><img/src=x>\u202e" + strings.Repeat("W", 120)
+	c.Open(c.Ask("p001", "emergency-root", "h0", "", hostile))
+	for _, what := range []statement.ReportWhat{"ran", "residue", "entered", "drilled"} {
+		c.Report("h0", statement.Report{What: what, Service: "sshd", Account: `CORP\SQL`, Command: hostile,
+			Items: []string{hostile}})
+	}
+	_, page := pageOf(t, c.Deployment, c.Log)
+	if n := strings.Count(page, "&lt;script&gt;"); n != 5 {
+		t.Errorf("the text stands %d times", n)
+	}
+	for _, active := range []string{"<script", "<img", "\u202e", "://", "ZgotmplZ"} {
+		if strings.Contains(page, active) {
+			t.Errorf("the page has %q", active)
+		}
+	}
+	if *keep != "" && os.WriteFile(*keep, []byte(page), 0o600) != nil {
+		t.Error("not kept")
+	}
+}
