@@ -213,7 +213,16 @@ func lockoutHoldsEverywhere(t *testing.T, r *testCluster, alices totp.Seed) {
 	}
 	for _, name := range r.names {
 		r.waitFor("the alarm in the journal of "+string(name), func() bool {
-			return strings.Contains(r.brokers[name].output.String(), `codes are locked"wrong codes in a row""), r.askWithCode("alice", code)); err != nil ||
+			return strings.Contains(r.brokers[name].output.String(), "ALARM: erin: 3 wrong codes in a row")
+		})
+	}
+}
+
+// recoveryCodesWorkOnce uses each at one broker and shows it again at the next, after a restart too.
+func recoveryCodesWorkOnce(t *testing.T, r *testCluster, seed totp.Seed) {
+	for i := 3; i < 6; i++ {
+		code := seed.Recovery[i]
+		if answer, err := r.submit(r.at(r.names[i%3], ""), r.askWithCode("alice", code)); err != nil ||
 			answer.Grant == nil {
 			t.Fatalf("recovery code %d: %v", i+1, err)
 		}
