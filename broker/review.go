@@ -7,13 +7,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Review is an emergency grant that nobody has reviewed yet.
+// Review is a grant that needs a review, because it was an emergency or raised an alert.
 type Review struct {
 	Grant  GrantID            `json:"grant"`
 	Person statement.Person   `json:"person"` // who held it
 	Role   statement.RoleName `json:"role"`
 	At     statement.Time     `json:"at"` // when it opened
 	Reason string             `json:"reason"`
+	Alert  policy.AlertRule   `json:"alert,omitzero"` // that demands it; none for an emergency
 }
 
 // Renewal is a person's request for a later end of a dated eligibility.

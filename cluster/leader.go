@@ -67,10 +67,13 @@ func (n *Node) savePolicies() {
 	}
 }
 
+// ClockDiffers reports whether this broker's clock differs from those of most brokers.
+func (n *Node) ClockDiffers(ctx context.Context) bool { return !n.alone() && n.clocks.Differ(ctx) }
+
 // handOverForClock hands leadership over when this broker's clock differs from most. It would take statements for too
 // old or too new.
 func (n *Node) handOverForClock(ctx context.Context) bool {
-	if n.alone() || !n.clocks.Differ(ctx) {
+	if !n.ClockDiffers(ctx) {
 		return false
 	}
 	n.log.Error("CLOCK: this broker's clock differs from most brokers': another one is to lead", "clock", n.now(),

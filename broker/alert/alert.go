@@ -17,7 +17,8 @@ type Alert struct {
 	At       statement.Time     `json:"at"`
 	Rule     policy.AlertRule   `json:"rule"`
 	Severity policy.Severity    `json:"severity"`
-	Person   statement.Person   `json:"person,omitzero"` // cannot acknowledge it
+	Person   statement.Person   `json:"person,omitzero"`
+	Actors   []statement.Person `json:"actors,omitempty"` // others whose action raised it
 	Role     statement.RoleName `json:"role,omitzero"`
 	Host     statement.HostName `json:"host,omitzero"`
 	Request  broker.RequestID   `json:"request,omitzero"`
@@ -37,6 +38,11 @@ func (a Alert) Summary() summary.Event {
 		row.Hosts = []statement.HostName{a.Host}
 	}
 	return row
+}
+
+// Involves reports whether the alert is about a person or their action. Then they cannot acknowledge it.
+func (a Alert) Involves(person statement.Person) bool {
+	return a.Person == person || slices.Contains(a.Actors, person)
 }
 
 // After returns the alerts after an id, the oldest first. The caller must not keep the slice.
@@ -102,7 +108,7 @@ func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 func (d *Detector) acknowledge(body statement.Acknowledgement) {
 	for _, id := range body.Alerts {
 		later := d.After(statement.AlertID{Event: id.Event, N: id.N - 1})
-		if len(later) == 0 || later[0].ID != id || later[0].Person == body.Person || later[0].AcknowledgedBy != "" {
+		if len(later) == 0 || later[0].ID != id || later[0].Involves(body.Person) || later[0].AcknowledgedBy != "" {
 			continue
 		}
 		a := &later[0]

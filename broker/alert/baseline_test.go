@@ -88,9 +88,10 @@ func TestRoundsOfAReview(t *testing.T) {
 	answer("alice", true)
 	r.revise(changeRole("db-admin", func(r *policy.Role) { r.Eligible = []policy.Name{"engineers", "frank"} }))
 	want(10, "alice keep/keep erin keep/remove frank keep/ ")
-	want(30, "alice keep/open erin remove/open frank keep/open ")
+	want(30, "alice keep/open erin remove/remove frank keep/open ")
 	answer("erin", false)
-	want(60, "alice remove/open erin remove/remove frank remove/open ")
+	answer("alice", true)
+	want(60, "alice remove/open erin remove/remove frank remove/remove ")
 }
 
 // The manual states these figures.

@@ -11,6 +11,9 @@ import (
 
 // observeDeployment applies the rules about policies, brokers, keys and reviews.
 func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
+	by := func(next string) Alert {
+		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
+	}
 	switch e := event.(type) {
 	case *broker.PolicyAdopted:
 		d.adoptPolicy(e)
@@ -22,14 +25,14 @@ func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
 	case *broker.BrokerAdded, *broker.BrokerRemoved, *broker.RulesRaised, *broker.EpochBegun:
-		d.occurred(policy.ClusterChange, Alert{Next: "pim-ssh cluster status"}, "%s", row.Sentence())
+		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	case *broker.FactorEnrolled:
 		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if it was somebody else: pim-ssh totp reset " +
 			string(e.Person)}, "a second factor was enrolled with a key of %s", e.Person)
 	case *broker.FactorReset:
-		d.occurred(policy.FactorChange, Alert{Person: e.Of, Next: "pim-ssh totp enrol"}, "%s", row.Sentence())
+		d.occurred(policy.FactorChange, by("pim-ssh totp enrol"), "%s", row.Sentence())
 	case *broker.KeysBlocked, *broker.KeysUnblocked:
-		d.occurred(policy.KeyBlock, Alert{Person: row.Person, Next: "pim-ssh key list"}, "%s", row.Sentence())
+		d.occurred(policy.KeyBlock, by("pim-ssh key list"), "%s", row.Sentence())
 	case *broker.StatementRefused:
 		if e.Why.Code == "key-blocked" {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
@@ -63,5 +66,5 @@ func (d *Detector) adoptPolicy(e *broker.PolicyAdopted) {
 	}
 	d.doc, d.Policy = next, e.Proof.Payload
 	d.updateEligibility()
-	d.remindReviewers()
+	d.announceRounds()
 }

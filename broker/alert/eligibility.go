@@ -94,25 +94,27 @@ func (d *Detector) Eligibilities(name statement.RoleName, now statement.Time) []
 			e.Recommended = Remove
 		}
 		if role.Review != nil {
-			e.addOutcome(role.Review, d.roundStart(name, now), use.Answer, now)
+			e.addOutcome(role.Review, d.Roles[name].FirstRound, d.roundStart(name, now), use.Answer, now)
 		}
 		all = append(all, e)
 	}
 	return all
 }
 
-// addOutcome sets the result of the round that opened at start. An answer to remove holds until the next answer.
-func (e *Eligibility) addOutcome(review *policy.EligibilityReview, start statement.Time, last *answer,
+// addOutcome sets the result of the round that opened at start. A removal holds until the next answer.
+func (e *Eligibility) addOutcome(review *policy.EligibilityReview, first, start statement.Time, last *answer,
 	now statement.Time) {
 	if e.Since <= start {
 		e.Due = start.Add(review.Within)
 	}
-	switch {
+	switch previous := start.Add(-review.Every); {
 	case last != nil && !last.Keep:
 		e.Outcome, e.By, e.Answer = Remove, last.By, last.Index
 	case last != nil && last.At >= start:
 		e.Outcome, e.By, e.Answer = Keep, last.By, last.Index
 	case e.Due == 0:
+	case review.SilenceRemoves && max(first, e.Since) <= previous && (last == nil || last.At < previous):
+		e.Outcome = Remove
 	case now < e.Due:
 		e.Outcome = Open
 	default:
@@ -120,8 +122,8 @@ func (e *Eligibility) addOutcome(review *policy.EligibilityReview, start stateme
 	}
 }
 
-// remindReviewers raises an alert when a round opens or closes, and again and again while something is left to do.
-func (d *Detector) remindReviewers() {
+// announceRounds raises an alert when a round opens or closes, and again and again while something is left to do.
+func (d *Detector) announceRounds() {
 	for _, name := range sortedKeys(d.Roles) {
 		role, review := d.Roles[name], d.doc.Roles[name].Review
 		if review == nil {

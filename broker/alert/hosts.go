@@ -54,6 +54,9 @@ func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
 	case statement.HostEntered:
 		id := summary.EntryID(report.Session, e.Host)
 		about.Next = "pim-ssh show " + id
+		for _, custodian := range report.Custodians() {
+			about.Actors = append(about.Actors, statement.Person(custodian.Name))
+		}
 		d.awaitReview(id, about)
 		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], e.Host, items)
 	case statement.HostDrilled:

@@ -25,8 +25,8 @@ func (d *Detector) Advance(to statement.Time) {
 		d.Checked += hour
 		d.Now = d.Checked
 		d.findSilentHosts()
-		d.remindOfReviews()
-		d.remindReviewers()
+		d.findOverdueReviews()
+		d.announceRounds()
 		if d.Now%day == 0 {
 			d.updateEligibility()
 			d.findUnusedRoles()
@@ -90,7 +90,7 @@ func (d *Detector) awaitReview(id string, about Alert) {
 	}
 }
 
-func (d *Detector) remindOfReviews() {
+func (d *Detector) findOverdueReviews() {
 	for _, id := range sortedKeys(d.Unreviewed) {
 		if u := d.Unreviewed[id]; d.Now.Sub(u.Reminded) >= d.duration(policy.ReviewOverdue) {
 			u.Reminded = d.Now

@@ -81,8 +81,10 @@ func (d *Detector) observeRequest(event broker.Event, id broker.RequestID, r *Re
 }
 
 func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *Request) {
+	about := r.alert(id)
+	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
-		d.raise(policy.FastApproval, r.alert(id), "%s approved %s for %s %d s after the request; %d s is the least "+
+		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least "+
 			"expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
 	if r.Approvals++; r.Approvals > 1 {
@@ -97,7 +99,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	}
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
-		d.raise(policy.SamePair, r.alert(id), "%s approved the last %d requests of %s for %s, which %d people can "+
+		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, which %d people can "+
 			"approve", by, use.InARow, r.Person, r.Role, len(able))
 	}
 }
@@ -150,9 +152,13 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 	}
 	use.Grants, use.OnLastDay, use.Last, use.Unused = use.Grants+1, use.OnLastDay+1, d.Now, false
 	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
-	if beyond == 1 || beyond > 1 && d.doc.Roles[r.Role].OnAlert[policy.ManyActivations] != "" {
+	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
+	if beyond == 1 || beyond > 1 && action != "" {
 		d.raise(policy.ManyActivations, r.alert(id), "%s: %d activations of %s today; the busiest day before had %d",
 			r.Person, use.OnLastDay, r.Role, use.BusiestDay)
+	}
+	if beyond > 0 && action == policy.EndGrant {
+		use.OnLastDay--
 	}
 }
 

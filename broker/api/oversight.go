@@ -70,6 +70,7 @@ type Delivery struct {
 	Sent     uint64         `json:"sent"`
 	Waiting  statement.Time `json:"waiting,omitzero"` // the time of the oldest message that waits
 	Error    string         `json:"error,omitzero"`   // of the last attempt
+	Tested   uint64         `json:"tested,omitzero"`  // the index of the last test that was dealt with
 	Failures uint64         `json:"failures"`
 	Invalid  bool           `json:"invalid,omitzero"`   // broker.yaml has a mistake
 	Lost     uint64         `json:"lost"`               // how many messages were given up

@@ -19,7 +19,7 @@ func (t *transition) actOnAlert(alert broker.GrantAlert) {
 		return
 	}
 	action := t.chain.Current().Roles[r.Body.Role].OnAlert[alert.Rule]
-	if action == "" {
+	if action == "" || action == policy.DemandReview && t.state.openReviews(r.Body.Person, true) >= MaxOpen {
 		return
 	}
 	t.addEvent(&broker.GrantAlerted{GrantAlert: alert, Action: action})
@@ -35,7 +35,7 @@ func (s *State) applyAlert(e *broker.GrantAlerted) {
 		r.Alerted = append(slices.Clip(r.Alerted), e.Rule)
 		if _, open := s.reviews[e.Grant]; e.Action == policy.DemandReview && !open {
 			s.reviews[e.Grant] = broker.Review{Grant: e.Grant, Person: r.Body.Person, Role: r.Body.Role,
-				At: r.FiledAt, Reason: r.Body.Reason}
+				At: r.FiledAt, Reason: r.Body.Reason, Alert: e.Rule}
 		}
 	})
 }

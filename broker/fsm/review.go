@@ -30,22 +30,21 @@ func (t *transition) checkOpenReviews(person statement.Person, role policy.Role)
 	if !role.Emergency {
 		return nil
 	}
-	open := 0
-	for _, r := range t.state.reviews {
-		if r.Person == person && t.countsAsEmergency(r) {
-			open++
-		}
-	}
+	open := t.state.openReviews(person, false)
 	if open < MaxOpen {
 		return nil
 	}
 	return broker.Refuse(broker.Conflict, "reviews-too-many", open, person)
 }
 
-// countsAsEmergency is false for a review that only an alert demands: those must not close the emergency role.
-func (t *transition) countsAsEmergency(r broker.Review) bool {
-	role := t.chain.Current().Roles[r.Role]
-	return role.Emergency || len(role.OnAlert) == 0
+// openReviews counts a person's reviews of emergencies, or of alerts: these must not close the emergency role.
+func (s *State) openReviews(person statement.Person, ofAlerts bool) (open int) {
+	for _, r := range s.reviews {
+		if r.Person == person && (r.Alert != "") == ofAlerts {
+			open++
+		}
+	}
+	return open
 }
 
 // reviewGrant decides whether a person may review an emergency grant.

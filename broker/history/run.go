@@ -19,6 +19,8 @@ type Cluster interface {
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
 	// View returns when this broker has all that is committed.
 	View(ctx context.Context, fn func(*fsm.State)) error
+	// ClockDiffers reports whether this broker's clock differs from those of most brokers.
+	ClockDiffers(ctx context.Context) bool
 	// Low reports whether the disk is almost full.
 	Low() bool
 }
@@ -41,15 +43,17 @@ type Runner struct {
 
 // Run works until ctx ends.
 func (r Runner) Run(ctx context.Context) {
-	read, save := time.Tick(readEvery), time.Tick(saveEvery)
+	read, advance, save := time.Tick(readEvery), time.Tick(time.Minute), time.Tick(saveEvery)
 	saved := r.End()
 	for ctx.Err() == nil {
 		select {
 		case <-read:
 			if r.CatchUp(ctx) == nil { // a log that cannot be read stops the broker
 				r.act(ctx)
-				r.advance(ctx)
 			}
+			continue
+		case <-advance:
+			r.advance(ctx)
 			continue
 		case <-save:
 		case <-ctx.Done():
@@ -74,12 +78,12 @@ func (r Runner) act(ctx context.Context) {
 	}
 }
 
-// advance applies the rules about time when no event does. A broker that is cut off must not: every host would seem
-// silent to it.
+// advance applies the rules about time when no event does. A broker that is cut off or has a wrong clock must not:
+// every host would seem silent to it.
 func (r Runner) advance(ctx context.Context) {
 	to, due := r.Now().Add(-settled), false
 	r.View(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
-	if due && r.Cluster.View(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
+	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.View(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
 		r.change(func(d *alert.Detector) []summary.Event { d.Advance(to); return nil })
 	}
 }

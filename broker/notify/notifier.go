@@ -111,7 +111,8 @@ func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	for name, r := range n.routes {
-		queues.Go(func() { (&queue{Notifier: n, route: r, name: name, epoch: epoch}).run(ctx) })
+		q := &queue{Notifier: n, route: r, name: name, epoch: epoch, retries: map[statement.Person]retry{}}
+		queues.Go(func() { q.run(ctx) })
 	}
 	for ctx.Err() == nil && n.Cluster.Leads() {
 		n.save()

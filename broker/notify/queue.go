@@ -12,17 +12,18 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/pam/display"
 )
 
 const (
-	readEvery   = 200 * time.Millisecond
-	firstRetry  = time.Second
-	lastRetry   = 5 * time.Minute
-	sendTimeout = 30 * time.Second
-	maxWaiting  = 10_000 // messages of one address in memory; the rest waits in the log
-	maxGivenUp  = 200    // that are listed; the journal has all
+	readEvery    = 200 * time.Millisecond
+	firstPause   = time.Second
+	longestPause = 5 * time.Minute
+	sendTimeout  = 30 * time.Second
+	maxWaiting   = 10_000 // messages of one address in memory; the rest waits in the log
+	maxGivenUp   = 200    // that are listed; the journal has all
 )
 
 // queue serves one address for one term as leader.
@@ -34,29 +35,36 @@ type queue struct {
 
 	read     history.Position
 	waiting  []message
-	released int // so many of the first waiting messages are past digest and quiet hours
-	pause    time.Duration
-	retryAt  time.Time
+	released int                        // so many of the first waiting messages are past digest and quiet hours
+	retries  map[statement.Person]retry // by recipient: one full mailbox must not hold up the others
+}
+
+type retry struct {
+	pause time.Duration
+	at    time.Time
 }
 
 func (q *queue) run(ctx context.Context) {
 	q.read = q.start()
 	for ctx.Err() == nil {
-		if q.released == 0 || q.pause > 0 {
+		q.fill()
+		if !q.sendIfDue(ctx) {
 			sleep(ctx, readEvery)
-			q.fill()
 		}
-		q.sendIfDue(ctx)
 	}
 }
 
-func (q *queue) sendIfDue(ctx context.Context) {
-	if q.released == 0 && q.releases(q.waiting, q.Now()) {
+// sendIfDue makes one attempt, if a message is due.
+func (q *queue) sendIfDue(ctx context.Context) bool {
+	if q.releases(q.waiting[q.released:], q.Now()) {
 		q.released = len(q.waiting)
 	}
-	if q.released > 0 && !time.Now().Before(q.retryAt) {
-		q.attempt(ctx)
+	now := time.Now()
+	due := slices.IndexFunc(q.waiting[:q.released], func(m message) bool { return !now.Before(q.retries[m.to].at) })
+	if due >= 0 {
+		q.attempt(ctx, q.waiting[due].to)
 	}
+	return due >= 0
 }
 
 func (q *queue) start() history.Position {
@@ -85,7 +93,7 @@ func (q *queue) fill() {
 				row.ID += fmt.Sprintf("@%d", q.epoch.Number)
 			}
 			if row.Kind == kindTest {
-				q.retryAt = time.Time{}
+				clear(q.retries)
 			}
 			if row.At >= since || row.Kind != summary.KindAlert {
 				q.waiting = append(q.waiting, q.messages(doc, row.Event, q.read)...)
@@ -106,12 +114,12 @@ func (q *queue) moveCursor(d *api.Delivery) {
 }
 
 // attempt sends the first released messages of one recipient.
-func (q *queue) attempt(ctx context.Context) {
+func (q *queue) attempt(ctx context.Context, to statement.Person) {
 	var batch, others []message
 	for _, m := range q.waiting[:q.released] {
 		if len(batch) == q.batch {
 			break
-		} else if m.to == q.waiting[0].to {
+		} else if m.to == to {
 			batch = append(batch, m)
 		} else {
 			others = append(others, m)
@@ -125,27 +133,32 @@ func (q *queue) attempt(ctx context.Context) {
 	}
 	age := q.Now().Sub(batch[len(batch)-1].At).Std()
 	if err != nil && (q.giveUp == 0 || age < q.giveUp && !errors.Is(err, errRejected)) {
-		q.retryLater(err)
+		q.retryLater(to, err)
 		return
 	}
-	q.waiting, q.released, q.pause = q.waiting[len(batch):], q.released-len(batch), 0
+	q.waiting, q.released = q.waiting[len(batch):], q.released-len(batch)
+	delete(q.retries, to)
 	copy(q.waiting, others)
 	q.finish(batch, err)
 }
 
 func errorText(err error) string { return display.Shorten(display.Printable(err.Error()), 300) }
 
-func (q *queue) retryLater(err error) {
-	q.pause = min(max(2*q.pause, firstRetry), lastRetry)
-	q.retryAt = time.Now().Add(q.pause)
-	q.Log.Warn("NOTIFY: not delivered yet", "address", q.name, "error", errorText(err), "again_in", q.pause)
+func (q *queue) retryLater(to statement.Person, err error) {
+	pause := min(max(2*q.retries[to].pause, firstPause), longestPause)
+	q.retries[to] = retry{pause, time.Now().Add(pause)}
+	q.Log.Warn("NOTIFY: not delivered yet", "address", q.name, "error", errorText(err), "again_in", pause)
 	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
 }
 
 // finish counts messages as sent, or with an error as given up.
 func (q *queue) finish(batch []message, err error) {
 	var lost []api.GivenUp
+	tested := uint64(0)
 	for _, m := range batch {
+		if m.Kind == kindTest {
+			tested = m.Index
+		}
 		if err != nil {
 			q.Log.Error("NOTIFY: given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
 			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
@@ -153,7 +166,10 @@ func (q *queue) finish(batch []message, err error) {
 	}
 	q.cursors.update(q.name, func(d *api.Delivery) {
 		q.moveCursor(d)
-		d.Error = ""
+		d.Tested = max(d.Tested, tested)
+		if len(q.retries) == 0 {
+			d.Error = ""
+		}
 		d.Sent, d.Lost = d.Sent+uint64(len(batch)-len(lost)), d.Lost+uint64(len(lost))
 		d.GivenUp = append(slices.Clip(d.GivenUp), lost...)
 		d.GivenUp = d.GivenUp[max(0, len(d.GivenUp)-maxGivenUp):]

@@ -37,11 +37,11 @@ func newTestQueue(t *testing.T, a Address) *testQueue {
 		w.WriteHeader(int(q.status.Load()))
 	}))
 	t.Cleanup(server.Close)
-	a.Name, a.URL = "a", "generic+"+server.URL+"/hook"
+	a.Name, a.URL = "a", "generic+"+server.URL+"/hook"+a.URL
 	q.log = brokertest.New(t, nil).NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
 	n := New(Config{Addresses: []Address{a}, History: history.New(&q.leaves, func(summary.Event) {}),
 		Now: func() statement.Time { return q.log.Now }, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
-	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a"}
+	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[statement.Person]retry{}}
 	return q
 }
 
@@ -56,7 +56,12 @@ func (q *testQueue) after(t *testing.T, d time.Duration, pattern string) {
 		t.Fatal(err)
 	}
 	q.fill()
-	q.retryAt = time.Time{}
+	for to, r := range q.retries {
+		q.retries[to] = retry{r.pause, time.Now().Add(time.Hour)}
+		if d > 0 {
+			q.retries[to] = retry{pause: r.pause}
+		}
+	}
 	q.sendIfDue(t.Context())
 	got := ""
 	if len(q.got) > 0 {
@@ -94,8 +99,8 @@ func TestRetriesKeepTheOrderUntilTheyGiveUp(t *testing.T) {
 	q.after(t, 0, "one")
 	q.after(t, 59*time.Minute, "one")
 	q.ask("two")
-	if q.after(t, 0, "one"); q.pause != 4*time.Second {
-		t.Errorf("the third pause is %v", q.pause)
+	if q.after(t, time.Second, "one"); q.retries[""].pause != 4*time.Second {
+		t.Errorf("the third pause is %v", q.retries)
 	}
 	q.after(t, time.Minute, "one")
 	q.status.Store(http.StatusOK)
@@ -150,4 +155,18 @@ func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
+}
+
+func TestOneRecipientHoldsUpNoOther(t *testing.T) {
+	q := newTestQueue(t, Address{Endpoint: Endpoint{URL: "/" + personMark}})
+	q.status.Store(http.StatusBadGateway)
+	q.ask("one")
+	q.after(t, 0, "one") // for bob
+	q.status.Store(http.StatusOK)
+	q.ask("two")
+	for _, others := range []string{"one", "one", "two", "two", nothing} {
+		q.after(t, 0, others)
+	}
+	q.after(t, time.Second, "one")
+	q.after(t, 0, "two")
 }

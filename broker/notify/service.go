@@ -13,6 +13,8 @@ import (
 
 	"github.com/nicholas-fedor/shoutrrr/pkg/router"
 	"github.com/nicholas-fedor/shoutrrr/pkg/types"
+
+	"pim-ssh/broker/policy"
 )
 
 // personMark in a URL makes it an address for each person.
@@ -23,7 +25,10 @@ type service struct {
 	url, scheme string
 	secrets     *strings.Replacer
 	shared      atomic.Pointer[types.Service] // kept, because Matrix logs in each time that one is made
+	calls       atomic.Int32                  // that have not returned
 }
+
+const maxCalls = 64
 
 var urlWord = regexp.MustCompile(`[^/:@?&=,]{6,}`)
 
@@ -56,8 +61,15 @@ func newService(address string) (*service, error) {
 var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 
 func (s *service) send(ctx context.Context, batch []message) error {
+	if s.calls.Load() >= maxCalls {
+		return errors.New("the receiver keeps connections open without an answer: restart it")
+	}
+	s.calls.Add(1)
 	done := make(chan error, 1)
-	go func() { done <- s.call(batch) }() // shoutrrr takes no context; this ends with its connection
+	go func() { // shoutrrr takes no context; this ends with its connection
+		defer s.calls.Add(-1)
+		done <- s.call(batch)
+	}()
 	select {
 	case <-ctx.Done():
 		return fmt.Errorf("no answer within %v", sendTimeout)
@@ -66,7 +78,8 @@ func (s *service) send(ctx context.Context, batch []message) error {
 			return nil
 		}
 		text := s.secrets.Replace(quotedURL.ReplaceAllString(err.Error(), "URL"))
-		if reply := (*textproto.Error)(nil); errors.As(err, &reply) && reply.Code >= 550 && reply.Code <= 553 {
+		if reply := (*textproto.Error)(nil); errors.As(err, &reply) && reply.Code >= 550 && reply.Code <= 553 &&
+			strings.Contains(text, "RCPT") {
 			return fmt.Errorf("%w: %s", errRejected, text)
 		}
 		return errors.New(text)
@@ -93,7 +106,12 @@ func (s *service) call(batch []message) (err error) {
 	case "smtp":
 		params.SetTitle(title)
 	case "pagerduty":
-		params["severity"], params["dedup_key"] = string(batch[len(batch)-1].Severity), "pim-ssh-"+batch[0].ID
+		params["dedup_key"] = "pim-ssh-" + batch[0].ID
+		for _, m := range batch {
+			if m.Severity.AtLeast(policy.Severity(params["severity"])) {
+				params["severity"] = string(m.Severity)
+			}
+		}
 	}
 	if err = (*to).Send(title+"\n"+body, &params); err == nil && batch[0].to == "" {
 		s.shared.Store(to)

@@ -182,6 +182,8 @@ func (c *checker) checkOnAlert(path []string, role Role) {
 			c.report(path, "must be review or end, not %.40q", action)
 		case !alertRules[rule].ofGrant:
 			c.report(path, "a role cannot act on this rule: remove it")
+		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
+			c.report(path, "end would lock people out of this role: say review")
 		case c.doc.Alert(rule).Severity == Off:
 			c.report(path, "the rule is off: give it a severity under alerts")
 		}

@@ -10,7 +10,7 @@ import (
 // EligibilityReview says how the eligibility for a role is reviewed. A round changes no access: it prepares a revision.
 type EligibilityReview struct {
 	Every          statement.Seconds `json:"every"`
-	Within         statement.Seconds `json:"within"` // after this, no answer counts as silence
+	Within         statement.Seconds `json:"within"` // the time for answers; a missing one then counts as silence
 	By             []Name            `json:"by"`
 	SilenceRemoves bool              `json:"silence_removes"`
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/notify"
@@ -50,6 +51,9 @@ type config struct {
 // keys are the names people may write.
 var keys = []string{"name", "listen", "dir", "ca", "log", "notify", "feed", "metrics"}
 
+var innerKeys = strings.Fields("url url_credential signing_key authorization client_cert events severity roles " +
+	"digest quiet give_up format cert key")
+
 // readConfig reads strictly: an unknown or doubled key is an error with file, line and column. Without a path it reads
 // configFile, which need not be there; a file that somebody named must.
 func readConfig(named string) (config, error) {
@@ -81,7 +85,7 @@ func readFile(path string) (config, error) {
 		return config{}, err
 	}
 	var c config
-	return c, settings.Parse(path, data, keys, &c)
+	return c, settings.Parse(path, data, slices.Concat(keys, innerKeys), &c)
 }
 
 // withDefaults fills in every default except the name.

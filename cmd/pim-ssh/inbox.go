@@ -239,6 +239,9 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) in
 		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
 		hosts, reason = cli.List(r.Hosts), r.Reason
 	}
+	if review.Alert != "" {
+		reason = "alert " + string(review.Alert) + "; " + reason
+	}
 	return inboxItem{
 		key: "review " + string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
 			review.Reason},

@@ -115,7 +115,7 @@ func (c connection) alertsNamed(open []alert.Alert, name string) (ids []statemen
 	for _, a := range open {
 		switch {
 		case a.ID.String() != id && string(a.Rule) != name:
-		case a.Person == c.Person():
+		case a.Involves(c.Person()):
 			err = cli.Denied("ask another operator or auditor", "%s is about you", a.ID)
 		default:
 			ids = append(ids, a.ID)
