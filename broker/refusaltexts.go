@@ -14,7 +14,7 @@ var refusalTexts = texts{
 	"alert-ends-grant": {"{role} ends a grant on the alert {rule}",
 		"ask an operator to look: pim-ssh alerts"},
 	"alerts-not-allowed": {"{person} is neither operator nor auditor",
-		"ask one that pim-ssh policy show names"},
+		"ask an operator or auditor"},
 	"attestation-not-reviewer": {"{person} does not review the eligibility for {role}",
 		"pim-ssh eligibility list"},
 	"attestation-own": {"you cannot keep yourself eligible",

@@ -27,9 +27,10 @@ type Renewal struct {
 }
 
 // MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, except for
-// their own.
+// their own. Only auditors review an alert about the approval.
 func MayReview(doc *policy.Document, r Review, person statement.Person) bool {
-	return person != r.Person && (doc.Auditor(person) || doc.Decides(person, r.Role, policy.MaxWindow))
+	ofApproval := r.Alert == policy.FastApproval || r.Alert == policy.SamePair
+	return person != r.Person && (doc.Auditor(person) || !ofApproval && doc.Decides(person, r.Role, policy.MaxWindow))
 }
 
 // EligibleUntil returns when the last of a person's eligibilities for a role ends; zero when one does not end, or when

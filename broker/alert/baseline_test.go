@@ -126,3 +126,16 @@ func TestFalseAlertsOfAThousandPeople(t *testing.T) {
 		}
 	}
 }
+
+func TestNobodyAcknowledgesTheirOwnAction(t *testing.T) {
+	r := newRecord(t, nil)
+	r.Open(r.ask(office), "dave")
+	r.revise(emergency)
+	r.Add(&broker.FactorReset{Person: "dave", Of: "alice"})
+	for _, rule := range []policy.AlertRule{policy.FastApproval, policy.PolicyChange, policy.FactorChange} {
+		r.acknowledge("dave", r.alerts(rule)[0])
+		if r.acknowledge("frank", r.alerts(rule)[0]); r.alerts(rule)[0].AcknowledgedBy != "frank" {
+			t.Errorf("%+v", r.alerts(rule))
+		}
+	}
+}

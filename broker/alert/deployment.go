@@ -61,7 +61,14 @@ func (d *Detector) adoptPolicy(e *broker.PolicyAdopted) {
 	}
 	if e.Index > 0 {
 		changes := policy.Difference(d.doc, next)
-		d.occurred(policy.PolicyChange, Alert{Next: "pim-ssh policy show"}, "policy revision %d: %s", e.Revision,
+		about := Alert{Next: "pim-ssh policy show"}
+		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
+		for _, signer := range signers {
+			if steward, is := d.doc.KeyOwner(signer.Key); is {
+				about.Actors = append(about.Actors, steward)
+			}
+		}
+		d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 			cmp.Or(summary.Some(changes, "; "), "nothing changes"))
 	}
 	d.doc, d.Policy = next, e.Proof.Payload

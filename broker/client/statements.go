@@ -105,6 +105,9 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		}
 		return certificate, nil
 	}
+	if r.GrantView.Phase == broker.PhaseRevoked {
+		return nil, broker.Refusef(broker.Denied, "an operator sees why: pim-ssh alerts", "%s was revoked", r.GrantID())
+	}
 	return nil, broker.Refusef(broker.Missing, "pim-ssh cert "+string(r.GrantID()),
 		"the broker has no certificate for this key under %s",
 		r.GrantID())

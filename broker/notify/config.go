@@ -102,7 +102,7 @@ func (a Address) route(dir credentials) (r route, err error) {
 		return r, err
 	}
 	if r.giveUp, err = time.ParseDuration(cmp.Or(a.GiveUp, "24h")); err != nil || r.giveUp < time.Second {
-		return r, fmt.Errorf("give_up %q: want a duration such as 24h", a.GiveUp)
+		return r, fmt.Errorf("give_up %q: want hours or minutes, such as 48h", a.GiveUp)
 	}
 	r.giveUp += r.longestHold()
 	r.batch = 1

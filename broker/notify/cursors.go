@@ -89,7 +89,9 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			cmp.Compare(theirs.Changes, own.Changes)) > 0 {
 			own = theirs
 		}
-		own.Since = since
+		if own.Since = since; own.Invalid { // in the other broker's file
+			own.Invalid, own.Error = false, ""
+		}
 		c.byName[name] = own
 	}
 }

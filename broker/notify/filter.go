@@ -91,7 +91,7 @@ func (f filter) wants(row summary.Event, needsApproval bool) bool {
 	case len(f.roles) > 0 && !slices.Contains(f.roles, string(row.Role)),
 		topic == alerts && !row.Severity.AtLeast(f.severity):
 		return false
-	case slices.Contains(f.topics, everything):
+	case slices.Contains(f.topics, everything), row.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
 		return false // nobody waits

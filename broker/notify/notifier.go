@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
@@ -80,7 +82,17 @@ func New(c Config) *Notifier {
 // Deliveries returns this broker's cursors.
 func (n *Notifier) Deliveries() api.Deliveries {
 	all := n.cursors.copy()
-	for name, err := range n.invalid {
+	invalid := maps.Clone(n.invalid)
+	n.History.View(func(d *alert.Detector) {
+		for name, r := range n.routes {
+			for _, role := range r.roles {
+				if _, known := d.Document().Roles[statement.RoleName(role)]; !known && d.Events > 0 {
+					invalid[name] = fmt.Errorf("roles: the policy has no role %q", role)
+				}
+			}
+		}
+	})
+	for name, err := range invalid {
 		d := all[name]
 		d.Error, d.Invalid = "broker.yaml: "+err.Error(), true
 		all[name] = d

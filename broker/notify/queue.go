@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -142,7 +143,12 @@ func (q *queue) attempt(ctx context.Context, to statement.Person) {
 	q.finish(batch, err)
 }
 
-func errorText(err error) string { return display.Shorten(display.Printable(err.Error()), 300) }
+func errorText(err error) string {
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		return "the receiver's certificate is not trusted: name its authority's file with ca"
+	}
+	return display.Shorten(display.Printable(err.Error()), 300)
+}
 
 func (q *queue) retryLater(to statement.Person, err error) {
 	pause := min(max(2*q.retries[to].pause, firstPause), longestPause)

@@ -143,6 +143,8 @@ func TestAMistakeInAnAddressIsNamed(t *testing.T) {
 		"malformed":         {Endpoint: Endpoint{URL: "smtp://a:secret%@x"}},
 		"usehtml":           {Endpoint: Endpoint{URL: "smtp://x/?useHTML=yes"}},
 		"needs signing_key": {Endpoint: Endpoint{URL: "https://x"}},
+		"to=ADDRESS":        {Endpoint: mail},
+		"want {person}":     {Endpoint: Endpoint{URL: "smtp://x/?from=a&to={user}"}},
 		"loopback only":     {Endpoint: Endpoint{URL: "http://x", SigningKey: "k"}},
 		"LoadCredential":    {Endpoint: Endpoint{URL: "https://x", SigningKey: "secret"}},
 		"want requests":     {Endpoint: mail, Events: []string{"request"}},

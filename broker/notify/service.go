@@ -30,7 +30,11 @@ type service struct {
 
 const maxCalls = 64
 
-var urlWord = regexp.MustCompile(`[^/:@?&=,]{6,}`)
+var (
+	urlWord    = regexp.MustCompile(`[^/:@?&=,]{6,}`)
+	otherMark  = regexp.MustCompile(`\{\w{1,10}\}`)
+	mailFields = regexp.MustCompile(`(?i)[?&](from(address)?|to(addresses)?)=`)
+)
 
 func newService(address string) (*service, error) {
 	parsed, err := url.Parse(strings.ReplaceAll(address, personMark, "x"))
@@ -45,6 +49,12 @@ func newService(address string) (*service, error) {
 	if query := strings.ToLower(parsed.RawQuery); strings.Contains(query, "usehtml") ||
 		strings.Contains(query, "parsemode") {
 		return nil, errors.New("usehtml and parsemode would turn people's text into markup: remove them")
+	}
+	if mark := otherMark.FindString(strings.ReplaceAll(address, personMark, "")); mark != "" {
+		return nil, fmt.Errorf("%s means nothing in a URL: want %s", mark, personMark)
+	}
+	if scheme == "smtp" && len(mailFields.FindAllString(address, -1)) < 2 {
+		return nil, errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS")
 	}
 	decoded, _ := url.PathUnescape(address)
 	password, _ := parsed.User.Password()

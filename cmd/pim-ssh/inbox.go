@@ -32,11 +32,11 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			keyblock.WarnStewards(cmd.Context(), c)
-			oversight.RemindOfReviews(cmd.Context(), c)
+			reminded := oversight.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
 			}
-			return listInbox(cmd.Context(), c)
+			return listInbox(cmd.Context(), c, reminded)
 		},
 	}
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on, and print a line for each new item, until Ctrl-C")
@@ -72,7 +72,7 @@ type renewalJSON struct {
 	Reason  string             `json:"reason"`
 }
 
-func listInbox(ctx context.Context, c *cli.Connection) error {
+func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 	items, err := inboxItems(ctx, c)
 	if err != nil {
 		return err
@@ -92,7 +92,9 @@ func listInbox(ctx context.Context, c *cli.Connection) error {
 		return nil
 	}
 	if len(rows) == 0 {
-		c.Term.Info("nothing waits for you")
+		if !reminded {
+			c.Term.Info("nothing waits for you")
+		}
 		return nil
 	}
 	c.Term.Table(inboxHeader, rows)

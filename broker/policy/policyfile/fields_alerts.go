@@ -14,7 +14,7 @@ func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	settings := map[policy.AlertRule]policy.AlertSetting{}
 	r.eachEntry(n, "alerts", func(e entry) {
 		rule, set := policy.AlertRule(e.key), policy.AlertSetting{}
-		r.object(e.value, "an alert", nil,
+		r.object(e.value, "an alert, such as {severity: off},", nil,
 			field{"severity", false, func(n ast.Node) {
 				parseInto(r, n, "severity", &set.Severity, policy.ParseSeverity)
 			}},

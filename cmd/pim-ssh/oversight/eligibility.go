@@ -172,7 +172,7 @@ func (c connection) attest(ctx context.Context, role statement.RoleName, people 
 }
 
 // RemindOfReviews tells reviewers of open answers, and stewards of removals that are in no revision yet.
-func RemindOfReviews(ctx context.Context, c *cli.Connection) {
+func RemindOfReviews(ctx context.Context, c *cli.Connection) (reminded bool) {
 	doc := c.Policy()
 	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
 		reviews, steward := doc.ReviewsEligibility(c.Person(), role), doc.Steward(c.Person())
@@ -185,9 +185,12 @@ func RemindOfReviews(ctx context.Context, c *cli.Connection) {
 		}
 		if reviews && has(alert.Open) {
 			c.Term.Warn("the review of %s is open: pim-ssh eligibility list %s", role, role)
+			reminded = true
 		}
 		if steward && has(alert.Remove) {
 			c.Term.Warn("the review of %s removes people: pim-ssh policy prune", role)
+			reminded = true
 		}
 	}
+	return reminded
 }

@@ -23,7 +23,7 @@ func Command(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			start, err := time.Parse("2006-01", cmp.Or(name, env.Clock().Std().Format("2006-01")))
 			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
-				return cli.Usage("write it like 2026-12", "%q is no month that has begun", name)
+				return cli.Usage("write it like 2026-12", "%q is not this month or an earlier one", name)
 			}
 			return write(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
 		},

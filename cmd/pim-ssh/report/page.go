@@ -122,6 +122,9 @@ func (p *page) addUnused() {
 	}
 }
 
+// People returns how many the policy lists.
+func (p *page) People() int { return len(p.policy().People) }
+
 // People returns how many had the role.
 func (r *roleCounts) People() int { return len(r.people) }
 
