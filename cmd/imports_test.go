@@ -73,6 +73,8 @@ var mayImport = map[string]struct {
 		"cluster/transport"}, "raft carries commands between the brokers that policy lists; it knows no routes"},
 	"cluster/clustertest": {[]string{"*"},
 		"a cluster whose parts fail, and the checks of what happened; test code only"},
+	"cluster/clustertest/bareraft": {nil, "raft alone, as a floor; test code only"},
+	"packaging/bench":              {nil, "runs benchmarks and reads their output"},
 	"cluster/clustertest/crashimage": {nil,
 		"what a crash leaves on a disk; test code only"},
 	"cluster/clustertest/network": {[]string{"broker/statement"},

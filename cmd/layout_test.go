@@ -32,8 +32,8 @@ var onlyIn = []struct {
 	where  []string
 	why    string
 }{
-	{"github.com/hashicorp/raft", []string{"cluster", "cluster/clustertest", "cluster/storage", "cluster/transport"},
-		"raft only in cluster: the rules do not know that they are replicated"},
+	{"github.com/hashicorp/raft", []string{"cluster", "cluster/clustertest", "cluster/storage", "cluster/transport",
+		"cluster/clustertest/bareraft"}, "raft only in cluster: the rules do not know that they are replicated"},
 	{"go.etcd.io/bbolt", []string{"cluster", "cluster/clustertest", "cluster/storage"}, "databases are the cluster's"},
 	{"filippo.io/age", []string{"broker/audit/backup", "broker/totp", "cmd/pim-ssh/cluster", "cmd/pim-brokerd"},
 		"encryption only of files that leave the brokers, and of seeds, which only brokers open"},
@@ -105,7 +105,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/crashimage", "cluster/clustertest/network", "pam/killtest", "pam/pamtest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger"}
+	"packaging/lab/labtest", "packaging/lab/forger", "cluster/clustertest/bareraft"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}
