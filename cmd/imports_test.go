@@ -74,7 +74,6 @@ var mayImport = map[string]struct {
 	"cluster/clustertest": {[]string{"*"},
 		"a cluster whose parts fail, and the checks of what happened; test code only"},
 	"cluster/clustertest/bareraft": {nil, "raft alone, as a floor; test code only"},
-	"packaging/bench":              {nil, "runs benchmarks and reads their output"},
 	"cluster/clustertest/crashimage": {nil,
 		"what a crash leaves on a disk; test code only"},
 	"cluster/clustertest/network": {[]string{"broker/statement"},

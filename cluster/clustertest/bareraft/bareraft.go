@@ -1,4 +1,5 @@
 // Package bareraft is the floor of the benchmarks: three nodes of raft on the brokers' store, with nothing of ours.
+// It commits empty entries over plain TCP on loopback and decides nothing. Test code only.
 package bareraft
 
 import (
