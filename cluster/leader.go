@@ -21,6 +21,7 @@ import (
 // watchLeadership does what a leader has to do, and releases a held candidate, until the node closes.
 func (n *Node) watchLeadership() {
 	var was heldCandidate
+	usual := n.raft.ReloadableConfig()
 	look := time.NewTimer(membersEvery)
 	defer look.Stop()
 	for {
@@ -36,6 +37,7 @@ func (n *Node) watchLeadership() {
 			}
 		case <-look.C:
 			n.savePolicies()
+			n.spaceSnapshots(usual)
 			is := n.heldCandidate()
 			if is.leader != "" && was == is {
 				n.transport.ReleaseCandidate(is.term)
@@ -51,6 +53,40 @@ func (n *Node) watchLeadership() {
 		case <-n.closing:
 			return
 		}
+	}
+}
+
+// spaceSnapshots makes snapshots of a large state rarer, so that their cost for each command stays the same.
+func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
+	_ = n.machine.read(func(state *fsm.State) { // a node that failed makes none
+		config.SnapshotThreshold *= uint64(1 + 2*state.Size()/snapshotAfter)
+	})
+	if err := n.raft.ReloadConfig(config); err != nil {
+		n.log.Error("snapshots are not spaced", "error", err)
+	}
+}
+
+// announceCommits tells followers of each commit that no further entry follows. Raft would wait 50 to 100 ms.
+func (n *Node) announceCommits() {
+	for grown := n.machine.grows(); ; {
+		select {
+		case <-grown:
+		case <-n.closing:
+			return
+		}
+		grown = n.machine.grows()
+		commit := n.raft.CommitIndex()
+		time.Sleep(announceDelay)
+		if commit == n.raft.CommitIndex() {
+			n.announceCommit()
+		}
+	}
+}
+
+func (n *Node) announceCommit() {
+	term, commit := n.raft.CurrentTerm(), n.raft.CommitIndex()
+	if n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term {
+		n.transport.AnnounceCommit(term, commit)
 	}
 }
 

@@ -28,10 +28,13 @@ type machine struct {
 	said  *slog.Logger
 	seams Seams
 
-	appending sync.Mutex // events.db has one writer at a time
+	appending       sync.Mutex // events.db has one writer at a time
+	folded, awaited signal     // for storeEvents: there are events; somebody waits for them
 
 	mu          sync.RWMutex
 	state       *fsm.State
+	stored      uint64        // how many of its events are in events.db
+	unstored    [][]byte      // the newest of the others, which no write has taken yet
 	changed     chan struct{} // closed and replaced when the log grows
 	lastApplied uint64        // the latest raft entry that was applied; 0 until one is
 	moved       chan struct{} // closed and replaced when lastApplied changes
@@ -45,7 +48,7 @@ func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statem
 	seams Seams) *machine {
 	return &machine{log: log, disk: disk, now: now, said: said, seams: seams, state: fsm.NewState(),
 		changed: make(chan struct{}), moved: make(chan struct{}),
-		failed: make(chan struct{})}
+		failed: make(chan struct{}), folded: make(signal, 1), awaited: make(signal, 1)}
 }
 
 // setFetch sets how to get missed events, once other brokers can be reached.
@@ -59,6 +62,7 @@ func (m *machine) setFetch(by fetch) {
 type applied struct {
 	outcome fsm.Outcome
 	err     error
+	events  uint64 // that must be stored before it is given
 }
 
 // Apply decides one committed command and folds its events. Readers are locked out during the fold alone: only this
@@ -75,7 +79,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 		return applied{err: m.stopped()}
 	}
 	m.markApplied(entry.Index)
-	return applied{outcome, err}
+	return applied{outcome, err, m.state.Index()}
 }
 
 // markApplied wakes everybody who waits for a raft entry.
@@ -110,32 +114,10 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 			return fsm.Outcome{}, err
 		}
 	}
-	if err := m.append(m.state.Index(), leaves); err != nil {
+	if err := m.fold(command.Kind, decided.Events, leaves); err != nil {
 		return fsm.Outcome{}, err
 	}
-	m.fold(decided.Events)
 	return decided.Outcome, refusal
-}
-
-// append stores events. It may run beside catchUp, which stores events of an incoming snapshot.
-func (m *machine) append(index uint64, leaves [][]byte) error {
-	return m.disk.Do(storage.EventsFile, func() error {
-		return m.seams.write(PointEvents, func() error {
-			m.appending.Lock()
-			defer m.appending.Unlock()
-			return m.log.Append(index, leaves)
-		})
-	})
-}
-
-// fold applies events to the state after they were stored.
-func (m *machine) fold(events []broker.Event) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, event := range events {
-		m.seams.evolve(m.state, event)
-	}
-	m.notifyGrown()
 }
 
 // stopped returns why the machine has stopped, or nil.
@@ -208,25 +190,6 @@ func (m *machine) waitForEntry(ctx context.Context, entry uint64) error {
 	}
 }
 
-// waitForEvents waits until the state has folded so many events.
-func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
-	for {
-		m.mu.RLock()
-		have, changed := m.state.Index(), m.changed
-		m.mu.RUnlock()
-		if have >= events {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-m.failed:
-			return m.cause
-		case <-ctx.Done():
-			return fmt.Errorf("event %d of %d: %w", have, events, ctx.Err())
-		}
-	}
-}
-
 // grows returns the channel that is closed when the log grows.
 func (m *machine) grows() <-chan struct{} {
 	m.mu.RLock()
@@ -236,10 +199,8 @@ func (m *machine) grows() <-chan struct{} {
 
 // Snapshot encodes the state for raft to store.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if m.cause != nil {
-		return nil, m.cause
+	if err := m.flush(); err != nil { // raft drops the commands that a snapshot covers
+		return nil, err
 	}
 	data, err := fsm.EncodeState(m.state)
 	return encodedState{data, m.disk, m.seams}, err
@@ -256,12 +217,15 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
+	if err := m.flush(); err != nil {
+		return err
+	}
 	if err := m.catchUp(state); err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state = state
+	m.state, m.stored = state, state.Index()
 	m.notifyGrown()
 	return nil
 }

@@ -54,7 +54,7 @@ type Node struct {
 	room         room
 	distrusted   map[statement.BrokerName]bool // who sent events that were not the leader's; raft's one goroutine's
 	closing      chan struct{}
-	handOverSoon chan struct{} // tells watchLeadership to hand over
+	handOverSoon signal // tells watchLeadership to hand over
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
 
@@ -98,6 +98,9 @@ func Open(config Config) (*Node, error) {
 		distrusted: map[statement.BrokerName]bool{}, closing: make(chan struct{}), caughtUp: map[transport.Seat]int{},
 		reserve: kept, closers: []func() error{store.Close, log.Close, kept.Close},
 		handOverSoon: make(chan struct{}, 1)}
+	stop, stopped := make(chan struct{}), make(chan struct{})
+	go func() { defer close(stopped); node.machine.storeEvents(stop) }()
+	node.closers = slices.Insert(node.closers, 0, func() error { close(stop); <-stopped; return nil })
 	disk.Fail = node.machine.fail
 	node.leaderIndex.ask = node.readIndex
 	if err := node.start(config, mark, store); err != nil {
@@ -117,7 +120,10 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
-	n.entries = storage.CheckedLog{LogStore: store}
+	entries := storage.NewFailStopLog(seamedLog{storage.CheckedLog{LogStore: store}, n.seams}, n.machine.disk)
+	if n.entries, err = raft.NewLogCache(cachedEntries, entries); err != nil { // outermost: it turns errors into text
+		return err
+	}
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err
@@ -139,7 +145,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.transport = transport.New(config.Network, n.admission, n.clocks, config.Log)
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	n.raft, err = raft.NewRaft(tuned, n.machine, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
+	n.raft, err = raft.NewRaft(tuned, n.machine, n.entries,
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
 			Disk: disk}, incomingSnapshots{kept, n.machine, func() uint64 { return n.raft.AppliedIndex() }},
 		n.transport)
@@ -159,6 +165,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.background.Go(n.watchLeadership)
 	n.background.Go(n.contactMembers)
 	n.background.Go(n.watchRoom)
+	n.background.Go(n.announceCommits)
 	n.closers = append([]func() error{n.stopBackground, func() error { return n.raft.Shutdown().Error() },
 		n.transport.Close}, n.closers...)
 	return nil

@@ -33,7 +33,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	changes := false
 	var idle applied
 	var ahead statement.Time
-	err := look(ctx, func(state *fsm.State) {
+	preview := func(state *fsm.State) {
 		if state.Now() > n.now().Add(broker.MaxSkew) && command.Kind != fsm.BeginEpoch {
 			// BeginEpoch is let through: it sets the log's time right
 			ahead = state.Now()
@@ -42,8 +42,12 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		command = command.WithRulesOf(state)
 		decided, err := fsm.Preview(state, command)
 		changes = len(decided.Events) > 0 || command.Kind == fsm.Tick
-		idle = applied{decided.Outcome, err}
-	})
+		idle = applied{outcome: decided.Outcome, err: err}
+	}
+	var err error
+	if !n.readAsLeader(preview) || !changes || idle.err != nil { // a commit confirms the leader, and decides again
+		err = look(ctx, preview)
+	}
 	if err == nil && ahead != 0 {
 		err = n.handOverForTime(ahead)
 	}
@@ -77,6 +81,9 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	if !isAnswer {
 		return fsm.Outcome{}, unknown(fmt.Errorf("raft answered %v", future.Response()))
 	}
+	if err := n.machine.waitForEvents(ctx, answer.events); err != nil {
+		return fsm.Outcome{}, unknown(err)
+	}
 	var refused *broker.Error
 	if answer.err != nil && !errors.As(answer.err, &refused) {
 		return fsm.Outcome{}, unknown(answer.err)
@@ -101,10 +108,7 @@ func (n *Node) handOverForTime(ahead statement.Time) error {
 		n.noHandOverBefore = time.Now().Add(handOverEvery)
 		n.log.Error("CLOCK: the log's time is ahead of this broker's clock; it stamps nothing until that is settled",
 			"log", ahead, "clock", n.now())
-		select {
-		case n.handOverSoon <- struct{}{}:
-		default:
-		}
+		n.handOverSoon.set()
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the log's time %s is ahead of this broker's clock",
 		ahead),

@@ -38,7 +38,7 @@ func (n *Node) View(ctx context.Context, fn func(*fsm.State)) error {
 	if err == nil {
 		err = n.machine.waitForEvents(ctx, index)
 	}
-	return n.showState(err, fn)
+	return n.showState(ctx, err, fn)
 }
 
 // Lead is View on the leader. Any other broker returns broker.ErrNotLeader at once.
@@ -47,15 +47,44 @@ func (n *Node) Lead(ctx context.Context, fn func(*fsm.State)) error {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker does not lead", Hint: "try again in a moment",
 			Err: broker.ErrNotLeader}
 	}
-	return n.showState(n.confirmLeading(ctx), fn)
+	defer n.announceCommit() // the caller may be a follower that waits for it
+	return n.showState(ctx, n.confirmLeading(ctx), fn)
+}
+
+// Peek is View for the checks before and after a proposal, which the commit confirms. On the leader it asks no
+// majority, and does not wait for the disk.
+func (n *Node) Peek(ctx context.Context, fn func(*fsm.State)) error {
+	if n.readAsLeader(fn) {
+		return nil
+	}
+	return n.View(ctx, fn)
+}
+
+// readAsLeader calls fn if this node takes itself for the leader, and has applied all that earlier leaders committed.
+func (n *Node) readAsLeader(fn func(*fsm.State)) (called bool) {
+	n.mu.Lock()
+	caughtUp := n.barrierTerm == n.raft.CurrentTerm()
+	n.mu.Unlock()
+	if caughtUp && n.raft.State() == raft.Leader {
+		_ = n.machine.read(func(state *fsm.State) { // after an error fn was not called
+			if called = n.isFounded(state); called {
+				fn(state)
+			}
+		})
+	}
+	return called
+}
+
+func (n *Node) isFounded(state *fsm.State) bool {
+	return state.Index() > 0 && state.Epoch().Number >= n.founding.Epoch
 }
 
 // showState calls fn with the state, unless err is set.
-func (n *Node) showState(err error, fn func(*fsm.State)) error {
+func (n *Node) showState(ctx context.Context, err error, fn func(*fsm.State)) error {
 	empty := false
 	if err == nil {
-		err = n.machine.read(func(state *fsm.State) {
-			if empty = state.Index() == 0 || state.Epoch().Number < n.founding.Epoch; !empty {
+		err = n.machine.show(ctx, func(state *fsm.State) {
+			if empty = !n.isFounded(state); !empty {
 				fn(state)
 			}
 		})
@@ -72,7 +101,7 @@ func (n *Node) showState(err error, fn func(*fsm.State)) error {
 // Local calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is. Only
 // the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a record.
 func (n *Node) Local(fn func(*fsm.State)) error {
-	return n.machine.read(func(state *fsm.State) {
+	return n.machine.show(context.Background(), func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
 			state = fsm.NewState()
 		}

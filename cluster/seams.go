@@ -33,7 +33,7 @@ const (
 	PointLog   Point = "raft log"      // entries on their way into raft.db
 	PointVote  Point = "term and vote" // one of raft's own values on its way into raft.db
 	PointApply Point = "apply"         // a committed entry, before it is decided
-	// its events on their way into events.db; after it, the state does not show them yet
+	// a batch of events on its way into events.db; after it, nobody has been shown them yet
 	PointEvents   Point = "events"
 	PointSnapshot Point = "snapshot" // a frozen state on its way into a snapshot
 )

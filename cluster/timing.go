@@ -11,9 +11,11 @@ import (
 const (
 	snapshotAfter    = 2048 // commands
 	trailingCommands = 10240
+	cachedEntries    = 256
 	// a broker that lives for seconds at a time has to get round to one, or replays ever more
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
+	announceDelay  = 5 * time.Millisecond // in which another entry may tell followers of a commit
 	readyEvery     = 10 * time.Millisecond
 
 	heartbeatTimeout = 500 * time.Millisecond  // a silent leader is doubted after one to three of these
@@ -30,6 +32,7 @@ func raftConfig(id raft.ServerID, log io.Writer) *raft.Config {
 	c.SnapshotThreshold = snapshotAfter
 	c.SnapshotInterval = snapshotCheck
 	c.TrailingLogs = trailingCommands
+	c.BatchApplyCh = true
 	c.NoLegacyTelemetry = true
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = heartbeatTimeout, electionTimeout, leaseTimeout
 	c.ShutdownOnRemove = false // who was removed is told so, and may be asked

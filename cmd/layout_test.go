@@ -14,7 +14,8 @@ import (
 )
 
 // pure packages hold the rules: same arguments, same answer, for ever.
-var pure = []string{"broker", "broker/fsm", "broker/audit", "broker/audit/replay", "broker/policy", "broker/statement",
+var pure = []string{"broker", "broker/fsm", "broker/fsm/digest",
+	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement",
 	"broker/alert", "broker/summary", "certs", "pam/wire"}
 
 // forbiddenInPure are the ways in which the world leaks into a rule.

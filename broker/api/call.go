@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -51,15 +52,21 @@ func (c *Client) call(ctx context.Context, method, pathAndQuery string, body []b
 
 // tryAll sends a request to each broker once, until one answers.
 func (c *Client) tryAll(ctx context.Context, method, pathAndQuery string, body []byte, into any) error {
-	return c.eachBroker(func(address string) error {
+	leader := -1
+	err := c.eachBroker(func(address string) error {
 		ctx, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 		response, err := c.send(ctx, address, method, pathAndQuery, body)
 		if err != nil {
 			return err
 		}
+		leader = slices.Index(c.addresses, response.Header.Get(HeaderLeader))
 		return readAnswer(response, into)
 	})
+	if leader >= 0 && !c.isHost && int32(leader) != c.hinted.Swap(int32(leader)) { // once: it may be out of reach
+		c.first.Store(int32(leader))
+	}
+	return err
 }
 
 // signError means that a read was not signed. Another broker would only ask the person for the same signature again.

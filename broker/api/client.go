@@ -59,6 +59,8 @@ type Config struct {
 type Client struct {
 	addresses []string
 	first     *atomic.Int32 // the broker that answered last, which is asked first
+	hinted    *atomic.Int32 // the last leader that a broker named
+	isHost    bool          // hosts stay spread over the brokers
 	timeout   time.Duration // for one broker
 	reader    *Reader
 	http      *http.Client
@@ -108,7 +110,8 @@ func NewClient(config Config) (*Client, error) {
 		return errors.New("brokers never redirect")
 	}}
 	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, reader: config.Reader,
-		http: httpClient, transport: transport}
+		http: httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
+	c.hinted.Store(-1)
 	c.first.Store(int32((int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)))
 	return c, nil
 }

@@ -184,6 +184,9 @@ const (
 // request is not forwarded again.
 const HeaderPassed = "PIM-Passed"
 
+// HeaderLeader is the address of the leader, in an answer that was forwarded. A person's client asks there next.
+const HeaderLeader = "PIM-Leader"
+
 // HeaderRules is the newest rules that the caller's build knows. Answers leave out what came with later ones.
 const HeaderRules = "PIM-Rules"
 

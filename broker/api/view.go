@@ -21,6 +21,9 @@ type Answer struct {
 	Index   uint64           `json:"index"`
 	Request broker.RequestID `json:"request,omitzero"`
 	Grant   *broker.GrantID  `json:"grant"` // null when there is none
+
+	// Granted has the certificates that a request or a certificate statement made. Clients of 0.1.0 do not get it.
+	Granted *GrantView `json:"granted,omitzero"`
 }
 
 // Problem is the body of every answer that is not a 2xx.

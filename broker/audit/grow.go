@@ -28,10 +28,15 @@ func Grow(old statement.LogHead, source Source, entries [][]byte) (statement.Log
 		return old, nil, fmt.Errorf("a record of %d entries cannot become one of %d", old.Size, size)
 	}
 	g := grownTree{old: authenticated(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
-	for i, entry := range entries {
-		if err := g.add(first+uint64(i), old.Size, entry); err != nil {
+	if err := g.checkKnown(first, entries[:old.Size-first]); err != nil {
+		return old, nil, err
+	}
+	for i, entry := range entries[old.Size-first:] {
+		hashes, err := tlog.StoredHashes(int64(old.Size)+int64(i), entry, g)
+		if err != nil {
 			return old, nil, err
 		}
+		g.fresh = append(g.fresh, hashes...)
 	}
 	root, err := tlog.TreeHash(int64(size), g)
 	if err != nil {
@@ -80,24 +85,19 @@ func (g grownTree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return all, nil
 }
 
-// add appends an entry, or checks one that the record already has.
-func (g *grownTree) add(index, known uint64, entry []byte) error {
-	if index < known {
-		held, err := g.ReadHashes([]int64{tlog.StoredHashIndex(0, int64(index))})
-		if err != nil {
-			return err
-		}
-		if held[0] != tlog.RecordHash(entry) {
-			return fmt.Errorf("entry %d is not what the record holds: %w", index, ErrForked)
-		}
-		return nil
+// checkKnown compares entries that the record already has. It reads their hashes at once: each read proves its tiles.
+func (g grownTree) checkKnown(first uint64, entries [][]byte) error {
+	indexes := make([]int64, len(entries))
+	for i := range entries {
+		indexes[i] = tlog.StoredHashIndex(0, int64(first)+int64(i))
 	}
-	hashes, err := tlog.StoredHashes(int64(index), entry, g)
-	if err != nil {
-		return err
+	held, err := g.ReadHashes(indexes)
+	for i, hash := range held {
+		if hash != tlog.RecordHash(entries[i]) {
+			return fmt.Errorf("entry %d is not what the record holds: %w", first+uint64(i), ErrForked)
+		}
 	}
-	g.fresh = append(g.fresh, hashes...)
-	return nil
+	return err
 }
 
 func (g grownTree) files(from, to int64) ([]File, error) {
@@ -118,7 +118,11 @@ func bundles(first uint64, entries [][]byte) []File {
 	for n := first / Width; len(entries) > 0; n++ {
 		some := entries[:min(len(entries), Width)]
 		entries = entries[len(some):]
-		var data []byte
+		size := 0
+		for _, entry := range some {
+			size += lengthBytes + len(entry)
+		}
+		data := make([]byte, 0, size)
 		for _, entry := range some {
 			data = appendEntry(data, entry)
 		}

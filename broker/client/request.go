@@ -31,7 +31,8 @@ type Request struct {
 	View      api.RequestView
 	GrantView api.GrantView
 
-	filed *uint64 // the log index of the request, where this client filed it
+	filed   *uint64        // the log index of the request, where this client filed it
+	granted *api.GrantView // what brokers answered to the request, if it needed no approval; not verified yet
 }
 
 // Decision is one decision on a request, signed with one of its person's keys.
@@ -270,6 +271,10 @@ func (c *Client) Grant(ctx context.Context, id string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
+	return c.verifyGrant(view, id)
+}
+
+func (c *Client) verifyGrant(view api.GrantView, id string) (Request, error) {
 	r, err := c.verifyNamed(view.Dossier, id)
 	if err == nil && r.Grant == nil {
 		err = broker.Refusef(broker.Missing, "pim-ssh show "+string(r.ID()),

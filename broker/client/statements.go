@@ -37,7 +37,7 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 		return Request{}, err
 	}
 	r, err := c.VerifyDossier(broker.Dossier{Request: proof})
-	r.filed = &answer.Index
+	r.filed, r.granted = &answer.Index, answer.Granted
 	return r, err
 }
 
@@ -84,10 +84,14 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 			return nil, err
 		}
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
-		if _, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request)); err != nil {
-			return nil, err
+		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
+		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil {
+			*r, err = c.verifyGrant(*answer.Granted, named.Grant)
+			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
+		} else if err == nil {
+			*r, err = c.Grant(ctx, named.Grant)
 		}
-		if *r, err = c.Grant(ctx, string(r.GrantID())); err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -13,6 +13,9 @@ import (
 // the kind that fits. When ctx ends first, Wait returns its cause, and the request stays open. Wait calls progress,
 // unless it is nil, whenever it has read the request and nothing has been decided yet.
 func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (Request, error) {
+	if r.granted != nil {
+		return c.verifyGrant(*r.granted, string(r.GrantID()))
+	}
 	changes := c.Changes(r.filed)
 	id, expires := string(r.ID()), r.Expires
 	for {

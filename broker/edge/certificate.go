@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -34,6 +35,33 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 	if !isGrant {
 		return nil, broker.Refusef(broker.Unavailable, "", "no grant to show")
 	}
+	return s.withCertificates(view, issue)
+}
+
+// granted returns a grant with the certificates that its holder's statement has just made. A repeated statement gets
+// them only while they are the newest: it is no proof of a read. After any error the holder asks for them.
+func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
+	var view api.GrantView
+	var issue []certs.Spec
+	if outcome.Grant == "" || s.cluster.Peek(ctx, func(state *fsm.State) {
+		a := personRead{doc: state.Chain().Current(), now: s.now()}
+		r, held := state.Request(outcome.Request)
+		if !held || r.Grant == nil || !live(*r.Grant, a.now) || s.checkCA(a) != nil {
+			return
+		}
+		view, issue = a.grantView(r), certificateSpecs(r)
+		if len(r.Dossier.Certificates) > 0 {
+			issue = slices.DeleteFunc(issue[len(issue)-1:],
+				func(c certs.Spec) bool { return c.Serial != outcome.Index })
+		}
+	}) != nil || len(issue) == 0 {
+		return nil
+	}
+	signed, _ := s.withCertificates(view, issue)
+	return signed
+}
+
+func (s *Server) withCertificates(view api.GrantView, issue []certs.Spec) (*api.GrantView, error) {
 	for _, spec := range issue {
 		line, err := certs.Sign(s.random, spec, s.ca)
 		if err != nil {
@@ -44,7 +72,7 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 			api.CertificateView{Key: spec.Key, Serial: spec.Serial,
 				Certificate: strings.TrimSuffix(string(line), "\n")})
 	}
-	return view, nil
+	return &view, nil
 }
 
 // checkCA refuses to sign when the policy does not list this broker's CA, because no host would accept the certificate.

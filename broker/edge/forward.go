@@ -38,6 +38,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			return false, broker.Refusef(broker.Unavailable, "send the same statement again: it counts once",
 				"the broker that leads did not answer: %w", err)
 		}
+		w.Header().Set(api.HeaderLeader, leader.Address)
 		s.logFailure(r, answer.Write(w))
 		return true, nil
 	}

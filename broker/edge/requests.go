@@ -17,7 +17,7 @@ func (a personRead) concerns(r fsm.Request) bool { return fsm.MaySee(a.doc, r.Bo
 
 // concerning returns the requests that concern the caller and for which keep is true, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
-	found := slices.DeleteFunc(a.state.Requests(), func(r fsm.Request) bool { return !a.concerns(r) || !keep(r) })
+	found := a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) })
 	slices.Reverse(found)
 	return found
 }

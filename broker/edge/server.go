@@ -33,6 +33,8 @@ type Cluster interface {
 	// View calls fn with a state that has everything acknowledged before the call, or fails with Unavailable. fn must
 	// not keep the state.
 	View(ctx context.Context, fn func(*fsm.State)) error
+	// Peek is View without the proof that this broker still leads. What it shows needs a commit to confirm it.
+	Peek(ctx context.Context, fn func(*fsm.State)) error
 	// Events returns at most limit committed events from index on, as their leaf bytes, and a channel that is closed
 	// when more are committed.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -60,6 +61,9 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if outcome.Grant != "" {
 		answer.Grant = &outcome.Grant
 	}
+	if knownRules(r) >= 5 && (command.Kind == fsm.FileRequest || command.Kind == fsm.IssueCertificate) {
+		answer.Granted = s.granted(r.Context(), outcome)
+	}
 	return answer, nil
 }
 
@@ -81,7 +85,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	var before uint64
 	var checks *neededChecks
 	limiter, steward := &s.unknownKeys, false
-	if err := s.view(ctx, func(state *fsm.State) error {
+	var refused error
+	if err := s.cluster.Peek(ctx, func(state *fsm.State) {
 		before = state.Index()
 		person, isPerson := state.Chain().Current().KeyOwner(key)
 		steward = isPerson && state.Chain().Current().Steward(person)
@@ -89,9 +94,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			limiter = &s.knownKeys
 		}
 		checks = s.checksFor(state, proof, body, key)
-		return checkReviewable(state, body, person, s.now())
-	}); err != nil {
-		return fsm.Outcome{}, err
+		refused = checkReviewable(state, body, person, s.now())
+	}); err != nil || refused != nil {
+		return fsm.Outcome{}, cmp.Or(err, refused)
 	}
 	if large && !steward {
 		s.malformed.Add(1)

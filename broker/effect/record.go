@@ -32,6 +32,7 @@ type Log interface {
 // Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
 const (
 	publishEvery = 200 * time.Millisecond
+	publishBusy  = time.Second        // the pause grows to this while publishing takes long
 	publishRetry = 5 * time.Second    // after a failure
 	publishBatch = 16 * audit.Width   // events appended at once
 	recordMode   = fs.FileMode(0o600) // readers ask the broker
@@ -61,7 +62,9 @@ func (r *Record) Run(ctx context.Context) {
 		pause := publishEvery
 		_, grown, err := r.Events.Events(r.head.Size, 1)
 		if err == nil {
+			begun := time.Now()
 			err = r.Publish()
+			pause = min(max(pause, 50*time.Since(begun)), publishBusy)
 		}
 		if err != nil {
 			r.Log.Error("THE RECORD IS NOT PUBLISHED", "error", err)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -122,7 +123,7 @@ func (s *State) cutUsage(g *broker.Grant) {
 
 // putUsage stores a usage. Nobody changes it from now on.
 func (s *State) putUsage(u *usage) {
-	u.sum = hashOf(u)
+	u.sum = digest.Of(u)
 	s.usage[personRole{u.Person, u.Role}] = u
 }
 

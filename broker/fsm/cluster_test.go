@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -134,7 +135,7 @@ func TestRefusedClusterStatements(t *testing.T) {
 				t.Errorf("hint %q, want %q in it", refusal.Hint, c.hint)
 			}
 			wantKinds(t, dep.events[len(dep.events)-1:], "StatementRefused")
-			if hashOf(dep.state.cluster) != hashOf(before) {
+			if digest.Of(dep.state.cluster) != digest.Of(before) {
 				t.Errorf("the cluster changed: %+v", dep.state.cluster)
 			}
 		})

@@ -65,23 +65,23 @@ type StateAt struct {
 // what is no well-formed, well-signed statement, and kinds that nobody files (session, read, host-token). Only Decide
 // verifies a policy.
 func CommandFor(p statement.Proof, at statement.Time) (Command, error) {
+	c := Command{V: CommandVersion, At: at, Proof: p}
+	o, err := statement.Open(p)
+	if err == nil {
+		c.Kind, err = commandKind(o.Body)
+		return c, err
+	}
 	var head struct {
 		Kind statement.Kind `json:"kind"`
 	}
 	if err := json.Unmarshal(p.Payload, &head); err != nil {
 		return Command{}, broker.Refuse(broker.Invalid, "statement-unreadable", err)
 	}
-	c := Command{V: CommandVersion, At: at, Proof: p}
-	if head.Kind == statement.KindPolicy {
-		c.Kind = AdoptPolicy
-		return c, nil
-	}
-	o, err := statement.Open(p)
-	if err != nil {
+	if head.Kind != statement.KindPolicy {
 		return Command{}, broker.Refuse(broker.Invalid, "statement-unsound", err)
 	}
-	c.Kind, err = commandKind(o.Body)
-	return c, err
+	c.Kind = AdoptPolicy
+	return c, nil
 }
 
 // TickAt returns the command that records what time alone has ended, without rules yet: see WithRulesOf. state may be
@@ -143,6 +143,11 @@ func EncodeCommand(c Command) ([]byte, error) {
 
 // DecodeCommand reads a command strictly. Another version is ErrUnknownVersion, for which MustStop is true.
 func DecodeCommand(data []byte) (Command, error) {
+	var c Command
+	strictErr := statement.DecodeStrict(data, &c)
+	if strictErr == nil && c.V == CommandVersion {
+		return c, nil
+	}
 	var head struct {
 		V int `json:"v"`
 	}
@@ -152,9 +157,5 @@ func DecodeCommand(data []byte) (Command, error) {
 	if head.V != CommandVersion {
 		return Command{}, fmt.Errorf("command version %d: %w", head.V, broker.ErrUnknownVersion)
 	}
-	var c Command
-	if err := statement.DecodeStrict(data, &c); err != nil {
-		return Command{}, fmt.Errorf("command: %w", err)
-	}
-	return c, nil
+	return Command{}, fmt.Errorf("command: %w", strictErr)
 }

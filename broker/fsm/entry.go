@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -112,7 +113,7 @@ func (s *State) endEntry(e *broker.HostReported, report statement.Report) {
 }
 
 // putEntry records an entry.
-func (s *State) putEntry(e broker.Entry) { s.entries[e.Report] = entry{e, hashOf(e)} }
+func (s *State) putEntry(e broker.Entry) { s.entries[e.Report] = entry{e, digest.Of(e)} }
 
 func (s *State) entrySums() []statement.Hash {
 	var sums []statement.Hash

@@ -155,7 +155,7 @@ func (s *State) changeRequest(stem broker.Stem, with func(*Request)) {
 
 // putRequest stores a request. Nobody changes it from now on.
 func (s *State) putRequest(r *Request) {
-	r.sum = hashOf(r)
+	s.requestSums.Set(r.ID.Stem(), r)
 	s.requests[r.ID.Stem()] = r
 	if r.ClosedAt != 0 {
 		return
@@ -305,7 +305,7 @@ func (s *State) putHost(h *EnrolledHost) {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
 	}
 	s.tokens[h.Token], s.identities[h.Identity] = h.Name, h.Name
-	h.sum = hashOf(h)
+	s.hostSums.Set(h.Name, h)
 	s.hosts[h.Name] = h
 }
 
@@ -335,7 +335,7 @@ func (s *State) reportHost(e *broker.HostReported) {
 	case statement.HostLeft:
 		s.endEntry(e, report)
 	}
-	h.sum = hashOf(h)
+	s.hostSums.Set(h.Name, &h)
 	s.hosts[e.Host] = &h
 }
 
@@ -374,7 +374,7 @@ func (s *State) recordOutcome(hash statement.Hash, e broker.Event) {
 
 // putOutcome stores a first outcome. Nobody changes it from now on.
 func (s *State) putOutcome(first *firstOutcome) {
-	first.sum = hashOf(first)
+	s.outcomeSums.Set(first.Hash, first)
 	s.outcomes[first.Hash] = first
 	s.sweepAt = min(s.sweepAt, first.dropAt())
 }
@@ -389,6 +389,7 @@ func (s *State) sweep() {
 	for hash, f := range s.outcomes {
 		if s.now > f.dropAt() {
 			delete(s.outcomes, hash)
+			s.outcomeSums.Set(hash, nil)
 			continue
 		}
 		s.sweepAt = min(s.sweepAt, f.dropAt())
@@ -409,6 +410,7 @@ func (s *State) sweep() {
 // deleteRequest drops a request.
 func (s *State) deleteRequest(r *Request) {
 	delete(s.requests, r.ID.Stem())
+	s.requestSums.Set(r.ID.Stem(), nil)
 	for _, host := range r.Body.Hosts {
 		left := slices.DeleteFunc(s.byHost[host], func(stem broker.Stem) bool { return stem == r.ID.Stem() })
 		if s.byHost[host] = left; len(left) == 0 {
@@ -452,9 +454,11 @@ func outcomeOf(hash statement.Hash, events []broker.Event) Outcome {
 
 // bodyOf decodes a payload whose signatures Decide has verified. A payload of another kind gives the zero body.
 func bodyOf[B statement.Body](p statement.Proof) B {
-	var b B
-	if err := statement.DecodeStrict(p.Payload, &b); err != nil {
-		var none B
+	if known, is := statement.Remembered(p).(B); is {
+		return known
+	}
+	var b, none B
+	if statement.DecodeStrict(p.Payload, &b) != nil {
 		return none
 	}
 	return b

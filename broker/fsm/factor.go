@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -210,6 +211,6 @@ func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 
 // putFactor stores a factor. Nobody changes it from now on.
 func (s *State) putFactor(f *factor) {
-	f.sum = hashOf(f)
+	f.sum = digest.Of(f)
 	s.factors[f.Person] = f
 }

@@ -24,6 +24,9 @@ func (s *State) findPrefix(what, prefix string, wanted func(*Request) bool) (Req
 	if !ok {
 		return Request{}, broker.Refuse(broker.Invalid, "id-unreadable", what, fmt.Sprintf("%.40q", prefix))
 	}
+	if r := s.requests[broker.Stem(start)]; r != nil && wanted(r) {
+		return *r, nil
+	}
 	var found []broker.Stem
 	for stem, r := range s.requests {
 		if strings.HasPrefix(string(stem), start) && wanted(r) {

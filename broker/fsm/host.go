@@ -27,8 +27,6 @@ type EnrolledHost struct {
 	Identity  statement.Key     `json:"-"` // what the enrolment says
 	HostKeys  []statement.Key   `json:"-"` // what Rekeyed says, or else the enrolment
 	MachineID statement.Hash    `json:"-"` // what the enrolment says
-
-	sum statement.Hash // of the encoding
 }
 
 // enrolHost decides whether a machine may join. Open has already checked that the token is for this host and

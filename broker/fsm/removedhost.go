@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/statement"
 )
 
@@ -86,6 +87,7 @@ func (s *State) removeHost(e *broker.HostRemoved) {
 		until = max(until, s.requests[stem].lastMoment())
 	}
 	delete(s.hosts, e.Host)
+	s.hostSums.Set(e.Host, nil)
 	delete(s.identities, h.Identity)
 	// another machine may get the name
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
@@ -96,7 +98,7 @@ func (s *State) removeHost(e *broker.HostRemoved) {
 // putRemovedHost stores a removed machine and derives what is not encoded.
 func (s *State) putRemovedHost(f *RemovedHost) {
 	f.Identity = bodyOf[statement.Removal](f.Removal).Identity
-	f.sum = hashOf(f)
+	f.sum = digest.Of(f)
 	s.removedHosts[f.Identity], s.tokens[f.Token] = f, f.Name
 	s.sweepAt = min(s.sweepAt, f.Until)
 }

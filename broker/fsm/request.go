@@ -31,7 +31,6 @@ type Request struct {
 
 	Body      statement.Request `json:"-"` // what Dossier.Request says
 	approvals []broker.Approval // in the order filed
-	sum       statement.Hash    // of the encoding
 }
 
 // Issued is one certificate that may be signed. Its serial number is the index of its event.

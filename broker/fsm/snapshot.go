@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -42,33 +43,23 @@ type snapshot struct {
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 }
 
-// Digest returns one hash of the state: equal states have equal digests on every broker. It takes a few milliseconds
-// with ten thousand hosts, because every entry keeps its own hash. The newest policy's hash stands for the whole chain.
+// Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
+// stands for the whole chain.
 func (s *State) Digest() statement.Hash {
-	var requests, hosts, firsts []statement.Hash
-	for _, r := range s.requests {
-		requests = append(requests, r.sum)
-	}
-	for _, h := range s.hosts {
-		hosts = append(hosts, h.sum)
-	}
-	for _, first := range s.outcomes {
-		firsts = append(firsts, first.sum)
-	}
-	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, hashSet(requests), hashSet(hosts),
-		hashSet(firsts), s.cluster, s.limitHashes()}
+	parts := []any{StateVersion, s.index, s.now, s.chain.Ref(), s.adopted, s.forked, s.requestSums.Hash(),
+		s.hostSums.Hash(), s.outcomeSums.Hash(), s.cluster, s.limitHashes()}
 	if len(s.removedHosts) > 0 {
 		var formers []statement.Hash
 		for _, f := range s.removedHosts {
 			formers = append(formers, f.sum)
 		}
-		parts = append(parts, hashSet(formers))
+		parts = append(parts, digest.OfSet(formers))
 	}
 	if len(s.asks) > 0 {
 		parts = append(parts, s.Asks())
 	}
 	if len(s.entries) > 0 {
-		parts = append(parts, []statement.Hash{hashSet(s.entrySums())})
+		parts = append(parts, []statement.Hash{digest.OfSet(s.entrySums())})
 	}
 	if s.announced != nil {
 		parts = append(parts, s.announced)
@@ -76,7 +67,7 @@ func (s *State) Digest() statement.Hash {
 	if len(s.blocked) > 0 {
 		parts = append(parts, s.BlockedKeys())
 	}
-	return hashOf(parts)
+	return digest.Of(parts)
 }
 
 // limitHashes returns what the digest covers of second factors, budgets, reviews and renewals.
@@ -88,26 +79,7 @@ func (s *State) limitHashes() []any {
 	for _, held := range s.usage {
 		spans = append(spans, held.sum)
 	}
-	return []any{hashSet(factors), hashSet(spans), s.Reviews(), s.Renewals()}
-}
-
-// hashSet returns one hash of a set of hashes.
-func hashSet(set []statement.Hash) statement.Hash {
-	slices.SortFunc(set, func(a, b statement.Hash) int { return bytes.Compare(a[:], b[:]) })
-	all := make([]byte, 0, len(set)*len(statement.Hash{}))
-	for _, h := range set {
-		all = append(all, h[:]...)
-	}
-	return statement.HashOf(all)
-}
-
-// hashOf returns the hash of a value's only valid encoding.
-func hashOf(value any) statement.Hash {
-	data, err := json.Marshal(value, json.Deterministic(true))
-	if err != nil {
-		return statement.Hash{} // no event that parses leads here
-	}
-	return statement.HashOf(data)
+	return []any{digest.OfSet(factors), digest.OfSet(spans), s.Reviews(), s.Renewals()}
 }
 
 // EncodeState returns the state's only valid encoding, for snapshots.

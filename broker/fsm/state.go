@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -44,6 +45,11 @@ type State struct {
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
 	sweepAt    statement.Time // nothing is due to be dropped before now passes this
+
+	// Whoever changes requests, hosts or outcomes tells these.
+	requestSums digest.Map[broker.Stem]
+	hostSums    digest.Map[statement.HostName]
+	outcomeSums digest.Map[statement.Hash]
 }
 
 // firstOutcome is the outcome that a statement had when it was first decided.
@@ -52,8 +58,6 @@ type firstOutcome struct {
 	At      statement.Time `json:"at"`
 	Outcome Outcome        `json:"outcome"`
 	Refused *storedRefusal `json:"refused"`
-
-	sum statement.Hash // of the encoding
 }
 
 type storedRefusal struct {
@@ -88,6 +92,9 @@ func NewState() *State {
 
 // Index returns the index of the next event, which is the number of events so far.
 func (s *State) Index() uint64 { return s.index }
+
+// Size returns how many requests and hosts the state has, which is what a snapshot costs.
+func (s *State) Size() int { return len(s.requests) + len(s.hosts) }
 
 // Now returns the time of the latest event. It goes back only when a restore begins a new epoch.
 func (s *State) Now() statement.Time { return s.now }
@@ -146,10 +153,15 @@ func (s *State) Request(id broker.RequestID) (Request, bool) {
 }
 
 // Requests returns every stored request, with its grant if it became one, in the order filed.
-func (s *State) Requests() []Request {
-	all := make([]Request, 0, len(s.requests))
+func (s *State) Requests() []Request { return s.RequestsWhere(func(*Request) bool { return true }) }
+
+// RequestsWhere is Requests for those that wanted accepts. It must not change them.
+func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
+	var all []Request
 	for _, r := range s.requests {
-		all = append(all, *r)
+		if wanted(r) {
+			all = append(all, *r)
+		}
 	}
 	slices.SortFunc(all, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
 	return all

@@ -41,10 +41,20 @@ func decode(payload []byte) (Body, error) {
 	var head struct {
 		Kind Kind `json:"kind"`
 	}
+	if rest, canonical := bytes.CutPrefix(payload, []byte(`{"v":1,"kind":"`)); canonical { // saves one pass
+		kind, _, _ := bytes.Cut(rest, []byte(`"`))
+		if b, err := decodeCanonical(Kind(kind), payload); err == nil {
+			return b, nil
+		}
+	}
 	if err := json.Unmarshal(payload, &head); err != nil {
 		return nil, err
 	}
-	b, err := decodeKind(head.Kind, payload)
+	return decodeCanonical(head.Kind, payload)
+}
+
+func decodeCanonical(kind Kind, payload []byte) (Body, error) {
+	b, err := decodeKind(kind, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +63,7 @@ func decode(payload []byte) (Body, error) {
 		return nil, err
 	}
 	if !bytes.Equal(again, payload) {
-		return nil, fmt.Errorf("%s: not in canonical form", head.Kind)
+		return nil, fmt.Errorf("%s: not in canonical form", kind)
 	}
 	return b, nil
 }

@@ -22,6 +22,17 @@ func Open(p Proof) (Opened, error) {
 	if err := p.checkSize(); err != nil {
 		return Opened{}, err
 	}
+	if o, known := verified.get(p.Hash(), p); known {
+		return o, nil
+	}
+	o, err := open(p)
+	if err == nil {
+		verified.put(o, p)
+	}
+	return o, err
+}
+
+func open(p Proof) (Opened, error) {
 	b, err := decode(p.Payload)
 	if err != nil {
 		return Opened{}, fmt.Errorf("statement: %w", err)
@@ -88,6 +99,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	if err != nil {
 		return Signer{}, err
 	}
+	verifications.Add(1)
 	err = sshsig.Verify(bytes.NewReader(payload), sig, sig.PublicKey, sshsig.HashSHA512, kind.Namespace())
 	if err != nil {
 		return Signer{}, err

@@ -16,11 +16,11 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 	if err != nil {
 		return Proof{}, err
 	}
-	p, err := SignPayload(b.Header().Kind, payload, signers...)
+	p, err := signAll(b.Header().Kind, payload, signers...)
 	if err != nil {
 		return Proof{}, err
 	}
-	if _, err := Open(p); err != nil {
+	if _, err := open(p); err != nil {
 		return Proof{}, err
 	}
 	return p, nil
@@ -29,6 +29,17 @@ func Sign(b Body, signers ...ssh.Signer) (Proof, error) {
 // SignPayload signs the bytes unchanged under the kind's namespace. It is Sign for policies, whose fields are checked
 // in package policy. It verifies the new signatures but does not read the payload.
 func SignPayload(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error) {
+	p, err := signAll(kind, payload, signers...)
+	if err == nil {
+		_, err = OpenPayload(kind, p)
+	}
+	if err != nil {
+		return Proof{}, err
+	}
+	return p, nil
+}
+
+func signAll(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error) {
 	if len(signers) == 0 {
 		return Proof{}, fmt.Errorf("%.20s: nobody to sign", kind)
 	}
@@ -39,9 +50,6 @@ func SignPayload(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error
 			return Proof{}, fmt.Errorf("%.20s: signing: %w", kind, err)
 		}
 		p.Signatures = append(p.Signatures, blob)
-	}
-	if _, err := OpenPayload(kind, p); err != nil {
-		return Proof{}, err
 	}
 	return p, nil
 }

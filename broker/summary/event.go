@@ -118,6 +118,9 @@ func (e Event) Sentence() string {
 
 // Body decodes the statement of an event. Brokers have verified it, so there is no error to return.
 func Body[B statement.Body](proof statement.Proof) (body B) {
+	if known, is := statement.Remembered(proof).(B); is {
+		return known
+	}
 	_ = json.Unmarshal(proof.Payload, &body)
 	return body
 }

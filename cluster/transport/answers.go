@@ -48,6 +48,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, reque
 	err := t.NetworkTransport.AppendEntries(id, to, request, response)
 	if err == nil && response.Success {
 		t.Answers.put(id, answered{number, request.Term})
+		if len(request.Entries) > 0 {
+			t.noteAccepted(id, to, *request)
+		}
 	}
 	return err
 }

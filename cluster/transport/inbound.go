@@ -22,6 +22,7 @@ type Transport struct {
 	*raft.NetworkTransport // outbound; it accepts nothing
 	Answers                Answers
 
+	commits    commits
 	outbound   outbound
 	admission  *Admission
 	log        io.Writer
@@ -42,6 +43,7 @@ func New(network Network, admission *Admission, clocks *Clocks, log io.Writer) *
 	t := &Transport{outbound: NewOutbound(network, admission), admission: admission, clocks: clocks, log: log,
 		incoming: make(chan raft.RPC), open: map[net.Conn]struct{}{}}
 	t.NetworkTransport = raft.NewNetworkTransport(t.outbound, poolSize, messageTimeout, log)
+	t.commits.followers = map[raft.ServerID]*follower{}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
 }
@@ -233,13 +235,16 @@ func (t *Transport) Close() error {
 	if open == nil {
 		return nil
 	}
+	t.commits.mu.Lock() // no announcement starts after this
 	t.stop()
+	t.commits.mu.Unlock()
 	err := errors.Join(t.NetworkTransport.Close(), t.outbound.Listener.Close())
 	for conn := range open {
 		conn.Close()
 	}
 	t.running.Wait()
 	t.heartbeats.Wait()
+	t.commits.sending.Wait()
 	return err
 }
 

@@ -82,8 +82,7 @@ func (l *load) certify(at *api.Client) error {
 	if g.keys++; err != nil {
 		return err
 	}
-	_ = answer
-	return l.collect(at, g, nil)
+	return l.collect(at, g, answer.Granted)
 }
 
 func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) error {

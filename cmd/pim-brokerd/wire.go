@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -39,6 +40,9 @@ const (
 	readyTimeout = 5 * time.Second // how long a start waits for a majority before it says so and serves
 	statusEvery  = 500 * time.Millisecond
 )
+
+// heapFloor is allocated and never touched. With a heap of a few MB, Go collects garbage many times a second.
+const heapFloor = 32 << 20
 
 // clock is the real one.
 func clock() statement.Time { return statement.TimeOf(time.Now()) }
@@ -107,6 +111,7 @@ type member struct {
 // serve runs a broker on a listener until ctx ends, and calls ready once it answers.
 func serve(ctx context.Context, c config, listener net.Listener, ready func() error) error {
 	syscall.Umask(0o077)
+	defer runtime.KeepAlive(make([]byte, heapFloor))
 	held, err := readSecrets(c)
 	if err != nil {
 		return err

@@ -38,7 +38,7 @@ func VerifyEntries(e Entries) (Sound, error) {
 		if err != nil {
 			return Sound{}, err
 		}
-		run.take(tree.Size(), entry)
+		run.take(tree.Size(), entry, nil)
 		if run.failed != nil {
 			return Sound{}, run.failed
 		}

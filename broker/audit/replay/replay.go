@@ -45,18 +45,25 @@ func (r *Replay) State() *fsm.State { return r.state }
 func (r *Replay) Counts() Counts { return r.counts }
 
 // Take decides the next event again and applies it to the state. After an error the Replay cannot go on.
-func (r *Replay) Take(leaf []byte) (broker.Event, error) {
-	event, err := r.take(leaf)
+func (r *Replay) Take(leaf []byte) (broker.Event, error) { return r.takeDecoded(leaf, nil) }
+
+// takeDecoded is Take with the result of DecodeEvent, or with nil if the caller has none.
+func (r *Replay) takeDecoded(leaf []byte, event broker.Event) (broker.Event, error) {
+	event, err := r.take(leaf, event)
 	if err != nil && r.future != nil && event != nil && event.Head().Index == r.future.index {
 		err = r.future.why // which explains the other error
 	}
 	return event, err
 }
 
-func (r *Replay) take(leaf []byte) (broker.Event, error) {
-	event, err := broker.DecodeEvent(leaf)
-	if err != nil {
-		return nil, fmt.Errorf("is no event that brokers write: %w", err)
+func (r *Replay) take(leaf []byte, event broker.Event) (_ broker.Event, err error) {
+	expected := r.expects(leaf)
+	if expected {
+		event = r.due[0]
+	} else if event == nil {
+		if event, err = broker.DecodeEvent(leaf); err != nil {
+			return nil, fmt.Errorf("is no event that brokers write: %w", err)
+		}
 	}
 	if err := r.checkPlace(event); err != nil {
 		return event, err
@@ -66,13 +73,24 @@ func (r *Replay) take(leaf []byte) (broker.Event, error) {
 			return event, err
 		}
 	}
-	if err := checkSame(r.due[0], event, leaf); err != nil {
-		return event, err
+	if !expected {
+		if err := checkSame(r.due[0], event, leaf); err != nil {
+			return event, err
+		}
 	}
 	r.due = r.due[1:]
 	fsm.Evolve(r.state, event)
 	r.count(event)
 	return event, nil
+}
+
+// expects reports whether a leaf is exactly the event that follows from the last statement. It needs no decoding then.
+func (r *Replay) expects(leaf []byte) bool {
+	if len(r.due) == 0 {
+		return false
+	}
+	want, err := broker.EncodeEvent(r.due[0])
+	return err == nil && bytes.Equal(want, leaf)
 }
 
 // FutureEvent returns the first event with a time in the future, unless a restore follows it.

@@ -83,7 +83,9 @@ type verification struct {
 // were shown. each may be nil; it gets every event that decodes, in order, before the record is verified as a whole.
 func Verify(r Record, each func(Event)) (Verified, error) {
 	run := &verification{replay: NewReplay(r.Now), each: each, result: Verified{Failed: audit.NoIndex}}
-	tree, err := audit.Read(r.Source, r.Signed.LogHead, run.take)
+	ahead := readAhead{take: run.take}
+	tree, err := audit.Read(r.Source, r.Signed.LogHead, ahead.add)
+	ahead.advance(0)
 	run.end()
 	if err != nil {
 		return run.result, err
@@ -112,14 +114,14 @@ func (run *verification) end() {
 }
 
 // take replays one event. After the first fault the rest is only passed on.
-func (run *verification) take(index uint64, leaf []byte) {
+func (run *verification) take(index uint64, leaf []byte, event broker.Event) {
 	if run.failed != nil {
 		if event, err := broker.DecodeEvent(leaf); err == nil {
 			run.show(index, event)
 		}
 		return
 	}
-	event, err := run.replay.Take(leaf)
+	event, err := run.replay.takeDecoded(leaf, event)
 	if err != nil {
 		run.failed = &audit.Fault{Index: index, Why: err.Error(), Err: err}
 		run.result.Failed = index

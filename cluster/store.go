@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/cluster/storage"
+)
+
+// Events go to events.db in batches, behind the fold: raft's log has their commands on a majority of the disks already.
+// Nobody is shown an event, or a state that has it, before it is stored here too.
+const (
+	storeDelay  = 25 * time.Millisecond // for which events wait for more, while nobody waits for them
+	maxUnstored = 4096                  // beyond this, Apply waits
+)
+
+// signal wakes one goroutine, now or when it next waits.
+type signal chan struct{}
+
+func (s signal) set() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// batchedKinds are the commands of everyday work. The events of any other are stored before the fold, because the node
+// acts on them at once: it refuses a broker's old key, and must know the new one after a crash.
+var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
+	fsm.EnrolHost, fsm.ReportHost, fsm.Tick}
+
+// fold applies the events of a command to the state and passes their leaves to storeEvents.
+func (m *machine) fold(kind fsm.CommandKind, events []broker.Event, leaves [][]byte) error {
+	if !slices.Contains(batchedKinds, kind) {
+		if err := m.flush(); err != nil {
+			return err
+		}
+		if err := m.append(m.state.Index(), leaves); err != nil { // storeEvents only compares them then
+			return err
+		}
+	}
+	m.mu.Lock()
+	for _, event := range events {
+		m.seams.evolve(m.state, event)
+	}
+	m.unstored = append(m.unstored, leaves...)
+	m.mu.Unlock()
+	m.folded.set()
+	return m.waitForEvents(context.Background(), max(m.state.Index(), maxUnstored)-maxUnstored)
+}
+
+// append stores events. It may run beside catchUp, which stores events of an incoming snapshot.
+func (m *machine) append(index uint64, leaves [][]byte) error {
+	return m.disk.Do(storage.EventsFile, func() error {
+		return m.seams.write(PointEvents, func() error {
+			m.appending.Lock()
+			defer m.appending.Unlock()
+			return m.log.Append(index, leaves)
+		})
+	})
+}
+
+// storeEvents stores what is folded, until stop is closed and all is stored.
+func (m *machine) storeEvents(stop <-chan struct{}) {
+	for {
+		select {
+		case <-m.folded:
+		case <-stop:
+			m.storeBatch()
+			return
+		}
+		select {
+		case <-m.awaited:
+		case <-time.After(storeDelay):
+		}
+		m.storeBatch()
+	}
+}
+
+func (m *machine) storeBatch() {
+	m.mu.Lock()
+	index, batch := m.stored, m.unstored
+	m.unstored = nil
+	m.mu.Unlock()
+	if len(batch) == 0 || m.stopped() != nil {
+		return
+	}
+	err := m.append(index, batch)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
+		m.stop(err)
+		return
+	}
+	m.stored += uint64(len(batch))
+	m.notifyGrown()
+}
+
+// waitForEvents waits until so many events are folded and stored.
+func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
+	for {
+		m.mu.RLock()
+		have, changed := m.stored, m.changed
+		m.mu.RUnlock()
+		if have >= events {
+			return nil
+		}
+		m.awaited.set()
+		select {
+		case <-changed:
+		case <-m.failed:
+			return m.cause
+		case <-ctx.Done():
+			return fmt.Errorf("event %d of %d: %w", have, events, ctx.Err())
+		}
+	}
+}
+
+// show is read for a caller who passes on what fn has seen. It returns when that is stored.
+func (m *machine) show(ctx context.Context, fn func(*fsm.State)) error {
+	var seen uint64
+	if err := m.read(func(state *fsm.State) { seen = state.Index(); fn(state) }); err != nil {
+		return err
+	}
+	return m.waitForEvents(ctx, seen)
+}
+
+// flush returns when all that is folded is stored.
+func (m *machine) flush() error { return m.show(context.Background(), func(*fsm.State) {}) }

@@ -1,0 +1,64 @@
+package transport
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// commits knows how far each follower's log is the leader's, and what it was told is committed.
+type commits struct {
+	mu           sync.Mutex
+	term, commit uint64 // to announce
+	followers    map[raft.ServerID]*follower
+	sending      sync.WaitGroup
+}
+
+type follower struct {
+	address raft.ServerAddress
+	// next is an empty request after the last entry that the follower took, with the commit index that it knows.
+	next    raft.AppendEntriesRequest
+	sending bool
+}
+
+// AnnounceCommit sends followers the empty AppendEntries request that raft itself sends after its CommitTimeout. The
+// commit index in it never passes what the follower has accepted in this term.
+func (t *Transport) AnnounceCommit(term, commit uint64) {
+	t.commits.mu.Lock()
+	defer t.commits.mu.Unlock()
+	t.commits.term, t.commits.commit = term, max(commit, t.commits.commit)
+	for id, f := range t.commits.followers {
+		t.announceTo(id, f)
+	}
+}
+
+// announceTo is called with commits.mu held.
+func (t *Transport) announceTo(id raft.ServerID, f *follower) {
+	request := f.next
+	request.LeaderCommitIndex = min(t.commits.commit, request.PrevLogEntry)
+	if t.ctx.Err() != nil || f.sending || request.Term != t.commits.term ||
+		request.LeaderCommitIndex <= f.next.LeaderCommitIndex {
+		return
+	}
+	f.sending, f.next = true, request
+	t.commits.sending.Go(func() { // it ends within messageTimeout; after an error raft tells the follower
+		_ = t.NetworkTransport.AppendEntries(id, f.address, &request, &raft.AppendEntriesResponse{})
+		t.commits.mu.Lock()
+		defer t.commits.mu.Unlock()
+		f.sending = false
+		t.announceTo(id, f)
+	})
+}
+
+// noteAccepted notes entries that a follower has stored.
+func (t *Transport) noteAccepted(id raft.ServerID, to raft.ServerAddress, request raft.AppendEntriesRequest) {
+	last := request.Entries[len(request.Entries)-1]
+	request.Entries, request.PrevLogEntry, request.PrevLogTerm = nil, last.Index, last.Term
+	t.commits.mu.Lock()
+	defer t.commits.mu.Unlock()
+	if t.commits.followers[id] == nil {
+		t.commits.followers[id] = &follower{address: to}
+	}
+	t.commits.followers[id].next = request
+	t.announceTo(id, t.commits.followers[id])
+}
