@@ -5,11 +5,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
@@ -19,9 +19,14 @@ import (
 	"pim-ssh/cluster/transport"
 )
 
+type agedBroker struct {
+	Config
+	world *brokertest.Deployment
+}
+
 // aged returns a broker's disk with so many events of history, in memory: the live state is that of a broker which saw
 // none of them, but for their number. Its raft log was cut after the snapshot, as it is on a broker that runs for long.
-func aged(t testing.TB, events uint64) Config {
+func aged(t testing.TB, events uint64) agedBroker {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -43,7 +48,7 @@ func aged(t testing.TB, events uint64) Config {
 			t.Fatal(err)
 		}
 	}
-	propose(enrolment(t, world, "web1"))
+	propose(world.Enrolment("web1", "web", brokertest.Key(t)))
 	for i := range 50 {
 		propose(world.Ask("alice", "web-deploy", statement.HostName([]string{"web1", "web9"}[i%2]), 3600,
 			world.Keys["alice"], nil))
@@ -79,7 +84,7 @@ func aged(t testing.TB, events uint64) Config {
 	}
 	must(log.Close())
 	must(snapshotOf(dir, state, last))
-	return config
+	return agedBroker{config, world}
 }
 
 // snapshotOf writes a snapshot as raft does, and cuts the log behind it.
@@ -122,31 +127,6 @@ func opened(t testing.TB, config Config) *Node {
 	return node
 }
 
-// enrolment is the statement by which a host joins.
-func enrolment(t testing.TB, world *brokertest.Deployment, name statement.HostName) statement.Proof {
-	t.Helper()
-	once, identity := brokertest.Key(t), brokertest.Key(t)
-	key := func(signer ssh.Signer) statement.Key {
-		key, err := statement.KeyOf(signer.PublicKey())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return key
-	}
-	token := world.Sign(statement.HostToken{Head: world.Head(statement.KindHostToken, "dave"), Name: name,
-		Labels:    map[string]string{"tier": "web"},
-		Addresses: []string{string(name)}, Key: key(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := world.Head(statement.KindEnrolment, "")
-	head.Host = name
-	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: token,
-		MachineID: statement.HashOf([]byte(name)), Identity: key(identity),
-		HostKeys: []statement.Key{key(identity)}}, once, identity)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return proof
-}
-
 // measured is what a broker's age may have an effect on.
 type measured struct {
 	preflight, restart, snapshot time.Duration
@@ -155,12 +135,12 @@ type measured struct {
 }
 
 // measure restarts brokers so many times, in turn, and returns the best of each.
-func measure(t testing.TB, times int, configs ...Config) []measured {
+func measure(t testing.TB, times int, configs ...agedBroker) []measured {
 	t.Helper()
 	best := make([]measured, len(configs))
 	for range times {
 		for i, config := range configs {
-			preflight, restart, snapshot := restarted(t, config)
+			preflight, restart, snapshot := restarted(t, config.Config)
 			if m := &best[i]; m.restart == 0 {
 				*m = measured{preflight, restart, snapshot, 0, 0}
 			} else {
@@ -227,10 +207,10 @@ func TestHistoryDoesNotGrowASnapshot(t *testing.T) {
 	}
 }
 
-// BenchmarkRestart goes on to a million, and says how many times as long as after ten thousand that takes.
+// BenchmarkRestart goes on to a million, with ten thousand as the floor.
 func BenchmarkRestart(b *testing.B) {
 	ages := []uint64{10_000, 100_000, 1_000_000}
-	configs := make([]Config, len(ages))
+	configs := make([]agedBroker, len(ages))
 	for i, events := range ages {
 		configs[i] = aged(b, events)
 	}
@@ -241,10 +221,36 @@ func BenchmarkRestart(b *testing.B) {
 	for i, events := range ages {
 		b.Logf("%7d events: %s", events, all[i])
 	}
-	b.ReportMetric(2, "goal-ratio") // of each of these: history costs nothing
-	b.ReportMetric(float64(all[2].restart)/float64(all[0].restart), "restart-ratio")
-	b.ReportMetric(float64(all[2].preflight)/float64(all[0].preflight), "preflight-ratio")
-	b.ReportMetric(float64(all[2].snapshot)/float64(all[0].snapshot), "snapshot-ratio")
+	for i, took := range decideInTurn(b, configs[0], configs[2]) {
+		m, prefix := all[2*i], []string{"floor-", ""}[i]
+		b.ReportMetric(took.Seconds()*1000, prefix+"decision-ms")
+		b.ReportMetric((m.preflight+m.restart).Seconds()*1000, prefix+"restart-ms")
+		b.ReportMetric(m.snapshot.Seconds()*1000, prefix+"snapshot-ms")
+	}
+}
+
+// decideInTurn returns each broker's median time for a request that opens a grant.
+func decideInTurn(b *testing.B, brokers ...agedBroker) (medians []time.Duration) {
+	nodes, took := make([]*Node, len(brokers)), make([][101]time.Duration, len(brokers))
+	for i, a := range brokers {
+		nodes[i] = opened(b, a.Config)
+		defer nodes[i].Close()
+	}
+	for turn := range took[0] {
+		for i, a := range brokers {
+			command, err := fsm.CommandFor(a.world.Ask("alice", "web-deploy", "web1", 60, brokertest.Key(b), nil), 0)
+			start := time.Now()
+			if _, refused := nodes[i].Propose(b.Context(), command); err != nil || refused != nil {
+				b.Fatal(err, refused)
+			}
+			took[i][turn] = time.Since(start)
+		}
+	}
+	for _, each := range took {
+		slices.Sort(each[:])
+		medians = append(medians, each[len(each)/2])
+	}
+	return medians
 }
 
 // BenchmarkPreflightOfTheLongestLog reads a raft.db with as many entries as there are between two snapshots and behind.

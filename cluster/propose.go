@@ -81,6 +81,9 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 	if !isAnswer {
 		return fsm.Outcome{}, unknown(fmt.Errorf("raft answered %v", future.Response()))
 	}
+	if command.Kind == fsm.FileRequest && answer.err == nil && answer.outcome.Grant == "" {
+		return answer.outcome, nil // it opens nothing, so raft's log is enough
+	}
 	if err := n.machine.waitForEvents(ctx, answer.events); err != nil {
 		return fsm.Outcome{}, unknown(err)
 	}

@@ -31,7 +31,7 @@ func (s signal) set() {
 // batchedKinds are the commands of everyday work. The events of any other are stored before the fold, because the node
 // acts on them at once: it refuses a broker's old key, and must know the new one after a crash.
 var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.IssueCertificate, fsm.EndAccess,
-	fsm.EnrolHost, fsm.ReportHost, fsm.Tick}
+	fsm.EnrolHost, fsm.ReportHost}
 
 // fold applies the events of a command to the state and passes their leaves to storeEvents.
 func (m *machine) fold(kind fsm.CommandKind, events []broker.Event, leaves [][]byte) error {

@@ -49,14 +49,14 @@ func Read(source Source, head statement.LogHead, take func(index uint64, entry [
 			return tree, err
 		}
 	}
+	if own, _ := tree.Head(head.Size); own == head {
+		return tree, checkTiles(source, tree)
+	}
 	stored, err := readTiles(source, head.Size, 0)
 	if err != nil {
 		return tree, err
 	}
-	if own, _ := tree.Head(head.Size); own != head {
-		return tree, findFault(tree, stored, head)
-	}
-	return tree, checkTiles(source, tree)
+	return tree, findFault(tree, stored, head)
 }
 
 func readBundle(source Source, n, width uint64) ([][]byte, error) {

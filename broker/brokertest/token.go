@@ -54,3 +54,18 @@ func (f TokenFile) File(t testing.TB) []byte {
 	}
 	return file
 }
+
+// Enrolment is the statement by which a host joins, with a token of dave's.
+func (d *Deployment) Enrolment(name statement.HostName, tier string, identity ssh.Signer) statement.Proof {
+	d.T.Helper()
+	once := Key(d.T)
+	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: name,
+		Labels: map[string]string{"tier": tier}, Addresses: []string{string(name)}, Key: d.keyOf(once),
+		Expires: Now() + 3600}, "dave")
+	head := d.Head(statement.KindEnrolment, "")
+	head.Host = name
+	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
+		Identity: d.keyOf(identity), HostKeys: []statement.Key{d.keyOf(identity)}}, once, identity)
+	d.must(err)
+	return p
+}

@@ -38,8 +38,8 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 	return s.withCertificates(view, issue)
 }
 
-// granted returns a grant with the certificates that its holder's statement has just made. A repeated statement gets
-// them only while they are the newest: it is no proof of a read. After any error the holder asks for them.
+// granted returns a grant with the certificates that its holder's statement has just made. After any error it
+// returns nil, and the holder asks for them.
 func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
 	var view api.GrantView
 	var issue []certs.Spec

@@ -20,7 +20,6 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
@@ -186,24 +185,8 @@ func (s *testBroker) events() (index uint64) {
 func (s *testBroker) enrol(name statement.HostName, tier string) {
 	s.t.Helper()
 	private, identity := brokertest.PrivateKey(s.t)
-	s.mustSubmit(s.enrolment(name, tier, identity))
+	s.mustSubmit(s.deployment.Enrolment(name, tier, identity))
 	s.hosts[name] = private
-}
-
-// enrolment is the statement that enrols a host.
-func (s *testBroker) enrolment(name statement.HostName, tier string, identity ssh.Signer) statement.Proof {
-	s.t.Helper()
-	once := brokertest.Key(s.t)
-	token := s.deployment.Sign(statement.HostToken{Head: s.deployment.Head(statement.KindHostToken, "dave"), Name: name,
-		Labels:    map[string]string{"tier": tier},
-		Addresses: []string{string(name)}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := s.deployment.Head(statement.KindEnrolment, "")
-	head.Host = name
-	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
-		Identity: signtest.Public(identity),
-		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
-	s.must(err)
-	return p
 }
 
 // refusalReport is a host's report of a refused session.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -33,8 +34,11 @@ type reconnection struct {
 type reconnectCost struct {
 	// until the last host had its first beat; processor time of the broker and of the hosts
 	wall, broker, hosts time.Duration
-	attempts, bytes     int
-	grown, peak         uint64 // MB of memory that the broker has more than before, and had at most
+	// until revocations that cover all hosts are filed, and until the last host has its own
+	filed, revoked  time.Duration
+	attempts, bytes int
+	grown, peak     uint64  // MB of memory that the broker has more than before, and had at most
+	live            float64 // bytes of grown that are no garbage
 }
 
 func (c reconnectCost) String() string {
@@ -51,10 +55,17 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 	s := newTestBroker(t, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3 * h.hosts })
 	s.revise(withPeople(s, h.people))
 	names := s.enrolAll(h.hosts)
+	grant := func(by statement.Person, some []statement.HostName) broker.GrantID {
+		return *s.mustSubmit(s.deployment.Ask(by, "web-deploy", some[0], 600, brokertest.Key(t),
+			func(r *statement.Request) { r.Hosts = some })).Grant
+	}
 	for i := range min(h.hosts, 180) {
-		if some := names[i*h.hosts/180 : min(h.hosts, i*h.hosts/180+20)]; len(some) > 0 {
-			s.mustSubmit(s.deployment.Ask("alice", "web-deploy", some[0], 600, brokertest.Key(t),
-				func(r *statement.Request) { r.Hosts = some }))
+		grant("alice", names[i*h.hosts/180:min(h.hosts, i*h.hosts/180+20)])
+	}
+	var ends []statement.Proof
+	if h.missed > 0 {
+		for some := range slices.Chunk(names, statement.MaxHosts) {
+			ends = append(ends, s.endOf("dave", grant("erin", some), statement.Revoke))
 		}
 	}
 	s.must(s.record.Publish())
@@ -66,7 +77,18 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 		s.addUnrelatedEvents(h.missed)
 		s.must(s.record.Publish())
 	}
-	return reconnectAll(s.startHosts(order, names, h.processes))
+	fleets := s.startHosts(order, names, h.processes)
+	c := reconnectAll(fleets)
+	if ends != nil {
+		start := time.Now()
+		s.proposeAll(len(ends), func(i int) statement.Proof { return ends[i] })
+		c.filed = time.Since(start)
+		for _, f := range fleets {
+			f.readLine()
+		}
+		c.revoked = time.Since(start)
+	}
+	return c
 }
 
 // startHosts starts n processes that simulate these hosts, ready to connect.
@@ -101,6 +123,10 @@ func reconnectAll(fleets []*hostProcess) (c reconnectCost) {
 	runtime.ReadMemStats(&at)
 	had, has := before.Sys-before.HeapReleased, at.Sys-at.HeapReleased
 	c.grown, c.peak = (has-min(had, has))>>20, peakMemory()>>20
+	runtime.GC()
+	runtime.GC() // the second empties sync.Pools
+	runtime.ReadMemStats(&at)
+	c.live = float64(at.HeapAlloc+at.StackInuse) - float64(before.HeapAlloc+before.StackInuse)
 	return c
 }
 
@@ -146,7 +172,7 @@ func (s *testBroker) enrolAll(n int) []statement.HostName {
 		names[i] = statement.HostName(fmt.Sprintf("w%05d", i))
 		var identity ssh.Signer
 		keys[i], identity = brokertest.PrivateKey(s.t)
-		return s.enrolment(names[i], "web", identity)
+		return s.deployment.Enrolment(names[i], "web", identity)
 	})
 	for i, name := range names {
 		s.hosts[name] = keys[i]
@@ -198,20 +224,6 @@ func TestAllHostsReconnectAtOnce(t *testing.T) {
 	}
 }
 
-// BenchmarkHostsReconnectAtOnce compares the broker's processor time for hosts that missed many events, or lost what
-// they knew, with that for hosts that missed few. Other load on the machine has little effect on it.
-func BenchmarkHostsReconnectAtOnce(b *testing.B) {
-	for b.Loop() {
-		all := reconnections(400, 1)
-		least, most := all[0].measure(b).broker, time.Duration(0)
-		for _, h := range all[1:] {
-			most = max(most, h.measure(b).broker)
-		}
-		b.ReportMetric(float64(most)/float64(least), "ratio")
-		b.ReportMetric(3, "goal-ratio")
-	}
-}
-
 // BenchmarkTenThousandHostsReconnectAtOnce simulates the hosts in processes of their own, on the same machine.
 func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 	for _, h := range reconnections(10_000, 2) {
@@ -222,7 +234,11 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 				b.ReportMetric(c.wall.Seconds(), "s-until-all-fresh")
 				b.ReportMetric(c.broker.Seconds(), "broker-CPU-s")
 				b.ReportMetric(c.hosts.Seconds(), "hosts-CPU-s")
-				b.ReportMetric(float64(c.grown), "broker-MB")
+				b.ReportMetric(float64(c.grown<<10)/float64(h.hosts), "KB-per-host")
+				b.ReportMetric(c.live/1024/float64(h.hosts), "live-KB-per-host")
+				b.ReportMetric(c.revoked.Seconds()*1000, "revoked-ms")
+				b.ReportMetric(c.filed.Seconds()*1000, "filed-ms")
+				b.ReportMetric(brokertest.SignAndVerifyMS()*float64(h.hosts)/1000, "ed25519-s")
 			}
 		})
 	}

@@ -153,6 +153,11 @@ func runHostProcess() error {
 	if err := json.NewEncoder(os.Stdout).Encode(all); err != nil {
 		return err
 	}
+	for _, host := range hosts {
+		fresh.Go(host.awaitEnd)
+	}
+	fresh.Wait()
+	fmt.Println("each host has heard of an end")
 	select {}
 }
 
@@ -170,6 +175,7 @@ type simulatedHost struct {
 	simulation
 	http      *http.Client
 	checkedAt time.Time
+	lines     *bufio.Reader // of its stream
 	attempts  int
 	bytes     int
 }
@@ -223,6 +229,7 @@ func (r *simulatedHost) watchUntilBeat() error {
 		return err
 	}
 	lines := bufio.NewReaderSize(response.Body, 4<<10)
+	r.lines = lines
 	if response.StatusCode != http.StatusOK {
 		err = errors.New(response.Status)
 	}
@@ -236,6 +243,19 @@ func (r *simulatedHost) watchUntilBeat() error {
 		response.Body.Close()
 	}
 	return err
+}
+
+// awaitEnd reads the stream until it names the end of a grant.
+func (r *simulatedHost) awaitEnd() {
+	for {
+		part, err := r.lines.ReadSlice('\n')
+		if bytes.Contains(part, []byte(`"ended":{`)) {
+			return
+		}
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			os.Exit(0) // a test that waits for the end fails to read it
+		}
+	}
 }
 
 // beat skips all frames before the first beat.

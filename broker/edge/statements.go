@@ -61,26 +61,33 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if outcome.Grant != "" {
 		answer.Grant = &outcome.Grant
 	}
-	if knownRules(r) >= 5 && (command.Kind == fsm.FileRequest || command.Kind == fsm.IssueCertificate) {
-		answer.Granted = s.granted(r.Context(), outcome)
+	byHolder := command.Kind == fsm.FileRequest || command.Kind == fsm.IssueCertificate
+	if byHolder && outcome.isNew && knownRules(r) >= 5 {
+		answer.Granted = s.granted(r.Context(), outcome.Outcome)
 	}
 	return answer, nil
+}
+
+// filed is the outcome of a statement.
+type filed struct {
+	fsm.Outcome
+	isNew bool // whoever has seen a statement can send it again
 }
 
 // propose has the cluster decide, within the rate limit of the key that signed. A statement that leaves nothing in the
 // log (a repetition, a stranger's) is refunded: sending somebody else's statement again costs them nothing.
 func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm.Command,
-	source netip.Addr) (fsm.Outcome, error) {
+	source netip.Addr) (filed, error) {
 	large := len(proof.Payload) > statement.MaxPayload
 	if large {
 		if err := s.checkSignatureCount(ctx, proof); err != nil {
-			return fsm.Outcome{}, err
+			return filed{}, err
 		}
 	}
 	key, body, err := signer(proof, command)
 	if err != nil {
 		s.malformed.Add(1)
-		return fsm.Outcome{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
+		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
 	}
 	var before uint64
 	var checks *neededChecks
@@ -96,29 +103,29 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		checks = s.checksFor(state, proof, body, key)
 		refused = checkReviewable(state, body, person, s.now())
 	}); err != nil || refused != nil {
-		return fsm.Outcome{}, cmp.Or(err, refused)
+		return filed{}, cmp.Or(err, refused)
 	}
 	if large && !steward {
 		s.malformed.Add(1)
-		return fsm.Outcome{}, broker.Refusef(broker.Denied, "pim-ssh policy sign", "key %s is no steward's",
+		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign", "key %s is no steward's",
 			key.Fingerprint())
 	}
 	weight := weight(proof.Payload)
 	if err := limiter.take(key, s.now(), weight); err != nil {
-		return fsm.Outcome{}, err
+		return filed{}, err
 	}
 	if err := s.checkClusterChange(ctx, command); err != nil {
 		limiter.refund(key, weight)
-		return fsm.Outcome{}, err
+		return filed{}, err
 	}
 	if command, err = s.addChecks(ctx, checks, command, source); err != nil {
-		return fsm.Outcome{}, err
+		return filed{}, err
 	}
 	outcome, err := s.cluster.Propose(ctx, command)
 	if outcome.Index < before {
 		limiter.refund(key, weight)
 	}
-	return outcome, err
+	return filed{outcome, outcome.Index >= before}, err
 }
 
 // checkReviewable refuses the review of a grant that is not over: more may happen under it. The rules accept such a

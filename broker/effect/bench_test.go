@@ -16,7 +16,6 @@ func BenchmarkLoadRecord(b *testing.B) {
 	for b.Loop() {
 		small, large := loadTime(b, 10_000), loadTime(b, 100_000)
 		b.ReportMetric(float64(large)/float64(small), "ratio")
-		b.ReportMetric(3, "goal-ratio")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -49,11 +50,13 @@ type Record struct {
 	Events Log
 	Log    *slog.Logger
 
-	head    statement.LogHead // what the files hold
-	epoch   uint64            // of the state that is being published
-	loaded  bool
-	newest  atomic.Pointer[audit.Signed]
-	damaged atomic.Bool // a file was altered: write all of them again
+	head   statement.LogHead // what the files hold
+	epoch  uint64            // of the state that is being published
+	loaded bool
+	newest atomic.Pointer[audit.Signed]
+	// partialTiles has those that were read and checked since the last checkpoint. Every host asks for the same.
+	partialTiles sync.Map
+	damaged      atomic.Bool // a file was altered: write all of them again
 }
 
 // Run publishes until ctx ends.
@@ -159,6 +162,7 @@ func (r *Record) load(deployment statement.Hash) error {
 		var signed audit.Signed
 		if signed, err = audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
 			r.newest.Store(&signed)
+			r.partialTiles.Clear()
 			r.head = signed.LogHead
 		}
 	}
@@ -225,6 +229,7 @@ func (r *Record) sign(checkpoint audit.Checkpoint) error {
 		return err
 	}
 	r.newest.Store(&audit.Signed{Checkpoint: checkpoint, Text: text})
+	r.partialTiles.Clear()
 	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
 }
 
@@ -263,12 +268,18 @@ func (r *Record) Read(path string) ([]byte, error) {
 	if err := audit.CheckSize(newest.Size, path); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
 	}
+	if data, known := r.partialTiles.Load(path); known {
+		return data.([]byte), nil
+	}
 	data, err := r.files()(path)
 	if err == nil {
 		err = audit.CheckFile(r.files(), newest.LogHead, path, data)
 	}
 	if err != nil {
 		return nil, r.markDamaged(err)
+	}
+	if entries, _ := audit.CheckPath(path); !entries && strings.Contains(path, ".p/") {
+		r.partialTiles.Store(path, data)
 	}
 	return data, nil
 }

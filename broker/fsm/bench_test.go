@@ -18,8 +18,8 @@ import (
 const askers = 1000
 
 // newCrowd has n hosts, n requests of which half are live grants, and many people and roles. They are more than one
-// signed policy can hold, so the document replaces a small one that was signed. Decide verifies signatures and looks
-// things up; its time must not grow with these numbers.
+// signed policy can hold, so the document replaces a small one that was signed. Decide only looks
+// things up, so its time must not grow with these numbers.
 func newCrowd(b *testing.B, hosts, people, roles int) *deployment {
 	b.Helper()
 	dep := &deployment{t: b, state: NewState(), now: startTime, skipDigests: true}

@@ -1,7 +1,6 @@
 package statement
 
 import (
-	"bytes"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/hex"
@@ -59,7 +58,7 @@ func KeyOf(public ssh.PublicKey) (Key, error) {
 	if err := checkKeyType(public); err != nil {
 		return "", fmt.Errorf("key of type %.60q: %w", public.Type(), err)
 	}
-	return Key(bytes.TrimSuffix(ssh.MarshalAuthorizedKey(public), []byte("\n"))), nil
+	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(public.Marshal())), nil
 }
 
 // Public returns the parsed key, and nil for a Key that did not come from ParseKey, KeyOf or decoding.

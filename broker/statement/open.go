@@ -22,12 +22,14 @@ func Open(p Proof) (Opened, error) {
 	if err := p.checkSize(); err != nil {
 		return Opened{}, err
 	}
-	if o, known := verified.get(p.Hash(), p); known {
-		return o, nil
-	}
-	o, err := open(p)
-	if err == nil {
-		verified.put(o, p)
+	var err error
+	o, known := verified.get(p)
+	if !known {
+		if o, err = open(p); err == nil {
+			verified.put(o, p)
+		}
+	} else if o.Body == nil {
+		o.Body, err = decode(p.Payload)
 	}
 	return o, err
 }

@@ -18,8 +18,8 @@ const Day Seconds = 24 * 60 * 60
 // maxTime is the last instant that parses, 2999-12-31T23:59:59Z. It leaves room to add durations.
 const maxTime Time = 32503679999
 
-// canonicalTime is the only accepted layout.
-const canonicalTime = "2006-01-02T15:04:05Z"
+// canonicalTime is the only accepted layout, in UTC.
+const canonicalTime = time.RFC3339
 
 // ParseTime reads the canonical form only: UTC, whole seconds, upper case, after 1970-01-01T00:00:00Z.
 func ParseTime(s string) (Time, error) {

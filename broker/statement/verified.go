@@ -1,28 +1,27 @@
 package statement
 
 import (
-	"bytes"
 	"slices"
 	"sync"
 	"sync/atomic"
 )
 
 // verifiedProofs remembers the results of Open. The rules open a request again with each decision of its dossier. A hit
-// needs the same payload and the same signature, so Open stays a pure function.
+// needs the same payload and the same signatures, so Open stays a pure function.
 type verifiedProofs struct {
 	mu           sync.Mutex
 	newer, older map[Hash]verifiedProof
 }
 
 type verifiedProof struct {
-	signature []byte
-	body      Body
-	signer    Signer
+	signatures Hash
+	body       Body // nil: it is decoded again
+	signers    []Signer
 }
 
 const (
 	generationSize = 4096    // proofs
-	maxRemembered  = 2 << 10 // bytes of a payload
+	maxRemembered  = 2 << 10 // bytes of a payload whose body is kept
 )
 
 var (
@@ -33,33 +32,46 @@ var (
 // Verifications returns how many signatures this process has verified.
 func Verifications() uint64 { return verifications.Load() }
 
-func (v *verifiedProofs) get(hash Hash, p Proof) (Opened, bool) {
+func hashOfSignatures(p Proof) Hash {
+	var all []byte
+	for _, signature := range p.Signatures {
+		one := HashOf(signature)
+		all = append(all, one[:]...)
+	}
+	return HashOf(all)
+}
+
+func (v *verifiedProofs) get(p Proof) (Opened, bool) {
+	hash := p.Hash()
 	v.mu.Lock()
-	defer v.mu.Unlock()
 	known, found := v.newer[hash]
 	if !found {
 		known, found = v.older[hash]
 	}
-	if !found || len(p.Signatures) != 1 || !bytes.Equal(p.Signatures[0], known.signature) {
+	v.mu.Unlock()
+	if !found || known.signatures != hashOfSignatures(p) {
 		return Opened{}, false
 	}
-	return Opened{Hash: hash, Body: copyOf(known.body), Signers: []Signer{known.signer}}, true
+	return Opened{Hash: hash, Body: copyOf(known.body), Signers: slices.Clone(known.signers)}, true
 }
 
 func (v *verifiedProofs) put(o Opened, p Proof) {
-	body := copyOf(o.Body)
-	if body == nil || len(p.Signatures) != 1 || len(p.Payload) > maxRemembered {
+	if o.Body.Header().Kind == KindRead { // it comes once
 		return
+	}
+	known := verifiedProof{signatures: hashOfSignatures(p), signers: slices.Clone(o.Signers)}
+	if len(p.Payload) <= maxRemembered {
+		known.body = copyOf(o.Body)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.newer == nil || len(v.newer) >= generationSize {
 		v.newer, v.older = map[Hash]verifiedProof{}, v.newer
 	}
-	v.newer[o.Hash] = verifiedProof{bytes.Clone(p.Signatures[0]), body, o.Signers[0]}
+	v.newer[o.Hash] = known
 }
 
-// copyOf returns a body that shares no memory with b, or nil for a kind that is not remembered.
+// copyOf returns a body that shares no memory with b, or nil for a kind that is rare.
 func copyOf(b Body) Body {
 	switch b := b.(type) {
 	case Request:
@@ -80,6 +92,6 @@ func copyOf(b Body) Body {
 
 // Remembered returns the body of a proof that Open has verified lately, or nil. It saves decoding it again.
 func Remembered(p Proof) Body {
-	known, _ := verified.get(p.Hash(), p)
+	known, _ := verified.get(p)
 	return known.Body
 }

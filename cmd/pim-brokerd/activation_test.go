@@ -2,8 +2,9 @@ package main
 
 import (
 	"crypto/rand"
+	"encoding/json"
 	"errors"
-	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,13 +12,12 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster/clustertest/bareraft"
 )
 
-// load is three brokers with 1 000 people in teams of ten, who approve each other's requests.
+// load is three brokers with many people.
 type load struct {
 	*testCluster
 	clients [64]*api.Client // a connection each
@@ -31,27 +31,10 @@ type heldGrant struct {
 	keys   int
 }
 
-const loadPeople = 1000
-
-func loadPerson(n int) statement.Person { return statement.Person(fmt.Sprint("p", n)) }
-func loadRole(n int) statement.RoleName { return statement.RoleName(fmt.Sprint("team", n/10)) }
-
 func newLoad(b *testing.B) *load {
 	l := &load{granted: make(chan heldGrant, 1<<20)}
-	l.testCluster = newTestClusterWithPolicy(b, func(doc *policy.Document) {
-		for n := range loadPeople {
-			name, role := loadPerson(n), doc.Roles["db-admin"]
-			doc.People[name] = policy.PersonEntry{Account: statement.Account(name),
-				Keys: []statement.Key{signtest.Public(signtest.Ed25519(string(name)))}}
-			role.Hosts = policy.Selector{Any: true}
-			role.Eligible = append(doc.Roles[loadRole(n)].Eligible, policy.Name(name))
-			role.Approvals.From = role.Eligible
-			doc.Roles[loadRole(n)] = role
-		}
-	})
-	for n := range loadPeople {
-		l.deployment.Keys[loadPerson(n)] = signtest.Ed25519(string(loadPerson(n)))
-	}
+	l.testCluster = newTestClusterWithPolicy(b, brokertest.WithLoadPeople)
+	l.deployment.AddLoadKeys()
 	for i := range l.clients {
 		l.clients[i] = l.as("")
 	}
@@ -60,13 +43,13 @@ func newLoad(b *testing.B) *load {
 
 // activate signs and files a request and its approval, and collects the certificate.
 func (l *load) activate(at *api.Client) error {
-	ctx, d, n := l.t.Context(), l.deployment, int(l.next.Add(1))%loadPeople
-	asker := loadPerson(n)
-	asked := d.Ask(asker, loadRole(n), "web1", 3600, d.Keys[asker], nil)
+	ctx, d, n := l.t.Context(), l.deployment, int(l.next.Add(1))%brokertest.LoadPeople
+	asker := brokertest.LoadPerson(n)
+	asked := d.Ask(asker, brokertest.LoadRole(n), "web1", 3600, d.Keys[asker], nil)
 	if _, err := at.Submit(ctx, asked); err != nil {
 		return err
 	}
-	approved, err := at.Submit(ctx, d.Approve(loadPerson(n^1), asked, nil))
+	approved, err := at.Submit(ctx, d.Approve(brokertest.LoadPerson(n^1), asked, nil))
 	if err != nil {
 		return err
 	}
@@ -106,6 +89,7 @@ func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) err
 // BenchmarkActivation takes turns with raft alone, five times. The grants of earlier rounds stay open.
 func BenchmarkActivation(b *testing.B) {
 	commit, l := bareraft.Start(b), newLoad(b)
+	metric := l.serveMetrics()
 	activate := func(client int) error { return l.activate(l.clients[client]) }
 	follower := l.at(l.follower(), "")
 	for _, s := range []struct {
@@ -119,19 +103,40 @@ func BenchmarkActivation(b *testing.B) {
 		for range 5 {
 			b.Run(s.name, func(b *testing.B) {
 				floor, before := timeRound(b, s.clients, time.Second, func(int) error { return commit() }), l.cpu()
+				l.toggleProfiles()
 				round := timeRound(b, s.clients, 2*time.Second, s.do)
+				l.toggleProfiles()
 				for unit, value := range map[string]float64{"per-s": round.rate(), "raft-per-s": floor.rate(),
 					"p50-ms": round.ms(50), "p99-ms": round.ms(99), "raft-ms": floor.ms(50),
-					"cpu-ms": (l.cpu() - before) / float64(len(round.took)), "ed25519-ms": signAndVerify(b)} {
+					"cpu-ms":     (l.cpu() - before) / float64(len(round.took)),
+					"ed25519-ms": brokertest.SignAndVerifyMS()} {
 					b.ReportMetric(value, unit)
 				}
 			})
 		}
 		b.Run(s.name+"-counts", func(b *testing.B) { // apart, because counting slows every system call
-			flushes := l.countFlushes()
+			signatures, flushes := metric("pim_broker_signatures_total"), l.countFlushes()
 			done := float64(len(timeRound(b, s.clients, 2*time.Second, s.do).took))
 			b.ReportMetric(flushes()/done, "flushes")
 			b.ReportMetric(fdatasync(b), "fdatasync-ms")
+			b.ReportMetric((metric("pim_broker_signatures_total")-signatures)/done, "signatures")
+		})
+		if s.name == "64" {
+			l.audit(b)
+		}
+	}
+}
+
+// audit runs the program: it fetches and verifies all three copies. Every second event has a signature.
+func (l *load) audit(b *testing.B) {
+	frank := l.person("frank")
+	for range 5 {
+		b.Run("audit", func(b *testing.B) {
+			var verified struct{ Events float64 }
+			out := frank.mustRun(0, "audit", "verify", "-o", "json")
+			l.must(json.NewDecoder(strings.NewReader(out)).Decode(&verified))
+			b.ReportMetric(verified.Events/b.Elapsed().Seconds(), "events-per-s")
+			b.ReportMetric(1000/brokertest.SignAndVerifyMS(), "ed25519-per-s")
 		})
 	}
 }

@@ -32,8 +32,6 @@ func BenchmarkFailover(b *testing.B) {
 	}
 	b.ReportMetric(milliseconds(floor[len(floor)/2]), "floor-ms")
 	b.ReportMetric(milliseconds(killed[len(killed)/2]), "p50-ms")
-	b.ReportMetric(1500, "goal-p50-ms")
 	b.ReportMetric(milliseconds(killed[len(killed)-1]), "max-ms")
-	b.ReportMetric(3000, "goal-max-ms")
 	b.ReportMetric(milliseconds(stopped[len(stopped)/2]), "stopped-ms")
 }

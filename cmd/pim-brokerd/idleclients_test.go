@@ -181,9 +181,7 @@ func BenchmarkWorkBesideIdleClients(b *testing.B) {
 		took, grew := measureBesideIdleClients(b, size, 50)
 		b.ReportMetric(milliseconds(took[len(took)/2]), "p50-ms")
 		b.ReportMetric(milliseconds(alone[len(alone)/2]), "floor-ms")
-		b.ReportMetric(100, "goal-ms")
 		b.ReportMetric(float64(grew<<10)/size, "KB/client")
-		b.ReportMetric(64, "goal-KB/client")
 	}
 }
 

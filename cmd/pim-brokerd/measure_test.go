@@ -2,9 +2,13 @@ package main
 
 import (
 	"cmp"
-	"crypto/ed25519"
+	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
+	"runtime/pprof"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,13 +45,6 @@ func timeRound(b *testing.B, clients int, length time.Duration, do func(client i
 		b.Fatal(cmp.Or(errs...))
 	}
 	return round{whole: time.Since(start), took: slices.Sorted(slices.Values(slices.Concat(took...)))}
-}
-
-func signAndVerify(b *testing.B) (ms float64) {
-	public, private, _ := ed25519.GenerateKey(nil)
-	return timeRound(b, 1, 50*time.Millisecond, func(int) error {
-		return ed25519.VerifyWithOptions(public, nil, ed25519.Sign(private, nil), &ed25519.Options{})
-	}).ms(50)
 }
 
 func fdatasync(b *testing.B) (ms float64) {
@@ -95,5 +92,58 @@ func (r *testCluster) countFlushes() func() float64 {
 			flushes += n
 		}
 		return flushes
+	}
+}
+
+// profileDir names a directory for the brokers' CPU profiles, a file for each broker and round.
+const profileDir = "PIM_PROFILE"
+
+// profileWhenTold profiles this process from one SIGUSR2 to the next.
+func profileWhenTold() {
+	told := make(chan os.Signal, 1)
+	signal.Notify(told, unix.SIGUSR2)
+	for range told {
+		file, err := os.CreateTemp(os.Getenv(profileDir), "*.pprof")
+		if err != nil || pprof.StartCPUProfile(file) != nil {
+			panic(fmt.Sprint("no profile: ", err))
+		}
+		<-told
+		pprof.StopCPUProfile()
+		file.Close()
+	}
+}
+
+func (r *testCluster) toggleProfiles() {
+	if os.Getenv(profileDir) != "" {
+		for _, name := range r.names {
+			r.signal(name, unix.SIGUSR2)
+		}
+	}
+}
+
+// serveMetrics starts the brokers again, with metrics. The result returns the sum of one of them.
+func (r *testCluster) serveMetrics() func(metric string) float64 {
+	var addresses []string
+	for name, b := range r.brokers {
+		r.kill(name)
+		at := freeAddress()
+		addresses = append(addresses, at)
+		r.must(os.WriteFile(b.config, fmt.Appendf(nil, "dir: %s\nlisten: %s\nmetrics: {listen: %q}", b.dir, b.address,
+			at), 0o600))
+	}
+	r.startAll()
+	return func(metric string) (sum float64) {
+		for _, at := range addresses {
+			response, err := http.Get("http://" + at + "/metrics")
+			r.must(err)
+			page, err := io.ReadAll(response.Body)
+			r.must(cmp.Or(err, response.Body.Close()))
+			var value float64
+			_, rest, _ := strings.Cut(string(page), "\n"+metric+" ")
+			_, err = fmt.Sscan(rest, &value)
+			r.must(err)
+			sum += value
+		}
+		return sum
 	}
 }

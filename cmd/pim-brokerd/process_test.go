@@ -30,6 +30,7 @@ const asProgram = "PIM_BROKERD_IS_THE_PROGRAM"
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		go failSyncsWhenTold()
+		go profileWhenTold()
 		main()
 		os.Exit(0)
 	}

@@ -24,7 +24,6 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 )
 
 // testCluster is three brokers, each a real process on a disk of its own, in a deployment whose every person's key is
@@ -350,20 +349,11 @@ func (r *testCluster) startAll() {
 
 func (r *testCluster) enrolWeb1() {
 	r.t.Helper()
-	once := brokertest.Key(r.t)
 	private, identity := brokertest.PrivateKey(r.t)
 	r.host = private
-	token := r.deployment.Sign(statement.HostToken{Head: r.deployment.Head(statement.KindHostToken, "dave"),
-		Name: "web1", Labels: map[string]string{"tier": "web"},
-		Addresses: []string{"web1"}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := r.deployment.Head(statement.KindEnrolment, "")
-	head.Host = "web1"
-	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: token,
-		MachineID: statement.HashOf([]byte("web1")), Identity: signtest.Public(identity),
-		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
-	r.must(err)
+	proof := r.deployment.Enrolment("web1", "web", identity)
 	r.waitFor("the first write", func() bool {
-		_, err = r.as("dave").Submit(r.t.Context(), proof)
+		_, err := r.as("dave").Submit(r.t.Context(), proof)
 		return err == nil
 	})
 }

@@ -12,13 +12,12 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// report reports a benchmark's median, its goal, and what the same takes when there is nothing to wait for.
-func report(b *testing.B, what string, took []time.Duration, goal time.Duration, floor []time.Duration) {
+// report reports a benchmark's median, and what the same takes when there is nothing to wait for.
+func report(b *testing.B, what string, took, floor []time.Duration) {
 	b.Helper()
 	b.ReportMetric(0, "ns/op") // a round is mostly preparation
 	b.ReportMetric(median(took), what+"-ms")
 	b.ReportMetric(milliseconds(slices.Max(took)), "worst-ms")
-	b.ReportMetric(milliseconds(goal), "goal-ms")
 	b.ReportMetric(median(floor), "floor-ms")
 }
 
@@ -28,9 +27,6 @@ func median(took []time.Duration) float64 {
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d.Round(10*time.Microsecond)) / 1e6 }
-
-// endsWithin is the goal for a revocation.
-const endsWithin = 2 * time.Second
 
 // BenchmarkRevoke measures from the return of `pim-ssh revoke` to the end of everything under the grant. The floor is
 // to kill the same processes from outside.
@@ -53,11 +49,11 @@ func BenchmarkRevoke(b *testing.B) {
 		floor = append(floor, time.Since(killed))
 		s.pim(b, "alice", "return", id).Want(b, 0)
 	}
-	report(b, "revoke", took, endsWithin, floor)
+	report(b, "revoke", took, floor)
 }
 
 // BenchmarkNextLeader measures from the leader's SIGKILL to the next answered statement, while people work. The floor
-// is the same wait without a kill. The goal is for the median; the longest may take 3 s.
+// is the same wait without a kill.
 func BenchmarkNextLeader(b *testing.B) {
 	s := fullLab{labtest.Up(b, "--brokers", "3")}
 	c := newLoad(b, s)
@@ -71,7 +67,7 @@ func BenchmarkNextLeader(b *testing.B) {
 	}
 	took, _ := c.killLeaders(b, mathrand.New(mathrand.NewPCG(seed, 9)), max(b.N, 15))
 	c.finish()
-	report(b, "next-answer", took, 1500*time.Millisecond, floor)
+	report(b, "next-answer", took, floor)
 }
 
 // BenchmarkWithoutTheFirstBroker measures a command whose pim-ssh asks a broker first that is switched off. The floor
@@ -87,7 +83,7 @@ func BenchmarkWithoutTheFirstBroker(b *testing.B) {
 	floor := asks()
 	s.KillMachine(b, "b1")
 	s.leader(b)
-	report(b, "whoami", asks(), 2*time.Second, floor)
+	report(b, "whoami", asks(), floor)
 }
 
 // BenchmarkUp starts six machines. The floor is one.
@@ -102,7 +98,7 @@ func BenchmarkUp(b *testing.B) {
 		floor = append(floor, up("--brokers", "0", "--hosts", "0"))
 		took = append(took, up("--brokers", "3", "--hosts", "2"))
 	}
-	report(b, "six-machines", took, 30*time.Second, floor)
+	report(b, "six-machines", took, floor)
 }
 
 // BenchmarkExec runs a command in a machine. The floor is the same program started here.
@@ -117,5 +113,5 @@ func BenchmarkExec(b *testing.B) {
 		floor = append(floor, time.Since(begun))
 		took = append(took, l.Exec(b, "desk", "/bin/true").Want(b, 0).Took)
 	}
-	report(b, "exec", took, 10*time.Millisecond, floor)
+	report(b, "exec", took, floor)
 }

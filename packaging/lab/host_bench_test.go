@@ -13,16 +13,6 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// Goals for what an enforcing host costs people. Each benchmark reports its figure and its goal; floor-ms is what the
-// same takes in the same run without pim-ssh.
-const (
-	sudoRatioGoal = 1.10
-	refusalGoal   = 2 * time.Second
-	driftGoal     = 10 * time.Second
-	endGoal       = 2 * time.Second
-	agentGoal     = 40.0 // MB
-)
-
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // openGrant is an enforcing host with a grant of alice's as postgres.
@@ -55,16 +45,16 @@ for ((i = 0; i < n; i++)); do if ((i % 2)); then once pim; once permit; else onc
 for which in pim permit; do sort -n /run/took.$which | awk '{ t[NR] = $1 } END { print t[int((NR + 1) / 2)] }'; done
 `
 
-// BenchmarkSudo measures runs back to back, and starts 150 ms apart.
+// BenchmarkSudo measures 5 000 runs back to back, and starts 150 ms apart.
 func BenchmarkSudo(b *testing.B) {
 	s, host, _ := openGrant(b)
 	s.Put(b, host, "/root/alternate", 0o600, []byte(alternate))
 	module := strings.TrimSpace(s.root(b, host, "ls /usr/lib/*/security/pam_pim.so").Want(b, 0).Out)
-	for name, c := range map[string]struct {
-		pairs int
-		gap   string
-	}{"back-to-back": {300, "0"}, "apart": {40, "0.15"}} {
-		b.Run(name, func(b *testing.B) {
+	for _, c := range slices.Repeat([]struct {
+		name, gap string
+		pairs     int
+	}{{"back-to-back", "0", 500}, {"apart", "0.15", 5}}, 10) {
+		b.Run(c.name, func(b *testing.B) {
 			var pim, permit float64
 			for b.Loop() {
 				out := s.root(b, host, fmt.Sprintf("unshare --mount bash /root/alternate %d %s %s", c.pairs, c.gap,
@@ -75,8 +65,6 @@ func BenchmarkSudo(b *testing.B) {
 			}
 			b.ReportMetric(pim/1000, "sudo-ms")
 			b.ReportMetric(permit/1000, "floor-ms")
-			b.ReportMetric(pim/permit, "ratio")
-			b.ReportMetric(sudoRatioGoal, "goal-ratio")
 		})
 	}
 }
@@ -97,7 +85,6 @@ func BenchmarkRefusals(b *testing.B) {
 				}
 				b.ReportMetric(ms(took), "refused-ms")
 				b.ReportMetric(ms(plain), "floor-ms")
-				b.ReportMetric(ms(refusalGoal), "goal-ms")
 			})
 		}
 		if state.leave != "" {
@@ -125,7 +112,6 @@ func BenchmarkHoleEndsGrants(b *testing.B) {
 		s.removeHole(b, host, h)
 	}
 	b.ReportMetric(ms(took), "ended-ms")
-	b.ReportMetric(ms(driftGoal), "goal-ms")
 }
 
 // BenchmarkEnd measures from a revocation to the end of a process that ignores every signal it can.
@@ -143,7 +129,6 @@ func BenchmarkEnd(b *testing.B) {
 		took = max(took, time.Since(begun))
 	}
 	b.ReportMetric(ms(took), "ended-ms")
-	b.ReportMetric(ms(endGoal), "goal-ms")
 }
 
 // BenchmarkAgent measures the agent's memory, idle and with open grants, and its processor time in ten seconds without
@@ -185,6 +170,5 @@ func BenchmarkAgent(b *testing.B) {
 	}
 	b.ReportMetric(idle, "idle-MB")
 	b.ReportMetric(resident(), "busy-MB")
-	b.ReportMetric(agentGoal, "goal-MB")
 	b.ReportMetric(used, "cpu-ms/10s")
 }

@@ -210,7 +210,6 @@ func BenchmarkAnswers(b *testing.B) {
 			b.ReportMetric(milliseconds(sudo.p50), "sudo-p50-ms")
 			b.ReportMetric(milliseconds(sudo.p99), "sudo-p99-ms")
 			b.ReportMetric(milliseconds(sshd.p50), "sshd-p50-ms")
-			b.ReportMetric(1, "goal-p99-ms")
 			b.ReportMetric(milliseconds(floor.p50), "floor-p50-ms")
 			b.ReportMetric(milliseconds(floor.p99), "floor-p99-ms")
 		})

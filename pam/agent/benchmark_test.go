@@ -58,6 +58,5 @@ func BenchmarkRevocation(b *testing.B) {
 	slices.Sort(took)
 	b.ReportMetric(milliseconds(took[len(took)/2]), "p50-ms")
 	b.ReportMetric(milliseconds(took[len(took)-1]), "max-ms")
-	b.ReportMetric(2000, "goal-ms")
 	b.ReportMetric(milliseconds(grace), "floor-ms")
 }

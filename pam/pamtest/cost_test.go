@@ -69,6 +69,5 @@ func BenchmarkRefusalWithoutAnswer(b *testing.B) {
 	}
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)-1].Milliseconds()), "max-ms")
-	b.ReportMetric(2000, "goal-ms")
 	b.ReportMetric(1600, "floor-ms")
 }

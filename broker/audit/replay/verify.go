@@ -18,6 +18,9 @@ type Record struct {
 	Before []Seen         // checkpoints of earlier audits: the same, except for what a restore leaves out with a reason
 	Pinned policy.Chain   // the policy chain that the auditor has verified; the record's must be the same
 	Now    statement.Time
+
+	// Earlier is the result for another copy. If that is sound and has the same root, its replay serves this one too.
+	Earlier Verified
 }
 
 // Seen is a checkpoint that an earlier audit found sound, and its epoch.
@@ -45,6 +48,9 @@ type Verified struct {
 	Epochs     []Restored     `json:"epochs"`
 	Epoch      uint64         `json:"-"` // the newest
 	Failed     uint64         `json:"-"` // the first event that is not sound; audit.NoIndex when all are
+
+	sound *verification // nil after a fault
+	head  statement.LogHead
 }
 
 // Complaint is a host's complaint about a broker's record. Nobody else confirms it.
@@ -84,7 +90,11 @@ type verification struct {
 func Verify(r Record, each func(Event)) (Verified, error) {
 	run := &verification{replay: NewReplay(r.Now), each: each, result: Verified{Failed: audit.NoIndex}}
 	ahead := readAhead{take: run.take}
-	tree, err := audit.Read(r.Source, r.Signed.LogHead, ahead.add)
+	take := ahead.add
+	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
+		run, take = r.Earlier.sound, func(uint64, []byte) {}
+	}
+	tree, err := audit.Read(r.Source, r.Signed.LogHead, take)
 	ahead.advance(0)
 	run.end()
 	if err != nil {
@@ -103,7 +113,9 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 			return run.result, wrong
 		}
 	}
-	return run.result, nil
+	result := run.result
+	result.sound, result.head = run, r.Signed.LogHead
+	return result, nil
 }
 
 // end stores the results of the replay.

@@ -83,7 +83,7 @@ func BenchmarkExport(b *testing.B) {
 			person statement.Person
 			days   int
 		}{{"p010", 30}, {"", 1}, {"", 30}} {
-			b.Run(fmt.Sprintf("%d events/person=%s/days=%d", r.head.Size, c.person, c.days), func(b *testing.B) {
+			b.Run(fmt.Sprintf("%d-of-%d-days/person=%s", c.days, days, c.person), func(b *testing.B) {
 				var out bytes.Buffer
 				for b.Loop() {
 					out.Reset()
@@ -93,6 +93,8 @@ func BenchmarkExport(b *testing.B) {
 					}
 				}
 				b.ReportMetric(float64(bytes.Count(out.Bytes(), []byte("\n"))), "rows")
+				b.ReportMetric(float64(r.head.Size), "events")
+				b.ReportMetric(b.Elapsed().Seconds()*1000/float64(b.N), "mean-ms")
 			})
 		}
 	}

@@ -58,8 +58,9 @@ func verifyRecords(ctx context.Context, env *cli.Env, dir string) error {
 		awaitPublished(ctx, c, all, saved)
 	}
 	var problems []error
+	var last replay.Verified
 	for _, r := range all {
-		verdict, err := verifyRecord(c, r, CheckpointsBeside(all, r), saved)
+		verdict, err := verifyRecord(c, r, CheckpointsBeside(all, r), saved, &last)
 		if err == nil {
 			err = SaveCheckpoint(env, r.Signed, verdict.Epoch, saved)
 		}
@@ -100,14 +101,14 @@ func newestSize(saved []replay.Seen) uint64 {
 	return newest.Size
 }
 
-// verifyRecord finds the first thing wrong with one record.
-func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []replay.Seen) (verdictJSON, error) {
+// verifyRecord finds the first thing wrong with one record. It replaces found, the result for the record before.
+func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []replay.Seen,
+	found *replay.Verified) (verdictJSON, error) {
 	v := verdictJSON{Record: r.Name, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker}
 	err := r.Err
 	if err == nil {
-		var found replay.Verified
-		found, err = replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Others: beside, Before: saved,
-			Pinned: c.Chain(), Now: c.Clock()}, nil)
+		*found, err = replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Others: beside, Before: saved,
+			Pinned: c.Chain(), Now: c.Clock(), Earlier: *found}, nil)
 		v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused,
 			found.Complaints
 		v.Epoch, v.Epochs = found.Epoch, found.Epochs

@@ -1,0 +1,52 @@
+package brokertest
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// LoadPeople is how many people benchmarks have. They work in teams of ten, who approve each other's requests.
+const LoadPeople = 1000
+
+// LoadPerson returns the name of one of them.
+func LoadPerson(n int) statement.Person { return statement.Person(fmt.Sprint("p", n)) }
+
+// LoadRole returns the role of that person's team.
+func LoadRole(n int) statement.RoleName { return statement.RoleName(fmt.Sprint("team", n/10)) }
+
+// WithLoadPeople adds them to a policy.
+func WithLoadPeople(doc *policy.Document) {
+	for n := range LoadPeople {
+		name, role := LoadPerson(n), doc.Roles["db-admin"]
+		doc.People[name] = policy.PersonEntry{Account: statement.Account(name),
+			Keys: []statement.Key{signtest.Public(signtest.Ed25519(string(name)))}}
+		role.Hosts = policy.Selector{Any: true}
+		role.Eligible = append(doc.Roles[LoadRole(n)].Eligible, policy.Name(name))
+		role.Approvals.From = role.Eligible
+		doc.Roles[LoadRole(n)] = role
+	}
+}
+
+// AddLoadKeys lets them sign.
+func (d *Deployment) AddLoadKeys() {
+	for n := range LoadPeople {
+		d.Keys[LoadPerson(n)] = signtest.Ed25519(string(LoadPerson(n)))
+	}
+}
+
+// SignAndVerifyMS returns the best time of one Ed25519 signature and its verification: the floor of processor time.
+func SignAndVerifyMS() float64 {
+	public, private, _ := ed25519.GenerateKey(nil)
+	best := time.Hour
+	for range 500 {
+		start := time.Now()
+		ed25519.Verify(public, nil, ed25519.Sign(private, nil))
+		best = min(best, time.Since(start))
+	}
+	return best.Seconds() * 1000
+}

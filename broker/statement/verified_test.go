@@ -1,0 +1,53 @@
+package statement_test
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// overwrite zeroes what a value shares with its copies.
+func overwrite(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			overwrite(v.Field(i))
+		}
+	case reflect.Slice, reflect.Map:
+		v.Clear()
+	case reflect.Interface:
+		overwrite(v.Elem())
+	case reflect.Pointer:
+		if !v.IsNil() {
+			v.Elem().SetZero()
+		}
+	}
+}
+
+func TestAStatementIsVerifiedOnceAndOpensAlike(t *testing.T) {
+	for _, body := range bodies(t) {
+		kind := body.Header().Kind
+		by := signers(kind, signtest.Ed25519("verified once"))
+		p := sign(t, body, by...)
+		for turn := range 3 {
+			before := statement.Verifications()
+			o, err := statement.Open(p)
+			if turn > 0 && kind != statement.KindRead && statement.Verifications() != before {
+				t.Errorf("%s is verified again", kind)
+			}
+			if again, _ := statement.Encode(o.Body); err != nil || !bytes.Equal(again, p.Payload) ||
+				o.Signers[0].Key != signtest.Public(by[0]) {
+				t.Fatalf("%s opens as %+v, %v", kind, o, err)
+			}
+			overwrite(reflect.ValueOf(o))
+		}
+		last := p.Signatures[len(p.Signatures)-1]
+		last[len(last)-9] ^= 1
+		if _, err := statement.Open(p); err == nil || statement.Remembered(p) != nil {
+			t.Errorf("%s opens with an altered signature", kind)
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package clustertest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster"
+)
+
+// fileUntilDead has eight callers propose until the leader is dead. It returns the statements that were answered.
+func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint64]statement.Hash {
+	var mu sync.Mutex
+	var callers sync.WaitGroup
+	answered, d := map[uint64]statement.Hash{}, c.Deployment
+	for range 8 {
+		callers.Go(func() {
+			for !isDead() {
+				p := d.Ask("alice", "web-deploy", "web1", 60, d.Keys["alice"], nil)
+				command, _ := fsm.CommandFor(p, 0) // after an error nothing is answered
+				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+				outcome, err := node.Propose(ctx, command)
+				if cancel(); err != nil {
+					return
+				}
+				mu.Lock()
+				answered[outcome.Index] = p.Hash()
+				mu.Unlock()
+			}
+		})
+	}
+	callers.Wait()
+	return answered
+}
+
+// TestNothingAnsweredIsLostAtAnyStepOfABatch kills the leader or a follower at one step, and then the other two.
+func TestNothingAnsweredIsLostAtAnyStepOfABatch(t *testing.T) {
+	for _, at := range []cluster.Point{cluster.PointLog, cluster.PointEvents} {
+		for _, when := range []moment{before, within, after} {
+			for victim, role := range []string{"leader", "follower"} {
+				t.Run(fmt.Sprintf("%s %s %s", role, when, at), func(t *testing.T) {
+					WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
+						dieInABatch(t, c, victim, death{at: at, when: when})
+					})
+				})
+			}
+		}
+	}
+}
+
+func dieInABatch(t *testing.T, c *Cluster, victim int, how death) {
+	c.Decide(c.Deployment.Enrolment("web1", "web", brokertest.Key(t)))
+	names := append([]statement.BrokerName{c.Leader()}, c.Followers()...)
+	var calls atomic.Int32
+	answered := fileUntilDead(c, c.Node(names[0]), func() bool {
+		if calls.Add(1) == 20 {
+			c.brokers[names[victim]].dieAt(how)
+		}
+		return c.Node(names[victim]) == nil
+	})
+	if c.Node(names[victim]) != nil || len(answered) < 10 {
+		t.Fatalf("%d answers, and the broker may still run", len(answered))
+	}
+	for _, name := range names {
+		c.brokers[name].Kill(false)
+	}
+	c.Start(names[1:]...) // the old leader's disk is not needed
+	c.Ready(names[1:]...)
+	c.Start(names[0])
+	c.CheckAgreement()
+	for _, name := range names {
+		leaves := c.Events(name)
+		for index, hash := range answered {
+			if index >= uint64(len(leaves)) || !bytes.Contains(leaves[index], []byte(broker.StemOf(hash))) {
+				t.Errorf("%s has lost event %d", name, index)
+			}
+		}
+	}
+}
+
+// TestFollowersHearOfACommitWithoutRaftsTimer runs in virtual time, where only timers and the network take any.
+func TestFollowersHearOfACommitWithoutRaftsTimer(t *testing.T) {
+	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
+		for _, follower := range slices.Repeat(c.Followers(), 5) {
+			c.File(c.Leader())
+			start := time.Now()
+			if c.State(follower); time.Since(start) >= 25*time.Millisecond {
+				t.Errorf("%s showed a commit after %s", follower, time.Since(start))
+			}
+		}
+	})
+}

@@ -1,0 +1,38 @@
+//go:build lab
+
+package lab
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// BenchmarkCommands measures pim-ssh status, and then, with the broker dead, what pim-ssh setup adds to each ssh.
+func BenchmarkCommands(b *testing.B) {
+	const runs = 40
+	s := fullLab{labtest.Up(b)}
+	s.pim(b, "alice", "setup").Want(b, 0)
+	s.grant(b, "alice", "db-admin@db1", "1h", "bob")
+	each := func(b *testing.B, command string) float64 {
+		line := fmt.Sprintf("for i in $(seq %d); do %s >/dev/null; done", runs, command)
+		return ms(s.As(b, "alice", "sh", "-ec", line).Want(b, 0).Took) / runs
+	}
+	for range 5 {
+		b.Run("status", func(b *testing.B) {
+			b.ReportMetric(each(b, "ssh -TG -F none db1"), "floor-ms")
+			b.ReportMetric(each(b, "pim-ssh status"), "mean-ms")
+		})
+	}
+	s.Kill(b, "b1")
+	s.As(b, "alice", "sh", "-c", "ssh -G postgres@db1 | grep ^certificatefile").Want(b, 0)
+	for range 5 {
+		b.Run("match", func(b *testing.B) {
+			floor := each(b, "ssh -TG -F none postgres@db1")
+			b.ReportMetric(each(b, "ssh -TG postgres@db1")-floor, "more-ms")
+			b.ReportMetric(each(b, "ssh -TG git@example.org")-floor, "other-host-more-ms")
+			b.ReportMetric(floor, "floor-ms")
+		})
+	}
+}
