@@ -69,9 +69,9 @@ demo: deps ## the story, told on real machines
 	@packaging/lab/demo
 fuzz: deps ## every fuzz target for FUZZTIME (30s)
 	@.ci/fuzz $(FUZZTIME)
-bench: deps ## every figure that we hold ourselves to, beside its goal and the floor of its own run; alone on the machine
-	@go test -run '^$$' -bench . -timeout 30m ./...
-	go test -tags lab -run '^$$' -bench . -benchtime 1x -timeout 30m ./packaging/lab
+bench: deps ## every figure beside its goal and its floor, compared with the kept ones; RUN=Activation picks, KEEP=1 keeps
+	@.ci/deps linux-perf
+	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
 chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUTES at most; a bad one's history is kept in build/
 	@mkdir -p build
 	go test -count=1 -v -timeout 0 ./cluster/clustertest -run '^TestChaos$$' -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'

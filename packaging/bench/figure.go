@@ -1,0 +1,83 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// samples has a value for each round, by BENCHMARK:METRIC.
+type samples map[string][]float64
+
+// resultLine matches what go test prints for one round. It adds #01 to a repeated name.
+var resultLine = regexp.MustCompile(`(?m)^Benchmark(\S+)\s+\d+\s+(.*)$`)
+
+func parseSamples(output string, processors int) samples {
+	all := samples{}
+	for _, match := range resultLine.FindAllStringSubmatch(output, -1) {
+		name, _, _ := strings.Cut(strings.TrimSuffix(match[1], fmt.Sprint("-", processors)), "#")
+		for pair := range slices.Chunk(strings.Fields(match[2]), 2) {
+			if value, err := strconv.ParseFloat(pair[0], 64); err == nil && len(pair) == 2 {
+				all[name+":"+pair[1]] = append(all[name+":"+pair[1]], value)
+			}
+		}
+	}
+	return all
+}
+
+// figure is what a row measured.
+type figure struct {
+	Metric string  `json:"metric"`
+	Rounds int     `json:"rounds"` // 0: not measured
+	Median float64 `json:"median"`
+	Min    float64 `json:"min"`
+	Max    float64 `json:"max"`
+	Floor  float64 `json:"floor,omitzero"`
+	Ratio  float64 `json:"ratio,omitzero"` // the median of each round's ratio to its own floor
+}
+
+// median has four significant digits.
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.4g", (sorted[(len(sorted)-1)/2]+sorted[len(sorted)/2])/2), 64)
+	return rounded
+}
+
+func (s samples) figureOf(r row) figure {
+	values, floors := s[r.benchmark+":"+r.metric], slices.Concat(s[r.benchmark+":"+r.floor], s[r.floor])
+	if values == nil || slices.Min(values) <= 0 || r.floor != "" && (len(floors) == 0 || slices.Min(floors) <= 0) {
+		return figure{Metric: r.metric}
+	}
+	f := figure{Metric: r.metric, Rounds: len(values), Median: median(values), Min: slices.Min(values),
+		Max: slices.Max(values)}
+	if r.floor != "" {
+		var ratios []float64
+		for i, value := range values {
+			ratios = append(ratios, value/floors[i%len(floors)])
+		}
+		f.Floor, f.Ratio = median(floors), median(ratios)
+	}
+	return f
+}
+
+// compared is what two runs are compared by: the ratio, or a count.
+func (f figure) compared() float64 { return cmp.Or(f.Ratio, f.Median) }
+
+// compare returns an error if a figure is missing or has become worse.
+func (r row) compare(now, kept figure) error {
+	switch {
+	case now.Rounds == 0:
+		return fmt.Errorf("%s: not measured: see Benchmark%s in %s", r.name, r.function(), logFile)
+	case r.tolerance == 0:
+		return nil
+	case kept.Rounds == 0:
+		return fmt.Errorf("%s: no figure is kept: make bench RUN=%s KEEP=1", r.name, r.function())
+	case r.worseBy(now.compared(), kept.compared()) > r.tolerance:
+		return fmt.Errorf("%s: %s where %s is kept: worse by more than a factor of %g", r.name, number(now.compared()),
+			number(kept.compared()), r.tolerance)
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+// Command bench is `make bench`. It runs the benchmarks of rows.txt one after the other, prints one page, and fails
+// when a figure is worse than in kept.json. It compares ratios to a floor of the same run, and counts, never times.
+// Read rows.txt first.
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	keptFile = "packaging/bench/kept.json"
+	logFile  = "build/bench.log"
+	pageFile = "build/bench.md"
+	jsonFile = "build/bench.json"
+)
+
+// results is the content of keptFile and jsonFile.
+type results struct {
+	Run     string            `json:"run"`
+	Figures map[string]figure `json:"figures"` // by the row's name
+}
+
+func main() {
+	pattern := flag.String("run", ".", "a regular expression for the benchmarks to run")
+	keep := flag.Bool("keep", false, "write this run's figures to "+keptFile)
+	flag.Parse()
+	if err := run(*pattern, *keep); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", strings.ReplaceAll(err.Error(), "\n", "\nbench: "))
+		os.Exit(1)
+	}
+}
+
+func run(pattern string, keep bool) error {
+	rows, rowsErr := pickRows(pattern)
+	kept, err := readResults(keptFile)
+	if err := cmp.Or(rowsErr, err, os.MkdirAll("build", 0o755)); err != nil {
+		return err
+	}
+	log, err := os.Create(logFile)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	now, failed := measure(rows, log)
+	text := page(rows, now, kept)
+	fmt.Printf("\n%s\nThis page is %s, its figures are in %s.\n", text, pageFile, jsonFile)
+	failed = errors.Join(failed, os.WriteFile(pageFile, []byte(text), 0o644), now.write(jsonFile))
+	if keep {
+		kept.Run = now.Run
+		maps.Copy(kept.Figures, now.Figures)
+	}
+	for _, r := range rows {
+		failed = errors.Join(failed, r.compare(now.Figures[r.name], kept.Figures[r.name]))
+	}
+	if keep && failed == nil {
+		return kept.write(keptFile)
+	}
+	return failed
+}
+
+func pickRows(pattern string) ([]row, error) {
+	rows, rowsErr := parseRows(rowsText)
+	wanted, err := regexp.Compile(pattern)
+	if err := cmp.Or(rowsErr, err); err != nil {
+		return nil, err
+	}
+	if rows = slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.function()) }); len(rows) == 0 {
+		return nil, fmt.Errorf("no benchmark matches %q: packaging/bench/rows.txt lists them", pattern)
+	}
+	return rows, nil
+}
+
+// measure runs each benchmark in a process of its own. It goes on after one that fails.
+func measure(rows []row, log io.Writer) (_ results, failed error) {
+	now, start, done := results{describeRun(), map[string]figure{}}, time.Now(), map[string]samples{}
+	for i, r := range rows {
+		name := r.pkg + ".Benchmark" + r.function()
+		if done[name] == nil {
+			fmt.Printf("%s: row %d of %d: %s\n", time.Since(start).Round(time.Second), i+1, len(rows), name)
+			var output strings.Builder
+			cmd := exec.Command("go", "test", "-tags=lab", "-vet=off", "-run=^$", "-benchtime=1x",
+				"-bench=^Benchmark"+r.function()+"$", "./"+r.pkg)
+			cmd.Stdout, cmd.Stderr = io.MultiWriter(&output, log), os.Stderr
+			if err := cmd.Run(); err != nil {
+				failed = errors.Join(failed, fmt.Errorf("%s: %w: see %s", name, err, logFile))
+			}
+			done[name] = parseSamples(output.String(), runtime.GOMAXPROCS(0))
+		}
+		now.Figures[r.name] = done[name].figureOf(r)
+	}
+	return now, failed
+}
+
+func describeRun() string {
+	commit, _ := exec.Command("git", "describe", "--always", "--dirty").Output() // none outside a clone
+	return fmt.Sprintf("%s, commit %s, %d processors, %s", time.Now().Format(time.DateOnly),
+		cmp.Or(strings.TrimSpace(string(commit)), "unknown"), runtime.NumCPU(), runtime.Version())
+}
+
+func readResults(path string) (results, error) {
+	r := results{Figures: map[string]figure{}}
+	data, err := os.ReadFile(path)
+	if err := cmp.Or(err, json.Unmarshal(data, &r)); err != nil {
+		return r, fmt.Errorf("the kept figures: %w: git checkout %s", err, path)
+	}
+	return r, nil
+}
+
+func (r results) write(path string) error {
+	data, err := json.MarshalIndent(r, "", "\t")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, append(data, '\n'), 0o644)
+}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+)
+
+// number has three significant digits and no exponent. Zero is empty.
+func number(value float64) string {
+	if value == 0 {
+		return ""
+	}
+	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.3g", value), 64)
+	return strconv.FormatFloat(rounded, 'f', -1, 64)
+}
+
+// page is a Markdown table, aligned for a terminal.
+func page(rows []row, now, kept results) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "This run: %s\nKept: %s\n\n", now.Run, kept.Run)
+	table := tabwriter.NewWriter(&text, 0, 0, 1, ' ', 0)
+	line := func(cells ...string) { fmt.Fprintf(table, "| %s\t|\n", strings.Join(cells, "\t| ")) }
+	head := []string{"figure", "median", "spread", "floor", "ratio", "kept", "goal"}
+	line(head...)
+	line(slices.Repeat([]string{"---"}, len(head))...)
+	for _, r := range rows {
+		f, spread, floor, before := now.Figures[r.name], "", "", ""
+		if f.Rounds > 1 {
+			spread = number(f.Min) + " to " + number(f.Max)
+		}
+		if f.Floor != 0 {
+			floor = number(f.Floor) + " " + r.floor[strings.Index(r.floor, ":")+1:]
+		}
+		if r.tolerance != 0 {
+			before = number(kept.Figures[r.name].compared())
+		}
+		if r.compare(f, kept.Figures[r.name]) != nil {
+			before += " FAILS"
+		}
+		line(r.name, cmp.Or(number(f.Median), "no")+" "+r.metric, spread, floor, number(f.Ratio), before, r.goalCell(f))
+	}
+	table.Flush()
+	return text.String()
+}
+
+func (r row) goalCell(f figure) string {
+	if r.goal == 0 {
+		return ""
+	}
+	text, value := "≤ "+number(r.goal), f.Median
+	if r.moreIsBetter() {
+		text = "≥ " + number(r.goal)
+	}
+	if r.goalIsRatio {
+		text, value = "ratio "+text, f.Ratio
+	}
+	if f.Rounds == 0 || r.worseBy(value, r.goal) > 1 {
+		return text + ": missed"
+	}
+	return text + ": reached"
+}
