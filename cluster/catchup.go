@@ -39,7 +39,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 	m.mu.RLock()
 	data, err := fsm.EncodeState(m.state)
 	m.mu.RUnlock()
-	if err != nil {
+	if err := errors.Join(err, m.flush()); err != nil { // the event log must reach as far as the copy
 		return err
 	}
 	folded, err := fsm.DecodeState(data) // a copy: raft may yet send the commands themselves

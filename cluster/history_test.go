@@ -253,7 +253,7 @@ func decideInTurn(b *testing.B, brokers ...agedBroker) (medians []time.Duration)
 	return medians
 }
 
-// BenchmarkPreflightOfTheLongestLog reads a raft.db with as many entries as there are between two snapshots and behind.
+// BenchmarkPreflightOfTheLongestLog reads a raft.db with as many entries as there are at most with a small state.
 func BenchmarkPreflightOfTheLongestLog(b *testing.B) {
 	config := aged(b, 100)
 	store, err := storage.OpenRaft(config.Dir, nil)

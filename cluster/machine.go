@@ -17,7 +17,7 @@ import (
 )
 
 // machine is the state machine under raft. It owns the state, applies committed commands, and stores their events
-// before anybody can see them. Raft calls Apply, Snapshot and Restore from one goroutine.
+// (store.go). Raft calls Apply, Snapshot and Restore from one goroutine.
 //
 // If something happens that would make this broker differ from the others, the machine stops for ever: it applies,
 // answers and snapshots nothing more, and failed is closed.
@@ -34,7 +34,7 @@ type machine struct {
 	mu          sync.RWMutex
 	state       *fsm.State
 	stored      uint64        // how many of its events are in events.db
-	unstored    [][]byte      // the newest of the others, which no write has taken yet
+	unstored    [][]byte      // the next batch
 	changed     chan struct{} // closed and replaced when the log grows
 	lastApplied uint64        // the latest raft entry that was applied; 0 until one is
 	moved       chan struct{} // closed and replaced when lastApplied changes
@@ -62,11 +62,11 @@ func (m *machine) setFetch(by fetch) {
 type applied struct {
 	outcome fsm.Outcome
 	err     error
-	events  uint64 // that must be stored before it is given
+	events  uint64 // how many the state had after the command
 }
 
 // Apply decides one committed command and folds its events. Readers are locked out during the fold alone: only this
-// goroutine changes the state, so a slow disk does not delay them.
+// goroutine changes the state.
 func (m *machine) Apply(entry *raft.Log) any {
 	m.seams.pass(PointApply)
 	if err := m.stopped(); err != nil {

@@ -120,10 +120,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
-	entries := storage.NewFailStopLog(seamedLog{storage.CheckedLog{LogStore: store}, n.seams}, n.machine.disk)
-	if n.entries, err = raft.NewLogCache(cachedEntries, entries); err != nil { // outermost: it turns errors into text
-		return err
-	}
+	n.entries = storage.CheckedLog{LogStore: store} // no raft.LogCache: it would keep what CheckedLog drops
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err
@@ -145,7 +142,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.transport = transport.New(config.Network, n.admission, n.clocks, config.Log)
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	n.raft, err = raft.NewRaft(tuned, n.machine, n.entries,
+	n.raft, err = raft.NewRaft(tuned, n.machine, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
 			Disk: disk}, incomingSnapshots{kept, n.machine, func() uint64 { return n.raft.AppliedIndex() }},
 		n.transport)

@@ -45,7 +45,9 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 		idle = applied{outcome: decided.Outcome, err: err}
 	}
 	var err error
-	if !n.readAsLeader(preview) || !changes || idle.err != nil { // a commit confirms the leader, and decides again
+	// A commit confirms the leader. A refusal takes the same path as a success: else a caller could guess codes and
+	// hang up, and only the right one would count.
+	if !n.readAsLeader(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
 	if err == nil && ahead != 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // Events go to events.db in batches, behind the fold: raft's log has their commands on a majority of the disks already.
-// Nobody is shown an event, or a state that has it, before it is stored here too.
+// Reads, streams and answers wait for the batch. Peek does not, nor does the answer to a request that opens nothing.
 const (
 	storeDelay  = 25 * time.Millisecond // for which events wait for more, while nobody waits for them
 	maxUnstored = 4096                  // beyond this, Apply waits
@@ -72,6 +72,12 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		case <-stop:
 			m.storeBatch()
 			return
+		}
+		m.mu.RLock()
+		empty := len(m.unstored) == 0
+		m.mu.RUnlock()
+		if empty { // awaited stays set for the events that it means
+			continue
 		}
 		select {
 		case <-m.awaited:

@@ -11,7 +11,6 @@ import (
 const (
 	snapshotAfter    = 2048 // commands
 	trailingCommands = 10240
-	cachedEntries    = 256
 	// a broker that lives for seconds at a time has to get round to one, or replays ever more
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
@@ -32,7 +31,6 @@ func raftConfig(id raft.ServerID, log io.Writer) *raft.Config {
 	c.SnapshotThreshold = snapshotAfter
 	c.SnapshotInterval = snapshotCheck
 	c.TrailingLogs = trailingCommands
-	c.BatchApplyCh = true
 	c.NoLegacyTelemetry = true
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = heartbeatTimeout, electionTimeout, leaseTimeout
 	c.ShutdownOnRemove = false // who was removed is told so, and may be asked

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -31,8 +32,9 @@ type Request struct {
 	View      api.RequestView
 	GrantView api.GrantView
 
-	filed   *uint64        // the log index of the request, where this client filed it
-	granted *api.GrantView // what brokers answered to the request, if it needed no approval; not verified yet
+	filed     *uint64        // the log index of the request, where this client filed it
+	granted   *api.GrantView // what brokers answered to the request, if it needed no approval; not verified yet
+	grantedAt time.Time
 }
 
 // Decision is one decision on a request, signed with one of its person's keys.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -37,7 +38,7 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 		return Request{}, err
 	}
 	r, err := c.VerifyDossier(broker.Dossier{Request: proof})
-	r.filed, r.granted = &answer.Index, answer.Granted
+	r.filed, r.granted, r.grantedAt = &answer.Index, answer.Granted, time.Now()
 	return r, err
 }
 
@@ -85,7 +86,8 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		}
 		named := statement.Certificate{Head: head, Grant: string(r.GrantID()), Key: key}
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
-		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil {
+		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
+			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 { // no other key came
 			*r, err = c.verifyGrant(*answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
 		} else if err == nil {

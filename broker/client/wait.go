@@ -13,7 +13,7 @@ import (
 // the kind that fits. When ctx ends first, Wait returns its cause, and the request stays open. Wait calls progress,
 // unless it is nil, whenever it has read the request and nothing has been decided yet.
 func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (Request, error) {
-	if r.granted != nil {
+	if r.granted != nil && time.Since(r.grantedAt) < time.Second { // a later call must see a revocation
 		return c.verifyGrant(*r.granted, string(r.GrantID()))
 	}
 	changes := c.Changes(r.filed)

@@ -63,6 +63,17 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	return q
 }
 
+// needsNewestState reports whether the checks could be wrong by a state that lags: the commit does not repeat them.
+func needsNewestState(body statement.Body, q *neededChecks) bool {
+	switch b := body.(type) {
+	case statement.Request:
+		return b.Code != ""
+	case statement.Decision:
+		return b.Code != "" || q == nil // a follower may have shown the request already
+	}
+	return q != nil
+}
+
 // findSeed finds the seed to check the code against. While a person's codes are locked, none is checked; a recovery
 // code is, because the record shows it to everybody whatever is decided, and the check uses it up.
 func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, now statement.Time) {

@@ -34,8 +34,8 @@ type reconnection struct {
 type reconnectCost struct {
 	// until the last host had its first beat; processor time of the broker and of the hosts
 	wall, broker, hosts time.Duration
-	// until revocations that cover all hosts are filed, and until the last host has its own
-	filed, revoked  time.Duration
+	// from filing revocations that cover all hosts until the last host has its own
+	revoked         time.Duration
 	attempts, bytes int
 	grown, peak     uint64  // MB of memory that the broker has more than before, and had at most
 	live            float64 // bytes of grown that are no garbage
@@ -82,7 +82,6 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 	if ends != nil {
 		start := time.Now()
 		s.proposeAll(len(ends), func(i int) statement.Proof { return ends[i] })
-		c.filed = time.Since(start)
 		for _, f := range fleets {
 			f.readLine()
 		}
@@ -237,7 +236,7 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 				b.ReportMetric(float64(c.grown<<10)/float64(h.hosts), "KB-per-host")
 				b.ReportMetric(c.live/1024/float64(h.hosts), "live-KB-per-host")
 				b.ReportMetric(c.revoked.Seconds()*1000, "revoked-ms")
-				b.ReportMetric(c.filed.Seconds()*1000, "filed-ms")
+				b.ReportMetric(brokertest.SignAndVerifyMS(), "ed25519-ms")
 				b.ReportMetric(brokertest.SignAndVerifyMS()*float64(h.hosts)/1000, "ed25519-s")
 			}
 		})

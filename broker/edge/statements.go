@@ -71,7 +71,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 // filed is the outcome of a statement.
 type filed struct {
 	fsm.Outcome
-	isNew bool // whoever has seen a statement can send it again
+	isNew bool // false for a repetition, which anybody who saw the statement can send
 }
 
 // propose has the cluster decide, within the rate limit of the key that signed. A statement that leaves nothing in the
@@ -93,7 +93,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	var checks *neededChecks
 	limiter, steward := &s.unknownKeys, false
 	var refused error
-	if err := s.cluster.Peek(ctx, func(state *fsm.State) {
+	look := func(state *fsm.State) {
 		before = state.Index()
 		person, isPerson := state.Chain().Current().KeyOwner(key)
 		steward = isPerson && state.Chain().Current().Steward(person)
@@ -102,7 +102,11 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		}
 		checks = s.checksFor(state, proof, body, key)
 		refused = checkReviewable(state, body, person, s.now())
-	}); err != nil || refused != nil {
+	}
+	if err = s.cluster.Peek(ctx, look); err == nil && (refused != nil || needsNewestState(body, checks)) {
+		err = s.cluster.View(ctx, look)
+	}
+	if err != nil || refused != nil {
 		return filed{}, cmp.Or(err, refused)
 	}
 	if large && !steward {

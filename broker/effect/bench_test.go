@@ -14,7 +14,7 @@ import (
 // cost almost nothing.
 func BenchmarkLoadRecord(b *testing.B) {
 	for b.Loop() {
-		small, large := loadTime(b, 10_000), loadTime(b, 100_000)
+		small, large := loadTime(b, 10_000), loadTime(b, 99_856) // their last bundles are equally long
 		b.ReportMetric(float64(large)/float64(small), "ratio")
 	}
 }

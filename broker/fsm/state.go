@@ -46,7 +46,7 @@ type State struct {
 	identities map[statement.Key]statement.HostName
 	sweepAt    statement.Time // nothing is due to be dropped before now passes this
 
-	// Whoever changes requests, hosts or outcomes tells these.
+	// Every change of requests, hosts or outcomes must call Set on the matching one.
 	requestSums digest.Map[broker.Stem]
 	hostSums    digest.Map[statement.HostName]
 	outcomeSums digest.Map[statement.Hash]

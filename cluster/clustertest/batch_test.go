@@ -22,10 +22,13 @@ func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint6
 	var mu sync.Mutex
 	var callers sync.WaitGroup
 	answered, d := map[uint64]statement.Hash{}, c.Deployment
-	for range 8 {
+	for i := range 8 {
 		callers.Go(func() {
 			for !isDead() {
 				p := d.Ask("alice", "web-deploy", "web1", 60, d.Keys["alice"], nil)
+				if i%2 == 0 { // it stays pending, and is answered before its batch is stored
+					p = d.Ask("alice", "db-admin", "db1", 60, d.Keys["alice"], nil)
+				}
 				command, _ := fsm.CommandFor(p, 0) // after an error nothing is answered
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				outcome, err := node.Propose(ctx, command)
@@ -59,10 +62,11 @@ func TestNothingAnsweredIsLostAtAnyStepOfABatch(t *testing.T) {
 
 func dieInABatch(t *testing.T, c *Cluster, victim int, how death) {
 	c.Decide(c.Deployment.Enrolment("web1", "web", brokertest.Key(t)))
+	c.Decide(c.Deployment.Enrolment("db1", "db", brokertest.Key(t)))
 	names := append([]statement.BrokerName{c.Leader()}, c.Followers()...)
 	var calls atomic.Int32
 	answered := fileUntilDead(c, c.Node(names[0]), func() bool {
-		if calls.Add(1) == 20 {
+		if calls.Add(1) == 24 {
 			c.brokers[names[victim]].dieAt(how)
 		}
 		return c.Node(names[victim]) == nil
@@ -96,6 +100,25 @@ func TestFollowersHearOfACommitWithoutRaftsTimer(t *testing.T) {
 			if c.State(follower); time.Since(start) >= 25*time.Millisecond {
 				t.Errorf("%s showed a commit after %s", follower, time.Since(start))
 			}
+		}
+	})
+}
+
+// TestHangingUpHidesNoRefusal guards the lockout of codes: a wrong one must count wherever a right one would.
+func TestHangingUpHidesNoRefusal(t *testing.T) {
+	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
+		d := c.Deployment
+		c.Decide(d.Enrolment("web1", "web", brokertest.Key(t)))
+		gone, hangUp := context.WithCancel(t.Context())
+		hangUp()
+		for _, host := range []statement.HostName{"web1", "unknown"} {
+			_, before := c.State(c.Leader())
+			command, _ := fsm.CommandFor(d.Ask("alice", "web-deploy", host, 60, d.Keys["alice"], nil), 0)
+			_, err := c.Node(c.Leader()).Propose(gone, command)
+			c.WaitFor(fmt.Sprint("an event for ", host, " after ", err), func() bool {
+				_, now := c.State(c.Leader())
+				return now > before
+			})
 		}
 	})
 }

@@ -66,11 +66,16 @@ func (s samples) figureOf(r row) figure {
 // compared is what two runs are compared by: the ratio, or a count.
 func (f figure) compared() float64 { return cmp.Or(f.Ratio, f.Median) }
 
+// farFromGoal is the factor by which a row without a tolerance may miss its goal.
+const farFromGoal = 5
+
 // compare returns an error if a figure is missing or has become worse.
 func (r row) compare(now, kept figure) error {
 	switch {
 	case now.Rounds == 0:
 		return fmt.Errorf("%s: not measured: see Benchmark%s in %s", r.name, r.function(), logFile)
+	case r.tolerance == 0 && r.goal != 0 && r.worseBy(now.Median, r.goal) > farFromGoal:
+		return fmt.Errorf("%s: %s %s is far from the goal of %g", r.name, number(now.Median), r.metric, r.goal)
 	case r.tolerance == 0:
 		return nil
 	case kept.Rounds == 0:

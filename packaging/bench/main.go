@@ -1,5 +1,5 @@
 // Command bench is `make bench`. It runs the benchmarks of rows.txt one after the other, prints one page, and fails
-// when a figure is worse than in kept.json. It compares ratios to a floor of the same run, and counts, never times.
+// when a figure is worse than in kept.json. It compares ratios to a floor of the same run, and counts.
 // Read rows.txt first.
 package main
 
@@ -59,6 +59,9 @@ func run(pattern string, keep bool) error {
 	fmt.Printf("\n%s\nThis page is %s, its figures are in %s.\n", text, pageFile, jsonFile)
 	failed = errors.Join(failed, os.WriteFile(pageFile, []byte(text), 0o644), now.write(jsonFile))
 	if keep {
+		if whole, _, _ := strings.Cut(kept.Run, "; "); pattern != "." {
+			now.Run = whole + "; some rows " + now.Run
+		}
 		kept.Run = now.Run
 		maps.Copy(kept.Figures, now.Figures)
 	}
