@@ -15,7 +15,8 @@ import (
 func BenchmarkLoadRecord(b *testing.B) {
 	for b.Loop() {
 		small, large := loadTime(b, 10_000), loadTime(b, 99_856) // their last bundles are equally long
-		b.ReportMetric(float64(large)/float64(small), "ratio")
+		b.ReportMetric(large.Seconds()*1000, "best-ms")
+		b.ReportMetric(small.Seconds()*1000, "floor-ms")
 	}
 }
 
@@ -38,7 +39,7 @@ func loadTime(b *testing.B, entries int) time.Duration {
 	record := &Record{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
 	must(b, record.Publish())
 	best := time.Hour
-	for range 5 {
+	for range 200 {
 		again := &Record{Dir: record.Dir, Key: d.LogKey, Events: log, Log: record.Log}
 		start := time.Now()
 		must(b, again.Publish())

@@ -77,11 +77,14 @@ func run(pattern string, keep bool) error {
 func pickRows(pattern string) ([]row, error) {
 	rows, rowsErr := parseRows(rowsText)
 	wanted, err := regexp.Compile(pattern)
-	if err := cmp.Or(rowsErr, err); err != nil {
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("RUN: %w", err)
+	}
+	if rowsErr != nil {
+		return nil, rowsErr
 	}
 	if rows = slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.function()) }); len(rows) == 0 {
-		return nil, fmt.Errorf("no benchmark matches %q: packaging/bench/rows.txt lists them", pattern)
+		return nil, fmt.Errorf("RUN=%s matches no benchmark: see the second field in packaging/bench/rows.txt", pattern)
 	}
 	return rows, nil
 }

@@ -9,6 +9,16 @@ import (
 	"text/tabwriter"
 )
 
+const heading = `# make bench
+
+- This run: %s
+- Kept: %s
+
+"kept" is the earlier ratio, or the median where there is no floor. A figure that has become worse fails the run; a
+missed goal alone does not. packaging/bench/rows.txt has each row's benchmark and tolerance.
+
+`
+
 // number has three significant digits and no exponent. Zero is empty.
 func number(value float64) string {
 	if value == 0 {
@@ -21,7 +31,7 @@ func number(value float64) string {
 // page is a Markdown table, aligned for a terminal.
 func page(rows []row, now, kept results) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "This run: %s\nKept: %s\n\n", now.Run, kept.Run)
+	fmt.Fprintf(&text, heading, now.Run, kept.Run)
 	table := tabwriter.NewWriter(&text, 0, 0, 1, ' ', 0)
 	line := func(cells ...string) { fmt.Fprintf(table, "| %s\t|\n", strings.Join(cells, "\t| ")) }
 	head := []string{"figure", "median", "spread", "floor", "ratio", "kept", "goal"}
