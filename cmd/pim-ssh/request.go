@@ -41,7 +41,7 @@ func requestCommand(env *cli.Env) *cobra.Command {
 			"commands that work.\n\n" +
 			"With --at the window begins then, and everything is checked once more at that moment. Where the role\n" +
 			"wants a code, this asks for it on the terminal, or takes it from --totp. Where the role wants a\n" +
-			"security key, this finds yours. If you have asked for the same already, it waits for that request.",
+			"security key, this finds yours. If the same request of yours is still pending, it waits for that.",
 		Example: "  pim-ssh request db-admin@db1 --for 1h --why \"INC-42 replica lag\"\n" +
 			"  pim-ssh request web-deploy@tier=web --at 22:00 --why \"release 7\" --ticket REL-7",
 		Args:              roleAndScope,

@@ -14,8 +14,8 @@ const heading = `# make bench
 - This run: %s
 - Kept: %s
 
-"kept" is the earlier ratio, or the median where there is no floor. A figure that has become worse fails the run; a
-missed goal alone does not. packaging/bench/rows.txt has each row's benchmark and tolerance.
+"kept" is the earlier ratio, or the median where there is no floor. A figure that has become worse fails the run; an
+unmet goal alone does not. packaging/bench/rows.txt has each row's benchmark and tolerance.
 
 `
 
