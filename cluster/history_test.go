@@ -134,19 +134,15 @@ type measured struct {
 	disk                         int64 // bytes of events.db
 }
 
-// measure restarts brokers so many times, in turn, and returns the best of each.
+// measure restarts brokers so many times, in turn, and returns the means: a start may or may not wait for a timer.
 func measure(t testing.TB, times int, configs ...agedBroker) []measured {
 	t.Helper()
-	best := make([]measured, len(configs))
+	mean := make([]measured, len(configs))
 	for range times {
 		for i, config := range configs {
 			preflight, restart, snapshot := restarted(t, config.Config)
-			if m := &best[i]; m.restart == 0 {
-				*m = measured{preflight, restart, snapshot, 0, 0}
-			} else {
-				m.preflight, m.restart, m.snapshot = min(m.preflight, preflight), min(m.restart, restart),
-					min(m.snapshot, snapshot)
-			}
+			m, n := &mean[i], time.Duration(times)
+			m.preflight, m.restart, m.snapshot = m.preflight+preflight/n, m.restart+restart/n, m.snapshot+snapshot/n
 		}
 	}
 	for i, config := range configs {
@@ -155,11 +151,11 @@ func measure(t testing.TB, times int, configs ...agedBroker) []measured {
 			t.Fatal(err)
 		}
 		for _, path := range states {
-			best[i].state = max(best[i].state, sizeOf(t, path))
+			mean[i].state = max(mean[i].state, sizeOf(t, path))
 		}
-		best[i].disk = sizeOf(t, filepath.Join(config.Dir, storage.EventsFile))
+		mean[i].disk = sizeOf(t, filepath.Join(config.Dir, storage.EventsFile))
 	}
-	return best
+	return mean
 }
 
 func sizeOf(t testing.TB, path string) int64 {
