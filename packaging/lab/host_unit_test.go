@@ -3,6 +3,8 @@
 package lab
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -91,12 +93,11 @@ func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when s
 			[]string{"kill --signal=SIGKILL --kill-whom=all " + grant.Stem.Unit(), "stop " + grant.Stem.Unit(),
 				"/run/pim-ssh/sudoers.d/" + grant.Stem.SudoersFile()}},
 	} {
-		output := s.show(t, host, unit, c.properties...)
-		for _, want := range c.want {
-			if !strings.Contains(output, want) {
-				t.Errorf("%s: %s: want %s in\n%s", when, unit, want, output)
-			}
-		}
+		// An agent that has just started replaces the timers, one after the other.
+		labtest.WaitFor(t, fmt.Sprintf("%s: %s with %q", when, unit, c.want), timeout, func() bool {
+			output := s.show(t, host, unit, c.properties...)
+			return !slices.ContainsFunc(c.want, func(want string) bool { return !strings.Contains(output, want) })
+		})
 	}
 	if line := s.processesMatching(t, host, "postgres .* sleep 7901$"); !strings.Contains(line, grant.Stem.Unit()+
 		"/s-") {
