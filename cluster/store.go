@@ -14,7 +14,7 @@ import (
 // Events go to events.db in batches, behind the fold: raft's log has their commands on a majority of the disks already.
 // Reads, streams and answers wait for the batch. Peek does not, nor does the answer to a request that opens nothing.
 const (
-	storeDelay  = 25 * time.Millisecond // for which events wait for more, while nobody waits for them
+	storeDelay  = 25 * time.Millisecond // how long a batch grows while nobody waits for it
 	maxUnstored = 4096                  // beyond this, Apply waits
 )
 
@@ -76,7 +76,7 @@ func (m *machine) storeEvents(stop <-chan struct{}) {
 		m.mu.RLock()
 		empty := len(m.unstored) == 0
 		m.mu.RUnlock()
-		if empty { // awaited stays set for the events that it means
+		if empty { // leave awaited set: the awaited events are still to come
 			continue
 		}
 		select {
@@ -126,7 +126,7 @@ func (m *machine) waitForEvents(ctx context.Context, events uint64) error {
 	}
 }
 
-// show is read for a caller who passes on what fn has seen. It returns when that is stored.
+// show calls fn with the state, and returns when all events of that state are stored.
 func (m *machine) show(ctx context.Context, fn func(*fsm.State)) error {
 	var seen uint64
 	if err := m.read(func(state *fsm.State) { seen = state.Index(); fn(state) }); err != nil {

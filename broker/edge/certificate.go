@@ -41,9 +41,12 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 // granted returns a grant with the certificates that its holder's statement has just made. After any error it
 // returns nil, and the holder asks for them.
 func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
+	if outcome.Grant == "" {
+		return nil
+	}
 	var view api.GrantView
 	var issue []certs.Spec
-	if outcome.Grant == "" || s.cluster.Peek(ctx, func(state *fsm.State) {
+	err := s.cluster.Peek(ctx, func(state *fsm.State) {
 		a := personRead{doc: state.Chain().Current(), now: s.now()}
 		r, held := state.Request(outcome.Request)
 		if !held || r.Grant == nil || !live(*r.Grant, a.now) || s.checkCA(a) != nil {
@@ -54,7 +57,8 @@ func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantVie
 			issue = slices.DeleteFunc(issue[len(issue)-1:],
 				func(c certs.Spec) bool { return c.Serial != outcome.Index })
 		}
-	}) != nil || len(issue) == 0 {
+	})
+	if err != nil || len(issue) == 0 {
 		return nil
 	}
 	signed, _ := s.withCertificates(view, issue)

@@ -162,7 +162,6 @@ func (r *Record) load(deployment statement.Hash) error {
 		var signed audit.Signed
 		if signed, err = audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
 			r.newest.Store(&signed)
-			r.partialTiles.Clear()
 			r.head = signed.LogHead
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/cluster"
 )
 
-// fileUntilDead has eight callers propose until the leader is dead. It returns the statements that were answered.
+// fileUntilDead has eight callers propose until a broker is dead. It returns the statements that were answered.
 func fileUntilDead(c *Cluster, node *cluster.Node, isDead func() bool) map[uint64]statement.Hash {
 	var mu sync.Mutex
 	var callers sync.WaitGroup

@@ -32,7 +32,7 @@ func (r *readAhead) add(index uint64, leaf []byte) {
 	}
 }
 
-// advance starts the batch that is filling, and takes all but the newest so many.
+// advance starts the batch that is filling, and passes batches to take until only keep are left.
 func (r *readAhead) advance(keep int) {
 	batch, done := r.filling, make(chan []decoded, 1)
 	r.filling, r.started = nil, append(r.started, done)
