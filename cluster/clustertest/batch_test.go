@@ -91,15 +91,13 @@ func dieInABatch(t *testing.T, c *Cluster, victim int, how death) {
 	}
 }
 
-// TestFollowersHearOfACommitWithoutRaftsTimer runs in virtual time, where only timers and the network take any.
 func TestFollowersHearOfACommitWithoutRaftsTimer(t *testing.T) {
-	WithCluster(t, 3, Setup{}, func(t *testing.T, c *Cluster) {
+	WithCluster(t, 3, Setup{NoCommitTimer: true}, func(t *testing.T, c *Cluster) {
 		for _, follower := range slices.Repeat(c.Followers(), 5) {
 			c.File(c.Leader())
-			start := time.Now()
-			if c.State(follower); time.Since(start) >= 25*time.Millisecond {
-				t.Errorf("%s showed a commit after %s", follower, time.Since(start))
-			}
+			c.WaitFor("the commit", func() bool { return len(c.Events(follower)) == len(c.Events(c.Leader())) })
+			c.File(c.Leader())
+			c.CheckAgreement()
 		}
 	})
 }

@@ -47,6 +47,8 @@ type Setup struct {
 	Breakage  InjectedBug // what is broken on purpose
 	Spares    int         // brokers that have no disk yet, beside one
 
+	NoCommitTimer bool // raft tells followers of a commit only with the next entry
+
 	// Peers stands between a broker and how it asks the others. It may be nil.
 	Peers func(transport.Peers) transport.Peers
 }
@@ -327,6 +329,9 @@ func (b *Broker) checkStop(why error) {
 
 func (l *process) seams() cluster.Seams {
 	s := cluster.Seams{Write: l.write, Pass: l.delay, Tune: func(c *raft.Config) {
+		if l.broker.cluster.shape.NoCommitTimer {
+			c.CommitTimeout = time.Hour
+		}
 		if l.broker.cluster.shape.Snapshots > 0 {
 			c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = l.broker.cluster.shape.Snapshots, 2*time.Second,
 				l.broker.cluster.shape.Trailing
