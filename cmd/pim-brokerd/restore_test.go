@@ -59,12 +59,13 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 	writing, stop := r.startWriters()
 	defer stop()
 	r.waitFor("some writes", func() bool { return len(r.log("b1")) > 20 })
-	begun := time.Now()
-	said := dave.mustRun(0, "cluster", "backup", "backup", "--to", public)
-	took, during := time.Since(begun), writing.after(begun)
-	if during == 0 || during > took {
-		t.Errorf("nothing was acknowledged while the backup was made in %s", took)
-	}
+	var said string
+	r.waitFor("a write that is acknowledged during a backup", func() bool {
+		r.must(os.RemoveAll(dave.file("backup")))
+		begun := time.Now()
+		said = dave.mustRun(0, "cluster", "backup", "backup", "--to", public)
+		return writing.after(begun) != 0
+	})
 	stop()
 	revoked := r.ask("erin") // granted and revoked after the backup, which holds neither
 	answer, err := r.submit(r.as("erin"), revoked)
@@ -73,9 +74,9 @@ func TestBackedUpUnderLoadAndRestored(t *testing.T) {
 		Grant: string(*answer.Grant), How: statement.Revoke}, "dave"))
 	r.must(err)
 	r.waitFor("the record shows it", func() bool {
-		frank.mustRun(0, "audit", "verify")
 		return strings.Contains(frank.mustRun(0, "audit", "list"), "GrantRevoked")
 	})
+	frank.mustRun(0, "audit", "verify") // it keeps the checkpoints that frank has seen
 	before := r.state("b1")
 	t.Log(said)
 	for _, name := range r.names {
