@@ -180,6 +180,7 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 		}), "\n")
 	}
 	before := etc()
+	t.Run("sshd is reloaded only for its own files", func(t *testing.T) { s.reloadsOfSSHD(t, host) })
 	s.plantHole(t, host, readHoles(t)["user-manager-runs"], `pgrep -u $A -x systemd && rm /etc/sudoers.d/zz-pim-ssh && echo >/etc/ssh/sshd_config.d/00-pim-ssh.conf &&
 		rm /var/lib/pim-ssh/enforcing/postgres && sed -i /postgres/d /etc/cron.deny && systemctl unmask -q user@$(id -u postgres).service &&
 		systemctl kill -s CONT pim-hostd.service`).Want(t, 0)
@@ -228,4 +229,21 @@ func (s *hostLab) stuckEnforce(t *testing.T, host string) {
 	labtest.WaitFor(t, "another one, which gets there", timeout, func() bool {
 		return s.root(t, host, "test -e /var/lib/pim-ssh/host/in-step").Code == 0
 	})
+}
+
+// reloadsOfSSHD checks which repairs reload sshd, which refuses connections meanwhile.
+func (s *hostLab) reloadsOfSSHD(t *testing.T, host string) {
+	s.root(t, host, "pim-hostd enforce").Want(t, 0)
+	for file, want := range map[string]bool{
+		"/etc/sudoers.d/zz-pim-ssh":              false,
+		"/etc/ssh/pim-ssh-ca.pub":                false,
+		"/etc/ssh/sshd_config.d/00-pim-ssh.conf": true,
+	} {
+		before := s.show(t, host, "ssh", "ExecReload") // it has the pids of the last reload
+		s.root(t, host, fmt.Sprintf("flock /run/pim-ssh/enforce.lock rm %s && pim-hostd enforce && test -s %[1]s",
+			file)).Want(t, 0)
+		if got := s.show(t, host, "ssh", "ExecReload") != before; got != want {
+			t.Errorf("the repair of %s reloads sshd: %v, want %v", file, got, want)
+		}
+	}
 }

@@ -66,7 +66,7 @@ func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 		func() error { return enableProfiles(ctx, "pim-ssh", "systemd+pim-ssh") },
 		addInsideLines,
 		func() error { return setCustodianLines(p.Breakglass != nil) },
-		func() error { return reloadSSH(ctx) },
+		func() error { return reloadSSHIfChanged(ctx) },
 		func() error { return endManagers(ctx, p.GrantOnly, passwd) },
 	}
 	var errs []error
@@ -205,25 +205,6 @@ func writeSudoers(ctx context.Context, p Plan) error {
 	return nil
 }
 
-func reloadSSH(ctx context.Context) error {
-	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		return nil // no systemd runs here (a container, or an image being built), and so no sshd that it started
-	}
-	verb := "try-reload-or-restart"
-	if _, err := run(ctx, "systemctl", "is-active", "ssh.socket"); err == nil {
-		// On Debian 13 an sshd that the socket started dies at SIGHUP. A restart ends no session.
-		if _, err := run(ctx, "sshd", "-t"); err != nil {
-			return problem(err.Error(), "sshd refuses its configuration; run: sshd -t")
-		}
-		_, _ = run(ctx, "systemctl", "reset-failed", "ssh.service") // resets the limit of starts too
-		verb = "try-restart"
-	}
-	if _, err := run(ctx, "systemctl", verb, "ssh.service"); err != nil {
-		return problem(err.Error(), "systemctl status ssh")
-	}
-	return nil
-}
-
 // Observe installs only the PAM lines, which always succeed while the host does not enforce, and undoes everything
 // else.
 func Observe(ctx context.Context) error {
@@ -248,6 +229,7 @@ func Undo(ctx context.Context) error {
 		atomicfile.RemoveNoSync(penaltiesDropIn),
 		removeNeedrestart(),
 		unlockSchedulers(ctx),
+		atomicfile.RemoveNoSync(sshdReloaded),
 		reloadSSH(ctx),
 	)
 }
