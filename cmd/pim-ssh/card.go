@@ -25,7 +25,7 @@ func requestCard(c *cli.Connection, r client.Request) term.Card {
 func signedCard(c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
-		{Label: "state", Lines: []string{string(r.State(now))}},
+		{Label: "state", Lines: []string{stateText(r, now)}},
 		{Label: "who", Lines: []string{fmt.Sprintf("%s, account %s", r.Person, r.Under.People[r.Person].Account)}},
 		{Label: "role", Lines: []string{string(r.Role)}},
 		{Label: "hosts", Lines: cli.Strings(r.Hosts)},
@@ -50,6 +50,14 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 		fields = append(fields, term.Field{Label: "", Lines: []string{"from " + more}})
 	}
 	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(r, now)...)}
+}
+
+// stateText is the state of a request, and that of its grant when it cannot be used now.
+func stateText(r client.Request, now statement.Time) string {
+	if r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive {
+		return string(r.State(now))
+	}
+	return fmt.Sprintf("%s, now %s", r.State(now), r.Grant.Phase(now))
 }
 
 func durationText(r client.Request, role policy.Role) string {

@@ -61,6 +61,7 @@ func endCommand(env *cli.Env, how statement.How, use, short string, complete cob
 	}
 	cmd.Flags().StringVar(&reason, "why", "", "a reason, in a `TEXT` that stays in the log")
 	if how != statement.Withdraw {
+		cmd.Long = "Ends a grant and its sessions at once. Its extensions end with it, granted or pending."
 		cmd.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until the hosts report that it has ended there")
 	}
 	return cmd

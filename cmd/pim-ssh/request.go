@@ -328,6 +328,9 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if r.Grant.RaisesAlarm(r.Under) {
 		c.Term.Warn("nobody approves it: every alarm is raised when it opens")
 	}
+	if r.Under.Roles[r.Role].Emergency {
+		c.Term.Info("another person reviews it afterwards, with: pim-ssh review %s --why …", cli.ShortID(r.GrantID()))
+	}
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, now))
 	}

@@ -60,6 +60,11 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 			Certificate: line[:len(line)-1]})
 	}
 	c.Term.Bytes([]byte(line))
+	if now := c.Clock(); r.Grant.From > now {
+		c.Term.Info("%s starts at %s and ends at %s; certificate in: %s", r.GrantID(), cli.Time(r.Grant.From, now),
+			r.Grant.Until, where)
+		return nil
+	}
 	c.Term.Info("%s is usable until %s, from: %s", r.GrantID(), cli.Time(r.Grant.Until, c.Clock()), where)
 	return nil
 }
