@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
@@ -33,8 +34,8 @@ func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
 }
 
 // AddKey gives a person of the file another key.
-func (e *Editor) AddKey(person statement.Person, key statement.Key) {
-	e.add(e.find("people", string(person), "keys"), Word(key))
+func (e *Editor) AddKey(person statement.Person, key PublicKey) {
+	e.add(e.find("people", string(person), "keys"), Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)))
 }
 
 // RemoveKey removes a key of a person.

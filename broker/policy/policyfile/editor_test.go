@@ -47,7 +47,7 @@ func TestAddingAndRemovingAPersonGivesTheSameFile(t *testing.T) {
 		e := NewEditor(path, text)
 		before, _ := e.Text()
 		e.AddPerson("newcomer", "new")
-		e.AddKey("newcomer", signtest.Public(signtest.Ed25519("newcomer")))
+		e.AddKey("newcomer", PublicKey{Key: signtest.Public(signtest.Ed25519("newcomer"))})
 		added, _ := e.Text()
 		if doc, err := Read(path, added); err != nil || doc.People["newcomer"].Account != "new" {
 			t.Errorf("%s: not added: %v", path, err)

@@ -17,8 +17,14 @@ import (
 // ssh2Key matches a public key of RFC 4716, as PuTTY saves it. The group is what follows the headers.
 var ssh2Key = regexp.MustCompile(`BEGIN SSH2 PUBLIC KEY -+\n(?:.*:(?:.*\\\n)*.*\n)*([^-]*)-+ END`)
 
+// PublicKey is a key with the comment of its line, by which people tell their keys apart.
+type PublicKey struct {
+	Key     statement.Key
+	Comment string
+}
+
 // ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format.
-func ReadKeys(data []byte) ([]statement.Key, error) {
+func ReadKeys(data []byte) ([]PublicKey, error) {
 	text := string(textfile.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
 		return nil, errors.New("this is a private key, which nobody else may see: use its public half")
@@ -28,7 +34,7 @@ func ReadKeys(data []byte) ([]statement.Key, error) {
 	} else if public != nil {
 		text = string(ssh.MarshalAuthorizedKey(public))
 	}
-	var keys []statement.Key
+	var keys []PublicKey
 	for line := range strings.Lines(text) {
 		if line = strings.Join(strings.Fields(line), " "); line == "" || line[0] == '#' {
 			continue
@@ -37,7 +43,7 @@ func ReadKeys(data []byte) ([]statement.Key, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, key)
+		keys = append(keys, PublicKey{key, strings.Join(strings.Fields(line)[2:], " ")})
 	}
 	if len(keys) == 0 {
 		return nil, errors.New("there is no key in it")

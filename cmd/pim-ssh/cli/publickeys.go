@@ -9,7 +9,7 @@ import (
 )
 
 // PublicKeys reads an argument that is a file of public keys, or the line of one.
-func PublicKeys(argument string) ([]statement.Key, error) {
+func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
 	const hint = "name a file such as id_ed25519.pub"
 	data, err := ReadFile(argument, statement.MaxPayload)
 	if err != nil && strings.Contains(argument, "AAAA") { // the base64 of every key begins so
@@ -28,5 +28,8 @@ func PublicKeys(argument string) ([]statement.Key, error) {
 // KeyNamed matches the keys that an argument names: by a fingerprint, or as for PublicKeys.
 func KeyNamed(argument string) func(statement.Key) bool {
 	keys, _ := PublicKeys(argument) // none for a fingerprint
-	return func(key statement.Key) bool { return key.Fingerprint() == argument || slices.Contains(keys, key) }
+	return func(key statement.Key) bool {
+		return key.Fingerprint() == argument ||
+			slices.ContainsFunc(keys, func(k policyfile.PublicKey) bool { return k.Key == key })
+	}
 }
