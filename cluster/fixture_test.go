@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ type singleNode struct {
 	deployment *brokertest.Deployment
 	dir        string
 	node       *Node
+	seams      Seams
 	clock      statement.Time // 0: the real one
 }
 
@@ -36,12 +38,8 @@ func newSingleNode(t *testing.T) *singleNode {
 }
 
 func (l *singleNode) config() Config {
-	return Config{Name: "b1", Dir: l.dir, Network: transport.Alone(), Log: l.t.Output(), Now: func() statement.Time {
-		if l.clock != 0 {
-			return l.clock
-		}
-		return statement.TimeOf(time.Now())
-	}}
+	return Config{Name: "b1", Dir: l.dir, Network: transport.Alone(), Log: l.t.Output(), Seams: l.seams,
+		Now: func() statement.Time { return cmp.Or(l.clock, statement.TimeOf(time.Now())) }}
 }
 
 func (l *singleNode) open() {

@@ -109,6 +109,9 @@ func (n *Node) Local(fn func(*fsm.State)) error {
 	})
 }
 
+// Sample calls fn with what this node has applied, for metrics. Unlike Local it does not wait for the disk.
+func (n *Node) Sample(fn func(*fsm.State)) error { return n.machine.read(fn) }
+
 // Chain returns the policies that this node knows, whoever leads. They serve to find and check other brokers, and never
 // to answer a person or a host.
 func (n *Node) Chain() policy.Chain {

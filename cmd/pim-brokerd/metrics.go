@@ -71,7 +71,7 @@ func (o *oversight) metrics(config metrics.Config, server *edge.Server, decision
 		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(server.ConnectedHosts()))
 		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(server.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
-		_ = node.Local(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
+		_ = node.Sample(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
 		o.scrapeAlerts(s)
 	}
 	return metrics.Server{Config: config, Log: o.log,
