@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -104,6 +105,42 @@ func TestClientTriesTheNextBroker(t *testing.T) {
 	_, err = newClient(t, Config{Policy: policyWith(dead, foreign, busy)}).Policies(t.Context(), 0)
 	if broker.KindOf(err) != broker.Unavailable {
 		t.Errorf("with none that answers: %v", err)
+	}
+}
+
+// A client goes to the leader that a follower names, if the policy has it. It tries an unavailable one only once.
+func TestClientGoesToTheNamedLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int
+		listed bool
+		want   int32
+	}{
+		"it answers":        {200, true, 3},
+		"it is unavailable": {503, true, 1},
+		"it is not listed":  {200, false, 0},
+	} {
+		var calls atomic.Int32
+		leader := newFakeBroker(t, func(w http.ResponseWriter, r *http.Request) {
+			calls.Add(1)
+			answerWith(c.status, map[int]string{200: `{"policies":[]}`,
+				503: `{"kind":"unavailable","message":"no leader","hint":""}`}[c.status])(w, r)
+		})
+		brokers := []fakeBroker{newFakeBroker(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(HeaderLeader, leader.address)
+			answerWith(200, `{"policies":[]}`)(w, r)
+		})}
+		if c.listed {
+			brokers = append(brokers, leader)
+		}
+		client := newClient(t, Config{Policy: policyWith(brokers...)})
+		for range 4 {
+			if _, err := client.Policies(t.Context(), 0); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if got := calls.Load(); got != c.want {
+			t.Errorf("%s: the leader had %d of 4 calls, want %d", name, got, c.want)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package effect
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -226,4 +227,26 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	if len(named) != 6 {
 		t.Errorf("only these files were changed: %v", named)
 	}
+}
+
+// A partial tile that was served once comes from memory until the next checkpoint, whatever happens to its file.
+func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	record := &Record{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, record.Publish())
+	path := fmt.Sprintf("tile/0/000.p/%d", len(log.leaves))
+	want, err := record.Read(path)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(record.Dir, path), make([]byte, len(want)), 0o600))
+	if got, err := record.Read(path); err != nil || !slices.Equal(got, want) {
+		t.Errorf("with its file altered: %x, %v", got, err)
+	}
+	log.addRefusals(d, 1)
+	must(t, record.Publish())
+	if _, kept := record.partialTiles.Load(path); kept {
+		t.Error("the tile of the last checkpoint is still in memory")
+	}
+	_, err = verifyRecord(t, d, record.Read)
+	must(t, err)
 }
