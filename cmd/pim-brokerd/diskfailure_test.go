@@ -48,6 +48,7 @@ func TestABrokerWhoseDiskFailsEndsAtOnce(t *testing.T) {
 	leader := r.leader()
 	b := r.brokers[leader]
 	r.signal(leader, unix.SIGUSR1)
+	r.waitForLog(leader, "syncs fail from now on")
 	start := time.Now()
 	answer, err := r.submit(r.as("alice"), r.ask("alice"))
 	r.must(err)

@@ -61,6 +61,7 @@ func (r *testCluster) enrolFactor(person statement.Person) (totp.Seed, uint64) {
 	}
 	sealed, err := totp.Seal(seed, keys...)
 	r.must(err)
+	r.waitFor("a step with ten seconds left", func() bool { return brokertest.Now()%30 < 20 })
 	step := totp.StepAt(brokertest.Now())
 	first, err := seed.Code(step - 1)
 	r.must(err)

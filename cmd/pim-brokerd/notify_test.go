@@ -51,10 +51,10 @@ feed:
 	want := r.idsSince(first)
 	for name, got := range map[string]received{"mail": mail, "hook": hook, "syslog": syslog, "https": feed} {
 		for have := 0; have < len(want); { // each step has its own patience
-			r.waitFor("more at "+name, func() bool { return len(distinct(t, got(), want[0])) > have })
-			have = len(distinct(t, got(), want[0]))
+			r.waitFor("more at "+name, func() bool { return len(distinct(t, got(), first)) > have })
+			have = len(distinct(t, got(), first))
 		}
-		if ids := distinct(t, got(), want[0]); !slices.Equal(ids, want) || len(want) < 1000 {
+		if ids := distinct(t, got(), first); !slices.Equal(ids, want) || len(want) < 1000 {
 			t.Errorf("%s got\n%v\nwant\n%v", name, ids, want)
 		}
 		t.Logf("%s: %d deliveries of %d events and alerts", name, len(got()), len(want))
@@ -77,13 +77,18 @@ func (r *testCluster) idsSince(first int) (ids []string) {
 	return ids
 }
 
-// distinct returns the ids from one on, as they first came. What came again must be the same.
-func distinct(t *testing.T, all []delivery, from string) (ids []string) {
+// distinct returns the ids from an event on, as they first came. What came again must be the same. Earlier events may
+// come at any time: an address begins with all of the second in which a broker first saw it.
+func distinct(t *testing.T, all []delivery, from int) (ids []string) {
 	seen := map[string]string{}
 	for _, d := range all {
+		event, _, _ := strings.Cut(strings.TrimPrefix(d.id, "a-"), ".")
+		if index, err := strconv.Atoi(event); err == nil && index < from {
+			continue
+		}
 		if before, again := seen[d.id]; again && before != d.content {
 			t.Fatalf("two messages with one id:\n%s\n%s", before, d.content)
-		} else if !again && (d.id == from || ids != nil) {
+		} else if !again {
 			seen[d.id], ids = d.content, append(ids, d.id)
 		}
 	}

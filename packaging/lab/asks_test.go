@@ -76,10 +76,10 @@ func (s fullLab) askOnTheHost(t *testing.T) {
 
 	shell.Type(t, "pim-ssh sudo -u postgres -- sh -c 'id -un; exit 7'; echo second=$?") // under a grant: at once
 	shell.Expect(t, "postgres\r\nsecond=7", time.Minute)
-	if got := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; !strings.Contains(got,
-		"asked for db-admin: sudo -u root /usr/bin/systemctl restart postgresql") {
-		t.Errorf("the record does not show it:\n%s", got)
-	}
+	labtest.WaitFor(t, "the command on the record", time.Minute, func() bool {
+		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
+			"asked for db-admin: sudo -u root /usr/bin/systemctl restart postgresql")
+	})
 
 	s.Kill(t, "db1")
 	shell.Type(t, "pim-ssh sudo id; echo dead=$?")
@@ -103,6 +103,8 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 	erin := s.Begin(t, "erin", "ssh", "-a", "-tt", "erin@db1",
 		"pim-ssh sudo --why 'alice, please confirm this' systemctl restart postgresql")
 	sent := codeShown(t, erin, "")
+	labtest.WaitFor(t, "alice's and erin's asks on the record", time.Minute,
+		func() bool { return s.asksOnRecord(t) == 2 })
 	if got := s.pim(t, "alice", "confirm", sent, "--yes"); got.Code != 4 ||
 		!strings.Contains(got.Err, "if somebody sent you this code, tell your security team") {
 		t.Errorf("alice was sent erin's code: exit code %d\n%s", got.Code, got.Err)
@@ -110,7 +112,10 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 	if got := s.pim(t, "alice", "status", "-o", "json").Want(t, 0).Out; got != "" {
 		t.Errorf("alice asked for %s", got)
 	}
-	asks := 0
+}
+
+// asksOnRecord counts the commands that hosts have reported as asked for.
+func (s fullLab) asksOnRecord(t *testing.T) (asks int) {
 	for _, e := range s.log(t) {
 		var r statement.Report
 		if e.Kind == "HostReported" && statement.DecodeStrict(e.Proof.Payload, &r) == nil &&
@@ -118,7 +123,5 @@ func (s fullLab) phishedCodes(t *testing.T, code string) {
 			asks++
 		}
 	}
-	if asks != 2 {
-		t.Errorf("%d asks are on the record, want alice's and erin's", asks)
-	}
+	return asks
 }

@@ -53,6 +53,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	if !strings.Contains(got.Err, "root has no password here") || strings.Contains(got.Err, "no custodians") {
 		t.Errorf("it warns\n%s", got.Err)
 	}
+	s.AwaitSSHD(t, host)
 	purge := append(s.custodianSSH(host, "c1", "c2"), "sudo -n apt-get purge -y pim-ssh-host") // as custodians
 	s.Exec(t, "desk", purge...).Want(t, 0)
 	labtest.WaitFor(t, "their session to be over", timeout, func() bool {

@@ -64,14 +64,14 @@ func (s *hostLab) custodianSSH(host string, keys ...string) []string {
 	return append(words, "breakglass@"+host)
 }
 
-// breakglassReady waits until the agent has applied a policy with this number of custodians.
+// breakglassReady waits until the agent has applied the newest policy, which has this number of custodians.
 func (s *hostLab) breakglassReady(t testing.TB, host string, number int) {
 	t.Helper()
-	labtest.WaitFor(t, "custodians on "+host, timeout, func() bool {
-		return s.root(t, host, fmt.Sprintf("test $(grep -c ^restrict /etc/ssh/pim-ssh-breakglass) = %d && grep -q "+
-			"pam_pim.so\\ breakglass /etc/pam.d/sudo-i &&"+
-			" systemctl cat pim-breakglass@1-1 && test -e /var/lib/pim-ssh/host/in-step", number)).Code == 0
-	})
+	applied := fmt.Sprintf(`grep -qw '"revision":%d' /var/lib/pim-ssh/host/in-step`, s.deployment.Chain.Ref().Revision)
+	labtest.WaitFor(t, "the policy on "+host, timeout, func() bool { return s.root(t, host, applied).Code == 0 })
+	s.root(t, host, fmt.Sprintf("test $(grep -c ^restrict /etc/ssh/pim-ssh-breakglass) = %d && "+
+		"grep -q 'pam_pim.so breakglass' /etc/pam.d/sudo-i && systemctl cat pim-breakglass@1-1", number)).Want(t, 0)
+	s.AwaitSSHD(t, host)
 }
 
 // Two custodians become root by plain ssh with brokers and agent killed, no name service, no default route, no D-Bus

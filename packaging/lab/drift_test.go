@@ -136,6 +136,7 @@ func (s *hostLab) caForEverybody(t *testing.T, host string, h hole, d broker.Dos
 	s.plantHole(t, host, h, "systemctl reload ssh").Want(t, 0)
 	labtest.WaitFor(t, "our keys to be gone", timeout,
 		func() bool { return s.root(t, host, "! grep -q ^ssh- /etc/ssh/pim-ssh-ca.pub").Code == 0 })
+	s.AwaitSSHD(t, host)
 	if enters() {
 		t.Error("a certificate of owned brokers opens bob's account")
 	}

@@ -105,12 +105,9 @@ func (s *hostLab) earlierUserManagers(t *testing.T, host string) {
 func (s *hostLab) enforceFromShell(t *testing.T, host string) {
 	t.Helper()
 	s.root(t, host, "install -D -m 600 /home/alice/.ssh/authorized_keys /root/.ssh/authorized_keys").Want(t, 0)
-	login := func(line string) (r labtest.Result) {
-		labtest.WaitFor(t, "sshd, which has been reloaded", timeout, func() bool {
-			r = s.As(t, "alice", "ssh", "-o", "BatchMode=yes", "root@"+host, line)
-			return !strings.Contains(r.Err, "Connection refused")
-		})
-		return r
+	login := func(line string) labtest.Result {
+		s.AwaitSSHD(t, host)
+		return s.As(t, "alice", "ssh", "-o", "BatchMode=yes", "root@"+host, line)
 	}
 	halfway := login("XDG_RUNTIME_DIR=/run/user/0 systemd-run --user -q --pipe --wait " +
 		"/usr/sbin/pim-hostd enforce").Refused(t)

@@ -45,6 +45,7 @@ func (s fullLab) hostLifecycle(t *testing.T) {
 // key that the host showed.
 func (s fullLab) wantNoPrompt(t *testing.T, when string) string {
 	t.Helper()
+	s.AwaitSSHD(t, "db1")
 	got := s.Begin(t, "alice", "ssh", "-v", "-o", "KnownHostsCommand=/usr/bin/pim-ssh known-hosts %H", "-o",
 		"GlobalKnownHostsFile=/dev/null",
 		"-o", "UserKnownHostsFile=/dev/null", "alice@db1", "id -un").Wait(t, time.Minute)

@@ -104,6 +104,7 @@ func (s *hostLab) plantWay(t *testing.T, host string, d otherWay) {
 	t.Helper()
 	s.root(t, host, noOtherUnit+`rm -rf /etc/ssh /etc/pam.d /etc/sudoers.d ~postgres/.ssh; tar -C / -xpf /root/before && systemctl start ssh
 		(`+d.plant+`); systemctl try-reload-or-restart ssh`).Want(t, 0)
+	s.AwaitSSHD(t, host)
 }
 
 func (s *hostLab) wayWorks(t *testing.T, host string, d otherWay) bool {

@@ -33,6 +33,7 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 	l.Exec(t, "web1", "sh", "-c", // one key is enough here, because of an earlier line in sshd's configuration
 		"printf 'Match User breakglass\n\tAuthenticationMethods publickey\n' >/etc/ssh/sshd_config.d/00-mine.conf && "+
 			"systemctl reload ssh").Want(t, 0)
+	l.AwaitSSHD(t, "web1")
 	output := l.As(t, "dave", "pim-ssh", "breakglass", "drill", "web1", "--key", "c1", "--key", "c3")
 	if output.Code != 1 || !strings.HasPrefix(output.Out, "web1: ") {
 		t.Errorf("a host that one key opens passed: exit %d, %s%s", output.Code, output.Out, output.Err)

@@ -143,6 +143,7 @@ func (u cleanHost) removalBlocked(t *testing.T, files map[string]string) {
 	u.root(t, u.host,
 		"test ! -e /var/lib/pim-ssh/broker && test ! -e /etc/pim-ssh/broker.yaml && systemctl is-active pim-hostd && "+
 			"pim-hostd enforce").Want(t, 0)
+	u.AwaitSSHD(t, u.host)
 	u.As(t, "mallory", "ssh", "-o", "BatchMode=yes", u.host, "sudo -n id").Refused(t)
 
 	u.root(t, u.host,

@@ -177,6 +177,8 @@ func (s fullLab) partitionedLeader(t *testing.T) {
 		asking = append(asking, s.BeginLab(t, "as", "alice", "--", "sh", "-c", "pim-ssh "+words+" 2>/dev/null"))
 	}
 	received := func() string { return string(read(t, filepath.Join(s.Tree(t, "db1"), "var/lib/pim-ssh/host/heard"))) }
+	// A beat that was confirmed before the cut may still be on its way.
+	labtest.WaitFor(t, "the leader to step down", time.Minute, func() bool { return !s.leads(t, leader) })
 	last := received()
 	if labtest.Poll(2*beatEvery, func() bool { return received() != last }) {
 		t.Error("db1 counted a leader without a majority as contact")

@@ -134,6 +134,16 @@ func (l *Lab) KillMachine(t testing.TB, machine string) {
 // Start undoes Kill and KillMachine, and returns when the machine is up.
 func (l *Lab) Start(t testing.TB, machine string) { t.Helper(); l.Do(t, "start", machine) }
 
+// AwaitSSHD waits until a machine's sshd answers after a reload: systemctl returns before it listens again. It takes
+// two banners in a row, because sshd may accept one more connection before it sees the signal.
+func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
+	t.Helper()
+	const banner = "read -t 10 </dev/tcp/127.0.0.1/22"
+	WaitFor(t, "sshd on "+machine, time.Minute, func() bool {
+		return l.Exec(t, machine, "bash", "-c", banner+" && "+banner).Code == 0
+	})
+}
+
 // As runs a command on desk as a person, with the person's account, keys and ssh-agent.
 func (l *Lab) As(t testing.TB, person string, command ...string) Result {
 	t.Helper()
