@@ -12,6 +12,9 @@ import (
 
 // These commands change /etc, and print what they changed.
 
+// unattendedVariable is set in the environment of an enforce that the agent starts.
+const unattendedVariable = "PIM_HOSTD_UNATTENDED"
+
 // enforceHere makes this host enforce the policy in the spool.
 func enforceHere(ctx context.Context) error {
 	config, why := currentConfig(configFile, lastConfig)
@@ -24,6 +27,7 @@ func enforceHere(ctx context.Context) error {
 		return err
 	}
 	plan := f.plan
+	plan.Unattended = os.Getenv(unattendedVariable) != ""
 	left, err := enforce.Apply(ctx, plan)
 	for _, p := range left {
 		if !begins {

@@ -229,6 +229,7 @@ func reapply(ctx context.Context) error {
 	if !enforce.Enforcing() {
 		return nil
 	}
-	_, err := runInUnit(ctx, "pim-hostd-enforce", enforceLimit, nil, "/usr/sbin/pim-hostd", "enforce")
+	_, err := runInUnit(ctx, "pim-hostd-enforce", enforceLimit, []string{"--setenv=" + unattendedVariable + "=1"},
+		"/usr/sbin/pim-hostd", "enforce")
 	return err
 }

@@ -136,7 +136,7 @@ func (s *hostLab) caForEverybody(t *testing.T, host string, h hole, d broker.Dos
 	s.plantHole(t, host, h, "systemctl reload ssh").Want(t, 0)
 	labtest.WaitFor(t, "our keys to be gone", timeout,
 		func() bool { return s.root(t, host, "! grep -q ^ssh- /etc/ssh/pim-ssh-ca.pub").Code == 0 })
-	s.AwaitSSHD(t, host)
+	s.awaitEnforce(t, host)
 	if enters() {
 		t.Error("a certificate of owned brokers opens bob's account")
 	}
@@ -181,7 +181,6 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 		}), "\n")
 	}
 	before := etc()
-	t.Run("sshd is reloaded only for its own files", func(t *testing.T) { s.reloadsOfSSHD(t, host) })
 	s.plantHole(t, host, readHoles(t)["user-manager-runs"], `pgrep -u $A -x systemd && rm /etc/sudoers.d/zz-pim-ssh && echo >/etc/ssh/sshd_config.d/00-pim-ssh.conf &&
 		rm /var/lib/pim-ssh/enforcing/postgres && sed -i /postgres/d /etc/cron.deny && systemctl unmask -q user@$(id -u postgres).service &&
 		systemctl kill -s CONT pim-hostd.service`).Want(t, 0)
@@ -202,12 +201,11 @@ func TestEnforcedFilesAreRepaired(t *testing.T) {
 		t.Errorf("it is not logged:\n%s", output)
 	}
 	t.Run("an enforce that is stuck", func(t *testing.T) { s.stuckEnforce(t, host) })
+	t.Run("sshd is reloaded only for its own files", func(t *testing.T) { s.reloadsOfSSHD(t, host) })
 }
 
 func (s *hostLab) stuckEnforce(t *testing.T, host string) {
-	labtest.WaitFor(t, "the enforce that repaired it to end", timeout, func() bool {
-		return s.root(t, host, "pgrep -f '^/usr/sbin/pim-hostd enforce'").Code != 0
-	})
+	s.awaitEnforce(t, host)
 	s.root(t, host, "systemd-run -q --unit=holder flock /run/pim-ssh/enforce.lock sleep infinity").Want(t, 0)
 	labtest.WaitFor(t, "the lock held", timeout, func() bool {
 		return s.root(t, host, "flock -n /run/pim-ssh/enforce.lock true").Code != 0
@@ -232,19 +230,33 @@ func (s *hostLab) stuckEnforce(t *testing.T, host string) {
 	})
 }
 
-// reloadsOfSSHD checks which repairs reload sshd, which refuses connections meanwhile.
+// reloadsOfSSHD checks which runs of enforce reload sshd, which refuses connections meanwhile.
 func (s *hostLab) reloadsOfSSHD(t *testing.T, host string) {
-	s.root(t, host, "pim-hostd enforce").Want(t, 0)
-	for file, want := range map[string]bool{
-		"/etc/sudoers.d/zz-pim-ssh":              false,
-		"/etc/ssh/pim-ssh-ca.pub":                false,
-		"/etc/ssh/sshd_config.d/00-pim-ssh.conf": true,
+	const applied = "/var/lib/pim-ssh/host/in-step" // without it, a new agent runs enforce at once
+	for change, want := range map[string]bool{
+		"rm /etc/sudoers.d/zz-pim-ssh":              false,
+		"rm /etc/ssh/pim-ssh-ca.pub":                true,
+		"rm /etc/ssh/sshd_config.d/00-pim-ssh.conf": true,
+		"touch /run/pim-ssh/sshd-reload-pending":    true,
+		"pim-hostd enforce":                         true,
 	} {
+		s.root(t, host, "systemctl stop pim-hostd.socket pim-hostd.service").Want(t, 0)
+		s.awaitEnforce(t, host)
 		before := s.show(t, host, "ssh", "ExecReload") // it has the pids of the last reload
-		s.root(t, host, fmt.Sprintf("flock /run/pim-ssh/enforce.lock rm %s && pim-hostd enforce && test -s %[1]s",
-			file)).Want(t, 0)
+		s.root(t, host, change+" && rm "+applied+" && systemctl reset-failed && "+
+			"systemctl start pim-hostd.socket pim-hostd.service").Want(t, 0)
+		labtest.WaitFor(t, "the repair", timeout, func() bool { return s.root(t, host, "test -e "+applied).Code == 0 })
 		if got := s.show(t, host, "ssh", "ExecReload") != before; got != want {
-			t.Errorf("the repair of %s reloads sshd: %v, want %v", file, got, want)
+			t.Errorf("%s: sshd is reloaded: %v, want %v", change, got, want)
 		}
 	}
+}
+
+// awaitEnforce waits until no enforce of the agent runs, and sshd answers.
+func (s *hostLab) awaitEnforce(t *testing.T, host string) {
+	t.Helper()
+	labtest.WaitFor(t, "the agent's enforce to end", timeout, func() bool {
+		return s.root(t, host, "systemctl is-active pim-hostd-enforce").Out == "inactive\n"
+	})
+	s.AwaitSSHD(t, host)
 }

@@ -54,6 +54,7 @@ func Apply(ctx context.Context, p Plan) ([]*Problem, error) {
 // in somebody's sshd_config must not keep the sudo rules from being repaired.
 func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 	_, p.CAFileShared, _ = p.readSSHDConfigs(ctx)
+	reload := prepareReload(ctx, first || !p.Unattended)
 	steps := []func() error{
 		func() error { return addModuleNames(p.moduleNames()) },
 		p.openConsole,
@@ -66,7 +67,7 @@ func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 		func() error { return enableProfiles(ctx, "pim-ssh", "systemd+pim-ssh") },
 		addInsideLines,
 		func() error { return setCustodianLines(p.Breakglass != nil) },
-		func() error { return reloadSSHIfChanged(ctx) },
+		reload,
 		func() error { return endManagers(ctx, p.GrantOnly, passwd) },
 	}
 	var errs []error
@@ -229,7 +230,6 @@ func Undo(ctx context.Context) error {
 		atomicfile.RemoveNoSync(penaltiesDropIn),
 		removeNeedrestart(),
 		unlockSchedulers(ctx),
-		atomicfile.RemoveNoSync(sshdReloaded),
 		reloadSSH(ctx),
 	)
 }

@@ -22,6 +22,8 @@ type Plan struct {
 	Console      policy.ConsoleMode  // whether root's password opens the console
 	Breakglass   *policy.Breakglass  // nil: no custodians
 	AccountTaken bool                // the account breakglass belongs to somebody else, so there are no custodians here
+	// Unattended is set when the agent applies the plan. sshd is then reloaded only if our files for it change.
+	Unattended bool
 }
 
 // Exempt lets a service account run named commands without a grant. No role may give the account.

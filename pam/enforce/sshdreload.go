@@ -2,56 +2,42 @@ package enforce
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"os"
-	"path/filepath"
+	"slices"
+
+	"pim-ssh/pam/atomicfile"
 )
 
-// sshdReloaded holds the configDigest of the last reload. Without this file, enforce reloads sshd.
-const sshdReloaded = "/var/lib/pim-ssh/sshd-reloaded"
+// reloadPending exists from before our files for sshd are written until sshd has them. So the next run makes up for a
+// reload that failed or was never reached.
+const reloadPending = "/run/pim-ssh/sshd-reload-pending"
 
-// reloadSSHIfChanged reloads sshd if its configuration was written since the last reload. sshd refuses connections
-// while it reloads, so a repair of another file must leave it alone. It reads the files of keys at each login.
-func reloadSSHIfChanged(ctx context.Context) error {
-	digest, err := configDigest(sshdConfig)
-	if err != nil {
-		return reloadSSH(ctx) // a finding names a configuration that cannot be read
+// prepareReload is called before our files for sshd are written. The function that it returns reloads sshd if they
+// have changed, or always. sshd refuses connections while it reloads, so the repair of another file leaves it alone.
+func prepareReload(ctx context.Context, always bool) (reload func() error) {
+	before := ourSSHDFiles()
+	marker, err := os.OpenFile(reloadPending, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil || marker.Close() != nil {
+		always = true
 	}
-	if last, _ := os.ReadFile(sshdReloaded); string(last) == digest {
-		return nil
+	return func() error {
+		if always || !slices.Equal(before, ourSSHDFiles()) {
+			if err := reloadSSH(ctx); err != nil {
+				return err
+			}
+		}
+		return atomicfile.RemoveNoSync(reloadPending)
 	}
-	if err := reloadSSH(ctx); err != nil {
-		return err
-	}
-	_ = WriteFile(sshdReloaded, digest, 0o600) // a full disk costs only another reload
-	return nil
 }
 
-// configDigest identifies an sshd configuration and the times at which its files and their directories were written.
-// The times count because sshd may have loaded a change that has been undone since.
-func configDigest(config string) (string, error) {
-	all, err := directives(config)
-	if err != nil {
-		return "", err
+// ourSSHDFiles returns the content of our files for sshd. The CA file counts although sshd reads it at each login: its
+// keys return when a line that trusted them for other accounts is gone, and sshd may still have that line.
+func ourSSHDFiles() (contents []string) {
+	for _, file := range []string{sshdDropIn, penaltiesDropIn, caFile} {
+		text, _ := os.ReadFile(file) // a missing file counts as empty
+		contents = append(contents, string(text))
 	}
-	sum, paths := sha256.New(), []string{config}
-	for _, d := range all {
-		fmt.Fprintf(sum, "%q %q %q\n", d.match, d.keyword, d.value)
-		paths = append(paths, d.file)
-		// The main file's directory also holds keys, which change without a reload.
-		if dir := filepath.Dir(d.file); dir != filepath.Dir(config) {
-			paths = append(paths, dir)
-		}
-	}
-	for _, path := range paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			return "", err
-		}
-		fmt.Fprintf(sum, "%q %d\n", path, info.ModTime().UnixNano())
-	}
-	return fmt.Sprintf("%x\n", sum.Sum(nil)), nil
+	return contents
 }
 
 func reloadSSH(ctx context.Context) error {
