@@ -109,7 +109,8 @@ func (n *Node) Local(fn func(*fsm.State)) error {
 	})
 }
 
-// Sample calls fn with what this node has applied, for metrics. Unlike Local it does not wait for the disk.
+// Sample calls fn with what this node has applied, for metrics. Unlike Local it does not wait for the disk, and it
+// shows a restored state before the restore is filed.
 func (n *Node) Sample(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
 // Chain returns the policies that this node knows, whoever leads. They serve to find and check other brokers, and never

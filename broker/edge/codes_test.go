@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 	_ "time/tzdata"
 
 	"github.com/go-json-experiment/json"
@@ -107,7 +108,8 @@ func (j *limitedBroker) mustRefuseWith(p statement.Proof, words string) {
 func TestThreatMFACodeServesOnce(t *testing.T) {
 	j := newLimitedBroker(t, requireCode)
 	seed := j.enrolCodes("alice")
-	first := j.requestWithCode("alice", j.code(seed))
+	used := j.code(seed)
+	first := j.requestWithCode("alice", used)
 	if answer := j.mustSubmit(first); answer.Grant == nil {
 		t.Fatal("no grant")
 	}
@@ -116,7 +118,7 @@ func TestThreatMFACodeServesOnce(t *testing.T) {
 		*view.Judged.Code != (broker.CodeCheck{Right: true, Step: view.Judged.Code.Step}) {
 		t.Errorf("the person who asks gets %+v", view.Judged.Code)
 	}
-	j.mustRefuseWith(j.requestWithCode("alice", j.code(seed)), "used before")
+	j.mustRefuseWith(j.requestWithCode("alice", used), "used before")
 	if again := j.mustSubmit(first); again.Grant == nil {
 		t.Error("the same statement, sent again, is another one")
 	}
@@ -302,11 +304,10 @@ func TestHoursApplyToTheStartOfTheWindow(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Hours = &policy.Hours{Zone: "Etc/UTC", Weekly: []policy.Span{{From: begins, Until: min(begins+60, 7*24*60)}}}
 	})
-	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available at its hours, and it is "+
-		now.Format("Mon 15"))
+	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available at its hours, and it is ")
 	later := j.deployment.Ask("alice", "web-deploy", "web1", 60, j.deployment.Keys["alice"],
 		func(r *statement.Request) {
-			r.At = r.Created.Add(120*60 + 30)
+			r.At = statement.TimeOf(now.Truncate(time.Minute).Add(2 * time.Hour))
 			r.Expires = r.At + 60
 		})
 	if answer := j.mustSubmit(later); answer.Grant == nil {

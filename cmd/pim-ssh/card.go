@@ -54,10 +54,14 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 
 // stateText is the state of a request, and that of its grant when it cannot be used now.
 func stateText(r client.Request, now statement.Time) string {
-	if r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive {
-		return string(r.State(now))
+	switch state := string(r.State(now)); {
+	case r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive:
+		return state
+	case r.Grant.Phase(now) == broker.PhaseWaiting:
+		return state + ", not started yet"
+	default:
+		return state + ", now " + string(r.Grant.Phase(now))
 	}
-	return fmt.Sprintf("%s, now %s", r.State(now), r.Grant.Phase(now))
 }
 
 func durationText(r client.Request, role policy.Role) string {

@@ -96,15 +96,15 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 		switch phase := r.Grant.Phase(now); {
 		case phase == broker.PhaseWaiting:
 			c.Term.Info("%s starts at %s; checked again then", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
-		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !isExtended(r, own, now):
+		case phase == broker.PhaseActive && r.Grant.Until.Sub(now) <= extendNotice && !hasOpenExtension(r, own, now):
 			c.Term.Info("%s ends in %s: %s", cli.ShortID(r.GrantID()), cli.RoughDuration(r.Grant.Until.Sub(now)),
 				extendCommandLine(r))
 		}
 	}
 }
 
-// isExtended reports whether one of the requests extends a grant, or may still do so.
-func isExtended(r client.Request, all []client.Request, now statement.Time) bool {
+// hasOpenExtension reports whether one of the requests extends a grant, or may still do so.
+func hasOpenExtension(r client.Request, all []client.Request, now statement.Time) bool {
 	return slices.ContainsFunc(all, func(other client.Request) bool {
 		return other.Extends == string(r.GrantID()) && isOpen(other, now)
 	})

@@ -220,3 +220,9 @@ func terminalPair() (near, far *os.File, err error) {
 	far, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
 	return near, far, err
 }
+
+// nextsecond waits until a statement is newer than all earlier ones: their times count seconds.
+func nextSecond(ts *testscript.TestScript, _ bool, _ []string) {
+	now := time.Now().Unix()
+	ts.Check(waitFor(func() bool { return time.Now().Unix() > now }))
+}

@@ -5,6 +5,7 @@ package lab
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -131,6 +132,7 @@ func (g *attackedHost) certificates(t *testing.T) {
 		g.wantLogin(t, "root", forger.CertificateKey(t, g.deployment.Certificate(p.root, p.rootKey, nil), p.rootKey))
 	}
 	enter()
+	until(g.grantOf(t, p.db).From, time.Second) // one certificate expires then
 	for _, c := range sampleRows(t, forgedCertificates, func(c forgedCertificate) string { return c.why }) {
 		t.Run(c.sentence, func(t *testing.T) { p.try(t, c) })
 	}

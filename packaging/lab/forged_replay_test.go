@@ -97,6 +97,9 @@ func (s *attack) showAgain(t *testing.T, db1, h3 *attackedHost, fresh string) {
 	h4 := s.open(t, fresh)
 	s.deployment.TokenAge = statement.Day
 	t.Run("lapsed, shown to h4, which enrolled since", func(t *testing.T) {
+		since := h4.journalEnd(t)
+		h4.show(t, lapsing.d)
+		h4.wantJournal(t, since, "dossiers=1") // until then the refusal has another reason
 		h4.wantStillEnded(t, lapsing, "certificate: expired at")
 	})
 	t.Run("revoked, shown to h4, which enrolled since and learns of the end", func(t *testing.T) {

@@ -4,8 +4,6 @@ package lab
 
 import (
 	"net"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"pim-ssh/broker/brokertest"
@@ -127,8 +125,5 @@ func (s *attack) connect(t *testing.T, host string) *attackedHost {
 // put writes a file of the host's spool from outside.
 func (g *attackedHost) put(t testing.TB, content []byte, name ...string) {
 	t.Helper()
-	path := filepath.Join(append([]string{g.Tree(t, g.host), "var/lib/pim-ssh/host"}, name...)...)
-	if err := os.WriteFile(path, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	g.putInSpool(t, g.host, content, name...)
 }

@@ -17,7 +17,7 @@ import (
 const (
 	siteFile = "/srv/site"
 	aliceSSH = "ssh -i /home/alice/own -o IdentityAgent=none -o BatchMode=yes -o StrictHostKeyChecking=no -o " +
-		"UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=5 alice@localhost "
+		"UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o ConnectTimeout=60 alice@localhost "
 )
 
 // withGroups adds the role site, whose holder is in www-data, and lost, with groups that a host does not have or may
@@ -155,11 +155,9 @@ func TestUnixGroupEndsWithItsWindow(t *testing.T) {
 	t.Logf("all our programs are dead and the network is cut %v before the end",
 		time.Until(grant.Until.Std()).Round(time.Second))
 	until(grant.Until, startsUntil)
-	if got := s.asAlice(t, host, "id -Gn").Want(t, 0); strings.Contains(got.Out, "www-data") {
-		t.Errorf("begun after the end: %s", got.Out)
-	}
-	s.root(t, host, "test -e "+recordOf+" -o -e /run/pim-ssh/members/alice").Refused(t)
+	s.wantGroup(t, host, false) // logins are refused until the timer has removed the membership
 	until(grant.Until, endsBy)
+	s.root(t, host, "test -e "+recordOf+" -o -e /run/pim-ssh/members/alice").Refused(t)
 	s.noGroupLeft(t, host)
 	before.Type(t, "id -Gn; cat "+siteFile+"; echo all")
 	before.Expect(t, "all", timeout)

@@ -246,8 +246,18 @@ func (s *hostLab) writeSpool(t testing.TB, machine string, v any, name ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(append([]string{s.Tree(t, machine), "var/lib/pim-ssh/host"}, name...)...)
-	if err := os.WriteFile(path, text, 0o600); err != nil {
+	s.putInSpool(t, machine, text, name...)
+}
+
+// putInSpool renames a file into a host's spool: the agent sets aside what it finds half written.
+func (s *hostLab) putInSpool(t testing.TB, machine string, content []byte, name ...string) {
+	t.Helper()
+	lib := filepath.Join(s.Tree(t, machine), "var/lib")
+	whole := filepath.Join(lib, "for-spool-"+name[len(name)-1])
+	if err := os.WriteFile(whole, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(whole, filepath.Join(lib, "pim-ssh/host", filepath.Join(name...))); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -178,8 +178,9 @@ var partitions = []partition{
 }
 
 func (c *load) cutNetwork(t *testing.T, r partition) {
-	leader := c.awaitBrokers(t)
-	before, rest, most := c.leaderChanges(t), theOthers(leader), 0
+	c.awaitBrokers(t)
+	before, leader := c.leaderChanges(t), c.leader(t)
+	rest, most := theOthers(leader), 0
 	heal := sync.OnceFunc(func() {
 		for _, b := range brokers {
 			c.Heal(t, b)

@@ -92,6 +92,7 @@ func TestOtherWaysToPrivilege(t *testing.T) {
 		}
 	}
 	s.root(t, enforcing, "pim-hostd enforce").Want(t, 0)
+	s.AwaitSSHD(t, enforcing)
 	for _, d := range otherWays {
 		if s.wayWorks(t, enforcing, d) {
 			t.Errorf("%s: it works after another enforce", d.sentence)

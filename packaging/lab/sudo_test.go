@@ -133,7 +133,10 @@ func TestRevocationEndsOnlyItsSessions(t *testing.T) {
 	first := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, newKey(t), "bob")
 	other := s.deployment.Dossier("alice", "root", hostName(host), 1200, newKey(t), "bob", "carol")
 	s.awaitGrant(t, host, s.addDossier(t, host, first))
-	s.awaitGrant(t, host, s.addDossier(t, host, other))
+	s.addDossier(t, host, other)
+	labtest.WaitFor(t, "the other grant", timeout, func() bool { // beside an open grant, sudo does not wait for it
+		return strings.Contains(s.Journal(t, host, "pim-hostd"), `grant open" grant=`+string(other.Stem().Grant()))
+	})
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "--user=postgres", "sleep", "7804")
 	s.BeginLab(t, "exec", host, "--as", "alice", "--", "sudo", "-n", "-u", "postgres", "sleep", "7805")
 	s.awaitSleep(t, host, "7804")
@@ -165,7 +168,7 @@ func (s *hostLab) revoke(t testing.TB, host string, d broker.Dossier) {
 // stoppedSudo stops alice's sudo where it opens PAM's configuration, which is after a sudo rule matched, and continues
 // it when /tmp/go exists. A lease on that file (fcntl's F_SETLEASE, 1024, for writing, 1) blocks a process that opens
 // it, on a busy machine too.
-const stoppedSudo = `open my $pam, "+<", "/etc/pam.d/sudo" or die "open: $!"; my $there; $SIG{IO} = sub { $there = 1 }; fcntl $pam, 1024, 1 or die "lease: $!";
+const stoppedSudo = `open my $pam, "+<", "/etc/pam.d/sudo" or die "open: $!"; my $there; $SIG{IO} = sub { $there = 1 }; until (fcntl $pam, 1024, 1) { $! == 11 or die "lease: $!"; select undef, undef, undef, 0.01 }
 my $sudo = fork // die; if (!$sudo) { open STDOUT, ">", "/tmp/parked"; open STDERR, ">&STDOUT"; exec qw(setpriv --reuid alice --regid alice --init-groups sudo -n /usr/bin/id) }
 select undef, undef, undef, 0.01 until $there; kill STOP => $sudo or die "stop: $!"; waitpid $sudo, 2; close $pam; open my $f, ">", "/tmp/stopped";
 select undef, undef, undef, 0.02 until -e "/tmp/go"; kill CONT => $sudo; waitpid $sudo, 0; exit $? >> 8`
