@@ -7,6 +7,8 @@ import (
 	"errors"
 	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/crypto/ssh"
 
@@ -43,12 +45,18 @@ func ReadKeys(data []byte) ([]PublicKey, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, PublicKey{key, strings.Join(strings.Fields(line)[2:], " ")})
+		keys = append(keys, PublicKey{key, commentOf(line)})
 	}
 	if len(keys) == 0 {
 		return nil, errors.New("there is no key in it")
 	}
 	return keys, nil
+}
+
+// commentOf returns the printable words after a line's key.
+func commentOf(line string) string {
+	unprintable := func(c rune) bool { return !unicode.IsPrint(c) || c == utf8.RuneError }
+	return strings.Join(strings.FieldsFunc(strings.Join(strings.Fields(line)[2:], " "), unprintable), " ")
 }
 
 // otherFormat returns the key of a text in SSH2 or PEM format, and nil for any other text.
