@@ -120,6 +120,11 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), r.alert(id))
 	}
+	if g.From > d.Now {
+		d.occurred(rule, r.alert(id), "a grant is scheduled that nobody approved: %s has %s on %s from %s to %s",
+			g.Person, g.Role, summary.Some(g.Hosts, ", "), g.From, g.Until)
+		return
+	}
 	d.occurred(rule, r.alert(id), "a grant opened that nobody approved: %s has %s on %s for %s", g.Person, g.Role,
 		summary.Some(g.Hosts, ", "), summary.Span(g.Until.Sub(g.From)))
 }

@@ -145,7 +145,7 @@ func checkReviewable(state *fsm.State, body statement.Body, signer statement.Per
 		return nil
 	}
 	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,
-		"%s is open until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
+		"%s lasts until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
 }
 
 // checkSignatureCount refuses a large policy with more signatures than there are stewards, before any is verified.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -36,12 +37,12 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
 		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
 		{Label: "asked", Lines: []string{cli.Time(r.Created, now)}},
-		{Label: "expires", Lines: []string{cli.Time(r.Expires, now)}},
+		{Label: "expires", Lines: expiresText(r, now)},
 		{Label: "signed by", Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
 		{Label: "for key", Lines: cli.Fingerprints(r.Keys)},
 	}
 	for _, d := range r.Decisions {
-		fields = append(fields, decisionFields(d, now)...)
+		fields = append(fields, decisionFields(d, r.State(now) == api.Pending, now)...)
 	}
 	for _, need := range r.Needs {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
@@ -49,7 +50,7 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 	for _, more := range fallbackText(c, r) {
 		fields = append(fields, term.Field{Label: "", Lines: []string{"from " + more}})
 	}
-	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(r, now)...)}
+	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r)...)}
 }
 
 // stateText is the state of a request, and that of its grant when it cannot be used now.
@@ -62,6 +63,14 @@ func stateText(r client.Request, now statement.Time) string {
 	default:
 		return state + ", now " + string(r.Grant.Phase(now))
 	}
+}
+
+// expiresText says when the request expires unanswered. Beside a grant it would be taken for the window's end.
+func expiresText(r client.Request, now statement.Time) []string {
+	if r.Grant != nil {
+		return nil
+	}
+	return []string{cli.Time(r.Expires, now)}
 }
 
 func durationText(r client.Request, role policy.Role) string {
@@ -98,7 +107,7 @@ func touchText(s statement.Signer) []string {
 	return []string{"touched"}
 }
 
-func decisionFields(d client.Decision, now statement.Time) []term.Field {
+func decisionFields(d client.Decision, pending bool, now statement.Time) []term.Field {
 	verb := map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}[d.Verdict]
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, cli.Time(d.Created, now))}, touchText(d.Signer)...)
 	if d.Duration > 0 {
@@ -109,7 +118,8 @@ func decisionFields(d client.Decision, now statement.Time) []term.Field {
 	}
 	if !d.Counts {
 		text = append(text, "does not count: no approver of this role today")
-	} else if waits := d.NotAfter.Sub(d.Created); d.Verdict == statement.Approve && waits > client.FilingLife {
+	} else if waits := d.NotAfter.Sub(d.Created); pending && d.Verdict == statement.Approve &&
+		waits > client.FilingLife {
 		text = append(text, "waits for others until "+d.NotAfter.String())
 	}
 	return []term.Field{
@@ -119,15 +129,15 @@ func decisionFields(d client.Decision, now statement.Time) []term.Field {
 }
 
 // outcomeFields describes the grant with its window, or why the request can become none.
-func outcomeFields(r client.Request, now statement.Time) []term.Field {
-	switch {
+func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
+	switch now := c.Clock(); {
 	case r.Grant != nil:
 		return []term.Field{
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
-			{Label: "window", Lines: []string{fmt.Sprintf("%s to %s", r.Grant.From, cli.Time(r.Grant.Until, now))}},
+			{Label: "window", Lines: []string{windowText(*r.Grant, now)}},
 			{Label: "ended", Lines: endedText(r)},
 			{Label: "alarm", Lines: alarmText(r)},
-			{Label: "longer", Lines: extendText(r, now)},
+			{Label: "longer", Lines: extendText(c, r)},
 		}
 	case r.Invalid != nil:
 		return []term.Field{{Label: "no grant", Lines: []string{r.Invalid.Error()}}}
@@ -135,17 +145,32 @@ func outcomeFields(r client.Request, now statement.Time) []term.Field {
 	return nil
 }
 
+// windowText is a grant's window, with the time to its start or to its end.
+func windowText(g broker.Grant, now statement.Time) string {
+	switch {
+	case g.Ended != nil:
+		return fmt.Sprintf("%s to %s", g.From, g.Until)
+	case g.From > now:
+		return fmt.Sprintf("%s to %s", cli.Time(g.From, now), g.Until)
+	}
+	return fmt.Sprintf("%s to %s", g.From, cli.Time(g.Until, now))
+}
+
 // alarmText says that nobody approved a grant beforehand.
 func alarmText(r client.Request) []string {
 	if !r.Grant.RaisesAlarm(r.Under) {
 		return nil
 	}
-	return []string{"nobody approved it beforehand: every alarm was raised"}
+	text := []string{"nobody approved it beforehand: every alarm was raised"}
+	if r.Under.Roles[r.Role].Emergency {
+		text = append(text, "an emergency: another person reviews it when it is over")
+	}
+	return text
 }
 
 // extendText is the command with which the holder asks for more time.
-func extendText(r client.Request, now statement.Time) []string {
-	if r.Grant.Phase(now) != broker.PhaseActive {
+func extendText(c *cli.Connection, r client.Request) []string {
+	if r.Person != c.Person() || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil
 	}
 	return []string{extendCommandLine(r)}

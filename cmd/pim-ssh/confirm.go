@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -61,7 +62,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if flags, err = asked.defaults(flags); err != nil {
 		return err
 	}
-	names, err := scope{names: []statement.HostName{asked.Host}}.expand(role, c.Policy().Roles[role], hosts)
+	names, err := scope.Scope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], hosts)
 	if err != nil {
 		return err
 	}

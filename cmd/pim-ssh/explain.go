@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -101,13 +102,13 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who sta
 // explainRole explains a role for a person, on each of the hosts that are named.
 func explainRole(ctx context.Context, c *cli.Connection, what string, who statement.Person,
 	hosts map[statement.HostName]client.Host) (explanation, error) {
-	name, where, err := parseSubject(what)
+	name, where, err := scope.Parse(what)
 	if err != nil {
 		return explanation{}, err
 	}
 	host := statement.HostName("")
-	if len(where.names) > 0 {
-		host = where.names[0]
+	if len(where.Names) > 0 {
+		host = where.Names[0]
 	}
 	q := newRoleQuery(c, who, name, host, hosts)
 	if who == c.Person() {
@@ -115,7 +116,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 	}
 	e := explanation{What: what, Person: who, Lines: cli.RoleGives(q.role)}
 	e.addRules(q.rules())
-	for _, other := range where.names[min(1, len(where.names)):] {
+	for _, other := range where.Names[min(1, len(where.Names)):] {
 		beside := newRoleQuery(c, who, name, other, hosts)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.eligibility().Problem)...)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.hostSelector().Problem)...)
@@ -288,5 +289,6 @@ func (e explanation) card() term.Card {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
 	}
 	fields = append(fields, term.Field{Label: "next", Lines: e.Next})
-	return term.Card{Title: fmt.Sprintf("%s, for %s", e.What, e.Person), Fields: fields}
+	what := strings.TrimSuffix(e.What, " for "+string(e.Person))
+	return term.Card{Title: fmt.Sprintf("%s, for %s", what, e.Person), Fields: fields}
 }

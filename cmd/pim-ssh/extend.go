@@ -43,7 +43,7 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	if err != nil {
 		return err
 	}
-	r, err := c.Grant(ctx, id)
+	r, err := ssh.FindGrant(ctx, c, id)
 	if err != nil {
 		return err
 	}

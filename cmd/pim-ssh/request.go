@@ -18,6 +18,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
+	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -85,7 +86,7 @@ func requester(env *cli.Env) ssh.Requester {
 }
 
 func runRequest(ctx context.Context, env *cli.Env, subject string, flags requestFlags) error {
-	role, scope, err := parseSubject(subject)
+	role, where, err := scope.Parse(subject)
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
-	names, err := scope.expand(role, c.Policy().Roles[role], enrolled)
+	names, err := where.Expand(role, c.Policy().Roles[role], enrolled)
 	if err != nil {
 		return err
 	}
@@ -326,7 +327,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 		c.Term.Info("it starts at %s; checked again then", cli.Time(r.Grant.From, now))
 	}
 	if r.Grant.RaisesAlarm(r.Under) {
-		c.Term.Warn("nobody approves it: every alarm is raised when it opens")
+		c.Term.Warn("nobody approves it: every alarm is raised")
 	}
 	if r.Under.Roles[r.Role].Emergency {
 		c.Term.Info("another person reviews it afterwards, with: pim-ssh review %s --why …", cli.ShortID(r.GrantID()))

@@ -43,10 +43,7 @@ func CertCommand(env *cli.Env) *cobra.Command {
 }
 
 func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
-	r, err := c.Grant(ctx, id)
-	if broker.KindOf(err) == broker.Missing {
-		return whyNoGrant(ctx, c, id, err)
-	}
+	r, err := FindGrant(ctx, c, id)
 	if err != nil {
 		return err
 	}
@@ -67,6 +64,15 @@ func printCertificate(ctx context.Context, c *cli.Connection, id string) error {
 	}
 	c.Term.Info("%s is usable until %s, from: %s", r.GrantID(), cli.Time(r.Grant.Until, c.Clock()), where)
 	return nil
+}
+
+// FindGrant returns the grant with an id, or says why its request has none.
+func FindGrant(ctx context.Context, c *cli.Connection, id string) (client.Request, error) {
+	r, err := c.Grant(ctx, id)
+	if broker.KindOf(err) == broker.Missing {
+		err = whyNoGrant(ctx, c, id, err)
+	}
+	return r, err
 }
 
 // whyNoGrant looks for a request where there is no grant: it may wait for approvals, or was denied.

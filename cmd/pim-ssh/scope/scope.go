@@ -1,4 +1,4 @@
-package main
+package scope
 
 import (
 	"maps"
@@ -13,59 +13,59 @@ import (
 
 const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST or ROLE@LABEL=VALUE"
 
-// scope is the part after the @: host names, or labels of which a host must carry all. It is empty when nothing was
+// Scope is the part after the @: host names, or labels of which a host must carry all. It is empty when nothing was
 // typed.
-type scope struct {
-	names  []statement.HostName
-	labels map[string]string
+type Scope struct {
+	Names  []statement.HostName
+	Labels map[string]string
 }
 
-// parseSubject reads ROLE[@SCOPE].
-func parseSubject(text string) (statement.RoleName, scope, error) {
+// Parse reads ROLE[@SCOPE].
+func Parse(text string) (statement.RoleName, Scope, error) {
 	name, rest, scoped := strings.Cut(text, "@")
 	role, err := statement.ParseRoleName(name)
 	if err != nil {
-		return "", scope{}, cli.Usage("pim-ssh roles", "%v", err)
+		return "", Scope{}, cli.Usage("pim-ssh roles", "%v", err)
 	}
 	if !scoped {
-		return role, scope{}, nil
+		return role, Scope{}, nil
 	}
 	parsed, err := parseScope(rest)
 	return role, parsed, err
 }
 
-func parseScope(text string) (scope, error) {
-	var s scope
+func parseScope(text string) (Scope, error) {
+	var s Scope
 	for part := range strings.SplitSeq(text, ",") {
 		label, value, isLabel := strings.Cut(part, "=")
 		if isLabel {
-			if s.labels == nil {
-				s.labels = map[string]string{}
+			if s.Labels == nil {
+				s.Labels = map[string]string{}
 			}
-			if earlier, twice := s.labels[label]; twice && earlier != value {
-				return scope{}, cli.Usage(scopeHint, "label %s is given twice: no host carries both", label)
+			if earlier, twice := s.Labels[label]; twice && earlier != value {
+				return Scope{}, cli.Usage(scopeHint, "label %s is given twice: no host carries both", label)
 			}
-			s.labels[label] = value
+			s.Labels[label] = value
 			continue
 		}
 		name, err := statement.ParseHostName(part)
 		if err != nil {
-			return scope{}, cli.Usage(scopeHint, "%v", err)
+			return Scope{}, cli.Usage(scopeHint, "%v", err)
 		}
-		s.names = append(s.names, name)
+		s.Names = append(s.Names, name)
 	}
-	if len(s.names) > 0 && len(s.labels) > 0 {
-		return scope{}, cli.Usage(scopeHint, "scope %q mixes hosts and labels", text)
+	if len(s.Names) > 0 && len(s.Labels) > 0 {
+		return Scope{}, cli.Usage(scopeHint, "scope %q mixes hosts and labels", text)
 	}
-	if err := statement.CheckLabels(s.labels); err != nil {
-		return scope{}, cli.Usage(scopeHint, "%v", err)
+	if err := statement.CheckLabels(s.Labels); err != nil {
+		return Scope{}, cli.Usage(scopeHint, "%v", err)
 	}
 	return s, nil
 }
 
-// expand turns a scope into the names of hosts that the role reaches, sorted. Without a scope the role must reach
+// Expand turns a scope into the names of hosts that the role reaches, sorted. Without a scope the role must reach
 // exactly one host, so that leaving it out never means all.
-func (s scope) expand(name statement.RoleName, role policy.Role,
+func (s Scope) Expand(name statement.RoleName, role policy.Role,
 	hosts map[statement.HostName]client.Host) ([]statement.HostName, error) {
 	reached := []statement.HostName{}
 	for _, host := range slices.Sorted(maps.Keys(hosts)) {
@@ -74,9 +74,9 @@ func (s scope) expand(name statement.RoleName, role policy.Role,
 		}
 	}
 	switch {
-	case len(s.names) > 0:
+	case len(s.Names) > 0:
 		return s.byName(name, hosts, reached)
-	case len(s.labels) > 0:
+	case len(s.Labels) > 0:
 		return s.byLabel(name, hosts, reached)
 	case len(reached) == 1:
 		return reached, nil
@@ -87,9 +87,9 @@ func (s scope) expand(name statement.RoleName, role policy.Role,
 		name, len(reached))
 }
 
-func (s scope) byName(role statement.RoleName, hosts map[statement.HostName]client.Host,
+func (s Scope) byName(role statement.RoleName, hosts map[statement.HostName]client.Host,
 	reached []statement.HostName) ([]statement.HostName, error) {
-	for _, name := range s.names {
+	for _, name := range s.Names {
 		if _, known := hosts[name]; !known {
 			return nil, cli.Missing("pim-ssh roles", "no host %s is enrolled", name)
 		}
@@ -97,12 +97,12 @@ func (s scope) byName(role statement.RoleName, hosts map[statement.HostName]clie
 			return nil, cli.Missing("pim-ssh roles", "role %s does not reach host %s", role, name)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(s.names))), nil
+	return slices.Compact(slices.Sorted(slices.Values(s.Names))), nil
 }
 
-func (s scope) byLabel(role statement.RoleName, hosts map[statement.HostName]client.Host,
+func (s Scope) byLabel(role statement.RoleName, hosts map[statement.HostName]client.Host,
 	reached []statement.HostName) ([]statement.HostName, error) {
-	wanted := policy.Selector{Labels: s.labels}
+	wanted := policy.Selector{Labels: s.Labels}
 	var chosen []statement.HostName
 	for _, name := range reached {
 		if wanted.Selects(name, hosts[name].Token.Labels) {

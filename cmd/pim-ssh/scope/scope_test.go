@@ -1,4 +1,4 @@
-package main
+package scope
 
 import (
 	"testing"
@@ -53,10 +53,10 @@ func TestScopesExpandToNamesThatTheRoleReaches(t *testing.T) {
 		"no role":                            {"@db1", db, nil, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			role, where, err := parseSubject(c.asked)
+			role, where, err := Parse(c.asked)
 			var got []statement.HostName
 			if err == nil {
-				got, err = where.expand(role, policy.Role{Hosts: c.reach}, hosts)
+				got, err = where.Expand(role, policy.Role{Hosts: c.reach}, hosts)
 			}
 			if diff := cmp.Diff(c.want, got); diff != "" || cli.ExitCode(err) != c.code {
 				t.Errorf("%s: exit %d (%v), want %d\n%s", c.asked, cli.ExitCode(err), err, c.code, diff)
