@@ -3,6 +3,7 @@ package enforce
 import (
 	"net"
 	"testing"
+	"time"
 )
 
 func BenchmarkFingerprint(b *testing.B) {
@@ -13,10 +14,16 @@ func BenchmarkFingerprint(b *testing.B) {
 }
 
 func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
-	var s ChangeDetector
-	first := s.Fingerprint()
-	if again := s.Fingerprint(); again != first {
-		t.Error("another fingerprint, and nothing changed")
+	// The tests of other packages start and stop sshds on this machine: wait for a moment in which none does.
+	for end := time.Now().Add(time.Minute); ; {
+		var s ChangeDetector
+		first, again := s.Fingerprint(), s.Fingerprint()
+		if again == first {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("the fingerprint never stays the same:\n%s\n%s", first, again)
+		}
 	}
 	before, err := listening()
 	if err != nil {
