@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 . "$HERE/progress.sh"
 PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
-PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,opendoas,rsync,netcat-openbsd
+PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,opendoas,rsync,netcat-openbsd
 
 # Machines of Debian 13 also have what Ubuntu has in apt's hook, and what Ansible needs.
 TRIXIE_PACKAGES=login,needrestart,pkexec,python3,python3-apt
