@@ -1,0 +1,56 @@
+//go:build lab
+
+package lab
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// shortGrace is for how long a host of upWithShortGrace starts something under db-admin after its last contact.
+const shortGrace = 15 * time.Second
+
+// upWithShortGrace boots a lab whose role db-admin has an offline grace of shortGrace.
+func upWithShortGrace(t testing.TB, flags ...string) fullLab {
+	t.Helper()
+	const role = "  db-admin:\n"
+	text := strings.Replace(string(read(t, "policy.yaml")), role,
+		fmt.Sprintf("%s    offline: {grace: %s}\n", role, shortGrace), 1)
+	file := filepath.Join(t.TempDir(), "policy.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return fullLab{labtest.Up(t, append([]string{"--policy", file}, flags...)...)}
+}
+
+// wantRecovered is the end of every story of a recovery, in a lab of upWithShortGrace. When the grace since the
+// recovery is over, db1 still has contact, a new grant opens ssh and sudo there, frank finds the record sound, and he
+// can back it up.
+func (s fullLab) wantRecovered(t *testing.T, recovered time.Time) {
+	t.Helper()
+	labtest.WaitFor(t, "db1 to have contact after the grace", shortGrace+time.Minute, func() bool {
+		heard, err := time.Parse(time.RFC3339,
+			strings.TrimSpace(string(read(t, filepath.Join(s.Tree(t, "db1"), "var/lib/pim-ssh/host/heard")))))
+		return err == nil && heard.After(recovered.Add(shortGrace))
+	})
+	grant := s.grant(t, "erin", "db-admin@db1", "5m", "bob")
+	s.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
+	if got := s.ssh(t, "erin", "postgres@db1", "id -un").Want(t, 0); got.Out != "postgres\n" {
+		t.Errorf("ssh postgres@db1 gives %q", got.Out)
+	}
+	s.pim(t, "erin", "return", grant).Want(t, 0)
+	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+	key, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.pim(t, "frank", "cluster", "backup", "backup-"+grant, "--to", key.Recipient().String()).Want(t, 0)
+}
