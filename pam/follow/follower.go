@@ -52,6 +52,8 @@ type Config struct {
 // Follower receives what brokers send to this host. Only its own goroutine uses the fields without a lock.
 type Follower struct {
 	Config
+	Warnings grants.Warnings // what the agent finds wrong while it runs; they are part of this host's state
+
 	Rules        atomic.Int64 // version of the rules by which brokers decide, from the last beat; 0 before the first
 	ReachedIndex uint64       // the newest log index that a broker of the present policy named here
 	// boottime at which contact and index were last written; 0 before the first

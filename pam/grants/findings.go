@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // A finding raises an alarm and locks nothing: what runs under grants continues, and new starts are allowed. Only the
@@ -22,6 +23,10 @@ type Finding struct {
 	Kind      Kind   `json:"kind,omitzero"`
 	Withholds string `json:"withholds,omitzero"` // parts of grants, with spaces between them; see enforce.Meaning
 	Accepted  bool   `json:"accepted,omitzero"`  // by root, in host.yaml
+
+	// parts of grants that fail although the agent allows them, with spaces between them: sshd or sudo refuses
+	Fails   string            `json:"fails,omitzero"`
+	Account statement.Account `json:"account,omitzero"` // if set, logins fail only as this account
 }
 
 // Kind is what a finding means for grants. Package enforce decides which finding has which kind, and defines the
@@ -75,7 +80,7 @@ type Findings struct {
 func NewFindings(findings []Finding) Findings {
 	f := Findings{All: findings, Withheld: map[Part]error{}}
 	for _, h := range findings {
-		why := fmt.Errorf("%s (pim-hostd doctor)", h.What)
+		why := &curedError{fmt.Errorf("%s (pim-hostd doctor)", h.What), h}
 		if h.IsWayPast() && f.Past == nil {
 			f.Past = fmt.Errorf("there is a way past the grants here: %w", why)
 		}

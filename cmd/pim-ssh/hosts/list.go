@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -32,10 +33,12 @@ type Host struct {
 	LastSeen   statement.Time     `json:"last_seen,omitzero"`
 	Mode       statement.Mode     `json:"mode,omitzero"`
 	Version    string             `json:"version,omitzero"`
-	Ready      *bool              `json:"ready,omitempty"`
-	ReportedAt statement.Time     `json:"reported_at,omitzero"`
-	Count      int                `json:"finding_count,omitzero"`
-	Findings   []string           `json:"findings,omitempty"` // of `host show` alone
+	// the newest version of policy documents that it can read; 0: not known
+	PolicyVersion int            `json:"policy_version,omitzero"`
+	Ready         *bool          `json:"ready,omitempty"`
+	ReportedAt    statement.Time `json:"reported_at,omitzero"`
+	Count         int            `json:"finding_count,omitzero"`
+	Findings      []string       `json:"findings,omitempty"` // of `host show` alone
 	// by break-glass or at the console, that nobody has reviewed
 	Entries []string `json:"entries,omitempty"`
 
@@ -235,6 +238,7 @@ func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 			ready := readiness.Items == 0
 			host.Mode, host.Version, host.ReportedAt = readiness.Mode, readiness.Version, readiness.At
 			host.Ready, host.Count = &ready, readiness.Items
+			host.PolicyVersion = broker.PolicyVersionOfRelease(readiness.Version)
 		}
 		seen = append(seen, host)
 	}
