@@ -89,11 +89,7 @@ func (s Snapshot) Conditions(found []Finding, skew statement.Seconds) []Conditio
 			if err := s.MayStartPart(part, g); err != nil {
 				all.add(s.findingOf(err, found), part, g.Role)
 			}
-			for _, f := range found {
-				if f.fails(part, g) {
-					all.add(f, part, g.Role)
-				}
-			}
+			all.addFailures(found, part, g)
 		}
 	}
 	for i := range all {
@@ -112,6 +108,14 @@ func (all *conditions) add(f Finding, part Part, role statement.RoleName) {
 	}
 	c := &(*all)[i]
 	c.Parts, c.Roles = withSorted(c.Parts, part), withSorted(c.Roles, role)
+}
+
+func (all *conditions) addFailures(found []Finding, part Part, g broker.Grant) {
+	for _, f := range found {
+		if f.fails(part, g) {
+			all.add(f, part, g.Role)
+		}
+	}
 }
 
 func withSorted[T cmp.Ordered](sorted []T, one T) []T {
