@@ -1,0 +1,56 @@
+package statement
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// SplitAddress reads an address of a token: a name or an IP address, alone, as host:port or as [host]:port. The port is
+// "" for 22.
+func SplitAddress(address string) (host, port string) {
+	host = address
+	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
+		host, port, _ = strings.Cut(inner, "]")
+		port = strings.TrimPrefix(port, ":")
+	} else if strings.Count(address, ":") == 1 { // an IPv6 address has two or more
+		host, port, _ = strings.Cut(address, ":")
+	}
+	if port == "22" {
+		return host, ""
+	}
+	return host, port
+}
+
+// CanonicalAddress writes an address as ssh looks it up in known_hosts: [host]:port, and for port 22 the host alone.
+func CanonicalAddress(address string) string {
+	host, port := SplitAddress(address)
+	if port == "" {
+		return host
+	}
+	return "[" + host + "]:" + port
+}
+
+var (
+	// addressForm is the three forms of SplitAddress, and an IPv6 address.
+	addressForm = regexp.MustCompile(`^([\w.-]+(:\w+)?|\[[\w.:-]+\](:\w+)?|[\w.]*:[\w.]*:[\w.:]*)$`)
+	// dnsName has a letter in its last label, so that it is no mistyped IPv4 address.
+	dnsName = regexp.MustCompile(`^([a-z0-9][a-z0-9-]*\.)*([0-9][a-z0-9-]*)?[a-z][a-z0-9-]*\.?$`)
+)
+
+// ParseNewAddress returns the canonical form of an address that a person typed, if ssh can dial it. It is stricter than
+// ParseAddress, which has to go on accepting every token that was ever signed.
+func ParseNewAddress(typed string) (string, error) {
+	host, port := SplitAddress(typed)
+	_, noIP := netip.ParseAddr(host)
+	if !addressForm.MatchString(typed) || noIP != nil && !dnsName.MatchString(host) {
+		return "", fmt.Errorf("%.80q: want a lower-case name or an IP address, alone or as host:port or [host]:port",
+			typed)
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || port[0] == '0') {
+		return "", fmt.Errorf("%.80q: want a port from 1 to 65535", typed)
+	}
+	return ParseAddress(CanonicalAddress(typed))
+}
