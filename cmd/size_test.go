@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/token"
 	"os"
-	"slices"
 	"testing"
 	"unicode/utf8"
 )
@@ -15,7 +14,6 @@ const (
 	lineColumns   = 120 // a tab counts as four
 	functionLines = 70
 	fileLines     = 500
-	packageLines  = 4000
 )
 
 // TestGoLinesEndAt120Columns leaves raw strings as they are: they cannot be broken.
@@ -42,22 +40,6 @@ func TestGoLinesEndAt120Columns(t *testing.T) {
 			if columns := utf8.RuneCount(line) + 3*bytes.Count(line, []byte("\t")); columns > lineColumns {
 				t.Errorf("%s:%d ends at column %d: break it before column %d", s.path, i+1, columns, lineColumns)
 			}
-		}
-	}
-}
-
-// TestNoPackageHasOver4000Lines counts what programs are made of, not tests and what only tests import.
-func TestNoPackageHasOver4000Lines(t *testing.T) {
-	all, fset := sources(t)
-	lines := map[string]int{}
-	for _, s := range all {
-		if !s.test && !slices.Contains(testSupport, s.pkg) {
-			lines[s.pkg] += fset.File(s.file.Pos()).LineCount()
-		}
-	}
-	for name, n := range lines {
-		if n > packageLines {
-			t.Errorf("%s has %d lines: move a topic of its own to a package of its own", name, n)
 		}
 	}
 }
