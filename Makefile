@@ -5,7 +5,7 @@ SHELL := /bin/bash
 PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-VERSION := 0.2.0
+VERSION := 0.3.0
 CC := gcc
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
   -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
@@ -13,7 +13,7 @@ GO_BUILD := go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 4 ./...
-LAB_TESTS := -tags lab -count=1 -parallel 8 -timeout 45m
+LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -47,19 +47,19 @@ archives: deps ## pim-ssh for macOS and Windows, into build/
 
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
-	go vet -tags lab,onhost ./...
+	go vet -tags lab,onhost,soak ./...
 	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
-	go run $(STATICCHECK) -tags lab,onhost ./...
+	go run $(STATICCHECK) -tags lab,onhost,soak ./...
 
 test: deps ## every test, and a short slice of the random ones (make soak has the rest)
 	@go run ./packaging/suite "$(UNIT_TESTS)" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "$(LAB_TESTS) ./packaging/lab/..."
+	  "-tags lab $(LAB_TESTS) ./packaging/lab/..."
 unit: deps ## the tests that boot no machines
 	@go run ./packaging/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
-	@go run ./packaging/suite "$(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
+	@go run ./packaging/suite "-tags lab,soak $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
 	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
 repeat: deps ## each test that has failed by chance COUNT (50) times, beside two busy processes
@@ -77,7 +77,7 @@ chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUT
 	go test -count=1 -v -timeout 0 ./cluster/clustertest -run '^TestChaos$$' -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
 soak: chaos ## what is long by nature: chaos, then every random run, then kills by the hundred on real machines
 	@go run ./packaging/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/edge ./broker/effect ./broker/api ./cluster/..."
-	LAB_SOAK=1 LAB_SEED=$(SEED) go run ./packaging/suite "-tags lab -count=1 -parallel 2 -timeout 60m ./packaging/lab"
+	LAB_SOAK=1 LAB_SEED=$(SEED) go run ./packaging/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
 clean: ## forget build/ and the cached Debian tree
 	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree-* || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }
 	rm -rf --one-file-system build .cache

@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "write testdata anew: only when the enco
 func everyEvent(t *testing.T) *deployment {
 	dep := newDeploymentUnder(t, broker.OldestRules)
 	dep.refuse(broker.Missing, dep.signRequest("mallory", "db-admin", "db1"))
-	dep.accept(dep.signRulesRaise("dave", broker.Rules))
+	dep.accept(dep.signRulesRaise("dave", 5))
 	addEveryEvent(t, dep)
 	addEntries(t, dep)
 	addAnnouncedRevision(t, dep)
