@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -13,7 +14,7 @@ type Grant struct {
 	Stem     Stem                 `json:"stem"`
 	Request  statement.Hash       `json:"request"` // of the request's payload
 	Person   statement.Person     `json:"person"`
-	Account  statement.Account    `json:"account"` // the person's own login, for which sudo works
+	Account  statement.Account    `json:"account"` // the person's own login
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`    // sorted; at least one
 	From     statement.Time       `json:"from"`     // the window is [From, Until)
@@ -21,7 +22,8 @@ type Grant struct {
 	Keys     []statement.Key      `json:"keys"`     // sorted; only these may get certificates
 	Accounts []statement.Account  `json:"accounts"` // SSH logins
 	Sudo     []policy.SudoRule    `json:"sudo"`
-	Groups   []policy.UnixGroup   `json:"groups,omitempty"` // the holder is a member on the hosts during the window
+	SudoFrom statement.Account    `json:"sudo_from,omitzero"` // see SudoCaller
+	Groups   []policy.UnixGroup   `json:"groups,omitempty"`   // the holder is a member on the hosts during the window
 	Permit   []policy.Permission  `json:"permit,omitempty"`
 	Offline  policy.Offline       `json:"offline"`
 	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
@@ -47,6 +49,10 @@ type Grant struct {
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
 	return g.Alarm && (doc.Roles[g.Role].Emergency || !doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From))
 }
+
+// SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
+// else the person's own.
+func (g Grant) SudoCaller() statement.Account { return cmp.Or(g.SudoFrom, g.Account) }
 
 // Extensions returns what the grant's certificates may have beside permit-pty.
 func (g Grant) Extensions() []string {

@@ -213,7 +213,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Permit: append([]policy.Permission(nil), d.Role.Permit...), Offline: d.Role.Offline, Reach: d.Role.Hosts,
 		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
-		Asked: d.Request.Created,
+		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom,
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)

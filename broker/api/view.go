@@ -64,6 +64,7 @@ type RoleView struct {
 	Hosts     []statement.HostName `json:"hosts"` // enrolled hosts it selects, sorted
 	Accounts  []statement.Account  `json:"accounts"`
 	Sudo      []policy.SudoRule    `json:"sudo"`
+	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
 	Approvals int                  `json:"approvals"` // of the first part of the quorum; 0: none needed

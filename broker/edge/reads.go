@@ -159,7 +159,7 @@ func roles(a personRead) (any, error) {
 		role := a.doc.Roles[name]
 		view := api.RoleView{
 			Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Longest: role.Longest, Default: role.Default,
-			Eligible: a.doc.Eligible(a.person, name),
+			Eligible: a.doc.Eligible(a.person, name), SudoFrom: role.SudoFrom,
 		}
 		a.addLimits(&view, role)
 		if parts := role.Quorum(); len(parts) > 0 {

@@ -14,6 +14,9 @@ import (
 func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	p := c.Proof
 	hash := p.Hash()
+	if t.rules < 6 && policy.VersionOf(p.Payload) == 5 { // brokers of release 0.2.0 in the same cluster cannot read it
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+	}
 	next, err := advanceChain(t.chain, p)
 	if errors.Is(err, policy.ErrKnown) {
 		return t.state.adoptionOutcome(hash), nil

@@ -124,3 +124,19 @@ func TestAnotherReasonIsAnotherRequest(t *testing.T) {
 		dep.refuse(broker.Conflict, sign(edit))
 	}
 }
+
+// Brokers of release 0.2.0 cannot read a policy of version 5, so it is refused under their rules, without an event.
+func TestPolicyVersion5NeedsRules6(t *testing.T) {
+	dep := newDeploymentUnder(t, 5)
+	fromPostgres := changeRole("db-admin", func(r *policy.Role) { r.SudoFrom = "postgres" })
+	before := len(dep.events)
+	refusal := dep.refuse(broker.Invalid, dep.signRevision(fromPostgres))
+	if refusal.Hint != "ask an operator: pim-ssh cluster rules 6" || len(dep.events) != before {
+		t.Errorf("%v, %d events", refusal, len(dep.events)-before)
+	}
+	dep.accept(dep.signRulesRaise("dave", 6))
+	dep.accept(dep.signRevision(fromPostgres))
+	if v := dep.state.Chain().Current().V; v != 5 {
+		t.Errorf("version %d", v)
+	}
+}

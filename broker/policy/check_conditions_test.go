@@ -18,7 +18,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		change func(*Document)
 		want   string
 	}{
-		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "only 2 to 4 are understood"},
+		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "only 2 to 5 are understood"},
 		"version 2 with fields of later versions": {func(d *Document) { d.V = 2 }, "needs a document of version"},
 		"a part of nobody": {changingRole("root", func(r *Role) { r.And = []Part{{1, nil}} }),
 			"from names only 0 people"},

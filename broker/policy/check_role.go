@@ -94,6 +94,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	}
 	c.checkGivenAccounts(below(path, "accounts"), role.Accounts)
 	c.checkSudo(below(path, "sudo"), role.Sudo)
+	c.checkSudoFrom(below(path, "sudo_from"), name, role)
 	c.checkNames(below(path, "eligible"), role.Eligible)
 	if len(role.Eligible)+len(role.Dated)+len(role.Active) == 0 {
 		c.report(below(path, "eligible"), "names nobody who may ask")

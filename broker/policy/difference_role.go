@@ -23,6 +23,9 @@ func (c *changes) role(name statement.RoleName) {
 	c.eligibility(name)
 	c.hostsAndAccounts(name, before, after)
 	c.sudo(name, before.Sudo, after.Sudo)
+	if before.SudoFrom != after.SudoFrom {
+		c.add("%s now runs sudo from %s", name, after.SudoCaller())
+	}
 	c.unixGroups(name, before, after)
 	c.changed(name, "needs", quorum(before), quorum(after))
 	if known {

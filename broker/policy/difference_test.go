@@ -175,10 +175,10 @@ const christmas statement.Time = 1798113600 // 2026-12-24T12:00:00Z
 
 var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
 
-// withEveryField has roles that set every field of versions 2 to 4.
+// withEveryField has roles that set every field of versions 2 to 5.
 func withEveryField() Document {
 	d := example()
-	d.V = 4
+	d.V = 5
 	changeRole(&d, "root", func(r *Role) {
 		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},
 			{Who: "erin", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
@@ -196,7 +196,7 @@ func withEveryField() Document {
 	})
 	d.Alerts = map[AlertRule]AlertSetting{Denials: {Critical, 2}}
 	changeRole(&d, "db-admin", func(r *Role) {
-		r.Emergency, r.PlainKey = true, true
+		r.Emergency, r.PlainKey, r.SudoFrom = true, true, "postgres"
 		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true
 	})
 	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey = true })

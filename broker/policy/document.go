@@ -40,7 +40,7 @@ type Document struct {
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
 // older version never change, because every record is judged again by newer builds.
 const (
-	Version       = 4
+	Version       = 5
 	OldestVersion = 2
 )
 
@@ -108,6 +108,10 @@ type Role struct {
 	OnFinding OnFinding                 `json:"on_finding,omitzero"`
 	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // only brokers can check it
 	Review    *EligibilityReview        `json:"review,omitzero"`
+
+	// From version 5 on.
+	// one of Accounts, from which Sudo works in a login under the grant; "": from the holder's own account
+	SudoFrom statement.Account `json:"sudo_from,omitzero"`
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.
@@ -180,6 +184,11 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
 // so that brokers and hosts of older builds can read them as long as possible.
 func (d *Document) MinVersion() int {
+	for _, role := range d.Roles {
+		if role.SudoFrom != "" {
+			return 5
+		}
+	}
 	if d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts() {
 		return 4
 	}

@@ -66,6 +66,15 @@ func Parse(payload []byte) (*Document, error) {
 	return doc, nil
 }
 
+// VersionOf returns the version that a payload claims, also one that this build cannot read; 0 if it claims none. It
+// verifies nothing.
+func VersionOf(payload []byte) (version int) {
+	if _, err := fmt.Fscanf(bytes.NewReader(payload), `{"v":%d,`, &version); err != nil {
+		return 0
+	}
+	return version
+}
+
 // open verifies a proof's signatures and parses what they cover.
 func open(p statement.Proof) (*Document, []statement.Signer, error) {
 	signers, err := statement.OpenPayload(statement.KindPolicy, p)

@@ -25,6 +25,7 @@ func (d *Document) Warnings(now statement.Time) Problems {
 		c.warnFewApprovers(path, role)
 		c.warnSecurityKeys(path, role)
 		c.warnEnded(path, role, now)
+		c.warnSudoFrom(below(path, "sudo_from"), role)
 		for _, rule := range role.Sudo {
 			c.warnCommands(below(path, "sudo", string(rule.As), "commands"), rule)
 		}

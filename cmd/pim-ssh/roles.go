@@ -23,6 +23,7 @@ type roleJSON struct {
 	Hosts     []statement.HostName `json:"hosts"` // enrolled ones it reaches
 	Accounts  []statement.Account  `json:"accounts"`
 	Sudo      []policy.SudoRule    `json:"sudo"`
+	SudoFrom  statement.Account    `json:"sudo_from,omitzero"`
 	Groups    []policy.UnixGroup   `json:"groups,omitempty"`
 	Longest   statement.Seconds    `json:"longest"`
 	Default   statement.Seconds    `json:"default"`
@@ -106,7 +107,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	role := doc.Roles[name]
 	out := roleJSON{
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
-		Default:  role.Default,
+		Default: role.Default, SudoFrom: role.SudoFrom,
 		Eligible: doc.Eligible(c.Person(), name),
 	}
 	if parts := role.Quorum(); len(parts) > 0 {

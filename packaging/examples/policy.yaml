@@ -124,7 +124,7 @@ roles:
   db-admin:
     hosts: {labels: {tier: db}}     # hosts that carry every label listed
     accounts: [postgres]
-    sudo:
+    sudo:                           # works from one's own account; with "sudo_from: postgres", from that login instead
       - as: postgres
         commands: [ALL]
       - as: root

@@ -169,18 +169,26 @@ func (a *Agent) caller(name string, p *proc.Peer) (caller, error) {
 	case uid == 0:
 		return caller{}, fmt.Errorf("account %s is uid 0, which holds no grants", account)
 	}
-	// A person's own account is never exempt, also when host.yaml exempted it before it was a person's: what their
-	// grants start would be in no unit.
-	return caller{uid: uid, exempt: slices.Contains(a.Exempt(), account) && !a.isPersonal(account)}, nil
+	// An account of a person or a role is never exempt, also when host.yaml exempted it before the policy named it:
+	// what grants start from it would be in no unit.
+	exempt := slices.Contains(a.Exempt(), account) && !a.isPersonal(account) && !a.isGrantOnly(account)
+	return caller{uid: uid, exempt: exempt}, nil
 }
 
-// sudoGrants returns the grants under which the uid may start a sudo run now, those that lapse first in front; when
-// there is none, the verdict says why not.
-func (a *Agent) sudoGrants(ctx context.Context, uid uint32, name statement.Account) (live []grants.View, r verdict) {
+// sudoGrants returns the grants under which a process of the uid may start a sudo run now, those that lapse first in
+// front; when there is none, the verdict says why not.
+func (a *Agent) sudoGrants(ctx context.Context, uid uint32, name statement.Account,
+	p *proc.Peer) (live []grants.View, r verdict) {
 	_ = a.retryWhenOpen(ctx, func() error {
 		live, r = a.sudoGrantsNow(uid, name)
 		return r.why
 	})
+	if r.allow {
+		live, r = a.keepCallersGrants(live, r, name, p)
+	}
+	if !r.allow {
+		r = a.explainSudoCaller(r, name, p)
+	}
 	return live, r
 }
 
@@ -203,7 +211,7 @@ func (a *Agent) liveSudo(s grants.Snapshot, of iter.Seq[*grants.Entry], name sta
 	for _, v := range a.Ledger.Filter(of, func(g broker.Grant) bool {
 		return len(g.Sudo) > 0 && grants.NotForHost(g, s.Host) == nil
 	}) {
-		if own, err := a.uidOf(v.Account, name, uid); err != nil || own != uid {
+		if own, err := a.uidOf(v.SudoCaller(), name, uid); err != nil || own != uid {
 			continue
 		}
 		remaining, err := a.timeLeft(s, v, grants.Sudo)
@@ -400,7 +408,7 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 			!slices.Contains(role.Accounts, account) {
 			continue
 		}
-		eligible := login == "" || len(role.Sudo) > 0 &&
+		eligible := login == "" || role.SudoFrom == login || role.SudoFrom == "" && len(role.Sudo) > 0 &&
 			slices.ContainsFunc(doc.Members(role.Eligible), func(p statement.Person) bool {
 				return doc.People[p].Account == login
 			})

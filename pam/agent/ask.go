@@ -216,7 +216,7 @@ func roleFor(s grants.Snapshot, w request) (found statement.RoleName, fits bool)
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
 		if w.Role != name && (w.Role != "" || role.Emergency) || !role.Hosts.Selects(s.Host.Name, s.Host.Labels) ||
-			!doc.Eligible(person, name) {
+			!doc.Eligible(person, name) || role.SudoFrom != "" {
 			continue
 		}
 		if fit := coverageOf(role.Sudo, w); fit > best {

@@ -126,7 +126,7 @@ func (a *Agent) isUpToDate(s grants.Snapshot, e *grants.Entry, g broker.Grant) b
 func sameRules(a, b broker.Grant) bool {
 	sameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
 	return a.Until == b.Until && a.Account == b.Account && slices.EqualFunc(a.Sudo, b.Sudo, sameRule) &&
-		slices.Equal(a.Groups, b.Groups) && a.RootEquivalent == b.RootEquivalent
+		a.SudoFrom == b.SudoFrom && slices.Equal(a.Groups, b.Groups) && a.RootEquivalent == b.RootEquivalent
 }
 
 // open sets up everything that ends the window before the one thing that begins it: first the record, the unit and its

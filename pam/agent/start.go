@@ -26,7 +26,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	if caller.exempt {
 		return verdict{allow: true}
 	}
-	live, r := a.sudoGrants(ctx, caller.uid, statement.Account(q.User))
+	live, r := a.sudoGrants(ctx, caller.uid, statement.Account(q.User), p)
 	if !r.allow {
 		return r
 	}
@@ -57,7 +57,7 @@ func (a *Agent) ownersOfRun(live []grants.View, run sudoers.Run, p *proc.Peer) [
 	if len(owners) == 0 || len(owners) == len(live) {
 		return live
 	}
-	if _, err := a.addGroupGrants(slices.Clip(owners), live[0].Account, p); err != nil {
+	if _, err := a.addGroupGrants(slices.Clip(owners), live[0].SudoCaller(), p); err != nil {
 		return live
 	}
 	return owners
@@ -101,7 +101,7 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdic
 	if caller.exempt {
 		return verdict{allow: true}
 	}
-	live, r := a.sudoGrants(ctx, caller.uid, statement.Account(q.RUser))
+	live, r := a.sudoGrants(ctx, caller.uid, statement.Account(q.RUser), p)
 	if !r.allow {
 		return r
 	}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,9 +37,9 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	a.Ledger.RLock()
 	defer a.Ledger.RUnlock()
 	for _, e := range a.Ledger.Entries {
-		if e.Opened != nil && len(e.Grant.Sudo) > 0 && !found[e.Grant.Account] &&
+		if e.Opened != nil && len(e.Grant.Sudo) > 0 && !found[e.Grant.SudoCaller()] &&
 			s.MayStartPart(grants.Sudo, e.Grant) == nil {
-			found[e.Grant.Account] = true
+			found[e.Grant.SudoCaller()] = true
 		}
 	}
 	return found
@@ -47,7 +48,8 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 // hidesRules reports whether a grant's rules must be hidden now.
 func (a *Agent) hidesRules(s grants.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
-		(s.Findings.Withheld[grants.SudoRules] != nil || a.maySudo[g.Account] && s.MayStartPart(grants.Sudo, g) != nil)
+		(s.Findings.Withheld[grants.SudoRules] != nil ||
+			a.maySudo[g.SudoCaller()] && s.MayStartPart(grants.Sudo, g) != nil)
 }
 
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
@@ -109,11 +111,11 @@ func (s *removedRules) add(g broker.Grant) {
 	if s.byAccount == nil {
 		s.byAccount = map[statement.Account]map[right]uint64{}
 	}
-	if s.byAccount[g.Account] == nil {
-		s.byAccount[g.Account] = map[right]uint64{}
+	if s.byAccount[g.SudoCaller()] == nil {
+		s.byAccount[g.SudoCaller()] = map[right]uint64{}
 	}
 	for _, r := range commands(g.Sudo) {
-		s.byAccount[g.Account][r] = now
+		s.byAccount[g.SudoCaller()][r] = now
 	}
 }
 
@@ -154,11 +156,16 @@ func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid u
 		if opened == nil || opened.RulesHidden {
 			continue
 		}
-		if len(missing(commands(opened.As.Sudo), has)) > 0 {
-			a.Wake.Set() // the loop removes them
-			return fmt.Errorf("grant %s may start nothing now, and its sudo rules still stand: try again in a moment",
-				opened.As.ID)
+		if len(missing(commands(opened.As.Sudo), has)) == 0 {
+			continue
 		}
+		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(grants.Sudo, opened.As) == nil {
+			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: "+
+				"ask a steward to give the roles different accounts", opened.As.Role, name)
+		}
+		a.Wake.Set() // the loop removes them
+		return fmt.Errorf("grant %s may start nothing now, and its sudo rules still stand: try again in a moment",
+			opened.As.ID)
 	}
 	last := a.removedRules.lastRemoval(name, has)
 	if last == 0 {
@@ -174,12 +181,15 @@ func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid u
 	return nil
 }
 
-// sudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported.
+// sudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
+// returns none for a shared account in which several people hold one.
 func (a *Agent) sudoGrantOf(name string) (broker.Stem, bool) {
-	for _, v := range a.Ledger.Grants() {
-		if string(v.Account) == name && len(v.Sudo) > 0 && grants.NotForHost(v.Grant, a.Ledger.Facts().Host) == nil {
-			return v.Stem, true
-		}
+	host := a.Ledger.Facts().Host
+	found := slices.DeleteFunc(a.Ledger.Grants(), func(v grants.View) bool {
+		return string(v.SudoCaller()) != name || len(v.Sudo) == 0 || grants.NotForHost(v.Grant, host) != nil
+	})
+	if len(found) == 0 || slices.ContainsFunc(found, func(v grants.View) bool { return v.Person != found[0].Person }) {
+		return "", false
 	}
-	return "", false
+	return found[0].Stem, true
 }

@@ -110,7 +110,14 @@ func (p Plan) Sudoers() string {
 	b.WriteString("@includedir /run/pim-ssh/sudoers.d\n")
 	b.WriteString("Defaults:ALL,!\\#0 passwd_tries=1, passprompt=\"" + noGrantPrompt + "\", authfail_message=\"" +
 		noGrantFailure + "\"\n")
-	b.WriteString("Defaults:ALL,!\\#0 verifypw=any\n")           // else sudo -v asks for a password
+	b.WriteString("Defaults:ALL,!\\#0 verifypw=any\n") // else sudo -v asks for a password
+	// Without a password to ask for, sudo calls PAM also where no rule matches. So the agent can tell somebody in a
+	// role's account from where the role's sudo works.
+	for _, account := range p.GrantOnly {
+		if account != "root" {
+			b.WriteString("Defaults:" + account.Sudoers() + " !authenticate\n")
+		}
+	}
 	for _, scope := range []string{"Defaults", "Defaults!ALL"} { // settings for commands override settings for all
 		b.WriteString(scope + " pam_acct_mgmt, pam_session, pam_setcred, !intercept\n")
 		b.WriteString(scope + " pam_service=sudo, pam_login_service=sudo-i, pam_askpass_service=sudo\n")

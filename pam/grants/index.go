@@ -14,7 +14,8 @@ import (
 type Index struct {
 	mu     sync.RWMutex
 	caller map[statement.Account]map[broker.Stem]*Entry // by the account that runs sudo
-	uid    map[uint32]map[broker.Stem]*Entry            // by the uid that this account had when the grant opened
+	holder map[statement.Account]map[broker.Stem]*Entry // by the person's own account
+	uid    map[uint32]map[broker.Stem]*Entry            // by the uid that the caller had when the grant opened
 	login  map[statement.Account]map[broker.Stem]*Entry // by the account that is logged in to
 	listed map[broker.Stem]listed
 }
@@ -22,6 +23,7 @@ type Index struct {
 // listed holds the keys under which an entry is in the index.
 type listed struct {
 	caller statement.Account
+	holder statement.Account
 	uid    uint32
 	known  bool // the caller's account had a uid
 	logins []statement.Account
@@ -30,19 +32,21 @@ type listed struct {
 // NewIndex makes an empty index.
 func NewIndex() *Index {
 	return &Index{caller: map[statement.Account]map[broker.Stem]*Entry{}, uid: map[uint32]map[broker.Stem]*Entry{},
-		login: map[statement.Account]map[broker.Stem]*Entry{}, listed: map[broker.Stem]listed{}}
+		holder: map[statement.Account]map[broker.Stem]*Entry{}, login: map[statement.Account]map[broker.Stem]*Entry{},
+		listed: map[broker.Stem]listed{}}
 }
 
 // Add adds an entry whose grant was opened, and replaces what was there for that grant.
 func (x *Index) Add(e *Entry, g broker.Grant, lookup func(statement.Account) (uint32, error)) {
-	at := listed{caller: g.Account, logins: g.Accounts}
-	uid, err := lookup(g.Account)
+	at := listed{caller: g.SudoCaller(), holder: g.Account, logins: g.Accounts}
+	uid, err := lookup(at.caller)
 	at.uid, at.known = uid, err == nil
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.drop(g.Stem)
 	x.listed[g.Stem] = at
 	list(x.caller, at.caller, g.Stem, e)
+	list(x.holder, at.holder, g.Stem, e)
 	if at.known {
 		list(x.uid, at.uid, g.Stem, e)
 	}
@@ -66,6 +70,7 @@ func (x *Index) drop(stem broker.Stem) {
 	}
 	delete(x.listed, stem)
 	unlist(x.caller, at.caller, stem)
+	unlist(x.holder, at.holder, stem)
 	if at.known {
 		unlist(x.uid, at.uid, stem)
 	}
@@ -107,11 +112,11 @@ func (x *Index) ForSudo(account statement.Account, uid uint32) []*Entry {
 	return found
 }
 
-// ForAccount returns the grants of an account, by its name.
+// ForAccount returns the grants of a person's own account, by its name.
 func (x *Index) ForAccount(account statement.Account) []*Entry {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return slices.Collect(maps.Values(x.caller[account]))
+	return slices.Collect(maps.Values(x.holder[account]))
 }
 
 // ForLogin returns a few of the grants that may let somebody log in to an account: one that allows it is enough.

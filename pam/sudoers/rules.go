@@ -38,7 +38,7 @@ func RulesOf(g broker.Grant) []Rule {
 	var rules []Rule
 	for _, rule := range g.Sudo {
 		for _, command := range rule.Commands {
-			rules = append(rules, Rule{g.Account, rule.As, NotAfter(g.Until), command})
+			rules = append(rules, Rule{g.SudoCaller(), rule.As, NotAfter(g.Until), command})
 		}
 	}
 	return rules
@@ -204,7 +204,7 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 		return err
 	}
 	if t.Log != "" {
-		text = append([]byte(logDefaults(g.Account, t.Log)), text...)
+		text = append([]byte(logDefaults(g.SudoCaller(), t.Log)), text...)
 	}
 	if err := t.verify(ctx, text, rules); err != nil {
 		return fmt.Errorf("sudoers of %s: %w", g.ID, err)

@@ -168,6 +168,7 @@ func (r *reader) role(n ast.Node) policy.Role {
 		{"hosts", true, func(n ast.Node) { role.Hosts = r.selector(n) }},
 		{"accounts", false, func(n ast.Node) { role.Accounts = textList(r, n, "accounts", statement.ParseAccount) }},
 		{"sudo", false, func(n ast.Node) { role.Sudo = r.sudo(n) }},
+		{"sudo_from", false, func(n ast.Node) { parseInto(r, n, "sudo_from", &role.SudoFrom, statement.ParseAccount) }},
 		{"eligible", false, func(n ast.Node) { role.Eligible, role.Dated = r.eligible(n) }},
 		{"approvals", true, func(n ast.Node) { role.Approvals, role.And = r.approvals(n) }},
 		{"longest", true, func(n ast.Node) { role.Longest = r.duration(n, "longest") }},

@@ -97,6 +97,9 @@ func RoleGives(role policy.Role) []string {
 			lines = append(lines, fmt.Sprintf("sudo as %s: %s", rule.As, text))
 		}
 	}
+	if len(role.Sudo) > 0 && len(role.Accounts) > 0 {
+		lines = append(lines, "sudo works from "+role.SudoCaller())
+	}
 	for _, group := range role.Groups {
 		text := "be in group " + string(group)
 		if how := policy.RootEquivalent(group); how != "" {

@@ -101,6 +101,9 @@ func (y *yamlText) role(r policy.Role) {
 	for _, rule := range r.Sudo {
 		y.line(3, "- {as: %s, commands: %s}", quoted(rule.As), list(rule.Commands))
 	}
+	if r.SudoFrom != "" {
+		y.line(2, "sudo_from: %s", quoted(r.SudoFrom))
+	}
 	y.line(2, "eligible: %s", eligible(r))
 	y.line(2, "approvals: %s", approvals(r))
 	y.line(2, "longest: %s", cli.DurationInOneUnit(r.Longest))

@@ -37,6 +37,8 @@ roles:
   by-name:
     hosts:
       names: [web1, db1.example.org]
+    accounts: [shop]
+    sudo_from: shop
     sudo:
     - as: root
       commands:
