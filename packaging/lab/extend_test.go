@@ -105,6 +105,7 @@ func (s *hostLab) extensionWithDeadAgent(t *testing.T, host string) {
 func (s *hostLab) extensionRevoked(t *testing.T, host string) {
 	key := newKey(t)
 	r := s.startSessions(t, host, s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob"), key)
+	s.ExecAs(t, host, "alice", "sh", "-c", r.login+" tmux new -d -s restore sleep 7803").Want(t, 0)
 	d, second := s.extend(t, host, &r, 600)
 	until(r.grant.Until, 3*time.Second)
 	s.wantRunning(t, host, r, true, "3 s after the old end")
@@ -113,12 +114,13 @@ func (s *hostLab) extensionRevoked(t *testing.T, host string) {
 		"/proc/self/cgroup"); !strings.Contains(got.Out, second.Stem.Unit()) {
 		t.Errorf("%s: a new sudo is not under the extension: exit %d\n%s%s", host, got.Code, got.Out, got.Err)
 	}
+	s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "tmux", "has-session", "-t", "restore").Want(t, 0)
 	s.revoke(t, host, d)
 	s.awaitNoProcess(t, host, r.sleep)
 	labtest.WaitFor(t, "nothing stands", timeout, func() bool {
 		return strings.TrimSpace(s.root(t, host,
-			"systemctl list-units --all --no-legend --plain 'pim-g-*'; ls /run/pim-ssh/open /run/pim-ssh/sudoers.d | "+
-				"grep -v :").Out) == ""
+			"systemctl list-units --all --no-legend --plain 'pim-g-*'; cd /run/pim-ssh; "+
+				"find open sudoers.d sockets -mindepth 1").Out) == ""
 	})
 	s.agentDiedWhileArming(t, host)
 }

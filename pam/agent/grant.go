@@ -153,6 +153,9 @@ func (a *Agent) open(ctx context.Context, e *grants.Entry, g broker.Grant) error
 	if err != nil {
 		return err
 	}
+	if err := a.makeSocketDir(g); err != nil {
+		a.Log.Warn("cannot make the directory for tmux and screen", "grant", g.ID, "error", err)
+	}
 	hidden, err := a.openRules(ctx, e, g)
 	if err != nil {
 		return err
@@ -296,7 +299,9 @@ func (a *Agent) withhold(ctx context.Context, stem broker.Stem, e *grants.Entry,
 // other grants' units, its own unit with all processes in it, the timers, and last the record. The loop calls it again
 // until it returns nil.
 func (a *Agent) endGrant(ctx context.Context, stem broker.Stem, e *grants.Entry) error {
-	return errors.Join(a.endAllButRecord(ctx, stem, e), atomicfile.Remove(a.recordPath(stem)))
+	err := a.endAllButRecord(ctx, stem, e)
+	a.removeSocketDir(stem)
+	return errors.Join(err, atomicfile.Remove(a.recordPath(stem)))
 }
 
 // endAllButRecord does what endGrant does, but leaves the record.

@@ -75,14 +75,15 @@ bool pim_inside(const char *session)
 }
 
 /*
- * Only the first service of a line counts. A user manager is a service too, and its user can give
- * the units in it any name.
+ * Finds this process's service whose name begins with lead, and copies size - 1 bytes behind the lead
+ * as a string. Only the first service of a line counts. A user manager is a service too, and its
+ * user can give the units in it any name.
  */
-bool pim_in_breakglass(void)
+static bool own_service(const char *lead, char *behind, size_t size)
 {
-	static const char lead[] = "pim-breakglass@";
 	char text[16384];
 	const char *end = text + read_own(text, sizeof text);
+	size_t skip = strlen(lead);
 
 	for (const char *line = text, *newline; line < end; line = newline + 1) {
 		const char *unit;
@@ -92,8 +93,23 @@ bool pim_in_breakglass(void)
 		if (!newline)
 			return false;
 		unit = find_unit(line, newline, &n, is_service);
-		if (unit && n > sizeof lead - 1 && memcmp(unit, lead, sizeof lead - 1) == 0)
+		if (unit && n >= skip + size && memcmp(unit, lead, skip) == 0) {
+			memcpy(behind, unit + skip, size - 1);
+			behind[size - 1] = 0;
 			return true;
+		}
 	}
 	return false;
+}
+
+bool pim_own_grant(char stem[PIM_STEM_SIZE])
+{
+	return own_service("pim-g-", stem, PIM_STEM_SIZE) && !strchr(stem, '/');
+}
+
+bool pim_in_breakglass(void)
+{
+	char nothing[1];
+
+	return own_service("pim-breakglass@", nothing, sizeof nothing);
 }

@@ -40,6 +40,13 @@ bool pim_has_grant_group(pam_handle_t *pamh, const char *members, const char *na
  */
 bool pim_inside(const char *session);
 
+/* Copies the stem of the grant in whose unit this process is, as a string; false if there is none. (cgroup.c) */
+#define PIM_STEM_SIZE 27
+bool pim_own_grant(char stem[PIM_STEM_SIZE]);
+
+/* In a grant's unit, points tmux and screen to that grant's directory for PAM_USER. (socketdir.c) */
+void pim_set_socket_dir(pam_handle_t *pamh);
+
 /* Whether this process is in a break-glass unit of the system manager. (cgroup.c) */
 bool pim_in_breakglass(void);
 

@@ -299,6 +299,13 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', flags) : PAM_SUCCESS;
 }
 
+/* A person's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
+static bool is_own_login(pam_handle_t *pamh, const struct settings *s)
+{
+	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD &&
+	       !pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER));
+}
+
 EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {
 	struct settings s = read_settings(argc, argv);
@@ -310,14 +317,18 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		return pim_inside(NULL) ? PAM_SUCCESS : PAM_IGNORE;
 	if (s.breakglass)
 		return pim_enter_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
-	if (is_allowed_already(pamh))
+	if (is_allowed_already(pamh)) {
+		pim_set_socket_dir(pamh);
 		return PAM_SUCCESS;
+	}
 	if (pim_is_console_login(pamh, s.state))
 		pim_record_console_login(pamh);
 	verdict = must_ask(pamh, &s, 'O') ? decide(pamh, &s, 'O', flags) : PAM_SUCCESS;
 	/* sshd continues after a failed open_session, but not after this. */
 	if (verdict != PAM_SUCCESS && kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD)
 		_exit(1);
+	if (verdict == PAM_SUCCESS && !is_own_login(pamh, &s))
+		pim_set_socket_dir(pamh);
 	return verdict;
 }
 

@@ -1,0 +1,123 @@
+//go:build lab
+
+package lab
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// alice and erin work in one account at the same time, each under her own grant.
+func TestSharedAccounts(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t)}
+	s.revise(t, "accounts: [deploy]\n", "accounts: [deploy]\n    sudo_from: deploy\n"+
+		"    sudo: [{as: root, commands: [/usr/bin/id -un, /usr/bin/sleep 7951, /usr/bin/sleep 7952]}]\n",
+		"    groups: [www-data]\n", "",
+		"\nroles:\n", "\nroles:\n  web-look: {hosts: {names: [web1]}, accounts: [deploy], eligible: [bob],\n"+
+			"    approvals: none, plain_key: true, longest: 1h}\n")
+	t.Run("each job of tmux and screen ends with the window of who started it", func(t *testing.T) {
+		t.Parallel()
+		s.jobsEndWithTheirWindows(t)
+	})
+	t.Run("sudo from the account is its holder's alone", func(t *testing.T) {
+		t.Parallel()
+		s.sudoFromASharedAccount(t)
+	})
+}
+
+// detachedJobs start a job as postgres; the verbs are a person and a number. With -r, screen joins any server it finds.
+var detachedJobs = []string{
+	`ssh postgres@db1 "tmux new -d sleep %[2]d"`,
+	`ssh %[1]s@db1 "sudo -n -iu postgres tmux new -d sleep %[2]d"`,
+	`ssh postgres@db1 "screen -dmS work sleep infinity; until screen -S work -X screen sleep %[2]d; do :; done"`,
+	`ssh %[1]s@db1 "sudo -n -u postgres screen -S work -X screen sleep %[2]d"`,
+}
+
+func (s fullLab) jobsEndWithTheirWindows(t *testing.T) {
+	grants, first := map[string]string{}, map[string]int{"alice": 7930, "erin": 7940}
+	running := func(person string) (count int) {
+		for i := range detachedJobs {
+			count += len(s.running(t, "db1", fmt.Sprint("sleep ", first[person]+i)))
+		}
+		return count
+	}
+	for _, person := range []string{"alice", "erin"} {
+		grants[person] = s.grant(t, person, "db-admin@db1", "10m", "bob")
+		s.awaitSuccess(t, "db1", person, "sudo -n -u postgres true")
+		for i, job := range detachedJobs {
+			s.As(t, person, "timeout", "50", "sh", "-c", fmt.Sprintf(job, person, first[person]+i)).Want(t, 0)
+			s.awaitRunning(t, "db1", fmt.Sprint("sleep ", first[person]+i))
+		}
+	}
+	if got := s.ssh(t, "erin", "postgres@db1", "tmux ls").Want(t, 0).Out; strings.Count(got, "\n") != 2 {
+		t.Errorf("erin sees other sessions than her own two:\n%s", got)
+	}
+	got := s.ssh(t, "erin", "postgres@db1", "sudo -n -u postgres true").Want(t, 1)
+	if want := "work from the account erin, not from postgres; try: ssh erin@db1"; !strings.Contains(got.Err, want) {
+		t.Errorf("sudo in the login says %q, want %q", got.Err, want)
+	}
+	s.pim(t, "alice", "return", grants["alice"]).Want(t, 0)
+	labtest.WaitFor(t, "alice's jobs end", timeout, func() bool { return running("alice") == 0 })
+	if got := running("erin"); got != len(detachedJobs) {
+		t.Errorf("%d of erin's %d jobs outlive alice's window", got, len(detachedJobs))
+	}
+	s.pim(t, "erin", "return", grants["erin"]).Want(t, 0)
+	labtest.WaitFor(t, "erin's jobs end, and nothing is left", timeout, func() bool {
+		return running("erin") == 0 && s.Exec(t, "db1", "ls", "/run/pim-ssh/sockets").Want(t, 0).Out == ""
+	})
+}
+
+func (s fullLab) sudoFromASharedAccount(t *testing.T) {
+	const sudo = "sudo -n /usr/bin/id -un"
+	grants := map[string]string{}
+	for person, job := range map[string]string{"alice": "/usr/bin/sleep 7951", "erin": "/usr/bin/sleep 7952"} {
+		grants[person] = s.grant(t, person, "web-deploy@web1", "10m")
+		labtest.WaitFor(t, person+" is root from deploy", timeout, func() bool {
+			return s.ssh(t, person, "deploy@web1", sudo).Out == "root\n"
+		})
+		s.Begin(t, person, sshLine("deploy@web1", "sudo -n "+job)...)
+		s.awaitRunning(t, "web1", job)
+	}
+	s.grant(t, "bob", "web-look@web1", "10m")
+	labtest.WaitFor(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
+	const notInALogin = "sudo from deploy works only in a login under a grant that gives it"
+	// A service with cgroups of its own can give them the names of alice's login.
+	imitate := fmt.Sprintf(`c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pim-%[1]s.service/%[2]s; `+
+		`mkdir -p $c && echo 0 >$c/cgroup.procs && %[3]s`, grants["alice"], strings.TrimSpace(s.Exec(t, "web1", "sh", "-c",
+		"basename $(dirname $(grep -lx $(pgrep -fx '/usr/bin/sleep 7951') /sys/fs/cgroup/system.slice/*/*/cgroup.procs))",
+	).Want(t, 0).Out), sudo)
+	s.Put(t, "web1", "/tmp/imitate", 0o644, []byte(imitate))
+	for who, c := range map[string]struct {
+		got  labtest.Result
+		says string
+	}{
+		"bob, who has the account by another role": {s.ssh(t, "bob", "deploy@web1", sudo), notInALogin},
+		"a service of the account":                 {s.ExecAs(t, "web1", "deploy", "sh", "-c", sudo), notInALogin},
+		"a service that imitates alice's unit": {s.Exec(t, "web1", "systemd-run", "--quiet", "--pipe", "--uid=deploy",
+			"-pDelegate=yes", "sh", "/tmp/imitate"), notInALogin},
+		"alice from her own account": {s.ssh(t, "alice", "alice@web1", sudo), "password"},
+		"alice with another command": {s.ssh(t, "alice", "deploy@web1", "sudo -n /usr/bin/id"), "not allowed"},
+	} {
+		if c.got.Code != 1 || c.got.Out != "" || !strings.Contains(c.got.Err, c.says) {
+			t.Errorf("%s: exit code %d, want 1 and %q\n%s%s", who, c.got.Code, c.says, c.got.Out, c.got.Err)
+		}
+	}
+	s.pim(t, "alice", "return", grants["alice"]).Want(t, 0)
+	labtest.WaitFor(t, "alice's run ends", timeout, func() bool {
+		return len(s.running(t, "web1", "/usr/bin/sleep 7951")) == 0
+	})
+	if len(s.running(t, "web1", "/usr/bin/sleep 7952")) == 0 {
+		t.Error("erin's run ended with alice's grant")
+	}
+	s.ssh(t, "erin", "deploy@web1", sudo).Want(t, 0)
+	labtest.WaitFor(t, "the record has erin's run under her grant", timeout, func() bool {
+		return strings.Contains(s.pim(t, "frank", "audit", "show", grants["erin"]).Out, "sleep 7952")
+	})
+	if got := s.pim(t, "frank", "audit", "show", grants["erin"]).Out; strings.Contains(got, "sleep 7951") {
+		t.Errorf("the record has alice's run under erin's grant:\n%s", got)
+	}
+}
