@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
@@ -119,11 +121,15 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 // *broker.Error.
 func readAnswer(response *http.Response, into any) error {
 	defer response.Body.Close()
-	data, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer+1))
+	limit := maxAnswer
+	if strings.HasPrefix(response.Request.URL.Path, "/v1/tile/entries/") {
+		limit = audit.Width * statement.MaxProof // each entry of a bundle may hold a policy
+	}
+	data, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
 	if err != nil {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "the broker's answer broke off", Err: err}
 	}
-	if len(data) > maxAnswer {
+	if len(data) > limit {
 		return &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is too large"}
 	}
 	if response.StatusCode != http.StatusOK {

@@ -18,7 +18,7 @@ type encodedPolicies struct {
 
 // policy is a policy's proof in JSON.
 func (s *encodedPolicies) policy(proof statement.Proof) ([]byte, error) {
-	return s.cached(proof.Hash().String(), func() ([]byte, error) {
+	return s.cached(cacheKey(proof), func() ([]byte, error) {
 		return json.Marshal(proof, json.Deterministic(true))
 	})
 }
@@ -35,11 +35,21 @@ func (s *encodedPolicies) frame(frame api.Frame) ([]byte, error) {
 	}
 	switch {
 	case frame.Policy != nil:
-		return s.cached(frame.Policy.Hash().String()+" "+at, line)
+		return s.cached(cacheKey(*frame.Policy)+" "+at, line)
 	case frame.Announced != nil:
-		return s.cached("announced "+frame.Announced.Hash().String()+" "+at, line)
+		return s.cached("announced "+cacheKey(*frame.Announced)+" "+at, line)
 	}
 	return line()
+}
+
+// cacheKey names a proof with its signatures. The payload's hash is not enough: stewards may sign the payload that
+// custodians announced, and only their signatures make it count at once.
+func cacheKey(proof statement.Proof) string {
+	key := proof.Hash().String()
+	for _, signature := range proof.Signatures {
+		key += " " + statement.HashOf(signature).String()
+	}
+	return key
 }
 
 func (s *encodedPolicies) cached(key string, encode func() ([]byte, error)) ([]byte, error) {

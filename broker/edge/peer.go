@@ -52,7 +52,7 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 		return nil, err
 	}
 	events, _, err := s.cluster.Events(from, batch)
-	return api.PeerEvents{Events: events}, err
+	return api.PeerEvents{Events: firstPage(events, func(leaf []byte) int { return len(leaf) })}, err
 }
 
 // checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.

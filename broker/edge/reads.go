@@ -62,6 +62,9 @@ func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	answer := api.Policies{Policies: proofs[min(after, uint64(len(proofs))):]}
+	if knownRules(r) >= 6 { // older clients do not ask for the rest
+		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(p.Payload) })
+	}
 	if is && knownRules(r) >= 5 {
 		answer.Announced = &announced.Proof
 	}

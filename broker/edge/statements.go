@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
+	"slices"
 	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -91,12 +94,12 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	var before uint64
 	var checks *neededChecks
-	limiter, steward := &s.unknownKeys, false
+	limiter, signsPolicies := &s.unknownKeys, false
 	var refused error
 	look := func(state *fsm.State) {
 		before = state.Index()
 		person, isPerson := state.Chain().Current().KeyOwner(key)
-		steward = isPerson && state.Chain().Current().Steward(person)
+		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		if _, isHost := state.HostOf(key); isPerson || isHost {
 			limiter = &s.knownKeys
 		}
@@ -109,10 +112,10 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err != nil || refused != nil {
 		return filed{}, cmp.Or(err, refused)
 	}
-	if large && !steward {
+	if large && !signsPolicies {
 		s.malformed.Add(1)
-		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign", "key %s is no steward's",
-			key.Fingerprint())
+		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign",
+			"key %s is neither a steward's nor a custodian's", key.Fingerprint())
 	}
 	weight := weight(proof.Payload)
 	if err := limiter.take(key, s.now(), weight); err != nil {
@@ -148,14 +151,30 @@ func checkReviewable(state *fsm.State, body statement.Body, signer statement.Per
 		"%s lasts until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
 }
 
-// checkSignatureCount refuses a large policy with more signatures than there are stewards, before any is verified.
+// policyKeys returns the keys of stewards and custodians, in the newest revision and in the one before. The latter
+// signed the newest: they file it again when an answer was lost, and they may have signed a fork of it.
+func policyKeys(chain policy.Chain) []statement.Key {
+	var keys []statement.Key
+	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {
+		for _, steward := range doc.Stewards.People {
+			keys = append(keys, doc.People[steward].Keys...)
+		}
+		keys = slices.AppendSeq(keys, maps.Values(doc.Custodians()))
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// checkSignatureCount refuses a large policy with more signatures than there are keys to sign it, before any is
+// verified.
 func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof) error {
 	return s.view(ctx, func(state *fsm.State) error {
-		if len(proof.Signatures) <= len(state.Chain().Current().Stewards.People) {
+		if len(proof.Signatures) <= len(policyKeys(state.Chain())) {
 			return nil
 		}
 		s.malformed.Add(1)
-		return broker.Refusef(broker.Denied, "pim-ssh policy sign", "it bears more signatures than there are stewards")
+		return broker.Refusef(broker.Denied, "pim-ssh policy sign",
+			"it has more signatures than stewards and custodians have keys")
 	})
 }
 
