@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +22,7 @@ type Announced struct {
 	InForce bool           // brokers follow it already
 }
 
-// Announced returns the revision that this client does not follow yet, and nil when there is none.
+// Announced returns the revision that this client or the brokers do not follow yet, and nil when there is none.
 func (c *Client) Announced() *Announced { return c.announced }
 
 // sighting is when this account first saw such a revision. Its delay counts from then, by this machine's clock: neither
@@ -58,10 +59,9 @@ var errDelayed = errors.New("its delay is not over")
 // followAnnounced returns the chain with a revision that custodians signed, or errDelayed.
 func (c *Client) followAnnounced(proof statement.Proof, from origin) (policy.Chain, error) {
 	if from != fromPerson {
-		if err := c.noteAnnounced(&proof); err != nil {
+		if err := c.noteAnnounced(&proof, from == fromBrokers); err != nil {
 			return policy.Chain{}, err
 		}
-		c.announced.InForce = c.announced.InForce || from == fromBrokers
 		if from == fromFile || c.Clock() < c.announced.From {
 			return policy.Chain{}, errDelayed
 		}
@@ -70,8 +70,12 @@ func (c *Client) followAnnounced(proof statement.Proof, from origin) (policy.Cha
 }
 
 // noteAnnounced warns once of a revision that custodians signed. One that is not rightly signed is ignored.
-func (c *Client) noteAnnounced(proof *statement.Proof) error {
-	if proof == nil || c.announced != nil && c.announced.Proof.Hash() == proof.Hash() {
+func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
+	if proof == nil {
+		return nil
+	}
+	if c.announced != nil && c.announced.Proof.Hash() == proof.Hash() {
+		c.announced.InForce = c.announced.InForce || inForce
 		return nil
 	}
 	_, err := c.chain.Advance(*proof)
@@ -83,9 +87,14 @@ func (c *Client) noteAnnounced(proof *statement.Proof) error {
 	if err != nil {
 		return err
 	}
-	c.announced = &Announced{Announced: next, Proof: *proof, From: seen.Add(next.Delay)}
-	c.config.Warn("POLICY: custodians %s signed revision %d in place of the stewards. It counts here from %s, "+
-		"unless the stewards sign another", commaList(next.By), next.Revision, c.announced.From)
+	c.announced = &Announced{Announced: next, Proof: *proof, From: seen.Add(next.Delay), InForce: inForce}
+	when := fmt.Sprintf("It counts here from %s, unless the stewards sign another", c.announced.From)
+	if inForce {
+		when = fmt.Sprintf("The brokers follow it. It counts here from %s, or after pim-ssh join CHAINFILE with a "+
+			"file from the custodians or a steward", c.announced.From)
+	}
+	c.config.Warn("POLICY: custodians %s signed revision %d in place of the stewards. %s", commaList(next.By),
+		next.Revision, when)
 	c.config.Warn("what it changes: pim-ssh policy log; if the stewards are not lost, tell them now")
 	return nil
 }

@@ -89,23 +89,13 @@ func newClient(config Config, chain policy.Chain) *Client {
 // Update asks a broker for newer policy revisions and follows those that verify.
 func (c *Client) Update(ctx context.Context) error {
 	before := c.chain.Ref()
-	brokers, err := c.brokers()
-	if err != nil {
-		return err
-	}
-	shown, err := brokers.Policies(ctx, before.Revision-1) // the one held here too: another in its place is a fork
-	if err != nil {
-		return err
-	}
-	if err := c.follow(shown.Policies, fromBrokers); err != nil {
-		return err
-	}
-	if err := c.noteAnnounced(shown.Announced); err != nil {
-		return err
-	}
+	err := c.followBrokers(ctx)
 	if c.chain.Ref() != before { // it may list other brokers
 		c.Close()
 		c.unsignedReads, c.signedReads = nil, nil
+	}
+	if err != nil {
+		return err
 	}
 	c.warnOfExpiry()
 	return nil

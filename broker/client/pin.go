@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -102,12 +104,49 @@ const (
 // Adopt follows policy revisions that a person handed out, who knows whether a delay is over.
 func (c *Client) Adopt(proofs []statement.Proof) error { return c.follow(proofs, fromPerson) }
 
-// follow goes forward along signed revisions, and never back. Revisions that are known are passed over. A fork is kept
-// as evidence: see fork.go. What custodians signed in place of the stewards waits, with all that follows it,
-// until its delay is over. Anything else that does not follow is refused.
+// followBrokers follows the revisions that brokers have, and notes the one that they announce. Brokers send a long
+// chain in parts, so it asks until an answer brings nothing new.
+func (c *Client) followBrokers(ctx context.Context) error {
+	brokers, err := c.brokers()
+	if err != nil {
+		return err
+	}
+	for before := c.chain.Ref(); ; {
+		held := c.chain.Ref()
+		shown, err := brokers.Policies(ctx, held.Revision-1) // the one held here too: another in its place is a fork
+		if err == nil {
+			err = c.advance(shown.Policies, fromBrokers)
+		}
+		if err == nil && c.chain.Ref() != held {
+			continue
+		}
+		if err := cmp.Or(c.pinMoved(before), err); err != nil {
+			return err
+		}
+		if len(shown.Policies) < 2 && shown.Announced == nil {
+			c.announced = nil // a restore drops an announcement
+		}
+		return c.noteAnnounced(shown.Announced, false)
+	}
+}
+
+// follow is advance, and pins what it followed.
 func (c *Client) follow(proofs []statement.Proof, from origin) error {
 	before := c.chain.Ref()
+	if err := c.advance(proofs, from); err != nil {
+		return err
+	}
+	return c.pinMoved(before)
+}
+
+// advance goes forward along signed revisions, and never back. Revisions that are known are passed over. A fork is kept
+// as evidence: see fork.go. What custodians signed in place of the stewards waits, with all that follows it,
+// until its delay is over. Anything else that does not follow is refused.
+func (c *Client) advance(proofs []statement.Proof, from origin) error {
 	for _, proof := range proofs {
+		if proof.Hash() == c.chain.Ref().Hash {
+			continue // every answer begins with it, and a large policy is slow to parse
+		}
 		next, err := c.chain.Advance(proof)
 		if errors.Is(err, policy.ErrAnnounced) {
 			next, err = c.followAnnounced(proof, from)
@@ -117,7 +156,7 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 		case errors.Is(err, policy.ErrKnown):
 			continue
 		case errors.Is(err, errDelayed):
-			return c.pinMoved(before)
+			return nil
 		case errors.As(err, &fork) && from == fromBrokers:
 			c.config.Warn("%s", err)
 			return c.keepFork(fork)
@@ -125,11 +164,26 @@ func (c *Client) follow(proofs []statement.Proof, from origin) error {
 			return errors.Join(c.keepFork(fork), broker.Refusef(broker.Denied, "stop, and show this to the stewards",
 				"%w", err))
 		case err != nil:
-			return foreignPolicy(err)
+			return c.refusal(proof, err)
 		}
 		c.chain, c.announced = next, nil
 	}
-	return c.pinMoved(before)
+	return nil
+}
+
+// refusal explains why the client does not follow a revision.
+func (c *Client) refusal(proof statement.Proof, err error) error {
+	newest := c.chain.Ref().Revision
+	if _, unfit := c.chain.Until(newest - 1).Adopt(proof); unfit != nil || !errors.Is(err, policy.ErrForeign) {
+		return foreignPolicy(err)
+	}
+	// Somebody joined with the custodians' file before it counted, or with the stewards' after that. The client cannot
+	// switch by itself: the keys of lost stewards may be stolen.
+	return broker.Refusef(broker.Denied,
+		"ask stewards and custodians which one counts; to follow the other: rm "+
+			filepath.Join(c.config.Dir, chainFile)+", then pim-ssh join CHAINFILE with their file",
+		"stewards and custodians each signed a revision %d: this account follows %s, and was shown %s", newest,
+		c.chain.Ref().Hash, proof.Hash())
 }
 
 func (c *Client) pinMoved(before statement.PolicyRef) error {

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -13,32 +15,109 @@ import (
 // client follows them only once the brokers have accepted them.
 func (c *Client) PublishPolicy(ctx context.Context,
 	proofs []statement.Proof) (newest statement.PolicyRef, filed int, err error) {
-	if err := c.checkOvertaken(proofs); err != nil {
-		return newest, 0, err
-	}
 	chain, err := extended(c.chain, proofs)
 	if err != nil {
 		return newest, 0, err
 	}
-	brokers, err := c.brokers()
+	held, err := c.publishedPart(ctx, chain)
 	if err != nil {
 		return newest, 0, err
 	}
-	held, err := brokers.Policies(ctx, 0)
-	if err != nil {
-		return newest, 0, err
-	}
-	if _, err := extended(chain, held.Policies); err != nil { // another steward was faster just now
-		return newest, 0, err
-	}
-	all := chain.Proofs()
-	for _, proof := range all[min(len(held.Policies), len(all)):] {
-		if _, err := brokers.Submit(ctx, proof); err != nil {
+	var waiting *Announced
+	for _, proof := range chain.Proofs()[held:] {
+		if waiting != nil {
+			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once it counts",
+				"the brokers only announce revision %d, which custodians signed, and take no later one yet",
+				waiting.Revision)
+		}
+		// The client may know the same payload with the custodians' signatures alone.
+		if i := slices.IndexFunc(proofs, func(p statement.Proof) bool { return p.Hash() == proof.Hash() }); i >= 0 {
+			proof = proofs[i]
+		}
+		if waiting, err = c.publish(ctx, chain.Until(held+uint64(filed)), proof); err != nil {
 			return newest, filed, err
 		}
 		filed++
 	}
-	return chain.Ref(), filed, c.follow(proofs, fromFile)
+	err = c.follow(proofs, fromFile)
+	c.announced = cmp.Or(c.announced, waiting) // also where the person joined with it before it counts
+	return chain.Ref(), filed, err
+}
+
+// publish files the revision after a chain. It returns the revision if the brokers only announce it.
+func (c *Client) publish(ctx context.Context, before policy.Chain, proof statement.Proof) (*Announced, error) {
+	brokers, err := c.brokers()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := brokers.Submit(ctx, proof); err != nil {
+		return nil, err
+	}
+	var early *policy.Announced
+	if _, err := before.Advance(proof); !errors.As(err, &early) {
+		return nil, nil
+	}
+	if inForce, err := c.published(ctx, early.Revision); inForce != nil || err != nil {
+		return nil, err
+	}
+	return &Announced{Announced: early, Proof: proof, From: c.Clock().Add(early.Delay)}, nil
+}
+
+// published returns the revision of this number that the brokers follow, or nil. It is not verified.
+func (c *Client) published(ctx context.Context, revision uint64) (*statement.Proof, error) {
+	brokers, err := c.brokers()
+	if err != nil {
+		return nil, err
+	}
+	shown, err := brokers.Policies(ctx, revision-1)
+	if err != nil || len(shown.Policies) == 0 {
+		return nil, err
+	}
+	return &shown.Policies[0], nil
+}
+
+// publishedPart returns how many revisions of a chain the brokers follow. It asks from the newest one down, because a
+// whole chain of large policies fits into no answer.
+func (c *Client) publishedPart(ctx context.Context, chain policy.Chain) (uint64, error) {
+	for revision := chain.Ref().Revision; revision > 1; revision-- {
+		theirs, err := c.published(ctx, revision)
+		switch {
+		case err != nil:
+			return 0, err
+		case theirs != nil && theirs.Hash() != chain.Until(revision).Ref().Hash:
+			return 0, taken(chain.Until(revision-1), *theirs)
+		case theirs != nil:
+			return revision, nil
+		}
+	}
+	return 1, nil
+}
+
+// CheckNotTaken refuses the revision after a chain if the brokers follow another one of its number. Ask before signing:
+// the client's own chain ends before a revision whose delay it waits for, and before one that it cannot read.
+func (c *Client) CheckNotTaken(ctx context.Context, before policy.Chain, next statement.Hash) error {
+	theirs, err := c.published(ctx, before.Ref().Revision+1)
+	if theirs == nil || theirs.Hash() == next {
+		return err
+	}
+	return taken(before, *theirs)
+}
+
+// taken is the refusal of the revision after a chain, in whose place the brokers follow theirs.
+func taken(before policy.Chain, theirs statement.Proof) error {
+	revision := before.Ref().Revision + 1
+	var early *policy.Announced
+	switch _, err := before.Advance(theirs); {
+	case err == nil:
+		return Overtaken(revision)
+	case errors.As(err, &early):
+		return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, with the file that the custodians hand out",
+			"custodians %s signed another revision %d, and the brokers follow it", commaList(early.By), revision)
+	default:
+		return broker.Refusef(broker.Denied,
+			"update pim-ssh if it is older than the brokers; else ask another broker with PIM_SSH_BROKER=HOST:PORT",
+			"a broker has another revision %d, which does not verify here: %w", revision, err)
+	}
 }
 
 // extended returns a chain with the revisions that it does not have yet.
@@ -64,14 +143,4 @@ func Overtaken(revision uint64) error {
 	return broker.Refusef(broker.Conflict,
 		"delete the file; add to policy.yaml what pim-ssh policy log shows, and sign it again",
 		"this revision %d was overtaken: another one was published first", revision)
-}
-
-// checkOvertaken refuses another revision in place of one that custodians signed, once the brokers follow that.
-func (c *Client) checkOvertaken(proofs []statement.Proof) error {
-	a := c.announced
-	if a == nil || !a.InForce || uint64(len(proofs)) < a.Revision || proofs[a.Revision-1].Hash() == a.Proof.Hash() {
-		return nil
-	}
-	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, with the file that the custodians hand out",
-		"custodians %s signed another revision %d, and the brokers follow it", commaList(a.By), a.Revision)
 }

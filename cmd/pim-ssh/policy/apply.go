@@ -66,11 +66,11 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 // printApplied says which revision is in force, or that the brokers announce one that custodians signed in place of the
 // stewards.
 func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) error {
-	announced := c.Announced() != nil && !c.Announced().InForce
+	announced := c.Announced() != nil && !c.Announced().InForce && c.Announced().Revision == newest.Revision
 	if c.JSON() {
 		applied := appliedJSON{Policy: newest, Filed: filed}
 		if announced {
-			applied.Policy, applied.Announced = c.Chain().Ref(), c.Announced().Revision
+			applied.Policy, applied.Announced = c.Chain().Until(newest.Revision-1).Ref(), newest.Revision
 		}
 		return c.Term.JSON(applied)
 	}

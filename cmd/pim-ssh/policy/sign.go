@@ -84,7 +84,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if bytes.HasPrefix(bytes.TrimSpace(textfile.Decode(data)), []byte(`{"payload"`)) {
 		return cosign(ctx, env, flags, data)
 	}
-	chain, err := chainToFollow(ctx, env, flags)
+	chain, j, err := chainToFollow(ctx, env, flags)
 	if err != nil {
 		return err
 	}
@@ -100,53 +100,50 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
+	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}}
+	if err := j.checkNumberIsFree(ctx, r); err != nil {
+		return err
+	}
 	warnOfUndoing(env, chain, doc)
 	warnOfReturningKeys(env, chain, doc)
-	return addSignature(ctx, env, flags, revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}})
+	return addSignature(ctx, env, flags, r)
 }
 
-// chainToFollow returns the chain that the new revision follows.
-func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.Chain, error) {
+// chainToFollow returns the chain that the new revision follows, and what the person joined if that is the same
+// deployment.
+func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.Chain, joined, error) {
 	switch {
 	case flags.first && flags.chain != "":
-		return policy.Chain{}, cli.Usage("pim-ssh policy sign FILE --first", "--first and --chain exclude each other")
+		return policy.Chain{}, joined{}, cli.Usage("pim-ssh policy sign FILE --first",
+			"--first and --chain exclude each other")
 	case flags.first:
-		return policy.Chain{}, nil
+		return policy.Chain{}, joined{}, nil
 	case flags.chain == "":
-		c, err := newestKnown(ctx, env)
+		c, err := env.Offline()
 		if errors.Is(err, client.ErrNotJoined) {
 			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, "+
 				"with the file a steward hands out",
 				"%v", err)
 		}
 		if err != nil {
-			return policy.Chain{}, err
+			return policy.Chain{}, joined{}, err
 		}
-		return c.Chain(), nil
+		j := update(ctx, c)
+		return c.Chain(), j, nil
 	}
 	data, err := os.ReadFile(flags.chain)
 	if err != nil {
-		return policy.Chain{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
+		return policy.Chain{}, joined{}, cli.Invalid("pim-ssh policy sign FILE --chain CHAINFILE", "%v", err)
 	}
 	chain, err := client.ReadChain(data)
 	if err != nil {
-		return policy.Chain{}, cli.Denied("ask a steward for the chain file", "the chain in %s does not verify: %v",
-			flags.chain, err)
+		return policy.Chain{}, joined{}, cli.Denied("ask a steward for the chain file",
+			"the chain in %s does not verify: %v", flags.chain, err)
 	}
-	return chain, nil
-}
-
-// newestKnown asks the brokers for newer revisions. It goes on without them: a revision may be what repairs them.
-func newestKnown(ctx context.Context, env *cli.Env) (*cli.Connection, error) {
-	c, err := env.Offline()
-	if err != nil {
-		return nil, err
+	if c, err := env.Offline(); err == nil && c.Chain().Deployment() == chain.Deployment() {
+		return chain, update(ctx, c), nil
 	}
-	if err := c.Update(ctx); err != nil {
-		env.Term.Warn("revision %d is the newest seen here, and the brokers do not confirm it: %s",
-			c.Chain().Ref().Revision, err)
-	}
-	return c, nil
+	return chain, joined{}, nil
 }
 
 // revision is a policy revision that is being signed.
@@ -194,7 +191,14 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if _, err := r.signatures(); err != nil {
 		return cli.Denied("do not sign; show the file to the other stewards", "%s: %v", flags.file, err)
 	}
-	if err := checkFollowsJoined(ctx, env, r, flags.file); err != nil {
+	var j joined // custodians and the first stewards may not have joined
+	if c, err := env.Offline(); err == nil {
+		j = update(ctx, c)
+	}
+	if err := j.checkFollows(r, flags.file); err != nil {
+		return err
+	}
+	if err := j.checkNumberIsFree(ctx, r); err != nil {
 		return err
 	}
 	if !flags.yes {
@@ -228,22 +232,6 @@ func (r revision) checkBrokers() error {
 }
 
 var errNotSigned = errors.New("nothing was signed")
-
-// checkFollowsJoined refuses a revision that does not follow the newest one of the deployment that the person joined.
-// Custodians and the first stewards may not have joined one.
-func checkFollowsJoined(ctx context.Context, env *cli.Env, r revision, file string) error {
-	c, err := newestKnown(ctx, env)
-	switch {
-	case err != nil:
-		return nil
-	case r.before.Deployment() != c.Chain().Deployment() || c.Chain().Place(r.before.Ref()) == policy.Foreign:
-		return cli.Denied("do not sign; show the file to the other stewards",
-			"%s does not follow the deployment you joined", file)
-	case c.Chain().Place(statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}) == policy.Foreign:
-		return client.Overtaken(r.doc.Revision)
-	}
-	return nil
-}
 
 // addSignature signs, and writes the chain file: whole, or partial while stewards are missing.
 func addSignature(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {

@@ -1,0 +1,74 @@
+package policy
+
+import (
+	"context"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// joined is what the person who signs knows of the deployment. The zero value is for somebody who has not joined it.
+type joined struct {
+	c      *cli.Connection
+	online bool // a broker answered
+}
+
+// update asks the brokers for newer revisions. It goes on without them: a revision may be what repairs them.
+func update(ctx context.Context, c *cli.Connection) joined {
+	err := c.Update(ctx)
+	if err != nil {
+		c.Term.Warn("revision %d is the newest seen here, and the brokers do not confirm it: %s",
+			c.Chain().Ref().Revision, err)
+	}
+	return joined{c, broker.KindOf(err) != broker.Unavailable}
+}
+
+// knowsAnother reports whether the joined chain has another revision of this number.
+func (j joined) knowsAnother(r revision) bool {
+	return j.c.Chain().Place(statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}) == policy.Foreign
+}
+
+// checkFollows refuses somebody else's revision that does not follow the newest one of the joined deployment.
+func (j joined) checkFollows(r revision, file string) error {
+	switch {
+	case j.c == nil:
+		return nil
+	case r.before.Deployment() != j.c.Chain().Deployment() || j.c.Chain().Place(r.before.Ref()) == policy.Foreign:
+		return cli.Denied("do not sign; show the file to the other stewards",
+			"%s does not follow the deployment you joined", file)
+	case j.knowsAnother(r):
+		return client.Overtaken(r.doc.Revision)
+	}
+	return nil
+}
+
+// checkNumberIsFree refuses a revision whose number the brokers have given to another: two that stewards signed are a
+// fork, which stops all granting. It only warns of another that was never published, or is only announced.
+func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
+	if j.c == nil {
+		return nil
+	}
+	if j.online {
+		err := j.c.CheckNotTaken(ctx, r.before, r.proof.Hash())
+		if broker.KindOf(err) == broker.Conflict {
+			return broker.Refusef(broker.Conflict,
+				"add to policy.yaml what pim-ssh policy log shows, and sign it without --chain",
+				"the brokers have a revision %d already: a second one would be a fork", r.doc.Revision)
+		}
+		if err != nil && broker.KindOf(err) != broker.Unavailable {
+			return err
+		}
+	}
+	switch a := j.c.Announced(); {
+	case j.knowsAnother(r):
+		j.c.Term.Warn("this account has joined with another revision %d; if brokers or hosts ever got that one, two "+
+			"are a fork", r.doc.Revision)
+	case a != nil && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
+		j.c.Term.Info("if stewards sign and apply this before the brokers follow the custodians' revision %d, that "+
+			"one never counts; to accept it, sign the custodians' file", a.Revision)
+	}
+	return nil
+}
