@@ -185,7 +185,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	for range 3 {
 		a.reconcile(t.Context())
 	}
-	live, r := a.sudoGrants(t.Context(), aliceUID, "alice")
+	live, r := a.sudoGrantsNow(aliceUID, "alice")
 	if len(live) != 2 {
 		t.Fatal(r, m.log)
 	}
