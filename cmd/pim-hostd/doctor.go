@@ -28,9 +28,10 @@ var errFindings = errors.New("findings")
 
 // doctorOptions are the options of `pim-hostd doctor`.
 type doctorOptions struct {
-	json  bool
-	holes bool // only the ways past the grants, for the agent
-	rest  bool // everything else
+	json   bool
+	holes  bool // only the ways past the grants, for the agent
+	rest   bool // everything else
+	logins bool // with holes: also what makes logins fail, which rest has too
 }
 
 func parseDoctorOptions(args []string) (e doctorOptions, err error) {
@@ -38,6 +39,8 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 		switch {
 		case args[0] == "--holes":
 			e.holes, args = true, args[1:]
+		case args[0] == "--logins":
+			e.logins, args = true, args[1:]
 		case args[0] == "--rest":
 			e.rest, args = true, args[1:]
 		case args[0] == "-o" && len(args) > 1 && (args[1] == "json" || args[1] == "text"):
@@ -46,7 +49,7 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			return e, errUsage
 		}
 	}
-	if e.holes && e.rest {
+	if e.holes && e.rest || e.logins && !e.holes {
 		return e, errUsage
 	}
 	return e, nil
@@ -89,6 +92,9 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 		r = doctor.CheckEnforcement(ctx, p)
 		return nil
 	})
+	if err == nil && e.logins {
+		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
+	}
 	if err == nil && !e.holes {
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
 	}
@@ -101,7 +107,8 @@ func hostState() doctor.HostState {
 	p := doctor.HostState{Exempt: config.Exempt, Accept: config.Accept, Settings: why, Broker: config.Broker,
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
-		Version: version, Now: time.Now, Account: accountPhase}
+		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
+		Addresses: spool.ReadAddresses(spoolDir, journal.New())}
 	p.Chain, p.Host, p.Unread = spool.ReadPolicy(spoolDir, journal.New())
 	return p
 }
@@ -124,7 +131,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-		if f.Kind == grants.Kind(enforce.OtherWay) {
+		if enforce.MayAccept(enforce.Kind(f.Kind), f.ID, f.Where) {
 			fmt.Fprintf(&b, "  or, if it is meant, in /etc/pim-ssh/host.yaml: accept: [%q]\n", f.ID+" "+f.Where)
 		}
 	}
@@ -164,7 +171,17 @@ func watch() agent.Watch {
 	var changes enforce.ChangeDetector
 	return agent.Watch{
 		Fingerprint: changes.Fingerprint,
-		Findings:    doctorInUnit("pim-hostd-holes", "--holes"),
-		All:         doctorInUnit("pim-hostd-doctor", "--rest"),
+		Findings:    doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
+		All:         otherFindings,
 	}
+}
+
+// otherFindings returns the findings that the agent does not have from its look after each change. It takes that look
+// only while the host enforces.
+func otherFindings(ctx context.Context) ([]grants.Finding, error) {
+	found, err := doctorInUnit("pim-hostd-doctor", "--rest")(ctx)
+	if enforce.Enforcing() {
+		found = slices.DeleteFunc(found, doctor.IsOfLogins)
+	}
+	return found, err
 }

@@ -10,12 +10,13 @@ import (
 
 func TestParseDoctorOptions(t *testing.T) {
 	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {},
-		"--holes -o json": {holes: true, json: true}, "--rest": {rest: true}} {
+		"--holes -o json": {holes: true, json: true}, "--rest": {rest: true},
+		"--holes --logins": {holes: true, logins: true}} {
 		if got, err := parseDoctorOptions(strings.Fields(line)); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", line, got, err)
 		}
 	}
-	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "db1", "--all"} {
+	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all"} {
 		if _, err := parseDoctorOptions(strings.Fields(line)); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", line, err)
 		}

@@ -24,7 +24,7 @@ const usage = `usage:
   pim-hostd run               serve PAM and sshd; systemd starts this
   pim-hostd enforce           refuse everything without a grant
   pim-hostd observe           only log what would be refused
-  pim-hostd doctor [--holes | --rest] [-o json]
+  pim-hostd doctor [--holes [--logins] | --rest] [-o json]
                               find out what is wrong with this host, and what to do
   pim-hostd drilled [WHAT]    record that custodians tested break-glass, and each thing that failed
   pim-hostd standing [-o json]

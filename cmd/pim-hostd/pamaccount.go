@@ -2,10 +2,13 @@ package main
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 
 	"github.com/msteinert/pam/v2"
 
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/doctor"
 )
 
 // accountPhase runs the account phase of a PAM service for an account with this machine's libpam. It returns nil if PAM
@@ -16,6 +19,30 @@ func accountPhase(service, account string) error {
 		return err
 	}
 	return errors.Join(checkAccount(t), t.End())
+}
+
+// tryStack runs the text of an account phase with this machine's libpam, as for a login by sshd.
+func tryStack(stack, account, remoteHost string) error {
+	dir, err := os.MkdirTemp(runDir, "pam-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	for service, text := range map[string]string{"sshd": stack, "other": ""} { // libpam complains without other
+		if err := os.WriteFile(filepath.Join(dir, service), []byte(text), 0o600); err != nil {
+			return err
+		}
+	}
+	silent := pam.ConversationFunc(func(pam.Style, string) (string, error) { return "", nil })
+	t, err := pam.StartConfDir("sshd", account, silent, dir)
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(t.SetItem(pam.Rhost, remoteHost), t.SetItem(pam.Tty, "ssh")); err == nil &&
+		t.AcctMgmt(pam.Silent) != nil {
+		err = doctor.ErrPAMRefuses
+	}
+	return errors.Join(err, t.End())
 }
 
 func checkAccount(t *pam.Transaction) error {

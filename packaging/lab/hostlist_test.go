@@ -64,9 +64,7 @@ func (l fullLab) hostStatus(t *testing.T) {
 	is("observing and ready again", func(got listedHost) bool {
 		return got.Mode == "observing" && got.Ready != nil && *got.Ready
 	})
-	// it works without a running sshd
-	doctor := s.root(t, "db1", "systemctl stop ssh; pim-hostd doctor; code=$?; systemctl start ssh; exit $code").Want(t,
-		0).Out
+	doctor := s.root(t, "db1", "pim-hostd doctor").Want(t, 0).Out
 	if !strings.HasPrefix(doctor, "db1: observing, ") || !strings.HasSuffix(doctor, "\nno finding\n") {
 		t.Errorf("it says\n%s", doctor)
 	}

@@ -104,7 +104,7 @@ var mistakes = []mistake{
 		plant: edited("/etc/passwd", "/^mallory:/d") + "; " + edited("/etc/shadow", "/^mallory:/d")},
 	{area: "accounts", sentence: "locks that vipw left behind",
 		plant: added("/etc/passwd.lock", "1") + "; " + added("/etc/shadow.lock", "1")},
-	{area: "accounts", sentence: "a grant's account without a shell",
+	{area: "accounts", sentence: "a grant's account without a shell", says: "its shell is /usr/sbin/nologin",
 		plant: edited("/etc/passwd", "/^postgres:/s,[^:]*$,/usr/sbin/nologin,")},
 
 	{area: "disk", sentence: "/tmp is full", back: "umount /tmp",
@@ -166,6 +166,10 @@ func TestMistakesLockNobodyOut(t *testing.T) {
 	for _, m := range sampleRows(t, mistakes, func(m mistake) string { return m.area }) {
 		t.Run(m.sentence, func(t *testing.T) { s.makeMistake(t, host, m, login) })
 	}
+	t.Run("logins that the host refuses", func(t *testing.T) {
+		s.refusedLogins(t, host, append([]string{"ssh"}, s.putKey(t, "desk", "k-"+host, key,
+			s.deployment.Certificate(d, key, nil))...))
+	})
 	t.Run("no D-Bus", func(t *testing.T) { // the agent still checks and repairs
 		s.root(t, host, `systemctl stop dbus.socket dbus.service; rm /etc/sudoers.d/zz-pim-ssh
 			! busctl status >/dev/null 2>&1`).Want(t, 0)

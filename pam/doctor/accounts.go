@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 	"maps"
-	"path"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,56 +13,85 @@ import (
 	"pim-ssh/pam/privileges"
 )
 
-// login is what decides, apart from pim-ssh, whether somebody can log in to an account.
-type login struct {
-	name           string
-	passwd, shadow string // the account's lines; "" if it has none
-	groups         []string
-	sshd           string // the output of sshd -T
+// CheckLogins finds what makes logins fail despite a grant. Its findings withhold nothing.
+func CheckLogins(ctx context.Context, p HostState) []Finding {
+	if p.Unread != nil {
+		return nil
+	}
+	return append(checkAccounts(ctx, p), checkListening(ctx, p)...)
+}
+
+// IsOfLogins reports whether CheckLogins makes such findings.
+func IsOfLogins(f Finding) bool {
+	return slices.Contains([]string{"account_unusable", "sshd_not_listening", "sshd_port"}, f.ID)
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
 func checkAccounts(ctx context.Context, p HostState) []Finding {
-	accounts := map[statement.Account]bool{}
-	for _, role := range p.Chain.Current().Roles {
-		for _, account := range role.Accounts {
-			accounts[account] = accounts[account] || role.Hosts.Selects(p.Host.Name, p.Host.Labels)
-		}
-	}
 	var found []Finding
-	for _, account := range slices.Sorted(maps.Keys(accounts)) {
-		if !accounts[account] {
-			continue
+	accounts := p.loginAccounts()
+	bySSHD := p.plan().SSHDRefusals(ctx, accounts)
+	for _, account := range accounts {
+		name := string(account)
+		why, next := readLogin(ctx, name).refusal(p.today())
+		if why == "" {
+			why, next = bySSHD[account], "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload ssh"
 		}
-		today := int(p.Now().Unix() / int64(statement.Day))
-		if why, next := readLogin(ctx, string(account)).refusal(today); why != "" && ctx.Err() == nil {
-			found = append(found, finding("account_unusable", string(account),
-				"no grant can log in as "+string(account)+": "+why, next))
+		if why == "" {
+			why, next = p.pamRefusal(name)
+		}
+		if why != "" && ctx.Err() == nil {
+			found = append(found, finding("account_unusable", name, "no grant can log in as "+name+": "+why, next))
 		}
 	}
 	return found
 }
 
-func readLogin(ctx context.Context, name string) login {
-	output := func(tool string, args ...string) string {
-		out, _ := enforce.Run(ctx, nil, tool, args...) // no output is the answer; sshd's own faults have other findings
-		return strings.TrimSpace(string(out))
+// loginAccounts returns the accounts that a role logs in as here, sorted.
+func (p HostState) loginAccounts() []statement.Account {
+	accounts := map[statement.Account]bool{}
+	for _, role := range p.Chain.Current().Roles {
+		if role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
+			for _, account := range role.Accounts {
+				accounts[account] = true
+			}
+		}
 	}
-	return login{name, output("getent", "passwd", name), output("getent", "shadow", name),
-		strings.Split(output("id", "-Gnz", name), "\x00"),
-		output("sshd", "-T", "-C", "user="+name+",host=localhost,addr=127.0.0.1")}
+	return slices.Sorted(maps.Keys(accounts))
 }
 
-// refusal says why the login fails and what to do; "" if it does not. Days count from 1970.
-func (l login) refusal(today int) (why, next string) {
-	const changed, maxAge, expires = 2, 4, 7 // fields of shadow(5)
-	entry, shadow := privileges.ParsePasswd(l.passwd), strings.Split(l.shadow+"::::::::", ":")
-	days := func(field int) int {
-		if n, err := strconv.Atoi(shadow[field]); err == nil {
-			return n
-		}
-		return -1
+// today counts days from 1970, like shadow(5).
+func (p HostState) today() int { return int(p.Now().Unix() / int64(statement.Day)) }
+
+// login is what the name service says of an account.
+type login struct {
+	name           string
+	passwd, shadow string // the account's lines; "" if it has none
+}
+
+func readLogin(ctx context.Context, name string) login {
+	line := func(database string) string {
+		out, _ := enforce.Run(ctx, nil, "getent", database, name) // no output is the answer
+		return strings.TrimSpace(string(out))
 	}
+	return login{name, line("passwd"), line("shadow")}
+}
+
+// Fields of shadow(5).
+const changedField, maxAgeField, expiresField = 2, 4, 7
+
+// days returns a number of the shadow line, or -1.
+func (l login) days(field int) int {
+	if n, err := strconv.Atoi(strings.Split(l.shadow+"::::::::", ":")[field]); err == nil {
+		return n
+	}
+	return -1
+}
+
+// refusal says why the login fails and what to do; "" if it does not.
+func (l login) refusal(today int) (why, next string) {
+	entry := privileges.ParsePasswd(l.passwd)
+	changed, maxAge, expires := l.days(changedField), l.days(maxAgeField), l.days(expiresField)
 	switch {
 	case len(entry) == 0:
 		return "the account does not exist", "create it, or take this host out of the role"
@@ -70,35 +99,17 @@ func (l login) refusal(today int) (why, next string) {
 		return "this host spells it " + entry[0].Name, "write it so in policy.yaml"
 	case privileges.RefusesLogins(entry[0].Shell):
 		return "its shell is " + entry[0].Shell, "usermod --shell /bin/bash " + l.name
-	case days(expires) >= 0 && today >= days(expires):
+	case entry[0].Shell != "" && !isProgram(entry[0].Shell): // no shell means /bin/sh
+		return "its shell " + entry[0].Shell + " is missing or cannot be run", "usermod --shell /bin/bash " + l.name
+	case expires >= 0 && today >= expires:
 		return "the account has expired", "chage -E -1 " + l.name
-	case days(changed) == 0 || days(changed) > 0 && days(maxAge) >= 0 && today > days(changed)+days(maxAge):
+	case changed == 0 || changed > 0 && maxAge >= 0 && today > changed+maxAge:
 		return "its password has expired", "chage -d -1 -M -1 " + l.name
-	case !l.sshdAdmits("users", l.name):
-		return "sshd's AllowUsers or DenyUsers keeps it out", "change that in /etc/ssh/sshd_config"
-	case !l.sshdAdmits("groups", l.groups...):
-		return "sshd's AllowGroups or DenyGroups keeps it out", "change that in /etc/ssh/sshd_config, or its groups"
 	}
 	return "", ""
 }
 
-// sshdAdmits applies Allow… and Deny… to names. USER@HOST may admit a login, and does not deny all.
-func (l login) sshdAdmits(kind string, names ...string) bool {
-	matches := func(pattern string) bool {
-		return slices.ContainsFunc(names, func(name string) bool {
-			is, _ := path.Match(strings.ReplaceAll(pattern, `\`, `\\`), name) // a malformed pattern matches nothing
-			return is
-		})
-	}
-	limited, allowed := false, false
-	for line := range strings.SplitSeq(l.sshd, "\n") {
-		switch keyword, pattern, _ := strings.Cut(line, " "); {
-		case keyword == "deny"+kind && matches(pattern):
-			return false
-		case keyword == "allow"+kind:
-			at := strings.LastIndex(pattern, "@")
-			limited, allowed = true, allowed || matches(pattern) || at > 0 && matches(pattern[:at])
-		}
-	}
-	return allowed || !limited
+func isProgram(file string) bool {
+	info, err := os.Stat(file)
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }

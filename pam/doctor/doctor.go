@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"time"
 
@@ -23,8 +24,21 @@ func finding(id, where, what, next string) Finding {
 	return meaning(Finding{ID: id, Where: where, What: what, Next: next}, enforce.MeaningOf(id, ""))
 }
 
+// failsWithout has the parts of grants that need a file of ours.
+var failsWithout = map[string]string{"pim-principals": string(grants.Logins), "pam_pim.so": grants.EveryPart}
+
 func meaning(f Finding, m enforce.Meaning) Finding {
 	f.Kind, f.Withholds = grants.Kind(m.Kind), string(m.Withholds)
+	switch f.ID { // under these, something fails that the agent allows
+	case "account_unusable":
+		f.Fails, f.Account = string(grants.Logins), statement.Account(f.Where)
+	case "sshd_not_listening", "sshd_port":
+		f.Fails = string(grants.Logins)
+	case "userdb_group", "userdb_missing":
+		f.Fails = string(grants.Groups)
+	case "file_missing":
+		f.Fails = failsWithout[path.Base(f.Where)]
+	}
 	return f
 }
 
@@ -38,6 +52,8 @@ type HostState struct {
 	Broker   string   // address to dial instead of the policy's; may be empty
 	Settings error    // why host.yaml cannot be read, so that the last copy counts; else nil
 
+	Addresses []string // by which people's ssh knows this host
+
 	Entries entries.Files // they include drills
 	Since   string        // a file as old as break-glass on this host
 
@@ -48,6 +64,8 @@ type HostState struct {
 	Version   string
 	Now       func() time.Time
 	Account   func(service, account string) error // asks libpam whether an account may log in; nil if it may
+	// TryStack lets libpam run the text of an account phase for a login by sshd from a remote host.
+	TryStack func(stack, account, remoteHost string) error
 }
 
 // Report is the output of `pim-hostd doctor -o json`.
@@ -66,7 +84,7 @@ type Report struct {
 func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
-		checkAgent, checkBrokers, checkAccounts,
+		checkAgent, checkBrokers, CheckLogins,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills} {
 		r.Findings = append(r.Findings, check(ctx, p)...)
 	}

@@ -50,7 +50,7 @@ var custodianKeywords = slices.Concat([][2]string{
 }, publicKeyAlone, [][2]string{
 	{"AllowUsers", string(policy.BreakglassAccount)},
 	{"AllowGroups", "*"},
-	{"DenyUsers", "root"}, // replaces the users that are denied elsewhere
+	{"DenyUsers", "root"}, // replaces the users that are denied outside of Match blocks
 	{"DenyGroups", "root"},
 	{"ForceCommand", "none"},
 	{"ChrootDirectory", "none"},

@@ -2,7 +2,6 @@ package enforce
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -80,43 +79,83 @@ func (p Plan) verifySessionUnit(ctx context.Context) []*Problem {
 	return nil
 }
 
+// fromSomeAddresses is the place of the finding that sshd lets custodians in, but not from everywhere.
+const fromSomeAddresses = "sshd from some addresses"
+
 // verifyCustodianLogin asks each sshd that reads our drop-in for its settings for custodians. One sshd that lets them
-// in is enough.
+// in from everywhere is enough.
 func (p Plan) verifyCustodianLogin(ctx context.Context, servers []sshd) []*Problem {
-	first := errors.New("no sshd here reads " + sshdDropIn)
-	for i, s := range servers {
-		err := p.checkCustodianLogin(ctx, s)
-		if err == nil {
+	var found []*Problem
+	for _, s := range servers {
+		wrong := p.checkCustodianLogin(ctx, s)
+		if wrong == nil {
 			return nil
 		}
-		if i == 0 {
-			first = err
+		if found == nil || wrong.Where == fromSomeAddresses {
+			found = []*Problem{wrong}
 		}
 	}
-	return []*Problem{finding("breakglass_sshd", "sshd",
-		"custodians cannot enter by ssh, only at the machine's own console: "+first.Error(),
-		"see what overrules "+sshdDropIn+": sshd -T -C user=breakglass,host=x,addr=192.0.2.1")}
+	if found == nil {
+		return []*Problem{custodiansRefused("no sshd here reads "+sshdDropIn, sshd{}, remoteConnections[0])}
+	}
+	return found
+}
+
+func custodiansRefused(why string, s sshd, c connection) *Problem {
+	return finding("breakglass_sshd", "sshd", "custodians cannot enter by ssh, only at the machine's own console: "+why,
+		"see what overrules "+sshdDropIn+": "+s.commandLine(string(policy.BreakglassAccount), c))
 }
 
 // checkCustodianLogin returns the first setting of an sshd that would keep custodians out, for any connection.
-func (p Plan) checkCustodianLogin(ctx context.Context, s sshd) error {
+func (p Plan) checkCustodianLogin(ctx context.Context, s sshd) *Problem {
+	const account = string(policy.BreakglassAccount)
 	all, err := directives(s.config())
 	if err != nil {
-		return err
+		return custodiansRefused(err.Error(), s, remoteConnections[0])
 	}
 	if !includesOurs(all) {
-		return fmt.Errorf("%s does not include %s", s.config(), sshdDropIn)
+		return custodiansRefused(s.config()+" does not include "+sshdDropIn, s, remoteConnections[0])
 	}
-	for _, c := range connections(all) {
-		have, err := s.effective(ctx, string(policy.BreakglassAccount), c)
-		if err != nil {
-			return err
+	groups, from := groupsOf(ctx, account), origins(all)
+	if len(groups) == 0 {
+		groups = []string{account} // as the account will have it
+	}
+	admitted, first, firstFrom := false, "", connection{}
+	for _, c := range slices.Concat(from, matchedConnections(all)) {
+		have, err := s.effective(ctx, account, c)
+		if err == nil {
+			err = p.checkCustodianKeywords(have)
 		}
-		for _, kv := range append([][2]string{{"AuthenticationMethods", p.methods()}, {"UsePAM", "yes"}},
-			custodianKeywords...) {
-			if got := strings.ToLower(have[strings.ToLower(kv[0])]); !sameValue(got, strings.ToLower(kv[1])) {
-				return fmt.Errorf("%s for %s is %q, not %q", kv[0], policy.BreakglassAccount, got, kv[1])
-			}
+		if err != nil {
+			return custodiansRefused(err.Error(), s, c)
+		}
+		if !slices.Contains(from, c) {
+			continue // custodians need not enter from this machine itself
+		}
+		why, partly := refusalOfAccount(have, account, groups)
+		if admitted = admitted || why == ""; first == "" {
+			first, firstFrom = why+partly, c
+		}
+	}
+	switch {
+	case first == "":
+		return nil
+	case !admitted:
+		return custodiansRefused(first, s, firstFrom)
+	}
+	return finding("breakglass_sshd", fromSomeAddresses,
+		"custodians cannot enter by ssh as "+account+" from some addresses: "+first,
+		"add User *,!"+account+" to that Match; to see it: "+s.commandLine(account, firstFrom))
+}
+
+// checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords.
+func (p Plan) checkCustodianKeywords(have map[string]string) error {
+	for _, kv := range append([][2]string{{"AuthenticationMethods", p.methods()}, {"UsePAM", "yes"}},
+		custodianKeywords...) {
+		keyword := strings.ToLower(kv[0])
+		got := strings.ToLower(have[keyword])
+		if !slices.Contains(listKeywords, keyword) && !sameValue(got, strings.ToLower(kv[1])) {
+			return fmt.Errorf("%s for %s is %q, not %q", kv[0], policy.BreakglassAccount, got, kv[1])
 		}
 	}
 	return nil

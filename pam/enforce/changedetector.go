@@ -19,8 +19,8 @@ import (
 type ChangeDetector struct {
 	files   []string // the watched files and their directories
 	last    string   // fingerprint of the files
-	sockets string   // the listening sockets when servers were last searched
-	servers []string // command lines of the sshds
+	sockets []socket // the listening sockets when servers were last searched
+	servers []string // command lines and addresses of the sshds
 }
 
 // watched are the paths where ways past the grants can appear. A directory stands for the names in it.
@@ -30,6 +30,7 @@ var watched = append([]string{
 	"/etc/systemd/system", "/run/systemd/system", "/run/systemd/system/*", "/usr/lib/systemd/system",
 	"/usr/local/lib/systemd/system",
 	enforcingDir, enforcingDir + "/*", "/usr/lib/*-linux-gnu*/security", "/var/lib/pim-ssh", "/usr/sbin", "/usr/bin",
+	"/etc/security/access.d/*",
 }, slices.DeleteFunc(slices.Clone(writableByRootOnly), func(pattern string) bool {
 	// the agent itself writes there
 	return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, "/var/lib/pim-ssh/host")
@@ -44,7 +45,8 @@ func (s *ChangeDetector) Fingerprint() string {
 		last = fingerprint(s.files)
 	}
 	s.last = last
-	return fmt.Sprint(last, s.serverCommandLines(), unknownRuleFiles())
+	_, noLogin := os.Lstat("/run/nologin") // not among the watched files, because /run changes all the time
+	return fmt.Sprint(last, s.serverCommandLines(), unknownRuleFiles(), noLogin == nil)
 }
 
 // expand returns the files that match the patterns, and all directories where matching files are or could appear.
@@ -89,20 +91,17 @@ func addFileState(sum hash.Hash, file string) {
 	_, _ = sum.Write([]byte(file))
 }
 
-// serverCommandLines returns the command lines of root's SSH servers. It searches them only if the listening sockets
-// changed.
+// serverCommandLines returns the command lines of root's SSH servers, and where they and systemd listen. It searches
+// them only if the listening sockets changed.
 func (s *ChangeDetector) serverCommandLines() []string {
-	sockets, err := listening()
-	if err != nil {
-		sockets = err.Error()
-	}
-	if sockets == s.sockets && s.servers != nil {
+	sockets, unknown := listening()
+	if slices.Equal(sockets, s.sockets) && s.servers != nil {
 		return s.servers
 	}
 	found, strange, err := runningServers()
-	servers := []string{fmt.Sprint(err)}
-	for _, words := range found {
-		servers = append(servers, strings.Join(configOptions(words), " "))
+	servers := []string{fmt.Sprint(unknown, err, heldBy(sockets, systemdProcess))}
+	for _, server := range found {
+		servers = append(servers, fmt.Sprint(configOptions(server.words), heldBy(sockets, server.dir)))
 	}
 	for _, p := range strange {
 		servers = append(servers, p.Where)

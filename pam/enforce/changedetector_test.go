@@ -25,16 +25,13 @@ func TestFingerprintChangesOnlyWithTheHost(t *testing.T) {
 			t.Fatalf("the fingerprint never stays the same:\n%s\n%s", first, again)
 		}
 	}
-	before, err := listening()
-	if err != nil {
-		t.Fatal(err)
-	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if after, err := listening(); err != nil || after == before {
-		t.Error("a socket that listens is not seen", err)
+	sockets, err := listening()
+	if got := heldBy(sockets, "/proc/self"); err != nil || len(got) != 1 || got[0].String() != l.Addr().String() {
+		t.Errorf("this process listens at %v, %v; want %v", got, err, l.Addr())
 	}
 }

@@ -25,13 +25,15 @@ func Findings(ctx context.Context, p Plan) []*Problem {
 		verifyGrantFiles(), p.verifySchedulers(passwd), verifyOwners(),
 		p.verifySSHDAnswers(ctx, servers, passwd), p.verifySudoRules(ctx), p.verifyBreakglass(ctx, servers, passwd))
 	for _, finding := range found {
-		finding.Accepted = finding.Kind == OtherWay && slices.Contains(p.Accept, finding.Name())
+		finding.Accepted = p.Accepts(finding.Kind, finding.ID, finding.Where)
 	}
 	return found
 }
 
-// Name is the text that accepts the finding in host.yaml.
-func (p *Problem) Name() string { return p.ID + " " + p.Where }
+// Accepts reports whether host.yaml accepts a finding, and may.
+func (p Plan) Accepts(kind Kind, id, where string) bool {
+	return MayAccept(kind, id, where) && slices.Contains(p.Accept, id+" "+where)
+}
 
 // remaining returns the findings after an enforcement that nobody accepted. They are an error for the first
 // enforcement, which somebody watches. Later ones run from the agent, and only wrong files of ours are errors.

@@ -57,6 +57,12 @@ func MeaningOf(id, about string) Meaning {
 	return Meaning{Kind: OtherWay, Why: "this version does not know it"}
 }
 
+// MayAccept reports whether host.yaml can accept a finding: another way to get privileges, or what an administrator may
+// intend and the host cannot know.
+func MayAccept(kind Kind, id, where string) bool {
+	return kind == OtherWay || id == "sshd_port" || id == "breakglass_sshd" && where == fromSomeAddresses
+}
+
 // meanings has every id of enforce and doctor. An entry "ID SUBJECT" takes precedence over "ID".
 var meanings = map[string]Meaning{
 	"account_not_governed": {Written, Logins, "the PAM module puts no session of that account into its grant's unit"},
@@ -151,6 +157,8 @@ var meanings = map[string]Meaning{
 	"package_unknown":      {Unfit, "", "dpkg does not know our package, and updates will not come"},
 	"policy_expired":       {Unfit, "", "nothing starts under an expired policy"},
 	"policy_expires_soon":  {Unfit, "", "nothing starts under an expired policy"},
+	"sshd_not_listening":   {Unfit, "", "nobody logs in, with or without a grant"},
+	"sshd_port":            {Unfit, "", "people's ssh dials a port at which no sshd answers"},
 	"userdb_group":         {Unfit, "", "groups of a grant do not count"},
 	"userdb_missing":       {Unfit, "", "groups of a grant do not count"},
 	"version_kernel":       {Unfit, "", "nothing here was tried with it"},

@@ -133,6 +133,16 @@ func readPhase(service, phase string, depth int) ([]pamLine, error) {
 	return out, nil
 }
 
+// AccountPhase returns the lines of a service's account phase, with those of the files that it includes.
+func AccountPhase(service string) ([]string, error) {
+	lines, err := readPhase(service, "account", 0)
+	var texts []string
+	for _, line := range lines {
+		texts = append(texts, line.text)
+	}
+	return texts, err
+}
+
 // pamFile finds the file of a service as libpam does.
 func pamFile(service string) (file string, lines []string, err error) {
 	for _, file = range []string{"/etc/pam.d/" + service, "/usr/lib/pam.d/" + service, "/etc/pam.d/other"} {

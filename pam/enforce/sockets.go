@@ -1,11 +1,11 @@
 package enforce
 
 import (
+	"cmp"
 	"encoding/binary"
-	"fmt"
+	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,31 +15,38 @@ const (
 	sockDiagByFamily = 20
 	diagRequest      = 16 + 56 // a header and an inet_diag_req_v2
 	stateListen      = 1 << 10 // TCP_LISTEN, as a set
-	diagID           = 4       // where in an inet_diag_msg the socket's addresses and cookie are
-	diagIDEnd        = diagID + 48
+	// where in an inet_diag_msg the socket's port, address and inode are
+	diagPort, diagAddress, diagInode, diagEnd = 4, 8, 68, 72
 )
 
-// listening returns the listening TCP sockets as one text. It asks the kernel for these only: reading /proc/net/tcp
+// socket is a TCP socket that listens.
+type socket struct {
+	inode uint32
+	at    netip.AddrPort
+}
+
+// listening returns the listening TCP sockets, sorted. It asks the kernel for these only: reading /proc/net/tcp
 // takes milliseconds, and much longer on a busy machine.
-func listening() (string, error) {
+func listening() ([]socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return "", os.NewSyscallError("sock_diag", err)
+		return nil, os.NewSyscallError("sock_diag", err)
 	}
 	defer unix.Close(fd)
-	var all []string
+	var all []socket
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		found, err := dumpListening(fd, family)
 		if err != nil {
-			return "", os.NewSyscallError("sock_diag", err)
+			return nil, os.NewSyscallError("sock_diag", err)
 		}
 		all = append(all, found...)
 	}
-	slices.Sort(all) // the kernel returns them in the order of its table
-	return strings.Join(all, "\n"), nil
+	// the kernel returns them in the order of its table
+	slices.SortFunc(all, func(a, b socket) int { return cmp.Compare(a.inode, b.inode) })
+	return all, nil
 }
 
-func dumpListening(fd int, family byte) ([]string, error) {
+func dumpListening(fd int, family byte) ([]socket, error) {
 	request := make([]byte, diagRequest)
 	binary.NativeEndian.PutUint32(request[0:], diagRequest)
 	binary.NativeEndian.PutUint16(request[4:], sockDiagByFamily)
@@ -49,7 +56,7 @@ func dumpListening(fd int, family byte) ([]string, error) {
 	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return nil, err
 	}
-	var found []string
+	var found []socket
 	buffer := make([]byte, 32<<10)
 	for {
 		n, _, err := unix.Recvfrom(fd, buffer, 0)
@@ -67,7 +74,7 @@ func dumpListening(fd int, family byte) ([]string, error) {
 }
 
 // readDump reads the messages of one datagram.
-func readDump(b []byte, found *[]string) (done bool, err error) {
+func readDump(b []byte, found *[]socket) (done bool, err error) {
 	for len(b) >= unix.NLMSG_HDRLEN {
 		size, kind := int(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint16(b[4:])
 		if size < unix.NLMSG_HDRLEN || size > len(b) {
@@ -79,10 +86,19 @@ func readDump(b []byte, found *[]string) (done bool, err error) {
 			return true, nil
 		case kind == unix.NLMSG_ERROR && len(body) >= 4:
 			return false, unix.Errno(-int32(binary.NativeEndian.Uint32(body)))
-		case kind == sockDiagByFamily && len(body) >= diagIDEnd:
-			*found = append(*found, fmt.Sprintf("%x", body[diagID:diagIDEnd]))
+		case kind == sockDiagByFamily && len(body) >= diagEnd:
+			*found = append(*found, parseSocket(body))
 		}
 		b = b[min(len(b), (size+3)&^3):]
 	}
 	return false, nil
+}
+
+func parseSocket(body []byte) socket {
+	address := netip.AddrFrom16([16]byte(body[diagAddress:])).Unmap()
+	if body[0] == unix.AF_INET {
+		address = netip.AddrFrom4([4]byte(body[diagAddress:]))
+	}
+	return socket{binary.NativeEndian.Uint32(body[diagInode:]),
+		netip.AddrPortFrom(address, binary.BigEndian.Uint16(body[diagPort:]))}
 }

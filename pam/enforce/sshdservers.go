@@ -41,8 +41,12 @@ func sshds(ctx context.Context) ([]sshd, []*Problem) {
 	if err != nil {
 		strange = append(strange, finding("unread", "systemd", err.Error(), "systemctl status"))
 	}
+	var running [][]string
+	for _, server := range listening {
+		running = append(running, server.words)
+	}
 	found := []sshd{{}}
-	for _, words := range slices.Concat(listening, services) {
+	for _, words := range slices.Concat(running, services) {
 		s := sshd{configOptions(words)}
 		if !slices.ContainsFunc(found, func(have sshd) bool { return slices.Equal(have.args, s.args) }) {
 			found = append(found, s)
@@ -51,10 +55,16 @@ func sshds(ctx context.Context) ([]sshd, []*Problem) {
 	return found, strange
 }
 
-// runningServers returns the command lines of root's sshds on this machine. It leaves out containers, and servers of
-// other users: these open only their own account, and anybody could start one to block enforcement. strange has a
-// finding for each other kind of SSH server.
-func runningServers() (found [][]string, strange []*Problem, err error) {
+// runningServer is the process of an sshd that listens.
+type runningServer struct {
+	dir   string // in /proc
+	words []string
+}
+
+// runningServers returns root's sshds on this machine. It leaves out containers, and servers of other users: these open
+// only their own account, and anybody could start one to block enforcement. strange has a finding for each other kind
+// of SSH server.
+func runningServers() (found []runningServer, strange []*Problem, err error) {
 	programs, err := filepath.Glob("/proc/[0-9]*/exe")
 	if err != nil {
 		return nil, nil, err
@@ -86,7 +96,7 @@ func runningServers() (found [][]string, strange []*Problem, err error) {
 			continue
 		}
 		if words := serverWords(line); words != nil {
-			found = append(found, words)
+			found = append(found, runningServer{dir, words})
 		}
 	}
 	return found, strange, nil

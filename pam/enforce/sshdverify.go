@@ -145,7 +145,7 @@ func sameValue(got, want string) bool {
 }
 
 // effective returns sshd's settings for one account and connection, by keyword in lower case. Of a repeated keyword it
-// returns the first value.
+// returns the first value, and of listKeywords all values, one a line.
 func (s sshd) effective(ctx context.Context, account string, c connection) (map[string]string, error) {
 	out, err := run(ctx, "sshd", append([]string{"-T", "-C", c.criteria(account)}, s.args...)...)
 	if err != nil {
@@ -154,8 +154,11 @@ func (s sshd) effective(ctx context.Context, account string, c connection) (map[
 	have := map[string]string{}
 	for line := range strings.Lines(out) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if _, seen := have[key]; !seen {
+		key = strings.ToLower(key)
+		if before, seen := have[key]; !seen {
 			have[key] = value
+		} else if slices.Contains(listKeywords, key) {
+			have[key] = before + "\n" + value
 		}
 	}
 	return have, nil
@@ -194,16 +197,15 @@ func connections(all []directive) []connection {
 func matchedConnections(all []directive) []connection {
 	var from []connection
 	for _, d := range all {
-		if c, differs := matchingConnection(d.match); differs && !slices.Contains(from, c) {
+		if c, differs := localConnection.matching(d.match); differs && !slices.Contains(from, c) {
 			from = append(from, c)
 		}
 	}
 	return from
 }
 
-// matchingConnection returns a connection that fits the criteria of a Match, as far as they concern connections.
-func matchingConnection(match string) (c connection, differs bool) {
-	c = localConnection
+// matching returns the connection changed to fit the criteria of a Match, as far as they concern connections.
+func (c connection) matching(match string) (_ connection, differs bool) {
 	for criterion, patterns := range criteria(match) {
 		pattern, _, _ := strings.Cut(patterns, ",")
 		example := strings.NewReplacer("*", "1", "?", "1", "!", "").Replace(pattern)
@@ -252,10 +254,17 @@ func criteria(match string) iter.Seq2[string, string] {
 	}
 }
 
-// addressIn returns an address in a network, and any other pattern unchanged.
+// addressIn returns an address in a network, or one that begins like a part of an IPv4 address. It returns any other
+// pattern unchanged.
 func addressIn(pattern string) string {
 	if network, err := netip.ParsePrefix(pattern); err == nil {
+		if network.IsSingleIP() {
+			return network.Addr().String()
+		}
 		return network.Masked().Addr().Next().String()
+	}
+	if missing := 3 - strings.Count(pattern, "."); missing > 0 && strings.Trim(pattern, "0123456789.") == "" {
+		return pattern + strings.Repeat(".1", missing)
 	}
 	return pattern
 }

@@ -23,7 +23,7 @@ func TestMatchedConnections(t *testing.T) {
 		"User=b Address=10.0.0.0/8":        "user=a,host=localhost,addr=10.0.0.1,laddr=127.0.0.1,lport=22",
 		"invalid-user LocalPort 2222":      "user=a,host=localhost,addr=127.0.0.1,laddr=127.0.0.1,lport=2222",
 	} {
-		c, differs := matchingConnection(match)
+		c, differs := localConnection.matching(match)
 		got := ""
 		if differs {
 			got = c.criteria("a")

@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/enforce"
+)
+
+// listenWait is how long doctor waits for an sshd that does not listen, because it may be starting or reloading.
+const listenWait = 2 * time.Second
+
+// checkListening checks that an sshd listens where this host's token tells people's ssh to dial. It connects to
+// nothing, because sshd would log each connection and could penalise its address.
+func checkListening(ctx context.Context, p HostState) []Finding {
+	if len(p.loginAccounts()) == 0 && p.Chain.Current().Breakglass == nil {
+		return nil
+	}
+	at, err := enforce.SSHDAddresses(ctx)
+	for pause := listenWait / 16; err == nil && len(at) == 0 && pause < listenWait; pause *= 2 {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+		at, err = enforce.SSHDAddresses(ctx)
+	}
+	own := ownAddresses()
+	switch {
+	case err != nil: // another finding says that /proc cannot be read
+		return nil
+	case len(at) == 0:
+		return []Finding{finding("sshd_not_listening", "sshd", "no sshd listens here, so nobody can log in",
+			"systemctl start ssh; why: journalctl -u ssh")}
+	case len(p.Addresses) == 0 || slices.ContainsFunc(p.Addresses, func(a string) bool { return reaches(a, at, own) }):
+		return nil
+	}
+	known := strings.Join(p.Addresses, ",")
+	f := finding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names "+
+		"another, but sshd listens at %v", known, at),
+		"let sshd listen there too, or enrol this host anew: pim-ssh host token "+string(p.Host.Name)+
+			" --address [HOST]:PORT")
+	if p.plan().Accepts(enforce.Unfit, f.ID, f.Where) {
+		return nil // a gateway forwards the port, which is no privilege that operators must see
+	}
+	return []Finding{f}
+}
+
+// reaches reports whether an address of a token leads to a socket that listens. A name, or an IP address that is not
+// this machine's own, may lead to any of its networks.
+func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool {
+	host, port := statement.SplitAddress(address)
+	ip, _ := netip.ParseAddr(host) // a name gives the zero address
+	return slices.ContainsFunc(listening, func(at netip.AddrPort) bool {
+		switch {
+		case strconv.Itoa(int(at.Port())) != cmp.Or(port, "22"):
+			return false
+		case at.Addr().IsUnspecified():
+			return true
+		case slices.Contains(own, ip):
+			return at.Addr() == ip
+		}
+		return !at.Addr().IsLoopback() || host == "localhost"
+	})
+}
+
+func ownAddresses() []netip.Addr {
+	networks, _ := net.InterfaceAddrs() // without them, only the port is compared
+	var own []netip.Addr
+	for _, network := range networks {
+		if prefix, err := netip.ParsePrefix(network.String()); err == nil {
+			own = append(own, prefix.Addr())
+		}
+	}
+	return own
+}

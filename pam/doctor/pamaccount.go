@@ -1,0 +1,162 @@
+package doctor
+
+import (
+	"cmp"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/enforce"
+)
+
+// sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has
+// none. So doctor lets libpam run a copy of the account phase in which only the modules of judgingModules remain.
+
+// ErrPAMRefuses is the error of HostState.TryStack if the stack ran and refused.
+var ErrPAMRefuses = errors.New("PAM refuses")
+
+// judgingModules decide and change nothing. Others may: pam_exec runs a program, and pam_faillock resets its count.
+var judgingModules = []string{"pam_access.so", "pam_deny.so", "pam_ldap.so", "pam_listfile.so", "pam_localuser.so",
+	"pam_nologin.so", "pam_shells.so", "pam_sss.so", "pam_succeed_if.so", "pam_time.so", "pam_unix.so",
+	"pam_usertype.so", "pam_winbind.so"}
+
+// pamRule is one line of a stack.
+type pamRule struct{ control, module, arguments string }
+
+var pamRulePattern = regexp.MustCompile(`^\S+ (\[[^]]*\]|\S+) (\S+) ?(.*)$`)
+
+// trialStack returns the rules with pam_permit in place of each module that doctor must not run. Every line keeps its
+// place, because jumps count lines.
+func trialStack(lines []string) []pamRule {
+	var stack []pamRule
+	for _, line := range lines {
+		m := pamRulePattern.FindStringSubmatch(line)
+		switch {
+		case m == nil || filepath.Base(m[2]) == "pam_pim.so":
+			stack = append(stack, pamRule{"[default=ignore]", "pam_permit.so", ""})
+		case slices.Contains(judgingModules, filepath.Base(m[2])):
+			stack = append(stack, pamRule{m[1], m[2], m[3]})
+		default:
+			stack = append(stack, pamRule{m[1], "pam_permit.so", ""})
+		}
+	}
+	return stack
+}
+
+// pamRefusal names the rule of sshd's account phase that refuses an account from everywhere, and says what to do; "" if
+// there is none, or if doctor cannot tell.
+func (p HostState) pamRefusal(account string) (why, next string) {
+	lines, err := enforce.AccountPhase("sshd")
+	if err != nil {
+		return "", "" // another finding names the file
+	}
+	stack := trialStack(lines)
+	from, known := pamOrigins(stack)
+	if !known || !p.refusesAll(stack, account, from) {
+		return "", ""
+	}
+	for i, rule := range stack {
+		without := slices.Clone(stack)
+		without[i].module, without[i].arguments = "pam_permit.so", ""
+		if rule.module != "pam_permit.so" && !p.refusesAll(without, account, from) {
+			return "PAM's " + strings.TrimSpace(rule.module+" "+rule.arguments) + " refuses it", rule.cure(account)
+		}
+	}
+	return "PAM's account phase refuses it", "see the account lines of /etc/pam.d/sshd and common-account"
+}
+
+func (r pamRule) cure(account string) string {
+	switch filepath.Base(r.module) {
+	case "pam_access.so":
+		return "write +:" + account + ":ALL, or people's networks, before the line that refuses it in " +
+			r.accessFiles()[0]
+	case "pam_nologin.so":
+		return "rm -f /etc/nologin /run/nologin"
+	}
+	return "let " + account + " pass that line of /etc/pam.d/sshd or common-account; see: man " +
+		strings.TrimSuffix(filepath.Base(r.module), ".so")
+}
+
+func (p HostState) refusesAll(stack []pamRule, account string, origins []string) bool {
+	var text strings.Builder
+	for _, r := range stack {
+		text.WriteString("account " + r.control + " " + r.module + " " + r.arguments + "\n")
+	}
+	return !slices.ContainsFunc(origins, func(origin string) bool {
+		return !errors.Is(p.TryStack(text.String(), account, origin), ErrPAMRefuses)
+	})
+}
+
+// accessFiles returns the files that a rule with pam_access reads.
+func (r pamRule) accessFiles() []string {
+	for _, argument := range strings.Fields(r.arguments) {
+		if file, named := strings.CutPrefix(argument, "accessfile="); named {
+			return []string{file}
+		}
+	}
+	more, _ := filepath.Glob("/etc/security/access.d/*.conf") // the pattern is valid
+	return append([]string{"/etc/security/access.conf"}, more...)
+}
+
+// pamOrigins returns remote hosts to try: any one, and one for each that the rules name. known is false if a rule
+// depends on the remote host in a way that doctor cannot try.
+func pamOrigins(stack []pamRule) (origins []string, known bool) {
+	origins = []string{"203.0.113.7"}
+	for _, rule := range stack {
+		if strings.Contains(rule.arguments, "rhost") {
+			return nil, false
+		}
+		if filepath.Base(rule.module) != "pam_access.so" {
+			continue
+		}
+		for _, file := range rule.accessFiles() {
+			text, _ := os.ReadFile(file) // pam_access itself decides what a missing file means
+			named, netgroup := accessOrigins(string(text))
+			if netgroup {
+				return nil, false
+			}
+			origins = append(origins, named...)
+		}
+	}
+	return origins, true
+}
+
+// localOrigin matches the origins in access.conf(5) that are no other machine: keywords, terminals and services.
+var localOrigin = regexp.MustCompile(
+	`(?i)^(all|except|local|localhost|127\..*|::1|:[0-9.]+|(/dev/)?(console|tty.*|pts/.*|vc/.*)|crond?|atd|systemd-user)$`)
+
+// accessOrigins returns a remote host for each origin in the text of an access.conf, and whether one is a netgroup.
+func accessOrigins(text string) (origins []string, netgroup bool) {
+	for line := range strings.Lines(text) {
+		fields := strings.SplitN(line, ":", 3)
+		if strings.HasPrefix(line, "#") || len(fields) < 3 {
+			continue
+		}
+		for _, origin := range strings.Fields(strings.ReplaceAll(fields[2], ",", " ")) {
+			netgroup = netgroup || origin[0] == '@'
+			if !localOrigin.MatchString(origin) {
+				origins = append(origins, hostIn(origin))
+			}
+		}
+	}
+	return origins, netgroup
+}
+
+// hostIn returns a host that matches an origin: a network, the beginning of an address, a domain or a host.
+func hostIn(origin string) string {
+	network, _, _ := strings.Cut(origin, "/")
+	if address, err := netip.ParseAddr(network); err == nil {
+		return address.String()
+	}
+	switch {
+	case strings.HasPrefix(origin, "."):
+		return "host" + origin
+	case strings.HasSuffix(origin, "."):
+		return origin + "1" + strings.Repeat(".1", max(0, 3-strings.Count(origin, ".")))
+	}
+	return cmp.Or(network, origin)
+}
