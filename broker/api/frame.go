@@ -53,6 +53,9 @@ type EndedFrame struct {
 	Request statement.Hash  `json:"request"` // of the request's payload; hosts name the request's tombstone after it
 	How     broker.EndedHow `json:"how"`
 	At      statement.Time  `json:"at"`
+
+	// Span tells the host how long to keep the tombstone. Hosts before 0.3.0 do not get it.
+	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
 // valid reports whether exactly one member is set.

@@ -101,7 +101,7 @@ func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof,
 			frames = append(frames, api.Frame{Dossier: &r.Dossier})
 		case r.State == broker.StateWithdrawn || r.State == broker.StateExpired && r.Dossier.Ended != nil &&
 			r.Dossier.Ended.How == broker.EndedByRevoke:
-			frames = append(frames, api.Frame{Ended: endedOf(r)})
+			frames = append(frames, api.Frame{Ended: h.endedOf(r)})
 		}
 	}
 	return frames
@@ -190,14 +190,17 @@ func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool)
 	if !held || !slices.Contains(r.Body.Hosts, h.host) {
 		return api.Frame{}, false
 	}
-	return api.Frame{Ended: endedOf(r)}, true
+	return api.Frame{Ended: h.endedOf(r)}, true
 }
 
 // endedOf is the frame for a request that was withdrawn, or whose grant was ended.
-func endedOf(r fsm.Request) *api.EndedFrame {
+func (h *hostReader) endedOf(r fsm.Request) *api.EndedFrame {
 	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
 	if r.Dossier.Ended != nil {
 		frame.How, frame.At = r.Dossier.Ended.How, r.Dossier.Ended.At
+	}
+	if h.knownRules >= 6 {
+		frame.Span = broker.SpanOf(r.Body)
 	}
 	return frame
 }

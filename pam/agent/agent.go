@@ -134,7 +134,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		openings:  grants.NewIndex(), limits: defaultLimits()}
 	a.Follower = &follow.Follower{Config: follow.Config{
 		Store:    &grants.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
-		HostKeys: c.HostKeys, Broker: c.Broker, BootID: c.BootID, MachineID: c.MachineID, MaxEnds: 1 << 16,
+		HostKeys: c.HostKeys, Broker: c.Broker, BootID: c.BootID, MachineID: c.MachineID,
 		PolicyChanged: clock.NewEvent(),
 	}}
 	a.reconciled.L = &sync.Mutex{}
@@ -289,6 +289,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 		a.idleRound = false
 	default:
 	}
+	a.AdvanceCertainTime()
 	a.raiseNewestTime()
 	a.extending, a.maySudo = a.Ledger.Extensions(), a.accountsWithSudo()
 	a.checkNewRevision() // after accountsWithSudo: what it closes for a moment must bring no hidden rules back
@@ -325,6 +326,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 			a.endSessionsWithoutRights(ctx))
 	}
 	a.removeEndedSessions()
+	a.Forget()
 	a.dropIdleDossiers()
 	if whole {
 		a.reconciled.L.Lock()

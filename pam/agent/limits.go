@@ -46,13 +46,14 @@ func (a *Agent) dropIdleDossiers() {
 // idleStems lists grants that open nothing here and have nothing on the machine: first those that were ended, then
 // those whose dossier proves no grant of this host.
 func (a *Agent) idleStems() []broker.Stem {
+	busy := a.Ledger.Busy()
 	a.Ledger.RLock()
 	defer a.Ledger.RUnlock()
 	var ended, useless []broker.Stem
 	for _, stem := range slices.Sorted(maps.Keys(a.Ledger.Entries)) {
 		e := a.Ledger.Entries[stem]
 		switch {
-		case e.Present || e.EndNotOnDisk:
+		case busy[e] || e.EndNotOnDisk:
 		case e.Ended != nil:
 			ended = append(ended, stem)
 		case e.Refused != nil || grants.NotForHost(e.Grant, a.Ledger.Host) != nil:

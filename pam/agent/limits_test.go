@@ -139,21 +139,6 @@ func TestDossierSizeIsBounded(t *testing.T) {
 	}
 }
 
-// The host remembers ends of requests that it has never seen, up to a limit. Past it, the host accepts no more frames
-// and becomes stale.
-func TestEndsOfUnknownRequestsAreBounded(t *testing.T) {
-	m := newMachine(t, brokertest.New(t, nil))
-	a := m.startAgent()
-	a.MaxEnds = 5
-	var err error
-	for i := range 20 {
-		err = a.TakeEnded(statement.HashOf([]byte{byte(i)}), spool.Tombstone{How: "revoke"})
-	}
-	if err == nil || countFiles(t, m, spool.TombstoneDir) != 5 || len(a.Ledger.Ended) != 5 {
-		t.Errorf("%d on disk, %d in memory, %v", countFiles(t, m, spool.TombstoneDir), len(a.Ledger.Ended), err)
-	}
-}
-
 // Reports wait in the spool while no broker takes them, up to a bound; what is dropped leaves a gap in the numbers.
 func TestWaitingReportsAreBounded(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))

@@ -34,8 +34,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	}
 	a.Identity, a.Token = c.Enrolment.Identity, c.Enrolment
 	a.LoadCheckpoint(c.Chain)
-	a.dropOldDossiers(c)
-	a.Ledger = grants.NewLedger(c, grants.ContactAt(c.Heard, a.Clock))
+	a.Load(c)
 	if findings := a.loadFindings(); a.isEnforcing() && len(findings) > 0 {
 		a.Ledger.Findings = grants.NewFindings(findings)
 		a.logNewFindings(findings)
@@ -99,23 +98,6 @@ func (a *Agent) newResidueWatcher() *residue.Watcher {
 		Lookup: a.Lookup, IsEnforcing: a.isEnforcing, Accepted: a.acceptedFindings, Units: a.cgroupsWithSessions,
 		IsRecorded: func(stem broker.Stem) bool { _, err := os.Lstat(a.recordPath(stem)); return err == nil },
 	})
-}
-
-// dossierRetention is how long the dossier of an ended grant stays on disk; its tombstone stays for good.
-const dossierRetention = 30 * statement.Day
-
-// dropOldDossiers drops dossiers of grants that were over long ago.
-func (a *Agent) dropOldDossiers(c spool.Contents) {
-	for stem, d := range c.Dossiers {
-		t, dead := c.Tombstones[d.Request.Hash()]
-		if !dead || t.At == 0 || a.Clock.Now() < t.At.Add(dossierRetention) {
-			continue
-		}
-		delete(c.Dossiers, stem)
-		if err := a.Spool.DropDossier(stem); err != nil {
-			a.Log.Error("old dossier not dropped", "grant", stem.Grant(), "error", err)
-		}
-	}
 }
 
 // findLeftovers lists every grant of which something is left on this machine.

@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
@@ -222,32 +221,4 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	}
 	s.reloadSpool()
 	m.wantPresent(stem, false)
-}
-
-func TestOldDossiersAreDropped(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	for sentence, c := range map[string]struct {
-		ago  statement.Seconds
-		kept bool
-	}{"last week": {7 * statement.Day, true}, "last year": {365 * statement.Day, false}} {
-		t.Run(sentence, func(t *testing.T) {
-			d := dbAdminDossier("alice", "db1")(deployment)
-			stem := m.storeDossier(d)
-			if err := m.spool().PutTombstone(d.Request.Hash(),
-				spool.Tombstone{How: "revoke", At: brokertest.Now().Add(-c.ago)}); err != nil {
-				t.Fatal(err)
-			}
-			if err := m.startAgent().Close(); err != nil {
-				t.Fatal(err)
-			}
-			found := loadSpool(t, m.spool())
-			if _, there := found.Dossiers[stem]; there != c.kept {
-				t.Errorf("kept %v", there)
-			}
-			if _, dead := found.Tombstones[d.Request.Hash()]; !dead {
-				t.Error("its tombstone went too")
-			}
-		})
-	}
 }

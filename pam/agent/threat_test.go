@@ -252,7 +252,7 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 		err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
 		a.reconcile(t.Context())
 		a.Reports.WriteQueued()
-		if ends := countFiles(t, m, spool.TombstoneDir); ends > a.MaxEnds {
+		if ends := countFiles(t, m, spool.TombstoneDir); err != nil || ends > a.MaxEnds {
 			t.Errorf("%d ends kept, %v", ends, err)
 		}
 	}

@@ -38,14 +38,11 @@ const maxClockSkew = broker.MaxAhead
 // Config is what a follower needs of the host.
 type Config struct {
 	*grants.Store
-	Identity  ed25519.PrivateKey
-	HostKeys  func(context.Context) ([]statement.Key, error)
-	Broker    string // host:port to dial in place of the policy's addresses; may be empty
-	BootID    string
-	MachineID statement.Hash
-	// MaxEnds is how many ends this host stores. Beyond it, an end of an unknown request is refused, and the contact
-	// grows old instead.
-	MaxEnds       int
+	Identity      ed25519.PrivateKey
+	HostKeys      func(context.Context) ([]statement.Key, error)
+	Broker        string // host:port to dial in place of the policy's addresses; may be empty
+	BootID        string
+	MachineID     statement.Hash
 	PolicyChanged clock.Event // set by each new revision
 }
 
@@ -228,7 +225,7 @@ func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
 		return f.skipDiskError(f.TakeDossier(*frame.Dossier))
 	case frame.Ended != nil:
 		return f.skipDiskError(f.TakeEnded(frame.Ended.Request,
-			spool.Tombstone{How: spool.HowEnded(frame.Ended.How), At: frame.Ended.At}))
+			spool.Tombstone{How: spool.HowEnded(frame.Ended.How), At: frame.Ended.At, Span: frame.Ended.Span}))
 	case frame.Beat != 0 && f.diskWorksAgain():
 		return ErrStartOver
 	case frame.Beat != 0:
@@ -364,7 +361,7 @@ func (f *Follower) TakeDossier(d broker.Dossier) error {
 	stem := d.Stem()
 	if d.Ended != nil {
 		if err := f.TakeEnded(d.Request.Hash(), spool.Tombstone{How: spool.HowEnded(d.Ended.How),
-			At: d.Ended.At}); err != nil {
+			At: d.Ended.At, Span: d.Span()}); err != nil {
 			return err
 		}
 	}
@@ -374,6 +371,9 @@ func (f *Follower) TakeDossier(d broker.Dossier) error {
 	f.Ledger.RLock()
 	e, known := f.Ledger.Entries[stem]
 	f.Ledger.RUnlock()
+	if !known && f.IsForgotten(d) {
+		return nil
+	}
 	if known {
 		merged, err := broker.Merge(e.Dossier, d)
 		if err != nil {
@@ -403,7 +403,7 @@ func (f *Follower) TakeDossier(d broker.Dossier) error {
 		f.Ledger.Entries[stem] = fresh
 	}
 	f.Ledger.Entries[stem].DossierNotOnDisk = diskErr != nil
-	f.Ledger.LogClosed(f.Log, f.Clock.Now())
+	f.Ledger.LogIfClosed(stem, f.Log, f.Clock.Now())
 	f.Wake.Set()
 	return nil
 }
@@ -412,35 +412,6 @@ func (f *Follower) TakeDossier(d broker.Dossier) error {
 func encodeDossier(d broker.Dossier) []byte {
 	data, _ := json.Marshal(d) // no error: it was read from JSON
 	return data
-}
-
-// TakeEnded accepts an end without proof, because an end only takes access away.
-func (f *Follower) TakeEnded(request statement.Hash, t spool.Tombstone) error {
-	stem := broker.StemOf(request)
-	f.Ledger.Lock()
-	e, known := f.Ledger.Entries[stem]
-	_, recorded := f.Ledger.Ended[request]
-	proved := known && e.Refused == nil // a broker may have invented requests that prove nothing
-	full := !recorded && !proved && len(f.Ledger.Ended) >= f.MaxEnds
-	if !known && !recorded && !full {
-		f.Ledger.Ended[request] = t
-	}
-	f.Ledger.Unlock()
-	switch {
-	case full:
-		return fmt.Errorf("brokers named %d ends, more than this host keeps: its next one, of a request that proves "+
-			"no grant here, is not taken", f.MaxEnds)
-	case known:
-		defer f.Wake.Set()
-		return f.EndForGood(e, t.How)
-	case recorded && f.Spool.Has(spool.TombstoneDir, request.String()+".json"):
-		return nil
-	}
-	err := f.WriteTombstone(request, t)
-	if err == nil && !recorded && f.Reports.HasRoom() {
-		f.ReportEnded(stem, t, grants.Termination{})
-	}
-	return err
 }
 
 // EndUnlisted ends the grants that are not on a broker's whole list of live grants: they ended while this host had no

@@ -110,11 +110,15 @@ func (e *Entry) WhyClosed(h broker.Host, now statement.Time) error {
 // LogClosed logs why entries open nothing, once for each reason. The caller holds the ledger's lock, or no other
 // goroutine uses the ledger yet.
 func (l *Ledger) LogClosed(log *slog.Logger, now statement.Time) {
-	for stem, e := range l.Entries {
-		why := e.WhyClosed(l.Host, now)
-		if why == nil || e.LoggedReason == why.Error() {
-			continue
-		}
+	for stem := range l.Entries {
+		l.LogIfClosed(stem, log, now)
+	}
+}
+
+// LogIfClosed is LogClosed for one entry.
+func (l *Ledger) LogIfClosed(stem broker.Stem, log *slog.Logger, now statement.Time) {
+	e := l.Entries[stem]
+	if why := e.WhyClosed(l.Host, now); why != nil && e.LoggedReason != why.Error() {
 		e.LoggedReason = why.Error()
 		log.Warn("dossier opens nothing", "grant", stem.Grant(), "why", why)
 	}

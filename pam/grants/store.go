@@ -15,7 +15,8 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// Store is the ledger together with the spool that keeps it on disk. All fields are needed.
+// Store is the ledger together with the spool that keeps it on disk. Load sets Ledger and MaxEnds; the
+// other exported fields are needed.
 type Store struct {
 	Ledger  *Ledger
 	Spool   *spool.Spool
@@ -26,6 +27,20 @@ type Store struct {
 	Token   spool.Enrolment
 	Wake    clock.Event   // set by each change
 	TryDisk time.Duration // boottime before which a disk that failed is not tried again; guarded by the ledger's lock
+	MaxEnds int           // see Forget
+
+	forgotten    spool.Forgotten // guarded by the spool's lock
+	certain      certainTime
+	nextExpiryAt time.Duration // boottime; only the loop uses it
+}
+
+// Load fills the store with what the spool held when the agent started.
+func (s *Store) Load(c spool.Contents) {
+	s.Ledger, s.MaxEnds = NewLedger(c, ContactAt(c.Heard, s.Clock)), MaxEnds
+	s.forgotten, s.certain = c.Forgotten, certainTime{time: c.Certain, boot: s.Clock.Boot(), writtenAt: c.Certain}
+	if c.FloorRemoved {
+		s.rewindForgotten(s.Clock.Now())
+	}
 }
 
 // EndForGood ends a grant for ever, in memory first and then on disk. A second call changes nothing.
@@ -36,6 +51,7 @@ func (s *Store) EndForGood(e *Entry, how spool.EndedHow) error {
 		s.Ledger.Unlock()
 		return nil
 	}
+	t.Span = e.Dossier.Span()
 	e.Ended, e.Unreported = &t, true
 	request := e.Dossier.Request.Hash()
 	s.Ledger.Ended[request] = t

@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,16 +15,19 @@ import (
 
 // Contents is what a spool held when it was read. The policy is verified; the dossiers are not proved yet.
 type Contents struct {
-	Enrolment  Enrolment
-	Chain      policy.Chain
-	Dossiers   map[broker.Stem]broker.Dossier
-	Tombstones map[statement.Hash]Tombstone
-	Heard      statement.Time
-	Floor      statement.Time
-	Epoch      Epoch
-	EpochError error // why the epoch is not known; nothing may start until it is
-	Halt       error // why nothing may start at all; nil when nothing is wrong
-	Removed    error // why nothing may ever start: this host was removed
+	Enrolment    Enrolment
+	Chain        policy.Chain
+	Dossiers     map[broker.Stem]broker.Dossier
+	Tombstones   map[statement.Hash]Tombstone
+	Heard        statement.Time
+	Floor        statement.Time
+	FloorRemoved bool // root removed the newest time seen, to say that it was wrong
+	Certain      statement.Time
+	Forgotten    Forgotten
+	Epoch        Epoch
+	EpochError   error // why the epoch is not known; nothing may start until it is
+	Halt         error // why nothing may start at all; nil when nothing is wrong
+	Removed      error // why nothing may ever start: this host was removed
 }
 
 // Load reads the whole spool. It fails if this host is not enrolled or its enrolment cannot be read. Every other file
@@ -33,7 +37,9 @@ func (s *Spool) Load() (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	c := Contents{Enrolment: enrolment, Heard: s.ReadTime(ContactFile), Floor: s.ReadTime(NewestTimeFile)}
+	c := Contents{Enrolment: enrolment, FloorRemoved: !s.Has(NewestTimeFile)}
+	c.Heard, c.Floor, c.Certain = s.ReadTime(ContactFile), s.ReadTime(NewestTimeFile), s.ReadTime(CertainTimeFile)
+	c.Forgotten = s.loadForgotten(c.Floor)
 	if c.Chain, err = s.LoadPolicies(enrolment.Chain); err != nil {
 		return Contents{}, err
 	}
@@ -49,6 +55,7 @@ func (s *Spool) Load() (Contents, error) {
 	if err := s.addTombstones(c); err != nil {
 		return Contents{}, err
 	}
+	s.addSpans(c)
 	c.Halt = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain))
 	return c, nil
 }
@@ -123,12 +130,24 @@ func (s *Spool) addTombstones(c Contents) error {
 		if d.Ended != nil {
 			t = Tombstone{How: HowEnded(d.Ended.How), At: d.Ended.At}
 		}
+		t.Span = d.Span()
 		if err := s.PutTombstone(request, t); err != nil {
 			return err
 		}
 		c.Tombstones[request] = t
 	}
 	return nil
+}
+
+// addSpans gives each tombstone the span of its dossier, if that is still there. One without any span gets the widest.
+func (s *Spool) addSpans(c Contents) {
+	for request, t := range c.Tombstones {
+		if d, held := c.Dossiers[broker.StemOf(request)]; held {
+			t.Span = d.Span()
+		}
+		t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, max(c.Floor, statement.TimeOf(s.now())))))
+		c.Tombstones[request] = t
+	}
 }
 
 func (s *Spool) readDossier(name string) (broker.Dossier, error) {

@@ -40,6 +40,8 @@ const (
 	ContactFile            = "heard"           // when a broker last sent a valid beat
 	SudoTakenFile          = "sudo-taken.json" // what was taken from sudo's log and is not reported yet
 	NewestTimeFile         = "floor"           // the newest time that this host has seen
+	CertainTimeFile        = "certain"         // a time that has come even if this host's clock is wrong
+	ForgottenFile          = "forgotten.json"  // stands in for deleted tombstones
 	PolicyDir              = "policy"
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"

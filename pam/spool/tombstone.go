@@ -6,10 +6,12 @@ import (
 )
 
 // Tombstone records that the grant of one request is over: it opens nothing on this host again, whatever brokers show
-// later.
+// later. When it is deleted, Forgotten takes its place.
 type Tombstone struct {
 	How EndedHow       `json:"how"`
 	At  statement.Time `json:"at"`
+	// Span decides when the tombstone expires. Files of 0.2.0 have none, and get the widest when they are read.
+	Span broker.RequestSpan `json:"span,omitzero"`
 }
 
 // EndedHow is how a grant ended: one of the ways that brokers know, or "lapse" when its window was over.
