@@ -15,8 +15,16 @@ import (
 	"pim-ssh/packaging/suite/inputs"
 )
 
-// firstCommit is the commit of the first released version.
-const firstCommit = "62820dfe66779d825887c169064811849515cb45"
+// release is a released version, with the newest rules that it knows.
+type release struct {
+	version, commit string
+	rules           int
+}
+
+var releases = []release{
+	{"0.1.0", "62820dfe66779d825887c169064811849515cb45", 4},
+	{"0.2.0", "7668ebb802bc16f22ca6ab3fc571bcca80117cf3", 5},
+}
 
 const top = "../.."
 
@@ -31,18 +39,18 @@ func (b build) program(ctx context.Context, name string, words ...string) *exec.
 // example is one of the files that this version came with.
 func (b build) example(name string) string { return filepath.Join(string(b), "examples", name) }
 
-// firstBuild builds the first released version, or finds it in .cache from an earlier run with the same Go.
-func firstBuild(t *testing.T) build {
+// build builds the released version, or finds it in .cache from an earlier run with the same Go.
+func (r release) build(t *testing.T) build {
 	t.Helper()
-	kept := cache(t, firstCommit[:12]+"-"+runtime.Version())
+	kept := cache(t, r.commit[:12]+"-"+runtime.Version())
 	if _, err := os.Stat(kept); err == nil {
 		return build(kept)
 	}
 	source := t.TempDir()
-	archive, err := git("archive", firstCommit)
+	archive, err := git("archive", r.commit)
 	if err != nil {
 		t.Fatalf("commit %.12s is not in this repository, and its programs are needed for this test"+
-			" (in a shallow clone: git fetch --unshallow): %v", firstCommit, err)
+			" (in a shallow clone: git fetch --unshallow): %v", r.commit, err)
 	}
 	unpack := exec.Command("tar", "-x", "-C", source)
 	unpack.Stdin = bytes.NewReader(archive)

@@ -17,7 +17,7 @@ import (
 )
 
 // TestReleasedCommandsAndNamesStillWork compares this build with testdata/released.txt: the commands, flags, exit
-// codes, routes and JSON names of the first released version. New ones are fine. A renamed one must also keep its old
+// codes, routes and JSON names of the released versions. New ones are fine. A renamed one must also keep its old
 // name.
 func TestReleasedCommandsAndNamesStillWork(t *testing.T) {
 	today := currentBuild(t)

@@ -40,6 +40,11 @@ func (l *usedDeployment) readEverything(b build) answers {
 			seen[person+": "+words] = l.readJSON(b, person, strings.Fields(words)...)
 		}
 	}
+	if l.release.rules >= 5 {
+		for _, words := range []string{"key list", "alerts --all", "eligibility list"} {
+			seen["frank: "+words] = l.readJSON(b, "frank", strings.Fields(words)...)
+		}
+	}
 	for what, stem := range l.stems {
 		if !slices.Contains([]string{"void", "late"}, what) {
 			seen["frank: show "+what] = l.readJSON(b, "frank", "show", "r-"+stem)

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -63,8 +64,8 @@ func newDeployment(t *testing.T, b build) *deployment {
 func (d *deployment) initialise(b build) string {
 	d.t.Helper()
 	var lines []string
-	for i, name := range brokerNames {
-		one := &server{dir: filepath.Join(d.dir, name), address: address(i)}
+	for _, name := range brokerNames {
+		one := &server{dir: filepath.Join(d.dir, name), address: newAddress()}
 		one.config = one.dir + ".yaml"
 		write(d.t, one.config, fmt.Sprintf("name: %s\nlisten: %q\ndir: %[3]s\nca: %[3]s/ca\nlog: %[3]s/log\n", name,
 			one.address, one.dir))
@@ -76,10 +77,12 @@ func (d *deployment) initialise(b build) string {
 	return strings.Join(lines, "\n")
 }
 
-// address is an address of this machine that no other test uses.
-func address(n int) string {
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(os.Getpid() >> 8), byte(os.Getpid()), byte(200 + n)}),
-		7443).String()
+var addresses atomic.Int32
+
+// newAddress returns an address of this machine that no other test uses.
+func newAddress() string {
+	ip := [4]byte{127, byte(os.Getpid() >> 8), byte(os.Getpid()), byte(100 + addresses.Add(1))}
+	return netip.AddrPortFrom(netip.AddrFrom4(ip), 7443).String()
 }
 
 // brokerd runs a command of pim-brokerd, which must succeed, and returns its output.

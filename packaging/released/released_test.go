@@ -12,12 +12,22 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// TestWhatWasReleasedOpens makes a deployment with the first released version, with one of each thing that it stores,
-// and replaces that version by this build: one broker after the other while people go on, then at people's desks and on
+// TestWhatWasReleasedOpens makes a deployment with each released version, with one of each thing that it stores, and
+// replaces that version by this build: one broker after the other while people go on, then at people's desks and on
 // hosts. Everything that people could read before must be there afterwards, and go on as before.
 func TestWhatWasReleasedOpens(t *testing.T) {
-	old, today := firstBuild(t), currentBuild(t)
-	l := newUsedDeployment(t, old)
+	today := currentBuild(t)
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			upgradeFrom(t, r, today)
+		})
+	}
+}
+
+func upgradeFrom(t *testing.T, r release, today build) {
+	old := r.build(t)
+	l := newUsedDeployment(t, r, old)
 	before := l.readEverything(old)
 	l.machines["web1"].stop(t) // it will have much to catch up with
 	people := l.startUsers()
@@ -36,9 +46,8 @@ func TestWhatWasReleasedOpens(t *testing.T) {
 		return
 	}
 	t.Logf("%d requests and %d reads while brokers were upgraded, and no error", len(people.acknowledged), people.reads)
-	if l.raiseRules(old, today) {
-		l.readEverything(today).wantAll(t, before, "under newer rules")
-	}
+	l.raiseRules(old, today)
+	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.continueRequests(today)
 	l.readOldFiles(old, today)
@@ -141,7 +150,7 @@ func (l *usedDeployment) continueRequests(b build) {
 	l.people["frank"].mustRun(b, 0, "audit", "verify", "--dir", filepath.Join(l.brokers["b1"].dir, "record"))
 }
 
-// readOldFiles reads files that people have: the policy as it was signed, and the examples of the first version.
+// readOldFiles reads files that people have: the policy as it was signed, and the examples of the released version.
 func (l *usedDeployment) readOldFiles(old, today build) {
 	l.t.Helper()
 	dave := l.people["dave"]
@@ -153,7 +162,7 @@ func (l *usedDeployment) readOldFiles(old, today build) {
 		"--timeout", "1s")
 }
 
-// restoreOldBackup restores all brokers from a backup by the first version.
+// restoreOldBackup restores all brokers from a backup by the released version.
 func (l *usedDeployment) restoreOldBackup(b build) {
 	l.t.Helper()
 	l.restore(b, l.backup)

@@ -13,16 +13,18 @@ import (
 // usedDeployment is a deployment with requests in every state.
 type usedDeployment struct {
 	*deployment
-	stems  map[string]string // by name, of a request r-STEM and its grant g-STEM
-	phone  *phone            // alice's
-	backup string            // file; age is the key file for it
-	age    string
+	release    release           // that made it
+	stems      map[string]string // by name, of a request r-STEM and its grant g-STEM
+	phone      *phone            // alice's
+	backup     string            // file; age is the key file for it
+	age        string
+	custodians []string // the flags by which they sign a restore, once the policy has custodians
 }
 
 // newUsedDeployment makes a deployment that has one of each thing that is stored.
-func newUsedDeployment(t *testing.T, b build) *usedDeployment {
+func newUsedDeployment(t *testing.T, r release, b build) *usedDeployment {
 	t.Helper()
-	l := &usedDeployment{deployment: newDeployment(t, b), stems: map[string]string{}}
+	l := &usedDeployment{deployment: newDeployment(t, b), release: r, stems: map[string]string{}}
 	dave := l.people["dave"]
 	for _, name := range brokerNames {
 		l.awaitAnswer(b, name)
@@ -40,6 +42,9 @@ func newUsedDeployment(t *testing.T, b build) *usedDeployment {
 	// for a machine that enrols after the upgrade
 	dave.mustRun(b, 0, "host", "token", "late", "--label", "tier=db", "-o", "late.token")
 	l.revise(b)
+	if r.rules >= 5 {
+		l.useOversight(b)
+	}
 	waitFor(l.t, "the revision is in the record", func() bool {
 		text, _, _ := l.people["frank"].run(b, "audit", "list")
 		return strings.Contains(text, "policy revision 2")
@@ -154,8 +159,8 @@ func (l *usedDeployment) restore(b build, backup string) {
 		l.brokers[name].stop(l.t)
 		l.brokerd(b, "quarantine", "--dir", l.brokers[name].dir)
 	}
-	dave.mustRun(b, 0, "cluster", "restore", backup, "--identity", l.age, "--why", "a drill", "--despite", "it is one",
-		"--yes", "-o", next)
+	dave.mustRun(b, 0, append([]string{"cluster", "restore", backup, "--identity", l.age, "--why", "a drill",
+		"--despite", "it is one", "--yes", "-o", next}, l.custodians...)...)
 	for _, name := range brokerNames {
 		l.brokerd(b, "restore", dave.file(next), "--dir", l.brokers[name].dir)
 		l.serve(b, name)
@@ -203,8 +208,11 @@ func (l *usedDeployment) makeRequests(b build) {
 func (l *usedDeployment) revise(b build) {
 	l.t.Helper()
 	dave := l.people["dave"]
-	write(l.t, dave.file("policy.yaml"), strings.Replace(read(l.t, dave.file("policy.yaml")), "longest: 4h",
-		"longest: 5h", 1))
+	text := strings.Replace(read(l.t, dave.file("policy.yaml")), "longest: 4h", "longest: 5h", 1)
+	if l.release.rules >= 5 {
+		text += l.fieldsOfVersion4()
+	}
+	write(l.t, dave.file("policy.yaml"), text)
 	dave.mustRun(b, 0, "policy", "sign", "policy.yaml", "-o", "chain2")
 	dave.mustRun(b, 0, "policy", "apply", "chain2")
 }
