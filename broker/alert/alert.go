@@ -70,21 +70,40 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 // MaxAlerts is how many alerts are kept.
 const MaxAlerts = 50_000
 
-// dropAlerts drops the older half of the most frequent rule's alerts, so that one flood does not displace all others.
+// dropAlerts drops the older half of the alerts of the rule, person and host that have most, so that one flood displaces
+// no other alerts. If none has many, it drops the older half of the most frequent rule's.
 func (d *Detector) dropAlerts() {
-	counts := map[policy.AlertRule]int{}
-	for _, a := range d.Alerts {
-		counts[a.Rule]++
+	type source struct {
+		rule   policy.AlertRule
+		person statement.Person
+		host   statement.HostName
 	}
-	most := slices.MaxFunc(policy.AlertRules(), func(a, b policy.AlertRule) int { return counts[a] - counts[b] })
-	left := counts[most] / 2
-	d.Alerts = slices.DeleteFunc(d.Alerts, func(a Alert) bool {
-		if a.Rule == most {
-			left--
+	counts := map[source]int{}
+	var most source
+	for _, sourceOf := range []func(Alert) source{
+		func(a Alert) source { return source{a.Rule, a.Person, a.Host} },
+		func(a Alert) source { return source{rule: a.Rule} },
+	} {
+		clear(counts)
+		for _, a := range d.Alerts {
+			if counts[sourceOf(a)]++; counts[sourceOf(a)] > counts[most] {
+				most = sourceOf(a)
+			}
 		}
-		return a.Rule == most && left >= 0
-	})
+		if left := counts[most] / 2; left >= flood/2 {
+			d.Alerts = slices.DeleteFunc(d.Alerts, func(a Alert) bool {
+				if sourceOf(a) == most {
+					left--
+				}
+				return sourceOf(a) == most && left >= 0
+			})
+			return
+		}
+	}
 }
+
+// flood is how many alerts of one source are many. In a full list some rule always has that many.
+const flood = 500
 
 // occurred raises an alert if this has happened to its person or host as often today as the rule's threshold says.
 func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args ...any) {

@@ -39,7 +39,7 @@ func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
 				"a blocked key was used: %s", e.Why)
 		}
 	case *broker.HostEnrolled:
-		d.Hosts[e.Host] = &host{Reported: e.At}
+		d.Hosts[e.Host] = &host{Enrolled: e.Index, Reported: e.At}
 	case *broker.HostRemoved:
 		delete(d.Hosts, e.Host)
 	case *broker.GrantReviewed:

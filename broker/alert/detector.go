@@ -62,6 +62,10 @@ func (d *Detector) Observe(event broker.Event) summary.Event {
 	}
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
+	if reported, is := event.(*broker.HostReported); is && d.Requests[row.Request] != nil &&
+		!d.IsGrantOf(reported.Host, row.Request) {
+		row = row.WithoutGrant()
+	}
 	if filed, is := event.(*broker.RequestFiled); is {
 		d.observeFiled(filed)
 	} else if r := d.Requests[row.Request]; r != nil {
@@ -74,6 +78,13 @@ func (d *Detector) Observe(event broker.Event) summary.Event {
 	d.observeCodes(broker.ProposerChecksIn(event), statement.Person(row.Actor))
 	d.observeDeployment(event, row)
 	return row
+}
+
+// IsGrantOf reports whether a request became a grant on a host. Any host can name any grant in a report, and only then
+// does the report count for the grant. A machine that got the host's name after the request never had the grant.
+func (d *Detector) IsGrantOf(name statement.HostName, id broker.RequestID) bool {
+	r, h := d.Requests[id], d.Hosts[name]
+	return r != nil && slices.Contains(r.Hosts, name) && (h == nil || h.Enrolled <= r.Index)
 }
 
 // entry returns a map's value, which it adds if there is none.

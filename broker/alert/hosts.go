@@ -14,6 +14,7 @@ import (
 
 // host is what a host reported last.
 type host struct {
+	Enrolled   uint64 `json:",omitzero"` // the index of that event
 	Reported   statement.Time
 	Silent     bool     `json:",omitzero"` // the alert was raised
 	Skewed     bool     `json:",omitzero"` // the same
@@ -48,8 +49,10 @@ func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
 	case statement.HostPrivileges:
 		d.comparePrivileges(h, e.Host, report.Items)
 	case statement.ResidueFound:
-		about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
-		about.Next = "pim-ssh show " + report.Grant
+		if row.Request != "" {
+			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+			about.Next = "pim-ssh show " + report.Grant
+		}
 		d.occurred(policy.Residue, about, "something was left behind on %s after a grant: %s", e.Host, items)
 	case statement.HostEntered:
 		id := summary.EntryID(report.Session, e.Host)

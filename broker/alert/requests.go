@@ -17,13 +17,14 @@ type Request struct {
 	At          statement.Time
 	Person      statement.Person
 	Role        statement.RoleName
-	Network     string             `json:",omitzero"`
-	First       bool               `json:",omitzero"` // the person never had the role; also while the rule is off
-	UnusualHour bool               `json:",omitzero"` // also while the rule is off
-	Fired       []policy.AlertRule `json:",omitempty"`
-	Approvals   int                `json:",omitzero"`
-	Granted     bool               `json:",omitzero"`
-	Ended       statement.Time     `json:",omitzero"`
+	Network     string               `json:",omitzero"`
+	First       bool                 `json:",omitzero"` // the person never had the role; also while the rule is off
+	UnusualHour bool                 `json:",omitzero"` // also while the rule is off
+	Fired       []policy.AlertRule   `json:",omitempty"`
+	Approvals   int                  `json:",omitzero"`
+	Granted     bool                 `json:",omitzero"`
+	Ended       statement.Time       `json:",omitzero"`
+	Hosts       []statement.HostName `json:",omitempty"` // of the grant, once it is one
 }
 
 func (r *Request) alert(id broker.RequestID) Alert {
@@ -106,7 +107,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 
 func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	id := g.Stem.Request()
-	r.Granted = true
+	r.Granted, r.Hosts = true, g.Hosts
 	for _, rule := range r.Fired {
 		d.addDue(id, rule)
 	}

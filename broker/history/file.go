@@ -12,7 +12,7 @@ import (
 )
 
 // fileVersion changes with the fields or the rules of package alert: a file of another version is made again.
-const fileVersion = 1
+const fileVersion = 2
 
 // saved is the file's content. The SHA-256 of its JSON stands before it.
 type saved struct {

@@ -109,6 +109,12 @@ func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 	return r, known
 }
 
+// IsGrantOf reports whether a known request became a grant on a host.
+func (h *History) IsGrantOf(host statement.HostName, id broker.RequestID) (is bool) {
+	h.View(func(d *alert.Detector) { is = d.IsGrantOf(host, id) })
+	return is
+}
+
 // EventsOf returns the indexes of at most limit events by or about a person, from an index on.
 func (h *History) EventsOf(person statement.Person, from uint64, limit int) []uint64 {
 	h.mu.RLock()

@@ -68,6 +68,9 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	}
 	row := summary.Of(event)
 	if r, known := h.Request(row.Request); known && r.Index < index {
+		if reported, is := event.(*broker.HostReported); is && !h.IsGrantOf(reported.Host, row.Request) {
+			return row.WithoutGrant(), nil
+		}
 		filed, err := h.row(r.Index)
 		return row.WithRequest(filed), err
 	}

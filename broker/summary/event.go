@@ -89,6 +89,12 @@ func (e Event) WithRequest(filed Event) Event {
 	return e
 }
 
+// WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.
+func (e Event) WithoutGrant() Event {
+	e.What, e.Request = "is no host of "+string(e.Request.Stem().Grant())+", and reported: "+e.What, ""
+	return e
+}
+
 // People returns who acted and whom the event is about.
 func (e Event) People() []statement.Person {
 	var people []statement.Person

@@ -67,8 +67,12 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 		return err
 	}
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
+		granted := r.Hosts
+		if r.Grant != nil {
+			granted = r.Grant.Hosts
+		}
 		c.Term.StderrCard(requestCard(c, r).With(
-			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), r.Hosts))))
+			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the log: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())

@@ -168,17 +168,15 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 	if err != nil {
 		return err
 	}
-	history, granted := historyJSON{ID: string(stem.Request()), Sound: l.err == nil}, []statement.HostName{}
+	history := historyJSON{ID: string(stem.Request()), Sound: l.err == nil}
+	var granted grantHosts
 	for _, e := range l.events {
+		granted.observe(e.Event)
 		text := summary.Describe(e.Event)
 		if text.Stem != stem && !refusesFor(e.Event, stem) {
 			continue
 		}
-		if filed, is := e.Event.(*broker.RequestFiled); is {
-			granted = summary.Body[statement.Request](filed.Proof).Hosts
-		}
-		// any host can name any grant
-		if reported, is := e.Event.(*broker.HostReported); is && !slices.Contains(granted, reported.Host) {
+		if granted.isForeign(e.Event, stem.Request()) {
 			text.What = "is no host of it, and reported: " + text.What
 		}
 		history.Events = append(history.Events, l.newEventJSON(e, text))

@@ -65,6 +65,7 @@ func wasListed(chain policy.Chain, person statement.Person) bool {
 // Each calls take for each event in order, until it returns an error.
 func (s *Selection) Each(take func(broker.Event, summary.Event) error) error {
 	filed := map[broker.RequestID]summary.Event{}
+	var granted grantHosts
 	return s.eachIndex(func(index uint64) error {
 		event, err := s.event(index)
 		if err != nil {
@@ -73,6 +74,9 @@ func (s *Selection) Each(take func(broker.Event, summary.Event) error) error {
 		row := summary.Of(event)
 		if row.Kind == "RequestFiled" {
 			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts}
+		}
+		if granted.observe(event); granted.isForeign(event, row.Request) {
+			row = row.WithoutGrant()
 		}
 		row = row.WithRequest(filed[row.Request])
 		if s.Person != "" && s.eventsOf == nil && !slices.Contains(row.People(), s.Person) {

@@ -1,0 +1,43 @@
+package audit
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// grantHosts follows the record, and tells which hosts each grant is for: any host can name any grant in a report. The
+// zero value has seen no event.
+type grantHosts struct {
+	requests map[broker.RequestID]requestHosts
+	enrolled map[statement.HostName]uint64 // the index of each name's last enrolment
+}
+
+type requestHosts struct {
+	filed uint64
+	hosts []statement.HostName // none until the request is a grant
+}
+
+func (g *grantHosts) observe(event broker.Event) {
+	if g.requests == nil {
+		g.requests, g.enrolled = map[broker.RequestID]requestHosts{}, map[statement.HostName]uint64{}
+	}
+	switch e := event.(type) {
+	case *broker.HostEnrolled:
+		g.enrolled[e.Host] = e.Index
+	case *broker.RequestFiled:
+		g.requests[e.Request] = requestHosts{filed: e.Index}
+	case *broker.GrantOpened:
+		if r, seen := g.requests[e.Grant.Stem.Request()]; seen {
+			g.requests[e.Grant.Stem.Request()] = requestHosts{r.filed, e.Grant.Hosts}
+		}
+	}
+}
+
+// isForeign reports whether an event is a report about a request that was seen and is no grant of that machine.
+func (g *grantHosts) isForeign(event broker.Event, about broker.RequestID) bool {
+	reported, is := event.(*broker.HostReported)
+	r, seen := g.requests[about]
+	return is && seen && (!slices.Contains(r.hosts, reported.Host) || g.enrolled[reported.Host] > r.filed)
+}
