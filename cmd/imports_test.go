@@ -181,7 +181,7 @@ var mayImport = map[string]struct {
 		"cmd/pim-ssh/cli", "cmd/pim-ssh/term"}, "seeds and codes; requests and approvals need a code too"},
 	"cmd/pim-ssh/policy": {[]string{"broker", "broker/client", "broker/policy", "broker/policy/policyfile",
 		"broker/policy/simulate", "broker/statement", "broker/textfile", "cmd/pim-ssh/cli", "cmd/pim-ssh/hosts",
-		"cmd/pim-ssh/term",
+		"cmd/pim-ssh/term", "broker/api",
 		"cmd/pim-ssh/policy/draft", "pam/inventory",
 		"broker/alert", "cmd/pim-ssh/oversight"},
 		"signs and publishes policies; it warns of hosts on which break-glass does not work"},

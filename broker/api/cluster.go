@@ -67,7 +67,7 @@ type BrokerView struct {
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
 }
 
-// Cluster returns the status of all brokers, as one of them sees it, to operators and auditors.
+// Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	var answer Cluster
 	err := c.get(ctx, "/v1/cluster", &answer)

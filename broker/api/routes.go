@@ -150,7 +150,7 @@ func Routes() []Route {
 			"the newest signed checkpoint of this broker's record"},
 		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,
 			"a tile of the record; bundles of entries not for hosts"},
-		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorOrAuditor, 0,
+		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorAuditorOrSteward, 0,
 			"the brokers: who leads, who votes, who answers, and how far behind"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
 		{RouteAlerts, http.MethodGet, "/v1/alerts", []string{"after", "all"}, OperatorOrAuditor, 0,

@@ -73,11 +73,11 @@ func clusterStateOf(state *fsm.State) clusterState {
 		state.RemovedDisks()}
 }
 
-// clusterStatus answers operators and auditors with the status of all brokers.
+// clusterStatus answers operators, auditors and stewards with the status of all brokers.
 func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, error) {
 	var all clusterState
 	_, err := s.read(func(a personRead) (any, error) {
-		if !a.doc.Operator(a.person) && !a.doc.Auditor(a.person) {
+		if !a.seesAllHosts() {
 			return nil, broker.Refusef(broker.Denied, "ask an operator or an auditor",
 				"%s is neither operator nor auditor", a.person)
 		}

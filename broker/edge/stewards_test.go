@@ -43,7 +43,9 @@ func TestCustodiansReplaceStewardsInALargePolicy(t *testing.T) {
 	s, doc := withCustodians(t, 1)
 	away := s.joinAs("dave")
 	rescue := s.deployment.SignPolicy(doc, "c1", "c2", "c3")
-	for inForce := false; !inForce; time.Sleep(200 * time.Millisecond) {
+	again := time.NewTicker(200 * time.Millisecond)
+	defer again.Stop()
+	for inForce := false; !inForce; <-again.C {
 		s.mustSubmit(rescue) // in place of the leader's tick
 		shown, err := s.clientOf("").Policies(t.Context(), 2)
 		s.must(err)

@@ -21,10 +21,10 @@ func (s *script) report(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
-// reportobserving HOST reports that the host refuses nothing.
+// reportobserving HOST [VERSION] reports that the host refuses nothing.
 func (s *script) reportObserving(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(s.hosts[statement.HostName(args[0])].report(statement.Report{
-		What: statement.HostReady, Service: "pim-hostd", Mode: statement.Observing, Version: "devel",
+		What: statement.HostReady, Service: "pim-hostd", Mode: statement.Observing, Version: append(args, "devel")[1],
 	}))
 }
 

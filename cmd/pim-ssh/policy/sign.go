@@ -26,7 +26,7 @@ const partialSuffix = ".partial"
 // signFlags are those of policy sign, and its argument.
 type signFlags struct {
 	file, out, chain, person, custodian, key string
-	first, yes                               bool
+	first, yes, unreadable                   bool
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -71,6 +71,8 @@ func signCommand(env *cli.Env) *cobra.Command {
 	set.StringVar(&flags.custodian, "custodian", "", "sign as the custodian `NAME`, with their break-glass key")
 	set.StringVar(&flags.key, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask before adding to another steward's revision")
+	set.BoolVar(&flags.unreadable, "allow-unreadable", false,
+		"sign a newer policy version although hosts or brokers may not be able to read it")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.out}, "output", "o",
 		"the chain file to write (default: policy.chain); json or text: how to print the result")
 	return cmd
@@ -102,6 +104,9 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	}
 	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}}
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
+		return err
+	}
+	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
 		return err
 	}
 	warnOfUndoing(env, chain, doc)
@@ -199,6 +204,9 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 		return err
 	}
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
+		return err
+	}
+	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
 		return err
 	}
 	if !flags.yes {

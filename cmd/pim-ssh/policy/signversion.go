@@ -1,0 +1,134 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
+)
+
+// firstCheckedVersion is the oldest policy version for which policy sign asks who can read it.
+const firstCheckedVersion = 5
+
+// rulesFor returns the oldest rules under which brokers adopt a policy version, from firstCheckedVersion on.
+func rulesFor(version int) int { return version + 1 }
+
+// maxNamed is how many hosts or brokers one line names.
+const maxNamed = 20
+
+// obstacle is a reason why a policy version cannot be used yet.
+type obstacle struct{ what, next string }
+
+// checkReadable refuses a revision that raises the policy's version while a host or a broker cannot read the new one:
+// such a host opens no new grant, and no later revision can lower the version again. A revision that keeps the version
+// makes nothing worse, and must not wait for a dead host: it may renew the policy, or remove a stolen key.
+func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, allowed bool) error {
+	version := r.doc.V
+	if version < firstCheckedVersion || r.doc.Revision == 1 { // a new deployment has nobody to ask
+		return nil
+	}
+	raises := version > r.before.Current().V
+	obstacles, err := j.obstacles(ctx, version)
+	if err != nil && raises {
+		obstacles = []obstacle{{"nobody here can ask which hosts and brokers read it: " + err.Error(),
+			"sign as a steward who has joined, while brokers answer"}}
+		allowed = allowed || len(r.proof.Signatures) > 0 // whoever signed first has asked, or has decided
+	}
+	for _, o := range obstacles {
+		env.Term.Warn("policy version %d: %s", version, o.what)
+		env.Term.Info("  next: %s", o.next)
+	}
+	switch {
+	case !raises:
+	case len(obstacles) > 0 && !allowed:
+		return cli.Denied(fmt.Sprintf("do that first, or leave out what policy.yaml(5) lists for version %d; to sign "+
+			"all the same, add --allow-unreadable", version),
+			"revision %d needs policy version %d, and a host that cannot read it opens no new grant", r.doc.Revision,
+			version)
+	default:
+		env.Term.Info("revision %d raises the policy to version %d for good; people with an older pim-ssh must "+
+			"update it", r.doc.Revision, version)
+	}
+	return nil
+}
+
+// obstacles asks the brokers what keeps a policy version from being read everywhere.
+func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) {
+	switch {
+	case j.c == nil:
+		return nil, errors.New("this account has not joined the deployment")
+	case !j.online:
+		return nil, errors.New("no broker answers")
+	case !j.c.Oversees():
+		return nil, fmt.Errorf("%s is no steward, operator or auditor", j.c.Person())
+	}
+	seen, err := hosts.Seen(ctx, j.c)
+	if err != nil {
+		return nil, err
+	}
+	brokers, err := j.c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := brokers.Cluster(ctx)
+	if err != nil { // brokers of 0.2.0 do not show stewards the cluster
+		return append(hostObstacles(seen, version), obstacle{
+			"the brokers do not say which rules they know: " + err.Error(),
+			"an operator sees it with pim-ssh cluster status; upgrade pim-ssh-broker where it is old"}), nil
+	}
+	return append(brokerObstacles(cluster, rulesFor(version)), hostObstacles(seen, version)...), nil
+}
+
+// brokerObstacles need no word from a broker that does not answer: once rules are in force, a broker that does not know
+// them takes no part.
+func brokerObstacles(cluster api.Cluster, rules int) []obstacle {
+	var old []string
+	for _, b := range cluster.Brokers {
+		if b.Reachable && b.Rules < rules {
+			old = append(old, fmt.Sprintf("%s (%s)", b.Name, b.Version))
+		}
+	}
+	var found []obstacle
+	if len(old) > 0 {
+		found = append(found, obstacle{cli.Count(len(old), "broker") + " cannot read it: " + someOf(old),
+			"upgrade pim-ssh-broker there"})
+	}
+	if cluster.Rules < rules {
+		found = append(found, obstacle{fmt.Sprintf("it needs rules %d, and the brokers decide by rules %d", rules,
+			cluster.Rules), fmt.Sprintf("an operator types: pim-ssh cluster rules %d", cluster.Rules+1)})
+	}
+	return found
+}
+
+func hostObstacles(seen []hosts.Host, version int) []obstacle {
+	var old, silent []string
+	for _, host := range seen {
+		switch {
+		case host.PolicyVersion == 0:
+			silent = append(silent, string(host.Name))
+		case host.PolicyVersion < version:
+			old = append(old, fmt.Sprintf("%s (%s)", host.Name, host.Version))
+		}
+	}
+	var found []obstacle
+	if len(old) > 0 {
+		found = append(found, obstacle{cli.Count(len(old), "host") + " cannot read it: " + someOf(old),
+			"upgrade pim-ssh-host there; pim-ssh host list shows each host's version"})
+	}
+	if len(silent) > 0 {
+		found = append(found, obstacle{"it is not known whether " + cli.Count(len(silent), "host") +
+			" can read it: " + someOf(silent), "upgrade and start pim-hostd there, or: pim-ssh host remove HOST"})
+	}
+	return found
+}
+
+func someOf(names []string) string {
+	if len(names) <= maxNamed {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+}

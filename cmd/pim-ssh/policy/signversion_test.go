@@ -1,0 +1,44 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/hosts"
+)
+
+func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
+	current := api.BrokerView{Name: "b1", Reachable: true, Rules: 6, Version: "0.3.0"}
+	old := api.BrokerView{Name: "b2", Reachable: true, Rules: 5, Version: "0.2.0"}
+	raise := obstacle{"it needs rules 6, and the brokers decide by rules 5",
+		"an operator types: pim-ssh cluster rules 6"}
+	for name, c := range map[string]struct {
+		cluster api.Cluster
+		want    []obstacle
+	}{
+		"one is down under the new rules": {api.Cluster{Rules: 6, Brokers: []api.BrokerView{current, {Name: "b2"}}}, nil},
+		"the rules were not raised":       {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current}}, []obstacle{raise}},
+		"one is not upgraded": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current, old}},
+			[]obstacle{{"1 broker cannot read it: b2 (0.2.0)", "upgrade pim-ssh-broker there"}, raise}},
+	} {
+		if got := brokerObstacles(c.cluster, rulesFor(5)); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
+
+func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
+	seen := []hosts.Host{{Name: "new", PolicyVersion: 5}}
+	for i := range 9000 {
+		seen = append(seen, hosts.Host{Name: statement.HostName(fmt.Sprint("h", i)), Version: "0.2.0", PolicyVersion: 4})
+	}
+	got := hostObstacles(seen, 5)
+	if len(got) != 1 || len(got[0].what) > 500 || !strings.HasPrefix(got[0].what, "9000 hosts cannot read it: h0 (0.2.0)") ||
+		!strings.HasSuffix(got[0].what, "and 8980 more") {
+		t.Errorf("%.600q", got)
+	}
+}
