@@ -300,6 +300,9 @@ type EligibilityReviewed AlertsAcknowledged
 // NotifyTested: an operator asked for a test message to each address.
 type NotifyTested AlertsAcknowledged
 
+// DrillAnnounced: an operator or an auditor said that custodians are about to test break-glass on a host.
+type DrillAnnounced AlertsAcknowledged
+
 // GrantAlerted: the leader found an alert on which the grant's role acts. For an end, GrantRevoked follows.
 type GrantAlerted struct {
 	EventHead  `json:",embed"`
@@ -343,6 +346,7 @@ func (FactorReset) kind() EventKind         { return "FactorReset" }
 func (HostRemoved) kind() EventKind         { return "HostRemoved" }
 func (KeysBlocked) kind() EventKind         { return "KeysBlocked" }
 func (KeysUnblocked) kind() EventKind       { return "KeysUnblocked" }
+func (DrillAnnounced) kind() EventKind      { return "DrillAnnounced" }
 func (NotifyTested) kind() EventKind        { return "NotifyTested" }
 func (EligibilityReviewed) kind() EventKind { return "EligibilityReviewed" }
 func (AlertsAcknowledged) kind() EventKind  { return "AlertsAcknowledged" }

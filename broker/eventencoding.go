@@ -113,6 +113,7 @@ var eventTypes = map[EventKind]func() Event{
 	"GrantAlerted":        newEvent[GrantAlerted],
 	"AlertsAcknowledged":  newEvent[AlertsAcknowledged],
 	"EligibilityReviewed": newEvent[EligibilityReviewed],
+	"DrillAnnounced":      newEvent[DrillAnnounced],
 	"NotifyTested":        newEvent[NotifyTested],
 }
 
@@ -226,6 +227,8 @@ func ProofIn(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *EligibilityReviewed:
 		return e.Proof, true
+	case *DrillAnnounced:
+		return e.Proof, true
 	case *NotifyTested:
 		return e.Proof, true
 	default:
@@ -276,6 +279,8 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindAcknowledgement
 	case *EligibilityReviewed:
 		return statement.KindAttestation
+	case *DrillAnnounced:
+		return statement.KindDrill
 	case *NotifyTested:
 		return statement.KindNotifyTest
 	default:

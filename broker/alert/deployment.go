@@ -46,6 +46,8 @@ func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
 		delete(d.Unreviewed, string(e.Grant))
 	case *broker.EntryReviewed:
 		delete(d.Unreviewed, summary.EntryID(e.Session, e.Host))
+	case *broker.DrillAnnounced:
+		d.expectDrill(e)
 	case *broker.AlertsAcknowledged:
 		d.acknowledge(summary.Body[statement.Acknowledgement](e.Proof))
 	case *broker.EligibilityReviewed:

@@ -21,6 +21,7 @@ type host struct {
 	Enforcing  bool     `json:",omitzero"`
 	Listed     bool     `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64 `json:",omitempty"` // their hashes
+	Drill      drill    `json:",omitzero"`
 }
 
 var entryTexts = map[string]string{
@@ -61,8 +62,13 @@ func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
 			about.Actors = append(about.Actors, statement.Person(custodian.Name))
 		}
 		d.awaitReview(id, about)
+		if h.Drill.take(report, d.Now) {
+			d.occurred(policy.BreakglassEntry, about, drillText, h.Drill.By, e.Host, items)
+			return
+		}
 		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], e.Host, items)
 	case statement.HostDrilled:
+		h.Drill = drill{}
 		if len(report.Items) > 0 {
 			d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", e.Host,
 				items)

@@ -35,6 +35,7 @@ const (
 	AcknowledgeAlerts CommandKind = "AcknowledgeAlerts"
 	ReviewEligibility CommandKind = "ReviewEligibility"
 	SendTestMessage   CommandKind = "SendTestMessage"
+	AnnounceDrill     CommandKind = "AnnounceDrill"
 	ActOnAlert        CommandKind = "ActOnAlert"
 	Tick              CommandKind = "Tick"
 )
@@ -125,6 +126,8 @@ func commandKind(b statement.Body) (CommandKind, error) {
 		return AcknowledgeAlerts, nil
 	case statement.Attestation:
 		return ReviewEligibility, nil
+	case statement.Drill:
+		return AnnounceDrill, nil
 	case statement.NotifyTest:
 		return SendTestMessage, nil
 	default:

@@ -54,7 +54,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	var err error
 	switch c.Kind {
 	case FileRequest, FileDecision, EndAccess, IssueCertificate, EnrolHost, ReportHost, ChangeFactor, ReviewGrant,
-		AskRenewal, RemoveHost, BlockKeys, AcknowledgeAlerts, ReviewEligibility, SendTestMessage:
+		AskRenewal, RemoveHost, BlockKeys, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill:
 		out, err = t.decideStatement(c)
 	case ChangeCluster, RaiseRules:
 		out, err = t.decideCluster(c)
@@ -102,6 +102,9 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	}
 	if t.rules == 4 && needsRules5(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", 5)
+	}
+	if t.rules < 6 && c.Kind == AnnounceDrill { // brokers of release 0.2.0 cannot read it
+		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
 		return out, err
@@ -212,6 +215,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		return t.acknowledgeAlerts(body, p)
 	case statement.Attestation:
 		return t.reviewEligibility(body, p)
+	case statement.Drill:
+		return t.announceDrill(body, p)
 	case statement.NotifyTest:
 		return t.sendTestMessage(body, p)
 	default:
@@ -224,7 +229,7 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 func (t *transition) checkPolicyInForce(b statement.Body) error {
 	switch b.(type) {
 	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block,
-		statement.Acknowledgement, statement.Attestation, statement.NotifyTest:
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill:
 		return nil
 	}
 	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {

@@ -23,7 +23,7 @@ func (c Command) DiskRoom() DiskRoom {
 			return RoomLeast
 		}
 		return RoomPlenty
-	case ReportHost, AcknowledgeAlerts, ReviewEligibility, SendTestMessage:
+	case ReportHost, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill:
 		return RoomSome
 	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, AskRenewal:
 		return RoomPlenty

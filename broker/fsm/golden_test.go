@@ -30,6 +30,14 @@ func everyEvent(t *testing.T) *deployment {
 	return dep
 }
 
+// everyKind is everyEvent, and then what came with rules 6.
+func everyKind(t *testing.T) *deployment {
+	dep := everyEvent(t)
+	dep.accept(dep.signRulesRaise("dave", 6))
+	dep.accept(dep.signDrill("dave"))
+	return dep
+}
+
 // addEveryEvent makes every other kind of event happen.
 func addEveryEvent(t *testing.T, dep *deployment) *deployment {
 	for _, part := range []func(t *testing.T, dep *deployment){addRequestsAndEnds, addClusterChanges, addRestore,
@@ -292,7 +300,7 @@ func encodeEvents(t *testing.T, events []broker.Event) [][]byte {
 }
 
 func TestEveryKindOfEventKeepsItsEncoding(t *testing.T) {
-	dep := everyEvent(t)
+	dep := everyKind(t)
 	leaves := encodeEvents(t, dep.events)
 	met := map[broker.EventKind]bool{}
 	for i, e := range dep.events {
@@ -309,7 +317,7 @@ func TestEveryKindOfEventKeepsItsEncoding(t *testing.T) {
 
 func TestEveryKindOfCommandKeepsItsEncoding(t *testing.T) {
 	met := map[CommandKind]bool{}
-	for _, c := range everyEvent(t).commands {
+	for _, c := range everyKind(t).commands {
 		data, err := EncodeCommand(c)
 		if err != nil {
 			t.Fatal(err)

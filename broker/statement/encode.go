@@ -108,6 +108,8 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 		return decodeAs[Attestation](payload)
 	case KindNotifyTest:
 		return decodeAs[NotifyTest](payload)
+	case KindDrill:
+		return decodeAs[Drill](payload)
 	case KindPolicy:
 		return nil, errors.New("policy: has its own chain; it is no statement to open here")
 	default:

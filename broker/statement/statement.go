@@ -31,6 +31,7 @@ const (
 	KindAcknowledgement Kind = "acknowledgement"
 	KindAttestation     Kind = "attestation"
 	KindNotifyTest      Kind = "notify-test"
+	KindDrill           Kind = "drill"
 )
 
 // PolicyRef is the newest policy revision the signer had verified when signing.

@@ -120,6 +120,10 @@ func describeGrant(event broker.Event) Description {
 			answer = "keep"
 		}
 		return Description{string(e.Person), "", fmt.Sprintf("reviews %s: %s %s", a.Role, answer, Join(a.People, ","))}
+	case *broker.DrillAnnounced:
+		d := Body[statement.Drill](e.Proof)
+		return Description{string(e.Person), "", fmt.Sprintf("announces a break-glass drill of %s on %s",
+			Join(d.Custodians, ","), d.On)}
 	case *broker.NotifyTested:
 		return Description{string(e.Person), "", "tests the notifications"}
 	case *broker.GrantLapsed:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -59,13 +60,24 @@ func drill(ctx context.Context, env *cli.Env, names, keys []string) error {
 	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
 		return cli.Denied("pim-hostd enforce, on the host", "custodians enter no host before it enforces")
 	}
+	c, err := env.Offline()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
 	a, err := gatherCustodians(ctx, env, k, keys)
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	failed := 0
+	failed, announcing := 0, true
 	for _, host := range k.hosts {
+		if announcing {
+			if err := announce(ctx, c, host.name, a.chosen()); err != nil {
+				env.Term.Warn("the alerts for these entries will not say that they are a drill: %s", err)
+				announcing = false
+			}
+		}
 		problems := a.drill(ctx, host.name)
 		if len(problems) > 0 {
 			failed++
@@ -92,6 +104,24 @@ func drill(ctx context.Context, env *cli.Env, names, keys []string) error {
 	}
 	env.Term.Info("each entry waits for a review, as a real one does: pim-ssh inbox")
 	return nil
+}
+
+// announce tells the brokers of a drill, so that the alerts for its entries say what they are.
+func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
+	custodians []policy.CustodianName) error {
+	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
+		return fmt.Errorf("only an operator or an auditor can announce one, and %s is neither", c.Person())
+	}
+	head, err := c.Head(statement.KindDrill, client.FilingLife)
+	if err != nil {
+		return err
+	}
+	body := statement.Drill{Head: head, On: host}
+	for _, name := range custodians {
+		body.Custodians = append(body.Custodians, statement.Person(name))
+	}
+	_, err = c.Submit(ctx, body)
+	return err
 }
 
 // onlyEnforcing leaves out the hosts that reported that they only observe: nobody enters those by break-glass.

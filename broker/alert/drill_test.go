@@ -1,0 +1,59 @@
+package alert
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Every entry rings as critical and waits for a review. Only those that the announcement describes say "drill".
+func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
+	enter := func(r *record, host statement.HostName, ago statement.Seconds, items ...string) {
+		r.Report(host, statement.Report{What: statement.HostEntered, Service: "sshd", Account: "breakglass",
+			Session: fmt.Sprint("e-", len(r.Events)), At: r.Now.Add(-ago), Items: items})
+	}
+	const c1, c2, c3 = "custodian: c1: x", "custodian: c2: x", "custodian: c3: x"
+	for name, c := range map[string]struct {
+		happens func(*record)
+		want    []bool
+	}{
+		"two logins, and a third": {func(r *record) {
+			enter(r, "db1", 0, c1, c2)
+			enter(r, "db1", 0, c2, c1)
+			enter(r, "db1", 0, c1, c2)
+		}, []bool{true, true, false}},
+		"other custodians":  {func(r *record) { enter(r, "db1", 0, c1, c3) }, []bool{false}},
+		"another host":      {func(r *record) { enter(r, "web1", 0, c1, c2) }, []bool{false}},
+		"the console":       {func(r *record) { enter(r, "db1", 0, "tty: tty1") }, []bool{false}},
+		"an earlier entry":  {func(r *record) { enter(r, "db1", 60, c1, c2) }, []bool{false}},
+		"ten minutes later": {func(r *record) { r.Now += 601; enter(r, "db1", 0, c1, c2) }, []bool{false}},
+		"after the drill's end": {func(r *record) {
+			r.report(statement.HostDrilled, "")
+			enter(r, "db1", 0, c1, c2)
+		}, []bool{false}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecord(t, nil)
+			r.report(statement.HostReady, statement.Enforcing)
+			r.Add(&broker.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
+				statement.Drill{On: "db1", Custodians: []statement.Person{"c1", "c2"}})})
+			c.happens(r)
+			var got []bool
+			for _, a := range r.alerts(policy.BreakglassEntry) {
+				got = append(got, strings.HasPrefix(a.Text, "drill, announced by dave: "))
+				if a.Severity != policy.Critical {
+					t.Errorf("%s: %s", a.Severity, a.Text)
+				}
+			}
+			if !slices.Equal(got, c.want) || len(r.detector.Unreviewed) != len(c.want) {
+				t.Errorf("say drill: %v, want %v; %d wait for a review", got, c.want, len(r.detector.Unreviewed))
+			}
+		})
+	}
+}
