@@ -14,6 +14,9 @@ func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
 	by := func(next string) Alert {
 		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
 	}
+	if _, restored := event.(*broker.EpochBegun); restored {
+		d.observeRestore()
+	}
 	switch e := event.(type) {
 	case *broker.PolicyAdopted:
 		d.adoptPolicy(e)

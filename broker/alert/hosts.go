@@ -18,6 +18,7 @@ type host struct {
 	Reported   statement.Time
 	Silent     bool     `json:",omitzero"` // the alert was raised
 	Skewed     bool     `json:",omitzero"` // the same
+	Restored   bool     `json:",omitzero"` // it has not reported since a restore, which lost some of its reports
 	Enforcing  bool     `json:",omitzero"`
 	Listed     bool     `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64 `json:",omitempty"` // their hashes
@@ -30,13 +31,21 @@ var entryTexts = map[string]string{
 	summary.ByGap:        "%s cannot say who entered it by break-glass or at its console: %s",
 }
 
+// observeRestore keeps a restore from raising reports_missing for each host: every backup lacks reports.
+func (d *Detector) observeRestore() {
+	for _, h := range d.Hosts {
+		h.Restored = true
+	}
+}
+
 func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
 	h, report := entry(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
 	h.Reported, h.Silent = e.At, false
 	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
-	if e.Missed > 0 {
+	if e.Missed > 0 && !h.Restored {
 		d.occurred(policy.ReportsMissing, about, "reports of a host never came: %d of %s", e.Missed, e.Host)
 	}
+	h.Restored = false
 	d.checkClock(h, about, report)
 	switch report.What {
 	case statement.HostReady:

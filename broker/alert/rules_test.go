@@ -117,7 +117,11 @@ var ruleCases = map[policy.AlertRule]struct {
 		},
 		"a; b; c; d; e and 2 more"},
 	policy.ReportsMissing: {nil,
-		func(r *record) { r.Add(&broker.HostReported{Host: "db1"}) },
+		func(r *record) {
+			r.Add(&broker.HostReported{Host: "db1"})
+			r.Add(&broker.EpochBegun{Epoch: 1, Person: "dave"})
+			r.Add(&broker.HostReported{Host: "db1", Missed: 40}) // the backup lacks them
+		},
 		func(r *record) { r.Add(&broker.HostReported{Host: "db1", Missed: 2}) }, "never came: 2 of db1"},
 	policy.ClockSkew: {nil,
 		func(r *record) {

@@ -37,7 +37,7 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return nil
 	}
 	if !known {
-		return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "no enrolled host has the key %s",
+		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
 			h.identity.Fingerprint())
 	}
 	h.host, h.rules = enrolled.Name, state.Rules()

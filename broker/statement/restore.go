@@ -17,7 +17,7 @@ type Restore struct {
 	Root  Hash   `json:"root"`  // of the tree over them
 	Why   string `json:"why"`   // 1–1000 bytes of UTF-8
 	// Despite is the reason to accept a restored record that lacks or contradicts later events. Without it, hosts
-	// refuse a record that does not continue the one they know.
+	// refuse a record that does not continue the one they know. See BackupEnd.
 	Despite string `json:"despite,omitzero"`
 }
 

@@ -81,6 +81,9 @@ func restore(c config, path string) (statement.Restore, int, error) {
 	if err := checkKeys(c, listed[name]); err != nil {
 		return none, 0, fmt.Errorf("broker %s: %w", name, err)
 	}
+	if err := checkEpochIsNew(c.Dir, proof, body.Epoch); err != nil {
+		return none, 0, err
+	}
 	_, again, err := openRestoreFile(file, key)
 	if err != nil {
 		return none, 0, err
@@ -89,7 +92,7 @@ func restore(c config, path string) (statement.Restore, int, error) {
 	if err := storage.Restore(config, proof, checkedEntries(again, body.RestoredHead())); err != nil {
 		return none, 0, err
 	}
-	return body, len(listed), moveRecordAside(c.Dir, body.Epoch)
+	return body, len(listed), errors.Join(noteRestore(c.Dir, proof), moveRecordAside(c.Dir, body.Epoch))
 }
 
 // openRestoreFile reads the file from its beginning.

@@ -117,7 +117,7 @@ func enrol(tokenFile string) error {
 		return err
 	}
 	next := "systemctl enable --now pim-hostd.socket pim-hostd.service"
-	if spool.Removed() {
+	if spool.MayEnrolAgain() {
 		next = "systemctl restart pim-hostd"
 	}
 	host, err := spool.Enrol(textfile.Decode(data), machineID, random)

@@ -137,6 +137,36 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 	}
 }
 
+// Brokers showed dave another record before than the one that they gave him for the backup.
+func TestRestoreRefusesABackupThatContradictsWhatWasSeen(t *testing.T) {
+	s := newDeployment(t, "127.0.0.1:1")
+	b := s.newRecord()
+	seen := b.fork(len(b.leaves))
+	seen.file(s.plainRequest("erin"))
+	dave := s.user("dave")
+	saved := filepath.Join(dave.env["XDG_STATE_HOME"], "pim-ssh", "checkpoints")
+	s.must(os.MkdirAll(saved, 0o700))
+	s.must(os.WriteFile(filepath.Join(saved, "b1"), seen.checkpoint(), 0o600))
+	restore := func(to string, more ...string) (string, int) {
+		file, identity := b.backup(dave.dir, b.checkpoint())
+		_, stderr, code := dave.run(append([]string{"cluster", "restore", file, "--identity", identity, "--why", "fire",
+			"--yes", "-o", filepath.Join(dave.dir, to)}, more...)...)
+		return stderr, code
+	}
+	if stderr, code := restore("older"); code != 0 || !strings.Contains(stderr, "(at least ") {
+		t.Errorf("a backup that is only older: exit %d\n%s", code, stderr)
+	}
+	for len(b.leaves) < len(seen.leaves) {
+		b.file(s.plainRequest("alice"))
+	}
+	if stderr, code := restore("other"); code != 7 || !strings.Contains(stderr, "not the first of these") {
+		t.Errorf("another record: exit %d\n%s", code, stderr)
+	}
+	if stderr, code := restore("other", "--despite", "b1 was broken into"); code != 0 {
+		t.Errorf("with --despite: exit %d\n%s", code, stderr)
+	}
+}
+
 // `policy sign` refuses such a revision since. An operator who joined with an older one gets a hint how to replace it.
 func TestRestoreRefusesAPolicyWithoutAVotingBroker(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")

@@ -20,16 +20,22 @@ import (
 // needs those before it.
 func TestRestore(t *testing.T) {
 	t.Parallel()
-	r := &lostCluster{fullLab: fullLab{labtest.Up(t, "--brokers", "3", "--off", "web1")}, test: t}
+	r := &lostCluster{fullLab: upWithShortGrace(t, "--brokers", "3"), test: t}
 	for _, step := range []struct {
 		sentence string
 		run      func(*lostCluster, *testing.T)
 	}{
 		{"a backup is made while people work, and nobody reads it without the key", (*lostCluster).backedUp},
-		{"a backup that lacks what a host has seen is refused without a reason", (*lostCluster).refused},
+		{"life goes on, and hosts, auditor and operator see a longer record", (*lostCluster).lifeGoesOn},
+		{"the command of the manual says what may be lost; only --seen demands more", (*lostCluster).signed},
 		{"three wiped brokers are restored, and the session of a live grant ends on its host", (*lostCluster).restored},
+		{"hosts give back a policy revision, an enrolment and the unreviewed entry", (*lostCluster).givenBack},
 		{"a grant that was revoked after the backup does not live again, and people ask anew",
 			(*lostCluster).requestsAfterRestore},
+		{"past the offline grace everything works", func(r *lostCluster, t *testing.T) {
+			r.wantRecovered(t, r.restoredAt)
+			r.pim(t, "dave", "cluster", "backup", "/home/dave/after", "--to", r.public).Want(t, 0)
+		}},
 		{"a broker that returns with its old disk is refused with a sentence", (*lostCluster).oldDisk},
 		{"two disks lost for ever: the survivor's is exported and restored, with the same effect",
 			(*lostCluster).restoreFromSurvivor},
@@ -48,6 +54,7 @@ type lostCluster struct {
 	test        *testing.T // sessions last from step to step
 	shell       *labtest.Session
 	revoked     string // erin's grant
+	restoredAt  time.Time
 	oldDiskCopy string // a copy of b3's old disk
 }
 
@@ -72,7 +79,9 @@ func (r *lostCluster) openSession(t *testing.T, marker string) {
 	r.awaitRunning(t, "db1", "sleep "+marker)
 }
 
-func (r *lostCluster) backedUp(t *testing.T) {
+// makeBackupKey gives dave a key for backups, as age-keygen does.
+func (r *lostCluster) makeBackupKey(t *testing.T) {
+	t.Helper()
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +89,32 @@ func (r *lostCluster) backedUp(t *testing.T) {
 	r.public = key.Recipient().String()
 	r.Put(t, "desk", ageKey, 0o600, []byte(key.String()+"\n"))
 	r.Exec(t, "desk", "chown", "dave:", ageKey).Want(t, 0)
+}
+
+// enterAtConsole has root log in at db1's console and out again, and frank review that entry.
+func (r *lostCluster) enterAtConsole(t *testing.T, entry string) {
+	t.Helper()
+	r.Exec(t, "db1", "sh", "-c", "echo root:secret | chpasswd").Want(t, 0)
+	console := r.BeginLab(t, "exec", "db1", "-t", "--", "sh", "-c", serialLogin)
+	for _, answer := range [][2]string{{"login: ", "root"}, {"Password: ", "secret"}, {"root@", "exit"}} {
+		console.Expect(t, answer[0], time.Minute)
+		console.Type(t, answer[1])
+	}
+	r.review(t, entry)
+}
+
+// review waits until frank could review an entry, which needs the reports of its start and of its end.
+func (r *lostCluster) review(t *testing.T, entry string) {
+	t.Helper()
+	labtest.WaitFor(t, "the review of "+entry, time.Minute, func() bool {
+		return r.pim(t, "frank", "review", entry, "--why", "it was me").Code == 0
+	})
+}
+
+func (r *lostCluster) backedUp(t *testing.T) {
+	r.makeBackupKey(t)
+	r.pim(t, "dave", "host", "remove", "web1", "--why", "it is enrolled after the backup", "--yes").Want(t, 0)
+	r.enterAtConsole(t, "e-1@db1")
 	r.openSession(t, "7001")
 	begun := time.Now()
 	got := r.pim(t, "dave", "cluster", "backup", "/home/dave/backup", "--to", r.public).Want(t, 0)
@@ -91,14 +126,39 @@ func (r *lostCluster) backedUp(t *testing.T) {
 		bytes.Contains(copied, []byte("alice")) {
 		t.Error("the backup can be read")
 	}
+}
+
+// enrolWeb1 enrols web1 with a new token.
+func (r *lostCluster) enrolWeb1(t *testing.T, expires string) {
+	t.Helper()
+	r.pim(t, "dave", "host", "token", "web1", "--label", "tier=web", "--expires", expires, "-o",
+		"/tmp/"+expires).Want(t, 0)
+	r.Put(t, "web1", "/root/web1.token", 0o600, r.Get(t, "desk", "/tmp/"+expires))
+	r.Exec(t, "web1", "sh", "-ec", "pim-hostd enrol /root/web1.token; systemctl restart pim-hostd").Want(t, 0)
+	r.awaitWeb1(t)
+}
+
+func (r *lostCluster) awaitWeb1(t *testing.T) {
+	t.Helper()
+	labtest.WaitFor(t, "web1 among the hosts", time.Minute, func() bool {
+		return r.pim(t, "dave", "host", "show", "web1").Code == 0
+	})
+}
+
+func (r *lostCluster) lifeGoesOn(t *testing.T) {
 	r.revoked = r.grant(t, "erin", "db-admin@db1", "30m", "carol")
-	labtest.WaitFor(t, "db1 to hear of erin's grant", time.Minute, func() bool {
-		return r.As(t, "erin", "ssh", "postgres@db1", "true").Code == 0
-	})
+	r.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
 	r.pim(t, "dave", "revoke", r.revoked).Want(t, 0)
-	labtest.WaitFor(t, "erin shut out", time.Minute, func() bool {
-		return r.As(t, "erin", "ssh", "postgres@db1", "true").Code != 0
-	})
+	r.enterAtConsole(t, "e-2@db1")
+	r.enrolWeb1(t, "24h")
+	r.Kill(t, "web1") // db1 alone learns of the next revision
+	r.pim(t, "dave", "cluster", "backup", "/home/dave/burnt", "--to", r.public).Want(t, 0)
+	const pinned = "/home/dave/.local/state/pim-ssh/chain"
+	before := r.Get(t, "desk", pinned)
+	r.revise(t, "longest: 8h", "longest: 7h")
+	r.awaitPolicy(t, "db1", "revision=2")
+	r.Put(t, "desk", pinned, 0o644, before) // as for an operator who has not heard of that revision
+	r.pim(t, "frank", "audit", "verify").Want(t, 0)
 }
 
 // sign has dave and two custodians sign a restore from a backup, and writes the file for the brokers.
@@ -111,7 +171,7 @@ func (r *lostCluster) sign(t *testing.T, code int, backup, to string, more ...st
 	return r.pim(t, "dave", append(words, more...)...).Want(t, code)
 }
 
-func (r *lostCluster) refused(t *testing.T) {
+func (r *lostCluster) signed(t *testing.T) {
 	var seen []byte
 	// it verifies a longer record once a minute, and when it starts
 	r.Exec(t, "db1", "systemctl", "restart", "pim-hostd").Want(t, 0)
@@ -125,10 +185,12 @@ func (r *lostCluster) refused(t *testing.T) {
 		"/home/dave/seen"); !strings.Contains(got.Err, "revocations too") {
 		t.Errorf("it says\n%s", got.Err)
 	}
-	got := r.sign(t, 0, "/home/dave/backup", "/home/dave/epoch", "--seen", "/home/dave/seen", "--despite",
-		"no newer backup is left")
-	if !strings.Contains(got.Err, "despite") || !strings.Contains(got.Err, "restore, epoch 1") {
-		t.Errorf("it says\n%s", got.Err)
+	got := r.sign(t, 0, "/home/dave/backup", "/home/dave/epoch")
+	t.Log(got.Err)
+	for _, words := range []string{"restore, epoch 1", "everything recorded after", "(at least ", "key blocks"} {
+		if !strings.Contains(got.Err, words) {
+			t.Errorf("it does not say %q", words)
+		}
 	}
 }
 
@@ -186,7 +248,24 @@ func (r *lostCluster) restored(t *testing.T) {
 	}
 	begun := time.Now()
 	r.restoreAll(t, "/home/dave/epoch")
+	r.restoredAt = time.Now()
 	r.awaitSessionEnd(t, "7001", begun)
+}
+
+func (r *lostCluster) givenBack(t *testing.T) {
+	r.review(t, "e-2@db1") // its report names the revision that the backup lacks
+	r.Start(t, "web1")
+	r.awaitWeb1(t)
+	record := r.pim(t, "frank", "audit", "list").Want(t, 0).Out
+	for words, want := range map[string]int{"PolicyAdopted": 2, "e-1: entered": 1, "e-2: entered": 1} {
+		if got := strings.Count(record, words); got != want {
+			t.Errorf("the record has %q %d times, want %d\n%s", words, got, want, record)
+		}
+	}
+	if alerts := r.pim(t, "frank", "alerts").Out; !strings.Contains(alerts, "e-2@db1") ||
+		strings.Contains(alerts, "reports_missing") || strings.Contains(alerts, "record_contradicted") {
+		t.Errorf("the alerts are\n%s", alerts)
+	}
 }
 
 func (r *lostCluster) requestsAfterRestore(t *testing.T) {

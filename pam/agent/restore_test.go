@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/follow"
+	"pim-ssh/pam/grants"
 	"pim-ssh/pam/spool"
 )
 
@@ -288,7 +289,10 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 		from testRecord
 		want error
 	}{
-		"an older head, nobody says why":                  {nil, short, audit.ErrShrunk},
+		"an older head, nobody says why": {nil, short, audit.ErrShrunk},
+		"an older head, and the restore says where its backup ends": {func(r *statement.Restore) {
+			r.Despite = statement.BackupEnd{Events: 200}.Despite("")
+		}, short, nil},
 		"an older head that has grown since":              {nil, long, audit.ErrForked},
 		"an older head, and dave says why":                {addReason, short, nil},
 		"an older head that has grown, and dave says why": {addReason, long, nil},
@@ -320,6 +324,11 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 			if alerted := strings.Contains(m.log.String(),
 				"A BROKER'S RECORD CONTRADICTS"); alerted != (c.want != nil) {
 				t.Errorf("loud: %v\n%s", alerted, m.log)
+			}
+			if warned := slices.ContainsFunc(a.Warnings.All(), func(f grants.Finding) bool {
+				return f.ID == "record_not_believed" && strings.Contains(f.Next, "pim-ssh audit verify")
+			}); warned != (c.want != nil) {
+				t.Errorf("its state has %+v", a.Warnings.All())
 			}
 			if err := a.TakeCheckpoint("", nil); err == nil {
 				t.Error("no checkpoint at all is taken for a fresh word")

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
+	"pim-ssh/pam/grants"
 	"pim-ssh/pam/reports"
 	"pim-ssh/pam/spool"
 )
@@ -21,6 +22,9 @@ import (
 // verify a record that it cannot reach. This host stores the newest checkpoint of the brokers' record that it has
 // verified. It reports a broker whose record is shorter or different, and does not count its beats as contact.
 const provePause = time.Minute
+
+// lagPatience is how old the contact may grow behind a broker that lags, before this host's state says so.
+const lagPatience = 12 * time.Second
 
 // proveTimeout limits how long the record is read before a stream is opened.
 const proveTimeout = 3 * time.Second
@@ -40,6 +44,7 @@ func (f *Follower) TakeCheckpoint(text string, source audit.Source) error {
 	chain := s.Chain
 	seen := f.verifiedCheckpoint(chain)
 	if text == "" && seen == nil && s.Epoch.IsZero() {
+		f.noteBelief(nil, s)
 		return nil
 	}
 	shown, err := audit.Open([]byte(text), chain.Deployment(), chain.Current().LogKeys())
@@ -53,6 +58,7 @@ func (f *Follower) TakeCheckpoint(text string, source audit.Source) error {
 	if text == "" {
 		err = errNoCheckpoint
 	}
+	f.noteBelief(err, s)
 	switch {
 	case err == nil && seen == nil:
 		return f.saveCheckpoint(shown)
@@ -62,6 +68,35 @@ func (f *Follower) TakeCheckpoint(text string, source audit.Source) error {
 		f.logCheckpointError(slog.LevelWarn, "no fresh word: the broker's record is not proved", shown.Broker, err)
 	}
 	return err
+}
+
+// recordNotBelieved is the id of the finding that a broker's beats are no contact because of its record.
+const recordNotBelieved = "record_not_believed"
+
+// noteBelief puts into this host's state why it does not believe the record that a broker showed last, and the cure.
+// A broker may lag or show no checkpoint for a moment, so that counts only when the contact has grown old.
+func (f *Follower) noteBelief(why error, s grants.Facts) {
+	contradicts := errors.Is(why, audit.ErrForked) || errors.Is(why, audit.ErrShrunk) || errors.Is(why, audit.ErrForged)
+	next := "pim-ssh audit verify; pim-ssh cluster status"
+	switch {
+	case why == nil:
+		f.Warnings.Clear(recordNotBelieved)
+		return
+	case !contradicts && f.Clock.Boot()-s.Contact.Boot < lagPatience:
+		return
+	case !s.Epoch.IsZero() && s.Epoch.Despite == "":
+		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 " +
+			"or later"
+	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
+		next = "pim-ssh audit verify; if it is sound, this host missed a restore by a former operator; here: rm " +
+			f.Spool.Path(spool.CheckpointFile) + "; systemctl restart pim-hostd"
+	}
+	f.warnOfRecord("this host does not believe a broker's record, so its beats are no contact: "+why.Error(), next)
+}
+
+func (f *Follower) warnOfRecord(what, next string) {
+	f.Warnings.Set(grants.Finding{ID: recordNotBelieved, Where: "record", What: what, Next: next,
+		Kind: grants.Connection})
 }
 
 // ProveNewRecord proves the new part of the brokers' record before a stream is opened, over the same connection.

@@ -6,5 +6,5 @@
 // not count as contact. The package never opens a grant: pam/agent does, from the ledger.
 //
 // Read follower.go first, then checkpoint.go. restore.go, removal.go and announced.go each handle one kind of
-// statement.
+// statement. handback.go and regain.go mend what restored brokers lack.
 package follow

@@ -15,6 +15,10 @@ func (f *Follower) EnrolOnce(ctx context.Context, submit func(context.Context, s
 	if _, err := f.Spool.Read(spool.EnrolledFile); err == nil {
 		return nil
 	}
+	return f.fileEnrolment(ctx, submit)
+}
+
+func (f *Follower) fileEnrolment(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	keys, err := f.HostKeys(ctx)
 	if err != nil {
 		return err

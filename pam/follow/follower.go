@@ -65,7 +65,8 @@ type Follower struct {
 	rivalStreams     int                          // how often one had it
 	rivalSeen        time.Duration                // boottime of the last time
 	seenCopy         atomic.Pointer[seenCopy]
-	RemovalStored    bool // this host was removed, and the removal is in the spool
+	enrolAgainAt     time.Duration // boottime before which a host that brokers forgot does not enrol again
+	RemovalStored    bool          // this host was removed, and the removal is in the spool
 }
 
 // Follow keeps one watch stream open until ctx ends. It verifies everything that arrives, as if it came from disk: a
@@ -81,6 +82,7 @@ func (f *Follower) Follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		f.regainContact(ctx, err)
 		if after != before { // a broker sent something: the next attempt comes soon
 			pause = firstPause
 		}
@@ -118,10 +120,8 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	if err := f.checkNotACopy(ctx, client); err != nil {
 		return err
 	}
-	submit := func(ctx context.Context, p statement.Proof) error {
-		_, err := client.Submit(ctx, p)
-		return err
-	}
+	submitter := f.newSubmitter(client)
+	submit := submitter.submit
 	if err := f.EnrolOnce(ctx, submit); err != nil {
 		return fmt.Errorf("enrolment: %w", err)
 	}
@@ -149,6 +149,7 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 		if err := f.HandleFrame(frame, listing); err != nil {
 			return f.PrepareReconnect(err, after)
 		}
+		submitter.noteFrame(frame)
 		*after = stream.Position()
 		if frame.Policy != nil && f.Ledger.Facts().Chain.Ref() != s.Chain.Ref() && listing.Done {
 			return errors.New("policy changed: connecting by the new one")

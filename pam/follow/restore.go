@@ -47,9 +47,17 @@ func (f *Follower) TakeRestore(p statement.Proof) error {
 	case broker.RestoreFollows(body, s.Epoch.Restore), !mustBeShown && isOperator && body.Created > s.Epoch.Created:
 		return f.beginEpoch(spool.Epoch{Restore: body, Proof: p}, isOperator)
 	case mustBeShown:
-		return ErrOldEpoch
+		return fmt.Errorf("it shows epoch %d, signed at %s: %w", body.Epoch, body.Created, ErrOldEpoch)
 	}
 	return nil
+}
+
+// warnOfOldEpoch puts into this host's state that it left a broker because of its epoch.
+func (f *Follower) warnOfOldEpoch(why error) {
+	epoch := f.Ledger.Facts().Epoch.Epoch
+	f.warnOfRecord(fmt.Sprintf("this host is in epoch %d, and left a broker: %v", epoch, why),
+		fmt.Sprintf("restore that broker from the same file as the others; if all were restored from an older "+
+			"backup, sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1))
 }
 
 // checkRestore verifies a restore by the policy that it names, and reports whether its signer is still an operator.
@@ -71,9 +79,12 @@ func checkRestore(chain policy.Chain, p statement.Proof) (body statement.Restore
 }
 
 // beginEpoch ends everything. What it takes away is on disk before anything else happens. It drops the stored
-// checkpoint only if the restore says why (Despite) and its signer is still an operator.
+// checkpoint only if the restore says that its backup lacks events (Despite), and its signer is still an operator.
 func (f *Follower) beginEpoch(e spool.Epoch, isOperator bool) error {
 	dropsCheckpoint := isOperator && e.Despite != ""
+	if err := f.reportLostEntries(e.Restore, f.Ledger.Facts().Epoch); err != nil {
+		f.Log.Error("not every entry that the restore lost is reported again", "error", err)
+	}
 	f.Spool.Lock()
 	err := errors.Join(f.Spool.PutEnd(e.Proof, spool.EpochFile), f.Spool.PutNumber(spool.LogIndexFile, 0))
 	if err == nil && dropsCheckpoint && f.Spool.Has(spool.CheckpointFile) {

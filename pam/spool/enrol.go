@@ -102,9 +102,9 @@ func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []s
 
 // Enrol verifies a token file and writes a new spool from it, with an identity made from random. It connects to no
 // broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is enrolled already,
-// unless an operator has removed it.
+// unless an operator has removed it or the brokers have forgotten it.
 func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (broker.Host, error) {
-	removed := s.Removed()
+	removed := s.MayEnrolAgain()
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !removed {
 		return broker.Host{}, s.enrolledAlready()
 	}

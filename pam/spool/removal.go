@@ -38,7 +38,7 @@ var hostFiles = []string{PolicyDir, DossierDir, ReportDir, ForkDir, identityFile
 	NewestPolicyFile,
 	AppliedPolicyFile, LogIndexFile, rulesFile, CheckpointFile,
 	AnnouncedFile, EpochFile, sequenceFile, ContactFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile,
-	RemovalFile}
+	RemovalFile, UnknownHostFile}
 
 // Removed reports whether an operator removed this host: then it may be enrolled again.
 func (s *Spool) Removed() bool { return s.Has(EnrolmentFile) && s.Has(RemovalFile) }
@@ -46,6 +46,9 @@ func (s *Spool) Removed() bool { return s.Has(EnrolmentFile) && s.Has(RemovalFil
 // removeHostFiles removes the files of a removed host before a new enrolment. The enrolment and the removal go last,
 // so that an interrupted call can be repeated.
 func (s *Spool) removeHostFiles() error {
+	if err := s.forgetReportedEntries(); err != nil {
+		return err
+	}
 	for _, name := range hostFiles {
 		if err := os.RemoveAll(s.Path(name)); err != nil {
 			return fmt.Errorf("spool: %w", err)

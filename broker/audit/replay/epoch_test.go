@@ -121,12 +121,17 @@ func (o *ownedBroker) decodes() bool {
 
 // TestRestoreMayLeaveOutEventsWithAReason restores a backup with fewer events than the auditor and a host have seen.
 func TestRestoreMayLeaveOutEventsWithAReason(t *testing.T) {
+	restoredAt := uint64((&ownedBroker{t, recorded(t)}).epoch())
+	ordinary := func(more uint64) string { return statement.BackupEnd{Events: restoredAt + more}.Despite("") }
 	for what, c := range map[string]struct {
 		despite string
 		epoch   uint64 // of what was seen
 		says    string
 	}{
 		"left out, with the operator's reason":         {"the newest backup is of 8 o'clock", 0, ""},
+		"left out after the backup's end":              {ordinary(0), 0, ""},
+		"rewritten before the backup's end":            {ordinary(1), 0, "forked or rewritten"},
+		"left out after an ordinary restore":           {ordinary(0), 1, "forked or rewritten"},
 		"left out, without a reason":                   {"", 0, "forked or rewritten"},
 		"left out by a broker after the restore":       {"the newest backup is of 8 o'clock", 1, "forked or rewritten"},
 		"left out after the restore, without a reason": {"", 1, "forked or rewritten"},

@@ -35,7 +35,7 @@ type Restored struct {
 	Epoch  uint64           `json:"epoch"`
 	Person statement.Person `json:"person"`
 	Why    string           `json:"why"`
-	// why it leaves out events that were recorded before; "" when it leaves out none
+	// where its backup ends, and why it may leave out more; "" when it leaves out nothing
 	Despite string `json:"despite"`
 }
 
@@ -165,10 +165,10 @@ func (run *verification) addRestore(index uint64, e *broker.EpochBegun, wrong er
 	run.result.Epochs = append(run.result.Epochs, Restored{index, body.Epoch, body.Person, body.Why, body.Despite})
 }
 
-// excused reports whether a restore gives a reason why events of an epoch may be missing.
-func (run *verification) excused(epoch, before uint64) bool {
+// excused reports whether a restore before an index says why the record need not agree with a head of an epoch.
+func (run *verification) excused(epoch uint64, head statement.LogHead, before uint64) bool {
 	return slices.ContainsFunc(run.result.Epochs, func(r Restored) bool {
-		return r.Epoch > epoch && r.Index < before && r.Despite != ""
+		return r.Index < before && statement.Restore{Epoch: r.Epoch, Despite: r.Despite}.Excuses(epoch, head.Size)
 	})
 }
 
@@ -233,7 +233,7 @@ func checkOthers(tree *audit.Tree, others []audit.Signed) *audit.Fault {
 func (run *verification) checkBefore(tree *audit.Tree, before []Seen) *audit.Fault {
 	for _, seen := range before {
 		if wrong := checkOthers(tree, []audit.Signed{seen.Signed}); wrong != nil &&
-			!run.excused(seen.Epoch, audit.NoIndex) {
+			!run.excused(seen.Epoch, seen.LogHead, audit.NoIndex) {
 			return wrong
 		}
 	}
@@ -244,7 +244,7 @@ func (run *verification) checkBefore(tree *audit.Tree, before []Seen) *audit.Fau
 func (run *verification) checkClaims(tree *audit.Tree) *audit.Fault {
 	for _, c := range run.claims {
 		own, reaches := tree.Head(c.head.Size)
-		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || run.excused(c.epoch, c.index) {
+		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || run.excused(c.epoch, c.head, c.index) {
 			continue
 		}
 		return &audit.Fault{Index: c.index, Err: audit.ErrForked,

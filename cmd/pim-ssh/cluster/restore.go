@@ -52,9 +52,10 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 			"goes on from it, and writes a file that the brokers of the policy can read and nobody else. On each:\n" +
 			"pim-brokerd restore FILE.\n\n" +
 			"It begins a new epoch. Every grant and every request from before is void, on brokers and hosts, for\n" +
-			"ever: people ask again. Time begins again at your clock. A record that lacks what was seen before is\n" +
-			"refused, by hosts too, unless --despite says why. No broker is asked anything; the policy is the\n" +
-			"newest that you have joined with.\n\n" +
+			"ever: people ask again. Time begins again at your clock. What was recorded after the backup is lost;\n" +
+			"the restore says so, and hosts and auditors accept that. A backup that contradicts what you have seen,\n" +
+			"or lacks a checkpoint that --seen names, is refused unless --despite says why. No broker is asked\n" +
+			"anything; the policy is the newest that you have joined with.\n\n" +
 			"Where the policy has custodians, as many of them as open a host sign too, with the keys from their\n" +
 			"safes.",
 		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks " +
@@ -70,14 +71,14 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 		"the `KEYFILE` with the secret half of the key that the backup is for")
 	set.StringVar(&flags.why, "why", "", "the reason, in a `TEXT` that everybody can read")
 	set.StringVar(&flags.despite, "despite", "",
-		"why the record may lack what was seen before, in a `TEXT` that everybody can read")
+		"why the backup may contradict what was seen, or lack --seen, in a `TEXT` that everybody can read")
 	set.StringSliceVar(&flags.custodians, "custodian", nil,
 		"the `KEY` of a custodian, who signs too: a file, or SHA256:… in the ssh-agent (default: what is there)")
 	set.StringSliceVar(&flags.seen, "seen", nil,
 		"a `CHECKPOINT` that must be in the backup too: a host's /var/lib/pim-ssh/host/checkpoint, a broker's "+
 			"record/checkpoint")
 	set.Uint64Var(&flags.epoch, "epoch", 0,
-		"begin the epoch of this `NUMBER` (default: the next): only when hosts say that they know a later one")
+		"begin the epoch of this `NUMBER` (default: the next): when brokers or hosts say that they know a later one")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
 		"the file to write (default: restore); json or text: how to print the result")
@@ -86,13 +87,14 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 
 // restoreJSON is what was signed.
 type restoreJSON struct {
-	File    string                 `json:"file"`
-	Epoch   uint64                 `json:"epoch"`
-	Events  uint64                 `json:"events"`
-	Root    statement.Hash         `json:"root"`
-	Policy  uint64                 `json:"policy"` // revision
-	Brokers []statement.BrokerName `json:"brokers"`
-	Lacks   uint64                 `json:"lacks"` // how many events further something seen before reached
+	File     string                 `json:"file"`
+	Epoch    uint64                 `json:"epoch"`
+	Events   uint64                 `json:"events"`
+	Root     statement.Hash         `json:"root"`
+	Policy   uint64                 `json:"policy"` // revision
+	Brokers  []statement.BrokerName `json:"brokers"`
+	Lacks    uint64                 `json:"lacks"`     // how many events further something seen before reached
+	BackupAt statement.Time         `json:"backup_at"` // of the backup's last event; later ones are lost
 }
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
@@ -118,7 +120,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 		return err
 	}
 	r := &restoration{Connection: c, flags: flags, keys: keys}
-	if err := r.read(); err != nil {
+	if err := r.read(ctx); err != nil {
 		return err
 	}
 	if err := r.compare(); err != nil {
@@ -169,7 +171,7 @@ func (r *restoration) sign(ctx context.Context) error {
 		return err
 	}
 	body := statement.Restore{Head: h, Epoch: epoch, Size: head.Size, Root: head.Root, Why: r.flags.why,
-		Despite: r.flags.despite}
+		Despite: r.backupEnd().Despite(r.flags.despite)}
 	custodians, err := r.custodians(ctx)
 	if err != nil {
 		return err
@@ -190,7 +192,7 @@ func (r *restoration) sign(ctx context.Context) error {
 	if err := r.write(proof, head); err != nil {
 		return err
 	}
-	return errors.Join(writeEpoch(r.Env, epoch), r.print(body))
+	return errors.Join(noteEpoch(r.Env, epoch), r.print(body))
 }
 
 // check decides the restore as the brokers will.
@@ -223,8 +225,9 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		{Label: "brokers", Lines: []string{cli.List(r.brokers())}},
 		{Label: "custodians", Lines: custodianNames(custodians)},
 		{Label: "ends", Lines: ends},
+		{Label: "loses", Lines: r.losses()},
 		{Label: "why", Lines: []string{body.Why}, Quoted: true},
-		{Label: "despite", Lines: cli.NonEmpty(body.Despite), Quoted: true},
+		{Label: "despite", Lines: cli.NonEmpty(r.flags.despite), Quoted: true},
 	}}
 	if r.flags.yes {
 		r.Term.StderrCard(card)
@@ -236,6 +239,20 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		return cli.Invalid("", "not restored")
 	}
 	return err
+}
+
+// losses says what may be lost with the events after the backup.
+func (r *restoration) losses() []string {
+	known := ""
+	if r.lacks > 0 {
+		known = fmt.Sprintf(" (at least %d events)", r.lacks)
+	}
+	return []string{
+		fmt.Sprintf("everything recorded after %s%s, such as:", cli.Time(r.record.Last, r.Clock()), known),
+		"key blocks, removals and enrolments of hosts, second factors, reviews,",
+		"and the record of grants, logins and commands",
+		"hosts report break-glass and console entries again, and hand in newer policy revisions",
+	}
 }
 
 // brokers returns those that the policy lists, sorted.
@@ -289,18 +306,24 @@ func (r *restoration) print(body statement.Restore) error {
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
-			Brokers: r.brokers(), Lacks: r.lacks})
+			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last})
 	}
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
 	r.Term.Info("signed; good until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
-	r.Term.Info("then block again each key that was blocked after the backup: pim-ssh key list")
+	r.Term.Info("then do again what was done after %s:", cli.Time(r.record.Last, r.Clock()))
+	r.Term.Info("  block keys (pim-ssh key list), remove hosts (pim-ssh host list), reset second factors")
+	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its " +
+		"own has expired")
+	if rules := r.record.State.Rules(); rules < broker.Rules {
+		r.Term.Info("  the backup is under rules %d; if they were raised since: pim-ssh cluster rules", rules)
+	}
 	return nil
 }
 
-// epochFile holds the newest epoch that was signed here, so that no two restores have the same number.
+// epochFile holds the newest epoch that was signed or seen here, so that no two restores have the same number.
 func epochFile(env *cli.Env) (string, error) {
 	state, err := env.StateDir()
 	return filepath.Join(state, "epoch"), err
@@ -321,10 +344,14 @@ func lastEpoch(env *cli.Env) (uint64, error) {
 	return strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
 }
 
-func writeEpoch(env *cli.Env, epoch uint64) error {
+// noteEpoch writes an epoch into epochFile, unless that holds a later one.
+func noteEpoch(env *cli.Env, epoch uint64) error {
 	path, err := epochFile(env)
 	if err != nil {
 		return err
+	}
+	if last, _ := lastEpoch(env); last >= epoch { // a damaged file is replaced
+		return nil
 	}
 	return cli.WriteFile(path, []byte(strconv.FormatUint(epoch, 10)+"\n"), 0o600)
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -9,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
@@ -44,7 +46,7 @@ func (r *restoration) openBackup() ([]byte, iter.Seq2[[]byte, error], func() err
 }
 
 // read verifies the backup, and brings its policy up to the newest that is known here.
-func (r *restoration) read() error {
+func (r *restoration) read(ctx context.Context) error {
 	head, all, done, err := r.openBackup()
 	if err != nil {
 		return err
@@ -59,11 +61,36 @@ func (r *restoration) read() error {
 	}
 	state := r.record.State
 	for _, proof := range r.Chain().Proofs()[state.Chain().Ref().Revision:] {
+		if err := r.raiseRules(ctx, state); err != nil {
+			return err
+		}
 		if err := r.add(state, proof, state.Now()); err != nil {
 			return r.withoutVoters(state.Chain().Ref().Revision+1, err)
 		}
 		if err := r.adoptAnnounced(state); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// raiseRules puts in force the rules that the next policy revision needs. If the backup lacks them, they were raised
+// after it, so the operator signs that again.
+func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
+	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
+	for state.Rules() <= next.V { // version 4 came with rules 5, and version 5 with rules 6
+		head, err := r.Head(statement.KindCluster, client.FilingLife)
+		if err != nil {
+			return err
+		}
+		head.Policy = state.Chain().Ref()
+		proof, err := r.Sign(ctx, statement.Cluster{Head: head, Action: statement.SetRulesVersion,
+			Rules: state.Rules() + 1, Reason: "restore"}, client.NoTouch)
+		if err == nil {
+			err = r.add(state, proof, head.Created)
+		}
+		if err != nil {
+			return fmt.Errorf("policy revision %d needs rules %d: %w", next.Revision, next.V+1, err)
 		}
 	}
 	return nil
@@ -95,8 +122,8 @@ func (r *restoration) withoutVoters(revision uint64, err error) error {
 		"revision %d: %v", revision, err)
 }
 
-// add appends the events of a policy revision that the backup does not have. The newest policy says who the brokers
-// are.
+// add appends the events of a statement that the backup does not have, such as a policy revision: the newest policy
+// says who the brokers are.
 func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.Time) error {
 	command, err := fsm.CommandFor(proof, at)
 	if err != nil {
@@ -118,46 +145,77 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 	return nil
 }
 
-// compare refuses a record that lacks something that was seen before, unless --despite gives a reason.
-func (r *restoration) compare() error {
-	seen, err := audit.SavedCheckpoints(r.Connection)
+// backupEnd is where the backup ends, without the events that were added to it.
+func (r *restoration) backupEnd() statement.BackupEnd {
+	return statement.BackupEnd{Events: r.record.Signed.Size, Epoch: r.record.Epoch}
+}
+
+// compare holds the backup against checkpoints. That this account has seen a later one is the ordinary case. A backup
+// that contradicts an earlier one, or lacks one that --seen demands, is refused unless --despite gives a reason.
+func (r *restoration) compare() (err error) {
+	if r.saved, err = audit.SavedCheckpoints(r.Connection); err != nil {
+		return err
+	}
+	demanded, err := r.demandedCheckpoints()
 	if err != nil {
 		return err
 	}
-	r.saved = seen
+	end := r.backupEnd()
+	var wrong []string
+	for _, lost := range r.record.Missing(r.saved) {
+		if lost.Epoch == end.Epoch {
+			r.countLacking(lost)
+		}
+		if !end.Lacks(lost.Epoch, lost.Size) {
+			wrong = append(wrong, r.describe(lost))
+		} else if lost.Epoch > end.Epoch {
+			r.Term.Warn("the backup is from before epoch %d: all that %s signed in it is lost", lost.Epoch, lost.Broker)
+		}
+	}
+	for _, lost := range r.record.Missing(demanded) {
+		r.countLacking(lost)
+		wrong = append(wrong, r.describe(lost))
+	}
+	switch {
+	case len(wrong) > 0 && r.flags.despite == "":
+		return broker.Refusef(broker.Conflict,
+			"take another backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so "+
+				"with --despite TEXT",
+			"the backup has %d events, and not what was seen: %s; what it lacks would be undone, revocations too",
+			end.Events, strings.Join(wrong, ", "))
+	case len(wrong) > 0:
+		r.Term.Warn("what the backup lacks will be undone: %s", strings.Join(wrong, ", "))
+	case r.flags.despite != "":
+		r.Term.Info("this restore needs no --despite; with it, auditors accept a backup that contradicts what they saw")
+	}
+	return nil
+}
+
+// demandedCheckpoints reads those that --seen names.
+func (r *restoration) demandedCheckpoints() (all []replay.Seen, err error) {
 	for _, path := range r.flags.seen {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			return cli.Invalid(restoreHint, "%v", err)
+			return nil, cli.Invalid(restoreHint, "%v", err)
 		}
 		signed, err := audit.OpenCheckpoint(r.Chain(), text)
 		if err != nil {
-			return cli.Invalid("name a checkpoint of this deployment", "%s: %v", path, err)
+			return nil, cli.Invalid("name a checkpoint of this deployment", "%s: %v", path, err)
 		}
-		seen = append(seen, replay.Seen{Signed: signed, Epoch: r.record.Epoch})
+		all = append(all, replay.Seen{Signed: signed, Epoch: r.record.Epoch})
 	}
-	var lacks []string
-	for _, lost := range r.record.Missing(seen) {
-		if size := r.record.Signed.Size; lost.Size > size {
-			r.lacks = max(r.lacks, lost.Size-size)
-			lacks = append(lacks, fmt.Sprintf("%s signed %d events", lost.Broker, lost.Size))
-		} else {
-			lacks = append(lacks, fmt.Sprintf("%s signed %d events that are not the first of these", lost.Broker,
-				lost.Size))
-		}
+	return all, nil
+}
+
+func (r *restoration) countLacking(lost replay.Seen) {
+	if size := r.record.Signed.Size; lost.Size > size {
+		r.lacks = max(r.lacks, lost.Size-size)
 	}
-	switch {
-	case len(lacks) > 0 && r.flags.despite == "":
-		return broker.Refusef(broker.Conflict,
-			"take a newer backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so "+
-				"with --despite TEXT",
-			"the backup goes on from %d events, and more was seen: %s; what it lacks would be undone, revocations too",
-			r.record.Signed.Size, strings.Join(lacks, ", "))
-	case len(lacks) > 0:
-		r.Term.Warn("what the backup lacks will be undone: %s", strings.Join(lacks, ", "))
-	case r.flags.despite != "":
-		r.Term.Info("nothing that was seen here is missing; hosts that have seen more will take --despite for the " +
-			"reason")
+}
+
+func (r *restoration) describe(lost replay.Seen) string {
+	if lost.Size > r.record.Signed.Size {
+		return fmt.Sprintf("%s signed %d events", lost.Broker, lost.Size)
 	}
-	return nil
+	return fmt.Sprintf("%s signed %d events that are not the first of these", lost.Broker, lost.Size)
 }

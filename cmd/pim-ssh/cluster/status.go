@@ -32,6 +32,9 @@ func statusCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := noteEpoch(env, shown.Epoch); err != nil {
+				env.Term.Warn("epoch %d was not noted for a later restore: %v", shown.Epoch, err)
+			}
 			return printCluster(env, shown)
 		},
 	}

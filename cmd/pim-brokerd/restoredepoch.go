@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// restoredFile holds the hash of the last restore statement that this broker's disk was made from.
+const restoredFile = "restored"
+
+// checkEpochIsNew refuses a restore whose epoch this broker has published before, unless it is the same restore. An
+// operator who signs from an older backup cannot know of that epoch. Hosts would refuse a lower number, and auditors
+// would take the same number for a fork.
+func checkEpochIsNew(dir string, proof statement.Proof, epoch uint64) error {
+	newest := newestEpoch(dir)
+	last, err := os.ReadFile(filepath.Join(dir, restoredFile))
+	another := err == nil && strings.TrimSpace(string(last)) != proof.Hash().String()
+	if epoch > newest || epoch == newest && !another {
+		return nil
+	}
+	return fmt.Errorf("it begins epoch %d, and this broker has been in epoch %d already; sign it again: pim-ssh "+
+		"cluster restore BACKUP --epoch %d", epoch, newest, newest+1)
+}
+
+// newestEpoch returns the highest epoch in this broker's record and in those that were moved aside.
+func newestEpoch(dir string) (newest uint64) {
+	published, _ := fs.Glob(os.DirFS(dir), recordDir+"*/epoch-*") // the pattern is well formed
+	for _, name := range published {
+		epoch, _ := strconv.ParseUint(strings.TrimPrefix(path.Base(name), "epoch-"), 10, 32)
+		newest = max(newest, epoch)
+	}
+	return newest
+}
+
+func noteRestore(dir string, proof statement.Proof) error {
+	return os.WriteFile(filepath.Join(dir, restoredFile), []byte(proof.Hash().String()+"\n"), 0o600)
+}
