@@ -2,9 +2,9 @@ package cluster
 
 import "github.com/hashicorp/raft"
 
-// heldCandidate describes a candidate that still has a leader. Raft clears the leader when it stands for election, but
-// a late answer to a heartbeat can set it again. Such a candidate refuses its vote to everybody else because of that
-// leader, without end if it cannot win itself.
+// heldCandidate describes a candidate that still has a leader. A broker that was asked to take leadership over stays a
+// candidate when it hears the winner of that election, and notes it as its leader. If the winner dies then, the
+// candidate refuses its vote to everybody else because of that leader, without end if it cannot win itself.
 type heldCandidate struct {
 	term   uint64
 	leader raft.ServerAddress // "": none

@@ -73,3 +73,11 @@ func (n *Node) Greeted(t *testing.T, key statement.BrokerName, says Greeting) er
 	<-done
 	return err
 }
+
+// TransferTo is HandOver to a broker of the test's choice.
+func (n *Node) TransferTo(name statement.BrokerName) error {
+	return n.transferLeadership(transport.Seat{Name: name}).Error()
+}
+
+// StallTimeout is how long a leader may commit nothing.
+const StallTimeout = stallTimeout

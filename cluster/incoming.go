@@ -16,8 +16,7 @@ import (
 // and failed attempts would replace the snapshots from which this broker can start.
 type incomingSnapshots struct {
 	storage.CheckedSnapshots
-	machine *machine
-	applied func() uint64 // raft's newest entry that the machine was given
+	node *Node
 }
 
 // Create begins a snapshot.
@@ -28,17 +27,16 @@ func (a incomingSnapshots) Create(version raft.SnapshotVersion, index, term uint
 	if err != nil {
 		return nil, err
 	}
-	return &incomingSink{SnapshotSink: sink, machine: a.machine, index: index, applied: a.applied}, nil
+	return &incomingSink{SnapshotSink: sink, node: a.node, index: index, term: term}, nil
 }
 
 // incomingSink is a snapshot being written.
 type incomingSink struct {
 	raft.SnapshotSink
-	machine *machine
-	index   uint64 // raft's newest entry in it
-	applied func() uint64
-	own     bool // of this broker's own state: its events are here
-	state   bytes.Buffer
+	node        *Node
+	index, term uint64 // of raft's newest entry in it
+	own         bool   // of this broker's own state: its events are here
+	state       bytes.Buffer
 }
 
 // Write writes some of the state.
@@ -52,20 +50,50 @@ func (s *incomingSink) Write(data []byte) (int, error) {
 
 // Close gets the events, and then completes the snapshot.
 func (s *incomingSink) Close() error {
-	if s.own {
-		return s.SnapshotSink.Close()
+	if !s.own {
+		if err := s.fetchEvents(); err != nil {
+			return errors.Join(err, s.Cancel())
+		}
 	}
-	if applied := s.applied(); s.index < applied {
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	return s.node.adoptSnapshot(s.index, s.term)
+}
+
+// fetchEvents gets the events of a snapshot that another broker sent.
+func (s *incomingSink) fetchEvents() error {
+	if applied := s.node.raft.AppliedIndex(); s.index < applied {
 		// raft would go back to it, and ask for entries that it has thrown away since
-		return errors.Join(fmt.Errorf("a snapshot that was sent comes late: it ends at entry %d, and %d is applied",
-			s.index, applied), s.Cancel())
+		return fmt.Errorf("a snapshot that was sent comes late: it ends at entry %d, and %d is applied", s.index,
+			applied)
 	}
 	state, err := fsm.DecodeState(s.state.Bytes())
 	if err == nil {
-		err = s.machine.catchUp(state)
+		err = s.node.machine.catchUp(state)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("a snapshot that was sent: %w", err), s.Cancel())
+		return fmt.Errorf("a snapshot that was sent: %w", err)
 	}
-	return s.SnapshotSink.Close()
+	return nil
+}
+
+// adoptSnapshot makes raft's log agree with a snapshot that is complete on this disk, and tells the transport of it.
+func (n *Node) adoptSnapshot(index, term uint64) error {
+	err := n.machine.disk.Do(storage.RaftFile, func() error {
+		return storage.DropUnlessHolds(seamedLog{n.entries, n.seams}, index, term)
+	})
+	if err == nil {
+		n.transport.NoteSnapshot(index)
+	}
+	return err
+}
+
+// adoptNewestSnapshot is adoptSnapshot at the start: a crash may have come before it.
+func (n *Node) adoptNewestSnapshot(kept storage.CheckedSnapshots) error {
+	snapshots, err := kept.List()
+	if err != nil || len(snapshots) == 0 {
+		return err
+	}
+	return n.adoptSnapshot(snapshots[0].Index, snapshots[0].Term)
 }

@@ -198,8 +198,8 @@ func (n *Node) alone() bool {
 	return !slices.ContainsFunc(n.Seats(), func(s transport.Seat) bool { return s.Votes && s.ID() != n.id })
 }
 
-// HandOver lets another broker lead, if this one leads and there is another voter. It returns when that has happened or
-// has failed.
+// HandOver lets another broker lead, if this one leads and there is another voter. It returns when this broker has
+// given up leadership, or has failed to.
 func (n *Node) HandOver() error {
 	if n.alone() || n.raft.State() != raft.Leader {
 		return nil
@@ -208,11 +208,30 @@ func (n *Node) HandOver() error {
 	if !found {
 		return errors.New("handing leadership over: no other broker answers and has caught up")
 	}
-	if err := n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name)).Error(); err != nil {
+	if err := n.transferLeadership(to).Error(); err != nil {
 		return fmt.Errorf("handing leadership over: %w", err)
 	}
 	return nil
 }
+
+// transferLeadership asks raft to let another broker lead, once in a term. The second time this broker resigns instead.
+// The first request may still wait for a slow follower. A second one behind it can block inside raft for ever, and raft
+// then refuses every entry whenever this process leads again.
+func (n *Node) transferLeadership(to transport.Seat) raft.Future {
+	term := n.raft.CurrentTerm()
+	if n.transferTerm.Swap(term) != term {
+		return n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name))
+	}
+	n.log.Warn("no other broker took leadership over, so this one resigns", "term", term)
+	n.transport.Resign(term)
+	return resigned{}
+}
+
+// resigned is the outcome of a resignation, which cannot fail.
+type resigned struct{}
+
+// Error is nil.
+func (resigned) Error() error { return nil }
 
 // successor returns the first other voter that answers and has nearly all events. raft itself would choose by the
 // length of the log alone, and could choose a dead broker.

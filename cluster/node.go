@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -57,6 +58,9 @@ type Node struct {
 	handOverSoon signal // tells watchLeadership to hand over
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
+
+	expected     atomic.Uint64 // the raft entry that this node last tried to commit
+	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
 	// What keep alone uses, while this node leads.
 	foundedTerm uint64                 // the term in which the founding was made sure of
@@ -120,7 +124,11 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
-	n.entries = storage.CheckedLog{LogStore: store} // no raft.LogCache: it would keep what CheckedLog drops
+	cached, err := raft.NewLogCache(cachedEntries, store) // below CheckedLog: above, it would keep what that drops
+	if err != nil {
+		return err
+	}
+	n.entries = storage.CheckedLog{LogStore: cached}
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err
@@ -140,12 +148,14 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	}
 	n.clocks = transport.NewClocks(n.now, n.admission.Seats, n.askStatus, n.log)
 	n.transport = transport.New(config.Network, n.admission, n.clocks, config.Log)
+	if err := n.adoptNewestSnapshot(kept); err != nil {
+		return errors.Join(err, n.transport.Close())
+	}
 	disk := n.machine.disk
 	tuned := n.seams.tune(raftConfig(n.id, config.Log))
-	n.raft, err = raft.NewRaft(tuned, n.machine, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
+	n.raft, err = n.seams.newRaft()(tuned, n.machine, storage.NewFailStopLog(seamedLog{n.entries, n.seams}, disk),
 		storage.FailStopValues{StableStore: storage.CheckedValues{StableStore: seamedVotes{store, n.seams}},
-			Disk: disk}, incomingSnapshots{kept, n.machine, func() uint64 { return n.raft.AppliedIndex() }},
-		n.transport)
+			Disk: disk}, incomingSnapshots{kept, n}, n.transport)
 	if err != nil {
 		return errors.Join(fmt.Errorf("raft: %w", err), n.transport.Close())
 	}
@@ -163,6 +173,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.background.Go(n.contactMembers)
 	n.background.Go(n.watchRoom)
 	n.background.Go(n.announceCommits)
+	n.background.Go(n.watchCommits)
 	n.closers = append([]func() error{n.stopBackground, func() error { return n.raft.Shutdown().Error() },
 		n.transport.Close}, n.closers...)
 	return nil

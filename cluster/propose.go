@@ -75,6 +75,7 @@ func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, err
 		return fsm.Outcome{}, err
 	}
 	// Each broker's raft passes the entry to its own machine.Apply once a majority has it.
+	n.expectCommit()
 	future := n.raft.Apply(data, enqueueTimeout)
 	if err := await(ctx, future); err != nil {
 		return fsm.Outcome{}, unknown(err)

@@ -198,6 +198,7 @@ func (n *Node) confirmLeading(ctx context.Context) error {
 			return n.waitApplied(ctx, since, committed)
 		}
 	}
+	n.expectCommit()
 	if err := await(ctx, n.raft.Barrier(enqueueTimeout)); err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (n *Node) handOverForRoom() {
 	n.room.noHandOverBefore = time.Now().Add(handOverEvery)
 	to := n.room.withRoom[0]
 	n.log.Warn("this broker's disk is almost full: one that has room is to lead", "broker", to.Name)
-	n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name)) // settles by itself
+	n.transferLeadership(to) // settles by itself
 }
 
 func names(all []statement.BrokerName) string {

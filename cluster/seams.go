@@ -17,6 +17,8 @@ type Seams struct {
 	Pass func(at Point)
 	// Tune changes how raft is run.
 	Tune func(*raft.Config)
+	// NewRaft stands in for raft.NewRaft.
+	NewRaft NewRaft
 	// Store changes how raft.db is opened.
 	Store func(*bbolt.Options)
 	// Verify stands in for asking a majority whether this node still leads.
@@ -24,6 +26,10 @@ type Seams struct {
 	// Evolve stands in for the fold.
 	Evolve func(*fsm.State, broker.Event)
 }
+
+// NewRaft is the type of raft.NewRaft.
+type NewRaft func(*raft.Config, raft.FSM, raft.LogStore, raft.StableStore, raft.SnapshotStore,
+	raft.Transport) (*raft.Raft, error)
 
 // Point is a place in the write path.
 type Point string
@@ -56,6 +62,13 @@ func (s Seams) tune(config *raft.Config) *raft.Config {
 		s.Tune(config)
 	}
 	return config
+}
+
+func (s Seams) newRaft() NewRaft {
+	if s.NewRaft != nil {
+		return s.NewRaft
+	}
+	return raft.NewRaft
 }
 
 func (s Seams) evolve(state *fsm.State, event broker.Event) {

@@ -111,6 +111,7 @@ func Play(t testing.TB, seed uint64, options Options) *Run {
 // withDefaults fills in what is not said. One seed in three makes snapshots as production does.
 func (o Options) withDefaults(seed uint64) Options {
 	random := newDice(seed, streamEnd, 1)
+	o.Shape.CheckRaft = true
 	if o.Brokers == 0 {
 		o.Brokers = 3
 	}
@@ -209,6 +210,7 @@ func (r *Run) readStates(ctx context.Context, name statement.BrokerName, n uint6
 	d := newDice(r.Seed, streamOnlook+n, r.number)
 	for network.Sleep(ctx, d.upTo(600*time.Millisecond)) == nil {
 		if l := r.cluster.brokers[name].process(); l != nil {
+			l.checkTerm()
 			r.readState(ctx, l)
 		}
 	}
@@ -291,15 +293,24 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 
 // askFreshHosts has a host that knows nothing listen to each broker, and keeps what it would let start.
 func (r *Run) askFreshHosts(ctx context.Context) {
+	var asked sync.WaitGroup
+	defer asked.Wait()
 	for _, h := range r.hosts {
 		for _, name := range r.cluster.Members() {
-			fresh := &host{run: r, machine: h.machine, key: h.key, signer: h.signer, dice: h.dice}
-			fresh.loseDisk()
-			heard, cancel := context.WithTimeout(ctx, time.Second) // the opening comes at once, and a beat that ends it
-			fresh.listen(heard, name)
-			cancel()
-			now := r.cluster.Now()
-			r.freshHosts = append(r.freshHosts, freshHost{h.machine.Name, name, now, fresh.grants(now)})
+			asked.Go(func() { r.askFreshHost(ctx, h, name) })
 		}
 	}
+}
+
+func (r *Run) askFreshHost(ctx context.Context, like *host, at statement.BrokerName) {
+	fresh := &host{run: r, machine: like.identity(), key: like.key, signer: like.signer}
+	fresh.loseDisk()
+	heard, cancel := context.WithTimeout(ctx, time.Second) // the opening comes at once, and a beat that ends it
+	defer cancel()
+	fresh.listen(heard, at)
+	now := r.cluster.Now()
+	found := freshHost{fresh.machine.Name, at, now, fresh.grants(now)}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.freshHosts = append(r.freshHosts, found)
 }

@@ -48,7 +48,10 @@ type Setup struct {
 	Spares    int         // brokers that have no disk yet, beside one
 
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
+	CheckRaft     bool // raft's invariants are checked; not for tests that bring old disks back
 
+	// Tune changes how a broker runs raft. It may be nil.
+	Tune func(statement.BrokerName, *raft.Config)
 	// Peers stands between a broker and how it asks the others. It may be nil.
 	Peers func(transport.Peers) transport.Peers
 }
@@ -63,6 +66,7 @@ type Cluster struct {
 	brokers    map[statement.BrokerName]*Broker
 	closing    sync.WaitGroup
 	log        *journal
+	invariants *invariants
 
 	mu          sync.Mutex
 	clockShift  statement.Seconds // how far everybody's right time is ahead of the bubble's
@@ -87,6 +91,7 @@ type Broker struct {
 	clockAhead statement.Seconds
 	diskFaults diskFaults
 	death      *death
+	hold       *hold
 	kills      int
 }
 
@@ -100,6 +105,7 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 	}
 	c := &Cluster{Network: network.NewNetwork(seed), shape: shape, root: root,
 		brokers: map[statement.BrokerName]*Broker{}, log: newJournal()}
+	c.invariants = newInvariants(c.fail)
 	for n := range count + 1 + shape.Spares {
 		c.Names = append(c.Names, statement.BrokerName(fmt.Sprintf("b%d", n+1)))
 	}
@@ -196,12 +202,17 @@ func (c *Cluster) latest() statement.Time {
 
 // Close stops every broker, waits for the dead ones' goroutines, and removes the disks.
 func (c *Cluster) Close() error {
-	var all []error
+	var running []*process
 	for _, name := range c.Names {
 		if l := c.brokers[name].process(); l != nil {
 			l.disconnect()
-			all = append(all, l.closeNode())
+			running = append(running, l)
 		}
+	}
+	c.Network.CloseAll()
+	all := make([]error, len(running))
+	for i, l := range running {
+		c.closing.Go(func() { all[i] = l.closeNode() })
 	}
 	c.closing.Wait()
 	c.Network.CloseAll()
@@ -246,7 +257,9 @@ type process struct {
 	ctx      context.Context // ends when it is gone
 	cancel   context.CancelFunc
 	dead     atomic.Bool
-	unsynced [][]byte // raft.db before its latest writes, when it is not synced
+	raft     atomic.Pointer[raft.Raft] // set if raft's invariants are checked
+	term     uint64                    // the highest that raft has shown; the invariants' lock guards it
+	unsynced [][]byte                  // raft.db before its latest writes, when it is not synced
 	random   *randv2.Rand
 	mu       sync.Mutex // of random and lag
 }
@@ -336,7 +349,13 @@ func (l *process) seams() cluster.Seams {
 			c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = l.broker.cluster.shape.Snapshots, 2*time.Second,
 				l.broker.cluster.shape.Trailing
 		}
+		if tune := l.broker.cluster.shape.Tune; tune != nil {
+			tune(l.broker.Name, c)
+		}
 	}}
+	if l.broker.cluster.shape.CheckRaft {
+		s.NewRaft = l.newCheckedRaft
+	}
 	l.broker.cluster.shape.Breakage.apply(&s)
 	return s
 }

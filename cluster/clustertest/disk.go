@@ -50,6 +50,7 @@ func (l *process) write(at cluster.Point, do func() error) error {
 	if l.dead.Load() || l.broker.process() != l { // not yet, or no longer
 		return do()
 	}
+	l.waitIfHeld(at)
 	l.delay(at)
 	if err := l.broker.writeError(at); err != nil {
 		return l.failWrite(at, err, do)

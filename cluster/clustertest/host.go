@@ -62,6 +62,11 @@ func (h *host) loseDisk() {
 	h.dossiers, h.ended = map[broker.Stem]broker.Dossier{}, map[statement.Hash]bool{}
 }
 
+// identity is the machine as it was enrolled.
+func (h *host) identity() broker.Host {
+	return broker.Host{Name: h.machine.Name, Labels: h.machine.Labels}
+}
+
 // enrol makes the machine a host.
 func (h *host) enrol(ctx context.Context) error {
 	w := h.run.world()

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster"
+	"pim-ssh/cluster/transport"
 )
 
 // InjectedBug is a bug added on purpose, to show that the checks report it.
@@ -14,11 +15,12 @@ type InjectedBug string
 
 // The bugs that tests add.
 const (
-	Unbroken   InjectedBug = ""
-	NoVerify   InjectedBug = "a leader does not ask whether it still leads"
-	NoSync     InjectedBug = "raft.db is not synced"
-	ApplyTwice InjectedBug = "an event is applied twice"
-	ForgetEnds InjectedBug = "an end is forgotten"
+	Unbroken       InjectedBug = ""
+	NoVerify       InjectedBug = "a leader does not ask whether it still leads"
+	NoSync         InjectedBug = "raft.db is not synced"
+	ApplyTwice     InjectedBug = "an event is applied twice"
+	ForgetEnds     InjectedBug = "an end is forgotten"
+	FastHeartbeats InjectedBug = "raft answers heartbeats beside its main loop"
 )
 
 func (br InjectedBug) apply(s *cluster.Seams) {
@@ -36,6 +38,8 @@ func (br InjectedBug) apply(s *cluster.Seams) {
 		}
 	case ForgetEnds:
 		s.Evolve = evolveWithoutEnds
+	case FastHeartbeats:
+		s.NewRaft = withFastHeartbeats(s.NewRaft)
 	}
 }
 
@@ -52,4 +56,55 @@ func evolveWithoutEnds(state *fsm.State, event broker.Event) {
 		event = &broker.PolicyForked{EventHead: event.Head()} // of revision 0: nothing
 	}
 	fsm.Evolve(state, event)
+}
+
+// withFastHeartbeats gives raft a transport that calls raft's heartbeat handler, as raft's own transport does.
+func withFastHeartbeats(next cluster.NewRaft) cluster.NewRaft {
+	return func(config *raft.Config, machine raft.FSM, log raft.LogStore, values raft.StableStore,
+		snapshots raft.SnapshotStore, wire raft.Transport) (*raft.Raft, error) {
+		fast := &fastTransport{raftTransport: wire.(raftTransport), rest: make(chan raft.RPC),
+			closed: make(chan struct{})}
+		return next(config, machine, log, values, snapshots, fast)
+	}
+}
+
+// fastTransport keeps heartbeats from raft's main loop.
+type fastTransport struct {
+	raftTransport
+	rest   chan raft.RPC // every other message
+	closed chan struct{}
+}
+
+// Consumer gives raft all but heartbeats.
+func (f *fastTransport) Consumer() <-chan raft.RPC { return f.rest }
+
+// SetHeartbeatHandler begins to sort the messages.
+func (f *fastTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	go func() {
+		for {
+			select {
+			case rpc := <-f.raftTransport.Consumer():
+				go f.pass(rpc, handle)
+			case <-f.closed:
+				return
+			}
+		}
+	}()
+}
+
+func (f *fastTransport) pass(rpc raft.RPC, handleHeartbeat func(raft.RPC)) {
+	if request, is := rpc.Command.(*raft.AppendEntriesRequest); is && transport.IsHeartbeat(request) {
+		handleHeartbeat(rpc)
+		return
+	}
+	select {
+	case f.rest <- rpc:
+	case <-f.closed:
+	}
+}
+
+// Close ends the sorting, and the transport.
+func (f *fastTransport) Close() error {
+	close(f.closed)
+	return f.raftTransport.Close()
 }

@@ -28,6 +28,7 @@ func (r *Run) restore() error {
 	}
 	r.note("all disks are lost; a copy of %d events of %d is restored", len(kept), len(r.final[0].leaves))
 	r.beginEpoch(kept)
+	r.cluster.invariants.reset()
 	time.Sleep(3 * time.Second)            // what is signed in the same second counts as signed before
 	for _, name := range r.cluster.Names { // the policy lists all of them
 		b := r.cluster.brokers[name]

@@ -169,6 +169,9 @@ func (c *Cluster) WaitFor(what string, holds func() bool) {
 	}
 }
 
+// Pass lets virtual time pass. It takes no real time, and everything that is due meanwhile happens.
+func (c *Cluster) Pass(d time.Duration) { time.Sleep(d) }
+
 // Ready waits until brokers answer for the cluster.
 func (c *Cluster) Ready(names ...statement.BrokerName) {
 	c.Deployment.T.Helper()
@@ -344,4 +347,16 @@ func (c *Cluster) CheckAgreement() {
 // DialAs reaches other brokers as one that runs does.
 func (c *Cluster) DialAs(name statement.BrokerName) func(context.Context, statement.BrokerName) (net.Conn, error) {
 	return c.brokers[name].process().dial
+}
+
+// Kill ends a broker's process at this moment, whatever it is writing.
+func (c *Cluster) Kill(name statement.BrokerName) { c.brokers[name].Kill(false) }
+
+// TakeFailures returns what has gone wrong by itself so far, one thing a line. That no longer fails the test.
+func (c *Cluster) TakeFailures() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken := strings.Join(c.failures, "\n")
+	c.failures = nil
+	return taken
 }

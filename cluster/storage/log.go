@@ -54,6 +54,23 @@ func (s CheckedLog) dropOlder(next uint64) error {
 	return s.DeleteRange(first, last)
 }
 
+// DropUnlessHolds deletes a log's entries up to the last one of a snapshot, unless the log holds that very entry. They
+// may be a deposed leader's: raft would keep them, and send them as its own if this broker led.
+func DropUnlessHolds(log raft.LogStore, index, term uint64) error {
+	first, err := log.FirstIndex()
+	if err != nil || first == 0 || first > index {
+		return err
+	}
+	var entry raft.Log
+	switch err := log.GetLog(index, &entry); {
+	case err == nil && entry.Term == term:
+		return nil
+	case err != nil && !errors.Is(err, raft.ErrLogNotFound):
+		return err
+	}
+	return log.DeleteRange(first, index)
+}
+
 // before returns the sum of the entry that precedes this one: zeros when the log starts here.
 func (s CheckedLog) before(entry *raft.Log, batch []*raft.Log) ([]byte, error) {
 	if len(batch) > 0 && batch[len(batch)-1].Index == entry.Index-1 {

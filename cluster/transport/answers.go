@@ -44,6 +44,9 @@ func (a *Answers) put(id raft.ServerID, answer answered) {
 // AppendEntries sends raft's request, and notes the answer in Answers before raft sees it.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
 	response *raft.AppendEntriesResponse) error {
+	if t.hasResigned(request.Term) {
+		return errResigned
+	}
 	number := t.Answers.Next()
 	err := t.NetworkTransport.AppendEntries(id, to, request, response)
 	if err == nil && response.Success {

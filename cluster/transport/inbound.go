@@ -27,21 +27,23 @@ type Transport struct {
 	admission  *Admission
 	log        io.Writer
 	incoming   chan raft.RPC
-	heartbeat  atomic.Pointer[func(raft.RPC)]
+	heartbeats chan *raft.AppendEntriesRequest // answered, and not yet passed to raft
+	resigned   atomic.Pointer[resignation]
 	clocks     *Clocks
 	ctx        context.Context // ends with stop
 	stop       context.CancelFunc
 	running    sync.WaitGroup
-	heartbeats sync.WaitGroup // heartbeats being answered
 
-	mu   sync.Mutex
-	open map[net.Conn]struct{} // nil once closed
+	mu       sync.Mutex
+	open     map[net.Conn]struct{} // nil once closed
+	snapshot uint64                // the last raft entry in this broker's newest snapshot
 }
 
 // New makes a transport that accepts nothing before Start.
 func New(network Network, admission *Admission, clocks *Clocks, log io.Writer) *Transport {
 	t := &Transport{outbound: NewOutbound(network, admission), admission: admission, clocks: clocks, log: log,
-		incoming: make(chan raft.RPC), open: map[net.Conn]struct{}{}}
+		incoming: make(chan raft.RPC), heartbeats: make(chan *raft.AppendEntriesRequest, 1),
+		open: map[net.Conn]struct{}{}}
 	t.NetworkTransport = raft.NewNetworkTransport(t.outbound, poolSize, messageTimeout, log)
 	t.commits.followers = map[raft.ServerID]*follower{}
 	t.ctx, t.stop = context.WithCancel(context.Background())
@@ -51,11 +53,11 @@ func New(network Network, admission *Admission, clocks *Clocks, log io.Writer) *
 // Consumer gives raft what other brokers ask.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
 
-// SetHeartbeatHandler sets who answers heartbeats outside raft's main loop.
-func (t *Transport) SetHeartbeatHandler(by func(raft.RPC)) { t.heartbeat.Store(&by) }
-
-// Start begins to accept connections.
-func (t *Transport) Start() { t.running.Go(t.acceptAll) }
+// Start begins to accept connections. The admission must have its raft by then.
+func (t *Transport) Start() {
+	t.running.Go(t.acceptAll)
+	t.running.Go(t.passHeartbeats)
+}
 
 // StartElection makes raft stand for election at once. It serves a node that is the only voter: no leader's silence has
 // to be waited for.
@@ -76,13 +78,14 @@ func (t *Transport) deliver(message any) {
 }
 
 // Receive gives raft a message, as if it had come by a connection.
-func (t *Transport) Receive(rpc raft.RPC) {
-	t.running.Go(func() {
-		select {
-		case t.incoming <- rpc:
-		case <-t.ctx.Done():
-		}
-	})
+func (t *Transport) Receive(rpc raft.RPC) { t.running.Go(func() { t.pass(rpc) }) }
+
+// pass waits until raft's main loop takes a message, or the transport closes.
+func (t *Transport) pass(rpc raft.RPC) {
+	select {
+	case t.incoming <- rpc:
+	case <-t.ctx.Done():
+	}
 }
 
 // Contact dials another broker and exchanges hellos with it.
@@ -139,27 +142,8 @@ func (t *Transport) serve(conn net.Conn) {
 		inner.Close()
 		close(one.done)
 	}()
-	inner.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if t.admit(id, rpc, one) {
-			t.answerHeartbeat(rpc)
-		}
-	})
 	for t.forward(id, inner, one) {
 	}
-}
-
-// answerHeartbeat has raft answer a heartbeat, which may write to the disk: Close waits for it.
-func (t *Transport) answerHeartbeat(rpc raft.RPC) {
-	t.mu.Lock()
-	by := t.heartbeat.Load()
-	if t.open == nil || by == nil {
-		t.mu.Unlock()
-		return
-	}
-	t.heartbeats.Add(1)
-	t.mu.Unlock()
-	defer t.heartbeats.Done()
-	(*by)(rpc)
 }
 
 // forward passes one message to raft. It returns false at the end of the connection.
@@ -172,8 +156,11 @@ func (t *Transport) forward(id raft.ServerID, inner *raft.NetworkTransport, from
 	case <-t.ctx.Done():
 		return false
 	}
-	if !t.admit(id, rpc, from) {
+	if !t.admit(id, rpc, from) || t.answerHeartbeat(rpc) {
 		return true
+	}
+	if request, is := rpc.Command.(*raft.AppendEntriesRequest); is {
+		fitToSnapshot(request, t.snapshotIndex())
 	}
 	select {
 	case t.incoming <- rpc:
@@ -243,7 +230,6 @@ func (t *Transport) Close() error {
 		conn.Close()
 	}
 	t.running.Wait()
-	t.heartbeats.Wait()
 	t.commits.sending.Wait()
 	return err
 }

@@ -1,0 +1,43 @@
+package clustertest
+
+import (
+	"sync"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster"
+)
+
+// hold is a write that a test keeps waiting.
+type hold struct {
+	at       cluster.Point
+	reached  chan struct{}
+	released chan struct{}
+}
+
+// HoldWrite makes a broker's next write at a point wait until release is called, or its process ends. Later writes
+// pass. The channel is closed when the write is waiting.
+func (c *Cluster) HoldWrite(name statement.BrokerName, at cluster.Point) (reached <-chan struct{}, release func()) {
+	b, h := c.brokers[name], &hold{at, make(chan struct{}), make(chan struct{})}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hold = h
+	return h.reached, sync.OnceFunc(func() { close(h.released) })
+}
+
+// waitIfHeld waits if this is the write that a test holds.
+func (l *process) waitIfHeld(at cluster.Point) {
+	b := l.broker
+	b.mu.Lock()
+	h := b.hold
+	if h == nil || h.at != at {
+		b.mu.Unlock()
+		return
+	}
+	b.hold = nil
+	b.mu.Unlock()
+	close(h.reached)
+	select {
+	case <-h.released:
+	case <-l.ctx.Done():
+	}
+}

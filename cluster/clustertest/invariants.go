@@ -1,0 +1,179 @@
+package clustertest
+
+import (
+	"crypto/sha256"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+// invariants checks what raft promises, while it runs: terms only rise, in memory and on disk; a term has one leader;
+// logs match. A killed process counts for nothing, because nobody hears it and its disk is not used again.
+type invariants struct {
+	fail func(format string, args ...any)
+
+	mu      sync.Mutex
+	terms   map[string]uint64 // the highest that was stored, by disk
+	leaders map[uint64]statement.BrokerName
+	entries map[position]content
+	before  map[position]uint64 // the term of the entry before
+}
+
+// position names an entry: raft promises that it has the same content and the same predecessor in every log.
+type position struct{ index, term uint64 }
+
+// content is what an entry holds. The time tells the empty entries of two leaders apart.
+type content struct {
+	kind     raft.LogType
+	data     [sha256.Size]byte
+	appended int64
+}
+
+func newInvariants(fail func(string, ...any)) *invariants {
+	v := &invariants{fail: fail}
+	v.reset()
+	return v
+}
+
+// reset forgets everything: after a restore, terms and entries are counted anew.
+func (v *invariants) reset() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.terms, v.leaders = map[string]uint64{}, map[uint64]statement.BrokerName{}
+	v.entries, v.before = map[position]content{}, map[position]uint64{}
+}
+
+// checkInvariants calls check under the invariants' lock, unless the process is dead.
+func (l *process) checkInvariants(check func(*invariants)) {
+	v := l.broker.cluster.invariants
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !l.dead.Load() {
+		check(v)
+	}
+}
+
+// checkTerm compares raft's term in memory with the highest that this process has shown.
+func (l *process) checkTerm() {
+	r := l.raft.Load()
+	if r == nil {
+		return
+	}
+	l.checkInvariants(func(v *invariants) {
+		term := r.CurrentTerm()
+		if term < l.term {
+			v.fail("raft: the term of %s went back in memory, from %d to %d", l.broker.Name, l.term, term)
+		}
+		l.term = term
+	})
+}
+
+// newCheckedRaft starts raft with the checks between it and its disk and network.
+func (l *process) newCheckedRaft(config *raft.Config, machine raft.FSM, log raft.LogStore, values raft.StableStore,
+	snapshots raft.SnapshotStore, wire raft.Transport) (*raft.Raft, error) {
+	disk, err := storage.ReadID(l.dir)
+	if err != nil {
+		return nil, err
+	}
+	r, err := raft.NewRaft(config, machine, checkedLog{log, l}, checkedValues{values, l, disk}, snapshots,
+		checkedTransport{wire.(raftTransport), l})
+	l.raft.Store(r)
+	return r, err
+}
+
+// checkedValues sees each term that raft stores. At its start raft stores the term that it has read.
+type checkedValues struct {
+	raft.StableStore
+	process *process
+	disk    string
+}
+
+// SetUint64 stores a number.
+func (s checkedValues) SetUint64(key []byte, term uint64) error {
+	if err := s.StableStore.SetUint64(key, term); err != nil || string(key) != "CurrentTerm" {
+		return err
+	}
+	s.process.checkTerm()
+	s.process.checkInvariants(func(v *invariants) {
+		if had := v.terms[s.disk]; term < had {
+			v.fail("raft: the term of %s went back on disk, from %d to %d", s.process.broker.Name, had, term)
+		}
+		v.terms[s.disk] = term
+	})
+	return nil
+}
+
+// checkedLog sees each entry that raft stores.
+type checkedLog struct {
+	raft.LogStore
+	process *process
+}
+
+// StoreLog stores one entry.
+func (s checkedLog) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs stores entries, and compares each and its predecessor with what any broker stored at its position.
+func (s checkedLog) StoreLogs(entries []*raft.Log) error {
+	if err := s.LogStore.StoreLogs(entries); err != nil {
+		return err
+	}
+	previous := &raft.Log{}
+	if s.GetLog(entries[0].Index-1, previous) != nil {
+		previous = nil // the log begins here
+	}
+	s.process.checkTerm()
+	s.process.checkInvariants(func(v *invariants) {
+		for _, entry := range entries {
+			v.checkEntry(s.process.broker.Name, previous, entry)
+			previous = entry
+		}
+	})
+	return nil
+}
+
+func (v *invariants) checkEntry(name statement.BrokerName, previous, entry *raft.Log) {
+	at := position{entry.Index, entry.Term}
+	holds := content{entry.Type, sha256.Sum256(entry.Data), entry.AppendedAt.UnixNano()}
+	if had, known := v.entries[at]; known && had != holds {
+		v.fail("raft: logs do not match: %s stores another entry %d of term %d", name, at.index, at.term)
+	}
+	v.entries[at] = holds
+	if previous == nil {
+		return
+	}
+	if had, known := v.before[at]; known && had != previous.Term || previous.Term > at.term {
+		v.fail("raft: logs do not match: %s stores entry %d of term %d behind one of term %d", name, at.index, at.term,
+			previous.Term)
+	}
+	v.before[at] = previous.Term
+}
+
+// raftTransport is all that raft uses of a broker's transport.
+type raftTransport interface {
+	raft.Transport
+	raft.WithPreVote
+	raft.WithClose
+}
+
+// checkedTransport sees who acts as the leader of a term.
+type checkedTransport struct {
+	raftTransport
+	process *process
+}
+
+// AppendEntries sends entries or a heartbeat.
+func (t checkedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest,
+	response *raft.AppendEntriesResponse) error {
+	name := t.process.broker.Name
+	t.process.checkTerm()
+	t.process.checkInvariants(func(v *invariants) {
+		if other, known := v.leaders[request.Term]; known && other != name {
+			v.fail("raft: term %d has two leaders, %s and %s", request.Term, other, name)
+		}
+		v.leaders[request.Term] = name
+	})
+	return t.raftTransport.AppendEntries(id, to, request, response)
+}

@@ -1,0 +1,43 @@
+package transport
+
+import "github.com/hashicorp/raft"
+
+// SetHeartbeatHandler declines raft's handler. It would change term and state beside raft's main loop, without a lock:
+// a term could go back, and a broker could lead in a term that another one won.
+func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// answerHeartbeat answers a heartbeat of raft's current term, and reports whether the message was one. Raft's main loop
+// may be waiting for the disk, and a leader that hears no answers steps down.
+//
+// The answer changes nothing. It says only that this broker has not voted in a later term, which holds because raft
+// raises its term before it votes. The main loop gets the heartbeat afterwards, as if the network had delayed it.
+func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
+	request, is := rpc.Command.(*raft.AppendEntriesRequest)
+	if !is || !IsHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {
+		return false
+	}
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+		Term: request.Term, Success: true}, nil)
+	select {
+	case t.heartbeats <- request:
+	default: // one is waiting already
+	}
+	return true
+}
+
+// IsHeartbeat reports whether a request says nothing but that its sender leads.
+func IsHeartbeat(request *raft.AppendEntriesRequest) bool {
+	return request.PrevLogEntry == 0 && len(request.Entries) == 0 && request.LeaderCommitIndex == 0
+}
+
+// passHeartbeats gives raft's main loop the heartbeats that were answered, until the transport closes.
+func (t *Transport) passHeartbeats() {
+	for {
+		select {
+		case request := <-t.heartbeats:
+			t.pass(raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)})
+		case <-t.ctx.Done():
+			return
+		}
+	}
+}
