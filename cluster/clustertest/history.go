@@ -39,6 +39,7 @@ type Op struct {
 	Return int64          // 0: nobody knows what came of it
 	Lo, Hi statement.Time // no broker decided it before or after, by its clock
 	Answer result
+	Resent bool // an earlier attempt got no answer
 }
 
 // result is the answer to an operation, or what was read.

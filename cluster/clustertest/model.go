@@ -107,6 +107,12 @@ func (w *modelState) step(op *Op) []*modelState {
 		}
 		return nil
 	}
+	if op.Resent && op.Return != 0 && op.Answer.kind == broker.Expired && op.Hi > op.Body.Header().Created+kept {
+		// An earlier attempt may have counted: brokers forget their first answer after so long.
+		unknown := *op
+		unknown.Return = 0
+		return w.step(&unknown)
+	}
 	if before, decided := w.firsts[op.Proof]; decided {
 		return w.repeat(op, before)
 	}

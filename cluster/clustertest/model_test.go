@@ -64,6 +64,14 @@ func (h *tale) end(person statement.Person, about *Op, how statement.How) *Op {
 		Answer: result{index: uint64(h.tick) + 1, request: id.Request(), grant: id.Grant()}})
 }
 
+// tooOld tells of an approval that is refused as too old after some seconds, and opens a grant all the same.
+func (h *tale) tooOld(resent bool, after statement.Time) {
+	a := h.ask("alice", "db-admin", "db1")
+	op := h.decide("bob", a, statement.Approve, true)
+	op.Answer, op.Resent, op.Hi = result{kind: broker.Expired}, resent, noon+after
+	h.see(ActionStart, a, result{})
+}
+
 func (h *tale) see(did Action, about *Op, seen result) *Op {
 	return h.add(&Op{Action: did, About: about.About, Person: "frank", Answer: seen})
 }
@@ -159,6 +167,11 @@ func TestModelAcceptsOnlyWhatTheRulesAllow(t *testing.T) {
 			h.decide("bob", a, statement.Approve, true).Return = 0
 			h.see(ActionRead, a, result{state: broker.StatePending})
 		}, true},
+		"what is too old an hour later may have counted when it was first sent": {func(h *tale) {
+			h.tooOld(true, kept+1)
+		}, true},
+		"not if it was sent once":             {func(h *tale) { h.tooOld(false, kept+1) }, false},
+		"nor while brokers know their answer": {func(h *tale) { h.tooOld(true, kept) }, false},
 		"later events have later indices": {func(h *tale) {
 			a := h.ask("alice", "root", "db1")
 			h.decide("bob", a, statement.Approve, false)

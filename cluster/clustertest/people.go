@@ -253,7 +253,7 @@ func (c *client) key(s ssh.Signer) statement.Key {
 // up leaves it to be asked for once the cluster is whole again.
 func (c *client) file(ctx context.Context, op *Op, proof statement.Proof) {
 	op.Proof = proof.Hash()
-	op.Call, op.Return, op.Answer = 0, 0, result{}
+	op.Call, op.Return, op.Answer, op.Resent = 0, 0, result{}, false
 	c.run.history.begin(op)
 	c.run.board.addFiled(filed{proof, *op})
 	patience, cancel := context.WithTimeout(ctx, fileTimeout)
@@ -273,7 +273,7 @@ func (c *client) submit(ctx context.Context, op *Op, proof statement.Proof) bool
 			c.run.history.end(op, heard)
 			return true
 		}
-		at++
+		at, op.Resent = at+1, true
 		if network.Sleep(ctx, 50*time.Millisecond+c.dice.upTo(400*time.Millisecond)) != nil {
 			return false
 		}
