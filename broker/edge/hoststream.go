@@ -97,7 +97,7 @@ func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof,
 	}
 	for _, r := range state.RequestsAt(h.host) {
 		switch {
-		case r.Grant != nil && h.now() < r.Grant.Until:
+		case r.Grant != nil && h.needsGrant(state, r):
 			frames = append(frames, api.Frame{Dossier: &r.Dossier})
 		case r.State == broker.StateWithdrawn || r.State == broker.StateExpired && r.Dossier.Ended != nil &&
 			r.Dossier.Ended.How == broker.EndedByRevoke:
@@ -105,6 +105,15 @@ func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof,
 		}
 	}
 	return frames
+}
+
+// needsGrant reports whether a grant belongs into the opening frames. The log decides, because this broker's clock may
+// be wrong: one that is behind would list a lapsed grant, and one that is ahead would leave out a revocation.
+func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
+	if r.Dossier.Ended == nil {
+		return r.ClosedAt == 0
+	}
+	return min(h.now(), state.Now()) < r.Grant.Until
 }
 
 // canResume is true when so many events are sent sooner than openingFrames.
