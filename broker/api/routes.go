@@ -62,6 +62,7 @@ const (
 	RouteRequest        RouteName = "request"
 	RouteGrants         RouteName = "grants"
 	RouteGrant          RouteName = "grant"
+	RouteLogin          RouteName = "login"
 	RouteInbox          RouteName = "inbox"
 	RouteReviews        RouteName = "reviews"
 	RouteEntries        RouteName = "entries"
@@ -127,6 +128,8 @@ func Routes() []Route {
 			"what hosts reported of one grant, by its whole id: logins, commands, leftovers; those after an event"},
 		{RouteUnready, http.MethodGet, "/v1/unready/{id}", nil, PersonConcerned, 0,
 			"the hosts of one request that only observe, or have findings"},
+		{RouteLogin, http.MethodGet, "/v1/login/{hash}/{host}", nil, Anyone, 0,
+			"whether a grant still opens a host, for whoever knows the whole hash of its request"},
 		{RouteInbox, http.MethodGet, "/v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
 		{RouteReviews, http.MethodGet, "/v1/reviews", nil, PersonConcerned, 0,
 			"emergency grants that nobody has looked at and whose review the caller may close; all for auditors"},

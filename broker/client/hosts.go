@@ -124,6 +124,7 @@ func anyNamed(names []string, asked string) bool {
 		bare, _, _ = strings.Cut(inner, "]")
 	}
 	return slices.ContainsFunc(names, func(name string) bool {
+		name = statement.CanonicalAddress(name)
 		return sameName(name, asked) || sameName(name, bare)
 	})
 }

@@ -222,6 +222,9 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteUnready:
 		_, err := c.client.Unready(ctx, m.grant.Stem().Request())
 		return "ok", err
+	case api.RouteLogin: // nobody here has more than the id
+		login, err := c.client.Login(ctx, statement.Hash{1}, "db1")
+		return "ok" + string(login.Phase), err
 	case api.RouteInbox:
 		all, err := c.client.Inbox(ctx)
 		return okCount(len(all)), err

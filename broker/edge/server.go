@@ -153,6 +153,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteRequest:        s.request,
 		api.RouteGrants:         s.read(grants),
 		api.RouteGrant:          s.grant,
+		api.RouteLogin:          s.login,
 		api.RouteInbox:          s.requests(inbox),
 		api.RouteReviews:        s.read(reviews),
 		api.RouteEntries:        s.entries,

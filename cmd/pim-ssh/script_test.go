@@ -83,8 +83,9 @@ func TestScripts(t *testing.T) {
 			"phone":        withScript((*script).phone),
 			"securitykey":  withScript((*script).securityKey),
 			"approvefirst": withScript((*script).approveFirst), "newhostkey": withScript((*script).newHostKey),
-			"code": withScript((*script).code),
-			"hook": withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),
+			"readdress": withScript((*script).readdress),
+			"code":      withScript((*script).code),
+			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),
 			"confirmcode": withScript((*script).confirmCode),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
 			"reply": withScript((*script).reply), "gpgagent": withScript((*script).gpgAgent),
@@ -183,7 +184,13 @@ func (s *script) sshAgent(ts *testscript.TestScript, person string) string {
 }
 
 // broker [stop] starts a deployment of one broker (pim-brokerd dev), the same one again after `broker stop`.
+// Between `broker pause` and `broker resume` it takes connections and does not answer.
 func (s *script) broker(ts *testscript.TestScript, _ bool, args []string) {
+	if signal, is := map[string]syscall.Signal{"pause": syscall.SIGSTOP,
+		"resume": syscall.SIGCONT}[strings.Join(args, " ")]; is {
+		ts.Check(s.dev.Process.Signal(signal))
+		return
+	}
 	if len(args) > 0 && args[0] == "stop" {
 		s.dev.Process.Signal(syscall.SIGTERM)
 		s.dev.Wait()

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
@@ -20,16 +21,19 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// tokenFile is what pim-ssh host token writes.
+type tokenFile struct {
+	Chain  []statement.Proof `json:"chain"`
+	Token  statement.Proof   `json:"token"`
+	Secret []byte            `json:"secret"`
+}
+
 // enrol TOKENFILE HOSTKEY.pub [ANOTHER] enrols a machine as pim-hostd does, with the token's key and a new identity.
 // With ! the broker has to refuse it.
 func (s *script) enrol(ts *testscript.TestScript, neg bool, args []string) {
 	data, err := os.ReadFile(ts.MkAbs(args[0]))
 	ts.Check(err)
-	var file struct {
-		Chain  []statement.Proof `json:"chain"`
-		Token  statement.Proof   `json:"token"`
-		Secret []byte            `json:"secret"`
-	}
+	var file tokenFile
 	ts.Check(statement.DecodeStrict(data, &file))
 	chain, err := client.VerifyChain(file.Chain)
 	ts.Check(err)
@@ -66,6 +70,22 @@ func (s *script) enrol(ts *testscript.TestScript, neg bool, args []string) {
 	s.hosts[token.Name] = &scriptHost{head, identity, chain, 0}
 }
 
+// readdress TOKENFILE ADDRESS signs dave's token again with an address as it is typed, as 0.2.0 did.
+func (s *script) readdress(ts *testscript.TestScript, _ bool, args []string) {
+	var file tokenFile
+	ts.Check(statement.DecodeStrict([]byte(ts.ReadFile(args[0])), &file))
+	var token statement.HostToken
+	ts.Check(statement.DecodeStrict(file.Token.Payload, &token))
+	dave, err := ssh.ParsePrivateKey([]byte(ts.ReadFile(filepath.Join(s.keys, "dave"))))
+	ts.Check(err)
+	token.Addresses = args[1:]
+	file.Token, err = statement.Sign(token, dave)
+	ts.Check(err)
+	data, err := json.Marshal(file)
+	ts.Check(err)
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), data, 0o600))
+}
+
 // newhostkey HOST HOSTKEY.pub reports a new host key of sshd, as pim-hostd does.
 func (s *script) newHostKey(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(s.hosts[statement.HostName(args[0])].report(statement.Report{What: statement.HostKeysChanged,
@@ -84,7 +104,7 @@ func publicKeyIn(ts *testscript.TestScript, path string) statement.Key {
 
 // sshd start|allow ID starts a real sshd on $PORT with the host key ./hostkey. Root can log in with a
 // certificate of the deployment's CA for the allowed request or grant. The PAM module and the agent take no part: the
-// lab tests them.
+// lab tests them. The file ./sshd_first, if there is one, has settings that count first.
 func (s *script) sshd(ts *testscript.TestScript, _ bool, args []string) {
 	principals := filepath.Join(s.work, "principals")
 	if args[0] == "allow" {
@@ -102,7 +122,8 @@ func (s *script) sshd(ts *testscript.TestScript, _ bool, args []string) {
 		"KexAlgorithms curve25519-sha256@libssh.org\nSetEnv HOME=%s\n",
 		port, ts.MkAbs("hostkey"), ts.MkAbs("ca.pub"), principals, s.work)
 	path := filepath.Join(s.work, "sshd_config")
-	ts.Check(os.WriteFile(path, []byte(config), 0o600))
+	first := "Include " + ts.MkAbs("sshd_first") + "\n"
+	ts.Check(os.WriteFile(path, []byte(first+config), 0o600))
 	var output bytes.Buffer
 	cmd := exec.Command("/usr/sbin/sshd", "-D", "-e", "-f", path)
 	cmd.Stderr = &output

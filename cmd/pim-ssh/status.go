@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"github.com/spf13/cobra"
 
@@ -52,7 +53,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	if err != nil {
 		return err
 	}
-	c.LearnHosts(ctx)
+	enrolled, unknownHosts := c.Hosts(ctx)
 	now := c.Clock()
 	var own []client.Request
 	for _, r := range verifiedRequests(c, views) {
@@ -63,8 +64,11 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		if all || isOpen(r, now) {
 			own = append(own, r)
 		}
+		if unknownHosts == nil && r.Grant != nil && isOpen(r, now) {
+			ssh.WarnOfVoidHosts(c, *r.Grant, enrolled)
+		}
 	}
-	if err := c.Grants.LinkLogins(); err != nil {
+	if err := errors.Join(c.Grants.RemoveEnded(ctx), c.Grants.LinkLogins()); err != nil {
 		c.Term.Warn("the files ACCOUNT@HOST are not up to date: %s", err)
 	}
 	entered := hosts.EntriesOrWarn(ctx, c)

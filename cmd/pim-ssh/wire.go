@@ -38,6 +38,7 @@ func run(env *cli.Env, args []string) int {
 	err := cmp.Or(cli.Cause(await(ctx, finished)), env.Results.Err())
 	env.ShowError(err)
 	env.SaveRefusal(err)
+	ssh.UpdateHostList(env)
 	return cli.ExitCode(err)
 }
 

@@ -214,7 +214,7 @@ func (a *custodianAgent) identify(name policy.CustodianName, key statement.Key) 
 // addAgents adds the custodians' keys in the person's ssh-agent, and in those that were forwarded into their other
 // logins.
 func (a *custodianAgent) addAgents() {
-	sockets := []string{a.Getenv("SSH_AUTH_SOCK")}
+	sockets := append([]string{a.Getenv("SSH_AUTH_SOCK")}, keys.IdentityAgents(a.Getenv)...)
 	for _, pattern := range []string{"/tmp/ssh-*/agent.*", filepath.Join(os.TempDir(), "ssh-*", "agent.*"),
 		filepath.Join(a.Getenv("HOME"), ".ssh", "agent", "*")} {
 		found, _ := filepath.Glob(pattern) // the patterns are well formed

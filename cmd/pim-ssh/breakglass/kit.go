@@ -177,7 +177,7 @@ func writeAddresses(env *cli.Env, known addresses) error {
 func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known addresses) []string {
 	var found []string
 	for _, dial := range host.Token.Addresses {
-		name, port := hosts.SplitAddress(dial)
+		name, port := statement.SplitAddress(dial)
 		if net.ParseIP(name) != nil {
 			found = append(found, dial)
 			continue
@@ -225,7 +225,7 @@ func (k kit) sshConfig() string {
 	fmt.Fprintf(&b, "# Break-glass, policy revision %d, %s. page.txt says how to use it, from this directory.\n",
 		k.revision, k.made)
 	for _, host := range k.hosts {
-		address, port := hosts.SplitAddress(host.addresses[0])
+		address, port := statement.SplitAddress(host.addresses[0])
 		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n", host.name, address)
 		if port != "" {
 			fmt.Fprintf(&b, "    Port %s\n", port)

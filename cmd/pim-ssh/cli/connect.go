@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -88,7 +89,7 @@ func (e *Env) sessionFile() (string, error) {
 // Keys returns what finds the person's keys. The name is that of the key they chose when they joined; "" is any.
 func (e *Env) Keys(name string) keys.Finder {
 	return keys.Finder{Default: name, Socket: e.Getenv("SSH_AUTH_SOCK"), Home: e.Getenv("HOME"), NoInput: e.NoInput,
-		Term: e.Term}
+		Term: e.Term, MoreSockets: sync.OnceValue(func() []string { return keys.IdentityAgents(e.Getenv) })}
 }
 
 // ReadSettings reads config.json.

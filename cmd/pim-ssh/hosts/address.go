@@ -1,23 +1,44 @@
 package hosts
 
 import (
+	"cmp"
+	"context"
 	"maps"
+	"slices"
+	"strings"
+
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"slices"
-	"strings"
 )
 
-// Find returns the host that ssh means by a name or an address.
+// Find returns the host that ssh means by a name or an address. A name counts before an address. Of several hosts with
+// one address it returns the newest, because an address passes from a dead machine to a new one.
 func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, error) {
-	for _, name := range slices.Sorted(maps.Keys(hosts)) {
-		if hosts[name].AnswersTo(asked) {
-			return hosts[name], nil
+	if host, named := hosts[statement.HostName(normalAddress(asked))]; named {
+		return host, nil
+	}
+	newestFirst := slices.SortedFunc(maps.Values(hosts), func(a, b client.Host) int {
+		return cmp.Or(cmp.Compare(b.Token.Created, a.Token.Created), cmp.Compare(a.Token.Name, b.Token.Name))
+	})
+	hasAddress := func(host client.Host) bool {
+		return slices.ContainsFunc(host.Token.Addresses,
+			func(address string) bool { return normalAddress(address) == normalAddress(asked) })
+	}
+	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port
+	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
+		if at := slices.IndexFunc(newestFirst, fits); at >= 0 {
+			return newestFirst[at], nil
 		}
 	}
 	return client.Host{}, cli.Missing("pim-ssh roles", "no host %s is enrolled%s", asked,
 		cli.DidYouMean(asked, cli.Strings(slices.Sorted(maps.Keys(hosts)))))
+}
+
+// normalAddress is equal for all spellings of one address: case, a final dot and port 22 do not count.
+func normalAddress(address string) string {
+	address = strings.ToLower(statement.CanonicalAddress(address))
+	return strings.Replace(strings.TrimSuffix(address, "."), ".]", "]", 1)
 }
 
 // Address returns where ssh dials: the host's name when the token lists it, else the token's first address.
@@ -25,14 +46,52 @@ func Address(of client.Host) (host, port string) {
 	if slices.Contains(of.Token.Addresses, string(of.Token.Name)) {
 		return string(of.Token.Name), ""
 	}
-	return SplitAddress(of.Token.Addresses[0])
+	return statement.SplitAddress(of.Token.Addresses[0])
 }
 
-// SplitAddress reads an address of a token: a name, an IP address, or either in brackets with a port.
-func SplitAddress(address string) (host, port string) {
-	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
-		host, port, _ = strings.Cut(inner, "]")
-		return host, strings.TrimPrefix(port, ":")
+// addressBook has the hosts that are known by each address.
+type addressBook map[string][]statement.HostName
+
+func (b addressBook) add(name statement.HostName, addresses []string) {
+	for _, address := range addresses {
+		if address = normalAddress(address); !slices.Contains(b[address], name) {
+			b[address] = append(b[address], name)
+		}
 	}
-	return address, ""
+}
+
+// warnOfShared names each of the addresses that several hosts have.
+func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
+	for _, address := range slices.Sorted(maps.Keys(addresses)) {
+		if names := b[address]; len(names) > 1 {
+			env.Term.Warn("%s have the same address %s, and ssh reaches only one of them there; correct the address, "+
+				"or: pim-ssh host remove NAME", cli.List(names), address)
+		}
+	}
+}
+
+// warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts. It only
+// warns, so it takes the brokers' word, and goes on without it.
+func warnOfSharedAddresses(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) {
+	all, added := addressBook{}, addressBook{}
+	if brokers, err := c.API(ctx); err == nil {
+		shown, _ := brokers.Hosts(ctx)
+		for _, host := range shown.Hosts {
+			all.add(host.Name, host.Addresses)
+		}
+	}
+	for _, token := range tokens {
+		all.add(token.Name, token.Addresses)
+		added.add(token.Name, token.Addresses)
+	}
+	all.warnOfShared(c.Env, added)
+}
+
+// warnOfListedAddresses names the addresses that enrolled hosts share.
+func warnOfListedAddresses(env *cli.Env, listed []Host) {
+	all := addressBook{}
+	for _, host := range listed {
+		all.add(host.Name, host.Addresses)
+	}
+	all.warnOfShared(env, all)
 }

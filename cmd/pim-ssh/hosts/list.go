@@ -90,6 +90,7 @@ func list(ctx context.Context, c *cli.Connection) error {
 	if err != nil {
 		return err
 	}
+	defer warnOfListedAddresses(c.Env, shown)
 	entered := EntriesOrWarn(ctx, c)
 	defer func() {
 		if !c.JSON() {

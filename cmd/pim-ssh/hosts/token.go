@@ -67,7 +67,7 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 	set := cmd.Flags()
 	set.StringSliceVar(&flags.labels, "label", nil, "a label `k=v` that roles select hosts by; repeat it for more")
 	set.StringSliceVar(&flags.addresses, "address", nil,
-		"the `ADDRESS` that ssh dials: name, IP address or [host]:port; repeat it for more (default: NAME)")
+		"the `ADDRESS` that ssh dials: name or IP address, perhaps with :PORT; repeat it for more (default: NAME)")
 	set.StringVar(&flags.from, "from", "",
 		"a `FILE` with a line for each host: name, labels, addresses; -o is a directory")
 	set.StringVar(&flags.expires, "expires", "24h", "the `DURATION` that the machine has to enrol")
@@ -85,6 +85,7 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
+	warnOfSharedAddresses(ctx, c, body)
 	path := cmp.Or(flags.file, flags.name+".token")
 	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
 		return err
@@ -141,14 +142,17 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	if err := statement.CheckLabels(labels); err != nil {
 		return statement.HostToken{}, cli.Usage("--label tier=db", "%v", err)
 	}
-	addresses := slices.Compact(slices.Sorted(slices.Values(flags.addresses)))
+	var addresses []string
+	for _, typed := range flags.addresses {
+		address, err := statement.ParseNewAddress(typed)
+		if err != nil {
+			return statement.HostToken{}, cli.Usage("--address db1.example.org, or --address 10.0.0.5:2222", "%v", err)
+		}
+		addresses = append(addresses, address)
+	}
+	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
 	if len(addresses) == 0 {
 		addresses = []string{string(name)}
-	}
-	for _, address := range addresses {
-		if _, err := statement.ParseAddress(address); err != nil {
-			return statement.HostToken{}, cli.Usage("--address db1.example.org", "%v", err)
-		}
 	}
 	return statement.HostToken{Name: name, Labels: labels, Addresses: addresses}, nil
 }

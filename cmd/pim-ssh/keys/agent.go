@@ -14,6 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -175,6 +176,20 @@ func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 		}
 	}
 	return found, nil
+}
+
+func (a *Agent) hasOnlyGrants() bool {
+	listed, _ := a.List() // an ssh-agent that lists nothing has no grant
+	listed = slices.DeleteFunc(listed, func(key *agent.Key) bool { return key.Format != CertificateType })
+	return len(listed) > 0 && !slices.ContainsFunc(listed, func(key *agent.Key) bool {
+		public, _ := ssh.ParsePublicKey(key.Blob)
+		certificate, parsed := public.(*ssh.Certificate)
+		if !parsed {
+			return true
+		}
+		_, foreign := broker.ParsePrincipal(strings.Join(certificate.ValidPrincipals, ","))
+		return foreign != nil
+	})
 }
 
 // removeCertificates removes every certificate of the principal.

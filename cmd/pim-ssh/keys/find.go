@@ -2,6 +2,8 @@ package keys
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,6 +29,9 @@ type Finder struct {
 	Home    string // security keys are looked for in its .ssh, too
 	NoInput bool   // ask for no passphrase and no PIN
 	Term    *term.Terminal
+
+	// MoreSockets returns further ssh-agents. That takes time, so it is called only when the first lacks the key.
+	MoreSockets func() []string
 }
 
 // Signer returns the key that signs a statement. Where a security key has to, and none is named, it looks for one that
@@ -49,15 +54,13 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 
 // Find returns a signer for one of the accepted keys, by its name.
 func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key) (ssh.Signer, error) {
-	inAgent, agentErr := f.InAgent()
 	if name != "" && !strings.HasPrefix(name, "SHA256:") {
-		return f.fromFile(ctx, name, accepted, inAgent)
+		return f.fromFile(ctx, name, accepted)
 	}
-	for _, key := range accepted {
-		signer, held := inAgent[key]
-		if held && (name == "" || key.Fingerprint() == name) {
-			return signer, nil
-		}
+	signer, agentErr := f.firstInAgent(slices.DeleteFunc(slices.Clone(accepted),
+		func(key statement.Key) bool { return name != "" && key.Fingerprint() != name }))
+	if signer != nil {
+		return signer, nil
 	}
 	if agentErr != nil {
 		return nil, broker.Refusef(broker.Invalid, "eval $(ssh-agent); ssh-add, or join again with --key FILE", "%w",
@@ -71,17 +74,51 @@ func (f Finder) Find(ctx context.Context, name string, accepted []statement.Key)
 		broker.Refusef(broker.Denied, Hint, "the ssh-agent holds none of the keys that the policy lists for you")
 }
 
-// InAgent returns the ssh-agent's signers. Its connection stays open as long as the program: the signers use it.
+// firstInAgent returns a signer for the first of the keys that an ssh-agent holds, or nil.
+func (f Finder) firstInAgent(wanted []statement.Key) (ssh.Signer, error) {
+	held, err := signersAt(f.Socket)
+	isHeld := func(key statement.Key) bool { return held[key] != nil }
+	if !slices.ContainsFunc(wanted, isHeld) {
+		held, err = f.withMoreAgents(held, err)
+	}
+	if at := slices.IndexFunc(wanted, isHeld); at >= 0 {
+		return held[wanted[at]], nil
+	}
+	return nil, err
+}
+
+// InAgent returns the signers of all ssh-agents. It fails only if none answers.
 func (f Finder) InAgent() (map[statement.Key]ssh.Signer, error) {
-	agent, err := DialAgent(f.Socket)
+	return f.withMoreAgents(signersAt(f.Socket))
+}
+
+// withMoreAgents adds the signers of MoreSockets to those of the first ssh-agent, or replaces its error.
+func (f Finder) withMoreAgents(held map[statement.Key]ssh.Signer, err error) (map[statement.Key]ssh.Signer, error) {
+	if f.MoreSockets == nil {
+		return held, err
+	}
+	for _, socket := range f.MoreSockets() {
+		more, moreErr := signersAt(socket)
+		if moreErr == nil {
+			maps.Copy(more, held)
+			held, err = more, nil
+		} else if err != nil {
+			err = fmt.Errorf("IdentityAgent: %w", moreErr)
+		}
+	}
+	return held, err
+}
+
+// signersAt returns the signers of one ssh-agent. Its connection stays open as long as the program: they use it.
+func signersAt(socket string) (map[statement.Key]ssh.Signer, error) {
+	agent, err := DialAgent(socket)
 	if err != nil {
 		return nil, err
 	}
 	return agent.signers()
 }
 
-func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.Key,
-	inAgent map[statement.Key]ssh.Signer) (ssh.Signer, error) {
+func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.Key) (ssh.Signer, error) {
 	file, err := OpenFile(ctx, f.Term, path)
 	if err != nil {
 		return nil, err
@@ -91,12 +128,12 @@ func (f Finder) fromFile(ctx context.Context, path string, accepted []statement.
 			"key %s in %s is not yours in the policy",
 			file.Key.Fingerprint(), path)
 	}
-	signer, held := inAgent[file.Key]
+	signer, _ := f.firstInAgent([]statement.Key{file.Key}) // without an ssh-agent the file signs
 	switch {
 	case file.Key.SecurityKey():
 		return &keygenSigner{path: file.Path, public: file.public, inAgent: signer, noInput: f.NoInput, term: f.Term},
 			nil
-	case held:
+	case signer != nil:
 		return signer, nil
 	}
 	return file, nil

@@ -130,8 +130,10 @@ func (g Grants) Saved() ([]client.Request, error) {
 	return saved, nil
 }
 
-// Put puts a key with its certificate where ssh finds them. It returns InAgent, or else the path of the key.
-func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate) (string, error) {
+// Put puts a key with its certificate into the runtime directory, and if it is told so into the ssh-agent. It returns
+// InAgent, or else the path of the key.
+func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate,
+	intoAgent bool) (string, error) {
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
 		return "", err
@@ -143,7 +145,8 @@ func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate 
 	if err := atomicfile.WriteNoDirSync(path+CertificateSuffix, line, 0o600); err != nil {
 		return "", err
 	}
-	if g.loadIntoAgent(grant, private, certificate) {
+	_ = g.RemoveFromAgent(grant.Stem) // ssh would offer an outdated certificate first
+	if intoAgent && g.loadIntoAgent(grant, private, certificate) {
 		path = InAgent
 	}
 	return path, g.LinkLogins()
@@ -159,7 +162,6 @@ func (g Grants) loadIntoAgent(grant broker.Grant, private ed25519.PrivateKey, ce
 		return false
 	}
 	defer agent.Close()
-	_ = agent.removeCertificates(grant.Stem.Principal()) // ssh would offer an outdated one first
 	if agent.load(private, certificate, fmt.Sprintf("pim-ssh %s %s", grant.ID, grant.Role), g.Clock()) != nil {
 		return false
 	}
@@ -268,12 +270,30 @@ func (g Grants) heldPrincipals() (map[string]bool, error) {
 
 // Remove removes a grant's key and certificate from the ssh-agent and the runtime directory.
 func (g Grants) Remove(stem broker.Stem) error {
-	var problems error
-	if agent, err := DialAgent(g.Socket); err == nil {
-		defer agent.Close()
-		problems = agent.removeCertificates(stem.Principal())
+	return errors.Join(g.RemoveFromAgent(stem), g.removeFiles(stem), g.LinkLogins())
+}
+
+// RemoveFromAgent removes a grant's key and certificate from the ssh-agent, if one is running.
+func (g Grants) RemoveFromAgent(stem broker.Stem) error {
+	agent, err := DialAgent(g.Socket)
+	if err != nil {
+		return nil
 	}
-	return errors.Join(problems, g.removeFiles(stem), g.LinkLogins())
+	defer agent.Close()
+	return agent.removeCertificates(stem.Principal())
+}
+
+// CertificateType is the type of the certificates for the keys that pim-ssh makes.
+const CertificateType = ssh.CertAlgoED25519v01
+
+// AgentHasOnlyGrants reports whether the ssh-agent has certificates of CertificateType, and all of them are of grants.
+func (g Grants) AgentHasOnlyGrants() bool {
+	agent, err := DialAgent(g.Socket)
+	if err != nil {
+		return false
+	}
+	defer agent.Close()
+	return agent.hasOnlyGrants()
 }
 
 // HasFiles reports whether the runtime directory holds anything that belongs to a request or grant.

@@ -6,9 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
 )
@@ -46,13 +49,24 @@ func (g Grants) LinkLogins() error {
 
 func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	saved, err := g.Saved()
+	if len(saved) == 0 {
+		return nil, err
+	}
+	now := g.Clock()
+	slices.SortFunc(saved, func(a, b client.Request) int { return Prefer(*a.Grant, *b.Grant, now) })
+	known := sync.OnceValue(func() map[statement.HostName]client.Host {
+		hosts, _ := g.KnownHosts("") // without them no grant counts as void
+		return hosts
+	})
 	logins := map[string]*broker.Grant{}
 	for _, r := range saved {
 		if certificate, _ := g.CertificateInFile(*r.Grant); certificate == nil {
 			continue
 		}
-		for _, name := range loginNames(r.Grant) {
-			if other := logins[name]; other == nil || Prefer(*r.Grant, *other, g.Clock()) < 0 {
+		for name, host := range loginNames(r.Grant) {
+			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
+			if other := logins[name]; other == nil ||
+				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < known()[host].Token.Created {
 				logins[name] = r.Grant
 			}
 		}
@@ -60,19 +74,22 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 	return logins, err
 }
 
-func loginNames(grant *broker.Grant) []string {
-	var names []string
+// loginNames returns the names of a grant's logins, each with its host.
+func loginNames(grant *broker.Grant) map[string]statement.HostName {
+	names := map[string]statement.HostName{}
 	for _, host := range grant.Hosts {
 		for _, account := range grant.Accounts {
-			names = append(names, LoginName(account, string(host)))
+			names[LoginName(account, string(host))] = host
 		}
 	}
 	return names
 }
 
-// Prefer orders the grants for one login: first the one that can be used soonest, then the one that lasts longest.
+// Prefer orders the grants for one login: first the one that can be used soonest, then the one that lasts longest, then
+// the newest.
 func Prefer(a, b broker.Grant, now statement.Time) int {
-	return cmp.Or(cmp.Compare(max(a.From, now), max(b.From, now)), cmp.Compare(b.Until, a.Until))
+	return cmp.Or(cmp.Compare(max(a.From, now), max(b.From, now)), cmp.Compare(b.Until, a.Until),
+		cmp.Compare(b.Asked, a.Asked))
 }
 
 func relink(target, link string) error {

@@ -28,8 +28,9 @@ func CertCommand(env *cli.Env) *cobra.Command {
 		Use:   "cert ID",
 		Short: "make sure a grant's certificate is where ssh finds it",
 		Long: "Collects the certificate of a granted request, checks it against what was granted, and puts it with\n" +
-			"its key into the runtime directory and the ssh-agent. When the key made for the request is gone, it\n" +
-			"makes a new one and signs for it. Prints the public certificate.",
+			"its key into the runtime directory. Before pim-ssh setup, it also puts them into the ssh-agent. When\n" +
+			"the key made for the request is gone, it makes a new one and signs for it. Prints the public\n" +
+			"certificate.",
 		Args:              cli.OneArg("ID", "pim-ssh status"),
 		ValidArgsFunction: cli.CompleteIDs(env, OwnGrants),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -126,8 +127,7 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 	if err := c.Grants.SaveDossier(r.Dossier); err != nil {
 		return nil, "", err
 	}
-	where, err = c.Grants.Put(*r.Grant, private, certificate)
-	forgetLogins(c.Env)
+	where, err = c.Grants.Put(*r.Grant, private, certificate, usesAgent(c.Env))
 	return certificate, where, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 	"golang.org/x/crypto/ssh"
@@ -22,8 +23,9 @@ import (
 // identity is an account on a host, and what ssh offers for it.
 type identity struct {
 	account statement.Account
-	key     string // path of a grant's key, with the certificate beside it; "": the person's own keys
-	inAgent bool   // only the ssh-agent has that key
+	grant   *broker.Grant // nil: none
+	key     string        // path of a grant's key, with the certificate beside it; "": the person's own keys
+	inAgent bool          // only the ssh-agent has that key
 }
 
 // options make ssh offer the grant's certificate first, and no other key of the ssh-agent.
@@ -83,7 +85,7 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 		return identity{}, err
 	}
 	path, err := c.Grants.KeyPath(r.Grant.Stem)
-	return identity{account: account, key: path}, err
+	return identity{account: account, grant: r.Grant, key: path}, err
 }
 
 // lockCollecting lets one of the logins that ansible starts together collect the certificate. Else each would sign for
@@ -98,21 +100,36 @@ func lockCollecting(c *cli.Connection) (unlock func(), err error) {
 
 func identityOf(c *cli.Connection, grant broker.Grant, account statement.Account) (identity, error) {
 	if certificate, path := c.Grants.CertificateInFile(grant); certificate != nil {
-		return identity{account: account, key: path}, nil
+		return identity{account: account, grant: &grant, key: path}, nil
 	}
 	certificate, _ := c.Grants.Certificate(grant) // as in an ssh-agent that was forwarded to this machine
-	if certificate == nil {
-		return identity{}, errNoCertificate
-	}
 	path, err := c.Grants.KeyPath(grant.Stem)
 	if err != nil {
 		return identity{}, err
 	}
-	return identity{account: account, key: path, inAgent: true},
+	if certificate == nil {
+		return outdatedIdentity(c, identity{account: account, grant: &grant, key: path})
+	}
+	return identity{account: account, grant: &grant, key: path, inAgent: true},
 		cli.WriteFile(path+keys.CertificateSuffix, ssh.MarshalAuthorizedKey(certificate), 0o600)
 }
 
-// chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account.
+// outdatedIdentity says why a new certificate has to be collected. It returns the identity too if the old one still
+// opens the account, and only lacks what the role has permitted since.
+func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
+	certificate, err := keys.ReadCertificate(id.key)
+	if err != nil {
+		return identity{}, errNoCertificate
+	}
+	short := cli.ShortID(id.grant.ID)
+	if err := c.CheckCertificate(*id.grant, certificate, id.grant.Keys...); err != nil {
+		return identity{}, cli.Denied("pim-ssh cert "+short, "hosts would refuse %s: %v", short, err)
+	}
+	return id, cli.Denied("pim-ssh cert "+short, "the certificate of %s lacks what the role permits now", short)
+}
+
+// chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account,
+// unless a grant opens that too.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.Policy().People[c.Person()].Account
@@ -128,21 +145,46 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 			return nil, "", err
 		}
 	}
-	if account == own {
-		return nil, own, nil
-	}
 	slices.SortFunc(here, func(a, b client.Request) int { return keys.Prefer(*a.Grant, *b.Grant, now) })
+	var reasons []string
 	for _, r := range here {
 		if !slices.Contains(r.Grant.Accounts, account) {
 			continue
 		}
-		if r.Grant.Phase(now) == broker.PhaseActive {
+		switch void := checkOpens(*r.Grant, host, now); {
+		case void != nil:
+			reasons = append(reasons, "; "+void.Error())
+		case r.Grant.Phase(now) == broker.PhaseWaiting:
+			reasons = append(reasons,
+				fmt.Sprintf("; %s starts %s", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now)))
+		default:
 			return &r, account, nil
 		}
-		c.Term.Warn("%s starts %s", cli.ShortID(r.GrantID()), cli.Time(r.Grant.From, now))
 	}
-	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s", account,
-		host.Token.Name)
+	if account == own {
+		return nil, own, nil
+	}
+	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s%s", account,
+		host.Token.Name, strings.Join(reasons, ""))
+}
+
+// checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong
+// about: that the grant is from the future, and that the policy has expired.
+func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
+	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.Created}
+	grant.Expires, grant.Newest = broker.Never, 0
+	return grant.On(h).LiveOn(h, max(now, grant.From))
+}
+
+// WarnOfVoidHosts names the hosts that will refuse a waiting or active grant.
+func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[statement.HostName]client.Host) {
+	for _, name := range grant.Hosts {
+		if host, is := enrolled[name]; !is {
+			c.Term.Warn("%s does not open %s, which is no longer enrolled", cli.ShortID(grant.ID), name)
+		} else if err := checkOpens(grant, host, c.Clock()); err != nil {
+			c.Term.Warn("%s does not open %s: %s", cli.ShortID(grant.ID), name, err)
+		}
+	}
 }
 
 // onlyAccount returns the one account that the live grants on the host open, or the person's own when they open none.

@@ -1,12 +1,17 @@
 package ssh
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
@@ -15,88 +20,120 @@ import (
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
-// loginFile is the ssh_config of one destination. Match exec can only say yes or no, but ssh reads an Include below it
-// after the command has run. So pim-ssh match answers by writing this file.
-type loginFile struct {
-	destination
-	path string
-	now  time.Time
+// logins is the directory of what one login leaves for the next minute. Above all that is the ssh_config of each
+// destination: Match exec can only say yes or no, but ssh reads an Include below it after the command has run. So
+// pim-ssh match answers by writing a file.
+//
+// It is not in the runtime directory: that may be in /tmp, and ssh refuses every host if somebody else's file is
+// included.
+type logins struct {
+	dir string
+	env *cli.Env
 }
 
-// loginsDir returns the directory of all loginFiles. It is not the runtime directory: that may be in /tmp, and ssh
-// refuses every host if somebody else's file is included.
-func loginsDir(env *cli.Env) (string, error) {
+func loginsOf(env *cli.Env) (logins, error) {
 	state, err := env.StateDir()
-	return filepath.Join(state, "logins"), err
+	return logins{filepath.Join(state, "logins"), env}, err
 }
 
-var hostAndPort = regexp.MustCompile(`^[A-Za-z0-9.:-]+_[0-9]+$`)
+// loginFileLife is how long a file stays. Every ssh to an enrolled host reads all of them.
+const loginFileLife = time.Minute
 
-// loginFileOf refuses a destination that cannot be written into a file's name or a Match line. It may come from a
-// stranger, in the URL of a git submodule.
-func loginFileOf(env *cli.Env, d destination) (loginFile, error) {
-	place := d.host + "_" + d.port
-	if _, err := statement.ParseAccount(string(d.account)); err != nil || !hostAndPort.MatchString(place) {
-		return loginFile{}, fmt.Errorf("%q on %q is no login to an enrolled host", d.account, d.host)
+var (
+	plainHost = regexp.MustCompile(`^[A-Za-z0-9.:-]+$`)
+	plainPort = regexp.MustCompile(`^[0-9]+$`)
+)
+
+// check refuses a destination that cannot be written into a file's name or a Match line. It may come from a stranger,
+// in the URL of a git submodule.
+func (d destination) check() error {
+	_, err := statement.ParseAccount(string(d.account))
+	if err != nil || !plainHost.MatchString(d.host) || !plainPort.MatchString(d.port) {
+		return fmt.Errorf("%q on %q is no login to an enrolled host", d.account, d.host)
 	}
-	dir, err := loginsDir(env)
-	name := keys.LoginName(d.account, strings.ReplaceAll(place, ":", "+")) + ".conf"
-	return loginFile{d, filepath.Join(dir, name), env.Now()}, err
+	return nil
 }
 
-// loginFileLife is how long a file is used before it is written again. It is removed after twice as long, because every
-// ssh reads all of them.
-const loginFileLife = time.Hour
-
-var identityFile = regexp.MustCompile(`(?m)^\tIdentityFile "(.*)"$`)
-
-// hasValidCertificate reports whether the file can stay as it is. It verifies no policy and no signature, so its time
-// does not depend on the size of the deployment: they were verified when it was written.
-func (f loginFile) hasValidCertificate() bool {
-	text, err := os.ReadFile(f.path)
-	key := identityFile.FindSubmatch(text)
-	if err != nil || key == nil || f.isOlder(f.path, loginFileLife) {
-		return false
-	}
-	certificate, err := keys.ReadCertificate(string(key[1]))
-	return err == nil && uint64(f.now.Unix()) < certificate.ValidBefore
-}
-
-func (f loginFile) isOlder(path string, than time.Duration) bool {
-	info, err := os.Stat(path)
-	return err == nil && f.now.Sub(info.ModTime()) > than
-}
-
-func (f loginFile) write(host client.Host, id identity) error {
-	options := id.options()
-	if f.hostName() == host.Token.Name {
-		address, port := hosts.Address(host)
-		options = append(options, "HostKeyAlias "+string(host.Token.Name), "HostName "+address)
-		if port != "" {
-			options = append(options, "Port "+port)
-		}
-	}
-	others, _ := filepath.Glob(filepath.Join(filepath.Dir(f.path), "*.conf")) // none, if the path is no pattern
-	for _, other := range others {
-		if f.isOlder(other, 2*loginFileLife) {
-			os.Remove(other)
-		}
-	}
-	criteria := fmt.Sprintf(`host %s user "%s"`, f.host, f.account)
-	return cli.WriteFile(f.path, []byte(matchBlock(criteria, options)), 0o600)
-}
-
-// forgetLogins makes the next logins choose among the grants again.
-func forgetLogins(env *cli.Env) {
-	dir, err := loginsDir(env)
+// write gives ssh the options for a destination, and for a host's name also its address.
+func (l logins) write(d destination, host client.Host, options []string) error {
+	unlock, err := l.lockAndSweep()
 	if err != nil {
-		return
+		return err
 	}
-	files, _ := os.ReadDir(dir) // none before the first login
+	defer unlock()
+	if d.hostName() != host.Token.Name {
+		return l.writeConfig(d, options)
+	}
+	address, port := hosts.Address(host)
+	// Once HostName is set, ssh also takes the file of an earlier login by that address.
+	if dialled := (destination{d.account, address, cmp.Or(port, d.port)}); exists(l.configOf(dialled)) {
+		err = l.writeConfig(dialled, options)
+	}
+	options = append(options, "HostKeyAlias "+string(host.Token.Name), "HostName "+address)
+	if port != "" {
+		options = append(options, "Port "+port)
+	}
+	return errors.Join(err, l.writeConfig(d, options))
+}
+
+func (l logins) configOf(d destination) string {
+	place := strings.ReplaceAll(strings.ToLower(d.host), ":", "+") + "_" + d.port
+	return filepath.Join(l.dir, keys.LoginName(d.account, place)+".conf")
+}
+
+func (l logins) writeConfig(d destination, options []string) error {
+	criteria := fmt.Sprintf(`host %s user "%s"`, d.host, d.account)
+	if !l.env.Windows { // several hosts may have one address with different ports, and Match knows no port
+		criteria += ` exec "test %p = ` + d.port + `"`
+	}
+	path, text := l.configOf(d), matchBlock(criteria, options)
+	if old, _ := os.ReadFile(path); string(old) == text {
+		return os.Chtimes(path, time.Time{}, l.env.Now())
+	}
+	return cli.WriteFile(path, []byte(text), 0o600)
+}
+
+// lockAndSweep removes the old files. The lock keeps it from removing one that another login has just renewed.
+func (l logins) lockAndSweep() (unlock func(), err error) {
+	if err := os.MkdirAll(l.dir, 0o700); err != nil {
+		return nil, err
+	}
+	if unlock, err = lockedfile.MutexAt(filepath.Join(l.dir, "lock")).Lock(); err != nil {
+		return nil, err
+	}
+	files, _ := os.ReadDir(l.dir) // the next login sweeps again
 	for _, file := range files {
-		// An ssh may be about to read the file, so it stays.
-		os.Chtimes(filepath.Join(dir, file.Name()), time.Time{}, env.Now().Add(-loginFileLife))
+		if file.Name() != "lock" && !l.isYounger(file.Name(), loginFileLife) {
+			os.Remove(filepath.Join(l.dir, file.Name()))
+		}
 	}
+	return unlock, nil
+}
+
+// isYounger is false also for a file that does not exist, or that was written before the clock was set far back.
+func (l logins) isYounger(name string, than time.Duration) bool {
+	info, err := os.Stat(filepath.Join(l.dir, name))
+	return err == nil && l.env.Now().Sub(info.ModTime()).Abs() < than
+}
+
+// note makes an empty file, whose age isYounger tells.
+func (l logins) note(name string) error {
+	unlock, err := l.lockAndSweep()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return os.WriteFile(filepath.Join(l.dir, name), nil, 0o600)
+}
+
+// notePrepared records that a process of ssh has been given its options, and the person has been told what is wrong.
+func (l logins) notePrepared(pid int, account statement.Account) error {
+	return l.note(keys.LoginName(account, strconv.Itoa(pid)))
+}
+
+// wasPrepared forgets after a few seconds, before another process can have the same id.
+func (l logins) wasPrepared(pid int, account statement.Account) bool {
+	return l.isYounger(keys.LoginName(account, strconv.Itoa(pid)), 5*time.Second)
 }
 
 func matchBlock(criteria string, options []string) string {

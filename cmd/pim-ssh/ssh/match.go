@@ -3,6 +3,7 @@ package ssh
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,9 +35,6 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 			"and certificate where ssh reads them next. For another host it prints nothing and exits with 1.",
 		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			// ansible and editors read ssh's messages, and nobody watches their terminal
-			env.NoInput = env.NoInput || !term.IsTerminal(env.Stderr)
-			env.OpenTerminal()
 			account, host := splitLogin(args[0])
 			return match(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
 		},
@@ -66,15 +64,17 @@ func (d destination) find(known map[statement.HostName]client.Host) (client.Host
 	if host, named := known[d.hostName()]; named && d.port == defaultPort {
 		return host, true
 	}
-	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if slices.ContainsFunc(known[name].Token.Addresses, func(address string) bool {
-			_, port := hosts.SplitAddress(address)
+	maps.DeleteFunc(known, func(_ statement.HostName, host client.Host) bool {
+		return !slices.ContainsFunc(host.Token.Addresses, func(address string) bool {
+			_, port := statement.SplitAddress(address)
 			return cmp.Or(port, defaultPort) == d.port
-		}) {
-			return known[name], true
-		}
+		})
+	})
+	if host, named := known[d.hostName()]; named {
+		return host, true
 	}
-	return client.Host{}, false
+	host, err := hosts.Find(known, d.address())
+	return host, err == nil
 }
 
 func (d destination) hostName() statement.HostName {
@@ -83,21 +83,42 @@ func (d destination) hostName() statement.HostName {
 
 // match succeeds for an enrolled host, also without a grant: a host that only observes may let the person in.
 func match(ctx context.Context, env *cli.Env, d destination, request Requester) error {
-	file, err := loginFileOf(env, d)
-	if err != nil {
+	if env.Getenv(askingSSH) != "" || d.check() != nil || !isOurs(env, d.address()) {
 		return cli.ErrNo
 	}
-	if file.hasValidCertificate() {
-		return nil
-	}
-	if !isOurs(env, d.address()) {
-		return cli.ErrNo
-	}
-	c, err := env.Offline()
+	caller := findCaller()
+	// ansible and editors read ssh's messages, and nobody watches their terminal
+	a, err := newAttempt(env, caller, caller.args != nil && term.IsTerminal(env.Stderr))
 	if err != nil {
 		return err
 	}
-	known, err := c.KnownHosts(d.address())
+	if a.logins.wasPrepared(caller.pid, d.account) { // Match final makes ssh read its configuration twice
+		if err := a.findHost(d); err != nil {
+			return err
+		}
+		id, _ := savedIdentity(a.Connection, a.host, d.account) // the first time said what is wrong
+		return a.logins.write(d, a.host, id.options())
+	}
+	id, err := a.confirmed(ctx, func() (identity, error) {
+		if err := a.findHost(d); err != nil {
+			return identity{}, err
+		}
+		return a.findIdentity(ctx, d.account, request)
+	})
+	if errors.Is(err, cli.ErrNo) {
+		return err
+	}
+	env.ShowError(cli.Cause(err))
+	options := id.options()
+	if id.grant == nil && (err == nil || broker.KindOf(err) == broker.Missing) {
+		options = a.withoutGrants(ctx)
+	}
+	return errors.Join(a.logins.write(d, a.host, options), a.logins.notePrepared(caller.pid, d.account))
+}
+
+// findHost looks for the destination among the hosts that were seen. It returns cli.ErrNo for another one.
+func (a *attempt) findHost(d destination) error {
+	known, err := a.KnownHosts(d.address())
 	if err != nil {
 		return err
 	}
@@ -105,24 +126,39 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 	if !enrolled {
 		return cli.ErrNo
 	}
-	id, err := findIdentity(ctx, c, host, d.account, request)
-	env.ShowError(cli.Cause(err))
-	return file.write(host, id)
+	a.host = host
+	return nil
 }
 
-// brokerTimeout is how long a login waits for the first answer of a broker.
+// brokerTimeout is how long a login without a certificate waits for the first answer of a broker.
 const brokerTimeout = 5 * time.Second
 
 // findIdentity tries the certificates that are here, then the brokers, then the person.
-func findIdentity(ctx context.Context, c *cli.Connection, host client.Host, account statement.Account,
-	request Requester) (identity, error) {
-	if !slices.ContainsFunc(slices.Collect(maps.Values(c.Policy().Roles)),
-		func(role policy.Role) bool { return opens(role, host, account) }) {
+func (a *attempt) findIdentity(ctx context.Context, account statement.Account, request Requester) (identity, error) {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(a.Policy().Roles)),
+		func(role policy.Role) bool { return opens(role, a.host, account) }) {
 		return identity{}, nil
 	}
-	if id, err := savedIdentity(c, host, account); err == nil {
-		return id, nil
+	saved, unusable := savedIdentity(a.Connection, a.host, account)
+	if unusable == nil {
+		return saved, nil
 	}
+	id, err := a.collectOrRequest(ctx, account, request)
+	if err == nil || broker.KindOf(err) == broker.Missing {
+		return id, err
+	}
+	if !errors.Is(unusable, errNoCertificate) {
+		a.warn("%s", unusable)
+	}
+	return saved, err
+}
+
+func (a *attempt) collectOrRequest(ctx context.Context, account statement.Account,
+	request Requester) (identity, error) {
+	if err := a.allowQuestions(ctx); err != nil {
+		return identity{}, err
+	}
+	c, host := a.Connection, a.host
 	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	if err := c.Update(soon); err != nil {

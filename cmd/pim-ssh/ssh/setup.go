@@ -3,12 +3,11 @@ package ssh
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,22 +17,24 @@ import (
 
 // SetupCommand is pim-ssh setup.
 func SetupCommand(env *cli.Env) *cobra.Command {
-	var remove bool
+	var remove, agent bool
 	cmd := &cobra.Command{
 		Use:   "setup",
 		Short: "make ssh, scp, rsync, git, ansible and editors use your grants",
 		Long: "Adds one Include to the end of ~/.ssh/config. Then ssh knows addresses and keys of enrolled hosts,\n" +
 			"finds the certificate of a grant with any ssh-agent or none, and offers to request a grant. Other\n" +
-			"hosts stay as they are.",
+			"hosts stay as they are. Certificates stay out of the ssh-agent from now on, because ssh would offer\n" +
+			"them to every host.",
 		Args: cli.NoArgs("pim-ssh setup"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if remove {
 				return removeSetup(env)
 			}
-			return setup(cmd.Context(), env)
+			return setup(cmd.Context(), env, agent)
 		},
 	}
 	cmd.Flags().BoolVar(&remove, "remove", false, "take the Include out again")
+	cmd.Flags().BoolVar(&agent, "agent", false, "go on putting certificates into the ssh-agent, as for forwarding it")
 	return cmd
 }
 
@@ -44,7 +45,7 @@ type setupJSON struct {
 	Keys    string `json:"keys"` // the directory of ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
 }
 
-func setup(ctx context.Context, env *cli.Env) error {
+func setup(ctx context.Context, env *cli.Env, agent bool) error {
 	c, err := env.ConnectOrOffline(ctx)
 	if err != nil {
 		return err
@@ -60,12 +61,14 @@ func setup(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	if err := checkConfig(ctx, env); err != nil {
+	if err := addInclude(ctx, env, included); err != nil {
 		return err
 	}
-	include := "Include " + quotePath(included)
-	if err := editConfig(env, includeComment+"\nHost *\n\t"+include+"\n"); err != nil {
-		return cli.Invalid("end your ssh_config with two lines yourself: Host *, and "+include, "%v", err)
+	if err := chooseAgent(c, agent); err != nil {
+		return err
+	}
+	if err := checkShell(env); err != nil {
+		env.Term.Warn("%s: until it has one, log in to enrolled hosts with pim-ssh ssh", err)
 	}
 	if env.JSON() {
 		return env.Term.JSON(setupJSON{configPath(env), included, keys})
@@ -73,54 +76,96 @@ func setup(ctx context.Context, env *cli.Env) error {
 	env.Term.Result("%s", configPath(env))
 	env.Term.Info("ssh uses your grants now; programs that read no ssh_config find the key in %s",
 		filepath.Join(keys, "ACCOUNT@HOST"))
+	if !agent {
+		env.Term.Info("certificates stay out of the ssh-agent; if you need them there: pim-ssh setup --agent")
+	}
 	return nil
 }
 
-// checkConfig refuses an ssh_config that ssh cannot read, and warns of one that lets it accept any host key.
-func checkConfig(ctx context.Context, env *cli.Env) error {
-	if _, err := os.Lstat(configPath(env)); err != nil {
-		return nil
-	}
-	out, err := readBySSH(ctx, configPath(env))
+// addInclude makes the person's ssh_config include a file. It changes nothing where lines of their own do that, and
+// needs to change nothing where the ssh_config is read-only and includes the file or the former one.
+func addInclude(ctx context.Context, env *cli.Env, included string) error {
+	former, err := formerIncludedPath(env)
 	if err != nil {
-		return cli.Invalid("mend it, and save it as UTF-8", "ssh cannot read %s: %.200s", configPath(env), out)
+		return err
 	}
-	if strings.Contains(out, "stricthostkeychecking false") {
+	ours := includeArgument(env, included)
+	if exists(former) {
+		if err := cli.WriteFile(former, []byte(writtenBySetup+"Include "+ours+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	settings, err := checkConfig(ctx, env)
+	if err != nil {
+		return err
+	}
+	isRead := slices.Contains(settings["identityfile"], filepath.ToSlash(included))
+	changed, err := editConfig(env, func(config string) string {
+		if isRead && !includeLines.MatchString(config) {
+			return config
+		}
+		return withInclude(config, ours, quotePath(former))
+	})
+	switch {
+	case err != nil && !isRead:
+		return cli.Invalid("end your ssh_config with two lines yourself: Host *, and Include "+ours+
+			"; then: pim-ssh setup", "%v", err)
+	case changed:
+		return os.RemoveAll(former)
+	}
+	return nil
+}
+
+// checkConfig returns what the person's ssh_config says for probeHost. It refuses one that ssh cannot read, and warns
+// of one that lets it accept any host key.
+func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
+	if _, err := os.Lstat(configPath(env)); err != nil {
+		return nil, nil
+	}
+	settings, err := askSSH(ctx, "-F", configPath(env), probeHost)
+	if err != nil {
+		return nil, cli.Invalid("mend it, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
+	}
+	if settings.first("stricthostkeychecking") == "false" {
 		env.Term.Warn("your StrictHostKeyChecking no counts first: ssh accepts any key for enrolled hosts too")
 	}
-	return nil
-}
-
-// readBySSH returns the settings that ssh takes from a file for a host that is not ours, or its complaint.
-func readBySSH(ctx context.Context, path string) (string, error) {
-	out, err := exec.CommandContext(ctx, "ssh", "-T", "-G", "-F", path, "pim-ssh.invalid").CombinedOutput()
-	return strings.TrimSpace(string(out)), err
+	return settings, nil
 }
 
 func removeSetup(env *cli.Env) error {
-	included, err := includedPath(env)
+	included, errIncluded := includedPath(env)
+	former, errFormer := formerIncludedPath(env)
+	if err := errors.Join(errIncluded, errFormer, os.RemoveAll(included), os.RemoveAll(former),
+		os.RemoveAll(noAgentPath(env))); err != nil {
+		return err
+	}
+	_, err := editConfig(env, func(config string) string {
+		return withInclude(config, "", includeArgument(env, included), quotePath(former))
+	})
 	if err != nil {
-		return err
+		env.Term.Warn("the Include stays in %s, and has no effect: %s", configPath(env), err)
+		return nil
 	}
-	if err := errors.Join(editConfig(env, ""), os.RemoveAll(included)); err != nil {
-		return err
-	}
-	env.Term.Info("the Include is out of %s", configPath(env))
+	env.Term.Info("the Include is out of %s; pim-ssh cert ID puts a certificate into the ssh-agent", configPath(env))
 	return nil
 }
 
 // IsSetUp reports whether the person has run pim-ssh setup.
 func IsSetUp(env *cli.Env) bool {
-	included, err := includedPath(env)
-	if err == nil {
-		_, err = os.Stat(included)
-	}
+	included, _ := includedPath(env) // neither exists without a home
+	former, _ := formerIncludedPath(env)
+	return exists(included) || exists(former)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
 	return err == nil
 }
 
 func configPath(env *cli.Env) string { return filepath.Join(env.Getenv("HOME"), ".ssh", "config") }
 
-func includedPath(env *cli.Env) (string, error) {
+// formerIncludedPath is the file that the setup of 0.2.0 wrote and included.
+func formerIncludedPath(env *cli.Env) (string, error) {
 	dir, err := env.ConfigDir()
 	if err != nil {
 		return "", err
@@ -128,78 +173,21 @@ func includedPath(env *cli.Env) (string, error) {
 	return filepath.Abs(filepath.Join(dir, "ssh_config"))
 }
 
-// writeIncluded writes the file that the person's ssh_config includes. ssh has to accept it, because one unknown
-// keyword would stop every connection.
-func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
-	path, errPath := includedPath(env)
-	logins, errLogins := loginsDir(env)
-	program, errProgram := programPath()
-	if err := errors.Join(errPath, errLogins, errProgram); err != nil {
-		return "", err
+// includeArgument names a file by ~ where it can, so that machines with different homes can share an ssh_config.
+func includeArgument(env *cli.Env, path string) string {
+	if below, err := filepath.Rel(env.Getenv("HOME"), path); err == nil && filepath.IsLocal(below) && !env.Windows {
+		path = "~/" + below
 	}
-	if err := checkPaths(`"%$*?[\`+"\n", path, logins, program); err != nil {
-		return "", err
-	}
-	criteria, err := matchCriteria(program, env.Windows)
-	if err != nil {
-		return "", err
-	}
-	text := "# Written by pim-ssh setup.\n" +
-		matchBlock(criteria, append(hostKeyOptions(program), "Include "+quotePath(filepath.Join(logins, "*.conf"))))
-	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
-		return "", err
-	}
-	if out, err := readBySSH(ctx, path); err != nil {
-		os.Remove(path)
-		return "", cli.Invalid("install OpenSSH 8.5 or later", "ssh does not accept the settings: %v: %s", err, out)
-	}
-	return path, nil
-}
-
-// programPath prefers the name in PATH to the file that it links to: a package manager moves that at each upgrade.
-func programPath() (string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	if inPath, err := exec.LookPath("pim-ssh"); err == nil {
-		if target, _ := filepath.EvalSymlinks(inPath); target == self {
-			return inPath, nil
-		}
-	}
-	return self, nil
-}
-
-// matchCriteria returns the Match line that runs the program. ssh passes account and host to a shell, and they may come
-// from a stranger's URL (CVE-2023-51385). So it runs nothing for names with characters that the shell would obey.
-func matchCriteria(program string, windows bool) (string, error) {
-	quote, special := "'", "'"
-	if windows { // cmd.exe knows only double quotes, and ssh_config cannot nest them
-		quote, special = "", "&|<>^%() "
-	}
-	names := "*"
-	for _, c := range special {
-		names += ",!*" + string(c) + "*"
-	}
-	return fmt.Sprintf(`host "%s" user "%s" exec "%s match --port %%p -- %s"`, names, names, quote+program+quote,
-		quote+"%r@%h"+quote), checkPaths(special, program)
-}
-
-func checkPaths(special string, paths ...string) error {
-	for _, path := range paths {
-		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
-			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
-				"ssh_config cannot name %s, because of its %s", path, path[at:at+1])
-		}
-	}
-	return nil
+	return quotePath(path)
 }
 
 const includeComment = "# pim-ssh setup: keep this last, so that it sees your own HostName and User."
 
 // includeLines matches what setup added.
 var includeLines = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(includeComment) +
-	`\r?\nHost \*\r?\n\s*Include .*\n?`)
+	`\r?\nHost \*\r?\n\s*Include (.*)\n?`)
+
+var includedFile = regexp.MustCompile(`"[^"]*"|\S+`)
 
 // newBlock matches a text in which no setting comes before the next Host or Match.
 var newBlock = regexp.MustCompile(`(?i)^(\s|#.*(\n|$))*((host|match)[\s=]|$)`)
@@ -219,15 +207,35 @@ func withLast(config, lines string) string {
 	return config + lines
 }
 
-// editConfig applies withLast to the person's ssh_config.
-func editConfig(env *cli.Env, lines string) error {
+// withInclude returns an ssh_config whose last lines include a file ("": none), and no longer the dropped ones. Files
+// that other machines have added to these lines stay: ssh passes over those that it does not find.
+func withInclude(config, file string, dropped ...string) string {
+	var files []string
+	if lines := includeLines.FindStringSubmatch(config); lines != nil {
+		files = includedFile.FindAllString(lines[1], -1)
+	}
+	files = slices.DeleteFunc(files,
+		func(other string) bool { return other != file && slices.Contains(dropped, other) })
+	if file != "" && !slices.Contains(files, file) {
+		files = append(files, file)
+	}
+	if len(files) == 0 {
+		return withLast(config, "")
+	}
+	return withLast(config, includeComment+"\nHost *\n\tInclude "+strings.Join(files, " ")+"\n")
+}
+
+// editConfig changes the person's ssh_config, and reports whether it wrote the file.
+func editConfig(env *cli.Env, edit func(config string) string) (changed bool, err error) {
 	path := configPath(env)
 	before, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return false, err
 	}
-	if after := withLast(string(before), lines); after != string(before) {
-		return cli.RewriteFile(path, []byte(after))
+	after := edit(string(before))
+	if after == string(before) {
+		return false, nil
 	}
-	return nil
+	err = cli.RewriteFile(path, []byte(after))
+	return err == nil, err
 }

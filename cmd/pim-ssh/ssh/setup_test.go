@@ -2,6 +2,7 @@ package ssh
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,12 +42,53 @@ func TestNamesDoNotReachTheShell(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		program, config := filepath.Join(dir, "program"), filepath.Join(dir, "config")
-		criteria, err := matchCriteria(program, c.windows)
+		criteria, err := matchCriteria(program, c.windows, []string{"db1"})
 		err = errors.Join(err, os.WriteFile(program, []byte("#!/bin/sh\necho \"$@\" >$0.ran\n"), 0o700),
 			os.WriteFile(config, []byte(`User "`+c.user+"\"\n"+matchBlock(criteria, nil)), 0o600),
 			exec.Command("ssh", "-G", "-F", config, "db1").Run())
 		if ran, _ := os.ReadFile(program + ".ran"); err != nil || string(ran) != c.ran {
 			t.Errorf("%+v: ran %q: %v", c, ran, err)
+		}
+	}
+}
+
+func TestIncludeKeepsTheFilesOfOtherMachines(t *testing.T) {
+	lines := func(files string) string { return includeComment + "\nHost *\n\tInclude " + files + "\n" }
+	for name, c := range map[string]struct{ before, added, removed string }{
+		"none":          {"", lines(`"~/new"`), ""},
+		"ours of 0.2.0": {lines(`"/home/a/old"`), lines(`"~/new"`), ""},
+		"another's":     {lines(`"/Users/a b/old"`), lines(`"/Users/a b/old" "~/new"`), lines(`"/Users/a b/old"`)},
+		"ours first":    {lines(`"~/new" /state/new`), lines(`"~/new" /state/new`), lines("/state/new")},
+	} {
+		added := withInclude(c.before, `"~/new"`, `"/home/a/old"`)
+		if removed := withInclude(added, "", `"~/new"`); added != c.added || removed != c.removed {
+			t.Errorf("%s: after setup %q, after its removal %q", name, added, removed)
+		}
+	}
+}
+
+// The list comes from a file that nobody has verified.
+func TestHostListHasOnlyPlainNames(t *testing.T) {
+	got := hostList([]string{"db1", "[db1]:2222", "a.example.", "10.0.0.5:2222", "[fd00::5]:1", "*", "a'b", `"`, ""})
+	if want := "!pim-ssh.invalid,10.0.0.5,a.example,a.example.,db1,db1.,fd00::5"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestSSHReadsAListOfTenThousandHosts(t *testing.T) {
+	var addresses []string
+	for i := range 10_000 {
+		addresses = append(addresses, fmt.Sprint("db", i), fmt.Sprintf("db%d.zrh.bank.example", i))
+	}
+	config := filepath.Join(t.TempDir(), "config")
+	criteria, err := matchCriteria("/bin/true", false, addresses)
+	err = errors.Join(err, os.WriteFile(config, []byte(matchBlock(criteria, []string{"Port 7"})), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for host, port := range map[string]string{"db0": "7", "DB9999.zrh.bank.example.": "7", "db10000": "22"} {
+		if settings, err := askSSH(t.Context(), "-F", config, host); err != nil || settings.first("port") != port {
+			t.Errorf("%s has port %s: %v", host, settings.first("port"), err)
 		}
 	}
 }

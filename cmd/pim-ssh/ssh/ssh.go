@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,19 +44,51 @@ func Command(env *cli.Env) *cobra.Command {
 
 func login(ctx context.Context, env *cli.Env, destination string, rest []string) error {
 	account, asked := splitLogin(destination)
-	account = cmp.Or(account, accountIn(rest))
-	c, err := env.Offline()
+	account, asked = cmp.Or(account, accountIn(rest)), statement.CanonicalAddress(asked)
+	repairShell(env)
+	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {
 		return err
 	}
-	args, err := offlineArguments(c, asked, statement.Account(account))
-	if err != nil {
-		args, err = onlineArguments(ctx, env, asked, statement.Account(account))
-	}
+	id, err := a.confirmed(ctx, func() (identity, error) {
+		if id, err := a.offlineIdentity(asked, statement.Account(account)); err == nil {
+			return id, nil
+		}
+		return a.onlineIdentity(ctx, asked, statement.Account(account))
+	})
 	if err != nil {
 		return err
 	}
+	options := id.options()
+	if id.grant == nil {
+		options = a.withoutGrants(ctx)
+	}
+	args, err := sshArguments(a.host, id.account, options)
+	if err != nil {
+		return err
+	}
+	UpdateHostList(env)
+	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
 	return cli.Exec("ssh", "apt install openssh-client", append(args, rest...))
+}
+
+// checkShell reports why ssh cannot run Match exec: it does not look for SHELL in PATH.
+func checkShell(env *cli.Env) error {
+	shell := env.Getenv("SHELL")
+	if shell == "" || env.Windows {
+		return nil
+	}
+	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
+		return fmt.Errorf("SHELL is %s, and ssh needs the whole path of a shell there", shell)
+	}
+	return nil
+}
+
+// repairShell gives the programs that this one starts a SHELL that ssh can run.
+func repairShell(env *cli.Env) {
+	if checkShell(env) != nil {
+		os.Setenv("SHELL", "/bin/sh")
+	}
 }
 
 // splitLogin splits [ACCOUNT@]HOST at the last @, as ssh does.
@@ -64,53 +97,45 @@ func splitLogin(destination string) (account, host string) {
 	return destination[:max(at, 0)], destination[at+1:]
 }
 
-// offlineArguments returns ssh's arguments without asking a broker, where host, grant and certificate were all verified
-// before. So an open window works with every broker dead. The host knows whether the grant was revoked meanwhile.
-func offlineArguments(c *cli.Connection, asked string, account statement.Account) ([]string, error) {
-	known, err := c.KnownHosts(asked)
+// offlineIdentity asks no broker, where host, grant and certificate were all verified before. So an open window works
+// with every broker dead.
+func (a *attempt) offlineIdentity(asked string, account statement.Account) (identity, error) {
+	known, err := a.KnownHosts(asked)
 	if err != nil {
-		return nil, err
+		return identity{}, err
 	}
-	host, err := hosts.Find(known, asked)
-	if err != nil {
-		return nil, err
+	if a.host, err = hosts.Find(known, asked); err != nil {
+		return identity{}, err
 	}
-	id, err := savedIdentity(c, host, account)
-	if err != nil {
-		return nil, err
-	}
-	return sshArguments(host, id)
+	return savedIdentity(a.Connection, a.host, account)
 }
 
-// onlineArguments returns ssh's arguments by what brokers show now.
-func onlineArguments(ctx context.Context, env *cli.Env, asked string, account statement.Account) ([]string, error) {
-	c, err := env.Connect(ctx)
-	if err != nil {
-		return nil, err
+// onlineIdentity goes by what brokers show now.
+func (a *attempt) onlineIdentity(ctx context.Context, asked string, account statement.Account) (identity, error) {
+	if err := a.allowQuestions(ctx); err != nil {
+		return identity{}, err
 	}
-	enrolled, err := c.Hosts(ctx)
-	if err != nil {
-		return nil, err
+	if err := a.Update(ctx); err != nil {
+		return identity{}, err
 	}
-	host, err := hosts.Find(enrolled, asked)
+	enrolled, err := a.Hosts(ctx)
 	if err != nil {
-		return nil, err
+		return identity{}, err
 	}
-	id, err := collectIdentity(ctx, c, host, account)
-	if err != nil {
-		return nil, err
+	if a.host, err = hosts.Find(enrolled, asked); err != nil {
+		return identity{}, err
 	}
-	return sshArguments(host, id)
+	return collectIdentity(ctx, a.Connection, a.host, account)
 }
 
-// sshArguments tells ssh where the host is, which command knows its key, and the one identity to use.
-func sshArguments(host client.Host, id identity) ([]string, error) {
+// sshArguments tells ssh where the host is, which command knows its key, and what to offer.
+func sshArguments(host client.Host, account statement.Account, offer []string) ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	address, port := hosts.Address(host)
-	options := slices.Concat(hostKeyOptions(self), id.options(), []string{"UserKnownHostsFile /dev/null",
+	options := slices.Concat(hostKeyOptions(self), offer, []string{"UserKnownHostsFile /dev/null",
 		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
 	var args []string
 	for _, option := range options {
@@ -119,7 +144,7 @@ func sshArguments(host client.Host, id identity) ([]string, error) {
 	if port != "" {
 		args = append(args, "-p", port)
 	}
-	return append(args, fmt.Sprintf("%s@%s", id.account, host.Token.Name)), nil
+	return append(args, fmt.Sprintf("%s@%s", account, host.Token.Name)), nil
 }
 
 // hostKeyOptions make ssh ask this program for a host's keys, and learn no others.

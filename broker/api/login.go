@@ -1,0 +1,25 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Login answers GET /v1/login/{hash}/{host}: what may have made a certificate useless since it was collected.
+type Login struct {
+	Phase  broker.Phase        `json:"phase,omitzero"` // of the grant; none if brokers know no such grant on this host
+	Token  statement.Hash      `json:"token,omitzero"` // of the token that the host is enrolled under; none: it is not
+	Policy statement.PolicyRef `json:"policy"`
+}
+
+// Login asks about a grant on one of its hosts. ssh waits for the answer, so Login asks no broker twice and needs no
+// signature: the whole hash of the request, of which ids show half, proves that the caller has seen the dossier.
+// Brokers of 0.2.0 refuse it as Missing.
+func (c *Client) Login(ctx context.Context, request statement.Hash, host statement.HostName) (Login, error) {
+	var answer Login
+	err := c.tryAll(ctx, http.MethodGet, "/v1/login/"+request.String()+"/"+string(host), nil, &answer)
+	return answer, err
+}

@@ -1,0 +1,55 @@
+package keys
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+var (
+	identityAgentLine = regexp.MustCompile(`(?im)^[ \t]*IdentityAgent[ \t=]+([^\r\n]+)`)
+	includeLine       = regexp.MustCompile(`(?im)^[ \t]*Include[ \t=]`)
+)
+
+// IdentityAgents returns the sockets that IdentityAgent names: anywhere in ~/.ssh/config, and for all hosts in the
+// files that it includes. ssh itself reads quotes, ~ and tokens.
+func IdentityAgents(getenv func(string) string) []string {
+	path := filepath.Join(getenv("HOME"), ".ssh", "config")
+	config, _ := os.ReadFile(path) // a file that cannot be read names no agent
+	var named []string
+	if includeLine.Match(config) {
+		named = append(named, identityAgentBy("-F", path))
+	}
+	for _, line := range identityAgentLine.FindAllSubmatch(config, -1) {
+		named = append(named, identityAgentBy("-F", "none", "-o", "IdentityAgent "+string(line[1])))
+	}
+	var sockets []string
+	nothingNew := []string{"", "none", "SSH_AUTH_SOCK", getenv("SSH_AUTH_SOCK")}
+	for _, socket := range named {
+		if variable, is := strings.CutPrefix(socket, "$"); is {
+			socket = getenv(variable)
+		}
+		if !slices.Contains(nothingNew, socket) && !slices.Contains(sockets, socket) {
+			sockets = append(sockets, socket)
+		}
+	}
+	return sockets
+}
+
+// identityAgentBy returns the IdentityAgent that ssh takes from these options, or "".
+func identityAgentBy(options ...string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second) // the person's Match exec may hang
+	defer cancel()
+	ssh := exec.CommandContext(ctx, "ssh", append(options, "-T", "-G", "pim-ssh.invalid")...)
+	ssh.WaitDelay = time.Second
+	out, _ := ssh.Output() // ssh prints no settings when it fails
+	if line := identityAgentLine.FindSubmatch(out); line != nil {
+		return string(line[1])
+	}
+	return ""
+}

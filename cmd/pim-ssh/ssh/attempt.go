@@ -1,0 +1,165 @@
+package ssh
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// attempt is one login while it is prepared, for plain ssh or for pim-ssh ssh.
+type attempt struct {
+	*cli.Connection
+	ssh     sshProcess
+	logins  logins
+	host    client.Host // once it is found
+	mayAsk  bool        // the person may be asked, unless ssh is in BatchMode; allowQuestions has not looked yet
+	wasSlow bool        // brokers were slow for a login of the last minute
+}
+
+// newAttempt opens a connection that asks the person nothing before allowQuestions.
+func newAttempt(env *cli.Env, ssh sshProcess, mayAsk bool) (*attempt, error) {
+	a := &attempt{ssh: ssh, mayAsk: mayAsk && !env.NoInput}
+	env.NoInput = true
+	env.OpenTerminal()
+	var err error
+	if a.logins, err = loginsOf(env); err != nil {
+		return nil, err
+	}
+	a.wasSlow = a.logins.isYounger(slowFile, loginFileLife)
+	a.Connection, err = env.Offline()
+	return a, err
+}
+
+// allowQuestions lets the connection ask for a reason, a passphrase or a PIN, unless ssh is in BatchMode. Finding that
+// out runs ssh once more, so a login that has its certificate does without.
+func (a *attempt) allowQuestions(ctx context.Context) error {
+	if !a.mayAsk {
+		return nil
+	}
+	a.mayAsk = false
+	if settings, _ := askSSH(ctx, a.ssh.args...); settings.first("batchmode") != "no" {
+		return nil
+	}
+	a.NoInput = false
+	a.OpenTerminal()
+	c, err := a.Offline()
+	if err == nil {
+		a.Connection = c
+	}
+	return err
+}
+
+// maxChoices bounds how often brokers can make one login choose again.
+const maxChoices = 16
+
+// confirmed returns what choose finds, and lets it choose again for as long as brokers have news about that.
+func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)) (identity, error) {
+	for range maxChoices {
+		id, err := choose()
+		if err != nil || id.grant == nil {
+			return id, err
+		}
+		changed, err := a.takeNews(ctx, *id.grant)
+		if err != nil {
+			return identity{}, err
+		}
+		if changed {
+			continue
+		}
+		if expires := a.Policy().Expires; expires <= a.Clock() {
+			a.warn("the policy expired at %s: hosts refuse every grant until the stewards renew it", expires)
+		}
+		return id, nil
+	}
+	return identity{}, cli.Missing("pim-ssh status", "brokers called every grant for this login ended")
+}
+
+// takeNews asks brokers about a grant, and brings up to date what is known here. It reports whether that has changed.
+// Brokers need no proof for an end: it only takes access away.
+func (a *attempt) takeNews(ctx context.Context, grant broker.Grant) (changed bool, err error) {
+	news, answered := a.askBrokers(ctx, grant)
+	if !answered {
+		return false, nil
+	}
+	id := cli.ShortID(grant.ID)
+	switch news.Phase {
+	case "":
+		a.warn("brokers no longer know %s: it was ended over an hour ago, or they were restored from a backup", id)
+		return true, a.Grants.Remove(grant.Stem)
+	case broker.PhaseRevoked, broker.PhaseReturned:
+		a.warn("%s was %s; more with: pim-ssh show %[1]s", id, news.Phase)
+		return true, a.Grants.Remove(grant.Stem)
+	case broker.PhaseLapsed: // the host goes by its own clock
+		a.warn("%s is over by the brokers' clock: check the clock of this machine", id)
+	}
+	return a.takePolicy(ctx, news) || a.takeHost(ctx, news), nil
+}
+
+// takePolicy follows a newer revision, which may have another CA or no longer allow the grant.
+func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool) {
+	before := a.Chain().Ref()
+	if news.Policy.Revision <= before.Revision {
+		return false
+	}
+	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	if err := a.Update(soon); err != nil {
+		a.warn("policy revision %d is not known here: %s", news.Policy.Revision, err)
+	}
+	return a.Chain().Ref() != before
+}
+
+// takeHost learns that the host was removed or enrolled anew.
+func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
+	name, token := a.host.Token.Name, a.host.Enrolment.Token.Hash()
+	if news.Token == token {
+		return false
+	}
+	err := a.allowQuestions(ctx)
+	enrolled, errHosts := a.Hosts(ctx)
+	if err = cmp.Or(err, errHosts); err != nil {
+		a.warn("brokers say that %s was removed or enrolled anew; type pim-ssh status: %s", name, cli.Cause(err))
+		return false
+	}
+	host, is := enrolled[name]
+	if !is {
+		a.warn("%s is no longer enrolled", name)
+		known, _ := a.KnownHosts(string(name)) // it stays known unless an operator signed its removal
+		host = known[name]
+	}
+	return host.Enrolment.Token.Hash() != token
+}
+
+// A login that has its certificate waits for brokers for at most newsTimeout. After an answer that took longer than
+// slowNews, or none in that time, the logins of the next minute do not ask.
+const (
+	newsTimeout = 1500 * time.Millisecond // a client waits 1 s for the first broker before it tries the second
+	slowNews    = 500 * time.Millisecond
+	slowFile    = "brokers-are-slow"
+)
+
+func (a *attempt) askBrokers(ctx context.Context, grant broker.Grant) (news api.Login, answered bool) {
+	if a.wasSlow {
+		return api.Login{}, false
+	}
+	soon, cancel := context.WithTimeout(ctx, newsTimeout)
+	defer cancel()
+	begun := a.Now()
+	news, err := a.Login(soon, grant, a.host.Token.Name)
+	if a.Now().Sub(begun) > slowNews {
+		_ = a.logins.note(slowFile) // else the next login waits too
+	}
+	return news, err == nil
+}
+
+// warn says who speaks, because its line stands among those of ssh.
+func (a *attempt) warn(format string, args ...any) {
+	a.Term.Warn("%s %s", term.Bad("pim-ssh:"), fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,154 @@
+package ssh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// includedPath is the file that the person's ssh_config includes. It has paths of this machine, so it is not in the
+// configuration directory, which people copy between machines.
+func includedPath(env *cli.Env) (string, error) {
+	state, err := env.StateDir()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(state, "ssh_config"), nil
+}
+
+const writtenBySetup = "# Written by pim-ssh setup.\n"
+
+// probeHost is no host. The included file names itself as its IdentityFile, so ssh -G shows whether ssh reads the file.
+const probeHost = "pim-ssh.invalid"
+
+// writeIncluded writes the included file. ssh has to accept it, because one unknown keyword would stop every
+// connection.
+func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
+	path, errPath := includedPath(env)
+	logins, errLogins := loginsOf(env)
+	program, errProgram := programPath()
+	if err := errors.Join(errPath, errLogins, errProgram); err != nil {
+		return "", err
+	}
+	if err := checkPaths(`"%$*?[\`+"\n", path, logins.dir, program); err != nil {
+		return "", err
+	}
+	criteria, err := matchCriteria(program, env.Windows, client.SeenHostNames(filepath.Dir(path)))
+	if err != nil {
+		return "", err
+	}
+	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
+		matchBlock(criteria, append(hostKeyOptions(program), "Include "+quotePath(filepath.Join(logins.dir, "*.conf"))))
+	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
+		return "", err
+	}
+	if _, err := askSSH(ctx, "-F", path, probeHost); err != nil {
+		os.Remove(path)
+		return "", cli.Invalid("install OpenSSH 8.5 or later", "ssh does not accept the settings: %v", err)
+	}
+	return path, nil
+}
+
+// programPath prefers the name in PATH to the file that it links to: a package manager moves that at each upgrade.
+func programPath() (string, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	if inPath, err := exec.LookPath("pim-ssh"); err == nil {
+		if target, _ := filepath.EvalSymlinks(inPath); target == self {
+			return inPath, nil
+		}
+	}
+	return self, nil
+}
+
+// matchCriteria returns the Match line that runs the program. It lists the hosts, so that ssh to any other host needs
+// neither a shell nor the program. ssh passes account and host to the shell, and they may come from a stranger's URL
+// (CVE-2023-51385). So it runs nothing for an account with characters that the shell would obey.
+func matchCriteria(program string, windows bool, addresses []string) (string, error) {
+	command, special := "test -x '"+program+"' && exec '"+program+"' match --port %p -- '%r@%h'", "'"
+	if windows { // cmd.exe knows only double quotes, and ssh_config cannot nest them
+		command, special = program+" match --port %p -- %r@%h", "&|<>^%() "
+	}
+	accounts := "*"
+	for _, c := range special {
+		accounts += ",!*" + string(c) + "*"
+	}
+	return fmt.Sprintf(`host "%s" user "%s" exec "%s"`, hostList(addresses), accounts, command),
+		checkPaths(special, program)
+}
+
+// hostList returns the patterns of ssh_config that match these names and addresses on any port, and nothing else.
+func hostList(addresses []string) string {
+	var patterns []string
+	for _, address := range addresses {
+		host, _ := statement.SplitAddress(address)
+		if !plainHost.MatchString(host) {
+			continue
+		}
+		host = strings.TrimSuffix(host, ".")
+		patterns = append(patterns, host)
+		if !strings.Contains(host, ":") && strings.Trim(host, "0123456789.") != "" { // a name may end with a dot
+			patterns = append(patterns, host+".")
+		}
+	}
+	slices.Sort(patterns)
+	return strings.Join(append([]string{"!" + probeHost}, slices.Compact(patterns)...), ",") // a list cannot be empty
+}
+
+// UpdateHostList tells ssh of the hosts that this program has learnt since setup. The included file has the time of
+// the hosts that it lists, so two calls of stat are enough to see that nothing is new.
+func UpdateHostList(env *cli.Env) {
+	path, _ := includedPath(env) // none without a home
+	info, err := os.Stat(path)
+	if err != nil {
+		return
+	}
+	seenAt := client.HostsSeenAt(filepath.Dir(path))
+	if seenAt.IsZero() || seenAt.Equal(info.ModTime()) {
+		return
+	}
+	if err := replaceHostList(path); err != nil {
+		env.Term.Warn("ssh may not know new hosts; type pim-ssh setup: %s", err)
+		return
+	}
+	_ = os.Chtimes(path, time.Time{}, seenAt) // else the next command reads the hosts again
+}
+
+func replaceHostList(path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	const start = "\nMatch host \""
+	before, rest, _ := strings.Cut(string(data), start)
+	old, after, found := strings.Cut(rest, `"`)
+	if !found {
+		return fmt.Errorf("%s has no list of hosts", path)
+	}
+	if list := hostList(client.SeenHostNames(filepath.Dir(path))); list != old {
+		return cli.WriteFile(path, []byte(before+start+list+`"`+after), 0o600)
+	}
+	return nil
+}
+
+func checkPaths(special string, paths ...string) error {
+	for _, path := range paths {
+		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
+			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
+				"ssh_config cannot name %s, because of its %s", path, path[at:at+1])
+		}
+	}
+	return nil
+}

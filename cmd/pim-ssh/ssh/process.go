@@ -1,0 +1,63 @@
+package ssh
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+)
+
+// sshProcess is the ssh that a login is prepared for.
+type sshProcess struct {
+	pid  int
+	args []string // without the program's name; nil: not known
+}
+
+// findCaller returns the ssh that runs this program: the parent, or the parent of a shell that stayed in between. ssh
+// tells Match exec nothing of its options, so they are read from the system.
+func findCaller() sshProcess {
+	pid := os.Getppid()
+	for range 2 {
+		argv, parent := readProcess(pid)
+		if len(argv) > 1 && strings.Contains(filepath.Base(argv[0]), "ssh") {
+			return sshProcess{pid, argv[1:]}
+		}
+		pid = parent
+	}
+	return sshProcess{pid: os.Getppid()}
+}
+
+// sshSettings is what ssh -G prints: the values of each keyword, which is in lower case.
+type sshSettings map[string][]string
+
+func (s sshSettings) first(keyword string) string {
+	if len(s[keyword]) == 0 {
+		return ""
+	}
+	return s[keyword][0]
+}
+
+// askingSSH is set in the environment of an ssh that this program asks for its settings. pim-ssh match then does
+// nothing, so it does not ask again.
+const askingSSH = "PIM_SSH_ASKING_SSH"
+
+// askSSH returns the settings that ssh takes from a command line and its files, without those of pim-ssh match.
+func askSSH(ctx context.Context, args ...string) (sshSettings, error) {
+	var complaint bytes.Buffer
+	ssh := exec.CommandContext(ctx, "ssh", append([]string{"-T", "-G"}, args...)...)
+	ssh.Env, ssh.Stderr = append(os.Environ(), askingSSH+"=1"), &complaint
+	out, err := ssh.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %.200s", err, bytes.TrimSpace(complaint.Bytes()))
+	}
+	settings := sshSettings{}
+	for line := range strings.Lines(string(out)) {
+		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		keyword = strings.ToLower(keyword)
+		settings[keyword] = append(settings[keyword], value)
+	}
+	return settings, nil
+}
