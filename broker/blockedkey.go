@@ -1,12 +1,127 @@
 package broker
 
-import "pim-ssh/broker/statement"
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
 
-// BlockedKey is a key that brokers refuse, whatever the policy says.
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// BlockedKey is a key that brokers and hosts refuse, whatever the policy says.
 type BlockedKey struct {
 	Key statement.Key    `json:"key"`
 	Of  statement.Person `json:"of"`
 	By  statement.Person `json:"by"`
 	At  statement.Time   `json:"at"`
 	Why string           `json:"why"`
+}
+
+// BlockOrder places a block or a lift among the others of its key. The revision counts first: a signer chooses the
+// time, but a former operator can name no revision after the one that removed them.
+type BlockOrder struct {
+	Revision uint64
+	Created  statement.Time
+}
+
+// OrderOf returns the order of a block or a lift.
+func OrderOf(b statement.Block) BlockOrder { return BlockOrder{b.Policy.Revision, b.Created} }
+
+// After reports whether o comes after another order.
+func (o BlockOrder) After(other BlockOrder) bool {
+	return cmp.Or(cmp.Compare(o.Revision, other.Revision), cmp.Compare(o.Created, other.Created)) > 0
+}
+
+// Unblockable returns the keys of custodians and CAs. Nobody can block those, whoever held them before.
+func Unblockable(doc *policy.Document) []statement.Key {
+	keys := doc.CAKeys()
+	if doc.Breakglass != nil {
+		keys = slices.AppendSeq(keys, maps.Values(doc.Breakglass.Custodians))
+	}
+	return keys
+}
+
+// CheckBlockable refuses a key that is not the person's. A key that has left the policy can be blocked, because hosts
+// may still list it.
+func CheckBlockable(c policy.Chain, of statement.Person, key statement.Key) error {
+	if slices.Contains(Unblockable(c.Current()), key) {
+		return Refuse(Denied, "block-custodian", key.Fingerprint())
+	}
+	if owner, _ := c.LastOwner(key); owner != of {
+		return Refuse(Missing, "block-foreign-key", key.Fingerprint(), of)
+	}
+	return nil
+}
+
+// CheckBlockOnHost verifies that a statement blocks a key, or lifts its block, and returns it with its signer's key.
+//
+// A block stays valid when its signer or the key leaves the policy, and counts before the host has the revision that it
+// names: it only takes access away. A lift gives access, so its signer must be a steward now.
+func CheckBlockOnHost(c policy.Chain, p statement.Proof, key statement.Key) (statement.Block, statement.Key, error) {
+	b, o, err := OpenStatement[statement.Block](c, p)
+	if err != nil && (b.Lift || KindOf(err) != Unavailable) {
+		return b, "", err
+	}
+	switch {
+	case !slices.Contains(b.Keys, key):
+		err = Refuse(Missing, "block-foreign-key", key.Fingerprint(), b.Of)
+	case b.Lift:
+		err = cmp.Or(CheckSigner(c.Current(), o), CheckMayLift(c.Current(), b))
+	default:
+		err = cmp.Or(checkBlocker(c, b, o), checkHeldOnce(c, b.Of, key))
+	}
+	return b, o.Signers[0].Key, err
+}
+
+// CheckMayBlock lets operators and stewards block anybody's keys, and everybody their own.
+func CheckMayBlock(doc *policy.Document, b statement.Block) error {
+	if b.Person != b.Of && !doc.Operator(b.Person) && !doc.Steward(b.Person) {
+		return Refuse(Denied, "block-not-operator", b.Person)
+	}
+	return nil
+}
+
+// CheckMayLift lets a steward lift the block of somebody else's keys.
+func CheckMayLift(doc *policy.Document, b statement.Block) error {
+	if b.Person == b.Of || !doc.Steward(b.Person) {
+		return Refuse(Denied, "block-not-steward", b.Person)
+	}
+	return nil
+}
+
+// checkBlocker accepts a signer who may block by the revision that the block names, or by a later one: brokers judged
+// by their newest.
+func checkBlocker(c policy.Chain, b statement.Block, o statement.Opened) (err error) {
+	newest := c.Ref().Revision
+	for revision := min(b.Policy.Revision, newest); revision <= newest; revision++ {
+		doc := c.Until(revision).Current()
+		if err = cmp.Or(CheckSigner(doc, o), CheckMayBlock(doc, b)); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// checkHeldOnce is CheckBlockable for an old block: the key may have passed to another name since.
+func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error {
+	if slices.Contains(Unblockable(c.Current()), key) {
+		return Refuse(Denied, "block-custodian", key.Fingerprint())
+	}
+	for revision := c.Ref().Revision; revision > 0; revision-- {
+		if c.Until(revision).Current().HoldsKey(of, key) {
+			return nil
+		}
+	}
+	return Refuse(Missing, "block-foreign-key", key.Fingerprint(), of)
+}
+
+// BlocksDigest returns one hash of blocked keys and the orders of their blocks. A host and a broker compare theirs.
+func BlocksDigest(blocked map[statement.Key]BlockOrder) statement.Hash {
+	var text []byte
+	for _, key := range slices.Sorted(maps.Keys(blocked)) {
+		text = fmt.Appendf(text, "%s %d %s\n", key, blocked[key].Revision, blocked[key].Created)
+	}
+	return statement.HashOf(text)
 }

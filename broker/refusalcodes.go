@@ -15,6 +15,7 @@ var codes = map[Code]string{
 	"alerts-not-allowed":          "person",
 	"attestation-not-reviewer":    "person role",
 	"attestation-own":             "",
+	"block-custodian":             "key",
 	"block-foreign-key":           "key person",
 	"block-missing":               "key",
 	"block-not-operator":          "person",

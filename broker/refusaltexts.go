@@ -19,6 +19,8 @@ var refusalTexts = texts{
 		"pim-ssh eligibility list"},
 	"attestation-own": {"you cannot keep yourself eligible",
 		"ask another reviewer of the role"},
+	"block-custodian": {"key {key} is a custodian's or a CA's, and cannot be blocked",
+		"replace it in a revision: pim-ssh policy sign"},
 	"block-foreign-key": {"the policy does not list key {key} for {person}",
 		"pim-ssh policy show"},
 	"block-missing": {"key {key} is not blocked",

@@ -111,6 +111,9 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 		request.Header = headers
 	}
 	request.Header.Set(HeaderRules, strconv.Itoa(broker.Rules))
+	if !c.blocks.IsZero() {
+		request.Header.Set(HeaderBlocks, c.blocks.String())
+	}
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}

@@ -49,6 +49,7 @@ type Config struct {
 	Reader   *Reader            // signs a person's reads; nil can only read what anyone may
 	Identity ed25519.PrivateKey // a host's TLS key; nil for people
 	Skip     int                // begin with a later broker, because a host rejected the ones before
+	Blocks   statement.Hash     // of a host: see HeaderBlocks
 
 	// Dial makes the connections below TLS; nil dials from here.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -63,6 +64,7 @@ type Client struct {
 	isHost    bool          // hosts stay spread over the brokers
 	timeout   time.Duration // for one broker
 	reader    *Reader
+	blocks    statement.Hash
 	http      *http.Client
 	transport *http.Transport
 }
@@ -109,8 +111,9 @@ func NewClient(config Config) (*Client, error) {
 	httpClient := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error {
 		return errors.New("brokers never redirect")
 	}}
-	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, reader: config.Reader,
-		http: httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
+	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks,
+		reader: config.Reader,
+		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
 	c.hinted.Store(-1)
 	c.first.Store(int32((int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)))
 	return c, nil

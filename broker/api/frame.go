@@ -17,7 +17,7 @@ const BeatEvery = 5
 const MaxFrame = 4 << 20
 
 // Frame is one line of a watch stream. Exactly one of Event, Policy, Announced, Restore, Dossier, Ended, Removal,
-// CopyAt and Beat is set.
+// CopyAt, Blocks and Beat is set.
 //
 // A person's stream has Event and Beat. A host's stream has Policy, Announced, Restore, Dossier, Ended and Beat. If the
 // brokers were ever restored, Restore comes before any Dossier or Beat. A host that an operator removed gets only the
@@ -42,6 +42,9 @@ type Frame struct {
 	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
 	CopyAt netip.Addr `json:"copy_at,omitzero"`
 
+	// Blocks are blocks and lifts of keys, for hosts that send HeaderBlocks. The frame has no Index.
+	Blocks *BlocksFrame `json:"blocks,omitzero"`
+
 	// with a host's beat: the newest signed checkpoint of the broker's record
 	Checkpoint string `json:"checkpoint,omitzero"`
 	// with a host's beat: those in force. Hosts of 0.1.0 send reports only after they got them
@@ -62,7 +65,7 @@ type EndedFrame struct {
 func (f Frame) valid() bool {
 	set := 0
 	for _, is := range []bool{f.Event != nil, f.Policy != nil, f.Announced != nil, f.Restore != nil,
-		f.Dossier != nil, f.Ended != nil, f.Removal != nil, f.CopyAt.IsValid(), f.Beat != 0} {
+		f.Dossier != nil, f.Ended != nil, f.Removal != nil, f.CopyAt.IsValid(), f.Blocks != nil, f.Beat != 0} {
 		if is {
 			set++
 		}

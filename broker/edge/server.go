@@ -110,6 +110,7 @@ type Server struct {
 	history      *history.History
 	deliveries   func() api.Deliveries
 	policies     policyLog
+	blocks       blockLog
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams
 }

@@ -134,6 +134,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
 		st.copyAt, remove = s.hostStreams.add(host.identity)
 		defer remove()
 	}
+	st.blocks = blockFeedOf(who, r)
 	if err := st.start(opening); err != nil {
 		return nil, err
 	}
@@ -163,6 +164,7 @@ type stream struct {
 	control  *http.ResponseController
 	next     uint64          // index of the first event that is not sent yet
 	copyAt   chan netip.Addr // nil for people
+	blocks   *blockFeed      // nil for people, and for hosts before 0.3.0
 	lastView stateView
 	sentView stateView // the newest one whose events have all been sent
 }
@@ -244,8 +246,13 @@ func (st *stream) follow(ctx context.Context) error {
 			}
 			due = 0
 		}
+		moreBlocks, err := st.sendBlocks()
+		if err != nil {
+			return err
+		}
 		select {
 		case <-grown:
+		case <-moreBlocks:
 		case address := <-st.copyAt:
 			return st.write([]api.Frame{{CopyAt: address}})
 		case <-beats.C:

@@ -43,15 +43,17 @@ func signerOf(p statement.Proof) statement.Key {
 	return o.Signers[0].Key
 }
 
-// blockKeys lets operators and stewards block anybody's keys, and everybody their own.
+// blockKeys decides a block. Before rules 6 only keys of the current policy can be blocked.
 func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
-	doc := t.chain.Current()
-	if b.Person != b.Of && !doc.Operator(b.Person) && !doc.Steward(b.Person) {
-		return broker.Refuse(broker.Denied, "block-not-operator", b.Person)
+	if err := broker.CheckMayBlock(t.chain.Current(), b); err != nil {
+		return err
 	}
 	for _, key := range b.Keys {
-		if !doc.HoldsKey(b.Of, key) {
+		if t.rules < 6 && !t.chain.Current().HoldsKey(b.Of, key) {
 			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
+		}
+		if err := broker.CheckBlockable(t.chain, b.Of, key); err != nil {
+			return err
 		}
 	}
 	t.addEvent(&broker.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
@@ -104,10 +106,10 @@ func (r *Request) signedWith(b statement.Block) statement.Key {
 	return ""
 }
 
-// unblockKeys lets a steward lift the block of somebody else's keys. What the block ended stays ended.
+// unblockKeys decides a lift. What the block ended stays ended.
 func (t *transition) unblockKeys(b statement.Block, p statement.Proof) error {
-	if b.Person == b.Of || !t.chain.Current().Steward(b.Person) {
-		return broker.Refuse(broker.Denied, "block-not-steward", b.Person)
+	if err := broker.CheckMayLift(t.chain.Current(), b); err != nil {
+		return err
 	}
 	for _, key := range b.Keys {
 		if t.state.blocked[key].Of != b.Of {

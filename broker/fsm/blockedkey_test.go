@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -26,6 +27,39 @@ func TestBlocksNeedRules5(t *testing.T) {
 	refuseBecause(t, dep, broker.Invalid, dep.signBlock("dave", "alice", false), "rules 5")
 	if len(dep.events) != before {
 		t.Error("the refusal is in the record")
+	}
+}
+
+// A key that has left the policy still opens accounts on hosts, so it can be blocked from rules 6 on. One that has
+// passed to a custodian or to somebody else cannot.
+func TestFormerKeysCanBeBlocked(t *testing.T) {
+	for _, rules := range []int{5, 6} {
+		dep := newDeploymentUnder(t, rules)
+		keyOf := func(p statement.Person) statement.Key { return dep.state.Chain().Current().People[p].Keys[0] }
+		gone, custodians, passed := keyOf("mallory"), keyOf("erin"), keyOf("gwen")
+		dep.accept(dep.signRevision(func(doc *policy.Document) {
+			for person, now := range map[statement.Person]statement.Key{"mallory": passed,
+				"erin": publicKeyOf("erin's second"), "gwen": publicKeyOf("gwen's second")} {
+				doc.People[person] = policy.PersonEntry{Keys: []statement.Key{now}, Account: statement.Account(person)}
+			}
+			doc.V, doc.Breakglass = 4, &policy.Breakglass{Needed: 2, Longest: 3600, Delay: 3600,
+				Custodians: map[policy.CustodianName]statement.Key{"c1": custodians, "c2": publicKeyOf("c2")}}
+		}))
+		block := func(of statement.Person, k statement.Key) statement.Proof {
+			return dep.sign(statement.Block{Head: dep.head(statement.KindBlock, "dave"), Of: of,
+				Keys: []statement.Key{k}, Why: "left"}, key("dave"))
+		}
+		refuseBecause(t, dep, broker.Missing, block("gwen", passed), "does not list")
+		if rules == 5 {
+			refuseBecause(t, dep, broker.Missing, block("mallory", gone), "does not list")
+			refuseBecause(t, dep, broker.Missing, block("erin", custodians), "does not list")
+			continue
+		}
+		refuseBecause(t, dep, broker.Denied, block("erin", custodians), "cannot be blocked")
+		dep.accept(block("mallory", gone))
+		if dep.state.CheckNotBlocked(gone) == nil {
+			t.Error("the former key is not blocked")
+		}
 	}
 }
 

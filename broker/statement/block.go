@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Block says that keys of a person may be in the wrong hands, so that brokers refuse them. With Lift it takes that
-// back.
+// Block says that keys of a person may be in the wrong hands, so that brokers and hosts refuse them. With Lift it
+// takes that back.
 type Block struct {
 	Head `json:",embed"`
 	Of   Person `json:"of"`

@@ -155,7 +155,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 		Names: groups.NameService{Getent: "/usr/bin/getent", ID: "/usr/bin/id", Switch: "/etc/nsswitch.conf",
 			Cache:   "/run/nscd/socket",
 			Records: enforce.MemberRecords},
-		Tools:    tools,
+		Tools: tools, Hierarchies: trees,
 		OwnProcs: ownProcs, Lookup: users.lookup, Helper: helper,
 		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker,
 		Entries: entryFiles, RefusedCustodians: new(refusedLogins).read,

@@ -78,6 +78,8 @@ type Config struct {
 	// RefusedCustodians names logins as breakglass that sshd refused since the last call. It may be nil.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
 	Beat              func() // called while the loop works: at least each 30 s, at most each second. It may be nil
+
+	Hierarchies []proc.Hierarchy // of cgroups, where logind keeps its sessions
 }
 
 // Agent is pim-hostd at run time. New recovers what an earlier agent left, Run serves until its context ends.
@@ -193,7 +195,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets) error {
 	defer shut()
 	var slow, group sync.WaitGroup
 	for _, part := range []func(context.Context){a.Follow, a.applyPolicies, a.watchFindings, a.runDoctor,
-		a.ReportHostKeys, a.entries.Run,
+		a.ReportHostKeys, a.entries.Run, a.keepBlocks,
 		a.residue.Run, a.residue.Processes.Run} {
 		slow.Go(func() { part(ctx) })
 	}

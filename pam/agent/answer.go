@@ -246,6 +246,9 @@ func (a *Agent) timeLeft(s grants.Snapshot, v grants.View, part grants.Part) (ti
 	if err := s.MayStartPart(part, v.Grant); err != nil {
 		return 0, err
 	}
+	if err := a.checkSignersNotBlocked(v); err != nil {
+		return 0, err
+	}
 	v.Gate.RLock()
 	defer v.Gate.RUnlock()
 	if v.Opened == nil || part == grants.Sudo && v.Opened.RulesHidden {

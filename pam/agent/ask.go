@@ -61,6 +61,9 @@ func (a *Agent) judgeAsk(q *wire.Ask, p *proc.Peer) (verdict, wire.Answer) {
 		return deny(fmt.Errorf("%s only observes: sudo is here as it was before", s.Host.Name), "sudo COMMAND"),
 			wire.Answer{}
 	}
+	if r := a.judgeLoginBeforeBlock(statement.Account(q.User), p); r.why != nil {
+		return r, wire.Answer{}
+	}
 	w, err := readRequest(q, c.uid)
 	if err != nil {
 		return deny(err, ""), wire.Answer{}

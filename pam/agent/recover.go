@@ -35,6 +35,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	a.Identity, a.Token = c.Enrolment.Identity, c.Enrolment
 	a.LoadCheckpoint(c.Chain)
 	a.Load(c)
+	a.openBlocks()
 	if findings := a.loadFindings(); a.isEnforcing() && len(findings) > 0 {
 		a.Ledger.Findings = grants.NewFindings(findings)
 		a.logNewFindings(findings)

@@ -26,6 +26,9 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	if caller.exempt {
 		return verdict{allow: true}
 	}
+	if r := a.judgeLoginBeforeBlock(statement.Account(q.User), p); r.why != nil {
+		return r
+	}
 	live, r := a.sudoGrants(ctx, caller.uid, statement.Account(q.User), p)
 	if !r.allow {
 		return r

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/blocks"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/grants"
 	"pim-ssh/pam/reports"
@@ -49,6 +50,7 @@ type Config struct {
 // Follower receives what brokers send to this host. Only its own goroutine uses the fields without a lock.
 type Follower struct {
 	Config
+	Blocks   *blocks.List
 	Warnings grants.Warnings // what the agent finds wrong while it runs; they are part of this host's state
 
 	Rules        atomic.Int64 // version of the rules by which brokers decide, from the last beat; 0 before the first
@@ -112,7 +114,7 @@ func causeOf(err error) error {
 func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	s := f.Ledger.Facts()
 	client, err := api.NewClient(api.Config{Policy: s.Chain.Current(), Address: f.Broker, Identity: f.Identity,
-		Skip: f.Skip})
+		Skip: f.Skip, Blocks: f.Blocks.Digest()})
 	if err != nil {
 		return err
 	}
@@ -216,6 +218,8 @@ func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
 		return err
 	case frame.CopyAt.IsValid():
 		f.seenCopy.Store(&seenCopy{frame.CopyAt, f.Clock.Boot()})
+	case frame.Blocks != nil:
+		f.takeBlocks(*frame.Blocks)
 	case frame.Removal != nil:
 		return f.TakeRemoval(*frame.Removal)
 	case frame.Dossier != nil:

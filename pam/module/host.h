@@ -47,6 +47,13 @@ bool pim_own_grant(char stem[PIM_STEM_SIZE]);
 /* In a grant's unit, points tmux and screen to that grant's directory for PAM_USER. (socketdir.c) */
 void pim_set_socket_dir(pam_handle_t *pamh);
 
+/*
+ * Whether this login of sshd must be refused for a blocked key: the key itself, a certificate of it, or
+ * a certificate that it signed. It logs that, also on a host that only observes and refuses nothing.
+ * sshd names the keys in open_session only. (blockedkeys.c)
+ */
+bool pim_refuses_key(pam_handle_t *pamh, const char *state);
+
 /* Whether this process is in a break-glass unit of the system manager. (cgroup.c) */
 bool pim_in_breakglass(void);
 

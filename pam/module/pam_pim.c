@@ -317,6 +317,8 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		return pim_inside(NULL) ? PAM_SUCCESS : PAM_IGNORE;
 	if (s.breakglass)
 		return pim_enter_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
+	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && pim_refuses_key(pamh, s.state))
+		_exit(1); /* as below */
 	if (is_allowed_already(pamh)) {
 		pim_set_socket_dir(pamh);
 		return PAM_SUCCESS;

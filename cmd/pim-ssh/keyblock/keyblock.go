@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // Command is pim-ssh key.
@@ -19,8 +21,9 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "key", Short: "block a key that may be stolen, at once"}
 	cmd.AddCommand(changeCommand(env, false, &cobra.Command{
 		Use:   "block KEY|PERSON",
-		Short: "make brokers refuse a key, or all keys of a person, and end what they signed",
+		Short: "make brokers and hosts refuse a key, or all keys of a person, and end what they signed",
 		Long: "Ends every grant and request that the key asked for or approved, and makes all brokers refuse it.\n" +
+			"On hosts that enforce it opens no account any more. A key that has left the policy can be blocked too.\n" +
 			"KEY is SHA256:… or a public key's file. Operators and stewards block anybody's, everybody their own.",
 		Example: "  pim-ssh key block alice --why \"INC-51 laptop stolen\"",
 	}), changeCommand(env, true, &cobra.Command{
@@ -64,6 +67,10 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if body.Of, body.Keys, err = findKeys(ctx, c, name, body.Lift); err != nil {
 		return err
 	}
+	if body.Lift {
+		// Hosts take a lift only if it is newer than the block, and statements count whole seconds.
+		time.Sleep(time.Second)
+	}
 	if body.Head, err = c.Head(statement.KindBlock, client.FilingLife); err != nil {
 		return err
 	}
@@ -75,8 +82,11 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if env.JSON() {
 		return env.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
-	printEnded(ctx, c, open)
+	printEnded(ctx, c, open, body)
 	printChange(c, body)
+	if !body.Lift {
+		printStillOpen(ctx, c, body)
+	}
 	return nil
 }
 
@@ -90,12 +100,28 @@ func printChange(c *cli.Connection, body statement.Block) {
 		return
 	}
 	c.Term.Info("blocked %s of %s; no grant or request that rests on that is open", keys, body.Of)
-	c.Term.Info("a steward goes on with: %s", replaceCommand(body.Of, body.Keys[0]))
-	c.Term.Info("hosts' authorized_keys are not changed: the account %s may still open",
-		c.Policy().People[body.Of].Account)
+	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
+	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
+	if listed < 0 {
+		return
+	}
+	c.Term.Info("a steward goes on with: %s", replaceCommand(body.Of, body.Keys[listed]))
 	if c.Policy().Steward(body.Of) {
 		c.Term.Warn("%s is a steward: a blocked key still signs policy revisions, until one removes it", body.Of)
 	}
+}
+
+// printStillOpen names the hosts that may not refuse the keys, and the privileged accounts that the keys open there.
+func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block) {
+	uses, err := hosts.ReadKeyUses(ctx, c)
+	if err != nil {
+		c.Term.Warn("it still opens accounts on hosts that only observe; an operator sees which: pim-ssh host list")
+		return
+	}
+	for _, key := range body.Keys {
+		uses.Print(c.Env, key, true)
+	}
+	uses.PrintGaps(c.Env)
 }
 
 // replaceCommand returns the command that prepares a revision without a key.
@@ -103,15 +129,18 @@ func replaceCommand(of statement.Person, key statement.Key) string {
 	return "pim-ssh policy person key " + string(of) + " --remove " + key.Fingerprint() + " --add NEW.pub"
 }
 
-// findKeys returns the keys that a person's name, a fingerprint or a file means: among those of the policy, or among
-// the blocked ones, which may have left it.
+// findKeys returns the keys that a person's name, a fingerprint or a file means: among those that the policy has ever
+// listed, or among the blocked ones. The name of somebody in the policy means their present keys only.
 func findKeys(ctx context.Context, c *cli.Connection, name string,
 	blocked bool) (statement.Person, []statement.Key, error) {
 	owners, err := keyOwners(ctx, c, blocked)
 	if err != nil {
 		return "", nil, err
 	}
-	matches := func(key statement.Key) bool { return string(owners[key]) == name }
+	entry, isListed := c.Policy().People[statement.Person(name)]
+	matches := func(key statement.Key) bool {
+		return string(owners[key]) == name && (blocked || !isListed || slices.Contains(entry.Keys, key))
+	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)
 	}
@@ -119,9 +148,12 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	switch {
 	case len(keys) == 0 && blocked:
 		return "", nil, cli.Missing("pim-ssh key list", "%s is not blocked", name)
+	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
+		return "", nil, cli.Denied("replace it in a revision: pim-ssh policy sign",
+			"%s is a custodian's key or a CA's, and cannot be blocked", name)
 	case len(keys) == 0:
 		return "", nil, cli.Missing("pim-ssh policy show", "%s is no person and no key of the policy%s", name,
-			cli.DidYouMean(name, cli.Strings(slices.Sorted(maps.Values(owners)))))
+			cli.DidYouMean(name, cli.Strings(slices.Compact(slices.Sorted(maps.Values(owners))))))
 	case slices.ContainsFunc(keys, func(key statement.Key) bool { return owners[key] != owners[keys[0]] }):
 		return "", nil, cli.Usage("one command for each person", "%s has keys of several people", name)
 	}
@@ -137,10 +169,15 @@ func keyOwners(ctx context.Context, c *cli.Connection, blocked bool) (map[statem
 		}
 		return owners, err
 	}
-	for person, entry := range c.Policy().People {
-		for _, key := range entry.Keys {
-			owners[key] = person
+	for revision := range c.Chain().Ref().Revision {
+		for person, entry := range c.Chain().Until(revision + 1).Current().People {
+			for _, key := range entry.Keys {
+				owners[key] = person
+			}
 		}
+	}
+	for _, key := range broker.Unblockable(c.Policy()) {
+		delete(owners, key)
 	}
 	return owners, nil
 }
@@ -153,13 +190,20 @@ func liveGrants(ctx context.Context, c *cli.Connection) ([]api.GrantView, error)
 	return brokers.Grants(ctx)
 }
 
-// printEnded names the grants that were open before, and are not now. Whoever blocked their own key cannot read that.
-func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView) {
+// printEnded names the grants that were open before and are not now, and those of the keys' owner that go on. Whoever
+// blocked their own key cannot read that.
+func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, body statement.Block) {
 	now, err := liveGrants(ctx, c)
 	for _, g := range before {
 		if err == nil && !slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID }) {
 			c.Term.Info("%s has ended: %s as %s on %s%s", cli.ShortID(g.ID), g.Person, g.Role, cli.List(g.Hosts),
 				cli.Unverified)
+		}
+	}
+	for _, g := range now {
+		if g.Person == body.Of && !body.Lift {
+			c.Term.Warn("%s of %s goes on, because another key signed it, and so does what runs under it; to end it: "+
+				"pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
 		}
 	}
 }

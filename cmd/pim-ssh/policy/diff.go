@@ -29,7 +29,7 @@ func diffCommand(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch len(args) {
 			case 2:
-				return diffFiles(env, args[0], args[1])
+				return diffFiles(cmd.Context(), env, args[0], args[1])
 			case 1:
 				return diffWithCurrent(cmd.Context(), env, args[0])
 			}
@@ -50,10 +50,11 @@ func diffWithCurrent(ctx context.Context, env *cli.Env, path string) error {
 	}
 	old := c.Policy()
 	next := c.Chain().Next(file.Document, old.Expires)
+	warnOfRemovedKeys(ctx, env, c, old, &next)
 	return printDifference(env, fmt.Sprintf("revision %d", c.Chain().Ref().Revision), path, old, &next)
 }
 
-func diffFiles(env *cli.Env, old, path string) error {
+func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
 	before, err := readFile(old)
 	if err != nil {
 		return err
@@ -62,6 +63,7 @@ func diffFiles(env *cli.Env, old, path string) error {
 	if err != nil {
 		return err
 	}
+	warnOfRemovedKeys(ctx, env, nil, &before.Document, &after.Document)
 	return printDifference(env, old, path, &before.Document, &after.Document)
 }
 

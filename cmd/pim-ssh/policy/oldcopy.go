@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -29,20 +28,10 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 func warnOfReturningKeys(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	for _, person := range slices.Sorted(maps.Keys(next.People)) {
 		for _, key := range next.People[person].Keys {
-			if last := lastListing(chain, key); last > 0 && last < chain.Ref().Revision {
+			if _, last := chain.LastOwner(key); last > 0 && last < chain.Ref().Revision {
 				env.Term.Warn("this brings back key %s of %s, which revision %d removed", key.Fingerprint(), person,
 					last+1)
 			}
 		}
 	}
-}
-
-// lastListing returns the newest revision that lists a key, or 0.
-func lastListing(chain policy.Chain, key statement.Key) uint64 {
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		if _, listed := chain.Until(revision).Current().KeyOwner(key); listed {
-			return revision
-		}
-	}
-	return 0
 }

@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,6 +25,7 @@ type personChange struct {
 
 	person statement.Person
 	before policy.Document
+	after  policy.Document
 	editor *policyfile.Editor
 }
 
@@ -51,7 +53,7 @@ func personCommand(env *cli.Env) *cobra.Command {
 func (c *personChange) command(env *cli.Env, edit func() error, use, short, example string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Example: example,
 		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
-		RunE: func(_ *cobra.Command, args []string) error { return c.run(env, args[0], edit) }}
+		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd.Context(), env, args[0], edit) }}
 	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the `FILE` to change")
 	return cmd
 }
@@ -62,11 +64,16 @@ type editedJSON struct {
 	Changes []string `json:"changes"`
 }
 
-func (c *personChange) run(env *cli.Env, name string, edit func() error) (err error) {
+func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit func() error) (err error) {
 	if c.person, err = statement.ParsePerson(name); err != nil {
 		return cli.Usage("a plain name, and the login with --account", "%v", err)
 	}
-	return c.editFile(env, edit)
+	if err := c.editFile(env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
+		return err
+	}
+	joined, _ := env.Connect(ctx) // nil if that fails: the file can be changed without a deployment
+	warnOfRemovedKeys(ctx, env, joined, &c.before, &c.after)
+	return nil
 }
 
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {
@@ -107,6 +114,7 @@ func (c *personChange) save(env *cli.Env, crlf bool) ([]string, error) {
 		return nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor",
 			mistakes[0].Line), "%s is not changed, because then %s", c.path, mistakes[0].Msg)
 	}
+	c.after = after
 	changes := policy.Difference(&c.before, &after)
 	if len(changes) == 0 {
 		return nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)

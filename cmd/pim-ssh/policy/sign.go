@@ -111,6 +111,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	}
 	warnOfUndoing(env, chain, doc)
 	warnOfReturningKeys(env, chain, doc)
+	warnOfRemovedKeys(ctx, env, j.connection(), chain.Current(), doc)
 	return addSignature(ctx, env, flags, r)
 }
 

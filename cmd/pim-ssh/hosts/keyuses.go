@@ -1,0 +1,92 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// maxKeyUses is how many hosts or accounts are named, before the rest is counted.
+const maxKeyUses = 10
+
+// KeyUses is where keys open accounts without a grant, as hosts report it. Hosts report the keys of privileged accounts
+// only.
+type KeyUses struct {
+	inventory  inventory
+	notRefused map[statement.HostName]string // why a host may let a blocked key in
+}
+
+// ReadKeyUses asks the brokers for the reports of all hosts.
+func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
+	if !c.Oversees() {
+		return KeyUses{}, errors.New("only operators, auditors and stewards see what hosts report")
+	}
+	seen, err := Seen(ctx, c)
+	if err != nil {
+		return KeyUses{}, err
+	}
+	uses := KeyUses{notRefused: map[statement.HostName]string{}}
+	for _, host := range seen {
+		if why := whyNotRefusing(host); why != "" {
+			uses.notRefused[host.Name] = why
+		}
+	}
+	uses.inventory, err = readPrivileges(ctx, c, "")
+	return uses, err
+}
+
+// whyNotRefusing returns "" for a host that refuses a key as soon as it is blocked.
+func whyNotRefusing(h Host) string {
+	switch {
+	case h.Mode == "":
+		return "has not said whether it enforces"
+	case h.Mode != statement.Enforcing:
+		return "only observes"
+	case strings.HasPrefix(h.Version, "0.1.") || strings.HasPrefix(h.Version, "0.2."):
+		return "runs pim-hostd " + h.Version + ", which knows no blocks"
+	case !h.Fresh:
+		return "has no contact with the brokers"
+	}
+	return ""
+}
+
+// Print names the accounts that a key opens. For a blocked key it leaves out the hosts that refuse it.
+func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
+	var lines []string
+	for _, p := range u.inventory.privileges {
+		words := strings.Fields(p.Detail) // type, fingerprint, comment …
+		if p.Kind != "key" || len(words) < 2 || words[1] != key.Fingerprint() ||
+			isBlocked && u.notRefused[p.Host] == "" {
+			continue
+		}
+		file := p.Detail[strings.LastIndex(p.Detail, ", in ")+1:]
+		file, _, _ = strings.Cut(file, "; ")
+		lines = append(lines, fmt.Sprintf("%s opens %s on %s,%s", key.Fingerprint(), p.Subject, p.Host, file))
+	}
+	printSome(env, lines, "pim-ssh standing")
+}
+
+// PrintGaps names the hosts where a block does not help, and those whose reports are missing.
+func (u KeyUses) PrintGaps(env *cli.Env) {
+	var lines []string
+	for name, why := range u.notRefused {
+		lines = append(lines, fmt.Sprintf("%s %s: there, remove the key from every authorized_keys", name, why))
+	}
+	slices.Sort(lines)
+	printSome(env, lines, "pim-ssh host list")
+	printSome(env, u.inventory.problems, "pim-ssh standing --check")
+}
+
+func printSome(env *cli.Env, lines []string, all string) {
+	for _, line := range lines[:min(len(lines), maxKeyUses)] {
+		env.Term.Warn("  %s", line)
+	}
+	if len(lines) > maxKeyUses {
+		env.Term.Warn("  and %d more: %s", len(lines)-maxKeyUses, all)
+	}
+}

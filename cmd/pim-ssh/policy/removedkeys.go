@@ -1,0 +1,89 @@
+package policy
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
+)
+
+// removedKey is a key that one document lists for a person, and the next for nobody.
+type removedKey struct {
+	key statement.Key
+	of  statement.Person
+}
+
+func removedKeys(before, after *policy.Document) (removed []removedKey) {
+	stays := map[statement.Key]bool{}
+	for _, entry := range after.People {
+		for _, key := range entry.Keys {
+			stays[key] = true
+		}
+	}
+	for _, person := range slices.Sorted(maps.Keys(before.People)) {
+		for _, key := range before.People[person].Keys {
+			if !stays[key] {
+				removed = append(removed, removedKey{key, person})
+			}
+		}
+	}
+	return removed
+}
+
+// warnOfRemovedKeys says where the keys that a change removes still open accounts, and how to stop that. c is nil when
+// no broker can be asked.
+func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, before, after *policy.Document) {
+	removed := removedKeys(before, after)
+	if len(removed) == 0 {
+		return
+	}
+	uses, blocked, unknown := readKeyUses(ctx, c)
+	for _, r := range removed {
+		isBlocked := slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == r.key })
+		if isBlocked {
+			env.Term.Info("key %s of %s is blocked: hosts that enforce refuse it", r.key.Fingerprint(), r.of)
+		} else {
+			env.Term.Warn("key %s of %s leaves the policy, but still opens %s and any other account whose "+
+				"authorized_keys list it", r.key.Fingerprint(), r.of, before.People[r.of].Account)
+		}
+		uses.Print(env, r.key, isBlocked)
+		if !isBlocked {
+			env.Term.Warn("  to refuse it on every host that enforces: pim-ssh key block %s --why \"…\"",
+				r.key.Fingerprint())
+		}
+	}
+	uses.PrintGaps(env)
+	if unknown != "" {
+		env.Term.Warn("  what hosts report of their keys is not known (%s): pim-ssh standing", unknown)
+	}
+}
+
+// connection returns nil unless a broker has answered.
+func (j joined) connection() *cli.Connection {
+	if !j.online {
+		return nil
+	}
+	return j.c
+}
+
+// readKeyUses also returns why hosts' reports are not known, or "".
+func readKeyUses(ctx context.Context, c *cli.Connection) (hosts.KeyUses, []broker.BlockedKey, string) {
+	if c == nil {
+		return hosts.KeyUses{}, nil, "no broker was asked"
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return hosts.KeyUses{}, nil, err.Error()
+	}
+	uses, err := hosts.ReadKeyUses(ctx, c)
+	if err != nil {
+		return hosts.KeyUses{}, nil, err.Error()
+	}
+	blocked, _ := brokers.BlockedKeys(ctx) // brokers of 0.1.0 have no such route
+	return uses, blocked, ""
+}

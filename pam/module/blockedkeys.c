@@ -1,0 +1,204 @@
+/*
+ * blockedkeys.c: whether a login of sshd used a blocked key. See host.h.
+ *
+ * The agent writes the keys into two lists, one key a line as in authorized_keys. The one in /run
+ * works while the disk is full, the other after a reboot. A list or a line that cannot be read
+ * blocks nothing. That is why this is not sshd's RevokedKeys, which then refuses every key.
+ */
+#define _GNU_SOURCE
+#include "host.h"
+
+#include <fcntl.h>
+#include <security/pam_ext.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <syslog.h>
+#include <unistd.h>
+
+static const char *const lists[] = { "/run/pim-ssh/blocked-keys", "/var/lib/pim-ssh/blocked-keys" };
+
+/* The types of keys that a policy can list, and how many strings a public key has after its type. */
+static const struct key_type {
+	const char *plain, *certificate;
+	size_t fields;
+} types[] = {
+	{ "ssh-ed25519", "ssh-ed25519-cert-v01@openssh.com", 1 },
+	{ "ssh-rsa", "ssh-rsa-cert-v01@openssh.com", 2 },
+	{ "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256-cert-v01@openssh.com", 2 },
+	{ "sk-ssh-ed25519@openssh.com", "sk-ssh-ed25519-cert-v01@openssh.com", 2 },
+	{ "sk-ecdsa-sha2-nistp256@openssh.com", "sk-ecdsa-sha2-nistp256-cert-v01@openssh.com", 3 },
+	/* No policy lists these, but a blocked key can sign a certificate for them. */
+	{ "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp384-cert-v01@openssh.com", 2 },
+	{ "ecdsa-sha2-nistp521", "ecdsa-sha2-nistp521-cert-v01@openssh.com", 2 },
+	{ "ssh-dss", "ssh-dss-cert-v01@openssh.com", 4 },
+};
+
+struct bytes {
+	const uint8_t *at;
+	size_t size;
+};
+
+/* A public key, which points into a decoded buffer. Without a type it equals no key. */
+struct key {
+	const struct key_type *type;
+	struct bytes fields[4];
+};
+
+/* Decodes the base64 that text begins with, in place. */
+static struct bytes decode_base64(char *text)
+{
+	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	uint8_t *out = (uint8_t *)text;
+	size_t size = 0;
+	unsigned held = 0, bits = 0;
+
+	for (const char *in = text, *digit; *in && (digit = strchr(digits, *in)); in++) {
+		held = held << 6 | (unsigned)(digit - digits);
+		if ((bits += 6) >= 8)
+			out[size++] = (uint8_t)(held >> (bits -= 8));
+	}
+	return (struct bytes){ out, size };
+}
+
+/* Takes size bytes off the front. If there are fewer, it takes all and returns none. */
+static struct bytes take(struct bytes *from, size_t size)
+{
+	struct bytes taken = { from->at, size <= from->size ? size : 0 };
+
+	from->at += taken.size;
+	from->size = size <= from->size ? from->size - size : 0;
+	return taken;
+}
+
+/* Takes a string of SSH's wire format: its length in four bytes, then its content. */
+static struct bytes take_string(struct bytes *from)
+{
+	struct bytes length = take(from, 4);
+	size_t size = 0;
+
+	for (size_t i = 0; i < length.size; i++)
+		size = size << 8 | length.at[i];
+	return take(from, size);
+}
+
+/* sshd reads a name up to its first NUL. */
+static bool is_name(struct bytes b, const char *name)
+{
+	size_t size = strnlen((const char *)b.at, b.size);
+
+	return size == strlen(name) && memcmp(b.at, name, size) == 0;
+}
+
+/* Reads a public key or a certificate (PROTOCOL.certkeys). Of a certificate, *signer is the key of its CA. */
+static struct key read_key(struct bytes blob, struct bytes *signer)
+{
+	struct bytes name = take_string(&blob);
+	struct key key = { 0 };
+	bool certificate = false;
+
+	for (size_t i = 0; i < sizeof types / sizeof types[0] && !key.type; i++)
+		if ((certificate = is_name(name, types[i].certificate)) || is_name(name, types[i].plain))
+			key.type = &types[i];
+	if (certificate)
+		(void)take_string(&blob); /* nonce */
+	for (size_t i = 0; key.type && i < key.type->fields; i++) {
+		key.fields[i] = take_string(&blob);
+		while (key.fields[i].size > 0 && key.fields[i].at[0] == 0) /* sshd takes numbers with leading zeros */
+			(void)take(&key.fields[i], 1);
+	}
+	if (certificate && signer) {
+		(void)take(&blob, 8 + 4); /* serial, type */
+		(void)take_string(&blob); /* key id */
+		(void)take_string(&blob); /* principals */
+		(void)take(&blob, 8 + 8); /* valid after, valid before */
+		(void)take_string(&blob); /* critical options */
+		(void)take_string(&blob); /* extensions */
+		(void)take_string(&blob); /* reserved */
+		*signer = take_string(&blob);
+	}
+	return key;
+}
+
+/* Reads "TYPE BASE64 …". It overwrites the text, and the key points into it. */
+static struct key parse_key(char *text, struct bytes *signer)
+{
+	char *space = strchr(text, ' ');
+
+	return space ? read_key(decode_base64(space + 1), signer) : (struct key){ 0 };
+}
+
+static bool same_key(const struct key *a, const struct key *b)
+{
+	if (!a->type || a->type != b->type)
+		return false;
+	for (size_t i = 0; i < a->type->fields; i++)
+		if (a->fields[i].size != b->fields[i].size || memcmp(a->fields[i].at, b->fields[i].at, a->fields[i].size) != 0)
+			return false;
+	return true;
+}
+
+/* Opens only a regular file, because anything else could make the login wait for ever. */
+static FILE *open_list(const char *path)
+{
+	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	struct stat st;
+	FILE *list = fd >= 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode) ? fdopen(fd, "r") : NULL;
+
+	if (!list && fd >= 0)
+		(void)close(fd);
+	return list;
+}
+
+static bool lists_either(const char *path, const struct key *a, const struct key *b)
+{
+	FILE *list = open_list(path);
+	char line[4096]; /* the longest key has 1600 bytes */
+	bool found = false;
+
+	while (list && !found && fgets(line, sizeof line, list)) {
+		struct key blocked = parse_key(line, NULL);
+
+		found = same_key(&blocked, a) || same_key(&blocked, b);
+	}
+	if (list)
+		(void)fclose(list);
+	return found;
+}
+
+/* Checks one line of SSH_AUTH_INFO_0: "publickey TYPE BASE64". It overwrites the line. */
+static bool is_blocked(char *line)
+{
+	char *space = strchr(line, ' ');
+	struct bytes signer = { (const uint8_t *)line, 0 };
+	struct key key, ca;
+
+	if (!space)
+		return false;
+	key = parse_key(space + 1, &signer);
+	ca = read_key(signer, NULL);
+	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+		if (lists_either(lists[i], &key, &ca))
+			return true;
+	return false;
+}
+
+bool pim_refuses_key(pam_handle_t *pamh, const char *state)
+{
+	const char *info = pam_getenv(pamh, "SSH_AUTH_INFO_0");
+	char *lines = info ? strdup(info) : NULL, *rest = lines;
+	bool blocked = info && !lines, enforcing;
+
+	while (rest && !blocked)
+		blocked = is_blocked(strsep(&rest, "\n"));
+	free(lines);
+	if (!blocked)
+		return false;
+	enforcing = !pim_observing(state);
+	pam_syslog(pamh, LOG_WARNING, "%s: the login as %s from %s used a blocked key; see: pim-ssh key list",
+		   enforcing ? "refused" : "would refuse, but this host only observes", item(pamh, PAM_USER),
+		   item(pamh, PAM_RHOST));
+	return enforcing;
+}
