@@ -62,6 +62,9 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printWarnings(env, warnings)
 		env.Term.Info("%s is sound: %d people, %d roles%s; sign it with: pim-ssh policy sign %s", path, people, roles,
 			warningCount(warnings), path)
+		if c, err := env.Offline(); err == nil { // somebody who has not joined knows no earlier revision
+			printNewlyGrantOnly(env, c.Policy(), &file.Document)
+		}
 		if file.Document.Breakglass == nil {
 			env.Term.Info("it names no custodians: when brokers, policy or agents fail, " +
 				"a host that enforces has no way in but its own console")

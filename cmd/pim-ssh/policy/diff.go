@@ -78,10 +78,17 @@ func printDifference(env *cli.Env, from, to string, before, after *policy.Docume
 		for _, line := range changes {
 			env.Term.Result("%s", line)
 		}
+		printNewlyGrantOnly(env, before, after)
 	}
 	if len(changes) > 0 {
 		return fmt.Errorf("%s differs from %s: %s", to, from, cli.Count(len(changes), "change"))
 	}
 	env.Term.Info("%s says the same as %s", to, from)
 	return nil
+}
+
+func printNewlyGrantOnly(env *cli.Env, before, after *policy.Document) {
+	for _, line := range policy.NewlyGrantOnly(before, after) {
+		env.Term.Info("%s", line)
+	}
 }

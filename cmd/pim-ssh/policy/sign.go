@@ -169,7 +169,7 @@ func (r revision) signedBy() *policy.Document {
 
 // change shows what the revision changes.
 func (r revision) change() term.Card {
-	lines := policy.Difference(r.before.Current(), r.doc)
+	lines := append(policy.Difference(r.before.Current(), r.doc), policy.NewlyGrantOnly(r.before.Current(), r.doc)...)
 	if len(lines) == 0 {
 		lines = []string{"nothing but number and expiry"}
 	}
