@@ -98,12 +98,16 @@ bool pim_enter_custodian(pam_handle_t *pamh)
 	return true;
 }
 
-/* Whether a terminal belongs to the machine itself. Terminals of a network login or a program are named pts/N. */
+/*
+ * Whether a terminal belongs to the machine itself. Terminals of a network login or a program are named pts/N. One
+ * without a name of its own may be such a terminal too: login calls it UNKNOWN or tty??, and /dev/tty stands for any.
+ */
 static bool is_local(const char *tty)
 {
 	if (strncmp(tty, "/dev/", 5) == 0)
 		tty += 5;
-	return tty[0] != 0 && strncmp(tty, "pts/", 4) != 0;
+	return tty[0] >= 'a' && tty[0] <= 'z' && !strstr(tty, "pts/") && !strchr(tty, '?') && strcmp(tty, "tty") != 0 &&
+	       strcmp(tty, "ptmx") != 0;
 }
 
 /* Root is refused only if the file exists: a broken disk must not close the last way in. */

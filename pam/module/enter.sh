@@ -111,6 +111,7 @@ hold() { # N-PID SECONDS: background processes may still run after the login has
   for ((second = 0; ${#others}; second++)); do
     [ $second != $(($2 > 600 ? $2 - 600 : 0)) ] || timeout 2 wall "pim-ssh: break-glass session e-${1%-*} ends within 10 minutes, with all that runs in it"
     sleep 1
+    cut_recordings 5
     others=
     [ ! -e "/proc/${1#*-}" ] || others=y
     while read -r process; do [ "$process" = $$ ] || others=y; done <"$file"
@@ -118,8 +119,20 @@ hold() { # N-PID SECONDS: background processes may still run after the login has
 }
 
 left() { # N-PID
+  local jobs
+  cut_recordings 1 # before the end is written, because the agent then reports their hashes
   write_file "${1%-*}.left" "at: $(date +%s)
 recorded: $(recorded)"
+  # cron and at never refuse root, and a job may be part of the repair. So such jobs are named, and not removed.
+  jobs=$(timeout 0.5 find /var/spool/cron/{crontabs,atjobs} /etc/crontab /etc/cron.d -type f ! -name '.*' -newer "$spool/${1%-*}" 2>/dev/null | head -n 10 | paste -sd ' ')
+  [ -z "$jobs" ] || timeout 0.5 logger -p authpriv.alert -t pim-ssh -- "BREAK-GLASS: jobs changed during e-${1%-*} and outlive it: $jobs"
+}
+
+# cut_recordings SECONDS: keeps the first 1 MiB of what was piped through sudo, and the first 32 MiB of a terminal. sudo
+# has no such limit, and the spool is on the same disk. Older recordings stay as they were reported.
+cut_recordings() {
+  timeout "$1" find "$recordings" -type f -mmin -5 \
+    \( -name 'std*' -size +1M -exec truncate -s 1M {} + -o -name 'tty*' -size +32M -exec truncate -s 32M {} + \) 2>/dev/null
 }
 
 recorded() { # prints the number of sudo's last recording. Times could jump, because such sessions may set the clock.

@@ -55,7 +55,7 @@ enum service_kind {
 	SERVICE_RUN0,
 	/* becoming PAM_USER: refused if only a grant opens the account, except for root */
 	SERVICE_TARGET,
-	/* started by root or a schedule, guarded by deny files and masks: refused only with a group by a grant */
+	/* started by root or a schedule, guarded by deny files and masks: refused with a group by a grant, and as breakglass */
 	SERVICE_BACKGROUND,
 };
 
@@ -279,6 +279,8 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 	case SERVICE_LOGIN:
 		return kind == 'A' && needs_grant(pamh, s) && !pim_is_console_login(pamh, s->state);
 	case SERVICE_BACKGROUND:
+		if (strcmp(item(pamh, PAM_USER), "breakglass") == 0) /* a job would outlive the custodians' session */
+			return kind == 'A' && needs_grant(pamh, s);
 		return kind == 'A' && !pim_observing(s->state) && pim_has_grant_group(pamh, s->members, item(pamh, PAM_USER));
 	}
 	return false;

@@ -41,9 +41,18 @@ func TestBreakglassAndConsoleNeedNoAgent(t *testing.T) {
 		"root where the disk is dead":          {by: console("root", "tty1", ""), dead: true},
 		"root at a terminal of a program's":    {by: console("root", "pts/0", ""), asked: "A login"},
 		"root at such a one by its whole name": {by: console("root", "/dev/pts/0", ""), asked: "A login"},
-		"root at no terminal":                  {by: console("root", "", ""), asked: "A login"},
-		"root from another machine":            {by: console("root", "tty1", "192.0.2.7"), asked: "A login"},
-		"root by another name at the console":  {by: console("toor", "tty1", ""), asked: "A login"},
+		"root at a terminal without a name":    {by: console("root", "UNKNOWN", ""), asked: "A login"},
+		"root at one of an unknown number":     {by: console("root", "/dev/tty??", ""), asked: "A login"},
+		"root at /dev/tty":                     {by: console("root", "/dev/tty", ""), asked: "A login"},
+		"root at a terminal outside of /dev":   {by: console("root", "/run/x/0", ""), asked: "A login"},
+		"root at a hypervisor's console":       {by: console("root", "hvc0", "")},
+		"a cron job of custodians":             {by: call("cron", "breakglass", 0, "A"), asked: "A cron"},
+		"a user manager of custodians": {by: call("systemd-user", "breakglass", 0, "A"),
+			asked: "A systemd-user"},
+		"a cron job of a role's account":      {by: call("cron", "postgres", 0, "A")},
+		"root at no terminal":                 {by: console("root", "", ""), asked: "A login"},
+		"root from another machine":           {by: console("root", "tty1", "192.0.2.7"), asked: "A login"},
+		"root by another name at the console": {by: console("toor", "tty1", ""), asked: "A login"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			grantOnly := []string{"breakglass", "postgres", "root"}
