@@ -82,7 +82,7 @@ func runDoctor(ctx context.Context, args []string) error {
 	return err
 }
 
-// check holds the lock on /etc only while it looks for ways past the grants.
+// check holds the lock on /etc only while it looks for ways past the grants, or tries enforce.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
 		return doctor.CheckHealth(ctx, p), nil
@@ -90,6 +90,9 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	var r doctor.Report
 	err := withLock(ctx, func(ctx context.Context) error {
 		r = doctor.CheckEnforcement(ctx, p)
+		if !e.holes && p.Unread == nil && !enforce.Enforcing() {
+			r.Findings = append(r.Findings, trialFindings(ctx)...)
+		}
 		return nil
 	})
 	if err == nil && e.logins {
@@ -131,15 +134,20 @@ func printReport(w io.Writer, r doctor.Report) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-		if enforce.MayAccept(enforce.Kind(f.Kind), f.ID, f.Where) {
-			fmt.Fprintf(&b, "  or, if it is meant, in /etc/pim-ssh/host.yaml: accept: [%q]\n", f.ID+" "+f.Where)
-		}
+		printAccept(&b, enforce.Kind(f.Kind), f.ID, f.Where)
 	}
 	if len(r.Findings) == 0 {
 		b.WriteString("no finding\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
+func printAccept(w io.Writer, kind enforce.Kind, id, where string) {
+	if enforce.MayAccept(kind, id, where) {
+		fmt.Fprintf(w, "  or, if it is meant, in /etc/pim-ssh/host.yaml: accept: [%q]\n", id+" "+where)
+	}
 }
 
 // urgent gives a unit priority over everything that runs under grants.

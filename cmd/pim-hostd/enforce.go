@@ -16,7 +16,7 @@ import (
 const unattendedVariable = "PIM_HOSTD_UNATTENDED"
 
 // enforceHere makes this host enforce the policy in the spool.
-func enforceHere(ctx context.Context) error {
+func enforceHere(ctx context.Context, stopServices bool) error {
 	config, why := currentConfig(configFile, lastConfig)
 	begins := !enforce.Enforcing()
 	if why != nil && begins {
@@ -28,6 +28,10 @@ func enforceHere(ctx context.Context) error {
 	}
 	plan := f.plan
 	plan.Unattended = os.Getenv(unattendedVariable) != ""
+	if stopServices {
+		printUserServices(stdout, "stopping", plan)
+		plan.StopServices = true
+	}
 	left, err := enforce.Apply(ctx, plan)
 	for _, p := range left {
 		if !begins {
@@ -94,6 +98,8 @@ func observeHere(ctx context.Context) error {
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
 		f.printRefused(stdout, "by enforce", countSudoCommands(readJournal(ctx, "sudo")),
 			countLogins(readJournal(ctx, "sshd")))
+		printUserServices(stdout, "enforce would refuse", f.plan)
+		fmt.Fprintln(stdout, "to see whether enforce would work here: pim-hostd doctor")
 	}
 	return nil
 }

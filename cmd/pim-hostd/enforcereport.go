@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 )
 
@@ -42,9 +43,8 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 		fmt.Fprintf(warn, "pim-hostd: the policy has no custodians: while brokers or the agent are dead, "+
 			"%s\n  try: pim-ssh breakglass keygen NAME, for each of them\n", f.lockedOut())
 	}
-	if f.plan.Console != policy.ConsoleRefuses && !rootHasPassword("/etc/shadow") {
-		fmt.Fprintln(warn, "pim-hostd: root has no password here, so the console opens for nobody\n"+
-			"  try: passwd root, and keep it in a safe")
+	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
+		fmt.Fprintf(warn, "pim-hostd: %s\n  try: %s\n", closed.What, closed.Next)
 	}
 }
 
@@ -126,13 +126,12 @@ func byCount[K comparable](seen map[K]int) []K {
 	})
 }
 
-// rootHasPassword reports whether root has a password that opens the console.
-func rootHasPassword(shadow string) bool {
-	text, err := os.ReadFile(shadow)
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Split(line, ":"); f[0] == "root" && len(f) > 1 {
-			return f[1] != "" && !strings.ContainsAny(f[1][:1], "!*")
+// printUserServices names the user services of grant-only accounts that host.yaml does not accept.
+func printUserServices(w io.Writer, verb string, plan enforce.Plan) {
+	for _, p := range plan.UserServices() {
+		if !p.Accepted {
+			what, _, _ := strings.Cut(p.Msg, "; ")
+			fmt.Fprintf(w, "%s: %s\n", verb, what)
 		}
 	}
-	return err != nil // assume one if the file cannot be read
 }

@@ -22,7 +22,8 @@ import (
 const usage = `usage:
   pim-hostd enrol TOKENFILE   make this machine a host of the deployment that the operator's token names
   pim-hostd run               serve PAM and sshd; systemd starts this
-  pim-hostd enforce           refuse everything without a grant
+  pim-hostd enforce [--stop-services]
+                              refuse everything without a grant; stop user services of grant-only accounts
   pim-hostd observe           only log what would be refused
   pim-hostd doctor [--holes [--logins] | --rest] [-o json]
                               find out what is wrong with this host, and what to do
@@ -60,6 +61,7 @@ func printError(err error) {
 	var problem *enforce.Problem
 	if errors.As(err, &problem) && problem.Hint != "" {
 		fmt.Fprintln(os.Stderr, "  try:", problem.Hint)
+		printAccept(os.Stderr, problem.Kind, problem.ID, problem.Where)
 	} else if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		fmt.Fprintln(os.Stderr, "  try: the same as root (sudo)")
 	}
@@ -78,6 +80,10 @@ func dispatch(ctx context.Context, args []string) error {
 		return recordDrill(ctx, args[1:])
 	case slices.Equal(args, []string{"standing", "-o", "json"}):
 		return printInventory(ctx)
+	case slices.Equal(args, []string{"enforce", "--stop-services"}):
+		return withLock(ctx, func(ctx context.Context) error { return enforceHere(ctx, true) })
+	case slices.Equal(args, trialArguments):
+		return printTrial(ctx)
 	case len(args) != 1:
 		return errUsage
 	}
@@ -85,7 +91,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case "run":
 		return run(ctx)
 	case "enforce":
-		return withLock(ctx, enforceHere)
+		return withLock(ctx, func(ctx context.Context) error { return enforceHere(ctx, false) })
 	case "observe":
 		return withLock(ctx, observeHere)
 	case "standing":

@@ -28,6 +28,7 @@ func TestEnforceWaitsForBreakglass(t *testing.T) {
 	s.deployment.AdoptPolicy(s.deployment.SignPolicy(doc, "dave", "frank"))
 	s.Renew(t, host, "--new")
 	s.enrol(t, host, map[string]string{"tier": "db"})
+	s.root(t, host, "passwd -l root").Want(t, 0)
 	s.Put(t, host, "/etc/sudoers.d/mallory", 0o440, []byte("mallory ALL=(ALL:ALL) NOPASSWD: ALL\n"))
 	s.ExecAs(t, host, "mallory", "sudo", "-n", "/usr/bin/id", "-u").Want(t, 0)
 	before := s.listing(t, host)

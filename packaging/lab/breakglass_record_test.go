@@ -70,6 +70,7 @@ func TestEntriesReachTheRecord(t *testing.T) {
 		return strings.Contains(s.As(t, "frank", "pim-ssh", "audit", "list").Out, "session refused for breakglass")
 	})
 	s.As(t, "frank", "pim-ssh", "audit", "verify").Want(t, 0)
+	t.Run("a session leaves no job and no large recording", func(t *testing.T) { s.leavesNothing(t, host, enter) })
 }
 
 // awaitEntry waits until an operator is shown an entry with these contents.

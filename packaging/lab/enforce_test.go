@@ -21,7 +21,9 @@ func TestEnforceAndObserve(t *testing.T) {
 	s.enrol(t, host, map[string]string{"tier": "db"})
 	t.Run("observe gives back what enforce took", func(t *testing.T) { s.observeRestores(t, host) })
 	t.Run("lost output is an error", func(t *testing.T) { s.root(t, host, "pim-hostd version >/dev/full").Want(t, 1) })
+	t.Run("doctor names what enforce would refuse", func(t *testing.T) { s.doctorTriesEnforce(t, host) })
 	t.Run("user managers from before", func(t *testing.T) { s.earlierUserManagers(t, host) })
+	t.Run("a revision stops no service", func(t *testing.T) { s.revisionKeepsServices(t, host) })
 }
 
 // observeRestores checks that observe restores every file in /etc, and that a second enforce changes nothing. Without a
@@ -81,6 +83,13 @@ func (s *hostLab) earlierUserManagers(t *testing.T, host string) {
 		})
 		s.awaitProcess(t, host, account+" .*sleep 7911$") // it ignores SIGTERM
 	}
+	for line, code := range map[string]int{"observe": 0, "doctor": 1, "enforce": 1} {
+		got := s.root(t, host, "pim-hostd "+line+" 2>&1").Want(t, code).Out
+		if !strings.Contains(got, "deploy has a user manager, which runs run-") {
+			t.Errorf("%s does not name the service:\n%s", line, got)
+		}
+	}
+	s.root(t, host, "pgrep -u postgres -x sleep && pgrep -u deploy -x sleep").Want(t, 0)
 	s.enforceFromShell(t, host)
 	key := newKey(t)
 	d := s.deployment.Dossier("alice", "db-admin", hostName(host), 600, key, "bob")
@@ -110,12 +119,13 @@ func (s *hostLab) enforceFromShell(t *testing.T, host string) {
 		return s.As(t, "alice", "ssh", "-o", "BatchMode=yes", "root@"+host, line)
 	}
 	halfway := login("XDG_RUNTIME_DIR=/run/user/0 systemd-run --user -q --pipe --wait " +
-		"/usr/sbin/pim-hostd enforce").Refused(t)
+		"/usr/sbin/pim-hostd enforce --stop-services").Refused(t)
 	if !strings.Contains(halfway.Err, "try: systemd-run --pipe --wait pim-hostd enforce") ||
 		s.root(t, host, "test -e /var/lib/pim-ssh/enforcing").Code == 0 {
 		t.Errorf("inside of a user manager it says %s", halfway.Err)
 	}
-	login("systemctl is-active user@0.service && pim-hostd enforce && ! systemctl is-active user@0.service").Want(t, 0)
+	login("systemctl is-active user@0.service && pim-hostd enforce --stop-services && "+
+		"! systemctl is-active user@0.service").Want(t, 0)
 }
 
 // notInPasswd moves an account from /etc/passwd to where only the name service finds it.

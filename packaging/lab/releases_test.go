@@ -268,6 +268,13 @@ func (s *twoReleases) unusableAccount(t *testing.T) {
 			t.Errorf("%s:\n%s", host, got)
 		}
 	}
+	got := s.root(t, "web1", `printf 'Match Address *\nRefuseConnection yes\n' >/etc/ssh/sshd_config.d/x.conf
+		pim-hostd doctor || true; rm /etc/ssh/sshd_config.d/x.conf`)
+	for _, want := range []string{"console: sshd's RefuseConnection", "as deploy: sshd's RefuseConnection"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("doctor does not say %q:\n%s", want, got)
+		}
+	}
 }
 
 func (s *twoReleases) purge(t *testing.T) {

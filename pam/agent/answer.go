@@ -363,6 +363,9 @@ func (a *Agent) judgeCertificate(ctx context.Context, account statement.Account,
 		return grants.View{}, fmt.Errorf("grant %s does not log in as %q", v.ID, account)
 	}
 	s := a.Snapshot()
+	if err := s.Findings.WhyAccountWithheld(account, v.Grant); err != nil {
+		return grants.View{}, err
+	}
 	want := certs.Want{Principal: v.Stem.Principal(), Keys: v.Keys, From: v.From, Until: v.Certified,
 		CAs: s.Chain.Current().CAKeys(), Extensions: v.Extensions()}
 	if err := certs.Check(cert, want, s.Now()); err != nil {

@@ -36,7 +36,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	if err := a.checkRulesUsed(live, statement.Account(q.User), caller.uid, p); err != nil {
 		return deny(err, "")
 	}
-	as, cmdline := runAs(live), p.Cmdline()
+	as, cmdline := a.runAs(live), p.Cmdline()
 	if run, known := sudoers.ParseCmdline(cmdline); known && slices.Contains(strings.Fields(as), string(run.As)) {
 		if owners := a.ownersOfRun(live, run, p); len(owners) < len(live) {
 			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
@@ -69,12 +69,15 @@ func (a *Agent) ownersOfRun(live []grants.View, run sudoers.Run, p *proc.Peer) [
 // maxRunAs keeps an answer below wire.MaxAnswer.
 const maxRunAs = 600
 
-// runAs names the accounts that sudo rules of the grants run commands as.
-func runAs(views []grants.View) string {
+// runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.
+func (a *Agent) runAs(views []grants.View) string {
 	var accounts []string
+	findings := a.Ledger.Facts().Findings
 	for _, v := range views {
 		for _, rule := range v.Sudo {
-			accounts = append(accounts, string(rule.As))
+			if findings.WhyAccountWithheld(rule.As, v.Grant) == nil {
+				accounts = append(accounts, string(rule.As))
+			}
 		}
 	}
 	slices.Sort(accounts)
@@ -112,7 +115,10 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdic
 		return deny(err, "")
 	}
 	as := statement.Account(q.User)
-	if !slices.Contains(strings.Fields(runAs(live)), string(as)) {
+	if !slices.Contains(strings.Fields(a.runAs(live)), string(as)) {
+		if err := a.Ledger.Facts().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
+			return deny(err, "")
+		}
 		return deny(fmt.Errorf("no live grant runs commands as %q", as),
 			a.suggestCommand(statement.Account(q.RUser), ""))
 	}

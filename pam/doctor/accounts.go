@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
@@ -33,7 +34,7 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 	bySSHD := p.plan().SSHDRefusals(ctx, accounts)
 	for _, account := range accounts {
 		name := string(account)
-		why, next := readLogin(ctx, name).refusal(p.today())
+		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
 		if why == "" {
 			why, next = bySSHD[account], "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload ssh"
 		}
@@ -60,8 +61,8 @@ func (p HostState) loginAccounts() []statement.Account {
 	return slices.Sorted(maps.Keys(accounts))
 }
 
-// today counts days from 1970, like shadow(5).
-func (p HostState) today() int { return int(p.Now().Unix() / int64(statement.Day)) }
+// dayOf counts days from 1970, like shadow(5).
+func dayOf(t time.Time) int { return int(t.Unix() / int64(statement.Day)) }
 
 // login is what the name service says of an account.
 type login struct {

@@ -29,6 +29,17 @@ func TestLoginsThatTheHostRefuses(t *testing.T) {
 	}
 }
 
+func TestConsoleNeedsRootsPassword(t *testing.T) {
+	for shadow, want := range map[string]string{"root:$y$x:1::::::": "", "root:$y$x:0::::::": "", "": "",
+		"root:*:1::::::": "no password", "root:!$y$x:1::::::": "no password", "root::1::::::": "no password",
+		"root:$y$x:1:::::100:": "expired"} {
+		why, _ := login{shadow: shadow}.consoleRefusal(100)
+		if !strings.Contains(why, want) || want == "" && why != "" {
+			t.Errorf("%q: %q", shadow, why)
+		}
+	}
+}
+
 func TestTokenAddressReachesSSHD(t *testing.T) {
 	own := []netip.Addr{netip.MustParseAddr("10.0.0.5"), netip.MustParseAddr("10.9.0.5")}
 	for sentence, c := range map[string]struct {

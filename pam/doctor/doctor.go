@@ -85,7 +85,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkAgent, checkBrokers, CheckLogins,
-		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills} {
+		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole} {
 		r.Findings = append(r.Findings, check(ctx, p)...)
 	}
 	return r

@@ -76,7 +76,7 @@ func TestAgentAndEnforceUseTheSameKinds(t *testing.T) {
 		}
 	}
 	for ours, theirs := range map[enforce.Part]grants.Part{enforce.Logins: grants.Logins, enforce.Sudo: grants.Sudo,
-		enforce.SudoRules: grants.SudoRules, enforce.Groups: grants.Groups} {
+		enforce.SudoRules: grants.SudoRules, enforce.Groups: grants.Groups, enforce.OneAccount: grants.OneAccount} {
 		if string(ours) != string(theirs) {
 			t.Errorf("enforce says %s, the agent %s", ours, theirs)
 		}

@@ -34,11 +34,8 @@ func Apply(ctx context.Context, p Plan) ([]*Problem, error) {
 		}
 		return left, err
 	}
-	if err := p.Check(); err != nil {
-		return nil, err
-	}
-	if err := checkAgent(ctx); err != nil {
-		return nil, err
+	if refused := p.refusalsBeforeWriting(ctx); len(refused) > 0 {
+		return nil, refused[0]
 	}
 	if err := p.write(ctx, string(passwd), true); err != nil {
 		return nil, errors.Join(err, Undo(context.WithoutCancel(ctx)))
@@ -50,16 +47,44 @@ func Apply(ctx context.Context, p Plan) ([]*Problem, error) {
 	return left, err
 }
 
+// refusalsBeforeWriting returns the reasons against a first enforcement that are known before anything is changed.
+func (p Plan) refusalsBeforeWriting(ctx context.Context) []error {
+	var errs []error
+	_, exemptions := p.withoutRefusedExemptions()
+	for _, refused := range slices.Concat(exemptions, p.UserServices()) {
+		if !refused.Accepted {
+			errs = append(errs, refused)
+		}
+	}
+	if err := checkAgent(ctx); err != nil {
+		errs = append(errs, err)
+	}
+	return errs
+}
+
 // write writes all files in /etc. The first time it stops at the first error. Later it does as much as it can: an error
 // in somebody's sshd_config must not keep the sudo rules from being repaired.
 func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 	_, p.CAFileShared, _ = p.readSSHDConfigs(ctx)
+	var errs []error
+	for _, step := range p.steps(ctx, passwd, first) {
+		err := step()
+		if errs = append(errs, err); err != nil && first {
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// steps returns the changes in their order. Trial runs them too: so a step writes only below trialDirs, and changes
+// what runs only through systemctl.
+func (p Plan) steps(ctx context.Context, passwd string, first bool) []func() error {
 	reload := prepareReload(ctx, first || !p.Unattended)
-	steps := []func() error{
+	return []func() error{
 		func() error { return addModuleNames(p.moduleNames()) },
 		p.openConsole,
 		func() error { return p.writeBreakglass(ctx) },
-		func() error { return lockSchedulers(ctx, p.GrantOnly, passwd) },
+		func() error { return p.lockSchedulers(ctx, passwd) },
 		writeNeedrestart,
 		writePenalties,
 		func() error { return writeSSHD(ctx, p) },
@@ -68,16 +93,8 @@ func (p Plan) write(ctx context.Context, passwd string, first bool) error {
 		addInsideLines,
 		func() error { return setCustodianLines(p.Breakglass != nil) },
 		reload,
-		func() error { return endManagers(ctx, p.GrantOnly, passwd) },
+		func() error { return p.endManagers(ctx, passwd) },
 	}
-	var errs []error
-	for _, step := range steps {
-		err := step()
-		if errs = append(errs, err); err != nil && first {
-			break
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // checkAgent refuses a first enforcement unless the agent runs and starts at boot: without it nobody but root could use

@@ -65,7 +65,7 @@ func (p Plan) verifySessionUnit(ctx context.Context) []*Problem {
 	if string(text) != p.sessionUnit() {
 		return found(breakglassUnit + " was changed")
 	}
-	unit, err := UnitProperties(ctx, "pim-breakglass@0-0.service")
+	unit, err := p.loadedSessionUnit(ctx)
 	if err != nil {
 		return found(err.Error())
 	}
@@ -77,6 +77,22 @@ func (p Plan) verifySessionUnit(ctx context.Context) []*Problem {
 			"remove the other files; then: systemctl daemon-reload")}
 	}
 	return nil
+}
+
+// loadedSessionUnit returns the properties of the unit. In a trial systemd does not see it, so it returns those that
+// the files would give.
+func (p Plan) loadedSessionUnit(ctx context.Context) (map[string]any, error) {
+	if !p.trial {
+		return UnitProperties(ctx, "pim-breakglass@0-0.service")
+	}
+	var dropIns []string
+	for _, dir := range unitDirs {
+		for _, name := range []string{"service", "pim-.service", "pim-breakglass@.service"} {
+			files, _ := glob(dir + "/" + name + ".d/*.conf") // the pattern is valid
+			dropIns = append(dropIns, files...)
+		}
+	}
+	return map[string]any{"FragmentPath": breakglassUnit, "DropInPaths": dropIns, "NeedDaemonReload": false}, nil
 }
 
 // fromSomeAddresses is the place of the finding that sshd lets custodians in, but not from everywhere.

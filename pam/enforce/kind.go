@@ -1,5 +1,7 @@
 package enforce
 
+import "slices"
+
 // Kind says what a finding means for grants.
 type Kind string
 
@@ -34,6 +36,8 @@ const (
 	// SudoRules is all sudo under grants. If sudo does not ask PAM, the rules of grants are removed.
 	SudoRules Part = "sudo_rules"
 	Groups    Part = "groups"
+	// OneAccount is logins and sudo as the account that is the place of the finding.
+	OneAccount Part = "account"
 )
 
 // Meaning is what a finding means for grants, and why.
@@ -60,7 +64,8 @@ func MeaningOf(id, about string) Meaning {
 // MayAccept reports whether host.yaml can accept a finding: another way to get privileges, or what an administrator may
 // intend and the host cannot know.
 func MayAccept(kind Kind, id, where string) bool {
-	return kind == OtherWay || id == "sshd_port" || id == "breakglass_sshd" && where == fromSomeAddresses
+	return kind == OtherWay || slices.Contains([]string{"console_closed", "sshd_port", "user_services"}, id) ||
+		id == "breakglass_sshd" && where == fromSomeAddresses
 }
 
 // meanings has every id of enforce and doctor. An entry "ID SUBJECT" takes precedence over "ID".
@@ -122,9 +127,15 @@ var meanings = map[string]Meaning{
 	"scheduler_allows":  {OtherWay, "", "the account starts jobs that are in no grant's unit"},
 	"exemption_refused": {Unfit, "", "the account goes without the exemption, and everybody else as before"},
 	"file_missing":      {Unfit, "", "without a file of ours its part refuses"},
-	"unread": {Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups,
+	"unread": {Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount,
 		"nobody knows what is behind it"},
 	"settings_unread": {Unread, "", "the settings that were read last still count"},
+
+	"user_services":      {Unfit, OneAccount, "what a session has the user manager start would outlive the window"},
+	"user_services root": {Unfit, "", "root can have systemd start anything anyway"},
+
+	"enforce_refuses": {Unfit, "", "this host only observes"},
+	"enforce_untried": {Unfit, "", "this host only observes"},
 
 	"linger":             {Unfit, "", "while the user manager is masked nothing starts by it"},
 	"readable_by_others": {Unfit, "", "who reads this host's key can speak for it, and start nothing on it"},
@@ -148,6 +159,7 @@ var meanings = map[string]Meaning{
 	"agent_not_enabled":    {Unfit, "", "after a reboot nothing starts under a grant"},
 	"clock_skew":           {Unfit, "", "windows begin and end by this clock"},
 	"clock_unsynchronised": {Unfit, "", "windows begin and end by this clock"},
+	"console_closed":       {Unfit, "", "when sshd or sudo is broken, nobody can enter to repair it"},
 	"disk_full":            {Unfit, "", "what must not be lost cannot be written"},
 	"file_altered":         {Unfit, "", "dpkg compares programs, and does not say what they do"},
 	"granting_stopped":     {Unfit, "", "the agent starts nothing, and says why"},

@@ -72,7 +72,7 @@ func TestEveryFindingHasAMeaning(t *testing.T) {
 		}
 	}
 	kinds, parts := []Kind{Written, Mended, Widens, OtherWay, Unread, Unfit, Connection},
-		[]string{string(Logins), string(Sudo), string(SudoRules), string(Groups)}
+		[]string{string(Logins), string(Sudo), string(SudoRules), string(Groups), string(OneAccount)}
 	for name, m := range meanings {
 		id, _, _ := strings.Cut(name, " ")
 		if !slices.Contains(ids, id) {

@@ -19,6 +19,9 @@ func TestConfigOptionsReadsLikeSSHD(t *testing.T) {
 		"/usr/sbin/sshd\x00-D\x00-o\x00UsePAM=no\x00-oPort=1\x00": {"-o", "UsePAM=no", "-o",
 			"Port=1"},
 		"sshd: /usr/sbin/sshd -E -f -f /two [listener] 0": {"-f", "/two"},
+		"sshd: /usr/sbin/sshd -D -o AuthorizedKeysCommand /keys %u %f -o UsePAM yes [listener] 0": {"-o",
+			"AuthorizedKeysCommand /keys %u %f", "-o", "UsePAM yes"},
+		"/usr/sbin/sshd\x00-o\x00UsePAM no\x00$SSHD_OPTS": {"-o", "UsePAM no"},
 		"sshd: alice [priv]\x00":                          {},
 		"sshd: alice@pts/0\x00":                           {},
 	} {

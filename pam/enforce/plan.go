@@ -15,7 +15,7 @@ type Plan struct {
 	Exempt       []Exempt            // service accounts of host.yaml, for the commands they name
 	Accept       []string            // names of findings, "ID WHERE", that host.yaml accepts
 	CAFileShared bool                // sshd trusts our CA file for other accounts too: then it must have no key
-	ExemptPeople []statement.Account // people's own accounts in Exempt, which Check refuses
+	ExemptPeople []statement.Account // people's own accounts in Exempt, which are refused
 	People       []statement.Account // accounts of people, who may hold a grant: sorted, unique
 
 	Permit       []policy.Permission // that any role here gives
@@ -24,6 +24,10 @@ type Plan struct {
 	AccountTaken bool                // the account breakglass belongs to somebody else, so there are no custodians here
 	// Unattended is set when the agent applies the plan. sshd is then reloaded only if our files for it change.
 	Unattended bool
+	// StopServices is set when root asks to stop the user services of grant-only accounts.
+	StopServices bool
+
+	trial bool // set by Trial: systemd has not loaded what was written
 }
 
 // Exempt lets a service account run named commands without a grant. No role may give the account.
@@ -42,11 +46,8 @@ func PlanFor(doc *policy.Document, name statement.HostName, labels map[string]st
 			continue
 		}
 		permit = append(permit, role.Permit...)
-		for _, a := range role.Accounts {
+		for _, a := range role.GrantOnlyAccounts() {
 			grantOnly[a] = true
-		}
-		for _, rule := range role.Sudo {
-			grantOnly[rule.As] = true
 		}
 	}
 	personal, people := map[statement.Account]bool{}, map[statement.Account]bool{}
@@ -61,17 +62,9 @@ func PlanFor(doc *policy.Document, name statement.HostName, labels map[string]st
 		Permit: slices.Compact(slices.Sorted(slices.Values(permit)))}
 }
 
-// Check refuses exemptions that would open a way around grants: for a grant-only account, for a person's own account,
-// or for every command.
-func (p Plan) Check() error {
-	if _, refused := p.withoutRefusedExemptions(); len(refused) > 0 {
-		return refused[0]
-	}
-	return nil
-}
-
-// withoutRefusedExemptions removes the exemptions that Check refuses. A host that already enforces continues with the
-// others, because a new policy revision may give an account that host.yaml exempts.
+// withoutRefusedExemptions removes exemptions that would open a way around grants: for a grant-only account, for a
+// person's own account, or for every command. A first enforcement refuses them. A host that already enforces continues
+// with the others, because a new policy revision may give an account that host.yaml exempts.
 func (p Plan) withoutRefusedExemptions() (Plan, []*Problem) {
 	var kept []Exempt
 	var refused []*Problem

@@ -70,7 +70,7 @@ func TestExemptAccountsAreChecked(t *testing.T) {
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			p := PlanFor(document, "db1", map[string]string{"tier": "db"}, []Exempt{c.exempt})
-			if err := p.Check(); (err != nil) != c.refused {
+			if _, err := p.withoutRefusedExemptions(); (err != nil) != c.refused {
 				t.Errorf("Check: %v, refused should be %v", err, c.refused)
 			}
 		})

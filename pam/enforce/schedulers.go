@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
 )
@@ -30,7 +31,7 @@ type undo struct {
 
 // lockSchedulers disables everything that starts processes outside a grant's unit: the user manager, lingering, cron
 // and at.
-func lockSchedulers(ctx context.Context, grantOnly []statement.Account, passwd string) error {
+func (p Plan) lockSchedulers(ctx context.Context, passwd string) error {
 	u, err := readUndo()
 	if err != nil {
 		return err
@@ -43,14 +44,25 @@ func lockSchedulers(ctx context.Context, grantOnly []statement.Account, passwd s
 		delete(u.Deny, atDeny)
 	}
 	for _, file := range denyFiles {
-		if err := denyIn(file, grantOnly, &u); err != nil {
+		if err := denyIn(file, p.withoutSchedulers(), &u); err != nil {
 			return err
 		}
 	}
-	if err := maskManagers(ctx, grantOnly, passwd, &u); err != nil {
+	if err := p.unmaskAccepted(ctx, passwd, &u); err != nil {
+		return err
+	}
+	if err := p.maskManagers(ctx, passwd, &u); err != nil {
 		return err
 	}
 	return writeUndo(u)
+}
+
+// withoutSchedulers returns the accounts that crontab and at must refuse.
+func (p Plan) withoutSchedulers() []statement.Account {
+	if p.Breakglass == nil {
+		return p.GrantOnly
+	}
+	return append(slices.Clone(p.GrantOnly), policy.BreakglassAccount)
 }
 
 func denyIn(file string, grantOnly []statement.Account, u *undo) error {
@@ -91,13 +103,39 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 	return writeKeepingOwner(file, ours+string(text))
 }
 
-// maskManagers masks the user managers of grant-only accounts. logind would start user@UID.service, whose processes are
-// in no grant's unit.
-func maskManagers(ctx context.Context, grantOnly []statement.Account, passwd string, u *undo) error {
+// unmaskAccepted gives their user managers back to accounts whose services host.yaml accepts.
+func (p Plan) unmaskAccepted(ctx context.Context, passwd string, u *undo) error {
 	uids := uidsByName(passwd)
+	for _, a := range p.GrantOnly {
+		account, unit := string(a), managerUnit(string(a), uids)
+		if !p.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
+			continue
+		}
+		if _, err := run(ctx, "systemctl", "unmask", unit); err != nil {
+			return problem(err.Error(), "systemctl status "+unit)
+		}
+		if slices.Contains(u.Linger, account) {
+			if err := restoreLinger(ctx, account); err != nil {
+				return err
+			}
+		}
+		u.Masked = slices.DeleteFunc(u.Masked, func(masked string) bool { return masked == unit })
+		u.Linger = slices.DeleteFunc(u.Linger, func(lingered string) bool { return lingered == account })
+	}
+	return nil
+}
+
+// maskManagers masks the user managers of grant-only accounts, except for keptManagers. logind would start
+// user@UID.service, whose processes are in no grant's unit.
+func (p Plan) maskManagers(ctx context.Context, passwd string, u *undo) error {
+	uids := uidsByName(passwd)
+	kept := p.keptManagers(uids)
 	var units []string
-	for _, a := range grantOnly {
+	for _, a := range p.GrantOnly {
 		unit := managerUnit(string(a), uids)
+		if kept[unit] {
+			continue
+		}
 		before := slices.Contains(u.Masked, unit)
 		if !before { // lingering that a session set up under a grant is not restored later
 			if err := keepLinger(string(a), u); err != nil {
@@ -158,15 +196,21 @@ func unlockSchedulers(ctx context.Context) error {
 		errs = append(errs, err)
 	}
 	for _, account := range u.Linger {
-		errs = append(errs, WriteFile(filepath.Join(lingerDir, account), "", 0o644))
-		// starts the manager that enforce ended; without logind it starts at the next boot
-		_, _ = run(ctx, "loginctl", "enable-linger", account)
-		_, _ = run(ctx, "systemctl", "start", "--no-block", managerUnit(account, nil)) // logind 257 does not
+		errs = append(errs, restoreLinger(ctx, account))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	return atomicfile.RemoveNoSync(undoRecord)
+}
+
+// restoreLinger lets an account linger again, and starts the manager that enforce ended. Without logind it starts at
+// the next boot.
+func restoreLinger(ctx context.Context, account string) error {
+	err := WriteFile(filepath.Join(lingerDir, account), "", 0o644)
+	_, _ = run(ctx, "loginctl", "enable-linger", account)
+	_, _ = run(ctx, "systemctl", "start", "--no-block", managerUnit(account, nil)) // logind 257 does not
+	return err
 }
 
 // endLinger removes the lingering of accounts that began while their managers were masked. Otherwise they would start
@@ -238,21 +282,27 @@ func writeUndo(u undo) error {
 func (p Plan) verifySchedulers(passwd string) []*Problem {
 	var found []*Problem
 	uids := uidsByName(passwd)
-	for _, a := range p.GrantOnly {
+	for _, a := range p.withoutSchedulers() {
 		for _, file := range denyFiles {
 			found = append(found, verifyDenied(file, string(a))...)
 		}
-		found = append(found, verifyManager(managerUnit(string(a), uids), string(a))...)
 	}
-	return found
+	kept := p.keptManagers(uids)
+	for _, a := range p.GrantOnly {
+		if unit := managerUnit(string(a), uids); !kept[unit] {
+			found = append(found, p.verifyManager(unit, string(a))...)
+		}
+	}
+	return append(found, p.UserServices()...)
 }
 
-// verifyLinger finds grant-only accounts that linger. This is no way past the plan, as nothing starts while the user
-// manager is masked. Anybody in a session of such an account can make it linger at any time.
+// verifyLinger finds grant-only accounts that linger while their user managers are masked. This is no way past the
+// plan, as nothing starts by it. Anybody in a session of such an account can make it linger at any time.
 func (p Plan) verifyLinger() []*Problem {
 	var found []*Problem
+	kept := p.keptManagers(nil)
 	for _, a := range p.GrantOnly {
-		if _, err := os.Lstat(filepath.Join(lingerDir, string(a))); err == nil {
+		if _, err := os.Lstat(filepath.Join(lingerDir, string(a))); err == nil && !kept[managerUnit(string(a), nil)] {
 			found = append(found, finding("linger", string(a), string(a)+
 				" lingers: this has no effect while this host enforces", RunEnforce))
 		}

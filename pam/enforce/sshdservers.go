@@ -25,7 +25,16 @@ func (s sshd) config() string {
 }
 
 // String returns the command to call it by hand.
-func (s sshd) String() string { return strings.Join(append([]string{"sshd"}, s.args...), " ") }
+func (s sshd) String() string {
+	text := "sshd"
+	for _, word := range s.args {
+		if strings.Contains(word, " ") {
+			word = "'" + word + "'"
+		}
+		text += " " + word
+	}
+	return text
+}
 
 // otherServers are SSH servers that cannot enforce grants: they do not read sshd_config, and Debian builds them without
 // PAM.
@@ -203,6 +212,11 @@ func configOptions(words []string) []string {
 		if value == "" && i+1 < len(words) {
 			i++
 			value = words[i]
+		}
+		// A process's title has no quotes. sshd takes no word outside of an option, so such words belong to this one.
+		for letters[at] == 'o' && i+1 < len(words) && strings.IndexAny(words[i+1], "-$") != 0 {
+			i++
+			value += " " + words[i]
 		}
 		if letters[at] == 'f' || letters[at] == 'o' {
 			kept = append(kept, "-"+letters[at:at+1], value)

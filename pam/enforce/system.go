@@ -65,6 +65,9 @@ func Run(ctx context.Context, input []byte, tool string, args ...string) ([]byte
 	}
 	cmd := exec.CommandContext(ctx, tool, args...)
 	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive"}
+	if ctx.Value(offlineKey{}) != nil {
+		cmd.Env = append(cmd.Env, "SYSTEMD_OFFLINE=1")
+	}
 	cmd.Stdin = bytes.NewReader(input)
 	var lines bytes.Buffer
 	cmd.Stderr = &lines
@@ -74,6 +77,13 @@ func Run(ctx context.Context, input []byte, tool string, args ...string) ([]byte
 			bytes.TrimSpace(append(lines.Bytes(), out...)))
 	}
 	return out, err
+}
+
+type offlineKey struct{}
+
+// withoutSystemd returns a context under which systemctl changes files only, and ignores commands for PID 1.
+func withoutSystemd(ctx context.Context) context.Context {
+	return context.WithValue(ctx, offlineKey{}, true)
 }
 
 func run(ctx context.Context, tool string, args ...string) (string, error) {

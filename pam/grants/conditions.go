@@ -112,7 +112,7 @@ func (all *conditions) add(f Finding, part Part, role statement.RoleName) {
 
 func (all *conditions) addFailures(found []Finding, part Part, g broker.Grant) {
 	for _, f := range found {
-		if f.fails(part, g) {
+		if f.fails(part, g) || f.withholdsAccountOf(part, g) {
 			all.add(f, part, g.Role)
 		}
 	}

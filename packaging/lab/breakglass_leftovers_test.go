@@ -1,0 +1,32 @@
+//go:build lab
+
+package lab
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// leavesNothing has custodians schedule jobs and pipe 100 MB through sudo, in the fifth entry of a host.
+func (s *hostLab) leavesNothing(t *testing.T, host string, enter func(line string)) {
+	enter(`set -e; if echo true | at now + 1 hour || echo '0 0 1 1 * true' | crontab -; then exit 1; fi
+		test "$(head -c 100M /dev/zero | sudo -n cat | wc -c)" = 104857600
+		echo true | sudo -n at now + 1 hour
+		sudo -n systemctl start "user@$(id -u).service" && exit 1; true`)
+	left := s.awaitEntry(t, "e-5@"+host, func(e shownEntry) bool { return e.Over != "" })
+	s.root(t, host, `test "$(du -sm --apparent-size /var/lib/pim-ssh/recordings | cut -f 1)" -le 3`).Want(t, 0)
+	if len(left.Recordings) == 0 {
+		t.Errorf("no recording: %+v", left)
+	}
+	for _, recording := range left.Recordings {
+		dir, sum, _ := strings.Cut(recording, ": ")
+		if got := s.root(t, host, "cat "+dir+"/* | sha256sum").Out; !strings.HasPrefix(got, sum) {
+			t.Errorf("%s was reported as %s, and is %s", dir, sum, got)
+		}
+	}
+	labtest.WaitFor(t, "root's job in the journal", timeout, func() bool {
+		return s.root(t, host, "journalctl -q -p alert -t pim-ssh | grep -q 'e-5 and outlive it: .*/atjobs/'").Code == 0
+	})
+}

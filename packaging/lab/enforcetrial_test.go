@@ -1,0 +1,73 @@
+//go:build lab
+
+package lab
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// hostQuirks are hosts as images and hardening leave them, with the finding that keeps enforce from working, if any.
+var hostQuirks = []struct{ plant, back, finds, says string }{
+	{plant: appended(nsswitch, "sudoers: files sss"), finds: "sudoers_sources", says: "files sss"},
+	{plant: edited("/etc/pam.d/common-account", "/pam_pim.so/d; /pam_unix.so/i account required pam_access.so"),
+		finds: "pam_common", says: "common-"},
+	{plant: added("/etc/cron.allow", "postgres"), finds: "scheduler_allows", says: "lets postgres schedule"},
+	{plant: `new /etc/systemd/system/ssh.service.d; mkdir /etc/systemd/system/ssh.service.d
+		printf '%s\n' [Service] ExecStart= 'ExecStart=/usr/sbin/sshd -D -o "AuthorizedKeysCommand /bin/true %%u %%f" ` +
+		`-o "AuthorizedKeysCommandUser nobody" $SSHD_OPTS' >/etc/systemd/system/ssh.service.d/ec2.conf
+		systemctl daemon-reload` + restartSSHD,
+		back: "rm -r /etc/systemd/system/ssh.service.d; systemctl daemon-reload" + restartSSHD},
+}
+
+// machineState is what a trial must leave as it is, outside of /etc.
+const machineState = `find /var/lib/pam /var/cache/debconf /var/lib/systemd/linger /run/pim-ssh/sshd* -printf '%p %T@\n'
+	ls /var/lib/pim-ssh /var/lib/pim-ssh/host/enforce.json; grep -c trial /proc/1/mounts
+	journalctl -q -o cat _PID=1 | grep -c ^Reload`
+
+// doctorTriesEnforce checks that on a host that observes, doctor names at once all that enforce would refuse, agrees
+// with enforce, and changes nothing.
+func (s *hostLab) doctorTriesEnforce(t *testing.T, host string) {
+	refusals := func() []finding {
+		etc, state := s.etc(t, host), s.root(t, host, machineState).Out
+		found := parseDoctor(t, s.root(t, host, "pim-hostd doctor -o json")).Findings
+		if diff := cmp.Diff(etc, s.etc(t, host)) + cmp.Diff(state, s.root(t, host, machineState).Out); diff != "" {
+			t.Errorf("doctor changed the host:\n%s", diff)
+		}
+		return slices.DeleteFunc(found, func(f finding) bool { return slices.Contains(withoutBrokers, f.ID) })
+	}
+	var refused, harmless hole
+	for _, q := range hostQuirks {
+		h := &refused
+		if q.finds == "" {
+			h = &harmless
+		}
+		h.plant, h.back = h.plant+q.plant+"\n", h.back+q.back+"\n"
+	}
+	const noAccount = "echo postgres >/root/hole.account" // an observing host has no list to pick one from
+	s.root(t, host, noAccount).Want(t, 0)
+	s.plantHole(t, host, refused, "").Want(t, 0)
+	found := refusals()
+	for _, q := range hostQuirks {
+		if q.finds != "" && !slices.ContainsFunc(found, func(f finding) bool {
+			return f.ID == q.finds && strings.HasPrefix(f.What, "enforce would refuse: ") &&
+				strings.Contains(f.What, q.says)
+		}) {
+			t.Errorf("want %s with %q, found %+v", q.finds, q.says, found)
+		}
+	}
+	s.root(t, host, "pim-hostd enforce").Want(t, 1)
+	s.removeHole(t, host, refused)
+
+	s.root(t, host, noAccount).Want(t, 0)
+	s.plantHole(t, host, harmless, "").Want(t, 0)
+	if found := refusals(); len(found) > 0 {
+		t.Errorf("doctor finds %+v", found)
+	}
+	s.root(t, host, "pim-hostd enforce && pim-hostd observe").Want(t, 0)
+	s.removeHole(t, host, harmless)
+	s.root(t, host, "pim-hostd enforce --trial-for-doctor").Want(t, 1) // it would mount over the machine's own /etc
+}

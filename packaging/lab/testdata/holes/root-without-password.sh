@@ -1,0 +1,4 @@
+# finds: console_closed
+# says: root has no password here
+keep /etc/shadow
+sed -i 's/^root:/&!/' /etc/shadow
