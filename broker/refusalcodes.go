@@ -61,6 +61,7 @@ var codes = map[Code]string{
 	"eligible-elsewhere":          "person role host begins",
 	"eligible-for-ever":           "person role",
 	"eligible-until":              "person role until",
+	"ended-too-many":              "person ended",
 	"ended-with-extended":         "grant person",
 	"entry-missing":               "",
 	"entry-open":                  "session host",

@@ -70,8 +70,18 @@ func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...
 // MaxAlerts is how many alerts are kept.
 const MaxAlerts = 50_000
 
-// dropAlerts drops the older half of the alerts of the rule, person and host that have most, so that one flood displaces
-// no other alerts. If none has many, it drops the older half of the most frequent rule's.
+// Open returns how many alerts nobody has acknowledged.
+func (d *Detector) Open() (open int) {
+	for _, a := range d.Alerts {
+		if a.AcknowledgedBy == "" {
+			open++
+		}
+	}
+	return open
+}
+
+// dropAlerts drops the older half of the alerts of the rule, person and host that have most, so that one flood
+// displaces no other alerts. If none has many, it drops the older half of the most frequent rule's.
 func (d *Detector) dropAlerts() {
 	type source struct {
 		rule   policy.AlertRule

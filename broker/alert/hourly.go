@@ -102,6 +102,11 @@ func (d *Detector) findOverdueReviews() {
 
 func (d *Detector) dropOld() {
 	clear(d.Today)
+	hasLeft := func(p statement.Person) bool { _, listed := d.doc.People[p]; return !listed }
+	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return hasLeft(p) })
+	for _, role := range d.Roles {
+		maps.DeleteFunc(role.People, func(p statement.Person, _ *use) bool { return hasLeft(p) })
+	}
 	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
 		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil
 	})

@@ -105,6 +105,7 @@ type Server struct {
 	events       eventCache
 	encoded      encodedPolicies
 	knownKeys    rateLimiter // for the keys of people and hosts
+	endKeys      rateLimiter // for what people sign to take access away, whatever else they have filed
 	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
 	lastSeen     lastSeen
 	history      *history.History
@@ -123,6 +124,7 @@ func New(config Config) *Server {
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		endKeys:  rateLimiter{keepAll: true},
 		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
 	if s.history == nil {

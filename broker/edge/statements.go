@@ -103,6 +103,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		if _, isHost := state.HostOf(key); isPerson || isHost {
 			limiter = &s.knownKeys
 		}
+		if isPerson && command.DiskRoom() == fsm.RoomLeast {
+			limiter = &s.endKeys
+		}
 		checks = s.checksFor(state, proof, body, key)
 		refused = checkReviewable(state, body, person, s.now())
 	}

@@ -156,6 +156,8 @@ func (s *State) changeRequest(stem broker.Stem, with func(*Request)) {
 // putRequest stores a request. Nobody changes it from now on.
 func (s *State) putRequest(r *Request) {
 	s.requestSums.Set(r.ID.Stem(), r)
+	s.countEnded(s.requests[r.ID.Stem()], -1)
+	s.countEnded(r, 1)
 	s.requests[r.ID.Stem()] = r
 	if r.ClosedAt != 0 {
 		return
@@ -281,6 +283,7 @@ func (s *State) adoptPolicy(e *broker.PolicyAdopted) {
 	}
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
+	s.dropOldUsage()
 	for stem := range s.open {
 		switch r := s.requests[stem]; {
 		case r.live(s.now):
@@ -409,6 +412,7 @@ func (s *State) sweep() {
 
 // deleteRequest drops a request.
 func (s *State) deleteRequest(r *Request) {
+	s.countEnded(r, -1)
 	delete(s.requests, r.ID.Stem())
 	s.requestSums.Set(r.ID.Stem(), nil)
 	for _, host := range r.Body.Hosts {

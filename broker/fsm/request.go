@@ -160,6 +160,9 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	if err := t.checkOpenCount(a.Person); err != nil {
 		return err
 	}
+	if err := t.checkEndedCount(a.Request, role); err != nil {
+		return err
+	}
 	if err := t.checkOpenReviews(a.Person, role); err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ type State struct {
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
 	openBy     map[statement.Person]int             // how many of open each person has
+	endedBy    map[endedKey]int                     // how many of requests were withdrawn, returned or revoked
 	pending    map[requestKey]broker.Stem           // pending requests by what they ask for
 	byHost     map[statement.HostName][]broker.Stem // requests by each host they name, in the order filed
 	tokens     map[statement.Hash]statement.HostName
@@ -82,6 +83,7 @@ func NewState() *State {
 		blocked:      map[statement.Key]broker.BlockedKey{},
 		open:         map[broker.Stem]statement.Time{},
 		openBy:       map[statement.Person]int{},
+		endedBy:      map[endedKey]int{},
 		pending:      map[requestKey]broker.Stem{},
 		byHost:       map[statement.HostName][]broker.Stem{},
 		tokens:       map[statement.Hash]statement.HostName{},

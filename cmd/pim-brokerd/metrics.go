@@ -73,6 +73,7 @@ func (o *oversight) metrics(config metrics.Config, server *edge.Server, decision
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
 		_ = node.Sample(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
 		o.scrapeAlerts(s)
+		o.scrapeLimits(s, server)
 	}
 	return metrics.Server{Config: config, Log: o.log,
 		Collectors: []prometheus.Collector{metrics.Func(scrape), o.counts.events, o.counts.alerts, decisions.seconds},

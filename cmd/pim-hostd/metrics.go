@@ -46,6 +46,7 @@ func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
 	s.Add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
 	s.Add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(skew))
 	s.Add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(waiting))
+	s.Limits("pim_host_limit_used_ratio", a.LimitsUsed(), a.Spool.Path())
 	s.Add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(a.Reports.Sessions.Load()))
 	s.Add("pim_host_refusals_total", "Refusals of the agent.", float64(a.Reports.Refusals.Load()))
 }

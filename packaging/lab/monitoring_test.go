@@ -152,6 +152,7 @@ func (s *monitored) await(t *testing.T, query string) {
 
 func (s *monitored) checkShippedFiles(t *testing.T) {
 	runOutside(t, "", "promtool", "check", "rules", "../monitoring/rules.yml")
+	runOutside(t, "", "promtool", "test", "rules", "../monitoring/limits_test.yml")
 	for _, name := range regexp.MustCompile(`pim_\w+`).FindAll(read(t, "../monitoring/rules.yml"), -1) {
 		s.await(t, string(name))
 	}

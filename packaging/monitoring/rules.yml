@@ -77,3 +77,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "A host's clock is wrong. On it: timedatectl"}
+      - alert: PimBrokerLimitNear
+        expr: avg_over_time(pim_broker_limit_used_ratio[10m]) > 0.75
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A broker is near its limit {{ $labels.limit }}. See limits.md beside these rules."}
+      - alert: PimHostLimitNear
+        expr: avg_over_time(pim_host_limit_used_ratio[10m]) > 0.75 unless pim_host_limit_used_ratio{limit="disk"} < 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A host is near its limit {{ $labels.limit }}. See limits.md beside these rules."}

@@ -132,7 +132,7 @@ func (a *Agent) writeRecord(e *grants.Entry, g broker.Grant, end clock.Deadline)
 // whether one does. Nothing starts under the lapsed grant any more.
 func (a *Agent) continueUnderExtension(ctx context.Context, e *grants.Entry, g broker.Grant) (bool, error) {
 	last, by := a.sessionsEnd(a.Snapshot(), g, e.End)
-	if by.Entry == nil || a.Clock.Remaining(last) <= 0 {
+	if by.Entry == nil || a.Clock.Remaining(last) <= 0 || a.hasNothingToCarry(e, g.Stem) {
 		return false, nil
 	}
 	if e.Opened != nil {

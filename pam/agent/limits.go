@@ -3,6 +3,7 @@ package agent
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/pam/grants"
@@ -17,6 +18,24 @@ type limits struct {
 
 func defaultLimits() limits {
 	return limits{dossiers: 4096, connections: 4096}
+}
+
+// LimitsUsed returns for each limit of this host how much of it is used, from 0 to 1.
+func (a *Agent) LimitsUsed() map[string]float64 {
+	a.Spool.Lock()
+	reports := float64(a.Reports.Count) / float64(a.Reports.MaxWaiting)
+	a.Spool.Unlock()
+	return map[string]float64{"ends": a.EndsUsed(), "reports": reports,
+		"session_connections": float64(a.sessions.Connections()) / float64(a.limits.connections)}
+}
+
+// idleUnitLife is how long the unit of a lapsed grant stays for its extension while it has no session. Without this
+// limit a chain of short extensions would keep a unit and two timers for each.
+const idleUnitLife = time.Minute
+
+// hasNothingToCarry reports whether a grant lapsed a while ago and has no session.
+func (a *Agent) hasNothingToCarry(e *grants.Entry, stem broker.Stem) bool {
+	return e.Opened == nil && a.Clock.Remaining(e.End) < -idleUnitLife && len(a.sessions.OfGrant(stem)) == 0
 }
 
 // dropIdleDossiers drops dossiers that open nothing here when there are too many: those of ended grants first, whose

@@ -18,6 +18,7 @@ const (
 
 	expiryPause  = time.Hour // between two searches for tombstones that have expired
 	forgetAtOnce = 1024      // tombstones in one call of Forget, so that it delays no end for long
+	maxCarrying  = 2048      // extensions of one person that stay because they carry older sessions
 )
 
 // end is a tombstone that may be deleted.
@@ -41,8 +42,11 @@ func (s *Store) Forget() {
 	defer s.Spool.Unlock()
 	now := min(m.Now(), s.certain.time)
 	ends := s.chooseEnds(now, crowded)
-	if len(ends) < forgetAtOnce {
+	if len(ends) < forgetAtOnce && m.Boot >= s.nextExpiryAt {
 		s.nextExpiryAt = m.Boot + expiryPause
+		if err := s.Spool.DropOldAside(now); err != nil {
+			s.Log.Error("old files that were set aside stay on disk", "error", err)
+		}
 	}
 	if len(ends) == 0 {
 		return
@@ -110,7 +114,8 @@ func (l *Ledger) idleEnds() []end {
 }
 
 // Busy returns the entries that must stay: those with something on the machine, and the extensions that carry what
-// runs under them, lapsed ones included. Only the loop calls it.
+// runs under them, lapsed ones included. Beyond maxCarrying of one person's, the later ones are left out: when they go,
+// that person's oldest sessions end. Only the loop calls it.
 func (l *Ledger) Busy() map[*Entry]bool {
 	extensions := l.Extensions()
 	l.RLock()
@@ -122,9 +127,11 @@ func (l *Ledger) Busy() map[*Entry]bool {
 			busy[e], next = true, append(next, e)
 		}
 	}
+	carrying := map[statement.Person]int{}
 	for i := 0; i < len(next); i++ {
 		for _, e := range extensions[next[i].Grant.ID] {
-			if !busy[e] && e.IsExtensionOf(next[i].Grant, l.Host) {
+			if !busy[e] && e.IsExtensionOf(next[i].Grant, l.Host) && carrying[e.Grant.Person] < maxCarrying {
+				carrying[e.Grant.Person]++
 				busy[e], next = true, append(next, e)
 			}
 		}

@@ -132,8 +132,8 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 	return nil
 }
 
-// SetAside moves a file that failed verification to another directory and logs that. It is never read again and never
-// deleted.
+// SetAside moves a file that failed verification to another directory and logs that. It is never read again, and
+// DropOldAside deletes it later.
 func (s *Spool) SetAside(why error, parts ...string) {
 	from := s.Path(parts...)
 	to := s.Path(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))

@@ -30,8 +30,7 @@ const KindHook statement.Kind = "hook"
 const (
 	hookTimeout   = 3 * time.Second
 	maxHookAnswer = 16 << 10 // bytes
-	hooksAtOnce   = 16
-	maxWhy        = 200 // bytes
+	maxWhy        = 200      // bytes
 )
 
 // Evaluation is the question to a hook, as JSON in the body of a POST.
@@ -68,13 +67,13 @@ type HookAnswer struct {
 type Hooks struct {
 	random io.Reader
 	client *http.Client
-	slots  chan struct{}
+	slots  slots
 }
 
 // NewHooks makes a caller of hooks. Random makes the ids of evaluations.
 func NewHooks(random io.Reader) *Hooks {
 	return &Hooks{
-		random: random, slots: make(chan struct{}, hooksAtOnce),
+		random: random,
 		client: &http.Client{
 			Transport: &http.Transport{
 				DialContext: (&net.Dialer{Timeout: hookTimeout}).DialContext, DisableKeepAlives: true,
@@ -90,13 +89,11 @@ func NewHooks(random io.Reader) *Hooks {
 // refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
 // nil.
 func (h *Hooks) Ask(ctx context.Context, hook policy.Hook, about Evaluation) (*broker.HookVerdict, error) {
-	select {
-	case h.slots <- struct{}{}:
-		defer func() { <-h.slots }()
-	default:
-		return nil, broker.Refusef(broker.Unavailable, "try again in a moment",
-			"too many hooks are being asked at once")
+	release, err := h.slots.take(about.Person, hook.URL)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	id := make([]byte, 16)
 	if _, err := io.ReadFull(h.random, id); err != nil {
 		return nil, fmt.Errorf("evaluation: %w", err)

@@ -216,17 +216,17 @@ func TestThreatHookSilenceRefuses(t *testing.T) {
 
 // TestHooksAtOnceAreLimited fills all places with questions to a silent hook. The next question is refused at once.
 func TestHooksAtOnceAreLimited(t *testing.T) {
-	asked := make(chan struct{}, hooksAtOnce)
+	asked := make(chan struct{}, hooksPerPerson)
 	over := make(chan struct{})
 	s := newHookServer(t, func(*hookServer, http.ResponseWriter, Evaluation) { asked <- struct{}{}; <-over })
 	hooks := NewHooks(rand.Reader)
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, hooksAtOnce)
+	ended := make(chan error, hooksPerPerson)
 	question := evaluation(t)
-	for range hooksAtOnce {
+	for range hooksPerPerson {
 		go func() { _, err := hooks.Ask(ctx, s.hook(), question); ended <- err }()
 	}
-	for range hooksAtOnce {
+	for range hooksPerPerson {
 		<-asked
 	}
 	got, err := hooks.Ask(ctx, s.hook(), question)
@@ -235,7 +235,7 @@ func TestHooksAtOnceAreLimited(t *testing.T) {
 	}
 	cancel()
 	close(over)
-	for range hooksAtOnce {
+	for range hooksPerPerson {
 		if err := <-ended; err == nil || errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("one ended with %v", err)
 		}

@@ -1,0 +1,34 @@
+package alert
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/broker/policy"
+)
+
+func TestOnlyTheNewestNetworksAreUsual(t *testing.T) {
+	var b baseline
+	for n := range maxNetworks + 1 {
+		b.addNetwork(fmt.Sprint(n))
+	}
+	if len(b.Networks) != maxNetworks || b.Networks[0] != "1" {
+		t.Errorf("%v", b.Networks)
+	}
+}
+
+func TestRequestsAndPeopleWhoLeftAreForgotten(t *testing.T) {
+	r := newRecord(t, nil)
+	r.deny(1)
+	r.alerts("")
+	if d := r.detector; len(d.Requests) != 1 || d.People["alice"] == nil ||
+		d.Roles["db-admin"].People["alice"] == nil || d.Open() != len(d.Alerts) {
+		t.Fatalf("%+v", d)
+	}
+	r.detector.doc = &policy.Document{Roles: r.detector.doc.Roles}
+	r.Now += requestLife + 2*day
+	r.alerts("")
+	if d := r.detector; len(d.Requests)+len(d.People)+len(d.Roles["db-admin"].People) != 0 {
+		t.Errorf("%+v", d)
+	}
+}

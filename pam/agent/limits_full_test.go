@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/follow"
+	"pim-ssh/pam/reports"
+	"pim-ssh/pam/spool"
+)
+
+func TestAccessEndsWithEveryTableFull(t *testing.T) {
+	h := newAgingHost(t)
+	h.MaxEnds, h.limits.dossiers, h.Reports.MaxWaiting = 8, 4, 8
+	live := h.grant("alice")
+	report := statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.Clock.Now(), Why: "no"}
+	span := broker.RequestSpan{Person: "erin", Asked: h.Clock.Now(), Until: h.Clock.Now() + 3600}
+	h.withdrawMany(6, span)
+	for range 6 {
+		h.Reports.Write(report)
+	}
+	if used := h.LimitsUsed(); used["ends"] != 0.75 || used["reports"] != 0.75 {
+		t.Errorf("three quarters are used, and metrics get %v", used)
+	}
+	h.withdrawMany(20, span)
+	for range 10 {
+		h.show(broker.Dossier{Request: h.request("mallory", nil)}, false)
+		h.Reports.Write(report)
+	}
+	for range 2 * reports.QueueSize {
+		h.Reports.Put(report)
+	}
+	h.revoke(live)
+	h.restart()
+	h.show(live, false)
+	h.pass(time.Second)
+	h.grant("erin")
+}
+
+func TestRefusedReportsAreLimitedAndExpire(t *testing.T) {
+	h := newAgingHost(t)
+	h.Reports.MaxRefused = 2
+	for range 5 {
+		h.Reports.Write(statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.Clock.Now(), Why: "no"})
+	}
+	h.must(h.Reports.Send(t.Context(), func(context.Context, statement.Proof) error {
+		return broker.Refusef(broker.Denied, "", "no")
+	}))
+	if n := countFiles(t, h.m, spool.AsideDir); n != 2 {
+		t.Errorf("%d refused reports are kept", n)
+	}
+	h.pass(91 * day)
+	if n := countFiles(t, h.m, spool.AsideDir); n != 0 {
+		t.Errorf("%d files stay", n)
+	}
+}
+
+// alice extends her grant again and again. What she started under the first goes on, also when the grants in between
+// have expired. They keep no unit.
+func TestAChainOfExtensionsKeepsNoIdleUnits(t *testing.T) {
+	x := newGrantHost(t, nil)
+	last := x.first
+	extend := func(duration statement.Seconds) {
+		last = x.deployment.Extension(last, duration, brokertest.Key(t), nil, "bob")
+		x.takeDossiers(last)
+	}
+	extend(600)
+	second := last
+	for range 8 {
+		extend(4 * 3600)
+	}
+	x.passSeconds(601)
+	x.waitPresent(second, true)
+	x.passSeconds(700)
+	x.waitPresent(second, false)
+	x.m.clock.pass(30 * time.Hour)
+	if err := x.HandleFrame(api.Frame{Beat: x.Clock.Now()}, &follow.Listing{}); err != nil {
+		t.Fatal(err)
+	}
+	x.passTime(time.Hour + time.Second)
+	x.settle()
+	x.wantAlive(x.runs, true)
+	x.wantTimersAtEndOf(x.first, last)
+	if stems, err := x.m.units.Stems(t.Context()); len(stems) != 2 {
+		t.Errorf("units of %v: %v", stems, err)
+	}
+	x.passTime(2 * time.Hour)
+	x.wantAlive(x.runs, false)
+}
