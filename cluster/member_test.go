@@ -218,6 +218,24 @@ func TestABrokerIsAddedDuringAPartition(t *testing.T) {
 	})
 }
 
+// TestBrokerGetsNoVoteBeforeItKnowsThatItIsAMember holds a new broker's first write, in a cluster with so few events
+// that it is within reach without any. With a vote it would count towards the majority, and refuse every candidate.
+func TestBrokerGetsNoVoteBeforeItKnowsThatItIsAMember(t *testing.T) {
+	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
+		r.ListInPolicy("b4")
+		disk := r.Join("b4")
+		added := clustertest.MemberID("b4", disk)
+		_, release := r.HoldWrite("b4", cluster.PointLog)
+		r.ChangeMember(statement.AddBroker, "b4", disk, false)
+		r.Pass(15 * time.Second)
+		r.WaitForMembers("b1", "b2", "b3", "?"+added)
+		release()
+		r.WaitForMembers("b1", "b2", "b3", added)
+		r.Stop(r.Leader())
+		r.FileAnywhere() // by three of four
+	})
+}
+
 // TestRestartedBrokerFollowsANewLeader replaces a broker while another is down, and has the new one lead when
 // that comes back, knowing nothing of it.
 func TestRestartedBrokerFollowsANewLeader(t *testing.T) {

@@ -120,14 +120,19 @@ func (n *Node) addMember(seat transport.Seat) bool {
 }
 
 // giveVote makes a member a voter when it has answered twice in a row that it has caught up, and when a majority of the
-// voters would answer afterwards.
+// voters would answer afterwards. It must also hold the entry that made it a member: until then it refuses its vote to
+// every candidate.
 func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool {
 	for _, seat := range rise {
 		if !n.hasCaughtUp(ctx, seat) {
-			n.caughtUp[seat] = 0
+			delete(n.caughtUp, seat)
 			continue
 		}
-		if n.caughtUp[seat]++; n.caughtUp[seat] < 2 {
+		last, again := n.caughtUp[seat]
+		if !again {
+			n.caughtUp[seat] = n.raft.LastIndex()
+		}
+		if !again || !n.transport.HasStored(seat.ID(), n.foundedTerm, last) {
 			continue
 		}
 		then := append(votersWithout(seats, seat), seat)

@@ -63,8 +63,8 @@ type Node struct {
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
 	// What keep alone uses, while this node leads.
-	foundedTerm uint64                 // the term in which the founding was made sure of
-	caughtUp    map[transport.Seat]int // how often in a row a member has answered that it has caught up
+	foundedTerm uint64                    // the term in which the founding was made sure of
+	caughtUp    map[transport.Seat]uint64 // raft's last index when a member first answered that it has caught up
 
 	mu    sync.Mutex
 	stamp statement.Time // the latest time this node stamped
@@ -99,8 +99,9 @@ func Open(config Config) (*Node, error) {
 	disk := &storage.FailStop{Dir: config.Dir}
 	node := &Node{name: config.Name, machine: newMachine(log, disk, config.Now, said, config.Seams),
 		peers: config.Network.Peers, now: config.Now, seams: config.Seams, log: said,
-		distrusted: map[statement.BrokerName]bool{}, closing: make(chan struct{}), caughtUp: map[transport.Seat]int{},
-		reserve: kept, closers: []func() error{store.Close, log.Close, kept.Close},
+		distrusted: map[statement.BrokerName]bool{}, closing: make(chan struct{}),
+		caughtUp: map[transport.Seat]uint64{}, reserve: kept,
+		closers:      []func() error{store.Close, log.Close, kept.Close},
 		handOverSoon: make(chan struct{}, 1)}
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() { defer close(stopped); node.machine.storeEvents(stop) }()

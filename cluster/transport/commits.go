@@ -50,6 +50,14 @@ func (t *Transport) announceTo(id raft.ServerID, f *follower) {
 	})
 }
 
+// HasStored reports whether a follower has accepted this leader's entries up to an index, in a term.
+func (t *Transport) HasStored(id raft.ServerID, term, index uint64) bool {
+	t.commits.mu.Lock()
+	defer t.commits.mu.Unlock()
+	f := t.commits.followers[id]
+	return f != nil && f.next.Term == term && f.next.PrevLogEntry >= index
+}
+
 // noteAccepted notes entries that a follower has stored.
 func (t *Transport) noteAccepted(id raft.ServerID, to raft.ServerAddress, request raft.AppendEntriesRequest) {
 	last := request.Entries[len(request.Entries)-1]
