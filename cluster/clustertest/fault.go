@@ -34,6 +34,7 @@ var faults = []fault{
 	{"loss", 6, (*Run).lossy},
 	{"answers lost", 6, (*Run).answersLost},
 	{"disk slow", 8, (*Run).diskSlow},
+	{"disk hangs", 3, (*Run).diskHangs},
 	{"stalled and alone", 6, (*Run).stallAndIsolate},
 	{"disk fails", 5, (*Run).diskFails},
 	{"disk full", 4, (*Run).diskFull},
@@ -300,6 +301,16 @@ func (r *Run) diskSlow(ctx context.Context, d *dice) {
 	r.note("%s writes up to %s slower for %s", b.Name, slow, long)
 	b.setDiskFaults(diskFaults{slow: slow})
 	_ = network.Sleep(ctx, long)
+	b.setDiskFaults(diskFaults{})
+}
+
+// diskHangs holds a broker's writes for so long that a leader resigns.
+func (r *Run) diskHangs(ctx context.Context, d *dice) {
+	b := r.anyBroker(d)
+	long := 11*time.Second + d.upTo(4*time.Second)
+	r.note("%s: the disk hangs for %s", b.Name, long)
+	b.setDiskFaults(diskFaults{stall: long})
+	_ = network.Sleep(ctx, time.Second) // a write that begins meanwhile takes all of that time
 	b.setDiskFaults(diskFaults{})
 }
 
