@@ -1,6 +1,10 @@
 package edge
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -80,6 +84,34 @@ func TestStatementsAtOnceAreLimited(t *testing.T) {
 	<-s.server.filing
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 }
+
+func TestOneAddressGetsHalfOfTheSlotsForLargeStatements(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	post := func(from string) int {
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/statements",
+			strings.NewReader(strings.Repeat("x", api.MaxStatementBody+1)))
+		r.RemoteAddr = from + ":1"
+		s.server.ServeHTTP(deadlineRecorder{w}, r)
+		return w.Code
+	}
+	for range maxLargePerAddress {
+		s.must(s.server.largeFrom.add(netip.MustParseAddr("192.0.2.1")))
+	}
+	if status := post("192.0.2.1"); status != http.StatusServiceUnavailable {
+		t.Errorf("one more: %d", status)
+	}
+	for range 2 * maxLarge {
+		if status := post("192.0.2.2"); status != http.StatusBadRequest {
+			t.Fatalf("from another address, the body is not read: %d", status)
+		}
+	}
+}
+
+// deadlineRecorder is a recorder that takes deadlines.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetReadDeadline(time.Time) error { return nil }
 
 func TestUseOfConnectionsShows(t *testing.T) {
 	var front *Listener

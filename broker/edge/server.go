@@ -98,6 +98,7 @@ type Server struct {
 	mux          *http.ServeMux
 	filing       chan struct{} // one slot for each open statement
 	large        chan struct{} // one slot for each large one
+	largeFrom    largeCounts
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
 	streams      streamCounts

@@ -29,6 +29,11 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	slots := s.filing
 	if len(body) > api.MaxStatementBody {
 		slots = s.large
+		source := s.source(r)
+		if err := s.largeFrom.add(source); err != nil {
+			return nil, err
+		}
+		defer s.largeFrom.remove(source)
 	}
 	if err := s.takeSlot(r.Context(), slots); err != nil {
 		return nil, err

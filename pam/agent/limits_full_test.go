@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"bytes"
 	"context"
+	"os"
 	"testing"
 	"time"
 
@@ -57,6 +59,19 @@ func TestRefusedReportsAreLimitedAndExpire(t *testing.T) {
 	h.pass(91 * day)
 	if n := countFiles(t, h.m, spool.AsideDir); n != 0 {
 		t.Errorf("%d files stay", n)
+	}
+}
+
+func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
+	h := newAgingHost(t)
+	h.sudoRuns.Log.Path = h.Spool.Path("sudo.json")
+	h.must(os.WriteFile(h.sudoRuns.Log.Path, bytes.Repeat([]byte(" "), 8<<20+1), 0o600))
+	h.sudoRuns.Poll()
+	h.Reports.Write(statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.Clock.Now(), Why: "no"})
+	names, err := h.Spool.List(spool.ReportDir)
+	h.must(err)
+	if next, err := h.Reports.Read(names[0]); err != nil || next.Sequence != 2 {
+		t.Errorf("the first report has the number %d: %v", next.Sequence, err)
 	}
 }
 

@@ -3,6 +3,7 @@ package reports
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -128,7 +129,8 @@ func (r *SudoRuns) Poll() {
 func (r *SudoRuns) read(now time.Duration) {
 	text, lost, err := r.Log.Take()
 	if err == nil && lost > 0 {
-		err = fmt.Errorf("%d bytes of it were dropped: more was written at once than is read at once", lost)
+		err = errors.Join(r.reports.skipNumber(), // brokers see that commands are missing
+			fmt.Errorf("%d bytes of it were dropped: more was written at once than is read at once", lost))
 	}
 	if len(text) > 0 {
 		r.taken = true
