@@ -334,10 +334,10 @@ func TestLoginFromBeforeTheBlockGetsNoSudo(t *testing.T) {
 	h.must(os.MkdirAll(session, 0o755))
 	h.must(os.WriteFile(session+"/cgroup.procs", []byte("99\n"), 0o644))
 	h.take(h.sign("frank", false, 0))
-	want("an earlier session runs", "bob", "loginctl terminate-user 4711")
+	want("an earlier session runs", "bob", "loginctl kill-user -s KILL 4711")
 	want("another person", "alice", "")
 	h.start(h.config)
-	want("the agent has started again", "bob", "loginctl terminate-user 4711")
+	want("the agent has started again", "bob", "loginctl kill-user -s KILL 4711")
 	h.must(os.Truncate(session+"/cgroup.procs", 0))
 	want("that session is over", "bob", "")
 

@@ -140,7 +140,7 @@ func (l *List) CheckCaller(chain policy.Chain, account statement.Account, uid ui
 	why := fmt.Sprintf("the key %s is blocked, and", key.Fingerprint())
 	switch {
 	case m.hasRunning(slice):
-		return fmt.Sprintf("loginctl terminate-user %d, which ends all your processes here; then log in again", uid),
+		return fmt.Sprintf("loginctl kill-user -s KILL %d, which ends all your processes here; then log in again", uid),
 			fmt.Errorf("%s a login as %s from before the block still runs", why, account)
 	case !isBelow(pid, slice) && !m.isBeforeLoginOf(pid, uid):
 		return "log in again, and type sudo outside of tmux and screen",
