@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +23,11 @@ type Host struct {
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
 
-	proof    statement.Proof  // the enrolment's
-	report   *statement.Proof // the newest report of the host's ssh keys; nil: none
-	sequence uint64           // of that report
-	removal  *statement.Proof // by an operator, of this machine; nil while it is a host
+	operatorKey statement.Key    // that signed the token
+	proof       statement.Proof  // the enrolment's
+	report      *statement.Proof // the newest report of the host's ssh keys; nil: none
+	sequence    uint64           // of that report
+	removal     *statement.Proof // by an operator, of this machine; nil while it is a host
 }
 
 // verifyHost verifies an enrolment: a person signed its token who was an operator in the revision that the token names.
@@ -57,7 +59,8 @@ func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 	if !then.HoldsKey(token.Person, signed.Signers[0].Key) || !then.Operator(token.Person) {
 		return Host{}, fmt.Errorf("its token is signed by %s, who was no operator", token.Person)
 	}
-	return Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof}, nil
+	return Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof,
+		operatorKey: signed.Signers[0].Key}, nil
 }
 
 // Report opens a report that a broker shows of this host. The host's enrolled identity has to have signed it. No proof
@@ -119,27 +122,33 @@ func (h Host) Names() []string { return append([]string{string(h.Token.Name)}, h
 func (h Host) AnswersTo(asked string) bool { return anyNamed(h.Names(), asked) }
 
 func anyNamed(names []string, asked string) bool {
-	bare := asked
-	if inner, bracketed := strings.CutPrefix(asked, "["); bracketed {
-		bare, _, _ = strings.Cut(inner, "]")
-	}
+	bare := withoutPort(asked)
 	return slices.ContainsFunc(names, func(name string) bool {
 		name = statement.CanonicalAddress(name)
 		return sameName(name, asked) || sameName(name, bare)
 	})
 }
 
+// withoutPort returns the name of "[name]:port", and any other name as it is.
+func withoutPort(name string) string {
+	if inner, bracketed := strings.CutPrefix(name, "["); bracketed {
+		name, _, _ = strings.Cut(inner, "]")
+	}
+	return name
+}
+
 // sameName compares names as DNS does: case and a final dot do not count. Either may be "[name]:port".
-func sameName(a, b string) bool {
-	withoutDot := func(name string) string { return strings.Replace(strings.TrimSuffix(name, "."), ".]", "]", 1) }
-	return strings.EqualFold(withoutDot(a), withoutDot(b))
+func sameName(a, b string) bool { return strings.EqualFold(withoutDot(a), withoutDot(b)) }
+
+func withoutDot(name string) string {
+	return strings.Replace(strings.TrimSuffix(name, "."), ".]", "]", 1)
 }
 
 // Hosts returns the enrolled hosts that verify, by name, and remembers them for KnownHosts.
 //
 // A host that was seen before keeps its identity, with the newest keys that it reported, until an operator signs its
 // removal or a newer token for its name. So an old token, or a broker that hides what it showed before, cannot redirect
-// ssh to another machine.
+// ssh to another machine. hostsformer.go says what counts of a former operator.
 func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error) {
 	reads, err := c.API(ctx)
 	if err != nil {
@@ -163,22 +172,10 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 	if err != nil {
 		return nil, err
 	}
-	var names []statement.HostName
-	for _, view := range shown.Hosts {
-		host, err := known[view.Name], error(nil)
-		// else readHosts has just verified it
-		if host.proof.Payload == nil || host.proof.Hash() != view.Enrolment.Hash() {
-			host, err = verifyHost(c.chain, view.Enrolment)
-		}
-		if err != nil {
-			c.config.Warn("a host that the broker calls %s is left out: %s", view.Name, err)
-			continue
-		}
-		name := host.Token.Name
-		known[name], names = c.newerHost(known, host, view.Rekeyed), append(names, name)
-	}
+	listed := c.readListed()
+	names := c.addHosts(known, shown.Hosts, listed)
 	for _, proof := range shown.Removed {
-		c.removeHost(known, proof)
+		c.removeHost(known, proof, listed)
 	}
 	verified := map[statement.HostName]Host{}
 	for _, name := range names {
@@ -189,7 +186,73 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 		c.config.Warn("the broker shows the host %s, which an operator removed: it is ignored; to have it back, "+
 			"enrol it anew", name)
 	}
-	return verified, c.writeHosts(known)
+	if err := c.writeHosts(known); err != nil || listed == c.chain.Ref().Revision {
+		return verified, err
+	}
+	return verified, c.write(listedFile, fmt.Appendf(nil, "%d\n", c.chain.Ref().Revision))
+}
+
+// shownHost is a verified host, and the report of its keys that a broker shows with it.
+type shownHost struct {
+	Host
+	rekeyed *statement.Proof
+}
+
+// addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
+// come last, because they may take no name or address from the others.
+func (c *Client) addHosts(known map[statement.HostName]Host, views []api.HostView,
+	listed uint64) (names []statement.HostName) {
+	var backed, others []shownHost
+	for _, view := range views {
+		host, err := known[view.Name], error(nil)
+		// else readHosts has just verified it
+		if host.proof.Payload == nil || host.proof.Hash() != view.Enrolment.Hash() {
+			host, err = verifyHost(c.chain, view.Enrolment)
+		}
+		switch {
+		case err != nil:
+			c.config.Warn("a host that the broker calls %s is left out: %s", view.Name, err)
+		case host.signed().backing(c.chain) == policy.Backed:
+			backed = append(backed, shownHost{host, view.Rekeyed})
+		default:
+			others = append(others, shownHost{host, view.Rekeyed})
+		}
+	}
+	var limits unpinnedLimits
+	knewHosts := len(known) > 0
+	names = c.addEach(known, backed, limits, listed)
+	if len(others) > 0 {
+		limits = limitsBy(known, knewHosts)
+	}
+	return append(names, c.addEach(known, others, limits, listed)...)
+}
+
+func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, limits unpinnedLimits,
+	listed uint64) (names []statement.HostName) {
+	for _, host := range hosts {
+		name := host.Token.Name
+		older, seen := known[name]
+		var err error
+		if !seen || older.proof.Hash() != host.proof.Hash() {
+			err = c.checkNewHost(host.Host, known, limits, listed)
+		}
+		if err == nil {
+			known[name] = c.newerHost(known, host.Host, host.rekeyed)
+		} else {
+			c.config.Warn("a host that the broker calls %s is left out: %s", name, err)
+		}
+		if err == nil || seen {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// isNewerThan compares two hosts by their tokens. The revision counts first: a signer chooses the time, but a former
+// operator can name no revision after the one that removed them.
+func (h Host) isNewerThan(other Host) bool {
+	return cmp.Or(cmp.Compare(h.Token.Policy.Revision, other.Token.Policy.Revision),
+		cmp.Compare(h.Token.Created, other.Token.Created)) > 0
 }
 
 // newerHost decides between a host that a broker shows and the one that is known by its name, and takes the report of
@@ -199,7 +262,7 @@ func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *s
 	switch older, seen := known[name]; {
 	case seen && host.proof.Hash() == older.proof.Hash():
 		host = older
-	case seen && host.Token.Created <= older.Token.Created:
+	case seen && !host.isNewerThan(older):
 		c.config.Warn("the broker shows another machine as %s, without a newer token: it is ignored; tell an operator",
 			name)
 		return older
@@ -215,7 +278,7 @@ func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *s
 }
 
 // removeHost applies a removal to the host that it names, if that is known.
-func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.Proof) {
+func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.Proof, listed uint64) {
 	var named struct {
 		Name statement.HostName `json:"name"`
 	}
@@ -224,9 +287,16 @@ func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.P
 	if !is || host.removal != nil {
 		return
 	}
-	host, err := host.withRemoval(c.chain, proof)
+	signed, err := signedRemoval(c.chain, proof)
+	if err == nil {
+		host, err = host.withRemoval(c.chain, proof)
+	}
+	if host.removal != nil {
+		err = c.checkNewStatement(signed, listed)
+	}
 	if err != nil {
 		c.config.Warn("a removal of %s that the broker shows is left out: %s", named.Name, err)
+		return
 	}
 	known[named.Name] = host
 }

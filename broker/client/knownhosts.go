@@ -96,5 +96,7 @@ func (c *Client) readHosts(asked string) (map[statement.HostName]Host, error) {
 		}
 		known[last] = host
 	}
+	// a removed host stays, so that nothing older takes its name
+	maps.DeleteFunc(known, func(_ statement.HostName, h Host) bool { return h.removal == nil && !c.stillCounts(h) })
 	return known, nil
 }

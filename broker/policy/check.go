@@ -100,6 +100,7 @@ func (c *checker) checkRules() {
 	c.checkConsole()
 	c.checkBreakglass()
 	c.checkAlerts()
+	c.checkPins()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}

@@ -35,6 +35,7 @@ func Difference(old, new *Document) []string {
 			was(number(old.Stewards.Threshold)))
 	}
 	c.office("an operator", old.Operators, new.Operators)
+	c.pins()
 	c.office("an auditor", old.Auditors, new.Auditors)
 	for _, broker := range keysOfBoth(old.Brokers, new.Brokers) {
 		c.broker(broker)

@@ -34,6 +34,9 @@ type Document struct {
 	Breakglass *Breakglass                `json:"breakglass,omitzero"`
 	Alerts     map[AlertRule]AlertSetting `json:"alerts,omitempty"`
 
+	// From version 5 on. `policy sign` writes it, and policy.yaml has no word for it: see pins.go.
+	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
+
 	owners map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 }
 
@@ -184,6 +187,9 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
 // so that brokers and hosts of older builds can read them as long as possible.
 func (d *Document) MinVersion() int {
+	if len(d.Pins) > 0 {
+		return 5
+	}
 	for _, role := range d.Roles {
 		if role.SudoFrom != "" {
 			return 5

@@ -109,8 +109,11 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 			Identity: s.public(identity), Why: "INC-50"}, signer)
 	}
 	mine := o.machines["db1"]
-	again := o.enrolNewer("db1")
 	later := o.revise(o.chain, func(doc *policy.Document) { doc.Operators = []statement.Person{"carol"} })
+	once, head := newKey(t), o.head("carol", statement.KindHostToken)
+	head.Policy = statement.PolicyRef{Revision: 2, Hash: later.Hash()}
+	again := o.enrolWith(o.sign(statement.HostToken{Head: head, Name: "db1", Addresses: []string{"db1"},
+		Key: o.public(once), Expires: head.Created.Add(3600)}, o.keys["carol"]), once, "db1")
 	alice := o.user("alice")
 	for _, step := range []struct {
 		what    string

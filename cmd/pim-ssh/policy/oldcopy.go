@@ -16,6 +16,7 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	}
 	newest := *chain.Current()
 	newest.Expires = earlier.Expires // every revision changes that
+	newest.Pins = nil                // they stay in force
 	stays := policy.Difference(earlier, next)
 	for _, change := range policy.Difference(earlier, &newest) {
 		if !slices.Contains(stays, change) {

@@ -26,7 +26,7 @@ const partialSuffix = ".partial"
 // signFlags are those of policy sign, and its argument.
 type signFlags struct {
 	file, out, chain, person, custodian, key string
-	first, yes, unreadable                   bool
+	first, yes, pinHosts, unreadable         bool
 }
 
 // signedJSON is what policy sign prints with -o json.
@@ -73,6 +73,8 @@ func signCommand(env *cli.Env) *cobra.Command {
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask before adding to another steward's revision")
 	set.BoolVar(&flags.unreadable, "allow-unreadable", false,
 		"sign a newer policy version although hosts or brokers may not be able to read it")
+	set.BoolVar(&flags.pinHosts, "pin-hosts", false,
+		"list the hosts that former operators enrolled, so that their keys can add none (policy version 5)")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.out}, "output", "o",
 		"the chain file to write (default: policy.chain); json or text: how to print the result")
 	return cmd
@@ -94,7 +96,11 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	payload, err := policy.Draft(chain.Next(file.Document, env.Clock().Add(file.Lifetime)))
+	next := chain.Next(file.Document, env.Clock().Add(file.Lifetime))
+	if err := j.pinHosts(ctx, env, chain, &next, flags.pinHosts); err != nil {
+		return err
+	}
+	payload, err := policy.Draft(next)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,191 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// What a former operator's key signed counts if stewards have pinned it (policy.Pin). Without pins, the first list of
+// hosts after the operator left decides: honest brokers take nothing more from that key, so whatever appears later is
+// forged. Even that first list replaces no known host, takes no name or address from one, and brings no new DNS domain
+// to somebody who knew hosts before.
+
+// listedFile has the policy revision under which hostsFile was written last.
+const listedFile = "hosts-listed"
+
+// maxTokenAhead is how far ahead of this clock a token may be dated: brokers and clients each differ a little.
+const maxTokenAhead = 5 * broker.MaxAhead
+
+// readListed returns the revision under which this client listed the hosts last; 0 if it never has.
+func (c *Client) readListed() uint64 {
+	if _, err := os.Stat(filepath.Join(c.config.Dir, hostsFile)); err != nil {
+		return 0
+	}
+	data, _ := os.ReadFile(filepath.Join(c.config.Dir, listedFile)) // versions before 0.3.0 wrote none
+	revision, _ := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
+	return revision
+}
+
+// signedByOperator is an enrolment or a removal, with the operator's key and the revision that they signed under.
+type signedByOperator struct {
+	proof    statement.Proof
+	key      statement.Key
+	revision uint64
+}
+
+func (w signedByOperator) backing(chain policy.Chain) policy.Backing {
+	return chain.BackingOf(w.proof, w.key, w.revision)
+}
+
+func (h Host) signed() signedByOperator {
+	return signedByOperator{h.proof, h.operatorKey, h.Token.Policy.Revision}
+}
+
+func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator, error) {
+	removal, err := broker.CheckRemoval(chain, proof)
+	if err != nil {
+		return signedByOperator{}, err
+	}
+	opened, err := statement.Open(proof)
+	if err != nil {
+		return signedByOperator{}, err
+	}
+	return signedByOperator{proof, opened.Signers[0].Key, removal.Policy.Revision}, nil
+}
+
+// checkNewStatement refuses what this client sees for the first time, if a former operator's key may have signed it late.
+func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
+	switch backing := w.backing(c.chain); {
+	case backing == policy.LeftOut:
+		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is genuine, " +
+			"an operator removes the host, and enrols it anew if it is to stay")
+	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().OperatorKey(w.key):
+		return c.unpinned("it was not there when you first listed the hosts without that operator")
+	}
+	return nil
+}
+
+func (c *Client) unpinned(why string) error {
+	return fmt.Errorf("a former operator's key signed it, and %s; tell a steward, who can confirm genuine hosts with "+
+		"pim-ssh policy sign --pin-hosts", why)
+}
+
+// stillCounts reports whether a host that was taken before is still to be believed.
+func (c *Client) stillCounts(h Host) bool {
+	backing := h.signed().backing(c.chain)
+	return backing == policy.Backed || backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead)
+}
+
+// checkNewHost refuses a host that this client has not seen before, by the date and the signer of its token.
+func (c *Client) checkNewHost(h Host, known map[statement.HostName]Host, limits unpinnedLimits,
+	listed uint64) error {
+	if h.Token.Created > c.Clock().Add(maxTokenAhead) {
+		return fmt.Errorf("its token is dated %s, in the future; check this machine's clock, and tell an operator",
+			h.Token.Created)
+	}
+	if err := c.checkNewStatement(h.signed(), listed); err != nil || h.signed().backing(c.chain) == policy.Backed {
+		return err
+	}
+	if older, seen := known[h.Token.Name]; seen && older.removal == nil {
+		return c.unpinned("you know another machine by that name")
+	}
+	for i, name := range h.Names() {
+		whole, bare := spellings(name)
+		if _, isTaken := limits.names[whole]; isTaken || limits.names[bare] {
+			return c.unpinned("another host answers to " + name)
+		}
+		_, notIP := netip.ParseAddr(bare)
+		if domain := domainOf(bare); limits.domains != nil && !limits.domains[domain] && (i == 0 || notIP != nil) {
+			return c.unpinned("you know no other host in " + domain)
+		}
+	}
+	return nil
+}
+
+// unpinnedLimits says which names and addresses a new host without a pin may have.
+type unpinnedLimits struct {
+	names   map[string]bool // not these; the value is false where only "[name]:port" is taken
+	domains map[string]bool // only in these; nil for somebody who knew no host, and so no domain
+}
+
+func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits {
+	limits := unpinnedLimits{names: map[string]bool{}, domains: map[string]bool{"": true}}
+	for _, host := range known {
+		for _, name := range host.Names() {
+			whole, bare := spellings(name)
+			limits.domains[domainOf(bare)] = true
+			if host.removal == nil {
+				limits.names[bare] = limits.names[bare] || whole == bare
+				limits.names[whole] = true
+			}
+		}
+	}
+	if !knewHosts {
+		limits.domains = nil
+	}
+	return limits
+}
+
+// spellings returns a name or address as it is compared, with and without its port.
+func spellings(name string) (whole, bare string) {
+	whole = strings.ToLower(withoutDot(statement.CanonicalAddress(name)))
+	return whole, withoutPort(whole)
+}
+
+func domainOf(name string) string {
+	_, domain, _ := strings.Cut(name, ".")
+	return domain
+}
+
+// Pins returns, for each of some former operators' keys, what the brokers show of it now. It fails if this client does
+// not believe all of that: a pin would make everybody believe it, and a host without one is lost for everybody.
+func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
+	reads, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shown, err := reads.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	believed, err := c.VerifyHosts(shown)
+	if err != nil {
+		return nil, err
+	}
+	pins := map[statement.Key][]policy.Pin{}
+	for _, key := range keys {
+		pins[key] = []policy.Pin{}
+	}
+	for _, view := range shown.Hosts {
+		host, err := verifyHost(c.chain, view.Enrolment)
+		if _, wanted := pins[host.operatorKey]; err != nil || !wanted {
+			continue
+		}
+		if name := host.Token.Name; believed[name].proof.Hash() != host.proof.Hash() {
+			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify finds the record sound: rm "+
+				filepath.Join(c.config.Dir, hostsFile), "the brokers show a host %s that is not believed here", name)
+		}
+		pins[host.operatorKey] = append(pins[host.operatorKey], policy.PinOf(host.proof))
+	}
+	for _, proof := range shown.Removed {
+		if w, err := signedRemoval(c.chain, proof); err == nil && pins[w.key] != nil {
+			pins[w.key] = append(pins[w.key], policy.PinOf(proof))
+		}
+	}
+	for key := range pins {
+		slices.Sort(pins[key])
+		pins[key] = slices.Compact(pins[key])
+	}
+	return pins, nil
+}

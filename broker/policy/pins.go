@@ -1,0 +1,102 @@
+package policy
+
+import (
+	"encoding/base64"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// A host's token stays valid when its operator leaves. But whoever has that operator's key can go on signing tokens
+// under the old revision, and a lying broker can show them. So stewards can pin what the key has signed: a revision
+// lists it, and nothing else of that key counts. Later revisions need not repeat the list.
+
+// Pin names an enrolment or a removal by the first 128 bits of its hash, in base64.
+type Pin string
+
+const pinBytes = 16
+
+// PinOf returns the pin of a statement.
+func PinOf(p statement.Proof) Pin {
+	hash := p.Hash()
+	return Pin(base64.RawURLEncoding.EncodeToString(hash[:pinBytes]))
+}
+
+// Backing says who stands behind an enrolment or a removal that was validly signed by an operator.
+type Backing int
+
+// The closed set of backings. The zero value denies.
+const (
+	LeftOut  Backing = iota // stewards have pinned what its key signed, and it is not among that
+	Unpinned                // its key is no operator's any more, so it may have been signed at any time
+	Backed                  // its key is still an operator's, or stewards have pinned it
+)
+
+// BackingOf returns the backing of a statement whose operator signed with a key under a revision.
+func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) Backing {
+	if c.Current().OperatorKey(key) {
+		return Backed
+	}
+	backing := Unpinned
+	for _, link := range c.links[min(revision, uint64(len(c.links))):] {
+		pins, isPinned := link.doc.Pins[key]
+		if !isPinned {
+			continue
+		}
+		if _, listed := slices.BinarySearch(pins, PinOf(p)); listed {
+			return Backed
+		}
+		backing = LeftOut
+	}
+	return backing
+}
+
+// OperatorKey reports whether an operator holds the key.
+func (d *Document) OperatorKey(key statement.Key) bool {
+	return slices.ContainsFunc(d.Operators, func(p statement.Person) bool { return d.HoldsKey(p, key) })
+}
+
+// UnpinnedKeys returns the keys that were an operator's, are none in the next revision, and have no pins since; sorted.
+func (c Chain) UnpinnedKeys(next *Document) []statement.Key {
+	keys := map[statement.Key]bool{}
+	for _, link := range c.links {
+		for key := range link.doc.Pins {
+			delete(keys, key)
+		}
+		for _, operator := range link.doc.Operators {
+			for _, key := range link.doc.People[operator].Keys {
+				keys[key] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), next.OperatorKey)
+}
+
+func (c *checker) checkPins() {
+	if len(c.doc.Pins) > 0 && c.doc.V < 5 {
+		c.report(at("pins"), "need a document of version 5, not %d", c.doc.V)
+	}
+	for _, key := range slices.Sorted(maps.Keys(c.doc.Pins)) {
+		path := at("pins", string(key))
+		if c.doc.OperatorKey(key) {
+			c.report(path, "is still an operator's key")
+		}
+		checkSet(c, path, c.doc.Pins[key])
+		for _, pin := range c.doc.Pins[key] {
+			if b, err := base64.RawURLEncoding.Strict().DecodeString(string(pin)); err != nil || len(b) != pinBytes {
+				c.report(path, "%.40q is not %d bytes in base64", pin, pinBytes)
+			}
+		}
+	}
+}
+
+// pins describes the new pins only: those of the old revision stay in force.
+func (c *changes) pins() {
+	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
+		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {
+			c.add("of what the former operator's key %s signed, only these count: %d enrolments and removals of hosts",
+				describeKey(key), len(c.new.Pins[key]))
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// pinHosts adds to the next revision the pins of the keys that are no operator's any more. Unless it is asked to, it
+// does so only in a policy of version 5, which older programs cannot read, and a failure is only a warning: nothing may
+// keep stewards from removing an operator.
+func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) error {
+	keys := chain.UnpinnedKeys(next)
+	if len(keys) == 0 || !asked && !slices.ContainsFunc(keys, chain.Current().OperatorKey) {
+		return nil
+	}
+	if !asked { // an older key may have been misused since: only a steward decides to pin that
+		keys = slices.DeleteFunc(keys, func(key statement.Key) bool { return !chain.Current().OperatorKey(key) })
+	}
+	err := errors.New("that needs policy version 5")
+	if asked || next.V >= 5 {
+		err = j.addPins(ctx, next, keys)
+	}
+	if err == nil || asked {
+		return err
+	}
+	env.Term.Warn("an operator's key leaves, and its hosts are not pinned (%v): with that key, a lying broker can "+
+		"show a false host to people who have not listed the hosts since", err)
+	env.Term.Warn("  in this revision or a later one: pim-ssh policy sign --pin-hosts")
+	return nil
+}
+
+func (j joined) addPins(ctx context.Context, next *policy.Document, keys []statement.Key) (err error) {
+	if !j.online {
+		return cli.Invalid("pim-ssh cluster status", "only the brokers know which hosts to pin, and none answers")
+	}
+	pinned := *next
+	if pinned.Pins, err = j.c.Pins(ctx, keys); err != nil {
+		return err
+	}
+	if pinned.V = max(pinned.V, pinned.MinVersion()); pinned.Size() > statement.MaxPolicy {
+		return cli.Invalid("remove hosts that are gone: pim-ssh host list", "with its pins the policy is too large")
+	}
+	*next = pinned
+	return nil
+}
+
+// checkPinsAreComplete refuses a next revision whose pins lack a host that was enrolled after it was signed. Nobody
+// could use that host any more.
+func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []statement.Proof) error {
+	for _, proof := range proofs[min(uint64(len(proofs)), c.Chain().Ref().Revision):] {
+		next, err := policy.Parse(proof.Payload)
+		if err != nil || len(next.Pins) == 0 {
+			continue // publishing says what is wrong with it
+		}
+		now, err := c.Pins(ctx, slices.Collect(maps.Keys(next.Pins)))
+		if err != nil {
+			c.Term.Warn("whether revision %d pins every host is not known: %v", next.Revision, err)
+		}
+		for key, pins := range now {
+			if slices.ContainsFunc(pins, func(p policy.Pin) bool {
+				_, listed := slices.BinarySearch(next.Pins[key], p)
+				return !listed
+			}) {
+				return cli.Denied("look at pim-ssh host list; then sign policy.yaml again",
+					"key %s has enrolled or removed a host since revision %d was signed, which pins what it did",
+					key.Fingerprint(), next.Revision)
+			}
+		}
+	}
+	return nil
+}
