@@ -12,6 +12,7 @@ const HeaderBlocks = "PIM-Blocks"
 type BlocksFrame struct {
 	Keys []KeyStatement `json:"keys"`
 	More bool           `json:"more,omitzero"` // the next frame of this kind follows at once
+	All  bool           `json:"all,omitzero"`  // these frames name every key that the record knows of
 }
 
 // KeyStatement is the newest block or lift of one key. A statement may name other keys too, which have newer ones.

@@ -162,8 +162,9 @@ func (st *stream) sendBlocks() (<-chan struct{}, error) {
 		feed.next = view.found[len(view.found)-1].index + 1
 	}
 	due := view.found[view.from(feed.next):view.from(max(feed.next, st.next))]
+	all := !feed.begun && feed.digest != view.digest
 	for len(due) > 0 || !feed.begun {
-		frame := api.BlocksFrame{More: len(due) > blocksPerFrame}
+		frame := api.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
 		for _, b := range due[:min(len(due), blocksPerFrame)] {
 			frame.Keys, feed.next = append(frame.Keys, b.KeyStatement), b.index+1
 		}

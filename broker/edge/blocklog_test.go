@@ -34,6 +34,9 @@ func (s *testBroker) nextBlocks(stream *api.Stream) map[statement.Key]bool {
 			s.must(err)
 			blocked[one.Key] = !b.Lift
 		}
+		if len(blocked) > 1 && !frame.All {
+			s.t.Error("the whole list does not say that it is")
+		}
 		if !frame.More {
 			return blocked
 		}

@@ -34,6 +34,7 @@ type listFile struct {
 // until a broker sends it again. The caller calls Sync next.
 func Open(c Config) *List {
 	l := &List{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
+		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},
 		files: []*listFile{{path: filepath.Join(c.RunDir, listName)}, {path: filepath.Join(c.StateDir, listName)}}}
 	run, runDamaged := parseList(readRegular(l.files[0].path))
 	disk, diskDamaged := parseList(readRegular(l.files[1].path))

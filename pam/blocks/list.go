@@ -44,6 +44,8 @@ type List struct {
 	logins     earlierLogins
 	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
 	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
+	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
+	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
 	unwritten  error                   // why the last Sync failed
 	repaired   string                  // the file that was repaired last
 	repairedAt time.Duration           // boottime
@@ -64,6 +66,9 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	known, isBlocked := l.blocked[key]
+	if delete(l.forgotten, key); isBlocked || err == nil {
+		l.named[key] = true
+	}
 	switch {
 	case b.Lift && !isBlocked:
 		return nil
@@ -107,14 +112,22 @@ func (l *List) lift(key statement.Key, b statement.Block, signer statement.Key, 
 func (l *List) remove(key statement.Key) {
 	delete(l.blocked, key)
 	delete(l.notLifted, key)
+	delete(l.forgotten, key)
 	l.changes++
 }
 
-// Complete says that a broker has sent every block that it knows.
-func (l *List) Complete() {
+// Complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
+// it knows of. The others stay blocked.
+func (l *List) Complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost = 0
+	for key := range l.blocked {
+		if all && !l.named[key] {
+			l.forgotten[key] = true
+		}
+	}
+	clear(l.named)
 }
 
 // Digest returns the hash by which a broker sees whether this host lacks a block or a lift.
@@ -158,7 +171,8 @@ func (l *List) CheckSigners(d broker.Dossier) error {
 const repairShownFor = 10 * time.Minute
 
 // FindingIDs are the ids that Findings uses.
-var FindingIDs = []string{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted"}
+var FindingIDs = []string{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted",
+	"block_forgotten"}
 
 // Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
 func (l *List) Findings() []grants.Finding {
@@ -185,7 +199,13 @@ func (l *List) Findings() []grants.Finding {
 		name := key.Fingerprint()
 		add("block_not_lifted", name, fmt.Sprintf("this key of %s stays blocked here, because the lift does not "+
 			"count: %v", l.blocked[key].of, l.notLifted[key]),
-			"a steward types: pim-ssh key block "+name+" --why …; pim-ssh key unblock "+name+" --why …")
+			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
+	}
+	if len(l.forgotten) > 0 {
+		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
+		add("block_forgotten", key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do "+
+			"not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+			"pim-ssh key block "+key.Fingerprint()+" --why …")
 	}
 	return found
 }

@@ -240,6 +240,21 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 	}
 }
 
+func TestBlockOutlastsARestoreAndIsNamed(t *testing.T) {
+	h := newHost(t)
+	h.take(h.sign("frank", false, 0))
+	h.Complete(true)
+	h.Complete(false)
+	h.wantFindings()
+	h.Complete(true) // restored brokers name no key
+	if h.sync(); !h.listsBob() {
+		t.Error("the block is gone")
+	}
+	h.wantFindings("block_forgotten")
+	h.take(h.sign("dave", false, 10))
+	h.wantFindings()
+}
+
 func TestBlockEndsWhenTheKeyBecomesACustodians(t *testing.T) {
 	h := newHost(t)
 	h.take(h.sign("frank", false, 0))
@@ -278,7 +293,7 @@ func TestDamagedListIsRepairedAndShown(t *testing.T) {
 			if h.wantFindings("blocked_keys_lost"); h.Digest() == whole {
 				t.Error("a broker would not see that the key is lost")
 			}
-			h.Complete()
+			h.Complete(true)
 			if !h.take(block) || h.Digest() != whole {
 				t.Error("not repaired by what a broker sends")
 			}

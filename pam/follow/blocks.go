@@ -16,7 +16,7 @@ func (f *Follower) takeBlocks(frame api.BlocksFrame) {
 		}
 	}
 	if !frame.More {
-		f.Blocks.Complete()
+		f.Blocks.Complete(frame.All)
 	}
 	f.Blocks.Sync(chain.Current())
 }

@@ -14,7 +14,8 @@ import (
 // pinHosts adds to the next revision the pins of the keys that are no operator's any more. Unless it is asked to, it
 // does so only in a policy of version 5, which older programs cannot read, and a failure is only a warning: nothing may
 // keep stewards from removing an operator.
-func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document, asked bool) error {
+func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document,
+	asked bool) error {
 	keys := chain.UnpinnedKeys(next)
 	if len(keys) == 0 || !asked && !slices.ContainsFunc(keys, chain.Current().OperatorKey) {
 		return nil
