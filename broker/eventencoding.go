@@ -107,6 +107,7 @@ var eventTypes = map[EventKind]func() Event{
 	"RenewalAsked":        newEvent[RenewalAsked],
 	"FactorEnrolled":      newEvent[FactorEnrolled],
 	"FactorReset":         newEvent[FactorReset],
+	"FactorsResealed":     newEvent[FactorsResealed],
 	"HostRemoved":         newEvent[HostRemoved],
 	"KeysBlocked":         newEvent[KeysBlocked],
 	"KeysUnblocked":       newEvent[KeysUnblocked],

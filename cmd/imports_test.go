@@ -41,7 +41,7 @@ var mayImport = map[string]struct {
 	"broker/edge/judge": {[]string{"broker", "broker/policy", "broker/statement", "broker/totp"},
 		"what only the broker that proposes can see; hooks are called here and nowhere else"},
 	"broker/edge": {[]string{"broker", "broker/api", "broker/audit", "broker/edge/judge", "broker/fsm",
-		"broker/policy", "broker/statement", "certs",
+		"broker/policy", "broker/statement", "broker/totp", "certs",
 		"broker/alert", "broker/history", "broker/summary"}, "edge and cluster meet only in cmd/*/wire.go"},
 	"broker/effect": {[]string{"broker", "broker/audit", "broker/fsm", "broker/policy", "broker/statement"},
 		"consumers of committed events"},

@@ -9,10 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -57,6 +59,14 @@ func (p *Peers) Events(ctx context.Context, from policy.Broker, index uint64) ([
 	var answer PeerEvents
 	err := p.get(ctx, from, "/v1/peer/events?from="+strconv.FormatUint(index, 10), &answer)
 	return answer.Events, err
+}
+
+// ResealedSeed asks a broker to open a person's seed and seal it to the brokers of the policy.
+func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
+	of statement.Person) (broker.ResealedSeed, error) {
+	var answer broker.ResealedSeed
+	err := p.get(ctx, from, "/v1/peer/seed/"+url.PathEscape(string(of)), &answer)
+	return answer, err
 }
 
 // Forwarded is another broker's whole answer to a forwarded request.

@@ -87,6 +87,7 @@ const (
 	RoutePeerIndex      RouteName = "peer index"
 	RoutePeerEvents     RouteName = "peer events"
 	RoutePeerSum        RouteName = "peer sum"
+	RoutePeerSeed       RouteName = "peer seed"
 	RoutePeerStatus     RouteName = "peer status"
 )
 
@@ -172,6 +173,8 @@ func Routes() []Route {
 			"committed events from an index on, as this broker has them"},
 		{RoutePeerSum, http.MethodGet, "/v1/peer/sum", []string{"of"}, Broker, 0,
 			"the sum of the first so many events"},
+		{RoutePeerSeed, http.MethodGet, "/v1/peer/seed/{person}", nil, Broker, 0,
+			"a person's seed, sealed again to the brokers of the policy"},
 		{RoutePeerStatus, http.MethodGet, "/v1/peer/status", []string{"after"}, Broker, 0,
 			"how this broker is, by its own word"},
 	}

@@ -45,6 +45,8 @@ type Whoami struct {
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
 	Factor     FactorView           `json:"factor,omitzero"`
+	// brokers of the policy that the person's seed is not sealed to; only for callers that know rules 6
+	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty"`
 }
 
 // FactorView is the state of a person's codes.

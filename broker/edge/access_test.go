@@ -300,6 +300,9 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RoutePeerSum:
 		_, err := c.peers.Sum(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], 1)
 		return "ok", err
+	case api.RoutePeerSeed:
+		_, err := c.peers.ResealedSeed(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "alice")
+		return "ok", err
 	case api.RoutePeerStatus:
 		status, err := c.peers.Status(ctx, "b1", m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return string(status.Name), err

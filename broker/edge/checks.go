@@ -98,8 +98,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	if q.code != "" {
 		var err error
 		if of, err = judge.Code(q.sealed, s.identity, q.person, q.code, s.now()); err != nil {
-			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "ask an operator: pim-ssh totp reset "+
-				string(q.person)+" --why TEXT; then: pim-ssh totp enrol",
+			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "pim-ssh totp status says what to do",
 				"the broker that leads cannot check %s's codes: %w", q.person, err)
 		}
 	}

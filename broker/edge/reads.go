@@ -138,6 +138,9 @@ func whoami(a personRead) (any, error) {
 	}
 	sealed, locked := a.state.SealedSeed(a.person)
 	who.Factor.Enrolled = len(sealed) > 0
+	if who.Factor.Enrolled && knownRules(a.request) >= broker.ResealRules {
+		who.SeedUnreadableBy = recipientsOf(a.doc).lacking(sealed)
+	}
 	if a.now < locked {
 		who.Factor.LockedUntil = locked
 	}

@@ -73,10 +73,12 @@ type Config struct {
 	Member  Member
 	CA      ssh.Signer
 	Seeds   ed25519.PrivateKey // this broker's identity key, which decrypts the seeds of codes; nil: it checks no codes
-	Record  audit.Source       // this broker's record: its newest checkpoint and its tiles
-	Now     func() statement.Time
-	Random  io.Reader
-	Log     *slog.Logger
+	// FormerSeeds are identity keys that this broker or a lost one had. They only open seeds to seal them again.
+	FormerSeeds []ed25519.PrivateKey
+	Record      audit.Source // this broker's record: its newest checkpoint and its tiles
+	Now         func() statement.Time
+	Random      io.Reader
+	Log         *slog.Logger
 
 	History    *history.History      // nil: the server has one of its own
 	Deliveries func() api.Deliveries // nil: it notifies nobody
@@ -90,6 +92,7 @@ type Server struct {
 	member       Member
 	ca           ssh.Signer
 	identity     ed25519.PrivateKey // decrypts the seeds of codes
+	formerKeys   []ed25519.PrivateKey
 	hooks        *judge.Hooks
 	record       audit.Source
 	now          func() statement.Time
@@ -125,8 +128,9 @@ func New(config Config) *Server {
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
-		endKeys:  rateLimiter{keepAll: true},
-		stopping: make(chan struct{}), history: config.History, deliveries: config.Deliveries,
+		endKeys:    rateLimiter{keepAll: true},
+		formerKeys: config.FormerSeeds,
+		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
 	if s.history == nil {
 		s.history = history.New(config.Cluster, func(summary.Event) {})
@@ -182,6 +186,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RoutePeerIndex:      s.peerIndex,
 		api.RoutePeerEvents:     s.peerEvents,
 		api.RoutePeerSum:        s.peerSum,
+		api.RoutePeerSeed:       s.peerSeed,
 		api.RoutePeerStatus:     s.peerStatus,
 	}
 }

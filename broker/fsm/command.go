@@ -28,6 +28,7 @@ const (
 	RaiseRules        CommandKind = "RaiseRules"
 	BeginEpoch        CommandKind = "BeginEpoch" // the first command on restored disks
 	ChangeFactor      CommandKind = "ChangeFactor"
+	ResealFactors     CommandKind = "ResealFactors"
 	ReviewGrant       CommandKind = "ReviewGrant"
 	AskRenewal        CommandKind = "AskRenewal"
 	RemoveHost        CommandKind = "RemoveHost"
@@ -48,11 +49,12 @@ type Command struct {
 	Kind     CommandKind           `json:"kind"`
 	Rules    int                   `json:"rules"`             // see WithRulesOf
 	Founding uint64                `json:"founding,omitzero"` // in the first only: the founding policy revisions
-	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but Tick and ActOnAlert
+	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but those that the leader makes
 	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
 	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // by the leader
 	Starts   []broker.StartCheck   `json:"starts,omitempty"`  // for Tick only, by the leader
 	Alert    broker.GrantAlert     `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
+	Seeds    []broker.ResealedSeed `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same

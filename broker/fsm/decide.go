@@ -64,6 +64,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		out, err = t.adoptPolicy(c)
 	case ActOnAlert:
 		t.actOnAlert(c.Alert)
+	case ResealFactors:
+		err = t.resealFactors(c.Seeds)
 	case Tick:
 		out, err = t.tick(c.State)
 	default:

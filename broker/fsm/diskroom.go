@@ -25,7 +25,7 @@ func (c Command) DiskRoom() DiskRoom {
 		return RoomPlenty
 	case ReportHost, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill:
 		return RoomSome
-	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, AskRenewal:
+	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, ResealFactors, AskRenewal:
 		return RoomPlenty
 	default:
 		return RoomPlenty

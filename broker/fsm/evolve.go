@@ -123,6 +123,8 @@ func (s *State) applyGrant(e broker.Event) {
 		s.enrolFactor(e)
 	case *broker.FactorReset:
 		s.resetFactor(e)
+	case *broker.FactorsResealed:
+		s.resealFactors(e)
 	}
 }
 

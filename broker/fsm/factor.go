@@ -29,7 +29,8 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 
 // checkCodeOf refuses a code that was checked with another seed, is wrong, or was used before.
 func (t *transition) checkCodeOf(f *factor, judged *broker.CodeCheck, wrong broker.Code) error {
-	if err := t.checkSeed(judged, f.Sealed); err != nil {
+	checkedBeforeReseal := judged != nil && !f.Was.IsZero() && judged.Seed == f.Was
+	if err := t.checkSeed(judged, f.Sealed); err != nil && !checkedBeforeReseal {
 		return err
 	}
 	return f.checkUnused(judged, wrong)
@@ -75,6 +76,9 @@ type factor struct {
 	Failures    int              `json:"failures,omitzero"`  // wrong codes since the last right one
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
 	Proved      statement.Time   `json:"proved,omitzero"` // when a right code was last taken
+	// Was is the hash of the file that Sealed replaced when the seed was last sealed again. A code may have been
+	// checked with that one a moment before.
+	Was statement.Hash `json:"was,omitzero"`
 
 	sum statement.Hash
 }
@@ -180,7 +184,7 @@ func (s *State) recordCodeAttempt(person statement.Person, code *broker.CodeChec
 	if before == nil || code == nil || code.Right && before.used(*code) {
 		return
 	}
-	if code.Seed != (statement.Hash{}) && code.Seed != statement.HashOf(before.Sealed) {
+	if code.Seed != (statement.Hash{}) && code.Seed != statement.HashOf(before.Sealed) && code.Seed != before.Was {
 		return // the code is of a seed that was replaced
 	}
 	f := *before

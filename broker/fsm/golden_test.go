@@ -35,6 +35,10 @@ func everyKind(t *testing.T) *deployment {
 	dep := everyEvent(t)
 	dep.accept(dep.signRulesRaise("dave", 6))
 	dep.accept(dep.signDrill("dave"))
+	dep.accept(dep.signFactor("erin", "123456", ""), withChecks(rightCode(100)))
+	if _, err := dep.reseal(dep.resealed("erin")); err != nil {
+		t.Fatal(err)
+	}
 	return dep
 }
 

@@ -109,6 +109,8 @@ func describeGrant(event broker.Event) Description {
 		return Description{string(e.Person), "", "enrols codes"}
 	case *broker.FactorReset:
 		return Description{string(e.Person), "", "resets the codes of " + string(e.Of)}
+	case *broker.FactorsResealed:
+		return Description{"", "", fmt.Sprintf("the seeds of %d people are sealed to new brokers", len(e.Seeds))}
 	case *broker.GrantAlerted:
 		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role acts on the alert %s: %s", e.Rule, e.Action)}
 	case *broker.AlertsAcknowledged:

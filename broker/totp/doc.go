@@ -6,5 +6,5 @@
 // identity key opens a sealed seed.
 //
 // A leaf beside statement: the CLI makes and seals seeds, package edge opens them and checks codes. Read seed.go, then
-// seal.go.
+// seal.go and reseal.go.
 package totp

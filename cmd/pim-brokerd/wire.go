@@ -147,12 +147,14 @@ func (m *member) run(told context.Context, node *cluster.Node, ready func() erro
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	server := edge.New(edge.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log,
-		History: oversight.history.History, Deliveries: oversight.notifier.Deliveries})
+		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
+		Deliveries: oversight.notifier.Deliveries})
 	sweep := &effect.Sweep{Cluster: leading{node}, Now: clock, Every: sweepEvery, Hours: judge.Hours, Log: m.log}
 	parts := []func() error{
 		func() error { return m.front.Run(ctx) },
 		func() error { return server.Serve(ctx, m.front.HTTP()) },
 		func() error { sweep.Run(ctx); return nil },
+		func() error { server.ResealSeeds(ctx); return nil },
 		func() error { record.Run(ctx); return nil },
 		func() error { oversight.history.Run(ctx); return nil },
 		func() error { oversight.writeJournal(ctx); return nil },

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -134,6 +135,37 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 	revoked, isEnd := events[len(b.leaves)+1].(*broker.GrantRevoked)
 	if !isPolicy || adopted.Revision != 2 || !isEnd || revoked.Proof != nil {
 		t.Errorf("%T, then %T", events[len(b.leaves)], events[len(b.leaves)+1])
+	}
+}
+
+// After the backup the rules were raised, and a revision was signed that needs them.
+func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
+	s := newDeployment(t, "127.0.0.1:1")
+	b := s.newRecordUnder(broker.OldestRules)
+	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
+		doc.V, doc.Console = policy.Version, policy.ConsoleRefuses
+	}))
+	s.must(err)
+	dave := s.userWithChain(next, "dave")
+	file, identity := b.backup(dave.dir, b.checkpoint())
+	made := filepath.Join(dave.dir, "made")
+	if out, stderr, code := dave.run("cluster", "restore", file, "--identity", identity, "--why", "fire", "--yes", "-o",
+		made); code != 0 {
+		t.Fatalf("exit %d\n%s%s", code, out, stderr)
+	}
+	body, events := s.openRestore(made)
+	log := replay.NewReplay(s.now())
+	for _, event := range events {
+		leaf, err := broker.EncodeEvent(event)
+		s.must(err)
+		_, err = log.Take(leaf)
+		s.must(err)
+	}
+	if state := log.State(); state.Rules() != next.Current().V+1 || state.Chain().Ref() != next.Ref() {
+		t.Errorf("rules %d, revision %d", state.Rules(), state.Chain().Ref().Revision)
+	}
+	if end, _ := body.BackupEnd(); int(end.Events) != len(b.leaves) {
+		t.Errorf("the backup has %d events, and the restore says %q", len(b.leaves), body.Despite)
 	}
 }
 

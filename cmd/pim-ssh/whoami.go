@@ -65,8 +65,7 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 			known.Deployment)
 	}
 	me := whoamiOf(c)
-	me.Codes = &totp.StatusJSON{Person: c.Person(), Enrolled: known.Factor.Enrolled,
-		LockedUntil: known.Factor.LockedUntil}
+	me.Codes = totp.StatusOf(c.Person(), known)
 	if c.JSON() {
 		return c.Term.JSON(me)
 	}
@@ -76,7 +75,7 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
 		{Label: "also", Lines: me.duties()},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
-		{Label: "codes", Lines: []string{totp.StatusText(known.Factor, c.Clock())}},
+		{Label: "codes", Lines: []string{totp.StatusText(me.Codes, c.Clock())}},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
 			cli.Time(me.Expires, c.Clock()))}},
 		{Label: "deployment", Lines: []string{me.Deployment.String()}},

@@ -8,7 +8,6 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/grants"
 	"pim-ssh/pam/spool"
@@ -86,9 +85,6 @@ func (f *Follower) enrolAgain(ctx context.Context, client *api.Client) {
 		return
 	}
 	f.enrolAgainAt = now + enrolAgainPause
-	if broker.KindOf(err) == broker.Expired {
-		f.enrolAgainAt = now + statement.Day.Std()
-	}
 	f.Spool.Lock()
 	defer f.Spool.Unlock()
 	f.Log.Error("THE BROKERS DO NOT KNOW THIS HOST", "hint", next, "error",

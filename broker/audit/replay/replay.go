@@ -139,6 +139,9 @@ func (r *Replay) decide(event broker.Event) error {
 	if alerted, is := event.(*broker.GrantAlerted); is {
 		command = fsm.ActOn(alerted.GrantAlert, head.At)
 	}
+	if resealed, is := event.(*broker.FactorsResealed); is {
+		command = fsm.Reseal(resealed.Seeds, head.At)
+	}
 	proof, carries := broker.ProofIn(event)
 	if carries {
 		var err error

@@ -61,6 +61,8 @@ func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleNa
 	case !factor.Enrolled:
 		return cli.Denied("pim-ssh totp enrol",
 			"%s wants a code of your authenticator app, and you have not enrolled one", role)
+	case noBrokerReads(c, factor):
+		return cli.Denied(unreadableHint(c, factor), "%s wants a code, and no broker can check yours", role)
 	case factor.LockedUntil > now:
 		return cli.Denied("wait, or ask an operator: pim-ssh totp reset "+string(c.Person())+" --why TEXT",
 			"your codes are locked until %s: too many were wrong", cli.Time(factor.LockedUntil, now))

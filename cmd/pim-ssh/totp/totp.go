@@ -151,7 +151,7 @@ func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (strin
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show whether you have enrolled codes, and whether they are locked",
+		Short: "show whether you have enrolled codes, and whether brokers would take one",
 		Args:  cli.NoArgs("pim-ssh totp status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -219,6 +219,9 @@ type filedJSON struct {
 // askOldCode returns a code of the secret that the new one replaces, when there is one.
 func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, error) {
 	factor, err := readFactor(ctx, c)
+	if err == nil && noBrokerReads(c, factor) {
+		return "", cli.Denied(unreadableHint(c, factor), "no broker can check a code of the secret that this replaces")
+	}
 	if err != nil || typed != "" || !factor.Enrolled {
 		return typed, err
 	}
@@ -234,16 +237,23 @@ type StatusJSON struct {
 	Person      statement.Person `json:"person"`
 	Enrolled    bool             `json:"enrolled"`
 	LockedUntil statement.Time   `json:"locked_until,omitzero"`
+	// the brokers that cannot check the person's codes
+	UnreadableBy []statement.BrokerName `json:"unreadable_by,omitempty"`
+}
+
+// StatusOf returns what brokers say of a person's codes.
+func StatusOf(person statement.Person, known api.Whoami) *StatusJSON {
+	return &StatusJSON{person, known.Factor.Enrolled, known.Factor.LockedUntil, known.SeedUnreadableBy}
 }
 
 // readFactor returns whether the person has enrolled codes, as brokers say.
-func readFactor(ctx context.Context, c *cli.Connection) (api.FactorView, error) {
+func readFactor(ctx context.Context, c *cli.Connection) (*StatusJSON, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return api.FactorView{}, err
+		return nil, err
 	}
 	known, err := brokers.Whoami(ctx)
-	return known.Factor, err
+	return StatusOf(c.Person(), known), err
 }
 
 func showStatus(ctx context.Context, c *cli.Connection) error {
@@ -252,20 +262,41 @@ func showStatus(ctx context.Context, c *cli.Connection) error {
 		return err
 	}
 	if c.JSON() {
-		return c.Term.JSON(StatusJSON{Person: c.Person(), Enrolled: factor.Enrolled, LockedUntil: factor.LockedUntil})
+		return c.Term.JSON(factor)
 	}
 	c.Term.Result("%s", StatusText(factor, c.Clock()))
 	if !factor.Enrolled {
 		c.Term.Info("enrol with: pim-ssh totp enrol")
 	}
+	if len(factor.UnreadableBy) > 0 {
+		c.Term.Info("%s", unreadableHint(c, factor))
+	}
 	return nil
 }
 
+// noBrokerReads reports whether the person's seed is sealed to none of the policy's brokers.
+func noBrokerReads(c *cli.Connection, factor *StatusJSON) bool {
+	return len(factor.UnreadableBy) >= len(c.Policy().Brokers)
+}
+
+// unreadableHint says what to do about a seed that is not sealed to every broker.
+func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
+	reset := "pim-ssh totp reset " + string(c.Person()) + " --why TEXT; then you: pim-ssh totp enrol"
+	if noBrokerReads(c, factor) {
+		return "every broker has a new key since you enrolled; an operator gives one of them an old key (CHANGING " +
+			"BROKERS in pim-brokerd(8)), or types: " + reset
+	}
+	return "brokers pass your secret on within a minute; if this stays, an operator checks that all run and that " +
+		"pim-ssh cluster rules is 6 or more, or types: " + reset
+}
+
 // StatusText says whether a person has enrolled codes, and whether those are locked.
-func StatusText(factor api.FactorView, now statement.Time) string {
+func StatusText(factor *StatusJSON, now statement.Time) string {
 	switch {
 	case !factor.Enrolled:
 		return "not enrolled"
+	case len(factor.UnreadableBy) > 0:
+		return "enrolled, but " + cli.List(factor.UnreadableBy) + " cannot check your codes"
 	case factor.LockedUntil > now:
 		return "enrolled, and locked until " + cli.Time(factor.LockedUntil, now) + ": too many were wrong"
 	}

@@ -1,0 +1,56 @@
+package fsm
+
+import (
+	"iter"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Reseal returns the command that replaces sealed seeds, which are sorted by person. It changes nothing a second time.
+func Reseal(seeds []broker.ResealedSeed, at statement.Time) Command {
+	return Command{V: CommandVersion, At: at, Kind: ResealFactors, Seeds: seeds}
+}
+
+// SealedSeeds returns the sealed seed of each person who has one, in no order.
+func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
+	return func(yield func(statement.Person, []byte) bool) {
+		for person, f := range s.factors {
+			if len(f.Sealed) > 0 && !yield(person, f.Sealed) {
+				return
+			}
+		}
+	}
+}
+
+// resealFactors takes the seeds that replace the one in force. It skips those that were reset or enrolled anew
+// meanwhile, so that it never brings an old seed back.
+func (t *transition) resealFactors(seeds []broker.ResealedSeed) error {
+	if t.rules < broker.ResealRules {
+		return broker.Refuse(broker.Invalid, "rules-too-old", broker.ResealRules)
+	}
+	var taken []broker.ResealedSeed
+	var last statement.Person
+	for _, seed := range seeds[:min(len(seeds), broker.MaxResealed)] {
+		held, _ := t.state.SealedSeed(seed.Person)
+		if last < seed.Person && len(held) > 0 && seed.Was == statement.HashOf(held) &&
+			len(seed.Sealed) > 0 && len(seed.Sealed) <= statement.MaxSealed {
+			taken, last = append(taken, seed), seed.Person
+		}
+	}
+	if len(taken) > 0 {
+		t.addEvent(&broker.FactorsResealed{Seeds: taken})
+	}
+	return nil
+}
+
+// resealFactors changes only the files: used codes stay used, and wrong ones stay counted.
+func (s *State) resealFactors(e *broker.FactorsResealed) {
+	for _, seed := range e.Seeds {
+		if held := s.factors[seed.Person]; held != nil {
+			f := *held
+			f.Sealed, f.Was = seed.Sealed, seed.Was
+			s.putFactor(&f)
+		}
+	}
+}

@@ -1,0 +1,23 @@
+package main
+
+import (
+	"crypto/ed25519"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// formerIdentities reads the files identity.former* in the broker's directory: identity keys that seeds may still be
+// sealed to. A file that is no such key keeps no broker from starting.
+func (m *member) formerIdentities() (keys []ed25519.PrivateKey) {
+	names, _ := fs.Glob(os.DirFS(m.config.Dir), identityFile+".former*") // the pattern is well formed
+	for _, name := range names {
+		key, _, err := readIdentity(filepath.Join(m.config.Dir, name))
+		if err != nil {
+			m.log.Error("CODES: a former identity key is not used", "file", name, "error", err)
+			continue
+		}
+		keys = append(keys, key)
+	}
+	return keys
+}

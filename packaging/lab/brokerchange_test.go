@@ -1,0 +1,202 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// The tests of this file type what CHANGING BROKERS in pim-brokerd(8) prints.
+
+const brokerDir = "/var/lib/pim-ssh/broker/"
+
+// changingBrokers is a lab in which the role web-deploy wants a code, and alice has enrolled one.
+type changingBrokers struct {
+	lostCluster
+	secret   string
+	recovery []string // those that are not used yet
+}
+
+func newChangingBrokers(t *testing.T, flags ...string) *changingBrokers {
+	c := &changingBrokers{lostCluster: lostCluster{fullLab: upWithShortGrace(t, flags...), test: t}}
+	c.revise(t, "    longest: 8h", "    longest: 8h\n    second_factor: {ask: totp, approve: none}")
+	c.secret, _, c.recovery = roleDemands{fullLab: c.fullLab}.enrolCodes(t, "alice")
+	return c
+}
+
+// askWith has alice ask for web-deploy with a code.
+func (c *changingBrokers) askWith(t *testing.T, code string) labtest.Result {
+	t.Helper()
+	return c.pim(t, "alice", "request", "web-deploy@web1", "--for", "1m", "--why", t.Name(), "--no-wait",
+		"--totp", code)
+}
+
+// wantCodesTaken waits until alice is told that her codes work, and uses a recovery code.
+func (c *changingBrokers) wantCodesTaken(t *testing.T) {
+	t.Helper()
+	labtest.WaitFor(t, "every broker to check alice's codes", time.Minute, func() bool {
+		return c.pim(t, "alice", "totp", "status").Out == "enrolled\n"
+	})
+	c.askWith(t, c.recovery[0]).Want(t, 0)
+	if again := c.askWith(t, c.recovery[0]).Want(t, 3); !strings.Contains(again.Err, "used") {
+		t.Errorf("the same recovery code again: %s", again.Err)
+	}
+	c.recovery = c.recovery[1:]
+}
+
+// signNewKeys makes the keys that a broker lacks, and has dave sign its lines into the file "chain".
+func (c *changingBrokers) signNewKeys(t *testing.T, broker string) {
+	t.Helper()
+	printed := c.Exec(t, broker, "pim-brokerd", "init", "--name", broker, "--address", broker+":7443").Want(t, 0).Out
+	line := regexp.MustCompile(`(?m)^  ` + broker + `: \{address.*$`)
+	text := line.ReplaceAllLiteral(c.Get(t, "desk", "/home/dave/policy.yaml"), []byte(line.FindString(printed)))
+	c.Put(t, "desk", "/home/dave/policy.yaml", 0o644, text)
+	c.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "chain").Want(t, 0)
+}
+
+// replace replaces a broker by one with new keys and an empty disk.
+func (c *changingBrokers) replace(t *testing.T, broker string) {
+	t.Helper()
+	c.Exec(t, broker, "sh", "-ec", "systemctl disable --now pim-brokerd; rm -r "+brokerDir).Want(t, 0)
+	c.pim(t, "dave", "cluster", "remove", broker, "--yes").Want(t, 0)
+	c.signNewKeys(t, broker)
+	c.pim(t, "dave", "policy", "apply", "chain").Want(t, 0)
+	c.Put(t, broker, "/root/chain", 0o644, c.Get(t, "desk", "/home/dave/chain"))
+	_, add, _ := strings.Cut(c.Exec(t, broker, "pim-brokerd", "join", "/root/chain").Want(t, 0).Out, "an operator: ")
+	c.Exec(t, broker, "systemctl", "enable", "--now", "pim-brokerd").Want(t, 0)
+	c.As(t, "dave", strings.Fields(add)...).Want(t, 0)
+	votes := regexp.MustCompile(`(?m)^` + broker + ` +voter(, leads)? +yes `)
+	labtest.WaitFor(t, broker+" to vote", time.Minute, func() bool {
+		return votes.MatchString(c.pim(t, "dave", "cluster", "status").Out)
+	})
+}
+
+// makeLead restarts the leader until this broker leads.
+func (c *changingBrokers) makeLead(t *testing.T, broker string) {
+	t.Helper()
+	labtest.WaitFor(t, broker+" to lead", 3*time.Minute, func() bool {
+		leader := c.awaitBrokers(t)
+		if leader != broker {
+			c.Exec(t, leader, "systemctl", "restart", "pim-brokerd").Want(t, 0)
+		}
+		return leader == broker
+	})
+}
+
+// b3 is replaced and leads; then the other two are replaced, so that no key of the first day is left. web1 and frank
+// hear of none of it until the end.
+func TestBrokersAreReplaced(t *testing.T) {
+	t.Parallel()
+	c := newChangingBrokers(t, "--brokers", "3", "--off", "web1")
+	c.replace(t, "b3")
+	c.makeLead(t, "b3")
+	c.askWith(t, totpCode(t, c.secret, 1)).Want(t, 0)
+	c.wantCodesTaken(t)
+	c.wantRecovered(t, time.Now())
+
+	c.replace(t, "b1")
+	c.replace(t, "b2")
+	c.wantCodesTaken(t)
+	c.Start(t, "web1")
+	c.awaitPolicy(t, "web1", "revision=5")
+	c.wantRecovered(t, time.Now())
+}
+
+// newKey gives the only broker a new key, whose file was moved away.
+func (c *changingBrokers) newKey(t *testing.T, file, aside string) {
+	t.Helper()
+	c.Exec(t, "b1", "mv", brokerDir+file, brokerDir+aside).Want(t, 0)
+	c.signNewKeys(t, "b1")
+	c.pim(t, "dave", "policy", "apply", "chain").Want(t, 0)
+	c.Exec(t, "b1", "systemctl", "restart", "pim-brokerd").Want(t, 0)
+}
+
+// everybodyJoins hands out dave's newest chain file, as a steward does when no broker has kept its identity key.
+func (c *changingBrokers) everybodyJoins(t *testing.T) {
+	t.Helper()
+	c.Put(t, "desk", "/srv/chain", 0o644, c.Get(t, "desk", "/home/dave/chain"))
+	for _, person := range []string{"alice", "erin", "bob", "dave", "frank"} {
+		c.pim(t, person, "join", "/srv/chain").Want(t, 0)
+	}
+}
+
+func TestBrokerGetsNewKeys(t *testing.T) {
+	t.Parallel()
+	c := newChangingBrokers(t, "--off", "web1")
+	grant := c.grant(t, "alice", "db-admin@db1", "30m", "bob")
+	c.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
+	c.ssh(t, "alice", "postgres@db1", "true").Want(t, 0)
+	c.newKey(t, "ca", "ca.old")
+	c.awaitPolicy(t, "db1", "revision=3")
+	c.pim(t, "alice", "cert", grant).Want(t, 0)
+	labtest.WaitFor(t, "her grant to open ssh with the new key", time.Minute, func() bool {
+		return c.ssh(t, "alice", "postgres@db1", "true").Code == 0
+	})
+	c.wantRecovered(t, time.Now())
+
+	c.newKey(t, "identity", "identity.former")
+	c.everybodyJoins(t)
+	c.wantCodesTaken(t)
+	c.Exec(t, "b1", "sh", "-ec", "rm "+brokerDir+"identity.former; systemctl restart pim-brokerd").Want(t, 0)
+	c.wantCodesTaken(t)
+	c.wantRecovered(t, time.Now())
+}
+
+// restoreOnly restores the only broker from dave's backup.
+func (c *changingBrokers) restoreOnly(t *testing.T, file string) {
+	t.Helper()
+	c.sign(t, 0, "/home/dave/backup", file)
+	c.Put(t, "b1", "/root/epoch", 0o600, c.Get(t, "desk", file))
+	c.Exec(t, "b1", "sh", "-ec", "pim-brokerd restore /root/epoch; systemctl start pim-brokerd").Want(t, 0)
+}
+
+// The same backup is restored twice, the second time onto a machine with new keys. web1 was enrolled after the backup,
+// and its token is over by then.
+func TestRestoreOntoANewBroker(t *testing.T) {
+	t.Parallel()
+	c := newChangingBrokers(t)
+	c.makeBackupKey(t)
+	c.pim(t, "dave", "host", "remove", "web1", "--why", "it is enrolled after the backup", "--yes").Want(t, 0)
+	c.pim(t, "dave", "cluster", "backup", "/home/dave/backup", "--to", c.public).Want(t, 0)
+	tokenOver := time.Now().Add(time.Minute)
+	c.enrolWeb1(t, "45s")
+	c.enterAtConsole(t, "e-1@db1")
+	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; pim-brokerd quarantine").Want(t, 0)
+	c.restoreOnly(t, "/home/dave/epoch1")
+	c.review(t, "e-1@db1")
+	c.wantRecovered(t, time.Now())
+
+	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; mv "+brokerDir+" /root/lost").Want(t, 0)
+	c.signNewKeys(t, "b1")
+	c.everybodyJoins(t)
+	labtest.WaitFor(t, "web1's token to be over", 2*time.Minute, func() bool { return time.Now().After(tokenOver) })
+	c.restoreOnly(t, "/home/dave/epoch2")
+	restored := time.Now()
+	c.review(t, "e-1@db1")
+
+	c.Exec(t, "web1", "systemctl", "restart", "pim-hostd").Want(t, 0)
+	var doctor string
+	labtest.WaitFor(t, "doctor on web1 to name the cause", time.Minute, func() bool {
+		doctor = c.Exec(t, "web1", "pim-hostd", "doctor").Out
+		return strings.Contains(doctor, "host_unknown") && strings.Contains(doctor, "expired")
+	})
+	if t.Log(doctor); strings.Contains(doctor, "check the network") {
+		t.Error("doctor blames the network")
+	}
+	c.enrolWeb1(t, "1h")
+
+	status := c.pim(t, "alice", "totp", "status").Want(t, 0)
+	if t.Log(status.Out, status.Err); !strings.Contains(status.Out, "b1 cannot check your codes") ||
+		!strings.Contains(status.Err, "pim-ssh totp reset alice") {
+		t.Error("totp status does not say that her codes are lost, and what to do")
+	}
+	c.Exec(t, "b1", "sh", "-ec",
+		"install -m 600 /root/lost/identity "+brokerDir+"identity.former; systemctl restart pim-brokerd").Want(t, 0)
+	c.wantCodesTaken(t)
+	c.wantRecovered(t, restored)
+}
