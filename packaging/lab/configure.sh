@@ -50,8 +50,10 @@ configure_machine() {
   ssh-keygen -q -t ed25519 -N '' -C "$1" -f "$root/etc/ssh/ssh_host_ed25519_key"
   echo "$1,$(address_of "$1") $(<"$root/etc/ssh/ssh_host_ed25519_key.pub")" >>"$STATE/known_hosts"
   if [ "$kind" = host ]; then
-    # Root has a password, as doctor wants it for the console. Nobody knows it.
-    sed -i "s|^root:[^:]*|root:\$5\$lab\$$(head -c 33 /dev/urandom | base64 | tr + . | cut -c 1-43)|" "$root/etc/shadow"
+    # Root has a password, as doctor wants it for the console. Nobody knows it. The file comes from the tree without
+    # our packages, because `lab renew --bare` keeps it.
+    sed "s|^root:[^:]*|root:\$5\$lab\$$(head -c 33 /dev/urandom | base64 | tr + . | cut -c 1-43)|" \
+      "$(tree_of "$1")/etc/shadow" >"$root/etc/shadow"
     for person in "${PEOPLE[@]}"; do
       cp "$STATE/keys/$person.pub" "$root/home/$person/.ssh/authorized_keys"
     done
