@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -52,6 +53,28 @@ func TestOutdatedSnapshotIsRefused(t *testing.T) {
 			t.Fatalf("it went back from entry %d to %d", before, after)
 		}
 		r.File(r.Leader())
+		r.CheckAgreement()
+	})
+}
+
+// TestSnapshotThatStopsHalfwayIsGivenUp has a sender fall silent, as one does that loses its power. Raft's main loop
+// reads the snapshot, and would wait for the rest for as long as the connection stays open.
+func TestSnapshotThatStopsHalfwayIsGivenUp(t *testing.T) {
+	clustertest.WithCluster(t, 3, checked, func(t *testing.T, r *clustertest.Cluster) {
+		leader, receiver := r.Leader(), r.Followers()[0]
+		wire := raft.NewNetworkTransport(r.Node(leader).Stream(r.DialAs(leader)), 0, time.Hour, io.Discard)
+		defer wire.Close()
+		state, rest := io.Pipe()
+		defer rest.Close()
+		term := r.Node(leader).Raft().CurrentTerm()
+		go func() {
+			_ = wire.InstallSnapshot("", raft.ServerAddress(receiver), &raft.InstallSnapshotRequest{ // it fails
+				RPCHeader: headerOf(leader), SnapshotVersion: raft.SnapshotVersionMax, Term: term, LastLogIndex: 99,
+				LastLogTerm: term, Size: 1000, Configuration: raft.EncodeConfiguration(raft.Configuration{})},
+				&raft.InstallSnapshotResponse{}, state)
+		}()
+		r.WaitFor("the snapshot begins", func() bool { return r.Logged(receiver, "creating new snapshot") })
+		r.File(leader)
 		r.CheckAgreement()
 	})
 }

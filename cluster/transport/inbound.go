@@ -159,8 +159,11 @@ func (t *Transport) forward(id raft.ServerID, inner *raft.NetworkTransport, from
 	if !t.admit(id, rpc, from) || t.answerHeartbeat(rpc) {
 		return true
 	}
-	if request, is := rpc.Command.(*raft.AppendEntriesRequest); is {
+	switch request := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
 		fitToSnapshot(request, t.snapshotIndex())
+	case *raft.InstallSnapshotRequest:
+		rpc.Reader = snapshotReader{rpc.Reader, from}
 	}
 	select {
 	case t.incoming <- rpc:
@@ -170,6 +173,20 @@ func (t *Transport) forward(id raft.ServerID, inner *raft.NetworkTransport, from
 	case <-t.ctx.Done():
 		return false
 	}
+}
+
+// snapshotReader ends the connection when a snapshot's sender falls silent. Raft's main loop reads the snapshot without
+// a deadline, and does nothing else meanwhile.
+type snapshotReader struct {
+	state io.Reader
+	conn  net.Conn
+}
+
+// Read reads some of the snapshot.
+func (r snapshotReader) Read(p []byte) (int, error) {
+	silent := time.AfterFunc(messageTimeout, func() { r.conn.Close() })
+	defer silent.Stop()
+	return r.state.Read(p)
 }
 
 // admit refuses a message that names another sender, and one that a leader stamped ahead of most clocks.
