@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"pim-ssh/broker/statement"
 )
@@ -13,8 +14,9 @@ import (
 // record and decides no access: it only tells people whether a grant would work there.
 type HostState struct {
 	Mode          statement.Mode `json:"mode"`
-	Version       string         `json:"version"`        // of pim-hostd
-	PolicyVersion int            `json:"policy_version"` // the newest version of policy documents that it can read
+	Version       string         `json:"version"`           // of pim-hostd
+	PolicyVersion int            `json:"policy_version"`    // the newest version of policy documents that it can read
+	Checking      bool           `json:"checking,omitzero"` // its doctor has not looked in this mode yet: conditions may follow
 	// what is wrong; those that refuse something come first
 	Conditions []HostCondition `json:"conditions,omitempty"`
 	More       int             `json:"more,omitzero"` // how many conditions were left out
@@ -30,7 +32,35 @@ type HostCondition struct {
 	Refuses  []string             `json:"refuses,omitempty"`  // of "groups", "logins" and "sudo": what does not start
 	Roles    []statement.RoleName `json:"roles,omitempty"`    // under which roles, unless AllRoles
 	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxConditionRoles
+
+	WayPast bool `json:"way_past,omitzero"` // it says how to get privileges without a grant: not for everybody
 }
+
+// RefusesEverything returns a condition under which no new grant works on a host.
+func RefusesEverything(id, what, next string) HostCondition {
+	return HostCondition{ID: id, Where: "agent", What: what, Next: next, Refuses: []string{"groups", "logins", "sudo"},
+		AllRoles: true}
+}
+
+// SilentHost returns the condition of a host that brokers do not hear from. It may not learn of a new grant.
+func SilentHost(why string) HostCondition {
+	return RefusesEverything("silent", why, "pim-hostd doctor")
+}
+
+// State returns what a report says of a host that sends no state. The policy in force has the given version.
+func (r Readiness) State(policyVersion int) HostState {
+	state := HostState{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
+		More: r.Items}
+	if state.PolicyVersion != 0 && state.PolicyVersion < policyVersion {
+		state.Conditions = []HostCondition{RefusesEverything("policy_refused",
+			fmt.Sprintf("pim-hostd %s cannot read the policy in force, which has version %d", r.Version,
+				policyVersion), "upgrade the package pim-ssh-host")}
+	}
+	return state
+}
+
+// StateEvery is how often a host sends its state.
+const StateEvery = 2 * time.Second
 
 // Limits of a HostState.
 const (

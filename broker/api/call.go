@@ -99,7 +99,20 @@ func (c *Client) eachBroker(try func(address string) error) error {
 
 // send sends one request to one broker. The caller closes the response's body.
 func (c *Client) send(ctx context.Context, address, method, pathAndQuery string, body []byte) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+pathAndQuery, bytes.NewReader(body))
+	request, err := c.newRequest(ctx, address, method, pathAndQuery, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if body != nil {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	return c.http.Do(request)
+}
+
+// newRequest makes a request to one broker, and signs it if it is a person's read.
+func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery string, body io.Reader) (*http.Request,
+	error) {
+	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+pathAndQuery, body)
 	if err != nil {
 		return nil, fmt.Errorf("asking for %s: %w", pathAndQuery, err)
 	}
@@ -114,10 +127,7 @@ func (c *Client) send(ctx context.Context, address, method, pathAndQuery string,
 	if !c.blocks.IsZero() {
 		request.Header.Set(HeaderBlocks, c.blocks.String())
 	}
-	if body != nil {
-		request.Header.Set("Content-Type", "application/json")
-	}
-	return c.http.Do(request)
+	return request, nil
 }
 
 // readAnswer decodes an answer with status 200 into into (a *[]byte gets the body unchanged), and any other into a

@@ -27,7 +27,7 @@ const MaxFrame = 4 << 20
 // of the host. These frames have no Index. The Index of the beat after them covers them all; if the stream ends before
 // that beat, the next one starts over. A position from long ago gives the same, but only the policies since then.
 type Frame struct {
-	Index   *uint64          `json:"index,omitzero"` // everything up to this log index has been sent
+	Index   *uint64          `json:"index,omitzero"` // everything up to this log index has been sent; it comes first
 	Event   jsontext.Value   `json:"event,omitzero"` // the log's entry, with every reason in words
 	Policy  *statement.Proof `json:"policy,omitzero"`
 	Restore *statement.Proof `json:"restore,omitzero"` // the restore that began the newest epoch

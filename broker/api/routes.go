@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"net/http"
 
 	"pim-ssh/broker/statement"
@@ -21,6 +22,7 @@ const (
 	Broker                       // another broker of the current policy, by its TLS key
 	OperatorAuditorOrSteward     // an operator, an auditor or a steward, by a read proof
 	KeyHolder                    // anybody with a TLS key, who learns only about that key
+	Host                         // an enrolled host by its TLS key
 )
 
 // String returns the caller's name.
@@ -44,6 +46,8 @@ func (w Who) String() string {
 		return "operator, auditor or steward"
 	case KeyHolder:
 		return "key holder"
+	case Host:
+		return "host"
 	default:
 		return "nobody"
 	}
@@ -74,6 +78,9 @@ const (
 	RouteHostReports    RouteName = "standing"
 	RouteAsk            RouteName = "ask"
 	RouteWatch          RouteName = "watch"
+	RouteHostWatch      RouteName = "host-watch"
+	RouteHostStates     RouteName = "host-states"
+	RoutePeerHostStates RouteName = "peer host-states"
 	RouteIdentityUse    RouteName = "identity-use"
 	RouteCheckpoint     RouteName = "checkpoint"
 	RouteTile           RouteName = "tile"
@@ -110,7 +117,7 @@ const (
 
 // Routes returns all routes. A broker answers no other.
 func Routes() []Route {
-	return []Route{
+	return append([]Route{
 		{RoutePolicy, http.MethodGet, "/v1/policy", []string{"after"}, Anyone, 0,
 			"the signed policy chain, revisions greater than after"},
 		{RouteStatements, http.MethodPost, "/v1/statements", nil, Anyone, MaxPolicyBody,
@@ -128,7 +135,7 @@ func Routes() []Route {
 		{RouteActivity, http.MethodGet, "/v1/activity/{id}", []string{"after"}, PersonConcerned, 0,
 			"what hosts reported of one grant, by its whole id: logins, commands, leftovers; those after an event"},
 		{RouteUnready, http.MethodGet, "/v1/unready/{id}", nil, PersonConcerned, 0,
-			"the hosts of one request that only observe, or have findings"},
+			"the hosts of one request that only observe, would refuse its grant, or have findings"},
 		{RouteLogin, http.MethodGet, "/v1/login/{hash}/{host}", nil, Anyone, 0,
 			"whether a grant still opens a host, for whoever knows the whole hash of its request"},
 		{RouteInbox, http.MethodGet, "/v1/inbox", nil, PersonConcerned, 0, "requests the caller can decide now"},
@@ -148,6 +155,10 @@ func Routes() []Route {
 			"what the caller asked for on a host, by the code that was shown there"},
 		{RouteWatch, http.MethodGet, "/v1/watch", []string{"after"}, PersonOrHost, 0,
 			"a stream of frames after an index"},
+		{RouteHostWatch, http.MethodPost, "/v1/host-watch", []string{"after"}, Host, math.MaxInt64,
+			"the same for a host, which sends its state in the body for as long as the stream is open"},
+		{RouteHostStates, http.MethodGet, "/v1/host-states", []string{"host"}, OperatorAuditorOrSteward, 0,
+			"whether hosts would start a grant now, by their own word to any broker: all, or one with all it found"},
 		{RouteIdentityUse, http.MethodPost, "/v1/identity-use", nil, KeyHolder, 0,
 			"whether a host with the caller's TLS key has a stream here; such a stream is told so and ended"},
 		{RouteCheckpoint, http.MethodGet, "/v1/checkpoint", nil, OperatorAuditorOrHost, 0,
@@ -165,6 +176,14 @@ func Routes() []Route {
 			"the indexes of the events by or about a person"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
 			"how far the leader has served each address of broker.yaml"},
+	}, peerRoutes()...)
+}
+
+// peerRoutes are those on which brokers call each other.
+func peerRoutes() []Route {
+	return []Route{
+		{RoutePeerHostStates, http.MethodGet, "/v1/peer/host-states", []string{"hosts"}, Broker, 0,
+			"the states that hosts sent to this broker: those of some, or of all"},
 		{RoutePeerDeliveries, http.MethodGet, "/v1/peer/deliveries", nil, Broker, 0,
 			"the same, as this broker knows it"},
 		{RoutePeerIndex, http.MethodGet, "/v1/peer/index", nil, Broker, 0,

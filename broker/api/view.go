@@ -183,6 +183,8 @@ type Activity struct {
 type Unready struct {
 	Observing []statement.HostName `json:"observing"`
 	Findings  []statement.HostName `json:"findings"` // of those that enforce
+	// those that would refuse the grant. Callers that know only rules before 6 get them among Findings
+	Refusing []HostRefusal `json:"refusing,omitempty"`
 }
 
 // Renewals answers GET /v1/renewals: requests for a later end of an eligibility that no policy has answered, the oldest

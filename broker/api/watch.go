@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -28,21 +29,28 @@ type Stream struct {
 
 // Watch opens the stream of frames after the log index *after, or from the beginning when after is nil.
 func (c *Client) Watch(ctx context.Context, after *uint64) (*Stream, error) {
-	path := "/v1/watch"
-	if after != nil {
-		path += "?after=" + strconv.FormatUint(*after, 10)
-	}
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {
-		stream, err = c.watchOne(ctx, address, path, after)
+		stream, err = c.openStream(ctx, after, func(ctx context.Context) (*http.Response, error) {
+			return c.send(ctx, address, http.MethodGet, "/v1/watch"+afterQuery(after), nil)
+		})
 		return err
 	})
 	return stream, err
 }
 
-func (c *Client) watchOne(ctx context.Context, address, path string, after *uint64) (*Stream, error) {
+func afterQuery(after *uint64) string {
+	if after == nil {
+		return ""
+	}
+	return "?after=" + strconv.FormatUint(*after, 10)
+}
+
+// openStream makes a stream of the answer to a request that lasts as long as the context given to send.
+func (c *Client) openStream(ctx context.Context, after *uint64,
+	send func(context.Context) (*http.Response, error)) (*Stream, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	response, err := c.send(ctx, address, http.MethodGet, path, nil)
+	response, err := send(ctx)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -57,8 +65,17 @@ func (c *Client) watchOne(ctx context.Context, address, path string, after *uint
 		after: after}, nil
 }
 
-// Next waits for the next frame. It fails when the stream ends, sends nothing for three beats, or sends something
-// malformed.
+// BadFrame is a line of a stream that is no frame which this build can read. The stream goes on behind it.
+type BadFrame struct {
+	InList bool // it has no index, like the frames that a stream begins with
+	Err    error
+}
+
+// Error says what is wrong with the line.
+func (b *BadFrame) Error() string { return b.Err.Error() }
+
+// Next waits for the next frame. It fails when the stream ends or sends nothing for three beats, and with a *BadFrame
+// when it sends something malformed.
 func (s *Stream) Next() (Frame, error) {
 	s.dead.Reset(streamTimeout)
 	line, err := s.line()
@@ -66,13 +83,10 @@ func (s *Stream) Next() (Frame, error) {
 	if err != nil {
 		return Frame{}, &broker.Error{Kind: broker.Unavailable, Msg: "the watch stream ended", Err: err}
 	}
-	var frame Frame
-	if err := statement.DecodeStrict(line, &frame); err != nil {
-		return Frame{}, &broker.Error{Kind: broker.Invalid, Msg: "the watch stream is not understood", Err: err}
-	}
-	if !frame.valid() {
-		return Frame{}, &broker.Error{Kind: broker.Invalid,
-			Msg: "a frame of the watch stream has no content, or too much"}
+	frame, err := parseFrame(line)
+	if err != nil {
+		return Frame{}, &broker.Error{Kind: broker.Invalid, Msg: "the watch stream is not understood",
+			Err: &BadFrame{InList: !bytes.HasPrefix(line, []byte(`{"index":`)), Err: err}}
 	}
 	if frame.Index != nil {
 		s.after = frame.Index
@@ -80,15 +94,28 @@ func (s *Stream) Next() (Frame, error) {
 	return frame, nil
 }
 
-// line reads one line of at most MaxFrame bytes.
+func parseFrame(line []byte) (Frame, error) {
+	if len(line) >= MaxFrame {
+		return Frame{}, errors.New("it is too large")
+	}
+	var frame Frame
+	if err := statement.DecodeStrict(line, &frame); err != nil {
+		return Frame{}, err
+	}
+	if !frame.valid() {
+		return Frame{}, errors.New("it has no content, or too much")
+	}
+	return frame, nil
+}
+
+// line reads one line. Of one that is longer than MaxFrame it keeps only enough to show that.
 func (s *Stream) line() ([]byte, error) {
 	var line []byte
 	for {
 		part, err := s.lines.ReadSlice('\n')
-		if len(line)+len(part) > MaxFrame {
-			return nil, errors.New("frame too large")
+		if len(line) <= MaxFrame {
+			line = append(line, part...)
 		}
-		line = append(line, part...)
 		switch {
 		case err == nil:
 			return line[:len(line)-1], nil

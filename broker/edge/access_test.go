@@ -273,7 +273,17 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		err := c.client.AllHostReports(ctx, func(api.HostReport) error { n++; return nil })
 		return okCount(n), err
 	case api.RouteWatch:
-		return m.watch(ctx, c)
+		stream, err := c.client.Watch(ctx, nil)
+		return countFrames(c, stream, err)
+	case api.RouteHostWatch:
+		stream, err := c.client.WatchAsHost(ctx, nil, new(api.StateFeed))
+		return countFrames(c, stream, err)
+	case api.RouteHostStates:
+		_, err := c.client.HostStates(ctx, "")
+		return "ok", err
+	case api.RoutePeerHostStates:
+		_, err := c.peers.HostStates(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], nil)
+		return "ok", err
 	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
 		_, err := c.client.ClaimIdentity(ctx)
 		return "own-key", err
@@ -349,9 +359,8 @@ func (m *accessTable) file(ctx context.Context, c accessCaller) (string, error) 
 	return "ok", err
 }
 
-// watch counts the frames before the first beat: policies and dossiers for hosts, events for people.
-func (m *accessTable) watch(ctx context.Context, c accessCaller) (string, error) {
-	stream, err := c.client.Watch(ctx, nil)
+// countFrames counts the frames before the first beat: policies and dossiers for hosts, events for people.
+func countFrames(c accessCaller, stream *api.Stream, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}
@@ -392,7 +401,7 @@ func TestEveryRouteHasAHandler(t *testing.T) {
 		if !strings.HasPrefix(route.Path, "/v1/") && route.Path != "/healthz" {
 			t.Errorf("%s is outside /v1/", route.Path)
 		}
-		if (route.MaxBody > 0) != (route.Name == api.RouteStatements) {
+		if (route.MaxBody > 0) != (route.Name == api.RouteStatements || route.Name == api.RouteHostWatch) {
 			t.Errorf("%s %s takes %d bytes", route.Method, route.Path, route.MaxBody)
 		}
 		delete(bound, route.Name)

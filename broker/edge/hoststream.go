@@ -15,7 +15,7 @@ import (
 type hostReader struct {
 	identity   statement.Key
 	now        func() statement.Time
-	lastSeen   *lastSeen
+	lastSeen   *lastSeen // nil for a host that sends its state, and is seen by that
 	host       statement.HostName
 	rules      int // in force when access was last checked
 	knownRules int // the newest rules that the host's build knows
@@ -41,7 +41,9 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 			h.identity.Fingerprint())
 	}
 	h.host, h.rules = enrolled.Name, state.Rules()
-	h.lastSeen.set(h.host, h.now())
+	if h.lastSeen != nil {
+		h.lastSeen.set(h.host, h.now())
+	}
 	return nil
 }
 

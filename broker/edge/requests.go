@@ -117,25 +117,6 @@ func (s *Server) request(w http.ResponseWriter, r *http.Request) (any, error) {
 	return answer.(api.Requests).Requests[0], nil
 }
 
-// unready does not say what a host found: that is for operators.
-func unready(a personRead) (any, error) {
-	r, err := a.find("request", a.state.FindRequest, false)
-	if err != nil {
-		return nil, err
-	}
-	var answer api.Unready
-	for _, name := range r.Body.Hosts {
-		switch host, _ := a.state.Host(name); {
-		case host.Readiness == nil:
-		case host.Readiness.Mode == statement.Observing:
-			answer.Observing = append(answer.Observing, name)
-		case host.Readiness.Items > 0:
-			answer.Findings = append(answer.Findings, name)
-		}
-	}
-	return answer, nil
-}
-
 func reviews(a personRead) (any, error) {
 	open := slices.DeleteFunc(a.state.Reviews(), func(r broker.Review) bool {
 		return !a.doc.Auditor(a.person) && !broker.MayReview(a.doc, r, a.person)

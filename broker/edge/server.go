@@ -106,6 +106,7 @@ type Server struct {
 	malformed    atomic.Uint64
 	streams      streamCounts
 	hostStreams  hostStreams
+	hostStates   hostStates
 	events       eventCache
 	encoded      encodedPolicies
 	knownKeys    rateLimiter // for the keys of people and hosts
@@ -167,12 +168,15 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteEntries:        s.entries,
 		api.RouteBlockedKeys:    s.read(blockedKeys),
 		api.RouteActivity:       s.activity,
-		api.RouteUnready:        s.read(unready),
+		api.RouteUnready:        s.unready,
 		api.RouteRenewals:       s.read(renewals),
 		api.RouteHosts:          s.read(s.hosts),
 		api.RouteHostReports:    s.hostReports,
 		api.RouteAsk:            s.askByCode,
 		api.RouteWatch:          s.watch,
+		api.RouteHostWatch:      s.hostWatch,
+		api.RouteHostStates:     s.hostStatesAnswer,
+		api.RoutePeerHostStates: s.peerHostStates,
 		api.RouteIdentityUse:    s.identityUse,
 		api.RouteCheckpoint:     s.recordFile,
 		api.RouteTile:           s.recordFile,

@@ -111,21 +111,26 @@ var errReadLog = errors.New("the log has to be read first")
 
 // watch streams frames until the reader disconnects, is too slow, or may no longer read.
 func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
-	after, given, err := number(r, "after")
-	if err != nil {
-		return nil, err
-	}
 	who, err := s.watcher(r)
 	if err != nil {
 		return nil, err
 	}
+	return nil, s.serveStream(w, r, who, func() {})
+}
+
+// serveStream streams frames to a reader. It calls admitted once the reader may read, before the first frame.
+func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamReader, admitted func()) error {
+	after, given, err := number(r, "after")
+	if err != nil {
+		return err
+	}
 	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w)}
 	opening, err := st.authorise(r.Context(), after, given)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := s.streams.add(who.name()); err != nil { // after authorise, which proves that the name is the caller's
-		return nil, err
+		return err
 	}
 	defer s.streams.remove(who.name())
 	defer keepConnection(r.Context())()
@@ -135,13 +140,17 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
 		defer remove()
 	}
 	st.blocks = blockFeedOf(who, r)
+	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
+		return err
+	}
+	admitted()
 	if err := st.start(opening); err != nil {
-		return nil, err
+		return err
 	}
 	if err := st.follow(r.Context()); !errors.Is(err, errGone) {
 		s.logFailure(r, err)
 	}
-	return nil, nil
+	return nil
 }
 
 // watcher finds out who watches: a proof in the headers is a person's, without one the TLS key is a host's.
@@ -216,9 +225,6 @@ func (st *stream) openAt(state *fsm.State, next uint64, policies []statement.Pro
 
 // start sends the status and the opening frames.
 func (st *stream) start(opening []api.Frame) error {
-	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
-		return err
-	}
 	st.out.Header().Set("Content-Type", "application/x-ndjson")
 	st.out.Header().Set("Cache-Control", "no-store")
 	st.out.WriteHeader(http.StatusOK)

@@ -72,6 +72,7 @@ func (o *oversight) metrics(config metrics.Config, server *edge.Server, decision
 		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(server.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
 		_ = node.Sample(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
+		o.scrapeHosts(s, server)
 		o.scrapeAlerts(s)
 		o.scrapeLimits(s, server)
 	}
@@ -109,6 +110,33 @@ func scrapeState(s metrics.Scrape, state *fsm.State) {
 	s.Add("pim_broker_hosts_enrolled", "Hosts of the deployment.", float64(len(hosts)))
 	s.Add("pim_broker_hosts_enforcing", "Hosts that enforce, by their last report.", enforcing)
 	s.Add("pim_broker_hosts_with_findings", "Enforcing hosts with findings.", findings)
+}
+
+// scrapeHosts adds what hosts say about themselves to any broker.
+func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
+	var doc *policy.Document
+	var hosts []fsm.EnrolledHost
+	_ = o.node.Load().Sample(func(state *fsm.State) { // a failed node is about to stop
+		if state.Index() > 0 {
+			doc, hosts = state.Chain().Current(), state.Hosts()
+		}
+	})
+	if doc == nil {
+		return
+	}
+	var granting float64
+	refusing := map[string]float64{"silent": 0}
+	for _, host := range server.HostStates(context.Background(), doc, hosts) {
+		if cause, refuses := host.State.Refusal(); refuses {
+			refusing[cause.ID]++
+		} else if host.State.Granting() {
+			granting++
+		}
+	}
+	s.Add("pim_broker_hosts_granting", "Hosts that would start a grant now, by their own word.", granting)
+	for id, n := range refusing {
+		s.Add("pim_broker_hosts_refusing", "Hosts that would refuse a grant now, by the first cause.", n, "id", id)
+	}
 }
 
 func (o *oversight) scrapeAlerts(s metrics.Scrape) {

@@ -17,6 +17,7 @@ func TestThreeBrokersAnswerAsOne(t *testing.T) {
 	newTestCluster(t).steps(
 		step{"any takes a write and all show it", everyBrokerTakesWrites},
 		step{"a follower's answer is the leader's own", followerAnswersAsTheLeader},
+		step{"every broker knows how a host is", everyBrokerKnowsAHostsState},
 		step{"what was passed on is not passed on again", requestsAreForwardedOnce},
 		step{"only a broker's key speaks raft", onlyBrokerKeysSpeakRaft},
 		step{"slow, huge and idle clients stop nobody", slowClientsStopNobody},

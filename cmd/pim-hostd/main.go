@@ -130,7 +130,8 @@ func enrol(tokenFile string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "enrolled as %s%s; next: %s\n", host.Name, labels(host.Labels), next)
+	fmt.Fprintf(stdout, "enrolled as %s%s, once brokers accept the token; next: %s; then: pim-hostd doctor\n",
+		host.Name, labels(host.Labels), next)
 	return nil
 }
 

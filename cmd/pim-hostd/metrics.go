@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"pim-ssh/broker"
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
@@ -15,6 +16,19 @@ func agentMetrics(a *agent.Agent, config metrics.Config) metrics.Server {
 	return metrics.Server{Config: config, Log: a.Log,
 		Collectors: []prometheus.Collector{metrics.Func(func(s metrics.Scrape) { scrapeAgent(s, a) })},
 		Ready:      func(context.Context) error { return a.Snapshot().Halt }}
+}
+
+// scrapeState adds what this host tells brokers about itself.
+func scrapeState(s metrics.Scrape, state broker.HostState) {
+	_, refuses := state.Refusal()
+	s.Flag("pim_host_granting", "Grants may start here.", !refuses)
+	byID := map[string]float64{}
+	for _, c := range state.Conditions {
+		byID[c.ID]++
+	}
+	for id, n := range byID {
+		s.Add("pim_host_conditions", "What is wrong here, by the ids of pim-hostd doctor.", n, "id", id)
+	}
 }
 
 func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
@@ -39,7 +53,7 @@ func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
 	a.Spool.Unlock()
 	s.Add("pim_host_build_info", "The version.", 1, "version", version)
 	s.Flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
-	s.Flag("pim_host_granting", "Grants may start here.", now.Halt == nil)
+	scrapeState(s, a.HostState())
 	s.Add("pim_host_grants_open", "Open windows.", open)
 	s.Add("pim_host_findings", "Ways past the grants that nobody has accepted.", findings)
 	s.Add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))

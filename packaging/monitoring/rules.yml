@@ -52,6 +52,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Hosts reach no broker. Type: pim-ssh host list"}
+      - alert: PimHostsRefusing
+        expr: max by (id) (pim_broker_hosts_refusing) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Hosts would refuse a grant, or are silent. Type: pim-ssh host list"}
       - alert: PimAgentDown
         expr: up{job="pim-hostd"} == 0
         for: 5m

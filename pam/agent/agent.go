@@ -98,6 +98,7 @@ type Agent struct {
 	residue      *residue.Watcher
 	lock         *os.File
 	limits       limits
+	readiness    readiness
 
 	reload        clock.Event // buffered: read the spool again
 	applying      sync.Mutex  // one call of ApplyPolicy at a time
@@ -137,7 +138,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	a.Follower = &follow.Follower{Config: follow.Config{
 		Store:    &grants.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
 		HostKeys: c.HostKeys, Broker: c.Broker, BootID: c.BootID, MachineID: c.MachineID,
-		PolicyChanged: clock.NewEvent(),
+		PolicyChanged: clock.NewEvent(), StateChanged: clock.NewEvent(),
 	}}
 	a.reconciled.L = &sync.Mutex{}
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
@@ -195,7 +196,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets) error {
 	defer shut()
 	var slow, group sync.WaitGroup
 	for _, part := range []func(context.Context){a.Follow, a.applyPolicies, a.watchFindings, a.runDoctor,
-		a.ReportHostKeys, a.entries.Run, a.keepBlocks,
+		a.publishState, a.ReportHostKeys, a.entries.Run, a.keepBlocks,
 		a.residue.Run, a.residue.Processes.Run} {
 		slow.Go(func() { part(ctx) })
 	}
@@ -252,7 +253,9 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 // loop is the only goroutine that opens and ends grants.
 func (a *Agent) loop(ctx context.Context) {
 	for {
+		a.readiness.busySince.Store(int64(a.Clock.Boot()))
 		pause := a.reconcile(ctx)
+		a.readiness.busySince.Store(0)
 		select {
 		case <-ctx.Done():
 			return
@@ -343,6 +346,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 
 // signalAlive calls Beat at most once a second, because each call wakes PID 1.
 func (a *Agent) signalAlive(now time.Duration) {
+	if a.readiness.busySince.Load() != 0 { // the loop has done one more step
+		a.readiness.busySince.Store(int64(now))
+	}
 	if a.Beat == nil || a.signalledAt != 0 && now-a.signalledAt < shortPause {
 		return
 	}

@@ -185,6 +185,8 @@ func (a *Agent) sudoGrants(ctx context.Context, uid uint32, name statement.Accou
 	})
 	if r.allow {
 		live, r = a.keepCallersGrants(live, r, name, p)
+	} else {
+		r = a.catchUpForSudo(ctx, r, uid, name)
 	}
 	if !r.allow {
 		r = a.explainSudoCaller(r, name, p)
@@ -269,14 +271,19 @@ func (a *Agent) retryWhenOpen(ctx context.Context, ask func() error) error {
 	if !errors.Is(err, errNotOpen) {
 		return err
 	}
+	ctx, cancel := untilAnswerIsDue(ctx)
+	defer cancel()
+	a.awaitRound(ctx)
+	return ask()
+}
+
+// untilAnswerIsDue returns a context that ends when a question can wait no longer.
+func untilAnswerIsDue(ctx context.Context) (context.Context, context.CancelFunc) {
 	until := time.Now().Add(maxOpeningWait)
 	if end, bounded := ctx.Value(exchangeEnd{}).(time.Time); bounded {
 		until = end.Add(-answerReserve)
 	}
-	ctx, cancel := context.WithDeadline(ctx, until)
-	defer cancel()
-	a.awaitRound(ctx)
-	return ask()
+	return context.WithDeadline(ctx, until)
 }
 
 // judgeLogin allows sshd to go on when anybody holds a live grant for the account. Whose certificate it is, sshd says
@@ -318,6 +325,9 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 // principal only when a live grant calls for it: an answer here gives access.
 func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *proc.Peer) wire.Answer {
 	v, err := a.judgePrincipals(ctx, q)
+	if err != nil && a.catchUp(ctx) {
+		v, err = a.judgePrincipals(ctx, q)
+	}
 	if err == nil {
 		return wire.Answer{Allow: true, Principal: v.Stem.Principal()}
 	}

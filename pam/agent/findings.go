@@ -72,10 +72,11 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 	if !w.a.isEnforcing() {
 		w.fingerprint = ""
 		w.a.setFindings(nil)
+		w.a.noteWaysSearched(statement.Observing)
 		return quickLookPause
 	}
 	began := w.a.Clock.Boot()
-	fingerprint := w.a.Watch.Fingerprint()
+	fingerprint := w.a.fingerprint()
 	if fingerprint == w.fingerprint && began < w.nextFullLook {
 		return quickLookPause
 	}
@@ -99,6 +100,7 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 		w.nextFullLook = began + took + retryLookPause
 	}
 	w.a.setFindings(findings)
+	w.a.noteWaysSearched(statement.Enforcing)
 	return max(quickLookPause, took)
 }
 
@@ -125,7 +127,7 @@ func (w *findingsWatch) findAndRepair(ctx context.Context) ([]grants.Finding, er
 	var tried []grants.Finding
 	for repeated := false; ; {
 		findings, err := w.a.Watch.Findings(ctx)
-		if fingerprint := w.a.Watch.Fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
+		if fingerprint := w.a.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint, repeated = fingerprint, true
 			continue
 		}
@@ -143,7 +145,7 @@ func (w *findingsWatch) findAndRepair(ctx context.Context) ([]grants.Finding, er
 		if err := w.a.applyPolicy(ctx); err != nil {
 			w.a.Log.Error("not mended", "error", err)
 		}
-		w.fingerprint = w.a.Watch.Fingerprint()
+		w.fingerprint = w.a.fingerprint()
 	}
 }
 

@@ -302,7 +302,7 @@ func TestFramesOfACompromisedBroker(t *testing.T) {
 		"no frame at all": {func(_ *brokertest.Deployment, b *scriptedBroker) {
 			b.lines <- []byte(`{"open":"sesame"}`)
 		},
-			"not following"},
+			"a frame of the broker is skipped"},
 		"a beat from next year": {func(deployment *brokertest.Deployment, b *scriptedBroker) {
 			b.sendFrame(api.Frame{Index: at(1), Beat: brokertest.Now() + 365*24*3600})
 		}, "clock"},

@@ -103,7 +103,8 @@ func (a *Agent) openIfDue(ctx context.Context, e *grants.Entry) time.Duration {
 		a.joinGroups(ctx, a.Snapshot(), e, g) // the rules may have taken a while
 		return max(0, min(shortPause, a.Clock.Remaining(e.Opened.End)))
 	}
-	if err := a.open(ctx, e, g); err != nil {
+	err := a.open(ctx, e, g)
+	if a.readiness.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		e.Failures++
 		e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
 		a.Log.Error("grant not opened", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)

@@ -20,7 +20,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/follow"
-	"pim-ssh/pam/reports"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
 )
@@ -163,8 +162,7 @@ func TestWaitingReportsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Reports.Write(report)
-	if _, err := os.Stat(filepath.Join(m.dir, "host", spool.ReportDir,
-		fmt.Sprintf(reports.FileNameFormat, 7))); err != nil {
+	if _, err := os.Stat(filepath.Join(m.dir, "host", spool.ReportDir, "0000000000000007.json")); err != nil {
 		t.Errorf("no gap: %v", err)
 	}
 }

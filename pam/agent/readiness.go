@@ -4,117 +4,201 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/display"
 	"pim-ssh/pam/grants"
 )
 
-// readiness reports to the brokers whether this host enforces and what its doctor found: when that changes, and once a
-// day.
-type readiness struct {
-	a        *Agent
-	others   []grants.Finding // what the doctor found last, beside ways past the grants
-	looked   bool             // whether it has looked
-	nextLook time.Duration    // boottime of its next look
+// Every two seconds the agent computes this host's state and hands it to the follower, which sends it to a broker. If
+// the agent hangs, no state comes, and brokers count the host as silent.
 
-	lastSummary string          // what was reported last: mode, version, ids and places
-	lastSent    time.Duration   // boottime of the last report
-	sentAt      []time.Duration // when the last maxReports were sent
+// readiness is what goroutines of the agent contribute to the host's state, beside the ledger.
+type readiness struct {
+	busySince atomic.Int64 // boottime at which the loop began its present step; 0 while it sleeps
+
+	unopened  atomic.Pointer[grantFailure] // how the last opening of a grant went
+	unwritten atomic.Pointer[grantFailure] // the last time that sudo rules were not written
+
+	mu         sync.Mutex
+	health     []grants.Finding // what the doctor found last, beside ways past the grants
+	healthMode statement.Mode   // in which the doctor found it; "": it has not looked yet
+	waysMode   statement.Mode   // in which the ways past the grants were last searched
+
+	fingerprinting sync.Mutex // one call of Watch.Fingerprint at a time
 }
 
-const (
-	doctorPause  = 5 * time.Minute
-	repeatAfter  = 24 * time.Hour
-	maxReports   = 10 // reports in reportPeriod: a host that comes and goes must not fill the record
-	reportPeriod = time.Hour
-)
+// stuckAfter is how long one step of the loop may take before the host stops saying that it would open a grant.
+const stuckAfter = 6 * time.Second
 
-// runDoctor runs the doctor's checks of the whole host again and again. They run apart from watchFindings, because
-// brokers that do not answer delay them.
-func (a *Agent) runDoctor(ctx context.Context) {
-	if a.Watch.All == nil {
-		return
-	}
-	r := readiness{a: a}
-	for ctx.Err() == nil {
-		r.look(ctx)
+// publishState computes the host's state again and again, until ctx ends.
+func (a *Agent) publishState(ctx context.Context) {
+	reporter := stateReporter{a: a}
+	for {
+		now := a.assess()
+		a.States.Publish(a.stateOf(now))
+		if a.Watch.All != nil {
+			reporter.report(now)
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.Clock.After(quickLookPause):
+		case <-a.StateChanged:
+		case <-a.Clock.After(broker.StateEvery):
 		}
 	}
 }
 
-func (r *readiness) look(ctx context.Context) {
-	now := r.a.Clock.Boot()
-	if !r.looked || now >= r.nextLook {
-		all, err := r.a.Watch.All(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		known := r.others
-		if err != nil {
-			r.a.Log.Error("the doctor did not look at this host", "error", err)
-		} else {
-			r.others = slices.DeleteFunc(all, func(h grants.Finding) bool { return h.Kind == grants.Connection })
-			r.looked = true
-		}
-		r.nextLook = r.a.Clock.Boot() + doctorPause
-		if len(r.others) > 0 && !slices.Equal(r.others, known) {
-			// the finding may be true for a moment only, as while a revision arrives
-			r.nextLook = r.a.Clock.Boot() + retryLookPause
-		}
-	}
-	if r.looked {
-		r.report()
-	}
+// HostState returns what this host tells brokers about itself now.
+func (a *Agent) HostState() broker.HostState { return a.stateOf(a.assess()) }
+
+// assessment is a host's state before it is cut to the size of a broker.HostState.
+type assessment struct {
+	mode       statement.Mode
+	checking   bool // the doctor has not looked in this mode yet
+	conditions []grants.Condition
+	looked     []grants.Finding // those of the conditions that the doctor found
 }
 
-// report sends the readiness when it changed, or when the last report is a day old.
-func (r *readiness) report() {
-	r.a.Ledger.RLock()
+// byDoctor reports whether a check of the doctor found a condition, and not the agent itself.
+func (s assessment) byDoctor(c grants.Condition) bool { return slices.Contains(s.looked, c.Finding) }
+
+func (a *Agent) mode() statement.Mode {
+	if a.isEnforcing() {
+		return statement.Enforcing
+	}
+	return statement.Observing
+}
+
+func (a *Agent) assess() assessment {
+	now, r := assessment{mode: a.mode()}, &a.readiness
+	var health []grants.Finding
+	r.mu.Lock()
+	if r.healthMode == now.mode {
+		health = r.health
+	}
+	now.checking = a.Watch.All != nil && r.healthMode != now.mode || a.Watch.Findings != nil && r.waysMode != now.mode
+	r.mu.Unlock()
+	s := a.Snapshot() // after waysMode, so that it has the findings of that search
+	if now.mode == statement.Observing {
+		s.Findings = grants.Findings{} // they are from before it stopped enforcing
+	}
 	// Findings that root accepted are reported with the standing privileges.
-	findings := slices.DeleteFunc(slices.Clone(r.a.Ledger.Findings.All), func(h grants.Finding) bool {
+	now.looked = slices.DeleteFunc(slices.Concat(s.Findings.All, health), func(h grants.Finding) bool {
 		return h.Accepted
 	})
-	r.a.Ledger.RUnlock()
-	mode := statement.Observing
-	if r.a.isEnforcing() {
-		mode = statement.Enforcing
-	}
-	found := slices.Concat(findings, r.others, r.a.Copies())
-	summary := fmt.Sprint(mode, r.a.Version)
-	for _, h := range found {
-		summary += "\n" + h.ID + " " + h.Where
-	}
-	now := r.a.Clock.Boot()
-	r.sentAt = slices.DeleteFunc(r.sentAt, func(at time.Duration) bool { return now-at > reportPeriod })
-	if summary == r.lastSummary && now-r.lastSent < repeatAfter || len(r.sentAt) >= maxReports {
-		return
-	}
-	r.lastSummary, r.lastSent, r.sentAt = summary, now, append(r.sentAt, now)
-	r.a.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: r.a.Clock.Now(), Mode: mode,
-		Version: r.a.Version, Items: itemsOf(found)})
+	a.Ledger.RLock()
+	skew := a.Ledger.Skew
+	a.Ledger.RUnlock()
+	now.conditions = s.Conditions(slices.Concat(now.looked, a.ownFindings(), skewFinding(skew)), skew)
+	return now
 }
 
-// itemsOf turns findings into the items of a report, up to the report's limit.
-func itemsOf(found []grants.Finding) []string {
-	var items []string
-	for i, h := range found {
-		if i == statement.MaxItems-1 && len(found) > statement.MaxItems {
-			return append(items, "and "+strconv.Itoa(len(found)-i)+" more: pim-hostd doctor")
+// ownFindings is what the agent knows to be wrong without the doctor's checks. Reasons to refuse are not listed here:
+// Snapshot.Conditions finds them.
+func (a *Agent) ownFindings() []grants.Finding {
+	return slices.Concat(
+		a.Warnings.All(),
+		a.Disconnected(),
+		a.Copies(),
+		a.Crowded(),
+		a.fullDiskFinding(),
+		a.stuckFinding(),
+		a.unopenedFinding(),
+		a.unwrittenFinding(),
+	)
+}
+
+func skewFinding(skew statement.Seconds) []grants.Finding {
+	if max(skew, -skew) <= grants.MaxHarmlessSkew {
+		return nil
+	}
+	return []grants.Finding{{ID: "clock_skew", Where: "clock", Kind: grants.Unfit,
+		What: fmt.Sprintf(broker.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
+}
+
+func (a *Agent) fullDiskFinding() []grants.Finding {
+	a.Ledger.RLock()
+	defer a.Ledger.RUnlock()
+	if a.Ledger.Disk == nil || !a.Ledger.Roomy {
+		return nil
+	}
+	return []grants.Finding{{ID: "disk_full", Where: a.Spool.Path(), Kind: grants.Unfit,
+		What: "the disk is full: grants open only while there is room for their ends", Next: "make room"}}
+}
+
+func (a *Agent) stuckFinding() []grants.Finding {
+	since := time.Duration(a.readiness.busySince.Load())
+	if since == 0 || a.Clock.Boot()-since < stuckAfter {
+		return nil
+	}
+	return []grants.Finding{{ID: "agent_stuck", Where: "agent", Kind: grants.Connection, Fails: grants.EveryPart,
+		What: "the agent opens and ends no grant, because it waits for systemd, sudo's tools or the disk",
+		Next: "systemctl status; journalctl -u pim-hostd"}}
+}
+
+// grantFailure is what the loop could not do for a grant; err is nil if it could.
+type grantFailure struct {
+	stem broker.Stem
+	err  error
+}
+
+// stillFails returns the grant of a failure, if it is live: then the loop tries again.
+func (a *Agent) stillFails(f *grantFailure) (grants.View, bool) {
+	if f == nil || f.err == nil {
+		return grants.View{}, false
+	}
+	v, err := a.Ledger.ByStem(f.stem)
+	return v, err == nil && a.Clock.Now() < v.Until
+}
+
+// unopenedFinding lasts while the agent tries to open a grant, and no other has opened since: the next would fail too.
+func (a *Agent) unopenedFinding() []grants.Finding {
+	failure := a.readiness.unopened.Load()
+	v, fails := a.stillFails(failure)
+	if !fails {
+		return nil
+	}
+	return []grants.Finding{{ID: "grant_not_opened", Where: "agent", Kind: grants.Unfit, Fails: grants.EveryPart,
+		What: fmt.Sprintf("grant %s does not open: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+}
+
+// unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
+func (a *Agent) unwrittenFinding() []grants.Finding {
+	failure := a.readiness.unwritten.Load()
+	v, fails := a.stillFails(failure)
+	if !fails {
+		return nil
+	}
+	v.Gate.RLock()
+	defer v.Gate.RUnlock()
+	if v.Opened == nil || !v.Opened.RulesHidden {
+		return nil
+	}
+	return []grants.Finding{{ID: "grant_not_opened", Where: "sudo", Kind: grants.Unfit, Fails: string(grants.Sudo),
+		What: fmt.Sprintf("grant %s has no sudo rules: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+}
+
+// stateOf cuts an assessment to the size that brokers take.
+func (a *Agent) stateOf(now assessment) broker.HostState {
+	state := broker.HostState{Mode: now.mode, Version: a.Version, PolicyVersion: policy.Version,
+		Checking: now.checking, More: max(0, len(now.conditions)-broker.MaxConditions)}
+	short := func(text string) string { return display.Shorten(display.Printable(text), broker.MaxConditionText) }
+	for _, c := range now.conditions[:len(now.conditions)-state.More] {
+		sent := broker.HostCondition{ID: short(c.ID), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
+			AllRoles: c.AllRoles || len(c.Roles) > broker.MaxConditionRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
+		for _, part := range c.Parts {
+			sent.Refuses = append(sent.Refuses, string(part))
 		}
-		items = append(items, itemOf(h))
+		if !sent.AllRoles {
+			sent.Roles = c.Roles
+		}
+		state.Conditions = append(state.Conditions, sent)
 	}
-	return items
-}
-
-func itemOf(h grants.Finding) string {
-	return display.Shorten(display.Printable(h.ID+": "+h.Where+": "+strings.TrimPrefix(h.What, h.Where+": ")),
-		statement.MaxItem)
+	return state
 }

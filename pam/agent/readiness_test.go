@@ -2,93 +2,282 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/grants"
 )
 
-// A host reports its readiness when that changes and once a day. A host whose readiness changes all the time does not
-// fill the record.
+// watchedHost is an agent whose doctor finds what a test says, and whose watches look when the test says so.
+type watchedHost struct {
+	*Agent
+	m        *machine
+	script   *scriptedWatch
+	health   []grants.Finding
+	doctor   doctorWatch
+	reporter stateReporter
+}
+
+func newWatchedHost(t *testing.T) *watchedHost {
+	h := &watchedHost{m: newMachine(t, brokertest.New(t, nil)), script: &scriptedWatch{fingerprint: "1"}}
+	h.m.enforce()
+	h.Agent = h.m.startAgent()
+	h.Version, h.Watch = "0.6.0", h.script.watch()
+	h.Watch.Findings = nil
+	h.Watch.All = func(context.Context) ([]grants.Finding, error) { return slices.Clone(h.health), nil }
+	h.doctor.a, h.reporter.a = h.Agent, h.Agent
+	return h
+}
+
+// reports looks once, and returns the reports that this causes.
+func (h *watchedHost) reports() (all []statement.Report) {
+	h.doctor.look(h.m.t.Context())
+	h.reporter.report(h.assess())
+	for len(h.Reports.Queue) > 0 {
+		all = append(all, <-h.Reports.Queue)
+	}
+	return all
+}
+
+func (h *watchedHost) wantReport(mode statement.Mode, items ...string) {
+	h.m.t.Helper()
+	got := h.reports()
+	if len(got) != 1 || got[0].What != statement.HostReady || got[0].Mode != mode || got[0].Version != "0.6.0" ||
+		!slices.EqualFunc(got[0].Items, items, strings.HasPrefix) {
+		h.m.t.Fatalf("reported %+v, want %s with %q", got, mode, items)
+	}
+}
+
+func (h *watchedHost) wantNoReport() {
+	h.m.t.Helper()
+	if got := h.reports(); len(got) != 0 {
+		h.m.t.Fatalf("reported %+v", got)
+	}
+}
+
+func (h *watchedHost) observe() {
+	h.m.t.Helper()
+	if err := os.Remove(h.EnforcingDir); err != nil {
+		h.m.t.Fatal(err)
+	}
+}
+
 func TestReadinessIsReportedOnChangeAndDaily(t *testing.T) {
-	m := newMachine(t, brokertest.New(t, nil))
-	m.enforce()
-	a := m.startAgent()
-	a.Version = "0.6.0"
-	l := &scriptedWatch{fingerprint: "1"}
-	a.Watch = l.watch()
-	a.Watch.All = func(context.Context) ([]grants.Finding, error) {
-		return []grants.Finding{{ID: "broker_unreachable", Where: "b1", Kind: grants.Connection},
-			{ID: "disk_full", Where: "/run", Kind: grants.Unfit}}, nil
-	}
-	r := readiness{a: a}
-	wantReports := func(want int) statement.Report {
-		t.Helper()
-		r.look(t.Context())
-		if len(a.Reports.Queue) != want {
-			t.Fatalf("%d reports, want %d", len(a.Reports.Queue), want)
-		}
-		var last statement.Report
-		for len(a.Reports.Queue) > 0 {
-			last = <-a.Reports.Queue
-		}
-		return last
-	}
-	if got := wantReports(1); got.What != statement.HostReady || got.Mode != statement.Enforcing ||
-		got.Version != "0.6.0" ||
-		len(got.Items) != 1 || !strings.HasPrefix(got.Items[0], "disk_full: /run: ") {
-		t.Errorf("%+v", got)
-	}
-	wantReports(0)
+	h := newWatchedHost(t)
+	h.health = []grants.Finding{{ID: "broker_unreachable", Where: "b1", Kind: grants.Connection},
+		{ID: "disk_full", Where: "/run", What: "it is full", Next: "make room", Kind: grants.Unfit}}
+	h.wantReport(statement.Enforcing, "disk_full: /run: it is full; try: make room")
+	h.wantNoReport()
 	// What root accepted is no alarm.
-	a.setFindings([]grants.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
+	h.setFindings([]grants.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
 		Accepted: true}})
-	wantReports(0)
-	if items := a.acceptedFindings(); len(items) != 1 ||
+	h.wantNoReport()
+	if items := h.acceptedFindings(); len(items) != 1 ||
 		items[0].Text() != "accepted: mode: of mode 0666, at /etc/sudoers" {
 		t.Errorf("operators do not see what is accepted: %+v", items)
 	}
-	a.setFindings(wayPast)
-	if got := wantReports(1); len(got.Items) != 2 ||
-		got.Items[0] != "sshd_not_included: sshd: sshd does not read our file" {
-		t.Errorf("%+v", got)
-	}
-	m.clock.pass(repeatAfter)
-	wantReports(1)
-	for range 30 {
-		a.setFindings(nil)
-		r.look(t.Context())
-		a.setFindings(wayPast)
-		r.look(t.Context())
-	}
-	wantReports(maxReports - 1)
-	m.clock.pass(reportPeriod + time.Second)
-	a.setFindings([]grants.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
-	wantReports(1)
+	h.setFindings(wayPast)
+	h.wantReport(statement.Enforcing, "sshd_not_included: sshd: sshd does not read our file", "disk_full")
+	h.m.clock.pass(repeatAfter)
+	h.wantReport(statement.Enforcing, "sshd_not_included", "disk_full")
 }
 
-// While a revision arrives, the doctor may find something that is true for a moment only.
-func TestFindingsAreRecheckedSoon(t *testing.T) {
-	m := newMachine(t, brokertest.New(t, nil))
-	a := m.startAgent()
-	a.Watch = (&scriptedWatch{fingerprint: "1"}).watch()
-	found := []grants.Finding{{ID: "agent_behind", Where: "agent"}}
-	a.Watch.All = func(context.Context) ([]grants.Finding, error) { return slices.Clone(found), nil }
-	r := readiness{a: a}
-	r.look(t.Context())
-	found = nil
-	m.clock.pass(retryLookPause + time.Second)
-	r.look(t.Context())
-	if len(a.Reports.Queue) != 2 {
-		t.Fatalf("%d reports, want one with the finding and one without", len(a.Reports.Queue))
+// A finding that comes and goes uses up the ration. The state is right all the same, bad news still reaches the record
+// at once, and the record has the newest state when the hour is over.
+func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
+	h := newWatchedHost(t)
+	count := 0
+	for i := range 60 {
+		h.setFindings(wayPast[:i%2])
+		count += len(h.reports())
+		if got := len(h.HostState().Conditions); got != i%2 {
+			t.Fatalf("change %d: the state has %d conditions", i, got)
+		}
 	}
-	<-a.Reports.Queue
-	if last := <-a.Reports.Queue; len(last.Items) != 0 {
-		t.Errorf("it still says %q", last.Items)
+	if count != maxReports {
+		t.Errorf("%d reports, want %d", count, maxReports)
+	}
+	h.setFindings([]grants.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
+	h.wantReport(statement.Enforcing, "linger")
+	h.setFindings(nil)
+	h.wantNoReport()
+	h.observe()
+	h.wantReport(statement.Observing)
+	h.m.enforce()
+	h.setFindings(wayPast)
+	h.wantReport(statement.Enforcing, "sshd_not_included")
+	h.setFindings(nil)
+	h.wantNoReport()
+	h.m.clock.pass(reportPeriod + time.Second)
+	h.wantReport(statement.Enforcing)
+}
+
+// However often root switches, the record never says "enforcing" of a host that observes, and it does not fill up.
+func TestTheRecordLearnsThatAHostStoppedEnforcing(t *testing.T) {
+	h := newWatchedHost(t)
+	all := h.reports()
+	for i := range 200 {
+		h.observe()
+		if all = append(all, h.reports()...); all[len(all)-1].Mode != statement.Observing ||
+			h.HostState().Mode != statement.Observing {
+			t.Fatalf("switch %d: the record says %s, the state %s", i, all[len(all)-1].Mode, h.HostState().Mode)
+		}
+		if i < maxModeReports && len(all) != 2*i+2 {
+			t.Fatalf("switch %d: %d reports, want each change", i, len(all))
+		}
+		h.m.enforce()
+		all = append(all, h.reports()...)
+	}
+	if most := 2 * (maxModeReports + maxReports); len(all) > most {
+		t.Errorf("%d reports in an hour, want at most %d", len(all), most)
+	}
+}
+
+func TestTheDoctorLooksAgain(t *testing.T) {
+	for sentence, change := range map[string]func(*watchedHost){
+		"soon after a new finding, which may be true for a moment only": func(h *watchedHost) {
+			h.m.clock.pass(retryLookPause + time.Second)
+		},
+		"when a file has changed":   func(h *watchedHost) { h.script.fingerprint = "2" },
+		"when the mode has changed": (*watchedHost).observe,
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			h := newWatchedHost(t)
+			if state := h.HostState(); !state.Checking {
+				t.Errorf("before the first look: %+v", state)
+			}
+			h.health = []grants.Finding{{ID: "agent_behind", Where: "agent"}}
+			h.wantReport(statement.Enforcing, "agent_behind")
+			h.health = nil
+			h.wantNoReport()
+			change(h)
+			h.wantReport(h.mode())
+			if state := h.HostState(); state.Checking || len(state.Conditions) != 0 {
+				t.Errorf("%+v", state)
+			}
+		})
+	}
+}
+
+// For each fault, the state says of a role what a real question under a grant of that role is then answered.
+func TestTheStateAgreesWithTheAnswers(t *testing.T) {
+	withholding := func(parts string) func(*machine, *Agent) {
+		return func(_ *machine, a *Agent) {
+			a.setFindings([]grants.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
+				Kind: "widens", Withholds: parts}})
+		}
+	}
+	for sentence, c := range map[string]struct {
+		fault func(*machine, *Agent)
+		id    string // of the condition that refuses; "": none does
+	}{
+		"nothing is wrong":       {func(*machine, *Agent) {}, ""},
+		"a finding only alarms":  {withholding(""), ""},
+		"logins are withheld":    {withholding("logins"), "planted"},
+		"sudo is withheld":       {withholding("sudo"), "planted"},
+		"sudo is too old":        {func(_ *machine, a *Agent) { a.Ledger.Unfit = errors.New("old") }, "version_sudo"},
+		"the policy has forked":  {func(_ *machine, a *Agent) { a.Ledger.Halt = errors.New("f") }, "granting_stopped"},
+		"it is a copy":           {func(_ *machine, a *Agent) { a.Ledger.Copy = grants.ErrCopy }, "granting_stopped"},
+		"the clock was set back": {func(m *machine, _ *Agent) { m.clock.set(-time.Hour, 0) }, "granting_stopped"},
+		"the grace has run out": {func(_ *machine, a *Agent) {
+			a.Ledger.Contact = grants.ContactAt(a.Clock.Now().Add(-statement.Day), a.Clock)
+		}, "contact_stale"},
+		"systemd opens no unit": {func(m *machine, _ *Agent) { m.units.openError = errors.New("no systemd") },
+			"grant_not_opened"},
+		"a reason has a cure of its own": {func(_ *machine, a *Agent) {
+			a.Ledger.Unread = grants.WithCure(errors.New("torn"), "epoch_torn", "mend it")
+		}, "epoch_torn"},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			d := brokertest.New(t, func(doc *policy.Document) {
+				role := doc.Roles["db-admin"]
+				role.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900}
+				doc.Roles["db-admin"] = role
+			})
+			m := newMachine(t, d)
+			m.enforce()
+			a := m.startAgent()
+			a.reconcile(t.Context())
+			if err := a.TakeBeat(a.Clock.Now()); err != nil {
+				t.Fatal(err)
+			}
+			c.fault(m, a)
+			if err := a.TakeDossier(dbAdminDossier("alice", "db1")(d)); err != nil {
+				t.Fatal(err)
+			}
+			a.reconcile(t.Context())
+			state := a.HostState()
+			_, sudo := a.sudoGrantsNow(aliceUID, "alice")
+			for part, r := range map[string]verdict{"logins": a.judgeLoginNow("postgres"), "sudo": sudo} {
+				refuses := slices.ContainsFunc(state.Conditions, func(c broker.HostCondition) bool {
+					return c.RefusesRole("db-admin") && slices.Contains(c.Refuses, part)
+				})
+				if refuses == r.allow {
+					t.Errorf("%s: allowed %v (%v), and the state says %+v", part, r.allow, r.why, state)
+				}
+			}
+			first, _ := state.Refusal()
+			if err := state.Check(); err != nil || first.ID != c.id || c.id != "" && first.Next == "" ||
+				state.Granting() != (c.id == "") {
+				t.Errorf("%+v, %v: want the cause %q with a cure", state, err, c.id)
+			}
+		})
+	}
+}
+
+func TestTheStateNamesWhatWouldRefuseTheNextGrant(t *testing.T) {
+	for id, fault := range map[string]func(*machine, *Agent){
+		"policy_expired": func(m *machine, a *Agent) {
+			m.clock.pass(a.Ledger.Chain.Current().Expires.Sub(a.Clock.Now()).Std())
+		},
+		"clock_skew": func(_ *machine, a *Agent) { _ = a.TakeBeat(a.Clock.Now() + 40) },
+		"agent_stuck": func(m *machine, a *Agent) {
+			a.readiness.busySince.Store(int64(a.Clock.Boot()))
+			m.clock.pass(stuckAfter)
+		},
+		"account_unusable": func(_ *machine, a *Agent) {
+			a.setFindings([]grants.Finding{
+				{ID: "account_unusable", Where: "nobody", Fails: "logins", Account: "nobody"},
+				{ID: "account_unusable", Where: "postgres", Fails: "logins", Account: "postgres"}})
+		},
+	} {
+		t.Run(id, func(t *testing.T) {
+			m := newMachine(t, brokertest.New(t, nil))
+			m.enforce()
+			a := m.startAgent()
+			fault(m, a)
+			state := a.HostState()
+			if first, _ := state.Refusal(); first.ID != id || first.Where == "nobody" ||
+				!first.RefusesRole("db-admin") {
+				t.Errorf("%+v", state)
+			}
+		})
+	}
+}
+
+func TestAnyFindingsFitAState(t *testing.T) {
+	m := newMachine(t, brokertest.New(t, nil))
+	m.enforce()
+	a := m.startAgent()
+	var many []grants.Finding
+	for i := range 200 {
+		many = append(many, grants.Finding{ID: "mode", Where: fmt.Sprint(i, "\x1b[2J\n"),
+			What: strings.Repeat("é\xff", 400)})
+	}
+	many[199].Withholds = "logins"
+	a.Ledger.Findings = grants.NewFindings(many)
+	state := a.HostState()
+	if err := state.Check(); err != nil || len(state.Conditions)+state.More != 200 || state.Granting() {
+		t.Errorf("%d conditions and %d more, granting %v: %v", len(state.Conditions), state.More, state.Granting(), err)
 	}
 }
 

@@ -1,9 +1,15 @@
 package agent
 
 import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/display"
 	"pim-ssh/pam/grants"
@@ -22,8 +28,48 @@ type Status struct {
 
 const maxWhy = 300
 
+// ownFindingsFile has the findings that only the agent knows, as they were when it last answered with its status. They
+// do not fit into an answer.
+const ownFindingsFile = "agent-findings.json"
+
+// ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
+func ReadOwnFindings(runDir string) ([]grants.Finding, error) {
+	data, err := os.ReadFile(filepath.Join(runDir, ownFindingsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var found []grants.Finding
+	if err == nil {
+		err = statement.DecodeStrict(data, &found)
+	}
+	return found, err
+}
+
+func (a *Agent) writeOwnFindings() error {
+	var own []grants.Finding
+	now := a.assess()
+	for _, c := range now.conditions {
+		if !now.byDoctor(c) {
+			c.Where, c.What, c.Next = display.Printable(c.Where), display.Printable(c.What), display.Printable(c.Next)
+			own = append(own, c.Finding)
+		}
+	}
+	path := filepath.Join(a.RunDir, ownFindingsFile)
+	if len(own) == 0 {
+		return atomicfile.RemoveNoSync(path)
+	}
+	data, err := json.Marshal(own)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteNoSync(path, data)
+}
+
 // status is one line, well below wire.MaxAnswer.
 func (a *Agent) status() string {
+	if err := a.writeOwnFindings(); err != nil {
+		a.Log.Error("the doctor does not get the agent's findings", "error", err)
+	}
 	s := a.Snapshot()
 	a.Ledger.RLock()
 	skew := a.Ledger.Skew

@@ -81,6 +81,7 @@ func (a *Agent) updateRules(ctx context.Context, s grants.Snapshot, e *grants.En
 
 // retryRules sets when the agent writes a grant's rules again after an error.
 func (a *Agent) retryRules(e *grants.Entry, g broker.Grant, err error) {
+	a.readiness.unwritten.Store(&grantFailure{g.Stem, err})
 	e.Failures++
 	e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
 	a.Log.Error("sudo rules are not as they should be, trying again", "grant", g.ID, "error", err)

@@ -117,6 +117,9 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
 			nil, []string{"refused alice sudo: command not allowed: /a as root",
 				"refused alice sudo: command not allowed: /b as root"}, nil},
+		"a refusal without times, as for requiretty": {`{"reject": {"reason": "no tty", "submit_time": {"seconds": 0},
+			"submituser": "alice", "runuser": "root", "command": "/a"}}`, nil,
+			[]string{"refused alice sudo: no tty: /a as root"}, nil},
 		"a sub-command takes no later session": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 0, 104, "accept", "root", "/sub") + sudoLogEntry(now, 100, 106, "accept", "root", "/b"),
 			[]sessions.Session{asked(3, "root"), asked(103, "root")},

@@ -82,7 +82,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 		found = append(found, finding("brokers_unheard", "agent", lastContact(now, status.Heard),
 			"check the network; why: journalctl -u pim-hostd | grep 'not following'"))
 	}
-	return found
+	return withAgentFindings(p, found)
 }
 
 func lastContact(now, heard statement.Time) string {

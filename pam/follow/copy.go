@@ -64,6 +64,7 @@ func (f *Follower) Copies() []grants.Finding {
 	if seen == nil || f.Clock.Boot()-seen.at > rebootTime {
 		return nil
 	}
-	return []grants.Finding{{ID: "machine_copied", Where: seen.address.String(),
-		What: "a copy of this machine runs there, with this host's keys"}}
+	return []grants.Finding{{ID: "machine_copied", Where: seen.address.String(), Kind: grants.Unfit,
+		What: "a copy of this machine runs there, with this host's keys",
+		Next: "stop the copy, or enrol it by its own token"}}
 }

@@ -24,6 +24,25 @@ func (f *Follower) skipDiskError(err error) error {
 	return nil
 }
 
+// noteDisk takes the result of the write that each beat causes, so that the host's state says within a beat whether the
+// disk takes writes. One file that fails stops nothing: the disk is tried with the file that the agent's loop uses.
+func (f *Follower) noteDisk(result error) {
+	f.Spool.Lock()
+	f.Ledger.RLock()
+	failed, newest := f.Ledger.Disk != nil, f.Ledger.NewestTime
+	f.Ledger.RUnlock()
+	var err error
+	if result != nil && !failed && newest != 0 {
+		err = f.Spool.PutTime(spool.NewestTimeFile, newest)
+	}
+	f.Spool.Unlock()
+	if err != nil {
+		f.HandleDiskError(err)
+	} else if failed {
+		f.Wake.Set() // the loop tries the disk again
+	}
+}
+
 // diskWorksAgain reports whether the disk works again after it refused what a broker sent. The whole list is then
 // requested again.
 func (f *Follower) diskWorksAgain() bool {

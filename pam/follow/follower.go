@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,12 +25,8 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// Pauses between attempts to reach a broker. They vary at random, so that ten thousand hosts do not connect at once.
-const (
-	firstPause = 250 * time.Millisecond
-	lastPause  = 10 * time.Second
-	writePause = time.Second // between two writes to disk or journal that a broker can cause
-)
+// writePause is the time between two writes to disk or journal that a broker can cause.
+const writePause = time.Second
 
 // maxClockSkew is how much a broker's clock may differ from ours for its beat to count as contact.
 const maxClockSkew = broker.MaxAhead
@@ -45,6 +40,7 @@ type Config struct {
 	BootID        string
 	MachineID     statement.Hash
 	PolicyChanged clock.Event // set by each new revision
+	StateChanged  clock.Event // set when the host's state is to be computed again at once
 }
 
 // Follower receives what brokers send to this host. Only its own goroutine uses the fields without a lock.
@@ -52,6 +48,11 @@ type Follower struct {
 	Config
 	Blocks   *blocks.List
 	Warnings grants.Warnings // what the agent finds wrong while it runs; they are part of this host's state
+	States   api.StateFeed   // the host's state, which each stream sends to its broker
+
+	connection      connection
+	skipped         skipped
+	policyRefusedAt time.Duration // boottime at which a revision was last refused; 0: none since the last that counts
 
 	Rules        atomic.Int64 // version of the rules by which brokers decide, from the last beat; 0 before the first
 	ReachedIndex uint64       // the newest log index that a broker of the present policy named here
@@ -78,10 +79,14 @@ func (f *Follower) Follow(ctx context.Context) {
 	var after *uint64
 	var logged string
 	var logAgain time.Duration
+	defer f.connection.stop()
 	for ctx.Err() == nil && !f.RemovalStored {
 		before := after
-		err := f.followOnce(ctx, &after)
-		if ctx.Err() != nil {
+		attempt, end := context.WithCancelCause(ctx)
+		f.connection.begin(end)
+		err := f.followOnce(attempt, &after)
+		end(err)
+		if err = context.Cause(attempt); ctx.Err() != nil {
 			return
 		}
 		f.regainContact(ctx, err)
@@ -92,11 +97,7 @@ func (f *Follower) Follow(ctx context.Context) {
 			f.Log.Warn("not following a broker", "error", err, "cause", causeOf(err))
 			logged, logAgain = why, f.Clock.Boot()+reports.LogPause
 		}
-		select {
-		case <-ctx.Done():
-		case <-f.Clock.After(pause/2 + rand.N(pause)):
-		}
-		pause = min(2*pause, lastPause)
+		pause = f.waitToDial(ctx, pause, err)
 	}
 }
 
@@ -125,12 +126,12 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	submitter := f.newSubmitter(client)
 	submit := submitter.submit
 	if err := f.EnrolOnce(ctx, submit); err != nil {
-		return fmt.Errorf("enrolment: %w", err)
+		return fmt.Errorf("%w: %w", errEnrolment, err)
 	}
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
 	f.ProveNewRecord(client.RecordOnce(proveCtx))
 	cancelProve()
-	stream, err := client.Watch(ctx, *after)
+	stream, err := client.WatchAsHost(ctx, *after, &f.States)
 	if err != nil {
 		return err
 	}
@@ -140,21 +141,21 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	posting.Go(func() { f.postReports(ctx, submit) })
 	defer posting.Wait()
 	defer stop()
-	listing := &Listing{Whole: *after == nil, Record: client.Record(ctx)}
+	listing := &Listing{Whole: *after == nil, Record: client.Record(ctx), beganAt: f.Clock.Boot()}
 	limiter := NewFrameLimiter(f.Clock)
 	for {
 		limiter.Wait(ctx)
-		frame, err := stream.Next()
+		frame, err := f.handleNext(stream, listing)
 		if err != nil {
-			return err
-		}
-		if err := f.HandleFrame(frame, listing); err != nil {
 			return f.PrepareReconnect(err, after)
 		}
 		submitter.noteFrame(frame)
+		if f.connection.tookFrame(frame.Beat != 0, f.Clock.Boot()) {
+			f.StateChanged.Set()
+		}
 		*after = stream.Position()
 		if frame.Policy != nil && f.Ledger.Facts().Chain.Ref() != s.Chain.Ref() && listing.Done {
-			return errors.New("policy changed: connecting by the new one")
+			return errPolicyChanged
 		}
 	}
 }
@@ -170,27 +171,16 @@ func (f *Follower) PrepareReconnect(why error, after **uint64) error {
 	return why
 }
 
-// postReports submits the reports in the spool while the stream is open.
-func (f *Follower) postReports(ctx context.Context, submit func(context.Context, statement.Proof) error) {
-	for {
-		if err := f.Reports.Send(ctx, submit); err != nil && ctx.Err() == nil {
-			f.Log.Warn("reports wait", "error", err)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-f.Reports.Waiting:
-		case <-f.Clock.After(lastPause):
-		}
-	}
-}
-
 // Listing is which grants a stream has named so far. A stream that began at the beginning names all live grants. When
 // that list is complete, a live grant that is not on it has ended while this host had no stream.
 type Listing struct {
 	Whole  bool
 	Done   bool
 	listed map[broker.Stem]bool
+
+	beganAt    time.Duration // boottime
+	skippedAny bool          // this host did not take one of its frames
+	lacksEnd   bool          // that frame may have been an end which the list does not make up for
 
 	Record audit.Source // the record of the broker
 	Shown  bool         // the broker has shown the restore that this host knows, or a later one that was accepted
@@ -209,9 +199,9 @@ func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
 	}
 	switch {
 	case frame.Policy != nil:
-		return f.TakePolicy(*frame.Policy)
+		return f.skipError(f.TakePolicy(*frame.Policy), false, l)
 	case frame.Announced != nil:
-		return f.takeAnnounced(*frame.Announced, false)
+		return f.skipError(f.takeAnnounced(*frame.Announced, false), false, l)
 	case frame.Restore != nil:
 		err := f.TakeRestore(*frame.Restore)
 		l.Shown = err == nil
@@ -227,16 +217,20 @@ func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
 			l.listed = map[broker.Stem]bool{}
 		}
 		l.listed[frame.Dossier.Stem()] = true
-		return f.skipDiskError(f.TakeDossier(*frame.Dossier))
+		return f.skipError(f.TakeDossier(*frame.Dossier), frame.Dossier.Ended != nil, l)
 	case frame.Ended != nil:
-		return f.skipDiskError(f.TakeEnded(frame.Ended.Request,
-			spool.Tombstone{How: spool.HowEnded(frame.Ended.How), At: frame.Ended.At, Span: frame.Ended.Span}))
+		return f.skipError(f.TakeEnded(frame.Ended.Request,
+			spool.Tombstone{How: spool.HowEnded(frame.Ended.How), At: frame.Ended.At, Span: frame.Ended.Span}), true, l)
 	case frame.Beat != 0 && f.diskWorksAgain():
 		return ErrStartOver
 	case frame.Beat != 0:
 		l.noteIndex(f, frame.Index)
 		if err := f.followAnnounced(); err != nil {
 			return err
+		}
+		f.warnOfDelay()
+		if f.skipped.mayLackEnd {
+			return nil // the beat is no contact
 		}
 		if err := f.TakeCheckpoint(frame.Checkpoint, l.Record); err != nil {
 			return nil // it was logged there: the beat is no contact
@@ -256,6 +250,7 @@ func (l *Listing) noteIndex(f *Follower, index *uint64) {
 	behind := *index < f.ReachedIndex
 	if l.Whole && !l.Done && !behind {
 		f.EndUnlisted(l.listed)
+		f.listTaken(l)
 	}
 	l.Done = true
 	f.ReachedIndex = max(f.ReachedIndex, *index)
@@ -270,9 +265,10 @@ func (f *Follower) writeContact(contact statement.Time) {
 	}
 	f.contactWrittenAt = now
 	f.Spool.Lock()
-	defer f.Spool.Unlock()
 	err := errors.Join(f.Spool.PutTime(spool.ContactFile, contact),
 		f.Spool.PutNumber(spool.LogIndexFile, f.ReachedIndex))
+	f.Spool.Unlock()
+	f.noteDisk(err)
 	if err != nil && !f.Reports.SeenRecently("note", reports.LogPause) {
 		// the next agent uses the older one on disk
 		f.Log.Error("how fresh the last word is was not kept on disk", "error", err)
@@ -303,6 +299,7 @@ func (f *Follower) TakePolicy(p statement.Proof) error {
 		defer f.Spool.Unlock()
 		return f.Spool.PutFork(fork)
 	case err != nil:
+		f.warnOfPolicy(p.Payload, err)
 		if !f.Reports.SeenRecently("policy\x00"+err.Error(), writePause) {
 			f.Log.Error("policy revision refused", "error", err)
 		}
@@ -330,6 +327,7 @@ func (f *Follower) followPolicy(next policy.Chain) error {
 		return err
 	}
 	f.adoptPolicy(next, halt)
+	f.forgetRefusedPolicy()
 	f.Log.Info("policy followed", "revision", next.Ref().Revision)
 	f.PolicyChanged.Set()
 	return nil

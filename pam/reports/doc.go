@@ -2,7 +2,8 @@
 //
 // Each report is numbered and signed, and stays in the spool until a broker has taken it. When too many wait, the
 // package drops reports that are not about an end first (room.go). A gap in the numbers shows brokers that a report
-// is missing. The package never decides about access, and nothing that decides waits for it.
+// is missing. Ends, entries, asks and findings overtake the others (send.go). The package never decides about access,
+// and nothing that decides waits for it.
 //
-// Read reporter.go first, then room.go and sudoruns.go.
+// Read reporter.go first, then send.go, room.go and sudoruns.go.
 package reports

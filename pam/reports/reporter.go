@@ -5,7 +5,6 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
@@ -54,7 +53,9 @@ type Reporter struct {
 	Waiting clock.Event // the spool holds a report that no broker has
 	urgent  clock.Event // a report in Queue has to be sent at once
 
-	Count int  // reports in the spool; guarded by the spool's lock, like full
+	urgentWritten atomic.Bool // an urgent report came into the spool since Send read its files
+
+	Count int  // files of reports in the spool; guarded by the spool's lock, like full
 	full  bool // it was logged that there is no room
 
 	writing sync.Mutex // held while Queue and overflow are emptied, so that an earlier report has a lower number
@@ -70,15 +71,14 @@ type Reporter struct {
 
 // Sizes and pauses of the queue.
 const (
-	QueueSize          = 1024
-	Life               = 30 * statement.Day // how long a report stays acceptable
-	refusalPause       = time.Minute        // the same refusal is reported at most this often
-	MaxRefusals        = 10                 // at most so many refusals of one account are reported in that time
-	RecordPause        = time.Hour          // a contradiction in a broker's record is reported at most this often
-	FileNameFormat     = "%016d.json"
-	keptFileNameFormat = "%016d-kept.json" // for a report that is never dropped to make room
-	BatchPause         = time.Second
-	LogPause           = 5 * time.Minute // the same reason is logged again after this
+	QueueSize    = 1024
+	maxOverflow  = 16 * QueueSize     // more than the sessions and grants that can end at once
+	Life         = 30 * statement.Day // how long a report stays acceptable
+	refusalPause = time.Minute        // the same refusal is reported at most this often
+	MaxRefusals  = 10                 // at most so many refusals of one account are reported in that time
+	RecordPause  = time.Hour          // a contradiction in a broker's record is reported at most this often
+	BatchPause   = time.Second
+	LogPause     = 5 * time.Minute // the same reason is logged again after this
 )
 
 // New makes a reporter, and counts the reports that already wait in the spool.
@@ -178,7 +178,8 @@ func (r *Reporter) RefusedRecently(account statement.Account, why string) bool {
 	return full
 }
 
-// PutUrgent is Put for a report that somebody waits for: Run writes the batch at once.
+// PutUrgent is Put for a report that somebody waits for: Run writes the batch at once. Which reports overtake others
+// in the spool depends on their kind alone.
 func (r *Reporter) PutUrgent(report statement.Report) {
 	r.Put(report)
 	r.urgent.Set()
@@ -195,7 +196,7 @@ func (r *Reporter) Put(report statement.Report) {
 	default:
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if isKept(report.What) {
+		if isKept(report.What) && len(r.overflow) < maxOverflow {
 			r.overflow = append(r.overflow, report)
 		} else {
 			r.dropped++
@@ -263,6 +264,9 @@ func (r *Reporter) store(report statement.Report) error {
 	if err != nil {
 		return err
 	}
+	if report.At <= 0 { // its source has no time: it could not be signed, and would leave a gap
+		report.At = head.Created
+	}
 	r.files.Lock()
 	defer r.files.Unlock()
 	if err := r.checkRoom(report.What); err != nil {
@@ -282,62 +286,17 @@ func (r *Reporter) write(report statement.Report, head statement.Head) (err erro
 	if err != nil {
 		return err
 	}
-	name := FileNameFormat
-	if isKept(report.What) {
-		name = keptFileNameFormat
-	}
 	data, err := json.Marshal(proof)
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteNoDirSync(r.files.Path(spool.ReportDir, fmt.Sprintf(name, report.Sequence)), data,
+	if err := atomicfile.WriteNoDirSync(r.files.Path(spool.ReportDir, string(fileOf(report))), data,
 		0o600); err != nil {
 		return err
 	}
 	r.Count++
-	return nil
-}
-
-// Send submits every report in the spool to a broker, in order. It sets aside a report that the broker refuses, and
-// stops at one that the broker cannot take now.
-func (r *Reporter) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
-	r.files.Lock()
-	names, err := r.files.List(spool.ReportDir)
-	r.files.Unlock()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		proof, err := r.files.ReadProof(spool.ReportDir, name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // makeRoom dropped it meanwhile
-		}
-		if err == nil {
-			err = submit(ctx, proof)
-		}
-		if kind := broker.KindOf(err); kind == broker.Unavailable || ctx.Err() != nil {
-			return err
-		}
-		err = r.removeSent(name, err)
-		if err != nil {
-			r.log.Warn("report not taken", "report", name, "error", err)
-		}
+	if isUrgent(report.What) {
+		r.urgentWritten.Store(true)
 	}
 	return nil
-}
-
-// removeSent removes a report that a broker took. It sets aside one that a broker refused, up to MaxRefused.
-func (r *Reporter) removeSent(name string, refused error) error {
-	r.files.Lock()
-	defer r.files.Unlock()
-	r.Count = max(0, r.Count-1)
-	path := r.files.Path(spool.ReportDir, name)
-	if refused == nil {
-		return atomicfile.Remove(path)
-	}
-	if aside, err := r.files.List(spool.AsideDir); err == nil && len(aside) < r.MaxRefused {
-		r.files.SetAside(refused, spool.ReportDir, name)
-		return refused
-	}
-	return errors.Join(refused, atomicfile.Remove(path))
 }

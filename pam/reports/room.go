@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
@@ -13,12 +12,12 @@ import (
 )
 
 // At most MaxWaiting reports wait for a broker. When there are more, reports of what started, ran or was refused are
-// dropped first. Reports of ends are never dropped: those of the closed sessions of one grant are merged into one
+// dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
 // report that has their number.
 
 var errNoRoom = errors.New("no room for more reports")
 
-// isKept reports whether a report is never dropped, and others are dropped to make room for it.
+// isKept reports whether a report is not dropped, and others are dropped to make room for it.
 func isKept(what statement.ReportWhat) bool {
 	switch what {
 	case statement.SessionOpened, statement.SessionRefused, statement.CommandRan, statement.CommandRequested:
@@ -27,6 +26,10 @@ func isKept(what statement.ReportWhat) bool {
 		return true
 	}
 }
+
+// keptFactor times MaxWaiting is how many reports may wait when none of them can be dropped or merged. Beyond that only
+// entries without a grant are still written: custodians and root make those by hand.
+const keptFactor = 4
 
 // dropAtOnce is how many reports are dropped at a time: each search reads the whole directory.
 const dropAtOnce = 256
@@ -43,10 +46,12 @@ func (r *Reporter) checkRoom(what statement.ReportWhat) error {
 	}
 	logged := r.full
 	r.full = true
-	if isKept(what) {
+	switch {
+	case isKept(what) && r.Count < keptFactor*r.MaxWaiting:
 		return r.makeRoom()
-	}
-	if logged {
+	case what == statement.HostEntered, what == statement.HostLeft:
+		return nil
+	case logged && !isKept(what):
 		return errNoRoom
 	}
 	_, err := r.files.NextSequence(1)
@@ -79,7 +84,7 @@ func (r *Reporter) makeRoom() error {
 		if gone == dropAtOnce {
 			break
 		}
-		if strings.HasSuffix(name, "-kept.json") {
+		if f := file(name); f.has(markKept) || f.has(markOvertaking) {
 			continue
 		}
 		if err := atomicfile.Remove(r.files.Path(spool.ReportDir, name)); err != nil {

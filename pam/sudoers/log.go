@@ -142,6 +142,9 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 	if len(e.Args) > 1 {
 		words = append(words, e.Args[1:]...)
 	}
+	if e.Asked.Seconds == 0 { // sudo refused before it took the time, as for requiretty
+		e.Asked = e.Logged
+	}
 	inherited := ""
 	for _, variable := range e.Env {
 		if value, is := strings.CutPrefix(variable, "SUDO_COMMAND="); is {

@@ -3,7 +3,6 @@ package hosts
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -29,20 +28,28 @@ type Host struct {
 	Operator   statement.Person   `json:"operator"` // who signed its token
 	EnrolledAt statement.Time     `json:"enrolled_at"`
 	HostKeys   []statement.Key    `json:"host_keys"`
-	Fresh      bool               `json:"fresh"` // whether a broker that answered saw it within freshFor
+	Fresh      bool               `json:"fresh"` // a broker saw it within freshFor, and it is not silent
 	LastSeen   statement.Time     `json:"last_seen,omitzero"`
 	Mode       statement.Mode     `json:"mode,omitzero"`
 	Version    string             `json:"version,omitzero"`
 	// the newest version of policy documents that it can read; 0: not known
-	PolicyVersion int            `json:"policy_version,omitzero"`
-	Ready         *bool          `json:"ready,omitempty"`
-	ReportedAt    statement.Time `json:"reported_at,omitzero"`
-	Count         int            `json:"finding_count,omitzero"`
-	Findings      []string       `json:"findings,omitempty"` // of `host show` alone
+	PolicyVersion int `json:"policy_version,omitzero"`
+	// it has no finding and refuses nothing. If it only observes, it is ready to enforce
+	Ready *bool `json:"ready,omitempty"`
+	// it would start a grant now, of every role that reaches it
+	Granting *bool `json:"granting,omitempty"`
+	Checking bool  `json:"checking,omitzero"` // its doctor has not looked in this mode yet
+	// why it would refuse a grant, with the cure
+	Refusals   []broker.HostCondition `json:"refusals,omitempty"`
+	ReportedAt statement.Time         `json:"reported_at,omitzero"`
+	Count      int                    `json:"finding_count,omitzero"`
+	Findings   []string               `json:"findings,omitempty"` // of `host show` alone
 	// by break-glass or at the console, that nobody has reviewed
 	Entries []string `json:"entries,omitempty"`
 
 	enrolled client.Host
+	live     bool     // the fields are from its state, and not from its last report
+	cures    []string // of Findings, if it is live
 }
 
 // freshFor is for how many seconds a host counts as fresh after a broker saw it. Hosts are connected all the time.
@@ -53,8 +60,8 @@ func listCommand(env *cli.Env) *cobra.Command {
 		Use:   "list",
 		Short: "list the enrolled hosts: as their tokens say, and as they report",
 		Long: "SEEN is when a broker last saw the host: fresh, or how long ago. Operators, auditors and stewards\n" +
-			"also see whether it enforces, which pim-hostd it runs, and how many findings keep it from being\n" +
-			"ready; pim-ssh host show HOST names them.",
+			"also see whether it enforces, which pim-hostd it runs, and whether it would start a grant now.\n" +
+			"READY is the host's own word, at most 10 s old; pim-ssh host show HOST names its findings.",
 		Args: cli.NoArgs("pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -114,6 +121,7 @@ func list(ctx context.Context, c *cli.Connection) error {
 	if len(rows) > 0 {
 		c.Term.Table([]string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION",
 			"READY"}, rows)
+		warnOfRefusals(c, shown)
 	} else if !c.JSON() {
 		c.Term.Info("no host is enrolled; make a token with: pim-ssh host token NAME")
 	}
@@ -155,33 +163,14 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 			c.Term.Result("%-10s %s: %s", "entered", e.ID(), e.text(c.Clock()))
 		}
 	}
-	for _, finding := range host.Findings {
+	for i, finding := range host.Findings {
 		c.Term.Result("  %s", finding)
+		if i < len(host.cures) && host.cures[i] != "" {
+			c.Term.Result("    try: %s", host.cures[i])
+		}
 	}
 	if len(host.Findings) > 0 {
 		c.Term.Info("what to do about each, on %s: pim-hostd doctor", host.Name)
-	}
-	return nil
-}
-
-// ReadReadiness replaces what a broker says of a host's readiness by the report that the host signed.
-func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
-	}
-	shown, err := brokers.HostReports(ctx, host.Name)
-	if err != nil {
-		return err
-	}
-	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
-	if err != nil {
-		return fmt.Errorf("what a broker shows as a report of %s is none: %w", host.Name, err)
-	}
-	host.Mode, host.Version, host.ReportedAt = report.Mode, report.Version, report.At
-	host.Count, host.Findings, host.Ready = len(report.Items), report.Items, nil
-	if ready := len(report.Items) == 0; shown.Readiness != nil {
-		host.Ready = &ready
 	}
 	return nil
 }
@@ -195,16 +184,7 @@ func (h Host) readiness(now statement.Time) []string {
 	case !h.Fresh:
 		seen = "stale: " + cli.RoughDuration(now.Sub(h.LastSeen))
 	}
-	ready := "-"
-	switch {
-	case h.Ready != nil && *h.Ready:
-		ready = "ready"
-	case h.Ready != nil && h.Count == 1:
-		ready = "1 finding"
-	case h.Ready != nil:
-		ready = fmt.Sprintf("%d findings", h.Count)
-	}
-	return []string{seen, cmp.Or(string(h.Mode), "-"), cmp.Or(h.Version, "-"), ready}
+	return []string{seen, cmp.Or(string(h.Mode), "-"), cmp.Or(h.Version, "-"), h.readyText()}
 }
 
 // Seen returns the enrolled hosts, sorted by name, with what brokers know of how they are. Each broker sees only the
@@ -230,16 +210,20 @@ func Seen(ctx context.Context, c *cli.Connection) ([]Host, error) {
 	for _, view := range answer.Hosts {
 		views[view.Name] = view
 	}
+	states, err := readStates(ctx, c, "")
+	if err != nil {
+		return nil, err
+	}
 	var seen []Host
 	for _, name := range slices.Sorted(maps.Keys(enrolled)) {
 		host := newHost(enrolled[name])
 		host.LastSeen = lastSeen[name]
 		host.Fresh = c.Clock().Sub(host.LastSeen) <= freshFor
 		if readiness := views[name].Readiness; readiness != nil {
-			ready := readiness.Items == 0
-			host.Mode, host.Version, host.ReportedAt = readiness.Mode, readiness.Version, readiness.At
-			host.Ready, host.Count = &ready, readiness.Items
-			host.PolicyVersion = broker.PolicyVersionOfRelease(readiness.Version)
+			host.setReported(*readiness, c.Policy().V)
+		}
+		if state, known := states[name]; known {
+			host.setLive(state)
 		}
 		seen = append(seen, host)
 	}

@@ -18,6 +18,14 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 		c.Term.Info("a grant opens nothing yet on %s: until pim-hostd enforce, log in there as before",
 			cli.List(unready.Observing))
 	}
+	for i, r := range unready.Refusing {
+		if i == maxRefusals {
+			c.Term.Warn("and %d more hosts would refuse it; ask an operator for: pim-ssh host list",
+				len(unready.Refusing)-i)
+			break
+		}
+		c.Term.Warn("%s would refuse this grant now: %s; ask an operator to try there: %s", r.Host, r.What, r.Next)
+	}
 	if len(unready.Findings) > 0 {
 		c.Term.Info("not ready: %s; if you are refused there, ask an operator for: pim-ssh host show %s",
 			cli.List(unready.Findings), unready.Findings[0])

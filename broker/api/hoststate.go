@@ -1,0 +1,193 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
+// The body never ends. Each line is a broker.HostState, or empty when the state is the same as before.
+const (
+	SilentAfter  = 7 * time.Second // without a line for so long, a host's state no longer counts
+	MaxStateLine = 128 << 10       // bytes, newline included
+)
+
+// HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that are known by their reports alone:
+// those of 0.1.0 and 0.2.0, and those that a broker of these releases may serve.
+type HostStates struct {
+	Hosts []HostStateView `json:"hosts"`
+}
+
+// HostStateView is the newest state that any broker has of a host.
+type HostStateView struct {
+	Host statement.HostName `json:"host"`
+	// No broker has a state that still counts. State is the last known one, and its first condition says so.
+	Silent bool             `json:"silent,omitzero"`
+	State  broker.HostState `json:"state"`
+}
+
+// PeerHostStates answers GET /v1/peer/host-states: the states that hosts sent to one broker.
+type PeerHostStates struct {
+	Hosts []HeardState `json:"hosts"`
+}
+
+// HeardState is a host's state with its age, so that the clocks of brokers need not agree.
+type HeardState struct {
+	Host      statement.HostName `json:"host"`
+	AgeMillis int64              `json:"age_ms"` // since the host last confirmed it
+	State     broker.HostState   `json:"state"`
+}
+
+// HostRefusal is a host that would refuse a grant, and why.
+type HostRefusal struct {
+	Host statement.HostName `json:"host"`
+	What string             `json:"what"`
+	Next string             `json:"next"` // what root does on the host
+}
+
+// HostStates returns the states of all hosts, with only those conditions that refuse something. If host is not empty,
+// it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
+func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
+	path := "/v1/host-states"
+	if host != "" {
+		path += "?host=" + string(host)
+	}
+	var answer HostStates
+	err := c.get(ctx, path, &answer)
+	return answer.Hosts, err
+}
+
+// MaxNamedHosts is how many hosts one broker may name when it asks another for their states.
+const MaxNamedHosts = 100
+
+// HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
+// the conditions that refuse something. Unknown members of the answer are ignored: the broker may be a later build.
+func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
+	path := "/v1/peer/host-states"
+	if len(hosts) > 0 {
+		names := make([]string, len(hosts))
+		for i, host := range hosts {
+			names[i] = string(host)
+		}
+		path += "?hosts=" + strings.Join(names, ",")
+	}
+	var data []byte
+	if err := p.get(ctx, from, path, &data); err != nil {
+		return nil, err
+	}
+	var answer PeerHostStates
+	if err := json.Unmarshal(data, &answer); err != nil {
+		return nil, &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is not understood", Err: err}
+	}
+	return answer.Hosts, nil
+}
+
+// ParseHostState reads one line that a host sent. It ignores unknown members: the host may be a later build.
+func ParseHostState(line []byte) (broker.HostState, error) {
+	var state broker.HostState
+	if err := json.Unmarshal(line, &state); err != nil {
+		return broker.HostState{}, err
+	}
+	return state, state.Check()
+}
+
+// StateFeed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
+type StateFeed struct {
+	mu      sync.Mutex
+	state   broker.HostState
+	at      time.Time     // when it was published
+	changed chan struct{} // closed by the next Publish; nil: nobody waits
+}
+
+// Publish replaces the state. Each call sends a line: a host calls it every broker.StateEvery.
+func (f *StateFeed) Publish(state broker.HostState) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.state, f.at = state, time.Now()
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
+	}
+}
+
+// newest returns the state, whether it is new enough to be sent, and a channel that the next Publish closes.
+func (f *StateFeed) newest() (broker.HostState, bool, <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.changed == nil {
+		f.changed = make(chan struct{})
+	}
+	return f.state, time.Since(f.at) < 2*broker.StateEvery, f.changed
+}
+
+// WatchAsHost is Watch, and sends the host's states to the same broker while the stream is open. A broker before 0.3.0
+// takes no states, and gets a plain Watch.
+func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *StateFeed) (*Stream, error) {
+	var stream *Stream
+	err := c.eachBroker(func(address string) (err error) {
+		stream, err = c.openStream(ctx, after, func(ctx context.Context) (*http.Response, error) {
+			response, err := c.sendStates(ctx, address, "/v1/host-watch"+afterQuery(after), states)
+			if err != nil || response.StatusCode != http.StatusNotFound {
+				return response, err
+			}
+			response.Body.Close()
+			return c.send(ctx, address, http.MethodGet, "/v1/watch"+afterQuery(after), nil)
+		})
+		return err
+	})
+	return stream, err
+}
+
+// sendStates begins a request whose body is a host's states, and returns when the answer begins. The body ends with
+// ctx, or when the transport closes it.
+func (c *Client) sendStates(ctx context.Context, address, path string, states *StateFeed) (*http.Response, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	body, out := io.Pipe()
+	request, err := c.newRequest(ctx, address, http.MethodPost, path, body)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	// Without Close, a broker that refuses would wait for the end of the body before it answers.
+	request.ContentLength, request.Close = -1, true
+	go func() { out.CloseWithError(states.writeTo(ctx, out)) }()
+	// The transport's own limit begins at the end of the body.
+	defer time.AfterFunc(c.timeout, cancel).Stop()
+	return c.http.Do(request)
+}
+
+// writeTo writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.
+func (f *StateFeed) writeTo(ctx context.Context, out io.Writer) error {
+	var last []byte
+	for {
+		state, isNew, changed := f.newest()
+		encoded, err := json.Marshal(state)
+		switch {
+		case err != nil, !isNew:
+		case bytes.Equal(encoded, last):
+			_, err = io.WriteString(out, "\n")
+		default:
+			last = encoded
+			_, err = out.Write(append(encoded, '\n'))
+		}
+		if err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		}
+	}
+}

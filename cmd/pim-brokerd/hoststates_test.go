@@ -1,0 +1,50 @@
+package main
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+)
+
+// everyBrokerKnowsAHostsState has web1 send its state to one broker. All brokers show it, also after an election. When
+// the host's broker dies the host is silent, until it sends its state to another.
+func everyBrokerKnowsAHostsState(t *testing.T, r *testCluster) {
+	var feed api.StateFeed
+	connect := func(to statement.BrokerName) {
+		client, err := api.NewClient(api.Config{Policy: r.deployment.Chain.Current(), Identity: r.host,
+			Address: r.brokers[to].address})
+		r.must(err)
+		stream, err := untilAnswered(func() (*api.Stream, error) { return client.WatchAsHost(t.Context(), nil, &feed) })
+		r.must(err)
+		t.Cleanup(stream.Close)
+	}
+	wantEverywhere := func(id string) {
+		t.Helper()
+		for _, name := range r.names {
+			dave := r.at(name, "dave")
+			r.waitFor(string(name)+" shows "+id, func() bool {
+				if r.brokers[name].cmd == nil {
+					return true
+				}
+				feed.Publish(broker.HostState{Mode: statement.Enforcing,
+					Conditions: []broker.HostCondition{broker.RefusesEverything(id, "it is so", "mend it")}})
+				views, err := dave.HostStates(t.Context(), "")
+				return err == nil && len(views) == 1 && views[0].State.Conditions[0].ID == id
+			})
+		}
+	}
+	first := r.leader()
+	connect(first)
+	wantEverywhere("at the leader")
+	r.kill(first)
+	views, err := untilAnswered(func() ([]api.HostStateView, error) { return r.as("dave").HostStates(t.Context(), "") })
+	if err != nil || len(views) > 0 && !views[0].Silent {
+		t.Errorf("without its broker: %+v, %v", views, err)
+	}
+	r.start(first)
+	r.must(r.waitUntilAnswers(first))
+	connect(r.follower())
+	wantEverywhere("at a follower")
+}

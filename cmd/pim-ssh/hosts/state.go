@@ -1,0 +1,163 @@
+package hosts
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// maxRefusals is for how many hosts, or causes, a command says why a grant would be refused.
+const maxRefusals = 5
+
+// readStates returns the states of all hosts or of one, for those who may see them. Brokers before 0.3.0 have none.
+func readStates(ctx context.Context, c *cli.Connection,
+	host statement.HostName) (map[statement.HostName]api.HostStateView, error) {
+	if !c.Oversees() {
+		return nil, nil
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	views, err := brokers.HostStates(ctx, host)
+	if err != nil && broker.KindOf(err) != broker.Missing {
+		return nil, err
+	}
+	states := map[statement.HostName]api.HostStateView{}
+	for _, view := range views {
+		states[view.Host] = view
+	}
+	return states, nil
+}
+
+// setLive takes the state that a host sends all the time.
+func (h *Host) setLive(view api.HostStateView) {
+	h.live, h.Fresh = true, !view.Silent
+	h.setState(view.State)
+}
+
+// setReported takes the last report of a host. It counts only while brokers see the host.
+func (h *Host) setReported(last broker.Readiness, policyVersion int) {
+	state := last.State(policyVersion)
+	h.ReportedAt = last.At
+	count := len(state.Conditions) + state.More
+	if !h.Fresh {
+		state.Conditions = append(state.Conditions, broker.SilentHost("no broker has seen it for over a minute"))
+	}
+	h.setState(state)
+	h.Count = count
+}
+
+func (h *Host) setState(state broker.HostState) {
+	h.Mode, h.Version, h.PolicyVersion, h.Checking = state.Mode, state.Version, state.PolicyVersion, state.Checking
+	h.Count = len(state.Conditions) + state.More
+	h.Refusals = slices.DeleteFunc(slices.Clone(state.Conditions),
+		func(c broker.HostCondition) bool { return len(c.Refuses) == 0 })
+	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking), new(state.Granting())
+}
+
+// ReadReadiness adds a host's findings: those in its state, or else in the last report that it signed.
+func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
+	if host.live {
+		states, err := readStates(ctx, c, host.Name)
+		if err != nil {
+			return err
+		}
+		if view, known := states[host.Name]; known {
+			host.setLive(view)
+			host.setFindings(view.State)
+			return nil
+		}
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	shown, err := brokers.HostReports(ctx, host.Name)
+	if err != nil || shown.Readiness == nil {
+		return err
+	}
+	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
+	if err != nil {
+		return fmt.Errorf("what a broker shows as a report of %s is none: %w", host.Name, err)
+	}
+	host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
+		Mode: report.Mode, Version: report.Version}, c.Policy().V)
+	host.setFindings(broker.HostState{Conditions: host.Refusals})
+	host.Findings = append(host.Findings, report.Items...)
+	return nil
+}
+
+// setFindings writes conditions as the items of a report are written.
+func (h *Host) setFindings(state broker.HostState) {
+	h.Findings, h.cures = nil, nil
+	for _, c := range state.Conditions {
+		h.Findings = append(h.Findings, c.ID+": "+c.Where+": "+strings.TrimPrefix(c.What, c.Where+": "))
+		h.cures = append(h.cures, c.Next)
+	}
+	if state.More > 0 {
+		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More))
+	}
+}
+
+// readyText is the column READY.
+func (h Host) readyText() string {
+	switch {
+	case h.Ready == nil:
+		return "-"
+	case len(h.Refusals) > 0:
+		return "no: " + h.Refusals[0].ID
+	case h.Count == 1:
+		return "1 finding"
+	case h.Count > 1:
+		return fmt.Sprintf("%d findings", h.Count)
+	case h.Checking:
+		return "checking"
+	case h.Mode == statement.Observing:
+		return "ready to enforce"
+	default:
+		return "ready"
+	}
+}
+
+// warnOfRefusals gives the cause and the cure for hosts that would refuse a grant, once for each id.
+func warnOfRefusals(c *cli.Connection, all []Host) {
+	var firsts []Host
+	count := map[string]int{}
+	for _, h := range all {
+		if len(h.Refusals) == 0 {
+			continue
+		}
+		if count[h.Refusals[0].ID]++; count[h.Refusals[0].ID] == 1 {
+			firsts = append(firsts, h)
+		}
+	}
+	for _, h := range firsts[:min(len(firsts), maxRefusals)] {
+		cause, others := h.Refusals[0], ""
+		if n := count[cause.ID] - 1; n > 0 {
+			others = fmt.Sprintf(" (and %d more with %s)", n, cause.ID)
+		}
+		c.Term.Warn("%s%s refuses %s: %s; try there: %s", h.Name, others, refusedText(cause), cause.What, cause.Next)
+	}
+	if len(firsts) > maxRefusals {
+		c.Term.Info("for the other causes: pim-ssh host show HOST")
+	}
+}
+
+// refusedText says what does not start because of a condition.
+func refusedText(c broker.HostCondition) string {
+	what := strings.Join(c.Refuses, " and ")
+	if len(c.Refuses) > 2 {
+		what = "everything"
+	}
+	if c.AllRoles {
+		return what
+	}
+	return what + " under " + cli.List(c.Roles)
+}

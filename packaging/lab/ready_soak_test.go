@@ -1,0 +1,74 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// TestHostsAreHeardInTime follows a host through what used to delay its word: many changes of its mode, many reports
+// before an urgent one, and brokers that were away.
+func TestHostsAreHeardInTime(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t)}
+	s.revise(t, "\nroles:\n", probeRole)
+	p := probedHost{s, "db1", "alice"}
+	t.Run("a login makes a host dial", p.loginAfterAnOutage)
+	t.Run("an end overtakes the reports of sudo runs", p.endBehindSudoRuns)
+	t.Run("the last of many switches is shown", probedHost{s, "web1", "erin"}.switchOften)
+	if alerts := s.pim(t, "dave", "alerts", "-o", "json").Out; strings.Contains(alerts, "reports_missing") {
+		t.Errorf("reports are said to be missing:\n%s", alerts)
+	}
+	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+}
+
+// loginAfterAnOutage lets the host's pauses grow to their longest. The first login after the outage works.
+func (p probedHost) loginAfterAnOutage(t *testing.T) {
+	p.awaitReady(t)
+	p.Kill(t, "b1")
+	labtest.WaitFor(t, "the host to have been alone for a while", timeout, func() bool {
+		return p.Exec(t, p.host, "find", hostSpool+"/heard", "-not", "-newermt", "-25 seconds").Out != ""
+	})
+	p.Start(t, "b1")
+	labtest.WaitFor(t, "the broker", timeout, func() bool { return p.pim(t, "dave", "whoami").Code == 0 })
+	grant, said := p.request(t)
+	t.Logf("request said: %s", said)
+	p.try(t, "logins").Want(t, 0)
+	p.pim(t, p.person, "return", grant).Want(t, 0)
+}
+
+// endBehindSudoRuns makes more reports than brokers take in a minute. The end arrives while most of them still wait.
+func (p probedHost) endBehindSudoRuns(t *testing.T) {
+	grant, _ := p.request(t)
+	p.awaitSuccess(t, p.host, p.person, "sudo -n -u postgres true")
+	p.CutTo(t, p.host, "b1")
+	p.ExecAs(t, p.host, p.person, "sh", "-ec", "for i in $(seq 600); do sudo -n -u postgres true; done").Want(t, 0)
+	p.Heal(t, p.host)
+	waiting := func() int { return strings.Count(p.Exec(t, p.host, "ls", hostSpool+"/reports").Out, "\n") }
+	labtest.WaitFor(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 1150 })
+	revoked := p.pim(t, "dave", "revoke", grant).Want(t, 0)
+	left := waiting()
+	t.Logf("revoke took %v, and %d reports still wait", revoked.Took, left)
+	if strings.Contains(revoked.Out+revoked.Err, "0 of 1") || left < 300 {
+		t.Errorf("%d reports wait, and revoke says: %s%s", left, revoked.Out, revoked.Err)
+	}
+	labtest.WaitFor(t, "all reports sent", 4*timeout, func() bool { return waiting() == 0 })
+}
+
+func (p probedHost) switchOften(t *testing.T) {
+	const switches = 7
+	for i := range 2*switches - 1 {
+		command, mode := "observe", "observing"
+		if i%2 == 1 {
+			command, mode = "enforce", "enforcing"
+		}
+		p.Exec(t, p.host, "pim-hostd", command).Want(t, 0)
+		p.awaitLine(t, mode, func(l readyLine) bool { return l.Mode == mode && l.Granting == (i%2 == 1) })
+	}
+	labtest.WaitFor(t, "an alert for each", timeout, func() bool {
+		return strings.Count(p.pim(t, "dave", "alerts", "-o", "json").Out, `"rule":"host_observing"`) == switches
+	})
+}

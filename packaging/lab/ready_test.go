@@ -1,0 +1,317 @@
+//go:build lab
+
+package lab
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// probeRole needs no approval, and opens a login and sudo on every host.
+const probeRole = `
+roles:
+  probe:
+    hosts: any
+    accounts: [postgres]
+    sudo: [{as: postgres, commands: [ALL]}]
+    eligible: [alice, erin]
+    approvals: none
+    plain_key: true
+    longest: 1h
+`
+
+// breakage is one way to break a host. plant and back are as in a hole.
+type breakage struct {
+	sentence    string
+	plant, back string
+	cause       string // the id that `host list` gives as the cause; "observing"; or "" if grants work in spite of it
+	deaf        bool   // the host does not take a new grant
+	late        bool   // the host finds it out when it opens a grant
+	cut         bool   // the host is cut off from its broker
+}
+
+const (
+	agentUnits   = " pim-hostd.socket pim-hostd.service"
+	hostSpool    = "/var/lib/pim-ssh/host"
+	agentPID     = "$(systemctl show -P MainPID pim-hostd)"
+	restartAgent = "\nsystemctl reset-failed" + agentUnits + "; systemctl restart" + agentUnits
+)
+
+// breakagesOfTheAgent are those that no check of files finds.
+var breakagesOfTheAgent = []breakage{
+	{sentence: "it only observes", plant: "pim-hostd observe", back: "pim-hostd enforce", cause: "observing"},
+	{sentence: "the agent is stopped", plant: "systemctl stop" + agentUnits, back: restartAgent, cause: "silent",
+		deaf: true},
+	{sentence: "the agent hangs", plant: "freeze", cause: "silent", deaf: true},
+	{sentence: "the broker cannot be reached", cut: true, cause: "silent", deaf: true},
+	{sentence: "the spool is read-only", cause: "granting_stopped", deaf: true,
+		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro " + hostSpool + " " + hostSpool, back: restartAgent},
+	{sentence: "the clock is behind a time that it has seen", cause: "granting_stopped",
+		plant: "systemctl stop" + agentUnits + "; date -u -d +1hour +%FT%TZ >" + hostSpool + "/floor" + restartAgent,
+		back:  "systemctl stop" + agentUnits + "; rm " + hostSpool + "/floor" + restartAgent},
+	{sentence: "the agent cannot write where windows are noted", cause: "grant_not_opened", late: true,
+		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro /run/pim-ssh/open /run/pim-ssh/open",
+		back:  restartAgent},
+	{sentence: "the agent cannot write sudo rules", cause: "grant_not_opened", late: true,
+		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro /run/pim-ssh/sudoers.d /run/pim-ssh/sudoers.d",
+		back:  restartAgent},
+}
+
+// breakagesOfFiles come from the tables of other tests: the holes, and the obstacles to logins.
+func breakagesOfFiles(t *testing.T) []breakage {
+	var all []breakage
+	holes := readHoles(t)
+	for _, name := range []string{"sshd-without-pam", "sudo-rules-from-elsewhere", "pam-sudo-without-account",
+		"pam-no-module", "pam-doas-without-account"} {
+		h := holes[name]
+		b := breakage{sentence: name, plant: h.plant, back: h.back, cause: h.finds}
+		if name == "pam-doas-without-account" { // a way past the grants that withholds nothing of this role
+			b.cause = ""
+		}
+		all = append(all, b)
+	}
+	// The rest of the table costs time, and differs only in what the doctor reads.
+	always := []string{"pam_access admits only local logins", "the account has expired", "sshd moved to another port",
+		"sshd is stopped"}
+	for _, o := range obstacles {
+		if o.finds != "" && (isSoak() || slices.Contains(always, o.sentence)) {
+			all = append(all, breakage{sentence: o.sentence, plant: o.plant, cause: o.finds})
+		}
+	}
+	return all
+}
+
+// TestReadyMeansThatGrantsWork breaks two hosts side by side in many ways. After each it compares what `host list` and
+// `request` say with what a real login and a real sudo do under a new grant, and mends the host.
+func TestReadyMeansThatGrantsWork(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t)}
+	s.revise(t, "\nroles:\n", probeRole)
+	files := breakagesOfFiles(t)
+	if n := len(breakagesOfTheAgent) + len(files); n < 15 {
+		t.Fatalf("only %d ways", n)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		t.Run("db1", func(t *testing.T) { probedHost{s, "db1", "alice"}.breakInTurn(t, breakagesOfTheAgent) })
+	}()
+	t.Run("web1", func(t *testing.T) { probedHost{s, "web1", "erin"}.breakInTurn(t, files) })
+	<-done
+	t.Run("a refusal of sudo without a time reaches the record", probedHost{s, "db1", "alice"}.requireTTY)
+	t.Run("the doctor names a token that was used before", s.usedToken)
+}
+
+// probedHost is a host, and the person who tries it.
+type probedHost struct {
+	fullLab
+	host, person string
+}
+
+// readyLine is one line of `pim-ssh host list -o json`.
+type readyLine struct {
+	Name, Mode      string
+	Ready, Granting bool
+	Checking        bool
+	Count           int `json:"finding_count"`
+	Refusals        []broker.HostCondition
+}
+
+// works reports whether the line promises a part of a grant of the probe role.
+func (l readyLine) works(part string) bool {
+	return l.Mode == "enforcing" && !slices.ContainsFunc(l.Refusals, func(c broker.HostCondition) bool {
+		return c.RefusesRole("probe") && slices.Contains(c.Refuses, part)
+	})
+}
+
+// shows reports whether the line has what a breakage causes.
+func (l readyLine) shows(b breakage) bool {
+	switch b.cause {
+	case "observing":
+		return l.Mode == "observing" && !l.Granting
+	case "":
+		return l.Count > 0 && !l.Ready
+	}
+	return !l.Granting && !l.Ready && slices.ContainsFunc(l.Refusals, func(c broker.HostCondition) bool {
+		return c.ID == b.cause && c.What != "" && c.Next != ""
+	})
+}
+
+// awaitLine waits until the host's line holds something, and returns it.
+func (p probedHost) awaitLine(t *testing.T, what string, holds func(readyLine) bool) (line readyLine) {
+	t.Helper()
+	began := time.Now()
+	if !labtest.Poll(timeout, func() bool {
+		for text := range strings.Lines(p.pim(t, "dave", "host", "list", "-o", "json").Want(t, 0).Out) {
+			var one readyLine
+			if err := json.Unmarshal([]byte(text), &one); err != nil {
+				t.Fatalf("%v: %s", err, text)
+			}
+			if one.Name == p.host {
+				line = one
+			}
+		}
+		return holds(line)
+	}) {
+		t.Fatalf("host list does not say %s: %+v\n%s", what, line, p.pim(t, "dave", "host", "show", p.host).Out)
+	}
+	t.Logf("%s after %.1f s", what, time.Since(began).Seconds())
+	return line
+}
+
+func (p probedHost) awaitReady(t *testing.T) readyLine {
+	t.Helper()
+	return p.awaitLine(t, "ready", func(l readyLine) bool { return l.Ready && l.Granting })
+}
+
+// request gets a new grant, and returns it with what the command said.
+func (p probedHost) request(t *testing.T) (grant, said string) {
+	t.Helper()
+	got := p.pim(t, p.person, "request", "probe@"+p.host, "--for", "20m", "--why", t.Name(), "-o", "json").Want(t, 0)
+	at := strings.Index(got.Out, `"g-`)
+	if at < 0 {
+		t.Fatalf("no grant in %s", got.Out)
+	}
+	grant, _, _ = strings.Cut(got.Out[at+1:], `"`)
+	return grant, got.Err
+}
+
+func (p probedHost) try(t *testing.T, part string) labtest.Result {
+	if part == "sudo" {
+		return p.ExecAs(t, p.host, p.person, "sudo", "-n", "-u", "postgres", "true")
+	}
+	return p.ssh(t, p.person, "postgres@"+p.host, "true")
+}
+
+// wantAgreement tries a login and sudo under a grant, and compares both with the line.
+func (p probedHost) wantAgreement(t *testing.T, line readyLine, grant string, deaf bool) {
+	t.Helper()
+	if !deaf { // else a refusal would prove nothing
+		labtest.WaitFor(t, "the grant on "+p.host, timeout, func() bool {
+			return p.Exec(t, p.host, "test", "-e", hostSpool+"/dossiers/"+grant[2:]+".json").Code == 0
+		})
+	}
+	for _, part := range []string{"logins", "sudo"} {
+		var got labtest.Result
+		if line.works(part) && !labtest.Poll(timeout, func() bool { got = p.try(t, part); return got.Code == 0 }) {
+			t.Errorf("host list promises %s, which fails: %s\n%+v", part, got.Err, line)
+		}
+	}
+	for _, part := range []string{"logins", "sudo"} {
+		if !line.works(part) && p.try(t, part).Code == 0 {
+			t.Errorf("host list denies %s, which works: %+v", part, line)
+		}
+	}
+}
+
+// wantWorking checks a host that is ready.
+func (p probedHost) wantWorking(t *testing.T) {
+	line := p.awaitReady(t)
+	grant, said := p.request(t)
+	if strings.Contains(said, "would refuse") {
+		t.Errorf("request says: %s", said)
+	}
+	p.wantAgreement(t, line, grant, false)
+	p.pim(t, p.person, "return", grant, "--no-wait").Want(t, 0)
+}
+
+func (p probedHost) breakInTurn(t *testing.T, all []breakage) {
+	p.wantWorking(t)
+	for _, b := range all {
+		if !t.Run(b.sentence, func(t *testing.T) { p.breakAndMend(t, b) }) {
+			return // the host may still be broken
+		}
+	}
+	p.wantWorking(t)
+}
+
+func (p probedHost) breakAndMend(t *testing.T, b breakage) {
+	s, h := &hostLab{Lab: p.Lab}, hole{plant: b.plant + "\n:", back: b.back}
+	s.plantHole(t, p.host, h, "").Want(t, 0)
+	if b.cut {
+		p.CutTo(t, p.host, "b1")
+		p.CutTo(t, "b1", p.host)
+	}
+	var grant, said string
+	if b.late {
+		grant, _ = p.request(t)
+	}
+	line := p.awaitLine(t, fmt.Sprintf("%q", b.cause), func(l readyLine) bool { return l.shows(b) })
+	if !b.late {
+		grant, said = p.request(t)
+		warned := strings.Contains(said, p.host+" would refuse") || strings.Contains(said, "opens nothing yet")
+		if warned == (line.works("logins") && line.works("sudo")) {
+			t.Errorf("host list says %+v, and request: %s", line, said)
+		}
+	}
+	p.wantAgreement(t, line, grant, b.deaf)
+	p.pim(t, p.person, "return", grant, "--no-wait").Want(t, 0)
+	if b.cut {
+		p.Heal(t, p.host)
+		p.Heal(t, "b1")
+		p.try(t, "sudo") // it dials at once
+	}
+	s.removeHole(t, p.host, h)
+	if strings.Contains(b.plant, "systemctl") && strings.Contains(b.plant, " ssh") {
+		s.root(t, p.host, restartSSHD).Want(t, 0)
+	}
+	p.awaitReady(t)
+}
+
+// requireTTY has sudo refuse before it has taken the time.
+func (p probedHost) requireTTY(t *testing.T) {
+	s, h := &hostLab{Lab: p.Lab}, hole{plant: added(sudoersOwn, "Defaults requiretty")}
+	grant, _ := p.request(t)
+	p.awaitSuccess(t, p.host, p.person, "sudo -n -u postgres true")
+	s.plantHole(t, p.host, h, "").Want(t, 0)
+	p.try(t, "sudo").Refused(t)
+	labtest.WaitFor(t, "the refusal in the record", timeout, func() bool {
+		for _, e := range p.log(t) {
+			if payload := string(e.Proof.Payload); strings.Contains(payload, `"refused"`) &&
+				strings.Contains(payload, "tty") && strings.Contains(payload, grant) {
+				return true
+			}
+		}
+		return false
+	})
+	s.removeHole(t, p.host, h)
+	alerts := p.pim(t, "dave", "alerts", "-o", "json").Out
+	for _, want := range []string{"host_observing", "host_finding", "granting_stopped"} {
+		if !strings.Contains(alerts, want) {
+			t.Errorf("no alert has %s:\n%s", want, alerts)
+		}
+	}
+	if strings.Contains(alerts, "reports_missing") {
+		t.Errorf("reports are said to be missing:\n%s", alerts)
+	}
+}
+
+// usedToken enrols web1 anew with the token of db1, and then does what its doctor says.
+func (s fullLab) usedToken(t *testing.T) {
+	enrol := func(token string) {
+		s.Put(t, "web1", "/root/token", 0o600, s.Get(t, "desk", "/home/dave/"+token))
+		s.Exec(t, "web1", "sh", "-ec", "systemctl stop"+agentUnits+"; rm -r "+hostSpool+
+			"; pim-hostd enrol /root/token"+restartAgent).Want(t, 0)
+	}
+	enrol("db1.token")
+	var said string
+	labtest.WaitFor(t, "the doctor to name the refusal", timeout, func() bool {
+		said = s.Exec(t, "web1", "pim-hostd", "doctor", "--rest").Out
+		return strings.Contains(said, "brokers_refuse")
+	})
+	if !strings.Contains(said, "token") || !strings.Contains(said, "db1") || strings.Contains(said, "the network") ||
+		!strings.Contains(said, "rm -r "+hostSpool) {
+		t.Errorf("the doctor says\n%s", said)
+	}
+	s.pim(t, "dave", "host", "token", "web2", "--label", "tier=web", "--address", "10.77.0.22", "-o",
+		"web2.token").Want(t, 0)
+	enrol("web2.token")
+	probedHost{s, "web2", "erin"}.awaitReady(t)
+}
