@@ -28,6 +28,7 @@ type custodianAgent struct {
 	*cli.Env
 	agent.ExtendedAgent // the keys from files
 	kit                 kit
+	via                 string // the bastion, as the kit's script via takes it; "": none
 	dir                 string // for the kit, the socket and the public keys; removed by close
 	identities          map[policy.CustodianName]string
 	agents              map[statement.Key]*keys.Agent // those that hold a custodian's key
@@ -35,7 +36,7 @@ type custodianAgent struct {
 }
 
 // gatherCustodians waits until as many custodians take part as the policy needs.
-func gatherCustodians(ctx context.Context, env *cli.Env, k kit, files []string) (*custodianAgent, error) {
+func gatherCustodians(ctx context.Context, env *cli.Env, k kit, flags entryFlags) (*custodianAgent, error) {
 	runtime, err := env.RuntimeDir()
 	if err != nil {
 		return nil, err
@@ -45,12 +46,12 @@ func gatherCustodians(ctx context.Context, env *cli.Env, k kit, files []string) 
 		return nil, err
 	}
 	a := &custodianAgent{Env: env, ExtendedAgent: agent.NewKeyring().(agent.ExtendedAgent), kit: k, dir: dir,
-		identities: map[policy.CustodianName]string{}, agents: map[statement.Key]*keys.Agent{}}
+		via: flags.via, identities: map[policy.CustodianName]string{}, agents: map[statement.Key]*keys.Agent{}}
 	if err = k.writeForSSH(dir); err == nil {
 		err = a.listen()
 	}
 	if err == nil {
-		err = a.gather(ctx, files)
+		err = a.gather(ctx, flags.keys)
 	}
 	if err != nil {
 		a.close()
@@ -278,11 +279,15 @@ func (a *custodianAgent) SignWithFlags(key ssh.PublicKey, data []byte,
 // ssh returns the command line of stock ssh to a host with the keys of these custodians, as the printed page has it.
 func (a *custodianAgent) ssh(ctx context.Context, custodians []policy.CustodianName, host statement.HostName,
 	command ...string) *exec.Cmd {
-	args := []string{"-F", "ssh_config", "-o", "IdentityAgent=" + a.socket()}
+	args := []string{"ssh", "-F", "ssh_config"}
+	if a.via != "" {
+		args = []string{"sh", "via", a.via}
+	}
+	args = append(args, "-o", "IdentityAgent="+a.socket())
 	for _, name := range custodians {
 		args = append(args, "-i", a.identities[name])
 	}
-	cmd := exec.CommandContext(ctx, "ssh", append(append(args, string(host)), command...)...)
+	cmd := exec.CommandContext(ctx, args[0], slices.Concat(args[1:], []string{string(host)}, command)...)
 	cmd.Dir = a.dir
 	return cmd
 }

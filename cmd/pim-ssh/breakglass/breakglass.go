@@ -20,6 +20,17 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
+// entryFlags are those of the commands that enter a host.
+type entryFlags struct {
+	keys []string
+	via  string
+}
+
+func (f *entryFlags) addTo(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.keys, "key", nil, "a custodian's key `FILE`; may be given several times")
+	cmd.Flags().StringVar(&f.via, "via", "", "go through a `BASTION`: YOU@HOST with your own login there")
+}
+
 // custodiansOf returns the section of the pinned policy that names custodians.
 func custodiansOf(c *cli.Connection) (*policy.Breakglass, error) {
 	if b := c.Policy().Breakglass; b != nil {

@@ -29,7 +29,7 @@ type drillJSON struct {
 }
 
 func drillCommand(env *cli.Env) *cobra.Command {
-	var keys []string
+	var flags entryFlags
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "drill HOST... | --all",
@@ -43,15 +43,19 @@ func drillCommand(env *cli.Env) *cobra.Command {
 			if all == (len(args) > 0) {
 				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "name hosts, or --all of them")
 			}
-			return drill(cmd.Context(), env, args, keys)
+			if flags.via != "" && !strings.Contains(flags.via, "@") {
+				return cli.Usage("--via YOU@"+flags.via,
+					"a drill needs your own login on the bastion: each entry of custodians there would ring as a real one")
+			}
+			return drill(cmd.Context(), env, args, flags)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "every host")
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "a custodian's key `FILE`; may be given several times")
+	flags.addTo(cmd)
 	return cmd
 }
 
-func drill(ctx context.Context, env *cli.Env, names, keys []string) error {
+func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) error {
 	seen := refreshHosts(ctx, env)
 	k, err := newKit(ctx, env, names)
 	if err != nil {
@@ -60,12 +64,16 @@ func drill(ctx context.Context, env *cli.Env, names, keys []string) error {
 	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
 		return cli.Denied("pim-hostd enforce, on the host", "custodians enter no host before it enforces")
 	}
+	if !warnOfStaleKit(env) {
+		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check " +
+			"--dir FOLDER")
+	}
 	c, err := env.Offline()
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	a, err := gatherCustodians(ctx, env, k, keys)
+	a, err := gatherCustodians(ctx, env, k, flags)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package breakglass
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"maps"
 	"net"
@@ -39,20 +40,30 @@ type kitHost struct {
 	keys      []statement.Key
 }
 
+// viaScript is the file via of a kit.
+//
+//go:embed via.sh
+var viaScript string
+
 func kitCommand(env *cli.Env) *cobra.Command {
 	var dir string
+	var check bool
 	cmd := &cobra.Command{
 		Use:   "kit [HOST...]",
 		Short: "write a folder for a USB stick, and a page to print: all that custodians need beside their keys",
 		Long: "The folder has the hosts' addresses and keys for stock ssh, and a page that says what to type:\n" +
 			"page.txt and page.html. It needs no DNS, and nobody needs pim-ssh. It holds no\n" +
-			"secret. Without a HOST it has all of them. Make it anew when hosts or custodians change.",
+			"secret. Without a HOST it has all of them. Make it anew when hosts or custodians change:\n" +
+			"--check says whether a folder is stale, and pim-ssh host list warns of the last one made here.",
 		Example: "  pim-ssh breakglass kit --dir /media/usb/break-glass",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			refreshHosts(cmd.Context(), env)
 			k, err := newKit(cmd.Context(), env, args)
 			if err != nil {
 				return err
+			}
+			if check {
+				return checkKit(env, k, dir, len(args) == 0)
 			}
 			files := k.files()
 			for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -61,6 +72,11 @@ func kitCommand(env *cli.Env) *cobra.Command {
 				}
 				if !env.JSON() {
 					env.Term.Result("%s", filepath.Join(dir, name))
+				}
+			}
+			if len(args) == 0 {
+				if err := remember(env, files); err != nil {
+					return err
 				}
 			}
 			if env.JSON() {
@@ -72,6 +88,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", "break-glass", "write into this `DIRECTORY`")
+	cmd.Flags().BoolVar(&check, "check", false, "write nothing, and exit with 1 if the kit in the directory is stale")
 	return cmd
 }
 
@@ -211,12 +228,16 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 // files returns the files of the folder by name.
 func (k kit) files() map[string]string {
 	page, rest := k.page()
-	files := map[string]string{"ssh_config": k.sshConfig(), "known_hosts": k.knownHosts(), "page.txt": page.text(),
-		"page.html": page.html()}
+	files := k.filesForSSH()
+	files["page.txt"], files["page.html"] = page.text(), page.html()
 	if rest != nil {
 		files["hosts.txt"], files["hosts.html"] = rest.text(), rest.html()
 	}
 	return files
+}
+
+func (k kit) filesForSSH() map[string]string {
+	return map[string]string{"ssh_config": k.sshConfig(), "known_hosts": k.knownHosts(), "via": viaScript}
 }
 
 // sshConfig is for ssh -F, so that the person's own configuration does not count.
@@ -269,7 +290,7 @@ func (h kitHost) fingerprint() string {
 
 // writeForSSH writes the files that ssh reads into a directory.
 func (k kit) writeForSSH(dir string) error {
-	for name, text := range map[string]string{"ssh_config": k.sshConfig(), "known_hosts": k.knownHosts()} {
+	for name, text := range k.filesForSSH() {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			return err
 		}

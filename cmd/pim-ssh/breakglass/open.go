@@ -5,36 +5,46 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"pim-ssh/cmd/pim-ssh/cli"
+	"strings"
 
 	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 func openCommand(env *cli.Env) *cobra.Command {
-	var keys []string
+	var flags entryFlags
 	cmd := &cobra.Command{
 		Use:   "open HOST",
 		Short: "enter a host with custodians' keys, from one workstation",
 		Long: "Says which custodians are still missing, takes their key files, security keys and ssh-agents, and\n" +
 			"becomes a shell on the host once enough are there. A custodian who is elsewhere logs in to this\n" +
 			"workstation with ssh -A and stays logged in. No broker is asked. Everybody who is logged in on the\n" +
-			"host is told, and what is done there is recorded.",
+			"host is told, and what is done there is recorded. With --via HOST, an enrolled host without YOU@, the\n" +
+			"custodians enter that bastion too.",
 		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1",
 		Args:    cli.OneArg("HOST", "pim-ssh breakglass open db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return open(cmd.Context(), env, args[0], keys)
+			return open(cmd.Context(), env, args[0], flags)
 		},
 	}
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "a custodian's key `FILE`; may be given several times")
+	flags.addTo(cmd)
 	return cmd
 }
 
-func open(ctx context.Context, env *cli.Env, host string, keys []string) error {
-	k, err := newKit(ctx, env, []string{host})
+func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) error {
+	names := []string{host}
+	if flags.via != "" && !strings.Contains(flags.via, "@") {
+		names = append(names, flags.via)
+	}
+	k, err := newKit(ctx, env, names)
 	if err != nil {
 		return err
 	}
-	a, err := gatherCustodians(ctx, env, k, keys)
+	if len(k.hosts) > 1 {
+		flags.via = string(k.hosts[1].name)
+	}
+	a, err := gatherCustodians(ctx, env, k, flags)
 	if err != nil {
 		return err
 	}

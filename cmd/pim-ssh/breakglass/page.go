@@ -13,31 +13,48 @@ import (
 // The page is for somebody who has never used pim-ssh, at three in the morning. It says what to have, what to type,
 // what ssh prints when it works, and what each refusal means. Its words are those of ssh.
 
-// page returns the sheet to print, and a second one with the hosts when the first has no room for them.
+// page returns the sheet to print, and a second one with custodians and hosts when the first has no room for them.
 func (k kit) page() (sheet, *sheet) {
 	page := sheet{title: "BREAK-GLASS: into a server when nothing else works"}
 	page.parts = []sheetPart{
-		{"", wrapped(fmt.Sprintf("Any %d of the %d custodians log in together, and may do everything as root. "+
-			"That needs no DNS, and no pim-ssh. Whoever is logged in there is told; it is recorded and reviewed.",
-			k.Needed, len(k.Custodians)))},
+		{"", wrapped(k.quorum() + " log in together, and may do everything as root. " +
+			"That needs no DNS, and no pim-ssh. Whoever is logged in there is told; it is recorded and reviewed.")},
 		{"HAVE AT HAND", k.atHand()},
 		{fmt.Sprintf("TYPE THIS, for your server in place of %s", k.hosts[0].name), k.steps()},
 		{"IT WORKS WHEN YOU SEE", k.success()},
 		{"WHEN YOU SEE SOMETHING ELSE", k.refusals()},
-		{"IF THIS FOLDER IS LOST", append(
-			typedLine(k.line("ssh -o IdentitiesOnly=yes")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
-			"  ssh asks whether this is the right server: type its SHA256:… from the list.")},
+		{"IF THE SERVER IS NEWER THAN THIS PAGE, OR THIS FOLDER IS LOST", k.withoutTheFolder()},
+		{"THROUGH A BASTION, in place of step 2", append(
+			typedLine(k.line("sh via YOU@BASTION")+" "+string(k.hosts[0].name)),
+			"  If your own login there fails and BASTION is in the list, leave out YOU@.")},
 	}
 	footer := fmt.Sprintf("Policy revision %d, %s. Renew with: pim-ssh breakglass kit", k.revision, k.made)
-	servers := sheetPart{"SERVERS", k.servers()}
-	whole := page
-	whole.parts = append(slices.Clone(page.parts), servers, sheetPart{"", []string{footer}})
+	lists := []sheetPart{{"CUSTODIANS", k.custodians()}, {"SERVERS", k.servers()}, {"", []string{footer}}}
+	whole := sheet{title: page.title, parts: slices.Concat(page.parts, lists)}
 	if strings.Count(whole.text(), "\n") <= sheetLines {
 		return whole, nil
 	}
-	page.parts = append(page.parts, sheetPart{"SERVERS", []string{"  are on the other sheet, hosts.txt", footer}})
-	rest := sheet{title: "BREAK-GLASS: the servers", parts: []sheetPart{{"", servers.lines}, {"", []string{footer}}}}
-	return page, &rest
+	page.parts = append(page.parts, sheetPart{"CUSTODIANS AND SERVERS are on the other sheet, hosts.txt",
+		[]string{footer}})
+	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
+}
+
+func (k kit) quorum() string {
+	return fmt.Sprintf("Any %d of the %d custodians", k.Needed, len(k.Custodians))
+}
+
+// withoutTheFolder has ssh ask for the server's fingerprint. Under the alias no file of known hosts has a key, so an
+// old one does not stop ssh.
+func (k kit) withoutTheFolder() []string {
+	return slices.Concat(
+		[]string{
+			"  Get its ADDRESS and SHA256:… from the list, from its console or boot log, or",
+			"  from an operator: \"pim-ssh breakglass kit SERVER\" needs no broker. Then:"},
+		typedLine(k.line("ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server "+
+			"-o UserKnownHostsFile=/dev/null")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
+		[]string{
+			"  When ssh asks, type that SHA256:…, not yes. If nobody has it, yes gives away",
+			"  no key, but the server may be a false one: type no password or secret there."})
 }
 
 // typedLine returns the lines of a command to type. Where the sheet is too narrow, it goes on behind a backslash.
@@ -67,12 +84,16 @@ func wrapped(text string) []string {
 func (k kit) sorted() []policy.CustodianName { return slices.Sorted(maps.Keys(k.Custodians)) }
 
 func (k kit) atHand() []string {
-	lines := []string{
+	return []string{
 		"  this folder, on a computer that has \"ssh\" and reaches the server",
-		fmt.Sprintf("  %d custodians, with their key files, and their passphrases or security keys:", k.Needed),
+		fmt.Sprintf("  %d custodians, with their key files, and their passphrases or security keys", k.Needed),
 	}
+}
+
+func (k kit) custodians() []string {
+	var lines []string
 	for _, name := range k.sorted() {
-		lines = append(lines, fmt.Sprintf("    %-12s %s", name, k.Custodians[name].Fingerprint()))
+		lines = append(lines, fmt.Sprintf("  %-12s %s", name, k.Custodians[name].Fingerprint()))
 	}
 	return lines
 }
@@ -122,8 +143,8 @@ func (k kit) refusals() []string {
 		"  UNPROTECTED PRIVATE KEY FILE, bad permissions",
 		"      The copies can be read by others: do step 1 as it stands there.",
 		"  REMOTE HOST IDENTIFICATION HAS CHANGED, Host key verification failed",
-		"      Stop. It is another machine, or was installed anew since this was printed.",
-		"  Could not resolve hostname: type the server's name as the list has it",
+		"      It is newer than this page, or a false one. See the next section.",
+		"  Could not resolve hostname: use the name in the list, or see the next section",
 		"  Connection timed out, No route to host",
 		"      It is off, or not reached from here. Other addresses: -o HostName=ADDRESS",
 		"  Connection refused, Connection closed",

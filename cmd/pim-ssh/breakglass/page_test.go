@@ -47,6 +47,9 @@ func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			page, rest := k.page()
 			text := page.text()
+			if rest != nil && len(k.hosts) < 3 && len(k.hosts[0].addresses) == 1 {
+				t.Error("a small deployment needs two sheets")
+			}
 			if lines := strings.Count(text, "\n"); lines > sheetLines {
 				t.Errorf("%d lines", lines)
 			}

@@ -1,0 +1,171 @@
+package breakglass
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// A kit is stale when hosts or custodians have changed since it was made. Its own files say what it has, so kits of
+// older releases can be checked too.
+
+// comparedFiles are the files of a kit that changes reads. hosts.txt is there only if the page had no room.
+var comparedFiles = []string{"known_hosts", "page.txt", "hosts.txt"}
+
+// changes returns what the kit in a directory lacks of k. If k has all hosts, it also names those that are gone.
+func (k kit) changes(dir string, allHosts bool) ([]string, error) {
+	files := map[string]string{}
+	for _, name := range comparedFiles {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil && (name != "hosts.txt" || !errors.Is(err, fs.ErrNotExist)) {
+			return nil, err
+		}
+		files[name] = string(data)
+	}
+	linesOf := map[statement.HostName]string{}
+	for line := range strings.Lines(files["known_hosts"]) {
+		if end := strings.IndexAny(line, ", "); end > 0 {
+			linesOf[statement.HostName(line[:end])] += line
+		}
+	}
+	var added, changed, gone []statement.HostName
+	for _, host := range k.hosts {
+		switch lines, has := linesOf[host.name]; {
+		case !has:
+			added = append(added, host.name)
+		case !host.isIn(lines):
+			changed = append(changed, host.name)
+		}
+		delete(linesOf, host.name)
+	}
+	if allHosts {
+		gone = slices.Sorted(maps.Keys(linesOf))
+	}
+	found := slices.Concat(named("it lacks", added), named("it has old keys or addresses of", changed),
+		named("it still has the removed", gone))
+	if !k.custodiansAreIn(files["page.txt"] + files["hosts.txt"]) {
+		found = append(found, "it names other custodians")
+	}
+	return found, nil
+}
+
+// isIn reports whether a host's lines of known_hosts have exactly its keys, and its addresses if they were looked up.
+func (h kitHost) isIn(lines string) bool {
+	var keys []statement.Key
+	var names []string
+	for line := range strings.Lines(lines) {
+		list, key, _ := strings.Cut(strings.TrimSpace(line), " ")
+		names, keys = strings.Split(list, ","), append(keys, statement.Key(key))
+	}
+	own, _, _ := strings.Cut(certs.KnownHosts(append([]string{string(h.name)}, h.addresses...), h.keys), " ")
+	return sameSet(keys, h.keys) && (h.addresses == nil || sameSet(names, strings.Split(own, ",")))
+}
+
+func sameSet[T ~string](a, b []T) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+func (k kit) custodiansAreIn(printed string) bool {
+	for _, key := range k.Custodians {
+		if !strings.Contains(printed, key.Fingerprint()) {
+			return false
+		}
+	}
+	return strings.Contains(printed, k.quorum())
+}
+
+// named returns a sentence that names some of the hosts; none without hosts.
+func named(what string, hosts []statement.HostName) []string {
+	const most = 10
+	if len(hosts) == 0 {
+		return nil
+	}
+	sentence := what + " " + cli.List(hosts[:min(len(hosts), most)])
+	if len(hosts) > most {
+		sentence += fmt.Sprintf(" and %d more", len(hosts)-most)
+	}
+	return []string{sentence}
+}
+
+// checkJSON is what `breakglass kit --check -o json` prints.
+type checkJSON struct {
+	Dir     string   `json:"dir"`
+	Changes []string `json:"changes"` // none: the kit is up to date
+}
+
+func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
+	changes, err := k.changes(dir, allHosts)
+	if err != nil {
+		return cli.Invalid("name the kit's folder with --dir", "%s is no kit: %v", dir, err)
+	}
+	if env.JSON() {
+		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...)})
+	} else if len(changes) == 0 {
+		env.Term.Result("%s: up to date", dir)
+	}
+	if len(changes) > 0 {
+		return cli.Invalid("pim-ssh breakglass kit --dir "+dir+", for each custodian, and print its page",
+			"the kit in %s is stale: %s", dir, strings.Join(changes, "; "))
+	}
+	return err
+}
+
+func lastKitDir(env *cli.Env) (string, error) {
+	state, err := env.StateDir()
+	return filepath.Join(state, "kit"), err
+}
+
+// remember keeps a copy of a kit with all hosts, because the kit itself goes into safes.
+func remember(env *cli.Env, files map[string]string) error {
+	dir, err := lastKitDir(env)
+	for _, name := range comparedFiles {
+		if err == nil {
+			err = cli.WriteFile(filepath.Join(dir, name), []byte(files[name]), 0o600)
+		}
+	}
+	return err
+}
+
+// WithKitWarning makes the commands below cmd warn afterwards if the last kit that this account made is stale.
+func WithKitWarning(env *cli.Env, cmd *cobra.Command) *cobra.Command {
+	cmd.PersistentPostRun = func(*cobra.Command, []string) { warnOfStaleKit(env) }
+	return cmd
+}
+
+// warnOfStaleKit compares the last kit with the policy and the hosts as they were seen last. It asks neither brokers
+// nor DNS. It returns false if there is nothing to compare.
+func warnOfStaleKit(env *cli.Env) bool {
+	dir, err := lastKitDir(env)
+	if _, missing := os.Stat(dir); err != nil || missing != nil {
+		return false
+	}
+	c, err := env.Offline()
+	if err != nil || c.Policy().Breakglass == nil {
+		return false
+	}
+	known, err := c.KnownHosts("")
+	if err != nil {
+		return false
+	}
+	k := kit{Breakglass: *c.Policy().Breakglass}
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		k.hosts = append(k.hosts, kitHost{name: name, keys: known[name].Keys})
+	}
+	changes, err := k.changes(dir, true)
+	if len(changes) > 0 {
+		env.Term.Warn("the last break-glass kit that you made is stale: %s. Make a new one: pim-ssh breakglass kit",
+			strings.Join(changes, "; "))
+	}
+	return err == nil
+}

@@ -1,0 +1,35 @@
+#!/bin/sh
+# via: ssh from the break-glass folder through a bastion. It takes the place of "ssh -F ssh_config":
+#
+#   sh via YOU@BASTION -i KEY -i KEY SERVER    with your own login on the bastion
+#   sh via BASTION -i KEY -i KEY SERVER        with the custodians' keys there too: BASTION is a server of the kit
+#
+# The keys stay on this computer, and ssh checks the server's own key.
+if [ $# -lt 2 ]; then
+  echo "usage: sh via [YOU@]BASTION -i KEY -i KEY SERVER" >&2
+  exit 2
+fi
+bastion=$1
+shift
+
+quoted() { # WORD: prints it for the shell that ssh starts for a ProxyCommand
+  printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g; s/%/%%/g")"
+}
+
+case $bastion in
+  *@*) proxy="ssh -W '[%h]:%p' -- $(quoted "$bastion")" ;;
+  *)
+    proxy="ssh -F ssh_config"
+    before=
+    for word; do
+      case "$before $word" in
+        "-i "* | "-o IdentityAgent="*) proxy="$proxy $before $(quoted "$word")" ;;
+      esac
+      before=$word
+    done
+    # Hosts forward no port for custodians, so their shell there, which is bash, makes the connection.
+    proxy="$proxy -- $(quoted "$bastion") 'exec 3<>/dev/tcp/%h/%p || exit; cat <&0 >&3 & cat <&3; kill \$!'"
+    ;;
+esac
+# The time in which people type their passphrases for the bastion counts against ConnectTimeout.
+exec ssh -F ssh_config -o ConnectTimeout=600 -o "ProxyCommand=$proxy" "$@"
