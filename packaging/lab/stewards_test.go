@@ -3,68 +3,130 @@
 package lab
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// dave, the only steward, is lost. Two custodians sign a policy in his place. It is announced, and after a delay
-// brokers and hosts follow it. web1 is cut off at that time, so its delay begins later.
+// dave, the only steward, is lost three times, and each time two custodians sign a policy in his place. He returns
+// twice before its delay is over, and once after it.
 func TestLostStewards(t *testing.T) {
 	t.Parallel()
-	s := fullLab{labtest.Up(t)}
+	lostStewards(t, 0)
+}
+
+// lostStewards plays the story with so many more people in the policy.
+func lostStewards(t *testing.T, people int) {
+	s := upWithShortGrace(t)
+	var hired strings.Builder
+	for i := range people {
+		key, err := statement.KeyOf(newKey(t).PublicKey())
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(&hired, "  hired%04d: {keys: [%q]}\n", i, key)
+	}
+	text := strings.Replace(string(s.Get(t, "desk", "/home/dave/policy.yaml")), "\npeople:\n",
+		"\npeople:\n"+hired.String(), 1)
+	s.stewardSignsTheSameFile(t, text)
+	s.stewardSignsAnotherFile(t, text)
+	s.stewardComesTooLate(t, text)
+	s.wantRecovered(t, time.Now())
+}
+
+// rescue has two custodians sign the revision after a chain file, and announces it. It returns the new chain file.
+func (s fullLab) rescue(t *testing.T, text, chain string, revision int) string {
+	t.Helper()
+	file := fmt.Sprint("/tmp/rescue", revision)
+	s.Put(t, "desk", "/tmp/rescue.yaml", 0o644, []byte(text))
+	s.Exec(t, "desk", "pim-ssh", "policy", "sign", "/tmp/rescue.yaml", "--chain", chain, "--custodian", "c1",
+		"--key", "/root/custodians/c1", "-o", file).Want(t, 0)
+	s.custodians(t, file+".partial", "c3")
+	s.pim(t, "alice", "policy", "apply", file).Want(t, 0)
+	warning := fmt.Sprintf("POLICY: custodians c1,c3 signed revision %d in place of the stewards", revision)
+	for _, command := range [][]string{{"inbox"}, {"status"}, {"host", "list"}} {
+		if output := s.pim(t, "bob", command...).Want(t, 0).Err; !strings.Contains(output, warning) {
+			t.Errorf("bob's pim-ssh %s says\n%s", strings.Join(command, " "), output)
+		}
+	}
+	return file
+}
+
+// wantFollowed checks that hosts follow a revision, and that these people do at once.
+func (s fullLab) wantFollowed(t *testing.T, revision int, people ...string) {
+	t.Helper()
+	for _, host := range []string{"db1", "web1"} {
+		s.awaitPolicy(t, host, fmt.Sprint("revision=", revision))
+	}
+	for _, person := range people {
+		got := s.pim(t, person, "inbox").Want(t, 0).Err
+		if !strings.Contains(got, fmt.Sprintf("policy revision %d is now in force", revision)) ||
+			strings.Contains(got, "POLICY") {
+			t.Errorf("%s's pim-ssh inbox says\n%s", person, got)
+		}
+	}
+}
+
+// The delay is an hour. bob sees the announcement; gwen is away, and web1 is cut off.
+func (s fullLab) stewardSignsTheSameFile(t *testing.T, text string) {
+	s.Cut(t, "web1")
+	file := s.rescue(t, text, "/srv/chain", 2)
+	s.awaitJournal(t, "b1", "pim-brokerd", "ALARM: custodians signed a policy revision in place of the stewards")
+	s.pim(t, "dave", "policy", "sign", file, "--yes", "-o", "/tmp/accepted").Want(t, 0)
+	s.pim(t, "dave", "policy", "apply", "/tmp/accepted").Want(t, 0)
+	s.Heal(t, "web1")
+	s.wantFollowed(t, 2, "bob", "gwen")
+}
+
+// dave starts from what the brokers show, as somebody who has lost policy.yaml does.
+func (s fullLab) stewardSignsAnotherFile(t *testing.T, text string) {
+	s.rescue(t, strings.Replace(text, "people: [dave]", "people: [mallory]", 1), "/tmp/accepted", 3)
+	s.As(t, "dave", "sh", "-c", "pim-ssh policy show -o yaml >shown.yaml").Want(t, 0)
+	s.pim(t, "dave", "policy", "sign", "shown.yaml", "-o", "/tmp/own").Want(t, 0)
+	s.pim(t, "dave", "policy", "apply", "/tmp/own").Want(t, 0)
+	s.wantFollowed(t, 3, "bob", "gwen")
+}
+
+// The delay is short now, and carol replaces dave. web1 is cut off at the announcement, so its delay begins later.
+func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 	const delay = 30 * time.Second
-	text := string(s.Get(t, "desk", "/home/dave/policy.yaml"))
 	text = strings.Replace(text, "{needed: 2,", "{needed: 2, delay: 30s,", 1)
 	s.Put(t, "desk", "/home/dave/policy.yaml", 0o644, []byte(text))
 	s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/delay").Want(t, 0)
 	s.custodians(t, "/tmp/delay.partial", "c1", "c2")
 	s.pim(t, "dave", "policy", "apply", "/tmp/delay").Want(t, 0)
-	s.awaitPolicy(t, "db1", "revision=2")
-	s.awaitPolicy(t, "web1", "revision=2")
+	s.wantFollowed(t, 4)
 
 	s.Cut(t, "web1")
-	text = strings.Replace(text, "people: [dave]", "people: [carol]", 1)
-	s.Put(t, "desk", "/tmp/rescue.yaml", 0o644, []byte(text))
-	s.Exec(t, "desk", "pim-ssh", "policy", "sign", "/tmp/rescue.yaml", "--chain", "/tmp/delay", "--custodian", "c1",
-		"--key", "/root/custodians/c1", "-o", "/tmp/rescue").Want(t, 0)
-	s.custodians(t, "/tmp/rescue.partial", "c3")
-	s.pim(t, "alice", "policy", "apply", "/tmp/rescue").Want(t, 0)
-	for _, command := range [][]string{{"inbox"}, {"status"}, {"host", "list"}} {
-		output := s.pim(t, "bob", command...).Want(t, 0).Err
-		if !strings.Contains(output, "POLICY: custodians c1,c3 signed revision 3 in place of the stewards") {
-			t.Errorf("bob's pim-ssh %s says\n%s", strings.Join(command, " "), output)
-		}
-	}
-	s.awaitJournal(t, "b1", "pim-brokerd", "ALARM: custodians signed a policy revision in place of the stewards")
-	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/early").Want(t, 3)
-
-	s.awaitPolicy(t, "db1", "revision=3")
+	file := s.rescue(t, strings.Replace(text, "people: [dave]", "people: [carol]", 1), "/tmp/delay", 5)
+	s.awaitPolicy(t, "db1", "revision=5")
+	s.pim(t, "erin", "status").Want(t, 0) // she was away, so her delay begins only now too
 	s.Heal(t, "web1")
-	s.awaitPolicy(t, "web1", "revision=3")
+	s.awaitPolicy(t, "web1", "revision=5")
 	for _, host := range []string{"db1", "web1"} {
-		received := s.journalTime(t, host, "POLICY: custodians signed a revision in place of the stewards")
-		if waited := s.journalTime(t, host, `policy followed" revision=3`).Sub(received); waited < delay-time.Second {
+		received := s.journalTime(t, host, `POLICY: custodians signed a revision in place of the stewards" revision=5`)
+		if waited := s.journalTime(t, host, `policy followed" revision=5`).Sub(received); waited < delay-time.Second {
 			t.Errorf("%s follows %s after the announcement", host, waited)
 		}
 	}
 
-	s.pim(t, "carol", "join", "/tmp/rescue").Want(t, 0) // by hand, because she did not see the announcement
+	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/early").Want(t, 3)
+	s.pim(t, "carol", "join", file).Want(t, 0) // by hand, because she did not see the announcement
 	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0)
 	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
-	s.awaitPolicy(t, "db1", "revision=4")
-	s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/late").Want(t, 0) // he knows the older policy only
-	late := s.pim(t, "dave", "policy", "apply", "/tmp/late").Want(t, 3).Err
-	if !strings.Contains(late, "custodians c1,c3 signed another revision 3, and the brokers follow it") {
-		t.Errorf("dave, who is back, gets\n%s", late)
+	s.wantFollowed(t, 6, "bob", "erin")
+	got := s.pim(t, "gwen", "show", s.ask(t, "alice", "db-admin@db1", "5m")).Want(t, 3).Err
+	if !strings.Contains(got, "cannot be verified before this account follows policy revision 5") {
+		t.Errorf("gwen, who is still waiting, gets\n%s", got)
 	}
-	s.grant(t, "alice", "db-admin@db1", "5m", "bob")
-	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	if output := s.pim(t, "frank", "audit", "verify").Want(t, 0).Out; !strings.Contains(output, "b1: sound") {
-		t.Errorf("the record:\n%s", output)
+	late := s.pim(t, "dave", "policy", "sign", "policy.yaml", "-o", "/tmp/late").Want(t, 3).Err
+	if !strings.Contains(late, "custodians c1,c3 signed another revision 5, and the brokers follow it") {
+		t.Errorf("dave, who is back, gets\n%s", late)
 	}
 }
 

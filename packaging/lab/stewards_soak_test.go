@@ -1,0 +1,11 @@
+//go:build lab && soak
+
+package lab
+
+import "testing"
+
+// Each revision is ten times as large as any other statement may be.
+func TestLostStewardsOf5000People(t *testing.T) {
+	t.Parallel()
+	lostStewards(t, 5000)
+}
