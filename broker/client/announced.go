@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -88,6 +89,9 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
 		return err
 	}
 	c.announced = &Announced{Announced: next, Proof: *proof, From: seen.Add(next.Delay), InForce: inForce}
+	if inForce && c.announced.From <= c.Clock() {
+		return nil // the person was warned a whole delay ago, and follows it now
+	}
 	when := fmt.Sprintf("It counts here from %s, unless the stewards sign another", c.announced.From)
 	if inForce {
 		when = fmt.Sprintf("The brokers follow it. It counts here from %s, or after pim-ssh join CHAINFILE with a "+
@@ -97,6 +101,18 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
 		next.Revision, when)
 	c.config.Warn("what it changes: pim-ssh policy log; if the stewards are not lost, tell them now")
 	return nil
+}
+
+// refuseWhileBehind explains a statement that does not verify while the brokers follow a revision whose delay is not
+// over here: everybody else signs under that one already. Otherwise it returns nil.
+func (c *Client) refuseWhileBehind(id string, err error) error {
+	a := c.announced
+	if a == nil || !a.InForce {
+		return nil
+	}
+	return broker.Refusef(broker.Denied,
+		fmt.Sprintf("wait until %s, or: pim-ssh join CHAINFILE, with a file from the custodians or a steward", a.From),
+		"%s cannot be verified before this account follows policy revision %d: %v", id, a.Revision, err)
 }
 
 func commaList(names []policy.CustodianName) string {

@@ -154,8 +154,8 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	r, err := c.VerifyDossier(d)
 	if err != nil {
-		return r, broker.Refusef(broker.Denied, "decide nothing on it; tell an operator",
-			"what the broker shows of %s does not verify: %v", id, err)
+		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Denied,
+			"decide nothing on it; tell an operator", "what the broker shows of %s does not verify: %v", id, err)))
 	}
 	if stem := BareID(id); stem == "" || !strings.HasPrefix(string(d.Stem()), stem) {
 		return r, broker.Refusef(broker.Denied, "do not decide anything; tell an operator",
