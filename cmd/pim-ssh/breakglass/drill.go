@@ -45,7 +45,7 @@ func drillCommand(env *cli.Env) *cobra.Command {
 			}
 			if flags.via != "" && !strings.Contains(flags.via, "@") {
 				return cli.Usage("--via YOU@"+flags.via,
-					"a drill needs your own login on the bastion: each entry of custodians there would ring as a real one")
+					"a drill needs your own login on the bastion: custodians who enter it ring a real alert")
 			}
 			return drill(cmd.Context(), env, args, flags)
 		},

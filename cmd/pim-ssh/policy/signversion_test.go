@@ -20,8 +20,8 @@ func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 		cluster api.Cluster
 		want    []obstacle
 	}{
-		"one is down under the new rules": {api.Cluster{Rules: 6, Brokers: []api.BrokerView{current, {Name: "b2"}}}, nil},
-		"the rules were not raised":       {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current}}, []obstacle{raise}},
+		"one is down":       {api.Cluster{Rules: 6, Brokers: []api.BrokerView{current, {Name: "b2"}}}, nil},
+		"the rules are old": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current}}, []obstacle{raise}},
 		"one is not upgraded": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current, old}},
 			[]obstacle{{"1 broker cannot read it: b2 (0.2.0)", "upgrade pim-ssh-broker there"}, raise}},
 	} {
@@ -34,10 +34,12 @@ func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 func TestOfManyOldHostsSomeAreNamed(t *testing.T) {
 	seen := []hosts.Host{{Name: "new", PolicyVersion: 5}}
 	for i := range 9000 {
-		seen = append(seen, hosts.Host{Name: statement.HostName(fmt.Sprint("h", i)), Version: "0.2.0", PolicyVersion: 4})
+		name := statement.HostName(fmt.Sprint("h", i))
+		seen = append(seen, hosts.Host{Name: name, Version: "0.2.0", PolicyVersion: 4})
 	}
 	got := hostObstacles(seen, 5)
-	if len(got) != 1 || len(got[0].what) > 500 || !strings.HasPrefix(got[0].what, "9000 hosts cannot read it: h0 (0.2.0)") ||
+	if len(got) != 1 || len(got[0].what) > 500 ||
+		!strings.HasPrefix(got[0].what, "9000 hosts cannot read it: h0 (0.2.0)") ||
 		!strings.HasSuffix(got[0].what, "and 8980 more") {
 		t.Errorf("%.600q", got)
 	}
