@@ -13,6 +13,8 @@ type Login struct {
 	Phase  broker.Phase        `json:"phase,omitzero"` // of the grant; none if brokers know no such grant on this host
 	Token  statement.Hash      `json:"token,omitzero"` // of the token that the host is enrolled under; none: it is not
 	Policy statement.PolicyRef `json:"policy"`
+
+	Refusal HostRefusal `json:"refusal,omitzero"` // why the host would refuse a login under this role now
 }
 
 // Login asks about a grant on one of its hosts. ssh waits for the answer, so Login asks no broker twice and needs no

@@ -37,3 +37,29 @@ func TestLoginAnswersOnlyWhoKnowsTheWholeRequestHash(t *testing.T) {
 		t.Errorf("after removal and revocation: %+v", got)
 	}
 }
+
+func TestLoginLearnsWhyItsHostWouldRefuse(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	view, err := s.clientOf("alice").Grant(t.Context(),
+		string(s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")))
+	s.must(err)
+	feed, _ := s.sendStates("db1")
+	for sentence, c := range map[string]struct {
+		refuses string
+		role    statement.RoleName
+		wayPast bool
+		want    string
+	}{
+		"logins under its role":     {"logins", "db-admin", false, "the cause"},
+		"sudo alone":                {"sudo", "db-admin", false, ""},
+		"another role":              {"logins", "web-deploy", false, ""},
+		"a way past is kept secret": {"logins", "db-admin", true, "it withholds this role because of a finding"},
+	} {
+		s.publish("db1", feed, readyState(broker.HostCondition{ID: sentence, What: "the cause",
+			Refuses: []string{c.refuses}, Roles: []statement.RoleName{c.role}, WayPast: c.wayPast}), sentence)
+		got, err := s.clientOf("").Login(t.Context(), view.Dossier.Request.Hash(), "db1")
+		if err != nil || got.Refusal.What != c.want {
+			t.Errorf("%s: %+v, %v", sentence, got.Refusal, err)
+		}
+	}
+}

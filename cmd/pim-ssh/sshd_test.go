@@ -16,6 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
@@ -84,6 +85,26 @@ func (s *script) readdress(ts *testscript.TestScript, _ bool, args []string) {
 	data, err := json.Marshal(file)
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), data, 0o600))
+}
+
+// refusing HOSTKEY.pub[.ANOTHER] CAUSE makes the machine that enrolled so as h3 tell brokers that it refuses every
+// grant, for a minute.
+func (s *script) refusing(ts *testscript.TestScript, _ bool, args []string) {
+	identity, err := ssh.ParseRawPrivateKey([]byte(ts.ReadFile(args[0] + ".identity")))
+	ts.Check(err)
+	brokers, err := api.NewClient(api.Config{Policy: s.hosts["h3"].chain.Current(),
+		Identity: *identity.(*ed25519.PrivateKey)})
+	ts.Check(err)
+	ctx, stop := context.WithCancel(context.Background())
+	s.stops = append(s.stops, stop)
+	feed := new(api.StateFeed)
+	_, err = brokers.WatchAsHost(ctx, nil, feed)
+	ts.Check(err)
+	go waitFor(func() bool {
+		feed.Publish(broker.HostState{Mode: statement.Enforcing,
+			Conditions: []broker.HostCondition{broker.RefusesEverything("test", args[1], "pim-hostd doctor")}})
+		return ctx.Err() != nil
+	})
 }
 
 // newhostkey HOST HOSTKEY.pub reports a new host key of sshd, as pim-hostd does.

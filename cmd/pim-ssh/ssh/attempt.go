@@ -99,7 +99,13 @@ func (a *attempt) takeNews(ctx context.Context, grant broker.Grant) (changed boo
 	case broker.PhaseLapsed: // the host goes by its own clock
 		a.warn("%s is over by the brokers' clock: check the clock of this machine", id)
 	}
-	return a.takePolicy(ctx, news) || a.takeHost(ctx, news), nil
+	if a.takePolicy(ctx, news) || a.takeHost(ctx, news) {
+		return true, nil
+	}
+	if r := news.Refusal; r.What != "" {
+		a.warn("%s may refuse this login: %s; ask an operator to try there: %s", a.host.Token.Name, r.What, r.Next)
+	}
+	return false, nil
 }
 
 // takePolicy follows a newer revision, which may have another CA or no longer allow the grant.
