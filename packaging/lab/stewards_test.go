@@ -117,7 +117,13 @@ func (s fullLab) stewardComesTooLate(t *testing.T, text string) {
 
 	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/early").Want(t, 3)
 	s.pim(t, "carol", "join", file).Want(t, 0) // by hand, because she did not see the announcement
-	s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0)
+	// She also raises the policy to version 5, which hosts and brokers say that they read.
+	s.Exec(t, "desk", "sed", "-i", `s|accounts: .deploy.$|&\n    sudo_from: deploy\n`+
+		`    sudo: [{as: root, commands: [/usr/bin/true]}]|`, "/tmp/rescue.yaml").Want(t, 0)
+	signed := s.pim(t, "carol", "policy", "sign", "/tmp/rescue.yaml", "-o", "/tmp/next").Want(t, 0).Err
+	if !strings.Contains(signed, "revision 6 raises the policy to version 5") {
+		t.Errorf("carol's pim-ssh policy sign says\n%s", signed)
+	}
 	s.pim(t, "carol", "policy", "apply", "/tmp/next").Want(t, 0)
 	s.wantFollowed(t, 6, "bob", "erin")
 	got := s.pim(t, "gwen", "show", s.ask(t, "alice", "db-admin@db1", "5m")).Want(t, 3).Err
