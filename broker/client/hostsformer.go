@@ -64,7 +64,7 @@ func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator,
 	return signedByOperator{proof, opened.Signers[0].Key, removal.Policy.Revision}, nil
 }
 
-// checkNewStatement refuses what this client sees for the first time, if a former operator's key may have signed it late.
+// checkNewStatement refuses a statement that is new here, if a former operator's key may have signed it late.
 func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 	switch backing := w.backing(c.chain); {
 	case backing == policy.LeftOut:

@@ -1,13 +1,16 @@
 package edge
 
 import (
+	"bytes"
 	"maps"
+	"os"
 	"slices"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -89,5 +92,35 @@ func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
 		if frame.Policy == nil {
 			t.Errorf("a host of 0.2.0 gets %+v", frame)
 		}
+	}
+}
+
+// The frozen log of rules 5 has blocks as 0.2.0 recorded them: mallory's, and alice's that was lifted.
+func TestBlocksOfRelease020ReachHosts(t *testing.T) {
+	text, err := os.ReadFile("../fsm/testdata/rules5/log.ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaves, state := bytes.Split(bytes.TrimSpace(text), []byte("\n")), fsm.NewState()
+	for _, leaf := range leaves {
+		event, err := broker.DecodeEvent(leaf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fsm.Evolve(state, event)
+	}
+	found, err := blocksIn(leaves)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocked := map[statement.Person]bool{}
+	for _, one := range found {
+		b, _, err := broker.CheckBlockOnHost(state.Chain(), one.Proof, one.Key)
+		if blocked[b.Of] = !b.Lift; err != nil {
+			t.Errorf("event %d: %v", one.index, err)
+		}
+	}
+	if !maps.Equal(blocked, map[statement.Person]bool{"mallory": true, "alice": false}) {
+		t.Errorf("blocked: %v", blocked)
 	}
 }

@@ -169,7 +169,9 @@ func (s *stolenKey) damage(t *testing.T) {
 	s.ssh(t, "alice", "db1", "true").Want(t, 0)
 	s.Start(t, "db1")
 	s.wantThief(t, "db1", false)
-	s.awaitSuccess(t, "db1", "root", "journalctl -q -u pim-hostd | grep -q 'writing it again'")
+	labtest.WaitFor(t, "the repair among db1's findings", timeout, func() bool {
+		return strings.Contains(s.pim(t, "dave", "host", "show", "db1").Out, "blocked_keys_repaired")
+	})
 }
 
 func (s *stolenKey) reboot(t *testing.T) {

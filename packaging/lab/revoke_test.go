@@ -20,6 +20,16 @@ func TestRevoke(t *testing.T) {
 	t.Run("revoked while a host is cut off", s.revokeWhileCutOff)
 	t.Run("returned by its holder", s.returned)
 	t.Run("ended by a policy under which she may not ask", s.endedByPolicy)
+	t.Run("a blocked key no longer opens its own account", s.keyBlocked)
+}
+
+// TestBlockedKeyOpensNothing, in make soak, has the whole story.
+func (s fullLab) keyBlocked(t *testing.T) {
+	s.ssh(t, "mallory", "db1", "true").Want(t, 0)
+	s.pim(t, "dave", "key", "block", "mallory", "--why", "stolen").Want(t, 0)
+	labtest.WaitFor(t, "db1 to refuse the key", time.Minute,
+		func() bool { return s.ssh(t, "mallory", "db1", "true").Code == 255 })
+	s.ssh(t, "erin", "db1", "true").Want(t, 0)
 }
 
 // revocationEscapes are started on db1 by alice on desk; each leaves a process.

@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/grants"
+)
+
+// The broker shows a block, and does not end the grant that the key approved: it lies, or it was restored.
+func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
+	deployment := brokertest.New(t, addRoles)
+	m := newMachine(t, deployment)
+	m.enforce()
+	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
+	s := m.serveWithBroker(b)
+	d := strictDossier(deployment)
+	send := func(by, of statement.Person) {
+		key := deployment.Chain.Current().People[of].Keys[0]
+		proof := deployment.Sign(statement.Block{Head: deployment.Head(statement.KindBlock, by), Of: of,
+			Keys: []statement.Key{key}, Why: "INC-51"}, by)
+		b.sendFrame(api.Frame{Blocks: &api.BlocksFrame{Keys: []api.KeyStatement{{Key: key, Proof: proof}}}})
+	}
+	send("mallory", "alice") // it counts for nothing, and holds up no frame
+	b.sendFrame(api.Frame{Dossier: &d})
+	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall())})
+	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
+	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.log)
+	}
+	send("dave", "bob")
+	list := filepath.Join(m.dir, "blocked-keys")
+	waitFor(t, "the list", func() bool { _, err := os.Stat(list); return err == nil })
+	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+		!strings.Contains(got.Text, "of bob, which is blocked") {
+		t.Errorf("%+v", got)
+	}
+	s.syncBlocks() // it waits for the write that made the list
+	if err := os.Remove(list); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, "the repair in the host's state", func() bool {
+		return slices.ContainsFunc(s.Warnings.All(), func(f grants.Finding) bool { return f.Where == list })
+	})
+}
