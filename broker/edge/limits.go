@@ -1,45 +1,5 @@
 package edge
 
-import (
-	"net/netip"
-	"sync"
-
-	"pim-ssh/broker"
-)
-
-// maxLargePerAddress is how many of the slots for large statements one address may have. A caller holds a slot while
-// its body arrives, before anything is verified.
-const maxLargePerAddress = maxLarge / 2
-
-// largeCounts counts the large statements that are open, by the address that they come from.
-type largeCounts struct {
-	mu sync.Mutex
-	by map[netip.Addr]int
-}
-
-// add counts one more large statement, or refuses it.
-func (c *largeCounts) add(from netip.Addr) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.by[from] >= maxLargePerAddress {
-		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many large statements at once from %s",
-			from)
-	}
-	if c.by == nil {
-		c.by = map[netip.Addr]int{}
-	}
-	c.by[from]++
-	return nil
-}
-
-func (c *largeCounts) remove(from netip.Addr) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.by[from]--; c.by[from] == 0 {
-		delete(c.by, from)
-	}
-}
-
 // LimitsUsed returns for each limit of the server how much of it is used, from 0 to 1. For a limit of each key it is
 // the share of the one that uses most.
 func (s *Server) LimitsUsed() map[string]float64 {

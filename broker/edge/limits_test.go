@@ -85,26 +85,39 @@ func TestStatementsAtOnceAreLimited(t *testing.T) {
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 }
 
-func TestOneAddressGetsHalfOfTheSlotsForLargeStatements(t *testing.T) {
-	s := newTestBroker(t, nil, nil)
-	post := func(from string) int {
+// One address has as many statements open as it can. A revocation from another is filed.
+func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
+	grant, flooder := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"), netip.MustParseAddr("192.0.2.1")
+	post := func(from string, size int) int {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/statements",
-			strings.NewReader(strings.Repeat("x", api.MaxStatementBody+1)))
+			strings.NewReader(strings.Repeat("x", size)))
 		r.RemoteAddr = from + ":1"
 		s.server.ServeHTTP(deadlineRecorder{w}, r)
 		return w.Code
 	}
-	for range maxLargePerAddress {
-		s.must(s.server.largeFrom.add(netip.MustParseAddr("192.0.2.1")))
-	}
-	if status := post("192.0.2.1"); status != http.StatusServiceUnavailable {
-		t.Errorf("one more: %d", status)
-	}
-	for range 2 * maxLarge {
-		if status := post("192.0.2.2"); status != http.StatusBadRequest {
-			t.Fatalf("from another address, the body is not read: %d", status)
+	var releases []func()
+	for all, shares := range map[chan struct{}]*addressSlots{s.server.filing: &s.server.filingFrom,
+		s.server.large: &s.server.largeFrom} {
+		for range cap(all) / 2 {
+			release, err := s.server.takeShared(t.Context(), all, shares, flooder)
+			s.must(err)
+			releases = append(releases, release)
 		}
+	}
+	for _, size := range []int{1, api.MaxStatementBody + 1} {
+		if own, other := post("192.0.2.1", size), post("192.0.2.2", size); own != http.StatusServiceUnavailable ||
+			other != http.StatusBadRequest {
+			t.Errorf("%d bytes: %d for the same address, %d for another", size, own, other)
+		}
+	}
+	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
+	for _, release := range releases {
+		release()
+	}
+	if len(s.server.largeFrom.by) != 0 || post("192.0.2.1", 1) != http.StatusBadRequest {
+		t.Error("the address has no slots again, or stays listed")
 	}
 }
 

@@ -61,7 +61,7 @@ const (
 	// for open requests when the server stops; then they are refused, and clients ask another broker
 	finishTimeout = 500 * time.Millisecond
 	maxHeader     = 40 << 10 // bytes; two proofs in base64 fit
-	maxFiling     = 64       // statements that are verified and decided at once
+	maxFiling     = 128      // statements that are verified and decided at once
 	maxLarge      = 4        // of those larger than any statement but a policy
 )
 
@@ -101,7 +101,8 @@ type Server struct {
 	mux          *http.ServeMux
 	filing       chan struct{} // one slot for each open statement
 	large        chan struct{} // one slot for each large one
-	largeFrom    largeCounts
+	filingFrom   addressSlots
+	largeFrom    addressSlots
 	slotWait     time.Duration // how long a statement waits for its slot
 	malformed    atomic.Uint64
 	streams      streamCounts

@@ -26,19 +26,15 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	slots := s.filing
+	slots, shares, source := s.filing, &s.filingFrom, s.source(r)
 	if len(body) > api.MaxStatementBody {
-		slots = s.large
-		source := s.source(r)
-		if err := s.largeFrom.add(source); err != nil {
-			return nil, err
-		}
-		defer s.largeFrom.remove(source)
+		slots, shares = s.large, &s.largeFrom
 	}
-	if err := s.takeSlot(r.Context(), slots); err != nil {
+	release, err := s.takeShared(r.Context(), slots, shares, source)
+	if err != nil {
 		return nil, err
 	}
-	defer func() { <-slots }()
+	defer release()
 	if slots == s.large {
 		if body, err = readRest(w, r, body); err != nil {
 			return nil, err
@@ -61,7 +57,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if passed, err := s.forward(w, r, body); passed || err != nil {
 		return nil, err
 	}
-	outcome, err := s.propose(r.Context(), proof, command, s.source(r))
+	outcome, err := s.propose(r.Context(), proof, command, source)
 	if err != nil {
 		return nil, err
 	}

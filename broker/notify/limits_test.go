@@ -4,9 +4,16 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // What does not fit into the queue waits in the log, and comes when there is room.
@@ -43,5 +50,34 @@ func TestCallsThatNeverReturnAreLimited(t *testing.T) {
 	s.calls.Store(maxCalls)
 	if err := s.send(context.Background(), nil); err == nil || !strings.Contains(err.Error(), "restart it") {
 		t.Error(err)
+	}
+}
+
+func TestOnePersonsMessagesLeaveRoomForOthers(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		giveUp time.Duration
+		lost   int
+	}{"an address": {time.Hour, 10}, "a feed": {0, 0}} {
+		q := newTestQueue(t, Address{})
+		q.Log, q.giveUp = slog.New(slog.DiscardHandler), c.giveUp
+		q.waiting = slices.Repeat([]message{{Event: summary.Event{Person: "alice"}}}, maxWaitingOfOne-1)
+		for range 11 {
+			q.ask("again")
+		}
+		q.log.Ask("erin", "db-admin", "db1", "", "work")
+		q.log.Open(q.log.Ask("alice", "web-deploy", "web1", "", "nobody approves this"))
+		q.leaves.Follow(q.log)
+		if err := q.History.CatchUp(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		q.severity = policy.Info
+		q.fill()
+		waits := func(person statement.Person, kind broker.EventKind) bool {
+			return slices.ContainsFunc(q.waiting, func(m message) bool { return m.Person == person && m.Kind == kind })
+		}
+		if lost := int(q.cursors.copy()["a"].Lost); lost != c.lost || !waits("erin", "RequestFiled") ||
+			!waits("alice", summary.KindAlert) {
+			t.Errorf("%s: %d are given up, and %+v wait", sentence, lost, q.waiting[maxWaitingOfOne:])
+		}
 	}
 }

@@ -88,6 +88,7 @@ func (q *queue) fill() {
 			return
 		}
 		var doc *policy.Document
+		counts := q.countWaiting()
 		q.History.View(func(d *alert.Detector) { doc = d.Document() })
 		for _, row := range rows {
 			if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
@@ -97,7 +98,7 @@ func (q *queue) fill() {
 				clear(q.retries)
 			}
 			if row.At >= since || row.Kind != summary.KindAlert {
-				q.waiting = append(q.waiting, q.messages(doc, row.Event, q.read)...)
+				q.add(row.Event, q.messages(doc, row.Event, q.read), counts)
 			}
 			q.read = row.End
 		}

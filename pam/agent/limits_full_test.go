@@ -75,6 +75,38 @@ func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
 	}
 }
 
+// No broker takes reports. alice runs sudo again and again under two grants; erin does so before and after.
+func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
+	h := newAgingHost(t)
+	h.Reports.MaxWaiting = 64
+	alices, erins := []broker.Dossier{h.grant("alice"), h.grant("alice")}, h.grant("erin")
+	run := func(d broker.Dossier, command string) {
+		r := statement.Report{Grant: string(d.Stem().Grant()), Service: "sudo", Account: "root", At: h.Clock.Now()}
+		r.What, r.Command = statement.CommandRan, command
+		h.Reports.Write(r)
+		r.What, r.Command = statement.SessionClosed, ""
+		h.Reports.Write(r)
+	}
+	run(erins, "/before")
+	for n := range 100 {
+		run(alices[n%2], "/flood")
+	}
+	run(erins, "/after")
+	names, err := h.Spool.List(spool.ReportDir)
+	h.must(err)
+	commands, closed := map[string]int{}, 0
+	for _, name := range names {
+		r, err := h.Reports.Read(name)
+		h.must(err)
+		if commands[r.Command]++; r.What == statement.SessionClosed {
+			closed += reports.MergedCount(r.Why)
+		}
+	}
+	if commands["/before"] != 1 || commands["/after"] != 1 || commands["/flood"] >= 64 || closed != 102 {
+		t.Errorf("%v, and %d closed sessions", commands, closed)
+	}
+}
+
 // alice extends her grant again and again. What she started under the first goes on, also when the grants in between
 // have expired. They keep no unit.
 func TestAChainOfExtensionsKeepsNoIdleUnits(t *testing.T) {

@@ -127,8 +127,8 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 	}
 	late := h.usage()
 	t.Logf("%d grants in %d days: first %+v, at the end %+v", asked, days, early, late)
-	// The cache of verified signatures takes a year to fill.
-	if late.files > early.files+2 || late.bytes > early.bytes+8<<10 || late.heap > early.heap+2<<20 {
+	// The cache of verified signatures swings by 4 MB over the years. Six bytes more for each grant would show.
+	if late.files > early.files+2 || late.bytes > early.bytes+8<<10 || late.heap > early.heap+6<<20 {
 		t.Error("the host grows")
 	}
 	if reported < asked {

@@ -134,6 +134,11 @@ func (a *Agent) answerQuestion(ctx context.Context, t *listener.Conn,
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
+	if p.RealUID != 0 && p.RealUID != a.Helper {
+		if err := t.MoveToShare(p.RealUID); err != nil {
+			return verdict{}, fmt.Errorf("uid %d: %w", p.RealUID, err)
+		}
+	}
 	q, err := wire.ReadQuestion(t)
 	if err != nil {
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, err)

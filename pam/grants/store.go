@@ -209,6 +209,16 @@ func (s *Store) NewHead(kind statement.Kind, life statement.Seconds) (statement.
 		Nonce: hex.EncodeToString(nonce), Created: now, NotAfter: now.Add(life)}, nil
 }
 
+// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
+func (s *Store) AccountOf(grant string) statement.Account {
+	s.Ledger.RLock()
+	defer s.Ledger.RUnlock()
+	if e := s.Ledger.Entries[broker.GrantID(grant).Stem()]; e != nil {
+		return e.Grant.Account
+	}
+	return ""
+}
+
 // IsRemoved reports whether an operator removed this host from the deployment.
 func (s *Store) IsRemoved() bool { return s.Removed() != nil }
 

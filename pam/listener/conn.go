@@ -17,6 +17,8 @@ type Conn struct {
 	FD       int // for system calls that package net does not offer
 	deadline time.Time
 	detached bool
+	listener *Listener
+	release  func() // gives up its place among those that are answered at once
 }
 
 func newConn(socket *net.UnixConn) (*Conn, error) {

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"pim-ssh/pam/clock"
 )
@@ -45,5 +46,50 @@ func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
 	close(finish)
 	if stop(); <-served != nil {
 		t.Error("the listener failed")
+	}
+}
+
+// Four accounts, one after the other, open more connections than the listener answers at once, and send nothing.
+func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "s")
+	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	uids, answered, over := make(chan uint32), make(chan uint32, 1000), make(chan time.Time)
+	l := New(socket, clock.Clock{After: func(time.Duration) <-chan time.Time { return over }}, slog.Default())
+	served := make(chan error)
+	go func() {
+		served <- l.Serve(ctx, func(c *Conn) {
+			if uid := <-uids; uid == 0 || c.MoveToShare(uid) == nil {
+				answered <- uid
+				<-ctx.Done()
+			}
+		})
+	}()
+	connect := func(uid uint32, times, wantAnswered int) {
+		for range times {
+			conn, err := net.Dial("unix", path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { conn.Close() })
+			uids <- uid
+		}
+		for range wantAnswered {
+			if got := <-answered; got != uid {
+				t.Fatalf("uid %d got a place beyond its share", got)
+			}
+		}
+	}
+	for uid := range uint32(accountsAtOnce / perAccount) {
+		connect(1000+uid, maxAtOnce+1, perAccount)
+	}
+	connect(2000, 1, 0)
+	connect(0, 1, 1)
+	close(over)
+	if stop(); <-served != nil || len(l.shares.by)+len(l.shares.all) != 0 {
+		t.Errorf("the listener failed, or %v stay", l.shares.by)
 	}
 }

@@ -19,6 +19,7 @@ type Listener struct {
 
 	socket *net.UnixListener
 	clock  clock.Clock
+	shares shares
 }
 
 const (
@@ -31,7 +32,8 @@ const (
 // New takes ownership of a socket: Serve closes it.
 func New(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener {
 	l.SetUnlinkOnClose(false)
-	return &Listener{MaxAtOnce: maxAtOnce, Log: log, socket: l, clock: c}
+	return &Listener{MaxAtOnce: maxAtOnce, Log: log, socket: l, clock: c,
+		shares: shares{all: make(chan struct{}, accountsAtOnce), by: map[uint32]*share{}}}
 }
 
 // Serve answers every connection until ctx ends, and returns after the last answer. Connections that were not
@@ -47,10 +49,11 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 		if conn == nil {
 			break
 		}
+		conn.listener, conn.release = l, func() { <-room }
 		answering.Go(func() {
 			answer(conn)
 			conn.Close()
-			<-room
+			conn.release()
 		})
 	}
 	answering.Wait()

@@ -32,6 +32,8 @@ type Host interface {
 	SeenRecord() (statement.LogHead, uint64)
 	// IsRemoved reports whether an operator removed the host: then no broker accepts its reports.
 	IsRemoved() bool
+	// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
+	AccountOf(grant string) statement.Account
 }
 
 // Reporter sends reports to the brokers. It numbers each report, signs it with the host's identity, and keeps it in
@@ -57,6 +59,8 @@ type Reporter struct {
 
 	Count int  // files of reports in the spool; guarded by the spool's lock, like full
 	full  bool // it was logged that there is no room
+
+	shares map[statement.Account]*share // guarded by the spool's lock
 
 	writing sync.Mutex // held while Queue and overflow are emptied, so that an earlier report has a lower number
 
@@ -97,6 +101,7 @@ func New(host Host, identity ed25519.PrivateKey, files *spool.Spool, now clock.C
 		host: host, files: files, clock: now, log: log, Signer: signer, Count: len(names),
 		Queue: make(chan statement.Report, QueueSize), queued: clock.NewEvent(), Waiting: clock.NewEvent(),
 		urgent: clock.NewEvent(),
+		shares: map[statement.Account]*share{},
 		recent: map[string]time.Duration{}, refusals: map[statement.Account][]time.Duration{},
 	}, nil
 }
@@ -269,6 +274,9 @@ func (r *Reporter) store(report statement.Report) error {
 	}
 	r.files.Lock()
 	defer r.files.Unlock()
+	if err := r.checkShare(report); err != nil {
+		return err
+	}
 	if err := r.checkRoom(report.What); err != nil {
 		return err
 	}

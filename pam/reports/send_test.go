@@ -45,6 +45,8 @@ func (h *testHost) SeenRecord() (statement.LogHead, uint64) { return statement.L
 
 func (h *testHost) IsRemoved() bool { return false }
 
+func (h *testHost) AccountOf(string) statement.Account { return "" }
+
 func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	dir, err := os.MkdirTemp("/dev/shm", "pim-reports") // each report is synced to disk
 	if err != nil {
