@@ -92,11 +92,11 @@ set_up_pim() {
   await_reports "${#jobs[@]}"
 }
 
-# await_reports HOSTS: wait until the brokers know that all hosts enforce. A copy of the lab from before that would
-# start with brokers that list them as observing.
+# await_reports HOSTS: wait until the record says that all hosts enforce. A copy of the lab from before that would
+# start with a record in which they observe.
 await_reports() {
   local deadline=$((SECONDS + 60))
-  until [ "$(as dave pim-ssh host list -o json | grep -c '"mode":"enforcing"')" = "$1" ]; do
+  until [ "$(as frank pim-ssh audit list 2>/dev/null | awk '/ enforcing, version / { print $4 }' | sort -u | wc -l)" = "$1" ]; do
     [ $SECONDS -lt $deadline ] || die "not every host reported that it enforces: $(as dave pim-ssh host list)"
     pause 0.2
   done

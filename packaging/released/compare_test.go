@@ -16,7 +16,7 @@ type answers map[string][]any
 
 // changingFields are fields that may differ because of time, the present leader or the build itself.
 var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "leader", "leads", "behind",
-	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known"}
+	"clock_ahead", "answers", "now", "signed_by", "spent", "root", "rules", "known", "ready"}
 
 // countFields are counts, which only grow.
 var countFields = []string{"events", "statements", "grants"}
