@@ -86,10 +86,10 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	labtest.WaitFor(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
 	const notInALogin = "sudo from deploy works only in a login under a grant that gives it"
 	// A service with cgroups of its own can give them the names of alice's login.
-	imitate := fmt.Sprintf(`c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/pim-%[1]s.service/%[2]s; `+
-		`mkdir -p $c && echo 0 >$c/cgroup.procs && %[3]s`, grants["alice"], strings.TrimSpace(s.Exec(t, "web1", "sh", "-c",
-		"basename $(dirname $(grep -lx $(pgrep -fx '/usr/bin/sleep 7951') /sys/fs/cgroup/system.slice/*/*/cgroup.procs))",
-	).Want(t, 0).Out), sudo)
+	session := s.Exec(t, "web1", "sh", "-c",
+		`sed -n 's|^0::/system.slice/||p' /proc/$(pgrep -fx '/usr/bin/sleep 7951')/cgroup | grep .`).Want(t, 0).Out
+	imitate := `c=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)/` + strings.TrimSpace(session) +
+		`; mkdir -p $c && echo 0 >$c/cgroup.procs && ` + sudo
 	s.Put(t, "web1", "/tmp/imitate", 0o644, []byte(imitate))
 	for who, c := range map[string]struct {
 		got  labtest.Result
