@@ -125,11 +125,8 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
-	cached, err := raft.NewLogCache(cachedEntries, store) // below CheckedLog: above, it would keep what that drops
-	if err != nil {
-		return err
-	}
-	n.entries = storage.CheckedLog{LogStore: cached}
+	// No raft.LogCache: above, it would keep what CheckedLog drops; below, it would hide that an error is a full disk.
+	n.entries = storage.CheckedLog{LogStore: store}
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err

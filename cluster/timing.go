@@ -11,7 +11,6 @@ import (
 const (
 	snapshotAfter    = 2048 // commands
 	trailingCommands = 10240
-	cachedEntries    = 128 // the newest raft entries, which each request to a follower reads
 	// a broker that lives for seconds at a time has to get round to one, or replays ever more
 	snapshotCheck  = 2 * time.Second
 	enqueueTimeout = 5 * time.Second
