@@ -380,6 +380,21 @@ func TestRules5AreFrozen(t *testing.T) {
 	}
 }
 
+func TestRules6AreFrozen(t *testing.T) {
+	dep := everyKind(t)
+	dep.accept(signPolicy(t, dep.draftRevision(changeRole("web-deploy", func(r *policy.Role) {
+		r.Sudo, r.SudoFrom = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}, "deploy"
+		r.Hook, r.Hours, r.Networks = nil, nil, nil
+	})), "carol"))
+	dep.accept(dep.signRequest("erin", "web-deploy", "web1"))
+	files := dep.recordAndState()
+	raised := bytes.LastIndex(files["log.ndjson"], []byte(`"kind":"RulesRaised"`)) // rules5/ has the events before
+	files["log.ndjson"] = files["log.ndjson"][bytes.LastIndexByte(files["log.ndjson"][:raised], '\n')+1:]
+	for name, got := range files {
+		checkGolden(t, "rules6/"+name, got)
+	}
+}
+
 // recordAndState returns the events, the state and its digest as files.
 func (dep *deployment) recordAndState() map[string][]byte {
 	dep.t.Helper()
