@@ -255,13 +255,30 @@ func (h Host) isNewerThan(other Host) bool {
 		cmp.Compare(h.Token.Created, other.Token.Created)) > 0
 }
 
+// isSameMachine reports whether two enrolments have one token and one identity. A host enrols a second time when
+// restored brokers have forgotten it.
+func (h Host) isSameMachine(other Host) bool {
+	return h.Enrolment.Identity == other.Enrolment.Identity && h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash()
+}
+
+// withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.
+func (h Host) withEnrolmentOf(again Host) Host {
+	if again.Enrolment.Created > h.Enrolment.Created {
+		h.Enrolment, h.proof = again.Enrolment, again.proof
+		if h.report == nil {
+			h.Keys = again.Keys
+		}
+	}
+	return h
+}
+
 // newerHost decides between a host that a broker shows and the one that is known by its name, and takes the report of
 // its keys.
 func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *statement.Proof) Host {
 	name := host.Token.Name
 	switch older, seen := known[name]; {
-	case seen && host.proof.Hash() == older.proof.Hash():
-		host = older
+	case seen && host.isSameMachine(older):
+		host = older.withEnrolmentOf(host)
 	case seen && !host.isNewerThan(older):
 		c.config.Warn("the broker shows another machine as %s, without a newer token: it is ignored; tell an operator",
 			name)

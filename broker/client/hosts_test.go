@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -106,5 +107,57 @@ func TestHostStaysWhenItsOperatorLeaves(t *testing.T) {
 	}
 	if err := checkEnrolment(t, d, enrolment(t, d, "dave", "db2")); err == nil {
 		t.Error("a new token of the former operator enrolled a host")
+	}
+}
+
+// After a restore from a backup that lacks it, a host enrols again with the token and the identity that it has.
+func TestHostThatEnrolledAgainIsTheSameMachine(t *testing.T) {
+	d := brokertest.New(t, nil)
+	payload, signers := enrolmentOf(t, d, d.HostTokenBy("dave", d.Keys["dave"], "db1", nil, nil), "db1")
+	var body statement.Enrolment
+	if err := statement.DecodeStrict(payload, &body); err != nil {
+		t.Fatal(err)
+	}
+	sign := func(body statement.Body, signers ...ssh.Signer) *statement.Proof {
+		proof, err := statement.Sign(body, signers...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &proof
+	}
+	rekeyed := func(sequence uint64) (*statement.Proof, []statement.Key) {
+		private, _ := brokertest.PrivateKey(t)
+		key, err := PublicKey(private)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report := statement.Report{Head: d.Head(statement.KindReport, ""), What: statement.HostKeysChanged,
+			Service: "pim-hostd", Sequence: sequence, At: body.Created, HostKeys: []statement.Key{key}}
+		report.Host = "db1"
+		return sign(report, signers[1]), report.HostKeys
+	}
+	first := sign(body, signers...)
+	body.Created++
+	again := sign(body, signers...)
+	oldReport, _ := rekeyed(1)
+	knownReport, knownKeys := rekeyed(2)
+	newReport, newKeys := rekeyed(3)
+
+	c := joinWith(t, d, Config{Dir: t.TempDir(), Warn: t.Errorf})
+	for _, step := range []struct {
+		sentence                    string
+		enrolment, report, believed *statement.Proof
+		keys                        []statement.Key
+	}{
+		{"before the restore", first, knownReport, first, knownKeys},
+		{"an old report brings no old keys back", again, oldReport, again, knownKeys},
+		{"a new report counts", again, newReport, again, newKeys},
+		{"the first enrolment changes nothing", first, nil, again, newKeys},
+	} {
+		shown := api.Hosts{Hosts: []api.HostView{{Name: "db1", Enrolment: *step.enrolment, Rekeyed: step.report}}}
+		hosts, err := c.VerifyHosts(shown)
+		if h := hosts["db1"]; err != nil || h.proof.Hash() != step.believed.Hash() || !slices.Equal(h.Keys, step.keys) {
+			t.Errorf("%s: enrolment of %s with keys %v: %v", step.sentence, h.Enrolment.Created, h.Keys, err)
+		}
 	}
 }
