@@ -63,7 +63,7 @@ func (d *Detector) Observe(event broker.Event) summary.Event {
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
 	if reported, is := event.(*broker.HostReported); is && d.Requests[row.Request] != nil &&
-		!d.IsGrantOf(reported.Host, row.Request) {
+		!d.CountsFor(reported, row.Request) {
 		row = row.WithoutGrant()
 	}
 	if filed, is := event.(*broker.RequestFiled); is {
@@ -80,11 +80,12 @@ func (d *Detector) Observe(event broker.Event) summary.Event {
 	return row
 }
 
-// IsGrantOf reports whether a request became a grant on a host. Any host can name any grant in a report, and only then
-// does the report count for the grant. A machine that got the host's name after the request never had the grant.
-func (d *Detector) IsGrantOf(name statement.HostName, id broker.RequestID) bool {
-	r, h := d.Requests[id], d.Hosts[name]
-	return r != nil && slices.Contains(r.Hosts, name) && (h == nil || h.Enrolled <= r.Index)
+// CountsFor reports whether a report comes from a host of a request's grant: any host can name any grant. A machine
+// that got the host's name after the request never had the grant, but reports of the machine before it count.
+func (d *Detector) CountsFor(report *broker.HostReported, id broker.RequestID) bool {
+	r, h := d.Requests[id], d.Hosts[report.Host]
+	return r != nil && slices.Contains(r.Hosts, report.Host) &&
+		(h == nil || h.Enrolled <= r.Index || report.Index < h.Enrolled)
 }
 
 // entry returns a map's value, which it adds if there is none.

@@ -61,7 +61,7 @@ func (s *Server) readActivity(id broker.GrantID, after, events uint64) (api.Acti
 			after, read = after+1, read+1
 			var e broker.HostReported
 			if broker.MayBeKind(leaf, "HostReported") && json.Unmarshal(leaf, &e) == nil &&
-				bytes.Contains(e.Proof.Payload, member) && s.history.IsGrantOf(e.Host, id.Stem().Request()) {
+				bytes.Contains(e.Proof.Payload, member) && s.history.CountsFor(&e, id.Stem().Request()) {
 				page.Reports = append(page.Reports, e.Proof)
 			}
 		}

@@ -109,10 +109,10 @@ func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 	return r, known
 }
 
-// IsGrantOf reports whether a known request became a grant on a host.
-func (h *History) IsGrantOf(host statement.HostName, id broker.RequestID) (is bool) {
-	h.View(func(d *alert.Detector) { is = d.IsGrantOf(host, id) })
-	return is
+// CountsFor reports whether a report comes from a host of a known request's grant.
+func (h *History) CountsFor(report *broker.HostReported, id broker.RequestID) (counts bool) {
+	h.View(func(d *alert.Detector) { counts = d.CountsFor(report, id) })
+	return counts
 }
 
 // EventsOf returns the indexes of at most limit events by or about a person, from an index on.

@@ -3,6 +3,7 @@ package history
 import (
 	"testing"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 )
@@ -25,5 +26,25 @@ func TestRowsNameThePersonOnlyForTheGrantsOwnHosts(t *testing.T) {
 	}
 	if found := h.EventsOf("alice", last-1, 9); len(found) != 1 {
 		t.Errorf("alice's events: %v", found)
+	}
+}
+
+// A host is often installed anew after an incident, and before somebody reviews the grant.
+func TestReportsStayWithTheirGrantWhenTheHostIsEnrolledAnew(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(brokertest.Now())
+	g := log.Ask("alice", "db-admin", "db1", "", "work")
+	log.Open(g, "bob")
+	ran := statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"}
+	before := uint64(len(log.Events))
+	log.Report("db1", ran)
+	log.Add(&broker.HostEnrolled{Host: "db1", Proof: d.Enrolment("db1", "db", brokertest.Key(t))})
+	log.Report("db1", ran)
+	h := New(new(brokertest.Leaves).Follow(log), ignore)
+	must(t, h.CatchUp(t.Context()))
+	for index, want := range map[uint64]statement.Person{before: "alice", before + 2: ""} {
+		if row, err := h.row(index); err != nil || row.Person != want {
+			t.Errorf("event %d is about %q, want %q: %v", index, row.Person, want, err)
+		}
 	}
 }

@@ -68,7 +68,7 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	}
 	row := summary.Of(event)
 	if r, known := h.Request(row.Request); known && r.Index < index {
-		if reported, is := event.(*broker.HostReported); is && !h.IsGrantOf(reported.Host, row.Request) {
+		if reported, is := event.(*broker.HostReported); is && !h.CountsFor(reported, row.Request) {
 			return row.WithoutGrant(), nil
 		}
 		filed, err := h.row(r.Index)
