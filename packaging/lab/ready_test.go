@@ -53,9 +53,9 @@ var breakagesOfTheAgent = []breakage{
 	{sentence: "the broker cannot be reached", cut: true, cause: "silent", deaf: true},
 	{sentence: "the spool is read-only", cause: "granting_stopped", deaf: true,
 		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro " + hostSpool + " " + hostSpool, back: restartAgent},
-	{sentence: "the clock is behind a time that it has seen", cause: "granting_stopped",
-		plant: "systemctl stop" + agentUnits + "; date -u -d +1hour +%FT%TZ >" + hostSpool + "/floor" + restartAgent,
-		back:  "systemctl stop" + agentUnits + "; rm " + hostSpool + "/floor" + restartAgent},
+	{sentence: "its note of the last restore is torn", cause: "granting_stopped",
+		plant: "echo torn >" + hostSpool + "/epoch.json" + restartAgent,
+		back:  "rm " + hostSpool + "/epoch.json" + restartAgent},
 	{sentence: "the agent cannot write where windows are noted", cause: "grant_not_opened", late: true,
 		plant: "nsenter -t " + agentPID + " -m mount -o bind,ro /run/pim-ssh/open /run/pim-ssh/open",
 		back:  restartAgent},
@@ -283,7 +283,8 @@ func (p probedHost) requireTTY(t *testing.T) {
 	})
 	s.removeHole(t, p.host, h)
 	alerts := p.pim(t, "dave", "alerts", "-o", "json").Out
-	for _, want := range []string{"host_observing", "host_finding", "granting_stopped"} {
+	// web1 had used up its ration of reports when its sshd stopped
+	for _, want := range []string{"host_observing", "sshd_without_pam", "sshd_not_listening"} {
 		if !strings.Contains(alerts, want) {
 			t.Errorf("no alert has %s:\n%s", want, alerts)
 		}
