@@ -20,11 +20,11 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 	}
 	for i, r := range unready.Refusing {
 		if i == maxRefusals {
-			c.Term.Warn("and %d more hosts would refuse it; ask an operator for: pim-ssh host list",
+			c.Term.Warn("and %d more hosts are not ready for it; ask an operator for: pim-ssh host list",
 				len(unready.Refusing)-i)
 			break
 		}
-		c.Term.Warn("%s would refuse this grant now: %s; ask an operator to try there: %s", r.Host, r.What, r.Next)
+		c.Term.Warn("%s is not ready for this grant: %s; an operator can try there: %s", r.Host, r.What, r.Next)
 	}
 	if len(unready.Findings) > 0 {
 		c.Term.Info("not ready: %s; if you are refused there, ask an operator for: pim-ssh host show %s",
