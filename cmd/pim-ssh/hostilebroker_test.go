@@ -32,6 +32,7 @@ type hostileBroker struct {
 	rekeyed     *statement.Proof // the newest report of host keys, of each host
 	removed     []statement.Proof
 	standing    []api.HostReport
+	states      []api.HostStateView
 	submit      func(statement.Proof) (any, int)
 	approvers   []statement.Person // approve every request
 	decided     map[statement.Hash]broker.Dossier
@@ -80,6 +81,9 @@ func (o *hostileBroker) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /v1/standing", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, api.HostReports{Hosts: o.standing}, 200)
+	})
+	mux.HandleFunc("GET /v1/host-states", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, api.HostStates{Hosts: o.states}, 200)
 	})
 	mux.HandleFunc("POST /v1/statements", o.statements)
 	mux.HandleFunc("GET /v1/requests/{id}", func(w http.ResponseWriter, r *http.Request) {

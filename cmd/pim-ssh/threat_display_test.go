@@ -85,8 +85,25 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 			Items: []string{"sshd: UsePAM: no"}})}}
 	out, stderr, code := frank.run("host", "show", "db1")
 	if code != 0 || !strings.Contains(out, "UsePAM") || !strings.Contains(out, "observing") ||
-		!strings.Contains(out, "1 finding") {
+		!strings.Contains(out, "no: silent") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)
+	}
+
+	// A state is not signed. It may be newer than the report, so what it lacks is only a warning.
+	o.states = []api.HostStateView{{Host: "db1", State: broker.HostState{Mode: statement.Enforcing}}}
+	out, stderr, code = frank.run("host", "show", "db1")
+	if code != 0 || !strings.Contains(stderr, "UsePAM") || !strings.Contains(stderr, "it was observing") {
+		t.Errorf("a state that says ready: exit %d\n%s%s", code, out, stderr)
+	}
+
+	// Brokers keep no state of a host that has long been silent, and only count its findings.
+	o.states[0].Silent = true
+	o.states[0].State = broker.HostState{Mode: statement.Observing, More: 1,
+		Conditions: []broker.HostCondition{broker.SilentHost("it is connected to no broker")}}
+	out, stderr, code = frank.run("host", "show", "db1")
+	if code != 0 || !strings.Contains(out, "UsePAM") || strings.Contains(out, "1 more") ||
+		strings.Contains(stderr, "signed") {
+		t.Errorf("a silent host: exit %d\n%s%s", code, out, stderr)
 	}
 }
 

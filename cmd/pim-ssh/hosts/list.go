@@ -50,6 +50,8 @@ type Host struct {
 	enrolled client.Host
 	live     bool     // the fields are from its state, and not from its last report
 	cures    []string // of Findings, if it is live
+	// what its last signed report says, and its state does not
+	onlySigned []string
 }
 
 // freshFor is for how many seconds a host counts as fresh after a broker saw it. Hosts are connected all the time.
@@ -144,6 +146,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 		if err := ReadReadiness(ctx, c, &host); err != nil {
 			return err
 		}
+		defer warnOfSignedOnly(c, host)
 	}
 	if c.JSON() {
 		return c.Term.JSON(host)

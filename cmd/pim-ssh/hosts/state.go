@@ -64,6 +64,10 @@ func (h *Host) setState(state broker.HostState) {
 
 // ReadReadiness adds a host's findings: those in its state, or else in the last report that it signed.
 func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
+	report, err := readSignedReadiness(ctx, c, *host)
+	if err != nil {
+		return err
+	}
 	if host.live {
 		states, err := readStates(ctx, c, host.Name)
 		if err != nil {
@@ -71,38 +75,62 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 		}
 		if view, known := states[host.Name]; known {
 			host.setLive(view)
-			host.setFindings(view.State)
+			host.setFindings(view.State, report)
 			return nil
 		}
 	}
-	brokers, err := c.API(ctx)
-	if err != nil {
-		return err
+	if report.What != "" {
+		host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
+			Mode: report.Mode, Version: report.Version}, c.Policy().V)
+		host.setFindings(broker.HostState{Mode: report.Mode, Conditions: host.Refusals, More: len(report.Items)}, report)
 	}
-	shown, err := brokers.HostReports(ctx, host.Name)
-	if err != nil || shown.Readiness == nil {
-		return err
-	}
-	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
-	if err != nil {
-		return fmt.Errorf("what a broker shows as a report of %s is none: %w", host.Name, err)
-	}
-	host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
-		Mode: report.Mode, Version: report.Version}, c.Policy().V)
-	host.setFindings(broker.HostState{Conditions: host.Refusals})
-	host.Findings = append(host.Findings, report.Items...)
 	return nil
 }
 
-// setFindings writes conditions as the items of a report are written.
-func (h *Host) setFindings(state broker.HostState) {
-	h.Findings, h.cures = nil, nil
-	for _, c := range state.Conditions {
-		h.Findings = append(h.Findings, c.ID+": "+c.Where+": "+strings.TrimPrefix(c.What, c.Where+": "))
-		h.cures = append(h.cures, c.Next)
+// readSignedReadiness returns a host's last report of its mode and findings; the zero report if it has made none.
+func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (statement.Report, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return statement.Report{}, err
 	}
-	if state.More > 0 {
-		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More))
+	shown, err := brokers.HostReports(ctx, host.Name)
+	if err != nil {
+		return statement.Report{}, err
+	}
+	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
+	if err != nil {
+		return statement.Report{}, fmt.Errorf("what a broker shows as a report of %s is none: %w", host.Name, err)
+	}
+	return report, nil
+}
+
+// setFindings writes a state's conditions as the items of a report are written. The report names those that the state
+// only counts. What else it has is onlySigned: it was cured since, or a broker hides it.
+func (h *Host) setFindings(state broker.HostState, report statement.Report) {
+	h.Findings, h.cures = nil, nil
+	others := slices.Clone(report.Items)
+	for _, c := range state.Conditions {
+		place := c.ID + ": " + c.Where + ": "
+		h.Findings = append(h.Findings, place+strings.TrimPrefix(c.What, c.Where+": "))
+		h.cures = append(h.cures, c.Next)
+		others = slices.DeleteFunc(others, func(item string) bool { return strings.HasPrefix(item, place) })
+	}
+	named := min(max(state.More, 0), len(others))
+	h.Findings, h.onlySigned = append(h.Findings, others[:named]...), others[named:]
+	if state.More > named {
+		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More-named))
+	}
+	if report.Mode != "" && report.Mode != state.Mode {
+		h.onlySigned = append(h.onlySigned, "it was "+string(report.Mode))
+	}
+}
+
+// warnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
+func warnOfSignedOnly(c *cli.Connection, h Host) {
+	if len(h.onlySigned) > 0 {
+		c.Term.Warn("brokers no longer show what %s signed in its last report; if this stays, type there: "+
+			"pim-hostd doctor", h.Name)
+		printSome(c.Env, h.onlySigned, "pim-ssh audit list")
 	}
 }
 
