@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -47,10 +48,12 @@ func whyNotRefusing(h Host) string {
 		return "has not said whether it enforces"
 	case h.Mode != statement.Enforcing:
 		return "only observes"
-	case strings.HasPrefix(h.Version, "0.1.") || strings.HasPrefix(h.Version, "0.2."):
+	case broker.PolicyVersionOfRelease(h.Version) != 0:
 		return "runs pim-hostd " + h.Version + ", which knows no blocks"
 	case !h.Fresh:
 		return "has no contact with the brokers"
+	case !h.live:
+		return "may be served by a broker before 0.3.0, which passes no block on"
 	}
 	return ""
 }

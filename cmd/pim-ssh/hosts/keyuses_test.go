@@ -1,0 +1,27 @@
+package hosts
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		change func(*Host)
+		why    string // a part of the reason; "": the host refuses the key
+	}{
+		"it enforces and sends its state": {func(*Host) {}, ""},
+		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "only observes"},
+		"it runs an older release":        {func(h *Host) { h.Version, h.live = "0.2.0", false }, "knows no blocks"},
+		"it is silent":                    {func(h *Host) { h.Fresh = false }, "no contact"},
+		"an older broker serves it":       {func(h *Host) { h.live = false }, "broker before 0.3.0"},
+	} {
+		host := Host{Mode: statement.Enforcing, Version: "0.3.0", Fresh: true, live: true}
+		c.change(&host)
+		if why := whyNotRefusing(host); (why == "") != (c.why == "") || !strings.Contains(why, c.why) {
+			t.Errorf("%s: got %q, want %q", sentence, why, c.why)
+		}
+	}
+}
