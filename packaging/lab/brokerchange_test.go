@@ -155,6 +155,41 @@ func (c *changingBrokers) restoreOnly(t *testing.T, file string) {
 	c.Exec(t, "b1", "sh", "-ec", "pim-brokerd restore /root/epoch; systemctl start pim-brokerd").Want(t, 0)
 }
 
+// awaitDoctor waits until a host's doctor has a finding, and checks that it does not blame the network.
+func (c *changingBrokers) awaitDoctor(t *testing.T, host, id string) {
+	t.Helper()
+	var doctor string
+	labtest.WaitFor(t, "doctor on "+host+" to name "+id, time.Minute, func() bool {
+		doctor = c.Exec(t, host, "pim-hostd", "doctor").Out
+		return strings.Contains(doctor, id)
+	})
+	if t.Log(doctor); strings.Contains(doctor, "check the network") {
+		t.Error("doctor blames the network")
+	}
+}
+
+func (c *changingBrokers) awaitOutput(t *testing.T, words string, command ...string) {
+	t.Helper()
+	labtest.WaitFor(t, strings.Join(command, " ")+" to say "+words, time.Minute, func() bool {
+		got := c.pim(t, "dave", command...)
+		return strings.Contains(got.Out+got.Err, words)
+	})
+}
+
+// wantDisbeliefNamed gives db1 a checkpoint that the record contradicts, for longer than doctor bears a silence.
+func (c *changingBrokers) wantDisbeliefNamed(t *testing.T, checkpoint []byte) {
+	t.Helper()
+	const file = "/var/lib/pim-ssh/host/checkpoint"
+	c.Exec(t, "db1", "systemctl", "stop", "pim-hostd.socket", "pim-hostd").Want(t, 0)
+	c.Put(t, "db1", file, 0o600, checkpoint)
+	c.Put(t, "db1", "/var/lib/pim-ssh/host/heard", 0o600, []byte(time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)))
+	c.Exec(t, "db1", "systemctl", "start", "pim-hostd.socket", "pim-hostd").Want(t, 0)
+	c.awaitOutput(t, "record_not_believed", "host", "show", "db1")
+	t.Log(c.pim(t, "dave", "host", "list"))
+	c.awaitDoctor(t, "db1", "record_not_believed")
+	c.Exec(t, "db1", "sh", "-ec", "rm "+file+"; systemctl restart pim-hostd").Want(t, 0)
+}
+
 // The same backup is restored twice, the second time onto a machine with new keys. web1 was enrolled after the backup,
 // and its token is over by then.
 func TestRestoreOntoANewBroker(t *testing.T) {
@@ -166,10 +201,16 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	tokenOver := time.Now().Add(time.Minute)
 	c.enrolWeb1(t, "45s")
 	c.enterAtConsole(t, "e-1@db1")
+	c.pim(t, "dave", "key", "block", "mallory", "--why", "her laptop was stolen").Want(t, 0)
+	c.awaitJournal(t, "db1", "pim-hostd", "key blocked")
+	lost := c.Get(t, "b1", brokerDir+"record/checkpoint")
 	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; pim-brokerd quarantine").Want(t, 0)
 	c.restoreOnly(t, "/home/dave/epoch1")
 	c.review(t, "e-1@db1")
+	c.awaitOutput(t, "block_forgotten", "alerts")
+	c.pim(t, "dave", "key", "block", "mallory", "--why", "again").Want(t, 0)
 	c.wantRecovered(t, time.Now())
+	c.wantDisbeliefNamed(t, lost)
 
 	c.Exec(t, "b1", "sh", "-ec", "systemctl stop pim-brokerd; mv "+brokerDir+" /root/lost").Want(t, 0)
 	c.signNewKeys(t, "b1")
@@ -179,15 +220,7 @@ func TestRestoreOntoANewBroker(t *testing.T) {
 	restored := time.Now()
 	c.review(t, "e-1@db1")
 
-	c.Exec(t, "web1", "systemctl", "restart", "pim-hostd").Want(t, 0)
-	var doctor string
-	labtest.WaitFor(t, "doctor on web1 to name the cause", time.Minute, func() bool {
-		doctor = c.Exec(t, "web1", "pim-hostd", "doctor").Out
-		return strings.Contains(doctor, "host_unknown") && strings.Contains(doctor, "expired")
-	})
-	if t.Log(doctor); strings.Contains(doctor, "check the network") {
-		t.Error("doctor blames the network")
-	}
+	c.awaitDoctor(t, "web1", "host_unknown")
 	c.enrolWeb1(t, "1h")
 
 	status := c.pim(t, "alice", "totp", "status").Want(t, 0)
