@@ -184,8 +184,7 @@ func (c *changingBrokers) wantDisbeliefNamed(t *testing.T, checkpoint []byte) {
 	c.Put(t, "db1", file, 0o600, checkpoint)
 	c.Put(t, "db1", "/var/lib/pim-ssh/host/heard", 0o600, []byte(time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)))
 	c.Exec(t, "db1", "systemctl", "start", "pim-hostd.socket", "pim-hostd").Want(t, 0)
-	c.awaitOutput(t, "record_not_believed", "host", "show", "db1")
-	t.Log(c.pim(t, "dave", "host", "list"))
+	c.awaitOutput(t, "record_not_believed", "host", "list")
 	c.awaitDoctor(t, "db1", "record_not_believed")
 	c.Exec(t, "db1", "sh", "-ec", "rm "+file+"; systemctl restart pim-hostd").Want(t, 0)
 }

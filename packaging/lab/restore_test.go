@@ -256,6 +256,9 @@ func (r *lostCluster) givenBack(t *testing.T) {
 	r.review(t, "e-2@db1") // its report names the revision that the backup lacks
 	r.Start(t, "web1")
 	r.awaitWeb1(t)
+	if warned := r.pim(t, "dave", "host", "list").Want(t, 0).Err; strings.Contains(warned, "another machine") {
+		t.Errorf("dave knew web1 by its first enrolment, and is told\n%s", warned)
+	}
 	record := r.pim(t, "frank", "audit", "list").Want(t, 0).Out
 	for words, want := range map[string]int{"PolicyAdopted": 2, "e-1: entered": 1, "e-2: entered": 1} {
 		if got := strings.Count(record, words); got != want {

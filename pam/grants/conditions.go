@@ -181,7 +181,10 @@ func (s Snapshot) findingOf(err error, found []Finding) Finding {
 	f := Finding{ID: "granting_stopped", Where: "agent", What: err.Error(), Next: "journalctl -u pim-hostd -p err",
 		Kind: Unfit}
 	skewed := slices.IndexFunc(found, func(f Finding) bool { return f.ID == "clock_skew" })
+	disbelief := slices.IndexFunc(found, func(f Finding) bool { return f.ID == "record_not_believed" })
 	switch {
+	case errors.As(err, new(StaleError)) && disbelief >= 0:
+		return found[disbelief]
 	case errors.As(err, new(StaleError)):
 		f.ID, f.Kind, f.Next = "contact_stale", Connection, "pim-hostd doctor"
 	case errors.Is(err, ErrClockBehind):
