@@ -81,8 +81,12 @@ func (l *List) Take(chain policy.Chain, key statement.Key, p statement.Proof) er
 		l.logins.pending = append(l.logins.pending, key)
 	}
 	delete(l.notLifted, key)
-	if !isBlocked || broker.OrderOf(b).After(known.order) {
-		l.blocked[key] = block{b.Of, broker.OrderOf(b)}
+	order := broker.OrderOf(b)
+	// A signer can name any future revision, and no lift would ever come after that. If the revision is real, brokers
+	// send the block again once this host has it, because the digests differ.
+	order.Revision = min(order.Revision, chain.Ref().Revision)
+	if !isBlocked || order.After(known.order) {
+		l.blocked[key] = block{b.Of, order}
 		l.changes++
 	}
 	return nil

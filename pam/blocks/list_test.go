@@ -215,6 +215,14 @@ func TestThreatWhichLiftsCount(t *testing.T) {
 			h.must(h.Take(h.Chain, h.keyOf("dave"), h.signOf("frank", "dave", h.keyOf("dave"), false, 0)))
 			return h.sign("dave", true, 10)
 		}, false},
+		"one after a former operator's block that names a revision far ahead": {func(h *host) statement.Proof {
+			head := h.Head(statement.KindBlock, "frank")
+			head.Policy.Revision += 1000
+			h.must(h.Take(h.Chain, h.bob,
+				h.Sign(statement.Block{Head: head, Of: "bob", Keys: []statement.Key{h.bob}, Why: "x"}, "frank")))
+			h.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"dave"} })
+			return h.sign("dave", true, 10)
+		}, true},
 		"one after a former operator's block that is dated in ten years": {func(h *host) statement.Proof {
 			h.take(h.sign("frank", false, 3650*statement.Day))
 			h.revise(func(doc *policy.Document) { doc.Operators = []statement.Person{"dave"} })
