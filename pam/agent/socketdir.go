@@ -2,7 +2,6 @@ package agent
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,49 +14,58 @@ import (
 // tmux and screen find their server by a socket that depends on the account alone. Under a shared account, one
 // person's jobs would then run in another's server, and end with the other's window. So each grant has a directory
 // here, and the PAM module points both programs to it (pam/module/socketdir.c).
+//
+// A grant and its extensions share one directory, which never moves, because tmux remembers its real path. Each
+// grant's name is a hard link of one symbolic link to it. So the link count says how many grants still use it.
 const socketsDir = "sockets"
 
 func (a *Agent) socketDirOf(stem broker.Stem) string {
 	return filepath.Join(a.RunDir, socketsDir, string(stem))
 }
 
-// makeSocketDir makes a grant's directory. An extension takes over the directory of the grant that it extends, and
-// leaves a link under the old name: logins under either find the servers that run already.
+// makeSocketDir gives a grant the directory of the grant that it extends, or else a new one.
 func (a *Agent) makeSocketDir(g broker.Grant) error {
-	dir := a.socketDirOf(g.Stem)
-	if _, err := os.Lstat(dir); err == nil {
-		return nil
-	}
-	if g.Extends != "" {
-		if info, err := os.Lstat(a.socketDirOf(g.Extends.Stem())); err == nil && info.IsDir() {
-			return takeOver(a.socketDirOf(g.Extends.Stem()), dir)
-		}
-	}
-	for _, path := range []string{filepath.Dir(dir), dir} {
-		if err := os.Mkdir(path, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-		if err := os.Chmod(path, 0o711); err != nil { // the agent's umask is 077
-			return err
-		}
-	}
-	return nil
-}
-
-// takeOver renames a directory and leaves a link to it, in one step.
-func takeOver(old, dir string) error {
-	if err := os.Symlink(filepath.Base(dir), dir); err != nil {
+	link := a.socketDirOf(g.Stem)
+	if err := makeSearchableDir(filepath.Dir(link)); err != nil {
 		return err
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE); err != nil {
-		return errors.Join(fmt.Errorf("exchange %s and %s: %w", old, dir, err), os.Remove(dir))
+	if g.Extends != "" && os.Link(a.socketDirOf(g.Extends.Stem()), link) == nil {
+		return nil
 	}
-	return nil
+	if err := os.Symlink(string(g.Stem)+".d", link); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	dir, err := readSocketLink(link)
+	if err != nil {
+		return err
+	}
+	return makeSearchableDir(dir)
 }
 
-// removeSocketDir removes a grant's directory. A failure delays no end.
+func makeSearchableDir(path string) error {
+	if err := os.Mkdir(path, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return os.Chmod(path, 0o711) // the agent's umask is 077
+}
+
+func readSocketLink(link string) (dir string, err error) {
+	name, err := os.Readlink(link)
+	return filepath.Join(filepath.Dir(link), name), err
+}
+
+// removeSocketDir removes a grant's link, and the directory with its last link. A failure delays no end.
 func (a *Agent) removeSocketDir(stem broker.Stem) {
-	if err := os.RemoveAll(a.socketDirOf(stem)); err != nil {
+	link := a.socketDirOf(stem)
+	var st unix.Stat_t
+	dir, err := readSocketLink(link)
+	if err == nil && unix.Lstat(link, &st) == nil && st.Nlink == 1 {
+		err = os.RemoveAll(dir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err = errors.Join(err, os.Remove(link)); err != nil {
 		a.Log.Warn("cannot remove the directory for tmux and screen", "grant", stem.Grant(), "error", err)
 	}
 }

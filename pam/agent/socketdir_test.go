@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/spool"
+)
+
+// putSocket stands for tmux, which resolves the links in its directory's name once, and returns that name.
+func (x *grantHost) putSocket(of broker.Dossier) string {
+	x.t.Helper()
+	dir, err := filepath.EvalSymlinks(x.socketDirOf(of.Stem()))
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "default"), nil, 0o600)
+	}
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return filepath.Join(dir, "default")
+}
+
+func (x *grantHost) wantSocket(resolved string, under ...broker.Dossier) {
+	x.t.Helper()
+	paths := []string{resolved}
+	for _, d := range under {
+		paths = append(paths, filepath.Join(x.socketDirOf(d.Stem()), "default"))
+	}
+	for _, path := range paths {
+		if _, err := os.Stat(path); err != nil {
+			x.t.Error(err)
+		}
+	}
+}
+
+func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
+	x := newGrantHost(t, nil)
+	second := x.extension(x.first, nil)
+	x.takeDossiers(second)
+	x.passSeconds(601)
+	socket := x.putSocket(x.first)
+	third := x.extension(second, func(r *statement.Request) { r.Duration = 1800 })
+	x.takeDossiers(third)
+	x.passSeconds(601)
+	x.passSeconds(61)
+	x.waitPresent(second, false) // nothing ran under it
+	x.wantAlive(x.runs, true)
+	x.wantSocket(socket, x.first, third)
+
+	x.passSeconds(1800)
+	waitFor(t, "no directory left", func() bool {
+		left, err := os.ReadDir(filepath.Join(x.RunDir, socketsDir))
+		return err == nil && len(left) == 0
+	})
+}
+
+func TestSocketsOutliveARevokedExtension(t *testing.T) {
+	x := newGrantHost(t, nil)
+	socket := x.putSocket(x.first)
+	second := x.extension(x.first, func(r *statement.Request) { r.At, r.Duration = 0, 1200 }) // it opens at once
+	x.takeDossiers(second)
+	x.waitPresent(second, true)
+	x.wantSocket(socket, second)
+	if err := x.TakeEnded(second.Request.Hash(), spool.Tombstone{How: spool.HowEnded(broker.EndedByRevoke)}); err != nil {
+		t.Fatal(err)
+	}
+	x.waitPresent(second, false)
+	x.wantAlive(x.runs, true)
+	x.wantSocket(socket, x.first)
+}
