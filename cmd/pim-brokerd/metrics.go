@@ -128,7 +128,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
 	refusing := map[string]float64{"silent": 0}
 	for _, host := range server.HostStates(context.Background(), doc, hosts) {
 		if cause, refuses := host.State.Refusal(); refuses {
-			refusing[cause.ID]++
+			refusing[o.causes.Of(cause.ID)]++
 		} else if host.State.Granting() {
 			granting++
 		}

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/display"
 )
 
@@ -23,7 +24,8 @@ type oversight struct {
 	*member
 	started  statement.Time
 	counts   eventMetrics
-	lines    chan summary.Event // for the journal, which may hang
+	causes   metrics.LabelValues // why hosts refuse
+	lines    chan summary.Event  // for the journal, which may hang
 	dropped  atomic.Uint64
 	history  history.Runner
 	notifier *notify.Notifier
