@@ -193,9 +193,6 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 		}, "contact_stale"},
 		"systemd opens no unit": {func(m *machine, _ *Agent) { m.units.openError = errors.New("no systemd") },
 			"grant_not_opened"},
-		"a reason has a cure of its own": {func(_ *machine, a *Agent) {
-			a.Ledger.Unread = grants.WithCure(errors.New("torn"), "epoch_torn", "mend it")
-		}, "epoch_torn"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, func(doc *policy.Document) {

@@ -26,11 +26,6 @@ type curedError struct {
 // Unwrap returns the reason.
 func (e *curedError) Unwrap() error { return e.error }
 
-// WithCure adds to a reason to refuse the id and the next step that `pim-ssh host list` and doctor show for it.
-func WithCure(err error, id, next string) error {
-	return &curedError{err, Finding{ID: id, Where: "agent", What: err.Error(), Next: next, Kind: Unfit}}
-}
-
 // Warnings are findings that parts of the agent make while it runs, one for each id. The zero value has none. It is
 // safe for concurrent use.
 type Warnings struct {
