@@ -64,7 +64,8 @@ func TestSocketsOutliveARevokedExtension(t *testing.T) {
 	x.takeDossiers(second)
 	x.waitPresent(second, true)
 	x.wantSocket(socket, second)
-	if err := x.TakeEnded(second.Request.Hash(), spool.Tombstone{How: spool.HowEnded(broker.EndedByRevoke)}); err != nil {
+	revoked := spool.Tombstone{How: spool.HowEnded(broker.EndedByRevoke)}
+	if err := x.TakeEnded(second.Request.Hash(), revoked); err != nil {
 		t.Fatal(err)
 	}
 	x.waitPresent(second, false)
