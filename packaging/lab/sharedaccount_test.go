@@ -17,7 +17,7 @@ func TestSharedAccounts(t *testing.T) {
 	s.revise(t, "accounts: [deploy]\n", "accounts: [deploy]\n    sudo_from: deploy\n"+
 		"    sudo: [{as: root, commands: [/usr/bin/id -un, /usr/bin/sleep 7951, /usr/bin/sleep 7952]}]\n",
 		"    groups: [www-data]\n", "",
-		"\nroles:\n", "\nroles:\n  web-look: {hosts: {names: [web1]}, accounts: [deploy], eligible: [bob],\n"+
+		"\nroles:\n", "\nroles:\n  web-look: {hosts: {names: [web1]}, accounts: [deploy], eligible: [bob, erin],\n"+
 			"    approvals: none, plain_key: true, longest: 1h}\n")
 	t.Run("each job of tmux and screen ends with the window of who started it", func(t *testing.T) {
 		t.Parallel()
@@ -84,7 +84,7 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	}
 	s.grant(t, "bob", "web-look@web1", "10m")
 	labtest.WaitFor(t, "bob logs in", timeout, func() bool { return s.ssh(t, "bob", "deploy@web1", "true").Code == 0 })
-	const notInALogin = "sudo from deploy works only in a login under a grant that gives it"
+	const notInALogin = "sudo from deploy works only in a login of somebody whose grant gives it"
 	// A service with cgroups of its own can give them the names of alice's login.
 	session := s.Exec(t, "web1", "sh", "-c",
 		`sed -n 's|^0::/system.slice/||p' /proc/$(pgrep -fx '/usr/bin/sleep 7951')/cgroup | grep .`).Want(t, 0).Out
@@ -114,6 +114,11 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 		t.Error("erin's run ended with alice's grant")
 	}
 	s.ssh(t, "erin", "deploy@web1", sudo).Want(t, 0)
+	look := s.grant(t, "erin", "web-look@web1", "1h") // ssh offers the grant that lasts longest
+	labtest.WaitFor(t, "erin has her sudo in a login under her other grant", timeout, func() bool {
+		got := s.ssh(t, "erin", "deploy@web1", "cat /proc/self/cgroup; "+sudo)
+		return strings.Contains(got.Out, look) && strings.HasSuffix(got.Out, "root\n")
+	})
 	labtest.WaitFor(t, "the record has erin's run under her grant", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", grants["erin"]).Out, "sleep 7952")
 	})

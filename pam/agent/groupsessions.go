@@ -74,7 +74,7 @@ func (a *Agent) addGroupGrants(live []grants.View, account statement.Account, p 
 		return nil, errors.New("nobody knows this session's grants any more: log in again")
 	}
 	for _, stem := range s.Grants {
-		if !a.isAmong(stem, live) {
+		if live = a.addLoginGrant(live, stem); !a.isAmong(stem, live) {
 			return nil, fmt.Errorf("this session belongs to grant %s, which is over: log in again", stem.Grant())
 		}
 	}

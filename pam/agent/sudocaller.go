@@ -14,19 +14,20 @@ import (
 // A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in
 // sudo_from. In a shared account the uid does not say who calls. The unit in which the caller runs does.
 
-// keepCallersGrants drops the grants that give a shared account sudo to somebody else than the calling process. A
-// process has the grant in whose unit it runs, and that grant's extensions.
+// keepCallersGrants drops the grants that give a shared account sudo to somebody else than the caller. The caller is
+// the holder of the grant in whose unit the process runs. That may be another of their grants, because ssh cannot know
+// which one a login will need.
 func (a *Agent) keepCallersGrants(live []grants.View, r verdict, name statement.Account,
 	p *proc.Peer) ([]grants.View, verdict) {
 	if !slices.ContainsFunc(live, func(v grants.View) bool { return v.SudoFrom != "" }) {
 		return live, r
 	}
-	stem, inside := a.grantOfProcess(p)
+	login, inside := a.grantOfProcess(p)
 	live = slices.DeleteFunc(live, func(v grants.View) bool {
-		return v.SudoFrom != "" && !(inside && a.isAmong(stem, []grants.View{v}))
+		return v.SudoFrom != "" && (!inside || v.Person != login.Person)
 	})
 	if len(live) == 0 {
-		return nil, deny(fmt.Errorf("sudo from %s works only in a login under a grant that gives it", name),
+		return nil, deny(fmt.Errorf("sudo from %s works only in a login of somebody whose grant gives it", name),
 			a.suggestCommand(name, ""))
 	}
 	r.grant = live[0].Stem
@@ -35,27 +36,42 @@ func (a *Agent) keepCallersGrants(live []grants.View, r verdict, name statement.
 
 // grantOfProcess returns the grant in whose unit a process runs. It asks the unit's own cgroup too, because an account
 // with a user manager can give its cgroups any name.
-func (a *Agent) grantOfProcess(p *proc.Peer) (stem broker.Stem, inside bool) {
+func (a *Agent) grantOfProcess(p *proc.Peer) (g broker.Grant, inside bool) {
 	stem, session, err := units.OfProcess(p.PID)
 	if err != nil || stem == "" {
-		return "", false
+		return g, false
 	}
 	cgroup, exists := a.cgroupOf(stem)
-	if !exists {
-		return "", false
+	if pids, err := cgroup.Child(session).PIDs(); !exists || err != nil || !slices.Contains(pids, p.PID) {
+		return g, false
 	}
-	pids, err := cgroup.Child(session).PIDs()
-	return stem, err == nil && slices.Contains(pids, p.PID)
+	a.Ledger.RLock()
+	defer a.Ledger.RUnlock()
+	if e := a.Ledger.Entries[stem]; e != nil {
+		return e.Grant, true
+	}
+	return g, false
+}
+
+// addLoginGrant adds to the grants of a sudo run from a shared account the same person's grant under which the login
+// runs, or the extension that carries it. The run then ends with either.
+func (a *Agent) addLoginGrant(live []grants.View, login broker.Stem) []grants.View {
+	if live[0].SudoFrom == "" || a.isAmong(login, live) {
+		return live
+	}
+	held := slices.Values(a.openings.ForAccount(live[0].Account))
+	for _, v := range a.Ledger.Filter(held, func(g broker.Grant) bool { return g.Person == live[0].Person }) {
+		if a.isAmong(login, []grants.View{v}) {
+			return append(live, v)
+		}
+	}
+	return live
 }
 
 // explainSudoCaller replaces a refusal if the caller runs under a grant whose sudo rules work from another account.
 func (a *Agent) explainSudoCaller(r verdict, name statement.Account, p *proc.Peer) verdict {
-	stem, inside := a.grantOfProcess(p)
-	if !inside {
-		return r
-	}
-	v, err := a.Ledger.ByStem(stem)
-	if err != nil || len(v.Sudo) == 0 || v.SudoCaller() == name || !a.isGrantOnly(name) {
+	v, inside := a.grantOfProcess(p)
+	if !inside || len(v.Sudo) == 0 || v.SudoCaller() == name || !a.isGrantOnly(name) {
 		return r
 	}
 	r = deny(fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", v.Role, v.SudoCaller(), name),
