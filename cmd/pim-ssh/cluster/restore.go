@@ -314,7 +314,7 @@ func (r *restoration) print(body statement.Restore) error {
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
 	r.Term.Info("then do again what was done after %s:", cli.Time(r.record.Last, r.Clock()))
-	r.Term.Info("  block keys (pim-ssh alerts names them: block_forgotten), remove hosts, reset second factors")
+	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
 	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its " +
 		"own has expired")
 	if rules := r.record.State.Rules(); rules < broker.Rules {

@@ -82,7 +82,8 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 	if report.What != "" {
 		host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
 			Mode: report.Mode, Version: report.Version}, c.Policy().V)
-		host.setFindings(broker.HostState{Mode: report.Mode, Conditions: host.Refusals, More: len(report.Items)}, report)
+		host.setFindings(broker.HostState{Mode: report.Mode, Conditions: host.Refusals, More: len(report.Items)},
+			report)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 		err := j.c.CheckNotTaken(ctx, r.before, r.proof.Hash())
 		if broker.KindOf(err) == broker.Conflict {
 			return broker.Refusef(broker.Conflict,
-				"add to policy.yaml what pim-ssh policy log shows, and sign it without --chain",
+				"pim-ssh policy log; add those changes to policy.yaml, and sign it without --chain",
 				"the brokers have a revision %d already: a second one would be a fork", r.doc.Revision)
 		}
 		if err != nil && broker.KindOf(err) != broker.Unavailable {

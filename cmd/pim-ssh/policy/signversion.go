@@ -50,7 +50,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 			"revision %d needs policy version %d, and a host that cannot read it opens no new grant", r.doc.Revision,
 			version)
 	default:
-		env.Term.Info("revision %d raises the policy to version %d for good; people with an older pim-ssh must "+
+		env.Term.Info("revision %d raises the policy to version %d for good; people whose program is older must "+
 			"update it", r.doc.Revision, version)
 	}
 	return nil
