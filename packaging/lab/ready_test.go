@@ -296,23 +296,22 @@ func (p probedHost) requireTTY(t *testing.T) {
 
 // usedToken enrols web1 anew with the token of db1, and then does what its doctor says.
 func (s fullLab) usedToken(t *testing.T) {
-	enrol := func(token string) {
+	enrol := func(first, token string) {
 		s.Put(t, "web1", "/root/token", 0o600, s.Get(t, "desk", "/home/dave/"+token))
-		s.Exec(t, "web1", "sh", "-ec", "systemctl stop"+agentUnits+"; rm -r "+hostSpool+
-			"; pim-hostd enrol /root/token"+restartAgent).Want(t, 0)
+		s.Exec(t, "web1", "sh", "-ec", first+"pim-hostd enrol /root/token"+restartAgent).Want(t, 0)
 	}
-	enrol("db1.token")
+	enrol("systemctl stop"+agentUnits+"; rm -r "+hostSpool+"; ", "db1.token") // a new machine
 	var said string
 	labtest.WaitFor(t, "the doctor to name the refusal", timeout, func() bool {
 		said = s.Exec(t, "web1", "pim-hostd", "doctor", "--rest").Out
 		return strings.Contains(said, "brokers_refuse")
 	})
 	if !strings.Contains(said, "token") || !strings.Contains(said, "db1") || strings.Contains(said, "the network") ||
-		!strings.Contains(said, "rm -r "+hostSpool) {
+		strings.Contains(said, "rm -r") {
 		t.Errorf("the doctor says\n%s", said)
 	}
 	s.pim(t, "dave", "host", "token", "web2", "--label", "tier=web", "--address", "10.77.0.22", "-o",
 		"web2.token").Want(t, 0)
-	enrol("web2.token")
+	enrol("", "web2.token")
 	probedHost{s, "web2", "erin"}.awaitReady(t)
 }

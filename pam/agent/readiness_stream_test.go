@@ -183,4 +183,5 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	b.mu.Unlock()
 	b.sendBeat(m, 1)
 	waitFor(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
+	waitFor(t, "a second token to be refused again", func() bool { return !s.Spool.MayEnrolAgain() })
 }

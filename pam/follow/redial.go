@@ -46,8 +46,7 @@ var (
 
 // enrolAgain is the cure for an enrolment that brokers refuse.
 const enrolAgain = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not " +
-	"show; here: systemctl stop pim-hostd.socket pim-hostd; rm -r /var/lib/pim-ssh/host; pim-hostd enrol NAME.token; " +
-	"systemctl start pim-hostd.socket pim-hostd"
+	"show; here: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
 
 // errEnrolment wraps why this host is not enrolled at the brokers yet.
 var errEnrolment = errors.New("enrolment")
@@ -167,7 +166,7 @@ func (f *Follower) waitToDial(ctx context.Context, pause time.Duration, why erro
 	case <-f.connection.ended(why):
 	case <-f.Clock.After(pause/2 + rand.N(pause)):
 	}
-	if errors.Is(why, errEnrolment) && refusalIn(why) != nil {
+	if isRefusedEnrolment(why) {
 		return min(2*pause, lastEnrolPause)
 	}
 	return min(2*pause, lastPause)
@@ -182,6 +181,9 @@ func refusalIn(err error) *broker.Error {
 	return refusal
 }
 
+// isRefusedEnrolment reports whether brokers were reached, and refused this host's first enrolment.
+func isRefusedEnrolment(err error) bool { return errors.Is(err, errEnrolment) && refusalIn(err) != nil }
+
 // Disconnected returns a finding while this host would not hear of a new grant or a revocation.
 func (f *Follower) Disconnected() []grants.Finding {
 	c := &f.connection
@@ -195,7 +197,7 @@ func (f *Follower) Disconnected() []grants.Finding {
 		return nil
 	case quiet:
 		found.What = "its stream from a broker brings nothing"
-	case errors.Is(failure, errEnrolment) && refusal != nil:
+	case isRefusedEnrolment(failure):
 		found.ID, found.What = idRefused, "brokers refuse this machine's enrolment: "+refusal.Msg
 		found.Next = enrolAgain
 	case errors.Is(failure, ErrOldEpoch), errors.Is(failure, ErrInvalidRemoval):

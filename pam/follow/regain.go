@@ -27,6 +27,9 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	if errors.Is(why, ErrOldEpoch) {
 		f.warnOfOldEpoch(why)
 	}
+	if isRefusedEnrolment(why) {
+		f.noteRefusedEnrolment()
+	}
 	if !api.IsWrongBroker(why) && !isUnknownHost(why) {
 		return
 	}
@@ -91,7 +94,19 @@ func (f *Follower) enrolAgain(ctx context.Context, client *api.Client) {
 		errors.Join(err, f.Spool.PutTime(spool.UnknownHostFile, f.Clock.Now())))
 }
 
-// noteKnownHost takes back what enrolAgain noted: a broker serves this host.
+// noteRefusedEnrolment lets root enrol this host with a new token.
+func (f *Follower) noteRefusedEnrolment() {
+	f.Spool.Lock()
+	defer f.Spool.Unlock()
+	if f.Spool.Has(spool.UnknownHostFile) {
+		return
+	}
+	if err := f.Spool.PutTime(spool.UnknownHostFile, f.Clock.Now()); err != nil {
+		f.Log.Error("the note that brokers refuse this host's enrolment was not written", "error", err)
+	}
+}
+
+// noteKnownHost takes back what enrolAgain or noteRefusedEnrolment noted: a broker serves this host.
 func (f *Follower) noteKnownHost() {
 	f.enrolAgainAt = 0
 	f.Warnings.Clear(hostUnknown)

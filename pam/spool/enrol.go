@@ -102,10 +102,9 @@ func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []s
 
 // Enrol verifies a token file and writes a new spool from it, with an identity made from random. It connects to no
 // broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is enrolled already,
-// unless an operator has removed it or the brokers have forgotten it.
+// unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
 func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (broker.Host, error) {
-	removed := s.MayEnrolAgain()
-	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !removed {
+	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
 		return broker.Host{}, s.enrolledAlready()
 	}
 	var file TokenFile
@@ -121,10 +120,8 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 			fmt.Errorf("the token expired at %s: ask an operator for a new one with pim-ssh host token %s",
 				token.Expires, token.Name)
 	}
-	if removed {
-		if err := s.removeHostFiles(); err != nil {
-			return broker.Host{}, err
-		}
+	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
+		return broker.Host{}, err
 	}
 	if err := s.newIdentity(random); err != nil {
 		return broker.Host{}, err
@@ -134,8 +131,10 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 			return broker.Host{}, err
 		}
 	}
-	err = errors.Join(s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile),
-		atomicfile.Write(s.Path(machineFile), []byte(machineID.String()+"\n"), 0o600),
+	if !s.Has(NewestPolicyFile) { // one that stayed may name a later revision
+		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
+	}
+	err = errors.Join(err, atomicfile.Write(s.Path(machineFile), []byte(machineID.String()+"\n"), 0o600),
 		atomicfile.Write(s.Path(EnrolmentFile), data, 0o600))
 	return enrolment.Host, err
 }
@@ -144,8 +143,9 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 // the whole spool, because the tombstones have to stay.
 func (s *Spool) enrolledAlready() error {
 	if !s.Has(EnrolledFile) {
-		return fmt.Errorf("this host is enrolled already, and no broker has taken it yet: if its token is worth "+
-			"nothing any more, delete %s first", s.Path(EnrolmentFile))
+		return fmt.Errorf("this host is enrolled already, and no broker has answered yet: once brokers refuse "+
+			"its token (pim-hostd doctor), it takes a new one; if none will ever answer, delete %s first",
+			s.Path(EnrolmentFile))
 	}
 	name := "NAME"
 	if _, host, err := s.Policy(); err == nil {

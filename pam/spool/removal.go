@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/atomicfile"
 )
@@ -34,22 +35,47 @@ const RemovedHint = "to give /etc back: pim-hostd release; to enrol this machine
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
-var hostFiles = []string{PolicyDir, DossierDir, ReportDir, ForkDir, identityFile, machineFile, EnrolledFile,
-	NewestPolicyFile,
-	AppliedPolicyFile, LogIndexFile, rulesFile, CheckpointFile,
-	AnnouncedFile, EpochFile, sequenceFile, ContactFile, HostKeysFile, StandingPrivilegesFile, EnrolmentFile,
-	RemovalFile, UnknownHostFile}
+var hostFiles = []string{DossierDir, ReportDir, ForkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
+	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, ContactFile, HostKeysFile,
+	StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
+
+// filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later
+// policy revision or restore took away, so those stay within one deployment.
+func (s *Spool) filesReplacedBy(e Enrolment) []string {
+	if !s.holdsSameChain(e.Chain) {
+		return append([]string{NewestPolicyFile, EpochFile, PolicyDir}, hostFiles...)
+	}
+	if epoch, err := s.loadEpoch(); err == nil && epoch.Created >= e.Host.Admitted {
+		return hostFiles
+	}
+	return append([]string{EpochFile}, hostFiles...)
+}
+
+// holdsSameChain reports whether the stored policy and a chain agree as far as both go. They do not if the chain is of
+// another deployment, or the other side of a fork.
+func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
+	for i, p := range chain.Proofs() {
+		stored, err := s.ReadProof(PolicyDir, PolicyName(uint64(i+1)))
+		if err != nil {
+			continue
+		}
+		if same = stored.Hash() == p.Hash(); !same {
+			break
+		}
+	}
+	return same
+}
 
 // Removed reports whether an operator removed this host: then it may be enrolled again.
 func (s *Spool) Removed() bool { return s.Has(EnrolmentFile) && s.Has(RemovalFile) }
 
-// removeHostFiles removes the files of a removed host before a new enrolment. The enrolment and the removal go last,
-// so that an interrupted call can be repeated.
-func (s *Spool) removeHostFiles() error {
+// removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
+// that an interrupted call can be repeated.
+func (s *Spool) removeHostFiles(names []string) error {
 	if err := s.forgetReportedEntries(); err != nil {
 		return err
 	}
-	for _, name := range hostFiles {
+	for _, name := range names {
 		if err := os.RemoveAll(s.Path(name)); err != nil {
 			return fmt.Errorf("spool: %w", err)
 		}

@@ -6,8 +6,8 @@ import (
 	"os"
 )
 
-// UnknownHostFile exists while the brokers do not know this enrolled host, as after a restore from a backup that is
-// older than its enrolment. No operator can remove such a host, so it may enrol with a new token without that.
+// UnknownHostFile exists while the brokers do not know this host: they refuse its enrolment, or were restored from a
+// backup that is older. No operator can remove such a host, so it may enrol with a new token without that.
 const UnknownHostFile = "unknown-host"
 
 // MayEnrolAgain reports whether this host is enrolled, and may enrol with another token all the same.
