@@ -19,6 +19,9 @@ var errHeardTooLate = errors.New("this host has heard of your grant only now: ru
 
 // catchUpForSudo returns a better reason for a refusal if the caller holds a grant after all. The run stays refused,
 // because sudo read its rules before it asked. A host that only observes lets no sudo wait.
+//
+// sudo asks only when a rule matches, as under an open grant whose contact is stale. A caller without any rule has to
+// wait for the next dial.
 func (a *Agent) catchUpForSudo(ctx context.Context, r verdict, uid uint32, name statement.Account) verdict {
 	if !a.isEnforcing() || !a.catchUp(ctx) {
 		return r

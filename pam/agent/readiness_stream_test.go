@@ -110,7 +110,7 @@ func patient(t *testing.T) context.Context {
 	return context.WithValue(t.Context(), exchangeEnd{}, time.Now().Add(time.Minute))
 }
 
-func TestSudoUnderAnUnknownGrantMakesTheHostDial(t *testing.T) {
+func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
