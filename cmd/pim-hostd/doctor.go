@@ -143,10 +143,14 @@ func printReport(w io.Writer, r doctor.Report) error {
 	return err
 }
 
+// configFileHint names host.yaml where root is told to write it. Installing puts nothing into /etc, so its directory
+// may be missing.
+const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
+
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
 func printAccept(w io.Writer, kind enforce.Kind, id, where string) {
 	if enforce.MayAccept(kind, id, where) {
-		fmt.Fprintf(w, "  or, if it is meant, in /etc/pim-ssh/host.yaml: accept: [%q]\n", id+" "+where)
+		fmt.Fprintf(w, "  or, if it is meant, in %s: accept: [%q]\n", configFileHint, id+" "+where)
 	}
 }
 

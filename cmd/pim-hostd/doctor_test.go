@@ -46,7 +46,8 @@ func TestPrintReportHasTheNextStep(t *testing.T) {
 		{ID: "mode", Where: "/etc/x", What: "of mode 0666", Next: "chmod go-w /etc/x", Kind: "other_way"},
 		{ID: "owner", Where: "/etc/y", What: "of uid 7", Accepted: true},
 	}
-	if err := printReport(&b, r); err != nil || !strings.Contains(b.String(), `accept: ["mode /etc/x"]`) ||
+	if err := printReport(&b, r); err != nil ||
+		!strings.Contains(b.String(), `host.yaml (after mkdir -p /etc/pim-ssh): accept: ["mode /etc/x"]`) ||
 		!strings.HasSuffix(b.String(), "\nowner: of uid 7\n  accepted in host.yaml\n") {
 		t.Errorf("%v, %q", err, b.String())
 	}

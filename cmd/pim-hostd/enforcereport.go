@@ -90,7 +90,7 @@ func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int
 	}
 	if len(exempt) > 0 {
 		fmt.Fprintf(w, "\nservice accounts ran what is refused %s; to let them, write into "+
-			"%s:\nexempt:\n%s\n", when, configFile, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
+			"%s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
 	}
 }
 

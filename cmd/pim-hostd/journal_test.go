@@ -39,14 +39,14 @@ seen here, and refused from now on without a grant:
   alice as root, once: /usr/bin/systemctl restart nginx
   ssh as root, once
 
-service accounts ran what is refused from now on; to let them, write into /etc/pim-ssh/host.yaml:
+service accounts ran what is refused from now on; to let them, write into /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
 exempt:
   - {account: backup, as: root, commands: ["/usr/bin/rsync --server"]}  # 2 times
 `
 	if diff := cmp.Diff(want, output.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	_, written, _ := strings.Cut(output.String(), "host.yaml:\n")
+	_, written, _ := strings.Cut(output.String(), "/etc/pim-ssh):\n")
 	if c, err := parseConfig("host.yaml", []byte(written)); err != nil || len(c.Exempt) != 1 {
 		t.Errorf("host.yaml does not take it: %+v, %v", c, err)
 	}
