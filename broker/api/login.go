@@ -14,7 +14,8 @@ type Login struct {
 	Token  statement.Hash      `json:"token,omitzero"` // of the token that the host is enrolled under; none: it is not
 	Policy statement.PolicyRef `json:"policy"`
 
-	Refusal HostRefusal `json:"refusal,omitzero"` // why the host would refuse a login under this role now
+	Refusal  HostRefusal `json:"refusal,omitzero"`  // why the host would refuse a login under this role now
+	Restored bool        `json:"restored,omitzero"` // the grant is from before the newest restore, and so has ended
 }
 
 // Login asks about a grant on one of its hosts. ssh waits for the answer, so Login asks no broker twice and needs no

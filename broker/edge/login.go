@@ -35,6 +35,7 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		host, _ = state.Host(name)
 		answer.Phase, answer.Token, role = found.Grant.Phase(s.now()), host.Token, found.Grant.Role
+		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
 	})
 	if err == nil && answer.Phase == broker.PhaseActive && !answer.Token.IsZero() {
 		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role)

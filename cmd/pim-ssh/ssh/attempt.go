@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"pim-ssh/broker"
@@ -63,10 +64,13 @@ const maxChoices = 16
 func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)) (identity, error) {
 	for range maxChoices {
 		id, err := choose()
+		if err == nil && id.grant == nil && a.takeHostNews(ctx) {
+			continue
+		}
 		if err != nil || id.grant == nil {
 			return id, err
 		}
-		changed, err := a.takeNews(ctx, *id.grant)
+		changed, err := a.takeNews(ctx, id)
 		if err != nil {
 			return identity{}, err
 		}
@@ -81,31 +85,61 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 	return identity{}, cli.Missing("pim-ssh status", "brokers called every grant for this login ended")
 }
 
-// takeNews asks brokers about a grant, and brings up to date what is known here. It reports whether that has changed.
-// Brokers need no proof for an end: it only takes access away.
-func (a *attempt) takeNews(ctx context.Context, grant broker.Grant) (changed bool, err error) {
-	news, answered := a.askBrokers(ctx, grant)
+// takeNews asks brokers about the grants of an identity, and brings up to date what is known here. It reports whether
+// that has changed.
+func (a *attempt) takeNews(ctx context.Context, id identity) (changed bool, err error) {
+	news, answered := a.askBrokers(ctx, *id.grant)
 	if !answered {
 		return false, nil
 	}
-	id := cli.ShortID(grant.ID)
-	switch news.Phase {
-	case "":
-		a.warn("brokers no longer know %s: it was ended over an hour ago, or they were restored from a backup", id)
-		return true, a.Grants.Remove(grant.Stem)
-	case broker.PhaseRevoked, broker.PhaseReturned:
-		a.warn("%s was %s; more with: pim-ssh show %[1]s", id, news.Phase)
-		return true, a.Grants.Remove(grant.Stem)
-	case broker.PhaseLapsed: // the host goes by its own clock
-		a.warn("%s is over by the brokers' clock: check the clock of this machine", id)
+	if ended, err := a.takeEnd(*id.grant, news); ended {
+		return true, err
 	}
 	if a.takePolicy(ctx, news) || a.takeHost(ctx, news) {
 		return true, nil
+	}
+	if id.spare != nil && !a.logins.isYounger(slowFile, loginFileLife) {
+		if news, answered := a.askBrokers(ctx, *id.spare.grant); answered {
+			if ended, err := a.takeEnd(*id.spare.grant, news); ended {
+				return true, err
+			}
+		}
 	}
 	if r := news.Refusal; r.What != "" {
 		a.warn("%s may refuse this login: %s; ask an operator to try there: %s", a.host.Token.Name, r.What, r.Next)
 	}
 	return false, nil
+}
+
+// takeEnd removes the certificate of a grant that has ended. Brokers need no proof for that: it only takes access away.
+func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err error) {
+	switch id := cli.ShortID(grant.ID); {
+	case news.Phase == "":
+		a.warn("brokers no longer know %s: it was ended over an hour ago, or they were restored from a backup", id)
+	case news.Restored:
+		a.warn("%s has ended: the brokers were restored from a backup, which ends every earlier grant", id)
+	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
+		a.warn("%s was %s; more with: pim-ssh show %[1]s", id, news.Phase)
+	case news.Phase == broker.PhaseLapsed: // the host goes by its own clock
+		a.warn("%s is over by the brokers' clock: check the clock of this machine", id)
+		return false, nil
+	default:
+		return false, nil
+	}
+	return true, a.Grants.Remove(grant.Stem)
+}
+
+// takeHostNews is takeHost for a login that uses no grant. Without the person's key, brokers answer only about a grant,
+// so it needs one on this host.
+func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
+	saved, _ := a.Grants.Saved() // the login goes on with the host as it was seen last
+	at := slices.IndexFunc(saved,
+		func(r client.Request) bool { return slices.Contains(r.Grant.Hosts, a.host.Token.Name) })
+	if at < 0 {
+		return false
+	}
+	news, answered := a.askBrokers(ctx, *saved[at].Grant)
+	return answered && news.Phase != "" && a.takeHost(ctx, news)
 }
 
 // takePolicy follows a newer revision, which may have another CA or no longer allow the grant.

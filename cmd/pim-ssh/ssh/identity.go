@@ -26,18 +26,44 @@ type identity struct {
 	grant   *broker.Grant // nil: none
 	key     string        // path of a grant's key, with the certificate beside it; "": the person's own keys
 	inAgent bool          // only the ssh-agent has that key
+	spare   *identity     // of another grant, for a host that refuses this one; nil: none
 }
 
-// options make ssh offer the grant's certificate first, and no other key of the ssh-agent.
+// options make ssh offer the certificates of the grant and its spare first, and no other key of the ssh-agent.
 func (id identity) options() []string {
-	certificate := quotePath(id.key + keys.CertificateSuffix)
-	switch {
-	case id.key == "":
+	if id.key == "" {
 		return nil
-	case id.inAgent: // with CertificateFile ssh would look for the key in a file first
-		return []string{"IdentitiesOnly yes", "IdentityFile " + certificate}
 	}
-	return []string{"IdentitiesOnly yes", "IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
+	options := append([]string{"IdentitiesOnly yes"}, id.files()...)
+	if id.spare != nil {
+		options = append(options, id.spare.files()...)
+	}
+	return options
+}
+
+func (id identity) files() []string {
+	certificate := quotePath(id.key + keys.CertificateSuffix)
+	if id.inAgent { // with CertificateFile ssh would look for the key in a file first
+		return []string{"IdentityFile " + certificate}
+	}
+	return []string{"IdentityFile " + quotePath(id.key), "CertificateFile " + certificate}
+}
+
+// withSpare adds the oldest other grant that opens the account and has its certificate here. A host that is cut off
+// from the brokers knows only the grants from before that. There is one spare, because sshd may allow two attempts.
+func (id identity) withSpare(c *cli.Connection, saved []client.Request, host client.Host) identity {
+	now := c.Clock()
+	for _, r := range saved {
+		g := *r.Grant
+		if g.ID == id.grant.ID || !slices.Contains(g.Accounts, id.account) || g.Phase(now) != broker.PhaseActive ||
+			checkOpens(g, host, now) != nil || id.spare != nil && id.spare.grant.Asked <= g.Asked {
+			continue
+		}
+		if spare, _ := identityOf(c, g, id.account); spare.grant != nil {
+			id.spare = &spare
+		}
+	}
+	return id
 }
 
 var errNoCertificate = errors.New("there is no certificate here")
@@ -51,11 +77,15 @@ func savedIdentity(c *cli.Connection, host client.Host, account statement.Accoun
 	if len(live) == 0 && account == "" {
 		return identity{}, errNoCertificate
 	}
-	r, account, err := chooseGrant(c, live, host, account)
+	r, account, err := chooseGrant(c, slices.Clone(live), host, account)
 	if err != nil || r == nil {
 		return identity{account: account}, err
 	}
-	return identityOf(c, *r.Grant, account)
+	id, err := identityOf(c, *r.Grant, account)
+	if id.grant == nil {
+		return id, err
+	}
+	return id.withSpare(c, live, host), err
 }
 
 // collectIdentity finds the identity among the grants that brokers show, and collects its certificate.
@@ -78,14 +108,15 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil {
 		return identity{}, err
 	}
+	saved, _ := c.Grants.Saved() // without them there is no spare
 	if id, err := identityOf(c, *r.Grant, account); err == nil {
-		return id, nil
+		return id.withSpare(c, saved, host), nil
 	}
 	if _, _, err := Collect(ctx, c, r); err != nil {
 		return identity{}, err
 	}
 	path, err := c.Grants.KeyPath(r.Grant.Stem)
-	return identity{account: account, grant: r.Grant, key: path}, err
+	return identity{account: account, grant: r.Grant, key: path}.withSpare(c, saved, host), err
 }
 
 // lockCollecting lets one of the logins that ansible starts together collect the certificate. Else each would sign for
