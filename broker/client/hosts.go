@@ -122,10 +122,10 @@ func (h Host) Names() []string { return append([]string{string(h.Token.Name)}, h
 func (h Host) AnswersTo(asked string) bool { return anyNamed(h.Names(), asked) }
 
 func anyNamed(names []string, asked string) bool {
-	bare := withoutPort(asked)
+	whole, bare := spellings(asked)
 	return slices.ContainsFunc(names, func(name string) bool {
-		name = statement.CanonicalAddress(name)
-		return sameName(name, asked) || sameName(name, bare)
+		name = statement.NormalAddress(name)
+		return name == whole || name == bare
 	})
 }
 
@@ -135,13 +135,6 @@ func withoutPort(name string) string {
 		name, _, _ = strings.Cut(inner, "]")
 	}
 	return name
-}
-
-// sameName compares names as DNS does: case and a final dot do not count. Either may be "[name]:port".
-func sameName(a, b string) bool { return strings.EqualFold(withoutDot(a), withoutDot(b)) }
-
-func withoutDot(name string) string {
-	return strings.Replace(strings.TrimSuffix(name, "."), ".]", "]", 1)
 }
 
 // Hosts returns the enrolled hosts that verify, by name, and remembers them for KnownHosts.

@@ -139,7 +139,7 @@ func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits 
 
 // spellings returns a name or address as it is compared, with and without its port.
 func spellings(name string) (whole, bare string) {
-	whole = strings.ToLower(withoutDot(statement.CanonicalAddress(name)))
+	whole = statement.NormalAddress(name)
 	return whole, withoutPort(whole)
 }
 

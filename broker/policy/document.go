@@ -184,6 +184,10 @@ func (s Selector) Selects(name statement.HostName, labels map[string]string) boo
 	return true
 }
 
+// RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, and version 5
+// with rules 6.
+func RulesFor(version int) int { return version + 1 }
+
 // MinVersion returns the oldest version that has all fields the document uses. Documents are written in that version,
 // so that brokers and hosts of older builds can read them as long as possible.
 func (d *Document) MinVersion() int {

@@ -33,6 +33,12 @@ func CanonicalAddress(address string) string {
 	return "[" + host + "]:" + port
 }
 
+// NormalAddress is equal for all spellings of one name or address: case, a final dot and port 22 do not count.
+func NormalAddress(address string) string {
+	address = strings.ToLower(CanonicalAddress(address))
+	return strings.Replace(strings.TrimSuffix(address, "."), ".]", "]", 1)
+}
+
 var (
 	// addressForm is the three forms of SplitAddress, and an IPv6 address.
 	addressForm = regexp.MustCompile(`^([\w.-]+(:\w+)?|\[[\w.:-]+\](:\w+)?|[\w.]*:[\w.]*:[\w.:]*)$`)

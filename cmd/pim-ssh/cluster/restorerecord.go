@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -78,7 +79,8 @@ func (r *restoration) read(ctx context.Context) error {
 // after it, so the operator signs that again.
 func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 	next, _ := r.Chain().At(state.Chain().Ref().Revision + 1)
-	for state.Rules() <= next.V { // version 4 came with rules 5, and version 5 with rules 6
+	needed := policy.RulesFor(next.V)
+	for state.Rules() < needed {
 		head, err := r.Head(statement.KindCluster, client.FilingLife)
 		if err != nil {
 			return err
@@ -90,7 +92,7 @@ func (r *restoration) raiseRules(ctx context.Context, state *fsm.State) error {
 			err = r.add(state, proof, head.Created)
 		}
 		if err != nil {
-			return fmt.Errorf("policy revision %d needs rules %d: %w", next.Revision, next.V+1, err)
+			return fmt.Errorf("policy revision %d needs rules %d: %w", next.Revision, needed, err)
 		}
 	}
 	return nil

@@ -5,8 +5,8 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -15,7 +15,8 @@ import (
 // Find returns the host that ssh means by a name or an address. A name counts before an address. Of several hosts with
 // one address it returns the newest, because an address passes from a dead machine to a new one.
 func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, error) {
-	if host, named := hosts[statement.HostName(normalAddress(asked))]; named {
+	normal := statement.NormalAddress(asked)
+	if host, named := hosts[statement.HostName(normal)]; named {
 		return host, nil
 	}
 	newestFirst := slices.SortedFunc(maps.Values(hosts), func(a, b client.Host) int {
@@ -23,7 +24,7 @@ func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, 
 	})
 	hasAddress := func(host client.Host) bool {
 		return slices.ContainsFunc(host.Token.Addresses,
-			func(address string) bool { return normalAddress(address) == normalAddress(asked) })
+			func(address string) bool { return statement.NormalAddress(address) == normal })
 	}
 	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port
 	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
@@ -33,12 +34,6 @@ func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, 
 	}
 	return client.Host{}, cli.Missing("pim-ssh roles", "no host %s is enrolled%s", asked,
 		cli.DidYouMean(asked, cli.Strings(slices.Sorted(maps.Keys(hosts)))))
-}
-
-// normalAddress is equal for all spellings of one address: case, a final dot and port 22 do not count.
-func normalAddress(address string) string {
-	address = strings.ToLower(statement.CanonicalAddress(address))
-	return strings.Replace(strings.TrimSuffix(address, "."), ".]", "]", 1)
 }
 
 // Address returns where ssh dials: the host's name when the token lists it, else the token's first address.
@@ -54,7 +49,7 @@ type addressBook map[string][]statement.HostName
 
 func (b addressBook) add(name statement.HostName, addresses []string) {
 	for _, address := range addresses {
-		if address = normalAddress(address); !slices.Contains(b[address], name) {
+		if address = statement.NormalAddress(address); !slices.Contains(b[address], name) {
 			b[address] = append(b[address], name)
 		}
 	}
@@ -70,21 +65,27 @@ func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	}
 }
 
-// warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts. It only
-// warns, so it takes the brokers' word, and goes on without it.
-func warnOfSharedAddresses(ctx context.Context, c *cli.Connection, tokens ...statement.HostToken) {
+// shownHosts returns the enrolled hosts for a warning. So it takes the brokers' word, and goes on without it.
+func shownHosts(ctx context.Context, c *cli.Connection) []api.HostView {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil
+	}
+	shown, _ := brokers.Hosts(ctx)
+	return shown.Hosts
+}
+
+// warnOfSharedAddresses names the addresses that new tokens share with each other or with enrolled hosts.
+func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...statement.HostToken) {
 	all, added := addressBook{}, addressBook{}
-	if brokers, err := c.API(ctx); err == nil {
-		shown, _ := brokers.Hosts(ctx)
-		for _, host := range shown.Hosts {
-			all.add(host.Name, host.Addresses)
-		}
+	for _, host := range enrolled {
+		all.add(host.Name, host.Addresses)
 	}
 	for _, token := range tokens {
 		all.add(token.Name, token.Addresses)
 		added.add(token.Name, token.Addresses)
 	}
-	all.warnOfShared(c.Env, added)
+	all.warnOfShared(env, added)
 }
 
 // warnOfListedAddresses names the addresses that enrolled hosts share.

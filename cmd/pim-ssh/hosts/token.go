@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -85,7 +86,12 @@ func runToken(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	warnOfSharedAddresses(ctx, c, body)
+	enrolled := shownHosts(ctx, c)
+	if slices.ContainsFunc(enrolled, func(host api.HostView) bool { return host.Name == body.Name }) {
+		env.Term.Warn("%s is enrolled already; before a machine can use this token: pim-ssh host remove %[1]s",
+			body.Name)
+	}
+	warnOfSharedAddresses(env, enrolled, body)
 	path := cmp.Or(flags.file, flags.name+".token")
 	if err := issueToken(ctx, c, body, life, path); err != nil || env.JSON() {
 		return err

@@ -35,7 +35,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 	if err != nil {
 		return err
 	}
-	warnOfSharedAddresses(ctx, c, bodies...)
+	warnOfSharedAddresses(env, shownHosts(ctx, c), bodies...)
 	dir := cmp.Or(flags.file, "tokens")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -84,22 +84,23 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if err != nil {
 		return err
 	}
-	var ids []statement.AlertID
-	for _, name := range names {
-		named, err := c.alertsNamed(open, name)
-		if err != nil {
-			return err
-		}
-		ids = append(ids, named...)
+	ids, own, err := c.alertsNamed(open, names)
+	if err != nil {
+		return err
+	}
+	if len(ids) == 0 {
+		return cli.Denied("ask another operator or auditor", "%s", aboutYou(own))
 	}
 	slices.SortFunc(ids, statement.AlertID.Compare)
-	ids = slices.Compact(ids)
 	for some := range slices.Chunk(ids, statement.MaxListed) {
 		if _, err := c.submit(ctx, statement.KindAcknowledgement, func(head statement.Head) statement.Body {
 			return statement.Acknowledgement{Head: head, Alerts: some, Reason: why}
 		}); err != nil {
 			return err
 		}
+	}
+	if len(own) > 0 {
+		c.Term.Warn("not acknowledged: %s; ask another operator or auditor", aboutYou(own))
 	}
 	if c.JSON() {
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
@@ -108,21 +109,37 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	return nil
 }
 
-// alertsNamed returns the alerts with this id or rule that are not about the person.
-func (c connection) alertsNamed(open []alert.Alert, name string) (ids []statement.AlertID, err error) {
-	id, _, _ := strings.Cut(name, "@") // messages add the epoch
-	err = cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
-	for _, a := range open {
-		switch {
-		case a.ID.String() != id && string(a.Rule) != name:
-		case a.Involves(c.Person()):
-			err = cli.Denied("ask another operator or auditor", "%s is about you", a.ID)
-		default:
-			ids = append(ids, a.ID)
+// alertsNamed returns the alerts with one of these ids or rules. Those about the person are own.
+func (c connection) alertsNamed(open []alert.Alert, names []string) (others, own []statement.AlertID, err error) {
+	has := func(a alert.Alert, name string) bool {
+		id, _, _ := strings.Cut(name, "@") // messages add the epoch
+		return a.ID.String() == id || string(a.Rule) == name
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(open, func(a alert.Alert) bool { return has(a, name) }) {
+			return nil, nil, cli.Missing("pim-ssh alerts", "no open alert has the id or rule %s", name)
 		}
 	}
-	if len(ids) > 0 {
-		return ids, nil
+	for _, a := range open {
+		switch {
+		case !slices.ContainsFunc(names, func(name string) bool { return has(a, name) }):
+		case a.Involves(c.Person()):
+			own = append(own, a.ID)
+		default:
+			others = append(others, a.ID)
+		}
 	}
-	return nil, err
+	return others, own, nil
+}
+
+// aboutYou names alerts that the person cannot acknowledge.
+func aboutYou(own []statement.AlertID) string {
+	var ids []string
+	for _, id := range own {
+		ids = append(ids, id.String())
+	}
+	if len(ids) == 1 {
+		return ids[0] + " is about you"
+	}
+	return strings.Join(ids, ", ") + " are about you"
 }

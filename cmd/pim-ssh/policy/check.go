@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -62,9 +63,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		printWarnings(env, warnings)
 		env.Term.Info("%s is sound: %d people, %d roles%s; sign it with: pim-ssh policy sign %s", path, people, roles,
 			warningCount(warnings), path)
-		if c, err := env.Offline(); err == nil { // somebody who has not joined knows no earlier revision
-			printNewlyGrantOnly(env, c.Policy(), &file.Document)
-		}
+		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
 			env.Term.Info("it names no custodians: when brokers, policy or agents fail, " +
 				"a host that enforces has no way in but its own console")
@@ -79,6 +78,20 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		return cli.Invalid("mend it, or check without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
 	return nil
+}
+
+// checkNewlyGrantOnly compares with the revision that policy sign would follow, or says that none is known.
+func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
+	c, err := env.Offline()
+	if err != nil {
+		env.Term.Info("no earlier revision is known here; to see which accounts become grant-only: " +
+			"pim-ssh policy diff OLDFILE FILE")
+		return
+	}
+	ctx, stop := context.WithTimeout(ctx, hostsTimeout)
+	defer stop()
+	_ = c.Update(ctx) // without brokers, the newest revision seen here will do
+	printNewlyGrantOnly(env, c.Policy(), doc)
 }
 
 // maxWarnings is how many warnings are printed.

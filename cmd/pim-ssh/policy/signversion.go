@@ -7,15 +7,13 @@ import (
 	"strings"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // firstCheckedVersion is the oldest policy version for which policy sign asks who can read it.
 const firstCheckedVersion = 5
-
-// rulesFor returns the oldest rules under which brokers adopt a policy version, from firstCheckedVersion on.
-func rulesFor(version int) int { return version + 1 }
 
 // maxNamed is how many hosts or brokers one line names.
 const maxNamed = 20
@@ -80,7 +78,7 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 			"the brokers do not say which rules they know: " + err.Error(),
 			"an operator sees it with pim-ssh cluster status; upgrade pim-ssh-broker where it is old"}), nil
 	}
-	return append(brokerObstacles(cluster, rulesFor(version)), hostObstacles(seen, version)...), nil
+	return append(brokerObstacles(cluster, policy.RulesFor(version)), hostObstacles(seen, version)...), nil
 }
 
 // brokerObstacles need no word from a broker that does not answer: once rules are in force, a broker that does not know
