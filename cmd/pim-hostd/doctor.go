@@ -32,6 +32,7 @@ type doctorOptions struct {
 	holes  bool // only the ways past the grants, for the agent
 	rest   bool // everything else
 	logins bool // with holes: also what makes logins fail, which rest has too
+	trial  bool // only what enforce would refuse, for the agent
 }
 
 func parseDoctorOptions(args []string) (e doctorOptions, err error) {
@@ -41,6 +42,8 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			e.holes, args = true, args[1:]
 		case args[0] == "--logins":
 			e.logins, args = true, args[1:]
+		case args[0] == "--trial":
+			e.trial, args = true, args[1:]
 		case args[0] == "--rest":
 			e.rest, args = true, args[1:]
 		case args[0] == "-o" && len(args) > 1 && (args[1] == "json" || args[1] == "text"):
@@ -49,7 +52,7 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			return e, errUsage
 		}
 	}
-	if e.holes && e.rest || e.logins && !e.holes {
+	if e.holes && e.rest || e.logins && !e.holes || e.trial && (e.holes || e.rest) {
 		return e, errUsage
 	}
 	return e, nil
@@ -98,7 +101,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	if err == nil && e.logins {
 		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
 	}
-	if err == nil && !e.holes {
+	if err == nil && !e.holes && !e.trial {
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
 	}
 	return r, err
@@ -185,6 +188,7 @@ func watch() agent.Watch {
 		Fingerprint: changes.Fingerprint,
 		Findings:    doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
 		All:         otherFindings,
+		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Findings
 	}
 }
 

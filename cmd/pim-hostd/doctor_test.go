@@ -11,12 +11,12 @@ import (
 func TestParseDoctorOptions(t *testing.T) {
 	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {},
 		"--holes -o json": {holes: true, json: true}, "--rest": {rest: true},
-		"--holes --logins": {holes: true, logins: true}} {
+		"--holes --logins": {holes: true, logins: true}, "--trial": {trial: true}} {
 		if got, err := parseDoctorOptions(strings.Fields(line)); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", line, got, err)
 		}
 	}
-	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all"} {
+	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all", "--trial --rest"} {
 		if _, err := parseDoctorOptions(strings.Fields(line)); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", line, err)
 		}

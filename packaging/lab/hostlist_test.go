@@ -60,7 +60,12 @@ func (l fullLab) hostStatus(t *testing.T) {
 		t.Errorf("host show says\n%s%s", got.Out, got.Err)
 	}
 	s.removeHole(t, "db1", h)
-	s.root(t, "db1", "pim-hostd observe").Want(t, 0)
+	s.root(t, "db1", `pim-hostd observe && echo "sudoers: files sss" >>/etc/nsswitch.conf`).Want(t, 0)
+	is("observing, with what enforce would refuse", func(got listedHost) bool {
+		return got.Mode == "observing" && !*got.Ready &&
+			strings.Contains(strings.Join(got.Findings, "\n"), "enforce would refuse: ")
+	})
+	s.root(t, "db1", "sed -i '/^sudoers: files sss$/d' /etc/nsswitch.conf").Want(t, 0)
 	is("observing and ready again", func(got listedHost) bool {
 		return got.Mode == "observing" && got.Ready != nil && *got.Ready
 	})

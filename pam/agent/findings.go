@@ -31,6 +31,8 @@ type Watch struct {
 	Findings func(ctx context.Context) ([]grants.Finding, error)
 	// finds whatever else keeps this host from its work; nil: nobody looks
 	All func(ctx context.Context) ([]grants.Finding, error)
+	// finds what enforce would refuse on a host that observes; nil: nobody tries
+	Trial func(ctx context.Context) ([]grants.Finding, error)
 }
 
 const (
@@ -64,6 +66,7 @@ type findingsWatch struct {
 	a            *Agent
 	fingerprint  string        // the fingerprint before the last full check
 	nextFullLook time.Duration // boottime of the next full check without a change
+	trial        trialWatch
 }
 
 // look looks once, and returns how long until the next look. It takes the fingerprint before it checks everything: so a
@@ -73,8 +76,10 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 		w.fingerprint = ""
 		w.a.setFindings(nil)
 		w.a.noteWaysSearched(statement.Observing)
+		w.trial.look(ctx, w.a)
 		return quickLookPause
 	}
+	w.trial.forget(w.a)
 	began := w.a.Clock.Boot()
 	fingerprint := w.a.fingerprint()
 	if fingerprint == w.fingerprint && began < w.nextFullLook {

@@ -29,6 +29,8 @@ type readiness struct {
 	health     []grants.Finding // what the doctor found last, beside ways past the grants
 	healthMode statement.Mode   // in which the doctor found it; "": it has not looked yet
 	waysMode   statement.Mode   // in which the ways past the grants were last searched
+	trial      []grants.Finding // what enforce would refuse
+	tried      bool             // enforce was tried since the host began to observe
 
 	fingerprinting sync.Mutex // one call of Watch.Fingerprint at a time
 }
@@ -61,6 +63,7 @@ func (a *Agent) HostState() broker.HostState { return a.stateOf(a.assess()) }
 type assessment struct {
 	mode       statement.Mode
 	checking   bool // the doctor has not looked in this mode yet
+	untried    bool // the host observes, and enforce was not tried yet
 	conditions []grants.Condition
 	looked     []grants.Finding // those of the conditions that the doctor found
 }
@@ -81,6 +84,9 @@ func (a *Agent) assess() assessment {
 	r.mu.Lock()
 	if r.healthMode == now.mode {
 		health = r.health
+	}
+	if now.mode == statement.Observing {
+		health, now.untried = slices.Concat(r.trial, health), a.Watch.Trial != nil && !r.tried
 	}
 	now.checking = a.Watch.All != nil && r.healthMode != now.mode || a.Watch.Findings != nil && r.waysMode != now.mode
 	r.mu.Unlock()
@@ -187,7 +193,7 @@ func (a *Agent) unwrittenFinding() []grants.Finding {
 // stateOf cuts an assessment to the size that brokers take.
 func (a *Agent) stateOf(now assessment) broker.HostState {
 	state := broker.HostState{Mode: now.mode, Version: a.Version, PolicyVersion: policy.Version,
-		Checking: now.checking, More: max(0, len(now.conditions)-broker.MaxConditions)}
+		Checking: now.checking || now.untried, More: max(0, len(now.conditions)-broker.MaxConditions)}
 	short := func(text string) string { return display.Shorten(display.Printable(text), broker.MaxConditionText) }
 	for _, c := range now.conditions[:len(now.conditions)-state.More] {
 		sent := broker.HostCondition{ID: short(c.ID), Where: short(c.Where), What: short(c.What), Next: short(c.Next),

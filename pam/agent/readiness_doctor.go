@@ -34,13 +34,16 @@ type doctorWatch struct {
 	mode        statement.Mode   // at the last look; "" before the first
 	found       []grants.Finding // by it
 	fingerprint string           // before it
+	lookedAt    time.Duration    // boottime at its end
 	nextLook    time.Duration    // boottime of the next look without a change
 }
 
-// look runs the checks when it is time, when the mode has changed, or when somebody may have mended a finding.
+// look runs the checks when it is time, when the mode has changed, or when a file has: at once if that may have
+// mended a finding, and else no sooner than retryLookPause after the last look.
 func (w *doctorWatch) look(ctx context.Context) {
 	a, mode := w.a, w.a.mode()
-	if mode == w.mode && a.Clock.Boot() < w.nextLook && (len(w.found) == 0 || a.fingerprint() == w.fingerprint) {
+	resting := len(w.found) == 0 && a.Clock.Boot() < w.lookedAt+retryLookPause
+	if mode == w.mode && a.Clock.Boot() < w.nextLook && (resting || a.fingerprint() == w.fingerprint) {
 		return
 	}
 	w.fingerprint = a.fingerprint()
@@ -60,7 +63,7 @@ func (w *doctorWatch) look(ctx context.Context) {
 		// the finding may be true for a moment only, as while a revision arrives
 		w.nextLook = a.Clock.Boot() + retryLookPause
 	}
-	w.mode, w.found = mode, found
+	w.mode, w.found, w.lookedAt = mode, found, a.Clock.Boot()
 	a.readiness.mu.Lock()
 	a.readiness.health, a.readiness.healthMode = found, mode
 	a.readiness.mu.Unlock()

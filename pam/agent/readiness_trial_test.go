@@ -1,0 +1,63 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/grants"
+)
+
+func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
+	h := newWatchedHost(t)
+	var refused []grants.Finding
+	var failure error
+	trials, w := 0, findingsWatch{a: h.Agent}
+	h.Watch.Findings = func(context.Context) ([]grants.Finding, error) { return nil, nil }
+	h.Watch.Trial = func(context.Context) ([]grants.Finding, error) {
+		trials++
+		return slices.Clone(refused), failure
+	}
+	after := func(pause time.Duration, wantTrials int, want string) {
+		t.Helper()
+		h.m.clock.pass(pause)
+		w.look(t.Context())
+		h.doctor.look(t.Context())
+		state, got := h.HostState(), "ready"
+		if state.Checking {
+			got = "checking"
+		} else if len(state.Conditions) > 0 {
+			got = state.Conditions[0].ID
+		}
+		if got != want || trials != wantTrials {
+			t.Fatalf("%s after %d trials, want %s after %d: %+v", got, trials, want, wantTrials, state)
+		}
+	}
+	h.observe()
+	refused = []grants.Finding{{ID: "sshd_not_included", Where: "sshd", What: "enforce would refuse: no Include"}}
+	after(0, 0, "checking")
+	after(trialPause, 1, "sshd_not_included")
+	after(trialPause, 1, "sshd_not_included") // nothing has changed
+	refused, h.script.fingerprint = nil, "2"
+	after(0, 2, "ready")
+	failure, h.script.fingerprint = errors.New("no unit"), "3"
+	after(0, 2, "ready") // too soon after the last
+	after(trialPause, 3, "enforce_untried")
+	after(fullLookPause, 4, "enforce_untried")
+	h.m.enforce()
+	after(fullLookPause, 4, "ready")
+	h.observe()
+	after(0, 4, "checking")
+}
+
+func TestTheDoctorNoticesAChangeOnAHostWithoutFindings(t *testing.T) {
+	h := newWatchedHost(t)
+	h.wantReport(statement.Enforcing)
+	h.health, h.script.fingerprint = []grants.Finding{{ID: "console_closed", Where: "root", Kind: grants.Unfit}}, "2"
+	h.wantNoReport()
+	h.m.clock.pass(retryLookPause)
+	h.wantReport(statement.Enforcing, "console_closed")
+}
