@@ -9,6 +9,7 @@ import (
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/grants"
 )
 
 // agentMetrics is ready while grants may start on this host.
@@ -18,10 +19,19 @@ func agentMetrics(a *agent.Agent, config metrics.Config) metrics.Server {
 		Ready:      func(context.Context) error { return a.Snapshot().Halt }}
 }
 
-// scrapeState adds what this host tells brokers about itself.
-func scrapeState(s metrics.Scrape, state broker.HostState) {
+// scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
+// host itself has halted, and not while brokers are away.
+func scrapeState(s metrics.Scrape, halt error, findings []grants.Finding, state broker.HostState) {
+	s.Flag("pim_host_granting", "Grants may start here.", halt == nil)
 	_, refuses := state.Refusal()
-	s.Flag("pim_host_granting", "Grants may start here.", !refuses)
+	s.Flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)
+	var ways float64
+	for _, f := range findings {
+		if f.IsWayPast() {
+			ways++
+		}
+	}
+	s.Add("pim_host_findings", "Ways past the grants that nobody has accepted.", ways)
 	byID := map[string]float64{}
 	for _, c := range state.Conditions {
 		byID[c.ID]++
@@ -33,17 +43,12 @@ func scrapeState(s metrics.Scrape, state broker.HostState) {
 
 func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
 	now := a.Snapshot()
-	var open, findings float64
+	var open float64
 	for _, v := range a.Ledger.Grants() {
 		if v.Gate.RLock(); v.Opened != nil {
 			open++
 		}
 		v.Gate.RUnlock()
-	}
-	for _, f := range now.Findings.All {
-		if !f.Accepted {
-			findings++
-		}
 	}
 	a.Ledger.RLock()
 	skew := a.Ledger.Skew
@@ -53,9 +58,8 @@ func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
 	a.Spool.Unlock()
 	s.Add("pim_host_build_info", "The version.", 1, "version", version)
 	s.Flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
-	scrapeState(s, a.HostState())
+	scrapeState(s, now.Halt, now.Findings.All, a.HostState())
 	s.Add("pim_host_grants_open", "Open windows.", open)
-	s.Add("pim_host_findings", "Ways past the grants that nobody has accepted.", findings)
 	s.Add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
 	s.Add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
 	s.Add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(skew))
