@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -353,8 +354,18 @@ func (c *Client) Health(ctx context.Context) error {
 	return nil
 }
 
+// UnlistedCA is how brokers of all releases refuse to sign a certificate with a key that the policy does not list.
+const UnlistedCA = "this broker's CA key is not in the policy"
+
+// UnlistedCAHint is the cure for UnlistedCA.
+const UnlistedCAHint = "ask an operator: pim-ssh cluster status names the broker and the cure"
+
 // unreachable is the error when no broker gave an answer.
 func (c *Client) unreachable(causes []error) error {
+	if slices.ContainsFunc(causes, func(cause error) bool { return strings.HasSuffix(cause.Error(), UnlistedCA) }) {
+		return &broker.Error{Kind: broker.Unavailable, Msg: "no broker issued a certificate: " + summarize(causes),
+			Hint: UnlistedCAHint, Err: errors.Join(causes...)}
+	}
 	return &broker.Error{
 		Kind: broker.Unavailable,
 		Msg:  fmt.Sprintf("no broker answered: %s", summarize(causes)),

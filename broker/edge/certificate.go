@@ -83,8 +83,7 @@ func (s *Server) withCertificates(view api.GrantView, issue []certs.Spec) (*api.
 func (s *Server) checkCA(a personRead) error {
 	key, err := statement.KeyOf(s.ca.PublicKey())
 	if err != nil || !slices.Contains(a.doc.CAKeys(), key) {
-		return broker.Refusef(broker.Unavailable, "ask a steward to list it under brokers in the policy",
-			"this broker's CA key is not in the policy")
+		return broker.Refusef(broker.Unavailable, api.UnlistedCAHint, api.UnlistedCA)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -114,8 +115,14 @@ func TestOnlyTheHolderOfALiveGrantGetsCertificates(t *testing.T) {
 func TestUnlistedCASignsNothing(t *testing.T) {
 	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.ca = brokertest.Key(t) })
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
-	if _, err := s.clientOf("alice").Grant(t.Context(), string(grant)); broker.KindOf(err) != broker.Unavailable {
-		t.Errorf("got %v, want unavailable", err)
+	_, err := s.clientOf("alice").Grant(t.Context(), string(grant))
+	if refusal := new(broker.Error); !errors.As(err, &refusal) || refusal.Kind != broker.Unavailable ||
+		!strings.Contains(refusal.Hint, "cluster status") || strings.Contains(refusal.Msg, "no broker answered") {
+		t.Errorf("got %#v, want unavailable, with a hint at cluster status", err)
+	}
+	shown, err := s.clientOf("dave").Cluster(t.Context())
+	if err != nil || !strings.Contains(shown.Brokers[0].Why, "systemctl restart pim-brokerd") {
+		t.Errorf("cluster status: %+v, %v", shown, err)
 	}
 }
 

@@ -50,12 +50,19 @@ func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error)
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
-	status := s.member.Self()
+	status := s.ownStatus()
 	if given {
 		proofs := s.member.Chain().Until(after + policiesAtOnce).Proofs()
 		status.Policies = proofs[min(after, uint64(len(proofs))):]
 	}
 	return status, nil
+}
+
+// ownStatus is what this broker answers about itself.
+func (s *Server) ownStatus() api.PeerStatus {
+	status := s.member.Self()
+	status.CA, _ = statement.KeyOf(s.ca.PublicKey()) // a broker does not start with a key of another type
+	return status
 }
 
 // clusterState is what the state holds of the cluster.
@@ -87,7 +94,7 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	if err != nil {
 		return nil, err
 	}
-	self := s.member.Self()
+	self := s.ownStatus()
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
@@ -182,6 +189,10 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 			answer.DiskLow, answer.RefusedBy
 		if answer.older {
 			continue
+		}
+		if answer.CA != "" && !slices.Contains(all.chain.Current().CAKeys(), answer.CA) {
+			view.Why = "it issues no certificates, because the policy does not list the CA key that it runs with; " +
+				"if it has a new key, on it: systemctl restart pim-brokerd; else a steward lists its key"
 		}
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {
