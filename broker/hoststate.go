@@ -42,9 +42,13 @@ func RefusesEverything(id, what, next string) HostCondition {
 		AllRoles: true}
 }
 
+// SilentID is the id of SilentHost.
+const SilentID = "silent"
+
 // SilentHost returns the condition of a host that brokers do not hear from. It may not learn of a new grant.
 func SilentHost(why string) HostCondition {
-	return RefusesEverything("silent", why, "pim-hostd doctor")
+	return RefusesEverything(SilentID, why,
+		"pim-hostd doctor; if no grant gives you root, enter by break-glass or at the console")
 }
 
 // State returns what a report says of a host that sends no state. The policy in force has the given version.

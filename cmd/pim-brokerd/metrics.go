@@ -125,7 +125,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
 		return
 	}
 	var granting float64
-	refusing := map[string]float64{"silent": 0}
+	refusing := map[string]float64{broker.SilentID: 0}
 	for _, host := range server.HostStates(context.Background(), doc, hosts) {
 		if cause, refuses := host.State.Refusal(); refuses {
 			refusing[o.causes.Of(cause.ID)]++

@@ -54,7 +54,7 @@ groups:
         annotations: {summary: "Hosts reach no broker. Type: pim-ssh host list"}
       - alert: PimHostsRefusing
         expr: max by (id) (pim_broker_hosts_refusing) > 0
-        for: 2m
+        for: 1m # after a broker's restart, hosts dial again within 15 s
         labels: {severity: warning}
         annotations: {summary: "Hosts would refuse a grant, or are silent. Type: pim-ssh host list"}
       - alert: PimAgentDown

@@ -3,12 +3,14 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -148,6 +150,8 @@ func (h Host) readyText() string {
 		return fmt.Sprintf("%d findings", h.Count)
 	case h.Checking:
 		return "checking"
+	case h.Mode == statement.Observing && !h.live: // its agent may be too old to try enforce
+		return "no finding"
 	case h.Mode == statement.Observing:
 		return "ready to enforce"
 	default:
@@ -155,28 +159,54 @@ func (h Host) readyText() string {
 	}
 }
 
-// warnOfRefusals gives the cause and the cure for hosts that would refuse a grant, once for each id.
-func warnOfRefusals(c *cli.Connection, all []Host) {
+// WarnOfRefusingHosts names the hosts that are silent or would refuse a grant now, and reports whether it printed
+// anything. It leaves out hosts that send no state.
+func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
+	states, err := readStates(ctx, c, "")
+	if err != nil {
+		c.Term.Warn("it is not known whether hosts are silent or refuse grants: %v; try: pim-ssh host list", err)
+		return true
+	}
+	var all []Host
+	for _, name := range slices.Sorted(maps.Keys(states)) {
+		host := Host{Name: name}
+		host.setLive(states[name])
+		all = append(all, host)
+	}
+	return warnOfRefusals(c, all)
+}
+
+// warnOfRefusals gives the cause and the cure for hosts that would refuse a grant, once for each id. It reports whether
+// there are any.
+func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	var firsts []Host
-	count := map[string]int{}
+	names := map[string][]statement.HostName{}
 	for _, h := range all {
 		if len(h.Refusals) == 0 {
 			continue
 		}
-		if count[h.Refusals[0].ID]++; count[h.Refusals[0].ID] == 1 {
+		id := h.Refusals[0].ID
+		if names[id] = append(names[id], h.Name); len(names[id]) == 1 {
 			firsts = append(firsts, h)
 		}
 	}
 	for _, h := range firsts[:min(len(firsts), maxRefusals)] {
-		cause, others := h.Refusals[0], ""
-		if n := count[cause.ID] - 1; n > 0 {
-			others = fmt.Sprintf(" (and %d more with %s)", n, cause.ID)
+		cause := h.Refusals[0]
+		if cause.ID == broker.SilentID {
+			c.Term.Warn("%s is silent: %s; try there: %s", h.Name, cause.What, cause.Next)
+			c.Term.Warn("  it may hear of no new grant and no revocation; if its agent runs, the grants that it " +
+				"knows work for as long as their role's offline allows")
+		} else {
+			c.Term.Warn("%s refuses %s: %s; try there: %s", h.Name, refusedText(cause), cause.What, cause.Next)
 		}
-		c.Term.Warn("%s%s refuses %s: %s; try there: %s", h.Name, others, refusedText(cause), cause.What, cause.Next)
+		if others := names[cause.ID][1:]; len(others) > 0 {
+			c.Term.Warn("  also %s: %s", cause.ID, summary.Some(others, ", "))
+		}
 	}
 	if len(firsts) > maxRefusals {
-		c.Term.Info("for the other causes: pim-ssh host show HOST")
+		c.Term.Info("for the other causes: pim-ssh host list, then pim-ssh host show HOST")
 	}
+	return len(firsts) > 0
 }
 
 // refusedText says what does not start because of a condition.

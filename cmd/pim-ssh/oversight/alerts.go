@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // AlertsCommand is pim-ssh alerts.
@@ -63,10 +64,13 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 			c.Term.Result("  next: %s", c.nextStep(a))
 		}
 	}
-	if len(alerts) == 0 {
-		c.Term.Info("no alerts")
-	} else if !all {
+	if len(alerts) > 0 && !all {
 		c.Term.Info("when you have looked: pim-ssh alerts ack ID --why TEXT")
+	}
+	// The record cannot have these: a silent host reports nothing.
+	refusing := policy.Warning.AtLeast(severity) && hosts.WarnOfRefusingHosts(ctx, c.Connection)
+	if len(alerts) == 0 && !refusing {
+		c.Term.Info("no alerts")
 	}
 	return nil
 }
