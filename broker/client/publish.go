@@ -115,7 +115,7 @@ func taken(before policy.Chain, theirs statement.Proof) error {
 			"custodians %s signed another revision %d, and the brokers follow it", commaList(early.By), revision)
 	default:
 		return broker.Refusef(broker.Denied,
-			"if this program is older than the brokers, update it; else ask another broker with PIM_SSH_BROKER=HOST:PORT",
+			"update this program if the brokers are newer; else ask another broker with PIM_SSH_BROKER=HOST:PORT",
 			"a broker has another revision %d, which does not verify here: %w", revision, err)
 	}
 }
