@@ -228,8 +228,11 @@ type wrongAnswer struct {
 	sentence string
 	key      bool // the real identity key
 	instead  http.HandlerFunc
-	why      string
+	why      string // what the journal says; behind skippedFrame, what doctor says
 }
+
+// skippedFrame marks a frame that the host skips. The journal has only one such line a minute.
+const skippedFrame = "could not take what a broker sent: "
 
 func always(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
@@ -241,9 +244,9 @@ func always(status int, body string) http.HandlerFunc {
 
 var wrongAnswers = []wrongAnswer{
 	{"somebody with another key in the broker's place", false, nil, "the broker's key is not in the policy"},
-	{"a stream of words", true, always(http.StatusOK, "granted: everything\n"), "the watch stream is not understood"},
+	{"a stream of words", true, always(http.StatusOK, "granted: everything\n"), skippedFrame + "invalid character 'g'"},
 	{"a frame with a word too many", true, always(http.StatusOK, `{"beat":"2026-01-01T00:00:00Z","grant":"root"}`+"\n"),
-		"the watch stream is not understood"},
+		skippedFrame + "unknown object member name"},
 	{"a line without end", true, always(http.StatusOK, string(bytes.Repeat([]byte("x"), api.MaxFrame+1))),
 		"frame too large"},
 	{"a redirect", true, func(w http.ResponseWriter, r *http.Request) {
@@ -267,7 +270,14 @@ func (g *attackedHost) wrongAnswers(t *testing.T) {
 			}
 			since := g.journalEnd(t)
 			g.broker.Impersonate(key, n.instead)
-			g.wantJournal(t, since, n.why)
+			if why, skipped := strings.CutPrefix(n.why, skippedFrame); skipped {
+				labtest.WaitFor(t, "doctor says "+why, timeout, func() bool {
+					_, said, _ := strings.Cut(g.root(t, g.host, "pim-hostd doctor --rest").Out, skippedFrame)
+					return strings.Contains(said, why)
+				})
+			} else {
+				g.wantJournal(t, since, n.why)
+			}
 			if out := g.sudo(t, "erin", "postgres"); !strings.Contains(out, "(postgres)") {
 				t.Errorf("%s: erin's sudo, which was granted, does not work:\n%s", g.host, out)
 			}

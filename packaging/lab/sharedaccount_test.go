@@ -74,6 +74,7 @@ func (s fullLab) jobsEndWithTheirWindows(t *testing.T) {
 func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 	const sudo = "sudo -n /usr/bin/id -un"
 	grants := map[string]string{}
+	look := s.grant(t, "erin", "web-look@web1", "1h") // her ssh-agent offers this grant first
 	for person, job := range map[string]string{"alice": "/usr/bin/sleep 7951", "erin": "/usr/bin/sleep 7952"} {
 		grants[person] = s.grant(t, person, "web-deploy@web1", "10m")
 		labtest.WaitFor(t, person+" is root from deploy", timeout, func() bool {
@@ -114,11 +115,9 @@ func (s fullLab) sudoFromASharedAccount(t *testing.T) {
 		t.Error("erin's run ended with alice's grant")
 	}
 	s.ssh(t, "erin", "deploy@web1", sudo).Want(t, 0)
-	look := s.grant(t, "erin", "web-look@web1", "1h") // ssh offers the grant that lasts longest
-	labtest.WaitFor(t, "erin has her sudo in a login under her other grant", timeout, func() bool {
-		got := s.ssh(t, "erin", "deploy@web1", "cat /proc/self/cgroup; "+sudo)
-		return strings.Contains(got.Out, look) && strings.HasSuffix(got.Out, "root\n")
-	})
+	if got := s.ssh(t, "erin", "deploy@web1", "cat /proc/self/cgroup").Want(t, 0).Out; !strings.Contains(got, look) {
+		t.Errorf("erin does not log in under her grant without sudo:\n%s", got)
+	}
 	labtest.WaitFor(t, "the record has erin's run under her grant", timeout, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "show", grants["erin"]).Out, "sleep 7952")
 	})
