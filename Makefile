@@ -52,8 +52,11 @@ lint: deps ## gofmt, vet, shellcheck and staticcheck
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak ./...
 
-test: deps ## every test, and a short slice of the random ones (make soak has the rest)
-	@go run ./packaging/suite "$(UNIT_TESTS)" \
+test: deps ## the tests, with a short slice of the random ones (make soak has the rest, and the long lab stories)
+	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
+	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
+	trap "kill -- -$$! 2>/dev/null || true" EXIT
+	go run ./packaging/suite "$(UNIT_TESTS)" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab $(LAB_TESTS) ./packaging/lab/..."
 unit: deps ## the tests that boot no machines
