@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
@@ -25,7 +26,7 @@ func TestBrokersThatCannotReadAVersionAreNamed(t *testing.T) {
 		"one is not upgraded": {api.Cluster{Rules: 5, Brokers: []api.BrokerView{current, old}},
 			[]obstacle{{"1 broker cannot read it: b2 (0.2.0)", "upgrade pim-ssh-broker there"}, raise}},
 	} {
-		if got := brokerObstacles(c.cluster, rulesFor(5)); !slices.Equal(got, c.want) {
+		if got := brokerObstacles(c.cluster, policy.RulesFor(5)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
