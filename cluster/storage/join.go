@@ -84,8 +84,8 @@ func Quarantine(dir, aside string, now statement.Time) (string, error) {
 	if err := checkNotHeld(filepath.Join(dir, RaftFile)); err != nil {
 		return "", err
 	}
-	to := filepath.Join(aside, fmt.Sprint(now))
-	if err := errors.Join(os.MkdirAll(aside, 0o700), os.Mkdir(to, 0o700)); err != nil {
+	to, err := makeNewDir(filepath.Join(aside, fmt.Sprint(now)))
+	if err != nil {
 		return "", err
 	}
 	for _, name := range found { // the mark first: what is left is no disk
@@ -94,6 +94,18 @@ func Quarantine(dir, aside string, now statement.Time) (string, error) {
 		}
 	}
 	return to, errors.Join(syncDir(to), syncDir(aside), syncDir(dir))
+}
+
+// makeNewDir makes a directory of this name, or of this name and a number if it exists.
+func makeNewDir(name string) (string, error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		return "", err
+	}
+	for dir, n := name, 2; ; dir, n = fmt.Sprintf("%s.%d", name, n), n+1 {
+		if err := os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrExist) {
+			return dir, err
+		}
+	}
 }
 
 // checkNotHeld refuses a database that another process has open. It reads nothing of the file, which may be damaged.
