@@ -10,6 +10,8 @@ CC := gcc
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
   -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
 GO_BUILD := go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
+# Tests then share compiled packages with the programs that they build.
+export GOFLAGS += -trimpath
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 4 ./...
@@ -21,7 +23,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test unit lab-test stress repeat demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test race unit lab-test stress repeat demo fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
@@ -56,9 +58,9 @@ test: deps ## the tests, with a short slice of the random ones (make soak has th
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	go run ./packaging/suite "$(UNIT_TESTS)" \
-	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab $(LAB_TESTS) ./packaging/lab/..."
+	go run ./packaging/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
+race: deps ## a cluster with faults under the race detector, which needs every package compiled once more
+	@go run ./packaging/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1"
 unit: deps ## the tests that boot no machines
 	@go run ./packaging/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks

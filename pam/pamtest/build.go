@@ -5,8 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
+
+	"pim-ssh/packaging/suite/inputs"
 )
 
 // Program is a program or library built from pam/module.
@@ -39,8 +40,11 @@ var Sanitized = append(slices.Clone(Strict), "-fsanitize=address,undefined", "-f
 
 // Build compiles p into dir, readable for everybody, and returns its path. Errors include gcc's output.
 func Build(dir string, p Program, flags []string) (string, error) {
-	_, self, _, _ := runtime.Caller(0)
-	source := filepath.Join(filepath.Dir(self), "..", "module")
+	top, err := inputs.Top()
+	if err != nil {
+		return "", err
+	}
+	source := filepath.Join(top, "pam", "module")
 	output := filepath.Join(dir, p.Output)
 	args := append(slices.Clone(flags), "-o", output)
 	for _, c := range append([]string{"client.h", "client.c"}, p.Sources...) {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"pim-ssh/packaging/suite/inputs"
 )
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and desk, where people work.
@@ -230,8 +231,8 @@ func (l *Lab) Explain(t testing.TB, machine string) {
 	t.Logf("%s, the last of its journal:\n%s%s", machine, last.Out, last.Err)
 }
 
-// program is packaging/lab/lab of the tree this file is in.
+// program is packaging/lab/lab of the module that is tested.
 func program() string {
-	_, self, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(self), "..", "lab")
+	top, _ := inputs.Top() // outside the module, running it fails with this name
+	return filepath.Join(top, "packaging", "lab", "lab")
 }

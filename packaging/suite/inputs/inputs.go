@@ -15,16 +15,26 @@ import (
 // Module makes a test run again once any file of this module has changed, by reading its directories: the cache stores
 // which directories a test has read, with the times of their files.
 func Module() error {
+	top, err := Top()
+	if err != nil {
+		return err
+	}
+	return read(top)
+}
+
+// Top returns the module's directory, in which go test runs each test. A test's own source path would not do: the
+// Makefile builds with -trimpath.
+func Top() (string, error) {
 	top, err := os.Getwd()
 	for ; err == nil; top = filepath.Dir(top) {
 		if _, err := os.Stat(filepath.Join(top, "go.mod")); err == nil {
-			return read(top)
+			return top, nil
 		}
 		if top == "/" {
-			return errors.New("go.mod: not above this directory")
+			return "", errors.New("go.mod: not above this directory")
 		}
 	}
-	return err
+	return "", err
 }
 
 // read reads everything below top except what builds leave there.
