@@ -23,7 +23,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test race unit lab-test stress repeat demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test test-more unit lab-test stress repeat demo fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
@@ -54,13 +54,14 @@ lint: deps ## gofmt, vet, shellcheck and staticcheck
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak ./...
 
-test: deps ## the tests, with a short slice of the random ones (make soak has the rest, and the long lab stories)
+test: deps ## the tests, with a short slice of the random ones (test-more and soak have the rest)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	go run ./packaging/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
-race: deps ## a cluster with faults under the race detector, which needs every package compiled once more
-	@go run ./packaging/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1"
+test-more: deps ## what CI runs beside make test: the race detector, Ansible, Prometheus, and random sequences on a host
+	@go run ./packaging/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
+	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestPrometheusAndTheJournal|TestSequencesOfGrants)$$ ./packaging/lab"
 unit: deps ## the tests that boot no machines
 	@go run ./packaging/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
