@@ -131,7 +131,7 @@ var mayImport = map[string]struct {
 		"pam/privileges"},
 		"uses the checks of the agent and of enforce"},
 	"pam/killtest":           {nil, "kills a program at each system call; tests only"},
-	"pam/pamtest":            {[]string{"packaging/suite/inputs"}, "tests of the C module with real libpam, sudo and sshd"},
+	"pam/pamtest":            {[]string{"packaging/suite/inputs"}, "tests of the C module with real libpam"},
 	"packaging/bench":        {nil, "runs benchmarks and reads their output"},
 	"packaging/suite":        {nil, "runs go test and knows nothing of what is tested"},
 	"packaging/suite/inputs": {nil, "a leaf that reads directories; tests only"},
