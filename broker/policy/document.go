@@ -113,7 +113,7 @@ type Role struct {
 	Review    *EligibilityReview        `json:"review,omitzero"`
 
 	// From version 5 on.
-	// one of Accounts, from which Sudo works in a login under the grant; "": from the holder's own account
+	// one of Accounts, from which Sudo works in a login of the holder; "": from the holder's own account
 	SudoFrom statement.Account `json:"sudo_from,omitzero"`
 }
 
