@@ -82,10 +82,9 @@ var refusalTexts = texts{
 		"ask again with --for {longest}"},
 	"eligible-elsewhere": {"{person} is not eligible for role {role} on host {host} at {begins}",
 		"pim-ssh roles"},
-	"eligible-for-ever": {"{person} is eligible for role {role} for ever", "pim-ssh roles"},
-	"eligible-until":    {"{person} is eligible for role {role} until {until} already", "pim-ssh roles"},
-	"ended-too-many": {"{person} has {ended} requests that were withdrawn, returned or revoked; brokers keep each " +
-		"until it would have run out", "stop what files them, and wait; an emergency role still works"},
+	"eligible-for-ever":   {"{person} is eligible for role {role} for ever", "pim-ssh roles"},
+	"eligible-until":      {"{person} is eligible for role {role} until {until} already", "pim-ssh roles"},
+	"ended-too-many":      {"{person} has {ended} requests that were withdrawn, returned or revoked; brokers keep each until it would have run out", "stop what files them, and wait; an emergency role still works"},
 	"ended-with-extended": {"{grant}, which it extends, was ended by {person}", ""},
 	"entry-missing":       {"no such entry waits for a review", "pim-ssh inbox"},
 	"entry-open": {"{session} on {host} is not over yet",

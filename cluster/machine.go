@@ -140,8 +140,7 @@ func (m *machine) checkClock(at statement.Time) {
 		return
 	}
 	m.clockLogged = now
-	m.said.Error("CLOCK: the leader stamps a time ahead of this broker's clock: one of the two is wrong, or the "+
-		"leader is in wrong hands",
+	m.said.Error("CLOCK: the leader stamps a time ahead of this broker's clock: one of the two is wrong, or the leader is in wrong hands",
 		"stamped", at, "clock", now)
 }
 

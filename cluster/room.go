@@ -57,8 +57,7 @@ func (n *Node) updateRoom(ctx context.Context) {
 	n.room.mu.Lock()
 	if low != n.room.warned {
 		n.room.warned = low
-		n.log.Error("DISK ALMOST FULL: what could lead to access is recorded only while a majority of the brokers "+
-			"has room", "full", low, "dir", n.machine.disk.Dir)
+		n.log.Error("DISK ALMOST FULL: what could lead to access is recorded only while a majority of the brokers has room", "full", low, "dir", n.machine.disk.Dir)
 	}
 	n.room.mu.Unlock()
 	if n.raft.State() == raft.Leader {

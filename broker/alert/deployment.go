@@ -21,9 +21,7 @@ func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
 	case *broker.PolicyAdopted:
 		d.adoptPolicy(e)
 	case *broker.PolicyAnnounced:
-		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards are not lost, they sign another before " +
-			"that: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d "+
-			"counts from %s", e.Revision, e.From)
+		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards are not lost, they sign another before that: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d counts from %s", e.Revision, e.From)
 	case *broker.PolicyForked:
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)

@@ -84,8 +84,7 @@ func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
 		}
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
-		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts what it has "+
-			"seen: %s", e.Host, report.Why)
+		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts what it has seen: %s", e.Host, report.Why)
 	}
 }
 

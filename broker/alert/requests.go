@@ -85,8 +85,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
-		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least "+
-			"expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
+		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
 	if r.Approvals++; r.Approvals > 1 {
 		return
@@ -100,8 +99,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	}
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
-		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, which %d people can "+
-			"approve", by, use.InARow, r.Person, r.Role, len(able))
+		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, which %d people can approve", by, use.InARow, r.Person, r.Role, len(able))
 	}
 }
 

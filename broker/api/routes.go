@@ -149,8 +149,7 @@ func Routes() []Route {
 			"blocked keys: the caller's own; all for operators, auditors and stewards"},
 		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0, "the enrolled hosts with their enrolment proofs"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
-			"what hosts reported of their readiness, and of what is privileged there without a grant: those after a " +
-				"name, or one"},
+			"what hosts reported of their readiness, and of what is privileged there without a grant: those after a name, or one"},
 		{RouteAsk, http.MethodGet, "/v1/asks/{code}", nil, PersonConcerned, 0,
 			"what the caller asked for on a host, by the code that was shown there"},
 		{RouteWatch, http.MethodGet, "/v1/watch", []string{"after"}, PersonOrHost, 0,

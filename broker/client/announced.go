@@ -94,8 +94,7 @@ func (c *Client) noteAnnounced(proof *statement.Proof, inForce bool) error {
 	}
 	when := fmt.Sprintf("It counts here from %s, unless the stewards sign another", c.announced.From)
 	if inForce {
-		when = fmt.Sprintf("The brokers follow it. It counts here from %s, or after pim-ssh join CHAINFILE with a "+
-			"file from the custodians or a steward", c.announced.From)
+		when = fmt.Sprintf("The brokers follow it. It counts here from %s, or after pim-ssh join CHAINFILE with a file from the custodians or a steward", c.announced.From)
 	}
 	c.config.Warn("POLICY: custodians %s signed revision %d in place of the stewards. %s", commaList(next.By),
 		next.Revision, when)

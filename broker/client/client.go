@@ -114,8 +114,7 @@ func (c *Client) warnOfExpiry() {
 		c.config.Warn("the policy expired at %s: nothing starts before the stewards sign a new revision", expires)
 		return
 	}
-	c.config.Warn("the policy expires at %s, and then nothing starts; the stewards %s renew it with: pim-ssh policy "+
-		"sign policy.yaml", expires, c.Policy().Stewards.People)
+	c.config.Warn("the policy expires at %s, and then nothing starts; the stewards %s renew it with: pim-ssh policy sign policy.yaml", expires, c.Policy().Stewards.People)
 }
 
 // brokers returns the connection that signs no reads.

@@ -61,8 +61,7 @@ func (c *Client) checkNotDisputed(body statement.Body) error {
 		return nil
 	}
 	return broker.Refusef(broker.Denied,
-		"show the file to the stewards; if they go on from the other revision, remove it and the file chain beside "+
-			"it, and join again",
+		"show the file to the stewards; if they go on from the other revision, remove it and the file chain beside it, and join again",
 		"the policy forked at revision %d: nothing that gives access is signed before the next one; the evidence is %s",
 		c.chain.Ref().Revision, filepath.Join(c.config.Dir, forkFile))
 }

@@ -176,8 +176,7 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 			verified[name] = known[name]
 			continue
 		}
-		c.config.Warn("the broker shows the host %s, which an operator removed: it is ignored; to have it back, "+
-			"enrol it anew", name)
+		c.config.Warn("the broker shows the host %s, which an operator removed: it is ignored; to have it back, enrol it anew", name)
 	}
 	if err := c.writeHosts(known); err != nil || listed == c.chain.Ref().Revision {
 		return verified, err

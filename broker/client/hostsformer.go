@@ -68,8 +68,7 @@ func signedRemoval(chain policy.Chain, proof statement.Proof) (signedByOperator,
 func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 	switch backing := w.backing(c.chain); {
 	case backing == policy.LeftOut:
-		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is " +
-			"genuine, an operator removes the host, and enrols it anew if it is to stay")
+		return errors.New("a former operator's key signed it, and the stewards have not pinned it; if it is genuine, an operator removes the host, and enrols it anew if it is to stay")
 	case backing == policy.Unpinned && listed > w.revision && !c.chain.Until(listed).Current().OperatorKey(w.key):
 		return c.unpinned("it was not there when you first listed the hosts without that operator")
 	}
@@ -77,8 +76,7 @@ func (c *Client) checkNewStatement(w signedByOperator, listed uint64) error {
 }
 
 func (c *Client) unpinned(why string) error {
-	return fmt.Errorf("a former operator's key signed it, and %s; tell a steward, who can confirm genuine hosts with "+
-		"pim-ssh policy sign --pin-hosts", why)
+	return fmt.Errorf("a former operator's key signed it, and %s; tell a steward, who can confirm genuine hosts with pim-ssh policy sign --pin-hosts", why)
 }
 
 // stillCounts reports whether a host that was taken before is still to be believed.

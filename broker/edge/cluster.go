@@ -191,8 +191,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 			continue
 		}
 		if answer.CA != "" && !slices.Contains(all.chain.Current().CAKeys(), answer.CA) {
-			view.Why = "it issues no certificates, because the policy does not list the CA key that it runs with; " +
-				"if it has a new key, on it: systemctl restart pim-brokerd; else a steward lists its key"
+			view.Why = "it issues no certificates, because the policy does not list the CA key that it runs with; if it has a new key, on it: systemctl restart pim-brokerd; else a steward lists its key"
 		}
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {

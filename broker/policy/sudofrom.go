@@ -34,8 +34,7 @@ func (c *checker) checkSudoFrom(path []string, name statement.RoleName, role Rol
 	for _, otherName := range c.doc.rolesBeside(role, role.SudoFrom) {
 		other := c.doc.Roles[otherName]
 		if otherName < name && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
-			c.report(path, "%s gives %s other sudo rules on some of the same hosts, and sudo cannot tell their "+
-				"holders apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
+			c.report(path, "%s gives %s other sudo rules on some of the same hosts, and sudo cannot tell their holders apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
 			return
 		}
 	}

@@ -54,8 +54,7 @@ func (c *checker) warnBreakglass() {
 	switch {
 	case b == nil && c.doc.Console == ConsoleRefuses:
 		c.report(path,
-			"is missing, and console refuses root: when brokers, policy or agents fail, a host that enforces "+
-				"has no way in at all; name custodians")
+			"is missing, and console refuses root: when brokers, policy or agents fail, a host that enforces has no way in at all; name custodians")
 		return
 	case b == nil:
 		return // no policy of 0.1.0 has the section, and `policy check --strict` must not fail in existing scripts

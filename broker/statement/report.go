@@ -48,9 +48,7 @@ func (r Report) checkWhat() error {
 	case CommandRequested:
 		rest.Command = r.Command
 	default:
-		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, "+
-			"standing, "+
-			"asked, entered, left or drilled", r.What)
+		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left or drilled", r.What)
 	}
 	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
 		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {

@@ -60,8 +60,7 @@ func parse(path string, text []byte) (ssh.Signer, error) {
 	s, err := ssh.ParsePrivateKey(text)
 	var locked *ssh.PassphraseMissingError
 	if errors.As(err, &locked) {
-		return nil, fmt.Errorf("private key %s: has a passphrase: load it into an ssh-agent and write "+
-			"agent:SOCKET#SHA256:FINGERPRINT", path)
+		return nil, fmt.Errorf("private key %s: has a passphrase: load it into an ssh-agent and write agent:SOCKET#SHA256:FINGERPRINT", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("private key %s: %w", path, err)

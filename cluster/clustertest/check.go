@@ -63,8 +63,7 @@ func (r *Run) checkOrder() []string {
 		result := porcupine.CheckOperationsTimeout(m, ops, checkTimeout)
 		if result != porcupine.Ok {
 			wrong = append(wrong,
-				fmt.Sprintf("no order of what happened to %s's requests for %s@%sexplains what people and hosts were "+
-					"told (%s):\n%s",
+				fmt.Sprintf("no order of what happened to %s's requests for %s@%sexplains what people and hosts were told (%s):\n%s",
 					w.person, w.role, w.hosts, result, stuck(m, ops)))
 		}
 	}

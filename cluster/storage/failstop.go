@@ -46,8 +46,7 @@ func (f *FailStop) end(why error) {
 }
 
 // errLogCut is why a broker ends whose raft expects more entries than the disk holds.
-var errLogCut = errors.New("raft's log was cut, and there was no room for what comes in its place: start again once " +
-	"there is room")
+var errLogCut = errors.New("raft's log was cut, and there was no room for what comes in its place: start again once there is room")
 
 // failStopLog is raft's log on a disk that may fail. Raft cuts what another leader contradicts and then writes what
 // that one sends; when the second fails it goes on as if nothing had been cut, promises entries that it has not, and

@@ -27,11 +27,9 @@ const logEvery = time.Minute
 var (
 	errOtherName     = errors.New("it uses the name of a broker whose key it does not hold")
 	errCopied        = errors.New("its disk is a copy of this broker's")
-	ErrOtherFounding = errors.New("it was bootstrapped from another chain file, or only one of the two was restored; " +
-		"where the old record is: " +
-		"pim-brokerd quarantine, then pim-brokerd restore FILE")
-	errOldEpoch  = errors.New("it goes by a record from before a restore, or by that of another restore")
-	errOtherDisk = errors.New("it came back with another disk, and has forgotten what it stored and promised")
+	ErrOtherFounding = errors.New("it was bootstrapped from another chain file, or only one of the two was restored; where the old record is: pim-brokerd quarantine, then pim-brokerd restore FILE")
+	errOldEpoch      = errors.New("it goes by a record from before a restore, or by that of another restore")
+	errOtherDisk     = errors.New("it came back with another disk, and has forgotten what it stored and promised")
 )
 
 // howToRejoin is what to type on a broker that is to come back with an empty disk.
@@ -324,6 +322,5 @@ func otherFoundingError(f storage.Founding) error {
 	if f.Restore == nil {
 		return ErrOtherFounding
 	}
-	return fmt.Errorf("%w, and this one began epoch %d; on the other: pim-brokerd quarantine, then pim-brokerd "+
-		"restore FILE", errOldEpoch, f.Epoch)
+	return fmt.Errorf("%w, and this one began epoch %d; on the other: pim-brokerd quarantine, then pim-brokerd restore FILE", errOldEpoch, f.Epoch)
 }

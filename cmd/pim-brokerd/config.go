@@ -51,8 +51,7 @@ type config struct {
 // keys are the names people may write.
 var keys = []string{"name", "listen", "dir", "ca", "log", "notify", "feed", "metrics"}
 
-var innerKeys = strings.Fields("url url_credential signing_key authorization client_cert events severity roles " +
-	"digest quiet give_up format cert key")
+var innerKeys = strings.Fields("url url_credential signing_key authorization client_cert events severity roles digest quiet give_up format cert key")
 
 // readConfig reads strictly: an unknown or doubled key is an error with file, line and column. Without a path it reads
 // configFile, which need not be there; a file that somebody named must.

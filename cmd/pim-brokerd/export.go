@@ -53,8 +53,7 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 			found.FromRaftLog)
 	}
 	fmt.Fprintf(stdout,
-		"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why "+
-			"TEXT -o restore\n",
+		"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT -o restore\n",
 		files[0], signed.Size, signed.Root, filepath.Base(files[0]))
 	return nil
 }

@@ -40,16 +40,14 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 		return err
 	}
 	fmt.Fprintf(stdout,
-		"deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add "+
-			"%s --disk %s\n", chain.Deployment(), name, disk)
+		"deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), name, disk)
 	return nil
 }
 
 func join(c config, name statement.BrokerName, proofs []statement.Proof, chain policy.Chain) (statement.Disk, error) {
 	listed, known := chain.Current().Brokers[name]
 	if !known {
-		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, "+
-			"and take the file that pim-ssh policy sign -o chain writes", name)
+		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and take the file that pim-ssh policy sign -o chain writes", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)
@@ -81,7 +79,6 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 		return err
 	}
 	fmt.Fprintf(stdout,
-		"the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd "+
-			"restore FILE\n", to)
+		"the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
 	return nil
 }

@@ -60,8 +60,5 @@ func withAdvice(err error) error {
 	if !errors.Is(err, storage.ErrDamaged) {
 		return err
 	}
-	return fmt.Errorf("%w; where others run, they have what it held: type pim-brokerd quarantine, then pim-brokerd "+
-		"join CHAINFILE; "+
-		"if it is the only one, type pim-brokerd export FILE --to KEY, or take the last backup, then pim-ssh cluster "+
-		"restore FILE --identity KEYFILE --why TEXT", err)
+	return fmt.Errorf("%w; where others run, they have what it held: type pim-brokerd quarantine, then pim-brokerd join CHAINFILE; if it is the only one, type pim-brokerd export FILE --to KEY, or take the last backup, then pim-ssh cluster restore FILE --identity KEYFILE --why TEXT", err)
 }

@@ -128,8 +128,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},
 	})
 	if errors.Is(err, storage.ErrEmpty) {
-		return fmt.Errorf("%w; type: pim-brokerd bootstrap CHAINFILE, or pim-brokerd join CHAINFILE where a cluster "+
-			"exists", err)
+		return fmt.Errorf("%w; type: pim-brokerd bootstrap CHAINFILE, or pim-brokerd join CHAINFILE where a cluster exists", err)
 	}
 	if err != nil {
 		return withAdvice(err)

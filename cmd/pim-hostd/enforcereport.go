@@ -40,8 +40,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	}
 	fmt.Fprintln(w, "  as root, to have all of it as it was: pim-hostd observe")
 	if f.plan.Breakglass == nil {
-		fmt.Fprintf(warn, "pim-hostd: the policy has no custodians: while brokers or the agent are dead, "+
-			"%s\n  try: pim-ssh breakglass keygen NAME, for each of them\n", f.lockedOut())
+		fmt.Fprintf(warn, "pim-hostd: the policy has no custodians: while brokers or the agent are dead, %s\n  try: pim-ssh breakglass keygen NAME, for each of them\n", f.lockedOut())
 	}
 	for _, closed := range doctor.CheckConsole(ctx, f.plan, time.Now()) {
 		fmt.Fprintf(warn, "pim-hostd: %s\n  try: %s\n", closed.What, closed.Next)
@@ -89,8 +88,7 @@ func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int
 			strings.Join(people[:min(len(people), maxShown)], "\n"))
 	}
 	if len(exempt) > 0 {
-		fmt.Fprintf(w, "\nservice accounts ran what is refused %s; to let them, write into "+
-			"%s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
+		fmt.Fprintf(w, "\nservice accounts ran what is refused %s; to let them, write into %s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
 	}
 }
 

@@ -26,8 +26,7 @@ func confirmCommand(env *cli.Env) *cobra.Command {
 			"is granted.\n\n" +
 			"Say yes only if you typed the command there yourself, just now. A code that somebody sends you is an\n" +
 			"attack.",
-		Example: "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" " +
-			"--for 30m",
+		Example:           "  pim-ssh confirm k7m2-9qxt\n  pim-ssh confirm k7m2-9qxt --why \"INC-42 replica lag\" --for 30m",
 		Args:              cli.OneArg("CODE", "pim-ssh sudo COMMAND, on the host, shows it"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {

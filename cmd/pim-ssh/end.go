@@ -239,7 +239,6 @@ func printReports(ctx context.Context, c *cli.Connection, stem broker.Stem, repo
 	for _, host := range missing {
 		c.Term.Info("%s has not reported the end yet: %s", host, cli.LastContact(lastSeen[host], c.Clock()))
 	}
-	c.Term.Info("a host that is cut off starts nothing once the role's offline bound is over. It ends what runs when " +
-		"the window ends, or when it is back")
+	c.Term.Info("a host that is cut off starts nothing once the role's offline bound is over. It ends what runs when the window ends, or when it is back")
 	c.Term.Info("later: pim-ssh show %s -o json", stem.Grant())
 }

@@ -263,8 +263,7 @@ func renewalItems(ctx context.Context, c *cli.Connection, brokers *api.Client) (
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
 			row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			next: "answer a renewal with a revision of the policy: pim-ssh policy show -o yaml, then pim-ssh policy " +
-				"sign FILE",
+			next: "answer a renewal with a revision of the policy: pim-ssh policy show -o yaml, then pim-ssh policy sign FILE",
 		})
 	}
 	return items, err

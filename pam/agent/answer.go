@@ -133,8 +133,7 @@ func (a *Agent) judgeAccount(ctx context.Context, q *wire.Account, p *proc.Peer)
 		return a.judgeLogin(ctx, statement.Account(q.User))
 	default:
 		if account := statement.Account(q.User); a.isPersonal(account) {
-			return deny(fmt.Errorf("%s starts nothing as %q while it is in a Unix group by grant: only what ssh and "+
-				"sudo start ends with it", q.Service, q.User),
+			return deny(fmt.Errorf("%s starts nothing as %q while it is in a Unix group by grant: only what ssh and sudo start ends with it", q.Service, q.User),
 				"ssh "+string(account)+"@"+string(a.Host().Name))
 		}
 		if doc := a.Ledger.Facts().Chain.Current(); q.Service == "login" && q.User == "root" &&

@@ -161,8 +161,7 @@ func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid u
 			continue
 		}
 		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(grants.Sudo, opened.As) == nil {
-			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: "+
-				"ask a steward to give the roles different accounts", opened.As.Role, name)
+			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.As.Role, name)
 		}
 		a.Wake.Set() // the loop removes them
 		return fmt.Errorf("grant %s may start nothing now, and its sudo rules still stand: try again in a moment",

@@ -187,28 +187,23 @@ func (l *List) Findings() []grants.Finding {
 		found = append(found, grants.Finding{ID: id, Where: where, What: what, Next: next, Kind: grants.Unfit})
 	}
 	if l.unwritten != nil {
-		add("blocked_keys_unwritten", l.config.StateDir, "the list of blocked keys is not written, so a blocked key "+
-			"may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
+		add("blocked_keys_unwritten", l.config.StateDir, "the list of blocked keys is not written, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
 	}
 	if l.lost > 0 {
-		add("blocked_keys_lost", l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open "+
-			"accounts until a broker sends them again", l.lost), "pim-hostd doctor")
+		add("blocked_keys_lost", l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
 	}
 	if l.repaired != "" && l.config.Clock.Boot()-l.repairedAt < repairShownFor {
-		add("blocked_keys_repaired", l.repaired, "the list of blocked keys was missing or changed, and was written "+
-			"again", "find out who changed it: journalctl -u pim-hostd")
+		add("blocked_keys_repaired", l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
 	}
 	if len(l.notLifted) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.notLifted)))
 		name := key.Fingerprint()
-		add("block_not_lifted", name, fmt.Sprintf("this key of %s stays blocked here, because the lift does not "+
-			"count: %v", l.blocked[key].of, l.notLifted[key]),
+		add("block_not_lifted", name, fmt.Sprintf("this key of %s stays blocked here, because the lift does not count: %v", l.blocked[key].of, l.notLifted[key]),
 			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
 	}
 	if len(l.forgotten) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
-		add("block_forgotten", key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do "+
-			"not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+		add("block_forgotten", key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
 			"pim-ssh key block "+key.Fingerprint()+" --why …")
 	}
 	return found

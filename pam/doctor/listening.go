@@ -44,8 +44,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		return nil
 	}
 	known := strings.Join(p.Addresses, ",")
-	f := finding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names "+
-		"another, but sshd listens at %v", known, at),
+	f := finding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names another, but sshd listens at %v", known, at),
 		"let sshd listen there too, or enrol this host anew: pim-ssh host token "+string(p.Host.Name)+
 			" --address [HOST]:PORT")
 	if p.plan().Accepts(enforce.Unfit, f.ID, f.Where) {

@@ -97,8 +97,7 @@ func (p Plan) custodiansRule() string {
 	}
 	name := string(policy.BreakglassAccount)
 	return name + " ALL=(ALL:ALL) NOPASSWD: ALL\n" +
-		"Defaults:" + name + " log_input, log_output, !log_passwords, iolog_flush, !compress_io, " +
-		"ignore_iolog_errors, ignore_logfile_errors\n" +
+		"Defaults:" + name + " log_input, log_output, !log_passwords, iolog_flush, !compress_io, ignore_iolog_errors, ignore_logfile_errors\n" +
 		"Defaults:" + name + " iolog_dir=" + Recordings +
 		", iolog_file=\"%{seq}\", iolog_user=root, !requiretty, !noexec\n"
 }

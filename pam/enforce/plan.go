@@ -122,8 +122,7 @@ func (p Plan) Sudoers() string {
 // need no password, so on an enforcing host whoever is asked has no grant, and no password helps. `sudo -n` does not
 // ask, and a prompt set with -p stays.
 const (
-	noGrantPrompt = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: " +
-		"press Enter) "
+	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
 	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"
 )
 
@@ -198,8 +197,7 @@ func (p Plan) SSHD() string {
 // logins by certificate until somebody removes that setting.
 func (p Plan) CAFile() string {
 	if p.CAFileShared {
-		return "# No key stands here while another line of sshd's configuration trusts this file too: pim-hostd " +
-			"doctor\n"
+		return "# No key stands here while another line of sshd's configuration trusts this file too: pim-hostd doctor\n"
 	}
 	var b strings.Builder
 	for _, k := range p.CAs {
@@ -208,8 +206,7 @@ func (p Plan) CAFile() string {
 	return b.String()
 }
 
-const generated = "# Written by pim-hostd enforce from the signed policy; pim-hostd observe takes it away. Changes " +
-	"here are undone.\n"
+const generated = "# Written by pim-hostd enforce from the signed policy; pim-hostd observe takes it away. Changes here are undone.\n"
 
 func joinAccounts(accounts []statement.Account) string {
 	var out []string

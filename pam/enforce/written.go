@@ -72,8 +72,7 @@ func verifyOwnStacks() []*Problem {
 		for i, line := range lines {
 			if callsSystemd(line) && (i == 0 || lines[i-1] != insideLine) {
 				found = append(found, finding("pam_moves_sessions", path, path+
-					" calls pam_systemd with no pam_pim.so inside directly before: it would move a session out of "+
-					"its grant's unit", RunEnforce))
+					" calls pam_systemd with no pam_pim.so inside directly before: it would move a session out of its grant's unit", RunEnforce))
 			}
 		}
 	}

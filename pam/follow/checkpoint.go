@@ -85,8 +85,7 @@ func (f *Follower) noteBelief(why error, s grants.Facts) {
 	case !contradicts && f.Clock.Boot()-s.Contact.Boot < lagPatience:
 		return
 	case !s.Epoch.IsZero() && s.Epoch.Despite == "":
-		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 " +
-			"or later"
+		next = "pim-ssh audit verify; if the last restore was from an older backup, restore again with pim-ssh 0.3.0 or later"
 	case !s.Epoch.IsZero() && !s.Epoch.MustBeShown(s.Chain):
 		next = "pim-ssh audit verify; if it is sound, this host missed a restore by a former operator; here: rm " +
 			f.Spool.Path(spool.CheckpointFile) + "; systemctl restart pim-hostd"

@@ -29,8 +29,7 @@ func (f *Follower) checkNotACopy(ctx context.Context, client *api.Client) error 
 		pause, patience := time.Second, reconnectTime
 		if f.rivalStreams >= copyStreams {
 			pause, patience = time.Minute, rebootTime
-			f.Log.Error("granting has stopped on this host", "why", grants.ErrCopy, "hint", "if this is the original, "+
-				"stop the other machine and restart pim-hostd; else see THE LIFE OF A HOST in pim-hostd(8)")
+			f.Log.Error("granting has stopped on this host", "why", grants.ErrCopy, "hint", "if this is the original, stop the other machine and restart pim-hostd; else see THE LIFE OF A HOST in pim-hostd(8)")
 			f.setCopy(grants.ErrCopy)
 			f.EndUnlisted(nil) // it would not hear of their revocation
 		}

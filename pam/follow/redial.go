@@ -45,8 +45,7 @@ var (
 )
 
 // enrolAgain is the cure for an enrolment that brokers refuse.
-const enrolAgain = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not " +
-	"show; here: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+const enrolAgain = "on an operator's machine: pim-ssh host token NAME, with a name that pim-ssh host list does not show; here: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
 
 // errEnrolment wraps why this host is not enrolled at the brokers yet.
 var errEnrolment = errors.New("enrolment")

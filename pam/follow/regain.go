@@ -80,8 +80,7 @@ func (f *Follower) enrolAgain(ctx context.Context, client *api.Client) {
 		return
 	}
 	name := f.Host().Name
-	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; "+
-		"here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
+	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
 	what := "the brokers do not know this host, as after a restore from an older backup: " + err.Error()
 	f.Warnings.Set(grants.Finding{ID: hostUnknown, Where: "agent", What: what, Next: next, Kind: grants.Connection})
 	if broker.KindOf(err) == broker.Unavailable {

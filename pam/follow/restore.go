@@ -20,8 +20,7 @@ import (
 
 // Reasons to leave a stream.
 var (
-	ErrOldEpoch = errors.New("the broker goes by a record from before a restore; on it: pim-brokerd quarantine, then " +
-		"pim-brokerd restore FILE")
+	ErrOldEpoch  = errors.New("the broker goes by a record from before a restore; on it: pim-brokerd quarantine, then pim-brokerd restore FILE")
 	ErrStartOver = errors.New("the brokers were restored, or this host is behind: listening from the beginning")
 )
 
@@ -56,8 +55,7 @@ func (f *Follower) TakeRestore(p statement.Proof) error {
 func (f *Follower) warnOfOldEpoch(why error) {
 	epoch := f.Ledger.Facts().Epoch.Epoch
 	f.warnOfRecord(fmt.Sprintf("this host is in epoch %d, and left a broker: %v", epoch, why),
-		fmt.Sprintf("restore that broker from the same file as the others; if all were restored from an older "+
-			"backup, sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1))
+		fmt.Sprintf("restore that broker from the same file as the others; if all were restored from an older backup, sign it again: pim-ssh cluster restore BACKUP --epoch %d", epoch+1))
 }
 
 // checkRestore verifies a restore by the policy that it names, and reports whether its signer is still an operator.

@@ -48,8 +48,7 @@ func (c Contact) CheckFresh(offline policy.Offline, m clock.Moment) error {
 	}
 	age := max(m.Wall.Sub(c.Wall.Std()), m.Boot-c.Boot)
 	if age > bound {
-		return StaleError(fmt.Sprintf("this host last heard from a broker %s ago and may start nothing after %s "+
-			"(offline: %s)",
+		return StaleError(fmt.Sprintf("this host last heard from a broker %s ago and may start nothing after %s (offline: %s)",
 			age.Round(time.Second), bound, offline.Mode))
 	}
 	return nil

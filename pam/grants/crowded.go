@@ -44,8 +44,7 @@ func (s *Store) Crowded() []Finding {
 			s.MaxEnds, most),
 		Next: "pim-ssh audit list --person " + string(most)}
 	if most == "" {
-		found.What = fmt.Sprintf("requests that ended early fill over half of the %d places here; brokers do not say "+
-			"whose", s.MaxEnds)
+		found.What = fmt.Sprintf("requests that ended early fill over half of the %d places here; brokers do not say whose", s.MaxEnds)
 		found.Next = "upgrade the brokers; pim-ssh audit list shows who withdraws requests"
 	}
 	return []Finding{found}

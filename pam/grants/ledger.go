@@ -291,8 +291,7 @@ func (l *Ledger) ByStem(stem broker.Stem) (View, error) {
 }
 
 // ErrClockBehind is returned while the clock is behind the newest time that this host has seen.
-var ErrClockBehind = errors.New("this machine's clock is behind the newest time it has seen: set it right (or, if " +
-	"that time was wrong, remove floor from the spool)")
+var ErrClockBehind = errors.New("this machine's clock is behind the newest time it has seen: set it right (or, if that time was wrong, remove floor from the spool)")
 
 // MayOpen returns an error if a grant's unit may not be opened here and now, even though its window may be open.
 func (s Snapshot) MayOpen(g broker.Grant) error {

@@ -115,8 +115,7 @@ func (n NameService) check() error {
 			continue
 		}
 		if !slices.Contains(words, "systemd") {
-			return fmt.Errorf("%s: %q does not ask systemd: apt install libnss-systemd, and write there %s files "+
-				"systemd", n.Switch, strings.Join(words, " "), words[0])
+			return fmt.Errorf("%s: %q does not ask systemd: apt install libnss-systemd, and write there %s files systemd", n.Switch, strings.Join(words, " "), words[0])
 		}
 	}
 	return nil
@@ -184,8 +183,7 @@ func (r *Records) resolveGroup(ctx context.Context, g broker.Grant, name policy.
 		}
 	}
 	if how != "" {
-		return 0, fmt.Errorf("group %s equals root here, and the role does not say root_equivalent: %s: take it out "+
-			"of the role, or groupmod --gid here", name, how)
+		return 0, fmt.Errorf("group %s equals root here, and the role does not say root_equivalent: %s: take it out of the role, or groupmod --gid here", name, how)
 	}
 	return gid, nil
 }
@@ -249,8 +247,7 @@ func (r *Records) Add(ctx context.Context, stem broker.Stem, m Membership) error
 	}
 	for _, g := range m.Groups {
 		if !slices.Contains(has, g.GID) {
-			return fmt.Errorf("the record of %s in %s is not obeyed: in %s, group: files systemd, and apt install "+
-				"libnss-systemd", m.Account, g.Name, r.Names.Switch)
+			return fmt.Errorf("the record of %s in %s is not obeyed: in %s, group: files systemd, and apt install libnss-systemd", m.Account, g.Name, r.Names.Switch)
 		}
 	}
 	return nil

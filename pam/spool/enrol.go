@@ -143,8 +143,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 // the whole spool, because the tombstones have to stay.
 func (s *Spool) enrolledAlready() error {
 	if !s.Has(EnrolledFile) {
-		return fmt.Errorf("this host is enrolled already, and no broker has answered yet: once brokers refuse "+
-			"its token (pim-hostd doctor), it takes a new one; if none will ever answer, delete %s first",
+		return fmt.Errorf("this host is enrolled already, and no broker has answered yet: once brokers refuse its token (pim-hostd doctor), it takes a new one; if none will ever answer, delete %s first",
 			s.Path(EnrolmentFile))
 	}
 	name := "NAME"
@@ -214,8 +213,7 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	case err != nil:
 		return fmt.Errorf("spool: %w", err)
 	case string(data) != machineID.String()+"\n":
-		return errors.New("this spool belongs to another machine-id: enrol this machine by its own token (pim-ssh " +
-			"host token)")
+		return errors.New("this spool belongs to another machine-id: enrol this machine by its own token (pim-ssh host token)")
 	}
 	return nil
 }

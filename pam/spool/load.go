@@ -212,8 +212,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 		return fmt.Errorf("the note of the newest policy revision is torn: %w", err)
 	}
 	if chain.Place(newest) != policy.Known {
-		return fmt.Errorf("policy revision %d was verified here before and is missing now: restore %s, or let a "+
-			"broker send it again",
+		return fmt.Errorf("policy revision %d was verified here before and is missing now: restore %s, or let a broker send it again",
 			newest.Revision, s.Path(PolicyDir, PolicyName(newest.Revision)))
 	}
 	if newest.Revision < chain.Ref().Revision {

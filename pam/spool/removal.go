@@ -30,8 +30,7 @@ func IsRemovalOf(identity ed25519.PrivateKey, r statement.Removal) bool {
 }
 
 // RemovedHint says what root can do on a machine that was removed.
-const RemovedHint = "to give /etc back: pim-hostd release; to enrol this machine anew: pim-hostd enrol NAME.token; " +
-	"systemctl restart pim-hostd"
+const RemovedHint = "to give /etc back: pim-hostd release; to enrol this machine anew: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.

@@ -126,8 +126,7 @@ func (r *Replay) checkPlace(event broker.Event) error {
 			r.state.Now())
 	case head.At > r.now.Add(broker.MaxAhead) && r.future == nil:
 		r.future = &futureEvent{head.Index,
-			fmt.Errorf("is stamped %s, which is in the future (it is %s here): the broker that led had its clock set "+
-				"ahead", head.At, r.now)}
+			fmt.Errorf("is stamped %s, which is in the future (it is %s here): the broker that led had its clock set ahead", head.At, r.now)}
 	}
 	return nil
 }

@@ -221,8 +221,7 @@ func checkOthers(tree *audit.Tree, others []audit.Signed) *audit.Fault {
 					other.Broker, other.Size)}
 		case other.Size > 0 && own.Root != other.Root:
 			return &audit.Fault{Where: audit.PathCheckpoint, Index: audit.NoIndex, Err: audit.ErrForked,
-				Why: fmt.Sprintf("among its first %d events one is not what it was: broker %s signed root %s, and "+
-					"they have root %s: the log was forked or rewritten",
+				Why: fmt.Sprintf("among its first %d events one is not what it was: broker %s signed root %s, and they have root %s: the log was forked or rewritten",
 					other.Size, other.Broker, other.Root, own.Root)}
 		}
 	}
@@ -248,8 +247,7 @@ func (run *verification) checkClaims(tree *audit.Tree) *audit.Fault {
 			continue
 		}
 		return &audit.Fault{Index: c.index, Err: audit.ErrForked,
-			Why: fmt.Sprintf("host %s was shown a log of %d events with root %s, and this is another: a broker "+
-				"showed it a different log, or the host lies",
+			Why: fmt.Sprintf("host %s was shown a log of %d events with root %s, and this is another: a broker showed it a different log, or the host lies",
 				c.host, c.head.Size, c.head.Root)}
 	}
 	return nil

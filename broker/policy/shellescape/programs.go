@@ -19,23 +19,12 @@ const (
 // programsThatGiveEverything turn a rule for one command into a rule for all. The list has common programs and is not
 // complete.
 var programsThatGiveEverything = byProgram(map[string]string{
-	givesShell: "vi vim view vimdiff nvim nano pico ed ex emacs emacsclient joe mcedit less more most pg man info " +
-		"top htop atop ftp sftp telnet mysql mariadb psql " +
-		"sqlite3 redis-cli gdb lldb script screen tmux mc lynx w3m mutt crash",
-	runsOthers: "sh bash dash zsh ksh fish csh tcsh busybox ash rbash awk gawk mawk nawk perl python python2 python3 " +
-		"ruby node nodejs lua php tclsh expect irb " +
-		"find xargs watch nice nohup ionice timeout stdbuf time strace ltrace setsid taskset flock parallel entr " +
-		"run-parts make ssh scp rsync tar zip unzip 7z git svn " +
-		"docker podman nerdctl ctr kubectl lxc virsh vagrant nsenter chroot unshare systemd-run systemd-nspawn " +
-		"machinectl su sudo runuser doas pkexec setpriv capsh at batch " +
-		"crontab ansible ansible-playbook puppet salt-call openssl nmap tcpdump logrotate service gcc cc ld",
-	writesFiles: "tee cp mv dd ln install sed truncate split sponge patch cpio restore wget curl visudo vipw vigr " +
-		"sudoedit base64 xxd",
-	changesRights: "chmod chown chgrp setfacl setcap chattr useradd usermod userdel groupadd groupmod passwd " +
-		"chpasswd gpasswd newusers",
-	installs: "apt apt-get aptitude dpkg rpm yum dnf zypper pacman apk snap flatpak pip pip3 npm yarn gem cpan " +
-		"cpanm cargo go easy_install",
-	loads: "mount umount insmod modprobe kexec losetup debugfs",
+	givesShell:    "vi vim view vimdiff nvim nano pico ed ex emacs emacsclient joe mcedit less more most pg man info top htop atop ftp sftp telnet mysql mariadb psql sqlite3 redis-cli gdb lldb script screen tmux mc lynx w3m mutt crash",
+	runsOthers:    "sh bash dash zsh ksh fish csh tcsh busybox ash rbash awk gawk mawk nawk perl python python2 python3 ruby node nodejs lua php tclsh expect irb find xargs watch nice nohup ionice timeout stdbuf time strace ltrace setsid taskset flock parallel entr run-parts make ssh scp rsync tar zip unzip 7z git svn docker podman nerdctl ctr kubectl lxc virsh vagrant nsenter chroot unshare systemd-run systemd-nspawn machinectl su sudo runuser doas pkexec setpriv capsh at batch crontab ansible ansible-playbook puppet salt-call openssl nmap tcpdump logrotate service gcc cc ld",
+	writesFiles:   "tee cp mv dd ln install sed truncate split sponge patch cpio restore wget curl visudo vipw vigr sudoedit base64 xxd",
+	changesRights: "chmod chown chgrp setfacl setcap chattr useradd usermod userdel groupadd groupmod passwd chpasswd gpasswd newusers",
+	installs:      "apt apt-get aptitude dpkg rpm yum dnf zypper pacman apk snap flatpak pip pip3 npm yarn gem cpan cpanm cargo go easy_install",
+	loads:         "mount umount insmod modprobe kexec losetup debugfs",
 })
 
 func byProgram(lists map[string]string) map[string]string {
@@ -87,8 +76,7 @@ func envGives(args []string) string {
 }
 
 // systemctlVerbs affect only the units named.
-var systemctlVerbs = strings.Fields("start stop restart try-restart reload reload-or-restart status is-active " +
-	"is-enabled is-failed show cat enable disable mask unmask reset-failed kill list-dependencies")
+var systemctlVerbs = strings.Fields("start stop restart try-restart reload reload-or-restart status is-active is-enabled is-failed show cat enable disable mask unmask reset-failed kill list-dependencies")
 
 // systemctlOptions do not change that.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")

@@ -161,7 +161,6 @@ func warnOfRestore(env *cli.Env, r replay.Restored) {
 			r.Person, r.Why)
 		return
 	}
-	env.Term.Warn("epoch %d begins at event %d: %s restored the brokers from a backup: %s; it leaves out what was "+
-		"recorded after that backup: %s",
+	env.Term.Warn("epoch %d begins at event %d: %s restored the brokers from a backup: %s; it leaves out what was recorded after that backup: %s",
 		r.Epoch, r.Index, r.Person, r.Why, r.Despite)
 }

@@ -109,8 +109,7 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 		if len(a.identities) >= a.kit.Needed {
 			return nil
 		}
-		a.Term.Info("%d of %d custodians are here%s. One who is elsewhere types: ssh -A %s@THIS-MACHINE, and stays "+
-			"logged in",
+		a.Term.Info("%d of %d custodians are here%s. One who is elsewhere types: ssh -A %s@THIS-MACHINE, and stays logged in",
 			len(a.identities), a.kit.Needed, a.present(), a.Getenv("USER"))
 		path, err := a.Term.Ask(ctx, "the key file of one more, or Enter to look again")
 		if errors.Is(err, term.ErrNoInput) {

@@ -65,8 +65,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return cli.Denied("pim-hostd enforce, on the host", "custodians enter no host before it enforces")
 	}
 	if !warnOfStaleKit(env) {
-		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check " +
-			"--dir FOLDER")
+		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check --dir FOLDER")
 	}
 	c, err := env.Offline()
 	if err != nil {

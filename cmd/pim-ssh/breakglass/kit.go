@@ -82,8 +82,7 @@ func kitCommand(env *cli.Env) *cobra.Command {
 			if env.JSON() {
 				return env.Term.JSON(kitJSON{dir, slices.Sorted(maps.Keys(files)), k.names()})
 			}
-			env.Term.Info("print page.html or page.txt, and put the folder on a stick for each custodian; " +
-				"try it once the host enforces: pim-ssh breakglass drill HOST")
+			env.Term.Info("print page.html or page.txt, and put the folder on a stick for each custodian; try it once the host enforces: pim-ssh breakglass drill HOST")
 			return nil
 		},
 	}

@@ -50,8 +50,7 @@ func (k kit) withoutTheFolder() []string {
 		[]string{
 			"  Get its ADDRESS and SHA256:… from the list, from its console or boot log, or",
 			"  from an operator: \"pim-ssh breakglass kit SERVER\" needs no broker. Then:"},
-		typedLine(k.line("ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server "+
-			"-o UserKnownHostsFile=/dev/null")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
+		typedLine(k.line("ssh -F none -o IdentitiesOnly=yes -o HostKeyAlias=new-server -o UserKnownHostsFile=/dev/null")+" "+string(policy.BreakglassAccount)+"@ADDRESS"),
 		[]string{
 			"  When ssh asks, type that SHA256:…, not yes. If nobody has it, yes gives away",
 			"  no key, but the server may be a false one: type no password or secret there."})

@@ -121,8 +121,7 @@ const noLimit = statement.Time(1) << 40
 // warnOfFuture warns when the newest event is stamped later than now.
 func warnOfFuture(env *cli.Env, newest statement.Time) {
 	if now := env.Clock(); newest > now.Add(broker.MaxAhead) {
-		env.Term.Warn("its newest event is stamped %s, and it is %s here: a broker's clock ran ahead, or yours is "+
-			"behind", newest, now)
+		env.Term.Warn("its newest event is stamped %s, and it is %s here: a broker's clock ran ahead, or yours is behind", newest, now)
 	}
 }
 
@@ -157,8 +156,7 @@ func printBackup(env *cli.Env, r audit.Record, epoch uint64, path string) error 
 			SignedBy: r.Signed.Broker, Epoch: epoch})
 	}
 	env.Term.Result("%s", path)
-	env.Term.Info("%d events, root %s, signed by %s; verified, and readable only with the key: pim-ssh cluster "+
-		"restore %s --identity KEYFILE --why TEXT",
+	env.Term.Info("%d events, root %s, signed by %s; verified, and readable only with the key: pim-ssh cluster restore %s --identity KEYFILE --why TEXT",
 		r.Signed.Size, r.Signed.Root, r.Signed.Broker, filepath.Base(path))
 	return nil
 }

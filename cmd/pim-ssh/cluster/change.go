@@ -222,8 +222,7 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("rules %d", body.Rules), Fields: []term.Field{
 			{Label: "then",
-				Lines: []string{"every broker decides under them; an older pim-brokerd stops, and there is no way " +
-					"back"}}}}
+				Lines: []string{"every broker decides under them; an older pim-brokerd stops, and there is no way back"}}}}
 	}
 	return c.Confirm(ctx, card)
 }
@@ -249,8 +248,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		}
 	case statement.RemoveBroker:
 		c.Term.Result("%s", body.Broker)
-		c.Term.Info("removed for ever with that disk; to bring it back, on %s: pim-brokerd quarantine, then "+
-			"pim-brokerd join", body.Broker)
+		c.Term.Info("removed for ever with that disk; to bring it back, on %s: pim-brokerd quarantine, then pim-brokerd join", body.Broker)
 	default:
 		c.Term.Result("%d", body.Rules)
 		c.Term.Info("every broker decides under rules %d now", body.Rules)

@@ -58,9 +58,8 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 			"anything; the policy is the newest that you have joined with.\n\n" +
 			"Where the policy has custodians, as many of them as open a host sign too, with the keys from their\n" +
 			"safes.",
-		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks " +
-			"lost' -o epoch",
-		Args: cli.OneArg("BACKUP", restoreHint),
+		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks lost' -o epoch",
+		Args:    cli.OneArg("BACKUP", restoreHint),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			flags.backup = args[0]
 			return runRestore(cmd.Context(), env, flags)
@@ -75,8 +74,7 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	set.StringSliceVar(&flags.custodians, "custodian", nil,
 		"the `KEY` of a custodian, who signs too: a file, or SHA256:… in the ssh-agent (default: what is there)")
 	set.StringSliceVar(&flags.seen, "seen", nil,
-		"a `CHECKPOINT` that must be in the backup too: a host's /var/lib/pim-ssh/host/checkpoint, a broker's "+
-			"record/checkpoint")
+		"a `CHECKPOINT` that must be in the backup too: a host's /var/lib/pim-ssh/host/checkpoint, a broker's record/checkpoint")
 	set.Uint64Var(&flags.epoch, "epoch", 0,
 		"begin the epoch of this `NUMBER` (default: the next): when brokers or hosts say that they know a later one")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
@@ -315,8 +313,7 @@ func (r *restoration) print(body statement.Restore) error {
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
 	r.Term.Info("then do again what was done after %s:", cli.Time(r.record.Last, r.Clock()))
 	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
-	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its " +
-		"own has expired")
+	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its own has expired")
 	if rules := r.record.State.Rules(); rules < broker.Rules {
 		r.Term.Info("  the backup is under rules %d; if they were raised since: pim-ssh cluster rules", rules)
 	}

@@ -119,8 +119,7 @@ func (r *restoration) withoutVoters(revision uint64, err error) error {
 		return err
 	}
 	dir, _ := r.StateDir()
-	return cli.Denied(fmt.Sprintf("sign it again with one of these names, from the revision before it: pim-ssh "+
-		"policy sign FILE --chain CHAINFILE; then rm %s, and join with the new file", filepath.Join(dir, "chain")),
+	return cli.Denied(fmt.Sprintf("sign it again with one of these names, from the revision before it: pim-ssh policy sign FILE --chain CHAINFILE; then rm %s, and join with the new file", filepath.Join(dir, "chain")),
 		"revision %d: %v", revision, err)
 }
 
@@ -181,8 +180,7 @@ func (r *restoration) compare() (err error) {
 	switch {
 	case len(wrong) > 0 && r.flags.despite == "":
 		return broker.Refusef(broker.Conflict,
-			"take another backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so "+
-				"with --despite TEXT",
+			"take another backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so with --despite TEXT",
 			"the backup has %d events, and not what was seen: %s; what it lacks would be undone, revocations too",
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:

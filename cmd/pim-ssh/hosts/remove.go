@@ -108,6 +108,5 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", by a token of " +
 			string(host.Token.Person)}},
 		{Label: "then",
-			Lines: []string{"what runs there under grants ends, and that machine is no host any more; its name is " +
-				"free"}}}})
+			Lines: []string{"what runs there under grants ends, and that machine is no host any more; its name is free"}}}})
 }

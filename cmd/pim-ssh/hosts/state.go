@@ -131,8 +131,7 @@ func (h *Host) setFindings(state broker.HostState, report statement.Report) {
 // warnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
 func warnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
-		c.Term.Warn("brokers no longer show what %s signed in its last report; if this stays, type there: "+
-			"pim-hostd doctor", h.Name)
+		c.Term.Warn("brokers no longer show what %s signed in its last report; if this stays, type there: pim-hostd doctor", h.Name)
 		printSome(c.Env, h.onlySigned, "pim-ssh audit list")
 	}
 }
@@ -194,8 +193,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 		cause := h.Refusals[0]
 		if cause.ID == broker.SilentID {
 			c.Term.Warn("%s is silent: %s; try there: %s", h.Name, cause.What, cause.Next)
-			c.Term.Warn("  it may hear of no new grant and no revocation; if its agent runs, the grants that it " +
-				"knows work for as long as their role's offline allows")
+			c.Term.Warn("  it may hear of no new grant and no revocation; if its agent runs, the grants that it knows work for as long as their role's offline allows")
 		} else {
 			c.Term.Warn("%s refuses %s: %s; try there: %s", h.Name, refusedText(cause), cause.What, cause.Next)
 		}

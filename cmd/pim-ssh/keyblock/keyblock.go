@@ -202,8 +202,7 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 	}
 	for _, g := range now {
 		if g.Person == body.Of && !body.Lift {
-			c.Term.Warn("%s of %s goes on, because another key signed it, and so does what runs under it; to end it: "+
-				"pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
+			c.Term.Warn("%s of %s goes on, because another key signed it, and so does what runs under it; to end it: pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
 		}
 	}
 }

@@ -65,8 +65,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 			warningCount(warnings), path)
 		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
-			env.Term.Info("it names no custodians: when brokers, policy or agents fail, " +
-				"a host that enforces has no way in but its own console")
+			env.Term.Info("it names no custodians: when brokers, policy or agents fail, a host that enforces has no way in but its own console")
 		}
 	}
 	for _, host := range findings {
@@ -84,8 +83,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document) {
 	c, err := env.Offline()
 	if err != nil {
-		env.Term.Info("no earlier revision is known here; to see which accounts become grant-only: " +
-			"pim-ssh policy diff OLDFILE FILE")
+		env.Term.Info("no earlier revision is known here; to see which accounts become grant-only: pim-ssh policy diff OLDFILE FILE")
 		return
 	}
 	ctx, stop := context.WithTimeout(ctx, hostsTimeout)

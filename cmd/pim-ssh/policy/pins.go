@@ -30,8 +30,7 @@ func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, 
 	if err == nil || asked {
 		return err
 	}
-	env.Term.Warn("an operator's key leaves, and its hosts are not pinned (%v): with that key, a lying broker can "+
-		"show a false host to people who have not listed the hosts since", err)
+	env.Term.Warn("an operator's key leaves, and its hosts are not pinned (%v): with that key, a lying broker can show a false host to people who have not listed the hosts since", err)
 	env.Term.Warn("  in this revision or a later one: pim-ssh policy sign --pin-hosts")
 	return nil
 }

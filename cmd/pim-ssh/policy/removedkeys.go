@@ -48,8 +48,7 @@ func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 		if isBlocked {
 			env.Term.Info("key %s of %s is blocked: hosts that enforce refuse it", r.key.Fingerprint(), r.of)
 		} else {
-			env.Term.Warn("key %s of %s leaves the policy, but still opens %s and any other account whose "+
-				"authorized_keys list it", r.key.Fingerprint(), r.of, before.People[r.of].Account)
+			env.Term.Warn("key %s of %s leaves the policy, but still opens %s and any other account whose authorized_keys list it", r.key.Fingerprint(), r.of, before.People[r.of].Account)
 		}
 		uses.Print(env, r.key, isBlocked)
 		if !isBlocked {

@@ -133,8 +133,7 @@ func chainToFollow(ctx context.Context, env *cli.Env, flags signFlags) (policy.C
 	case flags.chain == "":
 		c, err := env.Offline()
 		if errors.Is(err, client.ErrNotJoined) {
-			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, "+
-				"with the file a steward hands out",
+			err = cli.Invalid("pim-ssh policy sign FILE --first, for a new deployment; else pim-ssh join CHAINFILE, with the file a steward hands out",
 				"%v", err)
 		}
 		if err != nil {
@@ -241,8 +240,7 @@ func (r revision) checkBrokers() error {
 	}) {
 		return nil
 	}
-	return cli.Invalid(fmt.Sprintf("give a new machine one of their names: pim-brokerd init --name %s --address "+
-		"HOST:PORT", before[0]),
+	return cli.Invalid(fmt.Sprintf("give a new machine one of their names: pim-brokerd init --name %s --address HOST:PORT", before[0]),
 		"the policy lists no broker of the revision before it (%s), so none would have a vote", before)
 }
 
@@ -324,8 +322,7 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 	case r.doc.Revision == 1:
 		env.Term.Info("the deployment is %s; start it with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
 	case announced != nil:
-		env.Term.Info("custodians %s signed it in place of the stewards: it counts %s after the brokers have it, "+
-			"unless the stewards sign another",
+		env.Term.Info("custodians %s signed it in place of the stewards: it counts %s after the brokers have it, unless the stewards sign another",
 			cli.List(announced.By), cli.DurationInOneUnit(announced.Delay))
 		env.Term.Info("hand it to the brokers with: pim-ssh policy apply %s", path)
 		env.Term.Info("once it counts, new stewards go on from it with: pim-ssh join %s", path)

@@ -64,11 +64,9 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 	}
 	switch a := j.c.Announced(); {
 	case j.knowsAnother(r):
-		j.c.Term.Warn("this account has joined with another revision %d; if brokers or hosts ever got that one, two "+
-			"are a fork", r.doc.Revision)
+		j.c.Term.Warn("this account has joined with another revision %d; if brokers or hosts ever got that one, two are a fork", r.doc.Revision)
 	case a != nil && a.Revision == r.doc.Revision && a.Proof.Hash() != r.proof.Hash():
-		j.c.Term.Info("if stewards sign and apply this before the brokers follow the custodians' revision %d, that "+
-			"one never counts; to accept it, sign the custodians' file", a.Revision)
+		j.c.Term.Info("if stewards sign and apply this before the brokers follow the custodians' revision %d, that one never counts; to accept it, sign the custodians' file", a.Revision)
 	}
 	return nil
 }

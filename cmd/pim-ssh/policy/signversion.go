@@ -43,13 +43,11 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	switch {
 	case !raises:
 	case len(obstacles) > 0 && !allowed:
-		return cli.Denied(fmt.Sprintf("do that first, or leave out what policy.yaml(5) lists for version %d; to sign "+
-			"all the same, add --allow-unreadable", version),
+		return cli.Denied(fmt.Sprintf("do that first, or leave out what policy.yaml(5) lists for version %d; to sign all the same, add --allow-unreadable", version),
 			"revision %d needs policy version %d, and a host that cannot read it opens no new grant", r.doc.Revision,
 			version)
 	default:
-		env.Term.Info("revision %d raises the policy to version %d for good; people whose program is older must "+
-			"update it", r.doc.Revision, version)
+		env.Term.Info("revision %d raises the policy to version %d for good; people whose program is older must update it", r.doc.Revision, version)
 	}
 	return nil
 }

@@ -91,8 +91,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 		Code: old}); err != nil {
 		return err
 	}
-	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each serves once, and they " +
-		"are never shown again")
+	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each serves once, and they are never shown again")
 	if err := printRecoveryCodes(c, seed); err != nil {
 		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...)) // they exist nowhere else
 	}
@@ -283,11 +282,9 @@ func noBrokerReads(c *cli.Connection, factor *StatusJSON) bool {
 func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
 	reset := "pim-ssh totp reset " + string(c.Person()) + " --why TEXT; then you: pim-ssh totp enrol"
 	if noBrokerReads(c, factor) {
-		return "every broker has a new key since you enrolled; an operator gives one of them an old key (CHANGING " +
-			"BROKERS in pim-brokerd(8)), or types: " + reset
+		return "every broker has a new key since you enrolled; an operator gives one of them an old key (CHANGING BROKERS in pim-brokerd(8)), or types: " + reset
 	}
-	return "brokers pass your secret on within a minute; if this stays, an operator checks that all run and that " +
-		"pim-ssh cluster rules is 6 or more, or types: " + reset
+	return "brokers pass your secret on within a minute; if this stays, an operator checks that all run and that pim-ssh cluster rules is 6 or more, or types: " + reset
 }
 
 // StatusText says whether a person has enrolled codes, and whether those are locked.

@@ -106,8 +106,7 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 			d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
 		case owner.account != a.Name:
 			d.note(host,
-				"key %q opens the accounts %s and %s, and the draft gives it to %[2]s; if one of them is shared, "+
-					"name it with --service", line.Comment, owner.account, a.Name)
+				"key %q opens the accounts %s and %s, and the draft gives it to %[2]s; if one of them is shared, name it with --service", line.Comment, owner.account, a.Name)
 		}
 	}
 }

@@ -171,12 +171,10 @@ func (d *Draft) mapRule(host inventory.Host, rule inventory.SudoRule, source str
 		default:
 			d.addRole(host.Host, role{name: a.Name, gives: r.gives, people: []string{string(h.name)}, active: true,
 				source: source})
-			d.note(host.Host, "%s may run anything, which no exemption allows: each of its jobs must begin with "+
-				"pim-ssh request, for its role with \"active\"", a.Name)
+			d.note(host.Host, "%s may run anything, which no exemption allows: each of its jobs must begin with pim-ssh request, for its role with \"active\"", a.Name)
 		}
 		if a.UID != 0 && slices.Contains(rule.As, "ALL") {
-			d.note(host.Host, "rules with (ALL) run as root only in the draft: add each other account that is used "+
-				"with sudo -u or become_user")
+			d.note(host.Host, "rules with (ALL) run as root only in the draft: add each other account that is used with sudo -u or become_user")
 		}
 	}
 	d.addRole(host.Host, r)
