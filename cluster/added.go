@@ -7,7 +7,7 @@ import (
 	"github.com/go-json-experiment/json"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -52,11 +52,11 @@ func (n *Node) keepAdded() error {
 	if err != nil || len(leaves) == 0 {
 		return err
 	}
-	event, err := broker.DecodeEvent(leaves[0])
+	e, err := event.Decode(leaves[0])
 	if err != nil {
 		return err
 	}
-	word, is := event.(*broker.BrokerAdded)
+	word, is := e.(*event.BrokerAdded)
 	if !is {
 		return fmt.Errorf("event %d added nobody", index)
 	}

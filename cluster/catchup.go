@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -77,7 +78,7 @@ func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 		return err
 	}
 	for _, leaf := range leaves {
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		if err != nil {
 			return err
 		}

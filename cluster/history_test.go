@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -61,12 +62,12 @@ func aged(t testing.TB, events uint64) agedBroker {
 	state := fsm.NewState()
 	leaves, err := log.Read(0, int(log.Len()))
 	must(err)
-	var filler *broker.StatementRefused
+	var filler *event.StatementRefused
 	for _, leaf := range leaves {
-		event, err := broker.DecodeEvent(leaf)
+		e, err := event.Decode(leaf)
 		must(err)
-		fsm.Evolve(state, event)
-		if refused, is := event.(*broker.StatementRefused); is {
+		fsm.Evolve(state, e)
+		if refused, is := e.(*event.StatementRefused); is {
 			filler = refused
 		}
 	}
@@ -76,7 +77,7 @@ func aged(t testing.TB, events uint64) agedBroker {
 			next := *filler
 			next.Index, next.At = state.Index(), state.Now()
 			fsm.Evolve(state, &next)
-			leaf, err := broker.EncodeEvent(&next)
+			leaf, err := event.Encode(&next)
 			must(err)
 			batch = append(batch, leaf)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -105,12 +106,12 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 		return decided.Outcome, refusal
 	}
 	leaves := make([][]byte, len(decided.Events))
-	for i, event := range decided.Events {
-		if event.Head().Index != m.state.Index()+uint64(i) {
-			return fsm.Outcome{}, fmt.Errorf("event %d where %d is next: %w", event.Head().Index, m.state.Index()+
+	for i, e := range decided.Events {
+		if e.Head().Index != m.state.Index()+uint64(i) {
+			return fsm.Outcome{}, fmt.Errorf("event %d where %d is next: %w", e.Head().Index, m.state.Index()+
 				uint64(i), broker.ErrDiverged)
 		}
-		if leaves[i], err = broker.EncodeEvent(event); err != nil {
+		if leaves[i], err = event.Encode(e); err != nil {
 			return fsm.Outcome{}, err
 		}
 	}

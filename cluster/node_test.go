@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -108,7 +109,7 @@ func TestCommandTimesNeverGoBack(t *testing.T) {
 		t.Fatalf("%d events, %v", len(events), err)
 	}
 	for _, data := range events {
-		event, err := broker.DecodeEvent(data)
+		event, err := event.Decode(data)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -80,11 +80,11 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 
 // adoptedPolicy returns the policy that an event adopted.
 func adoptedPolicy(leaf []byte) (statement.Proof, bool) {
-	if !broker.MayBeKind(leaf, "PolicyAdopted") {
+	if !event.MayBeKind(leaf, "PolicyAdopted") {
 		return statement.Proof{}, false
 	}
-	event, err := broker.DecodeEvent(leaf)
-	adopted, is := event.(*broker.PolicyAdopted)
+	e, err := event.Decode(leaf)
+	adopted, is := e.(*event.PolicyAdopted)
 	if err != nil || !is {
 		return statement.Proof{}, false
 	}

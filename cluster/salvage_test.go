@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster/storage"
 )
@@ -98,12 +99,12 @@ func TestSalvageReadsRaftsLog(t *testing.T) {
 	if s.FromRaftLog != 1 || s.State.Index() != index+1 || uint64(len(leaves)) != index+1 || s.RaftError != nil {
 		t.Fatalf("%d late, %d events of %d, doubt: %v", s.FromRaftLog, len(leaves), index+1, s.RaftError)
 	}
-	event, err := broker.DecodeEvent(leaves[index])
+	e, err := event.Decode(leaves[index])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if proof, _ := broker.ProofIn(event); proof.Hash() != late.Hash() {
-		t.Errorf("the late event is %T", event)
+	if proof, _ := event.ProofIn(e); proof.Hash() != late.Hash() {
+		t.Errorf("the late event is %T", e)
 	}
 }
 

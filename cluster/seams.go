@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
@@ -24,7 +24,7 @@ type Seams struct {
 	// Verify stands in for asking a majority whether this node still leads.
 	Verify func(*raft.Raft) raft.Future
 	// Evolve stands in for the fold.
-	Evolve func(*fsm.State, broker.Event)
+	Evolve func(*fsm.State, event.Event)
 }
 
 // NewRaft is the type of raft.NewRaft.
@@ -71,7 +71,7 @@ func (s Seams) newRaft() NewRaft {
 	return raft.NewRaft
 }
 
-func (s Seams) evolve(state *fsm.State, event broker.Event) {
+func (s Seams) evolve(state *fsm.State, event event.Event) {
 	if s.Evolve != nil {
 		s.Evolve(state, event)
 		return

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster/storage"
 )
@@ -34,7 +34,7 @@ var batchedKinds = []fsm.CommandKind{fsm.FileRequest, fsm.FileDecision, fsm.Issu
 	fsm.EnrolHost, fsm.ReportHost}
 
 // fold applies the events of a command to the state and passes their leaves to storeEvents.
-func (m *machine) fold(kind fsm.CommandKind, events []broker.Event, leaves [][]byte) error {
+func (m *machine) fold(kind fsm.CommandKind, events []event.Event, leaves [][]byte) error {
 	if !slices.Contains(batchedKinds, kind) {
 		if err := m.flush(); err != nil {
 			return err

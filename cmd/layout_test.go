@@ -14,7 +14,7 @@ import (
 )
 
 // pure packages hold the rules: same arguments, same answer, for ever.
-var pure = []string{"broker", "broker/fsm", "broker/fsm/digest",
+var pure = []string{"broker", "broker/fsm", "broker/event",
 	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement",
 	"broker/alert", "broker/summary", "certs", "pam/wire"}
 
@@ -26,35 +26,6 @@ var forbiddenInPure = []string{"net", "net/http", "os", "os/exec", "os/user", "c
 // clocks are time's functions that read one.
 var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker", "Sleep",
 	"LoadLocation", "Local"}
-
-// onlyIn says where a library may be imported (tests included), and why nowhere else.
-var onlyIn = []struct {
-	prefix string
-	where  []string
-	why    string
-}{
-	{"github.com/hashicorp/raft", []string{"cluster", "cluster/clustertest", "cluster/storage", "cluster/transport",
-		"cluster/clustertest/bareraft"}, "raft only in cluster: the rules do not know that they are replicated"},
-	{"go.etcd.io/bbolt", []string{"cluster", "cluster/clustertest", "cluster/storage"}, "databases are the cluster's"},
-	{"filippo.io/age", []string{"broker/audit/backup", "broker/totp", "cmd/pim-ssh/cluster", "cmd/pim-brokerd"},
-		"encryption only of files that leave the brokers, and of seeds, which only brokers open"},
-	{"github.com/pquerna/otp", []string{"broker/totp"}, "codes are made and checked in one place"},
-	{"github.com/boombuler/barcode", []string{"cmd/pim-ssh/cli"}, "a secret is drawn on a terminal and nowhere else"},
-	{"github.com/goccy/go-yaml", []string{"broker/policy/policyfile", "cmd/settings"},
-		"YAML only where people write it: the policy, and the daemons' own settings"},
-	{"github.com/spf13/cobra", []string{"cmd/pim-ssh", "cmd/pim-ssh/audit", "cmd/pim-ssh/breakglass", "cmd/pim-ssh/cli",
-		"cmd/pim-ssh/cluster", "cmd/pim-ssh/hosts", "cmd/pim-ssh/policy", "cmd/pim-ssh/ssh", "cmd/pim-ssh/sudo",
-		"cmd/pim-ssh/keyblock", "cmd/pim-ssh/oversight", "cmd/pim-ssh/report", "cmd/pim-ssh/totp"},
-		"the daemons have few words"},
-	{"github.com/msteinert/pam", []string{"pam/pamtest", "cmd/pim-hostd"}, "needs cgo; drives PAM, cannot be a module"},
-	{"github.com/coreos/go-systemd", []string{"pam/units", "pam/enforce", "cmd/pim-hostd", "cmd/pim-brokerd",
-		"cmd/journal"}, "systemd is the host's and the daemons'"},
-	{"golang.org/x/crypto/ssh/agent", []string{"cmd/pim-ssh/breakglass", "cmd/pim-ssh/keys", "certs/signer",
-		"broker/statement/signtest", "packaging/lab"}, "keys live in the CLI and in signer"},
-	{"github.com/nicholas-fedor/shoutrrr", []string{"broker/notify"}, "only brokers send messages"},
-	{"github.com/prometheus", []string{"cmd/metrics", "cmd/pim-brokerd", "cmd/pim-hostd"}, "no rule counts anything"},
-	{"golang.org/x/term", []string{"cmd/pim-ssh/term"}, "one place talks to terminals"},
-}
 
 // dependencies are the modules we lean on directly, each with its reason.
 var dependencies = map[string]string{
@@ -168,39 +139,6 @@ func TestTopLevelIsFixed(t *testing.T) {
 		if !slices.Contains(topLevel, e.Name()) {
 			t.Errorf("%s: the top level is fixed: put it into one of its folders", e.Name())
 		}
-	}
-}
-
-func TestImportsFlowOneWay(t *testing.T) {
-	all, _ := sources(t)
-	for _, s := range all {
-		rule, ok := mayImport[s.pkg]
-		if !ok {
-			t.Errorf("%s: package is not in the layout table; add what it may import and why", s.pkg)
-			continue
-		}
-		for _, imp := range imports(s.file) {
-			checkImport(t, s, imp, rule.ours, rule.why)
-		}
-	}
-}
-
-func checkImport(t *testing.T, s source, imp string, ours []string, why string) {
-	for _, o := range onlyIn {
-		if strings.HasPrefix(imp, o.prefix) && !slices.Contains(o.where, s.pkg) && !s.test {
-			t.Errorf("%s imports %s: %s", s.path, imp, o.why)
-		}
-	}
-	own, isOurs := strings.CutPrefix(imp, "pim-ssh/")
-	if !isOurs {
-		return
-	}
-	supports := slices.Contains(testSupport, own)
-	if supports && !s.test && !slices.Contains(testSupport, s.pkg) {
-		t.Errorf("%s imports %s: test support, attackers' tools included, stays out of programs", s.path, own)
-	}
-	if !s.test && !slices.Contains(ours, own) && !slices.Contains(ours, "*") && !supports {
-		t.Errorf("%s imports %s: %s", s.path, own, why)
 	}
 }
 

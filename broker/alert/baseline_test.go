@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -58,7 +58,7 @@ func TestAFloodDisplacesOnlyItsOwnRule(t *testing.T) {
 	r := newRecord(t, nil)
 	r.report(statement.HostEntered, "")
 	for range MaxAlerts {
-		r.Add(&broker.FactorEnrolled{Person: "mallory"})
+		r.Add(&event.FactorEnrolled{Person: "mallory"})
 	}
 	if len(r.alerts(policy.BreakglassEntry)) != 1 || len(r.detector.Alerts) > MaxAlerts {
 		t.Errorf("%d alerts are kept", len(r.detector.Alerts))
@@ -80,7 +80,7 @@ func TestRoundsOfAReview(t *testing.T) {
 		}
 	}
 	answer := func(person statement.Person, keep bool) {
-		r.Add(&broker.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(
+		r.Add(&event.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(
 			statement.Attestation{Role: "db-admin", People: []statement.Person{person}, Keep: keep})})
 	}
 	want(9, "alice keep/open erin keep/open ")
@@ -131,7 +131,7 @@ func TestNobodyAcknowledgesTheirOwnAction(t *testing.T) {
 	r := newRecord(t, nil)
 	r.Open(r.ask(office), "dave")
 	r.revise(emergency)
-	r.Add(&broker.FactorReset{Person: "dave", Of: "alice"})
+	r.Add(&event.FactorReset{Person: "dave", Of: "alice"})
 	for _, rule := range []policy.AlertRule{policy.FastApproval, policy.PolicyChange, policy.FactorChange} {
 		r.acknowledge("dave", r.alerts(rule)[0])
 		if r.acknowledge("frank", r.alerts(rule)[0]); r.alerts(rule)[0].AcknowledgedBy != "frank" {

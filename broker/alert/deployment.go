@@ -3,61 +3,61 @@ package alert
 import (
 	"cmp"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
 // observeDeployment applies the rules about policies, brokers, keys and reviews.
-func (d *Detector) observeDeployment(event broker.Event, row summary.Event) {
+func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	by := func(next string) Alert {
 		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
 	}
-	if _, restored := event.(*broker.EpochBegun); restored {
+	if _, restored := ev.(*event.EpochBegun); restored {
 		d.observeRestore()
 	}
-	switch e := event.(type) {
-	case *broker.PolicyAdopted:
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
-	case *broker.PolicyAnnounced:
+	case *event.PolicyAnnounced:
 		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards are not lost, they sign another before that: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d counts from %s", e.Revision, e.From)
-	case *broker.PolicyForked:
+	case *event.PolicyForked:
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
-	case *broker.BrokerAdded, *broker.BrokerRemoved, *broker.RulesRaised, *broker.EpochBegun:
+	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
-	case *broker.FactorEnrolled:
+	case *event.FactorEnrolled:
 		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if it was somebody else: pim-ssh totp reset " +
 			string(e.Person)}, "a second factor was enrolled with a key of %s", e.Person)
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		d.occurred(policy.FactorChange, by("pim-ssh totp enrol"), "%s", row.Sentence())
-	case *broker.KeysBlocked, *broker.KeysUnblocked:
+	case *event.KeysBlocked, *event.KeysUnblocked:
 		d.occurred(policy.KeyBlock, by("pim-ssh key list"), "%s", row.Sentence())
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		if e.Why.Code == "key-blocked" {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
 				"a blocked key was used: %s", e.Why)
 		}
-	case *broker.HostEnrolled:
+	case *event.HostEnrolled:
 		d.Hosts[e.Host] = &host{Enrolled: e.Index, Reported: e.At}
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		delete(d.Hosts, e.Host)
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		delete(d.Unreviewed, string(e.Grant))
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		delete(d.Unreviewed, summary.EntryID(e.Session, e.Host))
-	case *broker.DrillAnnounced:
+	case *event.DrillAnnounced:
 		d.expectDrill(e)
-	case *broker.AlertsAcknowledged:
+	case *event.AlertsAcknowledged:
 		d.acknowledge(summary.Body[statement.Acknowledgement](e.Proof))
-	case *broker.EligibilityReviewed:
+	case *event.EligibilityReviewed:
 		d.addAnswers(e)
 	}
 }
 
 // adoptPolicy raises its alert by the settings from before: a revision cannot hide itself.
-func (d *Detector) adoptPolicy(e *broker.PolicyAdopted) {
+func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := policy.Parse(e.Proof.Payload)
 	if err != nil {
 		return // brokers adopt no such policy

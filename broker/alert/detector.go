@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -20,8 +21,8 @@ type Detector struct {
 	Checked statement.Time // the last full hour that was checked
 	Policy  []byte         // the payload in force
 
-	Alerts []Alert             // sorted by id
-	Due    []broker.GrantAlert // on which a role has not acted yet
+	Alerts []Alert            // sorted by id
+	Due    []event.GrantAlert // on which a role has not acted yet
 
 	Requests   map[broker.RequestID]*Request // until requestLife after their end
 	People     map[statement.Person]*baseline
@@ -55,34 +56,34 @@ func (d *Detector) Position() statement.AlertID {
 }
 
 // Observe applies the rules to the next event. It returns the event's row, with its request's person and role.
-func (d *Detector) Observe(event broker.Event) summary.Event {
-	row := summary.Of(event)
+func (d *Detector) Observe(e event.Event) summary.Event {
+	row := summary.Of(e)
 	if d.Events == 0 || row.At.Add(hour) < d.Checked { // a clock was ahead
 		d.Checked = row.At - row.At%hour
 	}
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
-	if reported, is := event.(*broker.HostReported); is && d.Requests[row.Request] != nil &&
+	if reported, is := e.(*event.HostReported); is && d.Requests[row.Request] != nil &&
 		!d.CountsFor(reported, row.Request) {
 		row = row.WithoutGrant()
 	}
-	if filed, is := event.(*broker.RequestFiled); is {
+	if filed, is := e.(*event.RequestFiled); is {
 		d.observeFiled(filed)
 	} else if r := d.Requests[row.Request]; r != nil {
 		r.Last, row.Person, row.Role = row.Index, r.Person, r.Role
-		d.observeRequest(event, row.Request, r)
+		d.observeRequest(e, row.Request, r)
 	}
-	if reported, is := event.(*broker.HostReported); is {
+	if reported, is := e.(*event.HostReported); is {
 		d.observeReport(reported, row)
 	}
-	d.observeCodes(broker.ProposerChecksIn(event), statement.Person(row.Actor))
-	d.observeDeployment(event, row)
+	d.observeCodes(event.ProposerChecksIn(e), statement.Person(row.Actor))
+	d.observeDeployment(e, row)
 	return row
 }
 
 // CountsFor reports whether a report comes from a host of a request's grant: any host can name any grant. A machine
 // that got the host's name after the request never had the grant, but reports of the machine before it count.
-func (d *Detector) CountsFor(report *broker.HostReported, id broker.RequestID) bool {
+func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
 	r, h := d.Requests[id], d.Hosts[report.Host]
 	return r != nil && slices.Contains(r.Hosts, report.Host) &&
 		(h == nil || h.Enrolled <= r.Index || report.Index < h.Enrolled)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -25,7 +26,7 @@ type drill struct {
 	Left       int // how many entries may still come
 }
 
-func (d *Detector) expectDrill(e *broker.DrillAnnounced) {
+func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	body := summary.Body[statement.Drill](e.Proof)
 	if h := d.Hosts[body.On]; h != nil {
 		h.Drill = drill{By: e.Person, At: e.At, Custodians: body.Custodians, Left: drillEntries}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -41,7 +41,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRecord(t, nil)
 			r.report(statement.HostReady, statement.Enforcing)
-			r.Add(&broker.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
+			r.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
 				statement.Drill{On: "db1", Custodians: []statement.Person{"c1", "c2"}})})
 			c.happens(r)
 			var got []bool

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -43,7 +43,7 @@ type answer struct {
 	Keep  bool
 }
 
-func (d *Detector) addAnswers(e *broker.EligibilityReviewed) {
+func (d *Detector) addAnswers(e *event.EligibilityReviewed) {
 	body := summary.Body[statement.Attestation](e.Proof)
 	for _, person := range body.People {
 		entry(d.role(body.Role).People, person).Answer = &answer{e.Index, e.At, e.Person, body.Keep}

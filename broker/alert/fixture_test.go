@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -59,7 +60,7 @@ func (r *record) activate(n int, approver statement.Person) {
 
 func (r *record) deny(n int) {
 	for range n {
-		r.Add(&broker.RequestDenied{Request: r.ask(office).Stem.Request(), Person: "bob"})
+		r.Add(&event.RequestDenied{Request: r.ask(office).Stem.Request(), Person: "bob"})
 	}
 }
 
@@ -72,11 +73,11 @@ func (r *record) revise(edit func(*policy.Document)) {
 	doc.V = policy.Version
 	proof := r.deployment.SignPolicy(doc, "dave")
 	r.deployment.AdoptPolicy(proof)
-	r.Add(&broker.PolicyAdopted{Revision: r.deployment.Chain.Ref().Revision, Proof: proof})
+	r.Add(&event.PolicyAdopted{Revision: r.deployment.Chain.Ref().Revision, Proof: proof})
 }
 
 func (r *record) acknowledge(by statement.Person, a Alert) {
-	r.Add(&broker.AlertsAcknowledged{Person: by, Proof: brokertest.Unsigned(
+	r.Add(&event.AlertsAcknowledged{Person: by, Proof: brokertest.Unsigned(
 		statement.Acknowledgement{Head: statement.Head{Person: by, Deployment: r.deployment.Chain.Deployment()},
 			Alerts: []statement.AlertID{a.ID}})})
 }

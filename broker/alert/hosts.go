@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -38,7 +39,7 @@ func (d *Detector) observeRestore() {
 	}
 }
 
-func (d *Detector) observeReport(e *broker.HostReported, row summary.Event) {
+func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	h, report := entry(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
 	h.Reported, h.Silent = e.At, false
 	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")

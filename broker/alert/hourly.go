@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -110,7 +111,7 @@ func (d *Detector) dropOld() {
 	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
 		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil
 	})
-	d.Due = slices.DeleteFunc(d.Due, func(due broker.GrantAlert) bool {
+	d.Due = slices.DeleteFunc(d.Due, func(due event.GrantAlert) bool {
 		return d.Requests[due.Grant.Stem().Request()] == nil
 	})
 }

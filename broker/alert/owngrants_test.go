@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -26,7 +27,7 @@ func TestAHostSpeaksOfItsOwnGrantsOnly(t *testing.T) {
 		}, "db1", false},
 		"a machine that got the name later": {func(r *record, g broker.Grant) {
 			open(r, g)
-			r.Add(&broker.HostRemoved{Host: "db1"}, &broker.HostEnrolled{Host: "db1"})
+			r.Add(&event.HostRemoved{Host: "db1"}, &event.HostEnrolled{Host: "db1"})
 		}, "db1", false},
 	} {
 		t.Run(sentence, func(t *testing.T) {

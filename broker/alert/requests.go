@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -31,7 +32,7 @@ func (r *Request) alert(id broker.RequestID) Alert {
 	return Alert{Person: r.Person, Role: r.Role, Request: id, Network: r.Network, Next: "pim-ssh show " + string(id)}
 }
 
-func (d *Detector) observeFiled(e *broker.RequestFiled) {
+func (d *Detector) observeFiled(e *event.RequestFiled) {
 	r := &Request{Index: e.Index, Last: e.Index, At: e.At, Person: e.Person, Role: e.Role,
 		Network: networkOf(e.Checks.Source)}
 	d.Requests[e.Request] = r
@@ -56,27 +57,27 @@ func (d *Detector) observeFiled(e *broker.RequestFiled) {
 	}
 }
 
-func (d *Detector) observeRequest(event broker.Event, id broker.RequestID, r *Request) {
-	switch e := event.(type) {
-	case *broker.DecisionFiled:
+func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Request) {
+	switch e := ev.(type) {
+	case *event.DecisionFiled:
 		if e.Verdict == statement.Approve {
 			d.observeApproval(e.Person, id, r)
 		}
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		d.observeGrant(e.Grant, r)
-	case *broker.GrantAlerted:
+	case *event.GrantAlerted:
 		if d.Acted(e.GrantAlert); e.Action == policy.DemandReview {
 			d.awaitReview(string(e.Grant), r.alert(id))
 		}
-	case *broker.RequestDenied:
+	case *event.RequestDenied:
 		r.Ended = d.Now
 		usual := entry(d.People, r.Person)
 		if usual.Denials++; usual.Denials%d.threshold(policy.Denials) == 0 {
 			d.raise(policy.Denials, r.alert(id), "%s: %d requests denied in a row, the last for %s by %s", r.Person,
 				usual.Denials, r.Role, e.Person)
 		}
-	case *broker.RequestWithdrawn, *broker.RequestExpired, *broker.GrantReturned, *broker.GrantRevoked,
-		*broker.GrantLapsed:
+	case *event.RequestWithdrawn, *event.RequestExpired, *event.GrantReturned, *event.GrantRevoked,
+		*event.GrantLapsed:
 		r.Ended = d.Now
 	}
 }
@@ -168,13 +169,13 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 
 func (d *Detector) addDue(id broker.RequestID, rule policy.AlertRule) {
 	if d.doc.Roles[d.Requests[id].Role].OnAlert[rule] != "" {
-		d.Due = append(d.Due, broker.GrantAlert{Grant: id.Stem().Grant(), Rule: rule})
+		d.Due = append(d.Due, event.GrantAlert{Grant: id.Stem().Grant(), Rule: rule})
 	}
 }
 
 // Acted removes an alert from Due.
-func (d *Detector) Acted(on broker.GrantAlert) {
-	d.Due = slices.DeleteFunc(d.Due, func(due broker.GrantAlert) bool { return due == on })
+func (d *Detector) Acted(on event.GrantAlert) {
+	d.Due = slices.DeleteFunc(d.Due, func(due event.GrantAlert) bool { return due == on })
 }
 
 func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.Person) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -95,7 +96,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		"on db1: 2, of which 1 new: key: b: x"},
 	policy.HostSilent: {nil,
 		func(r *record) {
-			r.Add(&broker.HostEnrolled{Host: "db1"}, &broker.HostEnrolled{Host: "x"}, &broker.HostRemoved{Host: "x"})
+			r.Add(&event.HostEnrolled{Host: "db1"}, &event.HostEnrolled{Host: "x"}, &event.HostRemoved{Host: "x"})
 			r.Now += day
 			r.report(statement.HostReady, statement.Enforcing)
 			r.Now += 26*hour - 1
@@ -118,11 +119,11 @@ var ruleCases = map[policy.AlertRule]struct {
 		"a; b; c; d; e and 2 more"},
 	policy.ReportsMissing: {nil,
 		func(r *record) {
-			r.Add(&broker.HostReported{Host: "db1"})
-			r.Add(&broker.EpochBegun{Epoch: 1, Person: "dave"})
-			r.Add(&broker.HostReported{Host: "db1", Missed: 40}) // the backup lacks them
+			r.Add(&event.HostReported{Host: "db1"})
+			r.Add(&event.EpochBegun{Epoch: 1, Person: "dave"})
+			r.Add(&event.HostReported{Host: "db1", Missed: 40}) // the backup lacks them
 		},
-		func(r *record) { r.Add(&broker.HostReported{Host: "db1", Missed: 2}) }, "never came: 2 of db1"},
+		func(r *record) { r.Add(&event.HostReported{Host: "db1", Missed: 2}) }, "never came: 2 of db1"},
 	policy.ClockSkew: {nil,
 		func(r *record) {
 			r.Report("db1", statement.Report{Head: statement.Head{Created: r.Now + 29}})
@@ -138,17 +139,17 @@ var ruleCases = map[policy.AlertRule]struct {
 		"the alert policy_change is off"},
 	policy.PolicyContested: {nil,
 		func(r *record) { r.revise(emergency) },
-		func(r *record) { r.Add(&broker.PolicyAnnounced{Revision: 3}) }, "custodians signed"},
+		func(r *record) { r.Add(&event.PolicyAnnounced{Revision: 3}) }, "custodians signed"},
 	policy.ClusterChange: {nil,
-		func(r *record) { r.Add(&broker.HostEnrolled{Host: "db1"}) },
-		func(r *record) { r.Add(&broker.BrokerAdded{Broker: "b4", Person: "dave"}) }, "dave adds broker b4"},
+		func(r *record) { r.Add(&event.HostEnrolled{Host: "db1"}) },
+		func(r *record) { r.Add(&event.BrokerAdded{Broker: "b4", Person: "dave"}) }, "dave adds broker b4"},
 	policy.FactorChange: {nil,
 		func(r *record) { r.Code("alice", true) },
-		func(r *record) { r.Add(&broker.FactorEnrolled{Person: "alice"}) }, "enrolled with a key of alice"},
+		func(r *record) { r.Add(&event.FactorEnrolled{Person: "alice"}) }, "enrolled with a key of alice"},
 	policy.KeyBlock: {nil,
 		func(r *record) { r.Code("alice", false) },
 		func(r *record) {
-			r.Add(&broker.StatementRefused{Why: broker.Reason{Code: "key-blocked", Args: []string{"k", "bob", "dave"}}})
+			r.Add(&event.StatementRefused{Why: broker.Reason{Code: "key-blocked", Args: []string{"k", "bob", "dave"}}})
 		}, "a blocked key was used: key k of bob"},
 	policy.RecordContradicted: {nil,
 		func(r *record) { r.report(statement.SessionRefused, "") },
@@ -162,7 +163,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.Open(g)
 			r.report(statement.HostEntered, "")
 			r.Now += day - 1
-			r.Add(&broker.GrantReviewed{Grant: g.ID})
+			r.Add(&event.GrantReviewed{Grant: g.ID})
 		},
 		func(r *record) { r.Now += day }, "nobody has reviewed e-1@db1 for 24 hours"},
 	policy.EligibilityDue: {nil,

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -63,8 +63,8 @@ func (p *Peers) Events(ctx context.Context, from policy.Broker, index uint64) ([
 
 // ResealedSeed asks a broker to open a person's seed and seal it to the brokers of the policy.
 func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
-	of statement.Person) (broker.ResealedSeed, error) {
-	var answer broker.ResealedSeed
+	of statement.Person) (event.ResealedSeed, error) {
+	var answer event.ResealedSeed
 	err := p.get(ctx, from, "/v1/peer/seed/"+url.PathEscape(string(of)), &answer)
 	return answer, err
 }

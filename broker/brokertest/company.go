@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -52,10 +53,10 @@ func NewCompany(t testing.TB, seed uint64, start statement.Time, days int) *Comp
 	for day := range days {
 		c.addDay(start.Add(statement.Seconds(day)*statement.Day), day)
 	}
-	slices.SortStableFunc(c.Events, func(a, b broker.Event) int { return cmp.Compare(a.Head().At, b.Head().At) })
+	slices.SortStableFunc(c.Events, func(a, b event.Event) int { return cmp.Compare(a.Head().At, b.Head().At) })
 	for i, e := range c.Events {
 		c.Now = e.Head().At
-		broker.Stamp(e, uint64(i), c.Now)
+		event.Stamp(e, uint64(i), c.Now)
 	}
 	return c
 }
@@ -115,9 +116,9 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 	team := n / teamSize
 	host, approver := statement.HostName(fmt.Sprint("h", team)), (n+1+c.random.IntN(4)*min(1, c.random.IntN(3)))%5
 	g := c.Ask(employee(n), teams[team], host, fmt.Sprintf("10.%d.%d.7", network>>8, network&255), "planned work")
-	c.Events[len(c.Events)-1].(*broker.RequestFiled).Checks.Code = &broker.CodeCheck{Right: true}
+	c.Events[len(c.Events)-1].(*event.RequestFiled).Checks.Code = &broker.CodeCheck{Right: true}
 	if c.Now += statement.Time(180 * math.Exp(1.2*c.random.NormFloat64())); c.oneIn(50) {
-		c.Add(&broker.RequestDenied{Request: g.Stem.Request(), Person: employee(team*teamSize + approver)})
+		c.Add(&event.RequestDenied{Request: g.Stem.Request(), Person: employee(team*teamSize + approver)})
 		return
 	}
 	c.Open(g, employee(team*teamSize+approver))
@@ -132,7 +133,7 @@ func (c *Company) activate(n int, at statement.Time, network int) {
 			Items: []string{"cron: /etc/cron.d/cleanup: new"}})
 	}
 	c.Now += 3600
-	c.Add(&broker.GrantLapsed{Grant: g.ID})
+	c.Add(&event.GrantLapsed{Grant: g.ID})
 }
 
 // addHostsDay adds what is no false alert: standing privileges that become fewer, a weekly emergency, and drills.
@@ -151,7 +152,7 @@ func (c *Company) addHostsDay(midnight statement.Time, day int) {
 		g := c.Ask(employee(10), "emergency-root", "h0", "", "the primary database is down")
 		c.Open(g)
 		c.Now += 3600
-		c.Add(&broker.GrantLapsed{Grant: g.ID},
-			&broker.GrantReviewed{Grant: g.ID, Person: "frank", Proof: Unsigned(statement.Review{})})
+		c.Add(&event.GrantLapsed{Grant: g.ID},
+			&event.GrantReviewed{Grant: g.ID, Person: "frank", Proof: Unsigned(statement.Review{})})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -17,21 +18,21 @@ import (
 type Log struct {
 	Now    statement.Time
 	Policy *policy.Document
-	Events []broker.Event
+	Events []event.Event
 	asked  int
 }
 
 // NewLog returns a log that begins with the deployment's policy.
 func (d *Deployment) NewLog(start statement.Time) *Log {
 	l := &Log{Now: start, Policy: d.Chain.Current()}
-	l.Add(&broker.PolicyAdopted{Revision: 1, Proof: d.Chain.Proofs()[0]})
+	l.Add(&event.PolicyAdopted{Revision: 1, Proof: d.Chain.Proofs()[0]})
 	return l
 }
 
 // Add stamps events with the log's time, and adds them.
-func (l *Log) Add(events ...broker.Event) {
+func (l *Log) Add(events ...event.Event) {
 	for _, e := range events {
-		broker.Stamp(e, uint64(len(l.Events)), l.Now)
+		event.Stamp(e, uint64(len(l.Events)), l.Now)
 		l.Events = append(l.Events, e)
 	}
 }
@@ -55,7 +56,7 @@ func (l *Log) Ask(person statement.Person, role statement.RoleName, host stateme
 	proof := Unsigned(statement.Request{Head: statement.Head{Person: person, Nonce: strconv.Itoa(l.asked)}, Role: role,
 		Hosts: hosts, Duration: 3600, Reason: why})
 	stem := broker.StemOf(proof.Hash())
-	l.Add(&broker.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,
+	l.Add(&event.RequestFiled{Request: stem.Request(), Person: person, Role: role, Proof: proof,
 		Checks: broker.ProposerChecks{Source: source}})
 	return broker.Grant{ID: stem.Grant(), Stem: stem, Request: proof.Hash(), Person: person,
 		Account: statement.Account(person), Role: role, Hosts: hosts}
@@ -64,22 +65,22 @@ func (l *Log) Ask(person statement.Person, role statement.RoleName, host stateme
 // Open adds approvals, and opens a grant.
 func (l *Log) Open(g broker.Grant, approvers ...statement.Person) {
 	for _, by := range approvers {
-		l.Add(&broker.DecisionFiled{Request: g.Stem.Request(), Person: by, Verdict: statement.Approve,
+		l.Add(&event.DecisionFiled{Request: g.Stem.Request(), Person: by, Verdict: statement.Approve,
 			Proof: Unsigned(statement.Decision{Request: g.Request})})
 	}
 	g.From, g.Until, g.Alarm = l.Now, l.Now+3600, len(approvers) == 0
-	l.Add(&broker.RequestApproved{Request: g.Stem.Request()}, &broker.GrantOpened{By: g.Request, Grant: g})
+	l.Add(&event.RequestApproved{Request: g.Stem.Request()}, &event.GrantOpened{By: g.Request, Grant: g})
 }
 
 // Report adds a host's report.
 func (l *Log) Report(host statement.HostName, r statement.Report) {
 	r.Host, r.Created = host, cmp.Or(r.Created, l.Now)
-	l.Add(&broker.HostReported{Host: host, Proof: Unsigned(r)})
+	l.Add(&event.HostReported{Host: host, Proof: Unsigned(r)})
 }
 
 // Code adds the check of a person's second factor.
 func (l *Log) Code(person statement.Person, right bool) {
-	l.Add(&broker.StatementRefused{Person: person, Statement: statement.KindRequest, Why: broker.Reason{Text: "code"},
+	l.Add(&event.StatementRefused{Person: person, Statement: statement.KindRequest, Why: broker.Reason{Text: "code"},
 		Checks: broker.ProposerChecks{Code: &broker.CodeCheck{Right: right}}, Proof: Unsigned(statement.Request{})})
 }
 
@@ -94,7 +95,7 @@ func (s *Leaves) Follow(l *Log) *Leaves {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range l.Events[len(s.all):] {
-		leaf, err := broker.EncodeEvent(e)
+		leaf, err := event.Encode(e)
 		if err != nil {
 			panic(err)
 		}

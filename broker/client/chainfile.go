@@ -9,13 +9,13 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 )
 
 // ParseChainFile reads a chain file: one signed policy a line, revision 1 first. It verifies nothing: VerifyChain does.
 func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
-	for number, line := range bytes.Split(bytes.TrimSpace(textfile.Decode(data)), []byte("\n")) {
+	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
 		if !bytes.HasPrefix(line, []byte("{")) {
 			return nil, fmt.Errorf("line %d is no signed policy", number+1)
 		}

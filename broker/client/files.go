@@ -7,7 +7,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/lockedfile"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 // write replaces a file of Config.Dir, which it makes if need be.

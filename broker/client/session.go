@@ -10,8 +10,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // sessionLife is for how many seconds one touch of a security key, or one passphrase, lets the person read.

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
@@ -59,8 +60,8 @@ func (s *Server) readActivity(id broker.GrantID, after, events uint64) (api.Acti
 				return page, nil
 			}
 			after, read = after+1, read+1
-			var e broker.HostReported
-			if broker.MayBeKind(leaf, "HostReported") && json.Unmarshal(leaf, &e) == nil &&
+			var e event.HostReported
+			if event.MayBeKind(leaf, "HostReported") && json.Unmarshal(leaf, &e) == nil &&
 				bytes.Contains(e.Proof.Payload, member) && s.history.CountsFor(&e, id.Stem().Request()) {
 				page.Reports = append(page.Reports, e.Proof)
 			}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -67,7 +67,7 @@ func (s *testBroker) checkOldBuildsGetNoAnnouncement(t *testing.T, rescue statem
 		for rules, announced := range map[int]bool{4: false, 5: true} {
 			host := &hostReader{host: "db1", now: s.server.now, knownRules: rules}
 			frames := host.openingFrames(state, nil, true)
-			event, err := host.frames(state, []broker.Event{&broker.PolicyAnnounced{Revision: 3, Proof: rescue}})
+			event, err := host.frames(state, []event.Event{&event.PolicyAnnounced{Revision: 3, Proof: rescue}})
 			if is := len(frames) == 3; is != announced || err != nil || len(event) == 1 != announced {
 				t.Errorf("a host that knows rules %d gets %d frames at first, and %d later: %v", rules,
 					len(frames), len(event), err)

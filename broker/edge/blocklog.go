@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -81,18 +82,18 @@ func (s *Server) followBlocks() {
 
 func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
 	for _, leaf := range leaves {
-		if !broker.MayBeKind(leaf, "KeysBlocked", "KeysUnblocked") {
+		if !event.MayBeKind(leaf, "KeysBlocked", "KeysUnblocked") {
 			continue
 		}
-		event, err := broker.DecodeEvent(leaf)
+		ev, err := event.Decode(leaf)
 		if err != nil {
 			return nil, err
 		}
 		var proof statement.Proof
-		switch e := event.(type) {
-		case *broker.KeysBlocked:
+		switch e := ev.(type) {
+		case *event.KeysBlocked:
 			proof = e.Proof
-		case *broker.KeysUnblocked:
+		case *event.KeysUnblocked:
 			proof = e.Proof
 		default:
 			continue
@@ -102,7 +103,7 @@ func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
 			return nil, err
 		}
 		for _, key := range b.Keys {
-			found = append(found, loggedBlock{api.KeyStatement{Key: key, Proof: proof}, event.Head().Index, b.Lift,
+			found = append(found, loggedBlock{api.KeyStatement{Key: key, Proof: proof}, ev.Head().Index, b.Lift,
 				broker.OrderOf(b)})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -103,7 +104,7 @@ func TestBlocksOfRelease020ReachHosts(t *testing.T) {
 	}
 	leaves, state := bytes.Split(bytes.TrimSpace(text), []byte("\n")), fsm.NewState()
 	for _, leaf := range leaves {
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/certs"
@@ -48,9 +49,9 @@ func TestRequestApprovalCertificate(t *testing.T) {
 	}
 
 	one := grant.Certificates[0]
-	event := s.event(one.Serial)
-	if issued, is := event.(*broker.CertificateIssued); !is || issued.Key != one.Key || issued.Grant != grant.ID {
-		t.Errorf("event %d is %+v, want the issue of this certificate", one.Serial, event)
+	e := s.event(one.Serial)
+	if issued, is := e.(*event.CertificateIssued); !is || issued.Key != one.Key || issued.Grant != grant.ID {
+		t.Errorf("event %d is %+v, want the issue of this certificate", one.Serial, e)
 	}
 	cert, err := certs.Parse([]byte(one.Certificate))
 	s.must(err)
@@ -126,14 +127,14 @@ func TestUnlistedCASignsNothing(t *testing.T) {
 	}
 }
 
-func (s *testBroker) event(index uint64) broker.Event {
+func (s *testBroker) event(index uint64) event.Event {
 	s.t.Helper()
 	leaves, _, err := s.node.Events(index, 1)
 	s.must(err)
 	if len(leaves) != 1 {
 		s.t.Fatalf("no event %d", index)
 	}
-	event, err := broker.DecodeEvent(leaves[0])
+	event, err := event.Decode(leaves[0])
 	s.must(err)
 	return event
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -16,24 +17,24 @@ func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) er
 	if command.Kind != fsm.RaiseRules && command.Kind != fsm.ChangeCluster {
 		return nil
 	}
-	var event broker.Event
+	var e event.Event
 	var chain policy.Chain
 	err := s.viewAsLeader(ctx, func(state *fsm.State) {
 		chain = state.Chain()
 		command := command.WithRulesOf(state)
 		command.At = s.now()
 		if decided, refused := fsm.Decide(state, command); refused == nil && len(decided.Events) > 0 {
-			event = decided.Events[0]
+			e = decided.Events[0]
 		}
 	})
-	if err != nil || event == nil {
+	if err != nil || e == nil {
 		return err
 	}
 	seats := s.member.Seats()
-	switch event := event.(type) {
-	case *broker.RulesRaised:
+	switch event := e.(type) {
+	case *event.RulesRaised:
 		return s.checkRulesKnown(ctx, chain, seats, event.Rules)
-	case *broker.BrokerRemoved:
+	case *event.BrokerRemoved:
 		return s.checkMajorityRemains(ctx, chain, seats, event)
 	default:
 		return nil
@@ -64,7 +65,7 @@ func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats 
 
 // checkMajorityRemains refuses to remove a broker when no majority of the remaining voters answers.
 func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, seats []Seat,
-	e *broker.BrokerRemoved) error {
+	e *event.BrokerRemoved) error {
 	var left, silent []statement.BrokerName
 	for _, seat := range seats {
 		if seat.Votes && (seat.Name != e.Broker || seat.Disk != e.Disk) {

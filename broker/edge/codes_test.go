@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -197,15 +198,15 @@ func TestThreatMFABruteForceIsCountedByPerson(t *testing.T) {
 }
 
 // refusalsSince are the refused statements from an event on.
-func (j *limitedBroker) refusalsSince(from uint64) []*broker.StatementRefused {
+func (j *limitedBroker) refusalsSince(from uint64) []*event.StatementRefused {
 	j.t.Helper()
 	leaves, _, err := j.node.Events(from, 1000)
 	j.must(err)
-	var all []*broker.StatementRefused
+	var all []*event.StatementRefused
 	for _, leaf := range leaves {
-		event, err := broker.DecodeEvent(leaf)
+		e, err := event.Decode(leaf)
 		j.must(err)
-		if refused, is := event.(*broker.StatementRefused); is {
+		if refused, is := e.(*event.StatementRefused); is {
 			all = append(all, refused)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -103,11 +104,11 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
 			continue
 		}
-		event, err := s.history.Event(e.Answer)
+		ev, err := s.history.Event(e.Answer)
 		if err != nil {
 			return nil, err
 		}
-		answer.Answers[e.Answer], _ = broker.ProofIn(event)
+		answer.Answers[e.Answer], _ = event.ProofIn(ev)
 	}
 	return answer, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -81,11 +82,11 @@ func (s *Server) report(index uint64) (*statement.Proof, error) {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker has no event %d yet",
 			index)
 	}
-	event, err := broker.DecodeEvent(leaves[0])
+	e, err := event.Decode(leaves[0])
 	if err != nil {
 		return nil, err
 	}
-	reported, is := event.(*broker.HostReported)
+	reported, is := e.(*event.HostReported)
 	if !is {
 		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is no report", index)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -134,7 +135,7 @@ func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
 // readLog is never needed: the state holds everything for hosts.
 func (h *hostReader) readLog(context.Context) error { return nil }
 
-func (h *hostReader) frames(state *fsm.State, events []broker.Event) ([]api.Frame, error) {
+func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
 	var frames []api.Frame
 	for _, event := range events {
 		frame, ours := h.frame(state, event)
@@ -152,32 +153,32 @@ func (h *hostReader) frames(state *fsm.State, events []broker.Event) ([]api.Fram
 }
 
 // frame turns one event into this host's frame; false when it does not concern the host.
-func (h *hostReader) frame(state *fsm.State, event broker.Event) (api.Frame, bool) {
-	switch e := event.(type) {
-	case *broker.PolicyAdopted:
+func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
 		return api.Frame{Policy: &e.Proof}, true
-	case *broker.PolicyAnnounced:
+	case *event.PolicyAnnounced:
 		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
-	case *broker.PolicyForked:
+	case *event.PolicyForked:
 		return api.Frame{Policy: &e.Proof}, true
-	case *broker.EpochBegun:
+	case *event.EpochBegun:
 		return api.Frame{Restore: &e.Proof}, true
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		return h.dossier(state, e.Grant.Stem)
-	case *broker.CertificateIssued:
+	case *event.CertificateIssued:
 		if e.Proof == nil {
 			return api.Frame{}, false
 		}
 		return h.dossier(state, e.Grant.Stem())
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		return h.ended(state, e.Grant.Stem())
-	case *broker.GrantRevoked:
+	case *event.GrantRevoked:
 		return h.ended(state, e.Grant.Stem())
-	case *broker.RequestWithdrawn:
+	case *event.RequestWithdrawn:
 		return h.ended(state, e.Request.Stem())
-	case *broker.RequestExpired:
+	case *event.RequestExpired:
 		if e.Why.IsZero() {
 			return api.Frame{}, false // the host itself sees that the window is over
 		}

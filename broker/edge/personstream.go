@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -45,35 +46,35 @@ func (p *personReader) canResume(uint64) bool { return true }
 // resumingFrames returns none: restores are among the events.
 func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
 
-func (p *personReader) frames(state *fsm.State, events []broker.Event) ([]api.Frame, error) {
+func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
 	var frames []api.Frame
 	if !p.started && len(events) > 0 {
 		p.started, p.start = true, events[0].Head().Index
 	}
-	for _, event := range events {
-		own, err := p.concerns(state, event)
+	for _, e := range events {
+		own, err := p.concerns(state, e)
 		if err != nil {
 			return nil, err
 		}
 		if !own {
 			continue
 		}
-		leaf, err := broker.EncodeEvent(broker.WithTexts(event))
+		leaf, err := event.Encode(event.WithTexts(e))
 		if err != nil {
 			return nil, err
 		}
-		frames = append(frames, api.Frame{Index: indexOf(event.Head().Index), Event: leaf})
+		frames = append(frames, api.Frame{Index: indexOf(e.Head().Index), Event: leaf})
 	}
 	return frames, nil
 }
 
 // concerns reports whether the person caused an event, or it is about their request.
-func (p *personReader) concerns(state *fsm.State, event broker.Event) (bool, error) {
+func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 	if p.auditor {
 		return true, nil
 	}
-	actor, stem := subjectOf(event)
-	if filed, isRequest := event.(*broker.RequestFiled); isRequest && filed.Person == p.person {
+	actor, stem := subjectOf(e)
+	if filed, isRequest := e.(*event.RequestFiled); isRequest && filed.Person == p.person {
 		p.addRequest(stem)
 	}
 	if actor == p.person || stem == "" {
@@ -123,64 +124,64 @@ func (p *personReader) readLog(ctx context.Context) error {
 }
 
 func (p *personReader) readLeaf(leaf []byte) error {
-	if !broker.MayBeKind(leaf, "RequestFiled") {
+	if !event.MayBeKind(leaf, "RequestFiled") {
 		return nil
 	}
-	event, err := broker.DecodeEvent(leaf)
-	if filed, isRequest := event.(*broker.RequestFiled); err == nil && isRequest && filed.Person == p.person {
+	e, err := event.Decode(leaf)
+	if filed, isRequest := e.(*event.RequestFiled); err == nil && isRequest && filed.Person == p.person {
 		p.addRequest(filed.Request.Stem())
 	}
 	return err
 }
 
 // subjectOf returns the person who caused an event and the request that it is about; either may be empty.
-func subjectOf(event broker.Event) (statement.Person, broker.Stem) {
-	switch e := event.(type) {
-	case *broker.RequestFiled:
+func subjectOf(ev event.Event) (statement.Person, broker.Stem) {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
 		return e.Person, e.Request.Stem()
-	case *broker.DecisionFiled:
+	case *event.DecisionFiled:
 		return e.Person, e.Request.Stem()
-	case *broker.RequestApproved:
+	case *event.RequestApproved:
 		return "", e.Request.Stem()
-	case *broker.RequestDenied:
+	case *event.RequestDenied:
 		return e.Person, e.Request.Stem()
-	case *broker.RequestWithdrawn:
+	case *event.RequestWithdrawn:
 		return e.Person, e.Request.Stem()
-	case *broker.RequestExpired:
+	case *event.RequestExpired:
 		return "", e.Request.Stem()
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		return e.Grant.Person, e.Grant.Stem
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		return e.Person, e.Grant.Stem()
-	case *broker.GrantRevoked:
+	case *event.GrantRevoked:
 		return e.Person, e.Grant.Stem()
-	case *broker.GrantLapsed:
+	case *event.GrantLapsed:
 		return "", e.Grant.Stem()
-	case *broker.CertificateIssued:
+	case *event.CertificateIssued:
 		return "", e.Grant.Stem()
-	case *broker.GrantAlerted:
+	case *event.GrantAlerted:
 		return "", e.Grant.Stem()
-	case *broker.GrantStarted:
+	case *event.GrantStarted:
 		return "", e.Grant.Stem()
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		return e.Person, e.Grant.Stem()
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		return e.Person, ""
-	case *broker.RenewalAsked:
+	case *event.RenewalAsked:
 		return e.Person, ""
-	case *broker.FactorEnrolled:
+	case *event.FactorEnrolled:
 		return e.Person, ""
-	case *broker.KeysBlocked:
+	case *event.KeysBlocked:
 		return e.Of, ""
-	case *broker.KeysUnblocked:
+	case *event.KeysUnblocked:
 		return e.Of, ""
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		return e.Of, ""
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		return e.Person, ""
-	case *broker.EpochBegun:
+	case *event.EpochBegun:
 		return e.Person, ""
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		return e.Person, ""
 	default:
 		return "", ""

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -63,8 +64,8 @@ func droppedRequests(t *testing.T, n int) ([][]byte, *fsm.State) {
 	deployment := brokertest.New(t, nil)
 	ask := deployment.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), nil)
 	var log [][]byte
-	add := func(event broker.Event) {
-		leaf, err := broker.EncodeEvent(event)
+	add := func(e event.Event) {
+		leaf, err := event.Encode(e)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,25 +74,25 @@ func droppedRequests(t *testing.T, n int) ([][]byte, *fsm.State) {
 	ids := make([]broker.RequestID, n)
 	for i := range ids {
 		ids[i] = broker.StemOf(statement.HashOf([]byte{byte(i), byte(i >> 8)})).Request()
-		add(&broker.RequestFiled{EventHead: eventHead(len(log), "RequestFiled"), Request: ids[i], Person: "alice",
+		add(&event.RequestFiled{Header: eventHead(len(log), "RequestFiled"), Request: ids[i], Person: "alice",
 			Role: "db-admin", Proof: ask})
 	}
 	for _, id := range ids {
-		add(&broker.RequestExpired{EventHead: eventHead(len(log), "RequestExpired"), Request: id})
+		add(&event.RequestExpired{Header: eventHead(len(log), "RequestExpired"), Request: id})
 	}
 	return log, fsm.NewState()
 }
 
-func eventHead(index int, kind broker.EventKind) broker.EventHead {
-	return broker.EventHead{V: broker.EventVersion, Index: uint64(index), At: brokertest.Now(), Kind: kind}
+func eventHead(index int, kind broker.EventKind) event.Header {
+	return event.Header{V: event.Version, Index: uint64(index), At: brokertest.Now(), Kind: kind}
 }
 
-func decodeAll(t *testing.T, leaves [][]byte) []broker.Event {
+func decodeAll(t *testing.T, leaves [][]byte) []event.Event {
 	t.Helper()
-	events := make([]broker.Event, len(leaves))
+	events := make([]event.Event, len(leaves))
 	for i, leaf := range leaves {
 		var err error
-		if events[i], err = broker.DecodeEvent(leaf); err != nil {
+		if events[i], err = event.Decode(leaf); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -85,17 +86,17 @@ func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{},
 }
 
 func policyIn(leaf []byte) (proof statement.Proof, is bool, err error) {
-	if !broker.MayBeKind(leaf, "PolicyAdopted") && !broker.MayBeKind(leaf, "PolicyForked") {
+	if !event.MayBeKind(leaf, "PolicyAdopted") && !event.MayBeKind(leaf, "PolicyForked") {
 		return proof, false, nil
 	}
-	event, err := broker.DecodeEvent(leaf)
+	ev, err := event.Decode(leaf)
 	if err != nil {
 		return proof, false, err
 	}
-	switch e := event.(type) {
-	case *broker.PolicyAdopted:
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
 		return e.Proof, true, nil
-	case *broker.PolicyForked:
+	case *event.PolicyForked:
 		return e.Proof, true, nil
 	default:
 		return proof, false, nil

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -153,7 +154,7 @@ func TestPolicyLogReadsEachEventOnce(t *testing.T) {
 	}
 	total, counted, want := s.events(), uint64(0), map[uint64]statement.Hash{}
 	for index := range total {
-		if adopted, is := s.event(index).(*broker.PolicyAdopted); is {
+		if adopted, is := s.event(index).(*event.PolicyAdopted); is {
 			want[index] = adopted.Proof.Hash()
 		}
 	}

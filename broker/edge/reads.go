@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -138,7 +139,7 @@ func whoami(a personRead) (any, error) {
 	}
 	sealed, locked := a.state.SealedSeed(a.person)
 	who.Factor.Enrolled = len(sealed) > 0
-	if who.Factor.Enrolled && knownRules(a.request) >= broker.ResealRules {
+	if who.Factor.Enrolled && knownRules(a.request) >= event.ResealRules {
 		who.SeedUnreadableBy = recipientsOf(a.doc).lacking(sealed)
 	}
 	if a.now < locked {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -83,12 +84,12 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	}); err != nil || len(stale) == 0 {
 		return 0, nil // another broker leads, or nothing is to do
 	}
-	if rules < broker.ResealRules {
+	if rules < event.ResealRules {
 		return len(stale), errors.New("seeds follow the brokers from rules 6 on: pim-ssh cluster rules")
 	}
 	answering := maps.Clone(doc.Brokers)
-	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), broker.MaxResealed) {
-		var seeds []broker.ResealedSeed
+	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), event.MaxResealed) {
+		var seeds []event.ResealedSeed
 		for _, person := range people {
 			seed, err := s.reseal(doc, person, stale[person])
 			if errors.Is(err, totp.ErrForeign) {
@@ -111,19 +112,19 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 }
 
 // reseal opens a seed with this broker's own keys, and seals it to the brokers of a policy.
-func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (broker.ResealedSeed, error) {
+func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (event.ResealedSeed, error) {
 	var to []statement.Key
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
 		to = append(to, doc.Brokers[name].Identity)
 	}
 	again, err := totp.Reseal(sealed, of, append([]ed25519.PrivateKey{s.identity}, s.formerKeys...), to)
-	return broker.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
+	return event.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
 }
 
 // askToReseal asks one broker after the other. It deletes those from answering that do not answer, so that a dead one
 // costs one timeout, and not one for each person.
 func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
-	answering map[statement.BrokerName]policy.Broker, of statement.Person) (broker.ResealedSeed, error) {
+	answering map[statement.BrokerName]policy.Broker, of statement.Person) (event.ResealedSeed, error) {
 	for _, name := range slices.Sorted(maps.Keys(answering)) {
 		if s.peers == nil {
 			break
@@ -139,7 +140,7 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 			return seed, nil
 		}
 	}
-	return broker.ResealedSeed{}, errors.New("no broker that answers has a key that opens the seed of " + string(of))
+	return event.ResealedSeed{}, errors.New("no broker that answers has a key that opens the seed of " + string(of))
 }
 
 // peerSeed seals a seed again for the leader. The caller chooses neither the seed nor the recipients: both come from

@@ -5,6 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -72,7 +73,7 @@ func TestHostStreamBeginsWithTheRestore(t *testing.T) {
 		if frame.Beat != 0 {
 			t.Fatal("the operator's own stream does not hold the epoch")
 		}
-		event, err := broker.DecodeEvent(frame.Event)
+		event, err := event.Decode(frame.Event)
 		s.must(err)
 		found = event.Head().Kind == "EpochBegun"
 	}

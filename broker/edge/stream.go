@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -64,11 +65,11 @@ type eventCache struct {
 	mu    sync.Mutex
 	slots [1024]struct {
 		index uint64
-		event broker.Event
+		event event.Event
 	}
 }
 
-func (r *eventCache) decode(index uint64, leaf []byte) (broker.Event, error) {
+func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	slot := &r.slots[index%uint64(len(r.slots))]
 	r.mu.Lock()
 	known, at := slot.event, slot.index
@@ -76,7 +77,7 @@ func (r *eventCache) decode(index uint64, leaf []byte) (broker.Event, error) {
 	if known != nil && at == index {
 		return known, nil
 	}
-	event, err := broker.DecodeEvent(leaf)
+	event, err := event.Decode(leaf)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +102,7 @@ type streamReader interface {
 	resumingFrames(*fsm.State) []api.Frame
 	// frames turns consecutive events into frames, by a state that holds at least these events. It blocks the state, so
 	// it reads nothing else: when it needs the log it returns errReadLog, and is called again after readLog.
-	frames(*fsm.State, []broker.Event) ([]api.Frame, error)
+	frames(*fsm.State, []event.Event) ([]api.Frame, error)
 	// readLog reads what frames needs of the log. The state is not blocked meanwhile.
 	readLog(context.Context) error
 }
@@ -284,7 +285,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 	if err != nil {
 		return nil, false, err
 	}
-	events := make([]broker.Event, len(leaves))
+	events := make([]event.Event, len(leaves))
 	for i, leaf := range leaves {
 		if events[i], err = st.server.events.decode(st.next+uint64(i), leaf); err != nil {
 			return nil, false, err
@@ -313,7 +314,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 }
 
 // framesFor turns events into frames for the reader, if it may still read.
-func (st *stream) framesFor(ctx context.Context, events []broker.Event, now *stateView) (frames []api.Frame,
+func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
 	err error) {
 	err = st.server.view(ctx, func(state *fsm.State) error {
 		now.events = state.Index()

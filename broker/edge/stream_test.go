@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -34,7 +35,7 @@ func TestAuditorsStreamResumesExactly(t *testing.T) {
 		stream, err := s.clientOf("frank").Watch(t.Context(), position)
 		s.must(err)
 		frame := s.frames(stream, 1)[0]
-		leaf, err := broker.EncodeEvent(s.event(index))
+		leaf, err := event.Encode(s.event(index))
 		s.must(err)
 		if *frame.Index != index || string(frame.Event) != string(leaf) {
 			t.Fatalf("got event %d %s, want %d %s", *frame.Index, frame.Event, index, leaf)
@@ -69,7 +70,7 @@ func TestPersonsStreamHasTheirEvents(t *testing.T) {
 			if frame.Beat != 0 {
 				return kinds
 			}
-			event, err := broker.DecodeEvent(frame.Event)
+			event, err := event.Decode(frame.Event)
 			s.must(err)
 			kinds = append(kinds, event.Head().Kind)
 		}

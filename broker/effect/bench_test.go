@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
@@ -26,12 +26,12 @@ func loadTime(b *testing.B, entries int) time.Duration {
 	d := brokertest.New(b, nil)
 	log := newTestLog(b, d)
 	log.addRefusals(d, 1)
-	last, err := broker.DecodeEvent(log.leaves[len(log.leaves)-1])
+	last, err := event.Decode(log.leaves[len(log.leaves)-1])
 	must(b, err)
-	for filler := last.(*broker.StatementRefused); len(log.leaves) < entries; {
+	for filler := last.(*event.StatementRefused); len(log.leaves) < entries; {
 		next := *filler
 		next.Index = log.state.Index()
-		leaf, err := broker.EncodeEvent(&next)
+		leaf, err := event.Encode(&next)
 		must(b, err)
 		log.leaves = append(log.leaves, leaf)
 		fsm.Evolve(log.state, &next)

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -45,13 +46,13 @@ func (g *testLog) file(p statement.Proof) {
 	if err != nil && len(decided.Events) == 0 {
 		g.t.Fatal(err)
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		if err != nil {
 			g.t.Fatal(err)
 		}
 		g.leaves = append(g.leaves, leaf)
-		fsm.Evolve(g.state, event)
+		fsm.Evolve(g.state, e)
 	}
 	close(g.grown)
 	g.grown = make(chan struct{})

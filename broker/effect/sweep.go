@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -67,7 +68,7 @@ func (s *Sweep) Once(ctx context.Context) {
 		if state.Due(s.Now()) || state.Index() >= s.compared+compareAfter {
 			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index(), Digest: state.Digest()})
 			for _, start := range state.Starts(s.Now()) {
-				command.Starts = append(command.Starts, broker.StartCheck{Grant: start.Grant,
+				command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
 					Checks: s.checkHours(start)})
 			}
 			s.compared, tick = state.Index(), &command

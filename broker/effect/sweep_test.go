@@ -6,9 +6,12 @@ import (
 	"log/slog"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -16,8 +19,6 @@ import (
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
-
-	"golang.org/x/crypto/ssh"
 )
 
 // TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
@@ -69,10 +70,10 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 	}
 	leaves, _, err := node.Events(before, 1)
 	must(err)
-	event, err := broker.DecodeEvent(leaves[0])
+	e, err := event.Decode(leaves[0])
 	must(err)
-	if expired, is := event.(*broker.RequestExpired); !is || expired.Request != broker.StemOf(ask.Hash()).Request() {
-		t.Errorf("it recorded %+v", event)
+	if expired, is := e.(*event.RequestExpired); !is || expired.Request != broker.StemOf(ask.Hash()).Request() {
+		t.Errorf("it recorded %+v", e)
 	}
 }
 
@@ -83,11 +84,11 @@ func (p testCluster) View(_ context.Context, fn func(*fsm.State)) error { return
 
 func (p testCluster) Propose(_ context.Context, command fsm.Command) (fsm.Outcome, error) {
 	decided, err := fsm.Decide(p.state, command.WithRulesOf(p.state))
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		must(p.t, err)
 		p.leaves = append(p.leaves, leaf)
-		fsm.Evolve(p.state, event)
+		fsm.Evolve(p.state, e)
 	}
 	return decided.Outcome, err
 }
@@ -122,11 +123,11 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 			return within, "Mon 09:00"
 		}
 		sweep.Once(t.Context())
-		event, err := broker.DecodeEvent(log.leaves[len(log.leaves)-1])
+		e, err := event.Decode(log.leaves[len(log.leaves)-1])
 		must(t, err)
-		if judged := broker.ProposerChecksIn(event); event.Head().Kind != want || judged.Hours != within ||
+		if judged := event.ProposerChecksIn(e); e.Head().Kind != want || judged.Hours != within ||
 			judged.Local != "Mon 09:00" {
-			t.Errorf("%t: %s %+v: %s", within, event.Head().Kind, judged, log.leaves[len(log.leaves)-1])
+			t.Errorf("%t: %s %+v: %s", within, e.Head().Kind, judged, log.leaves[len(log.leaves)-1])
 		}
 		if log.state.Due(start + 10) {
 			t.Error("the start is still due")
@@ -188,10 +189,10 @@ func (g *testLog) fileJudged(p statement.Proof, j broker.ProposerChecks) {
 	if len(decided.Events) == 0 {
 		g.t.Fatal("nothing came of it")
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		must(g.t, err)
 		g.leaves = append(g.leaves, leaf)
-		fsm.Evolve(g.state, event)
+		fsm.Evolve(g.state, e)
 	}
 }

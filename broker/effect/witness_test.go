@@ -14,15 +14,16 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
 func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := newTestLog(t, d)
-	begun := &broker.EpochBegun{Epoch: 2, Rules: broker.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
-	broker.Stamp(begun, log.state.Index(), brokertest.Now())
-	leaf, err := broker.EncodeEvent(begun)
+	begun := &event.EpochBegun{Epoch: 2, Rules: broker.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
+	event.Stamp(begun, log.state.Index(), brokertest.Now())
+	leaf, err := event.Encode(begun)
 	must(t, err)
 	log.leaves = append(log.leaves, leaf)
 	fsm.Evolve(log.state, begun)

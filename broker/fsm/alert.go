@@ -4,16 +4,17 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // ActOn returns the command that makes a grant's role act on an alert. It changes nothing a second time.
-func ActOn(alert broker.GrantAlert, at statement.Time) Command {
+func ActOn(alert event.GrantAlert, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: ActOnAlert, Alert: alert}
 }
 
-func (t *transition) actOnAlert(alert broker.GrantAlert) {
+func (t *transition) actOnAlert(alert event.GrantAlert) {
 	r := t.state.requests[alert.Grant.Stem()]
 	if r == nil || r.Grant == nil || slices.Contains(r.Alerted, alert.Rule) {
 		return
@@ -22,15 +23,15 @@ func (t *transition) actOnAlert(alert broker.GrantAlert) {
 	if action == "" || action == policy.DemandReview && t.state.openReviews(r.Body.Person, true) >= MaxOpen {
 		return
 	}
-	t.addEvent(&broker.GrantAlerted{GrantAlert: alert, Action: action})
+	t.addEvent(&event.GrantAlerted{GrantAlert: alert, Action: action})
 	if action == policy.EndGrant && r.live(t.now) {
 		why := t.reasonFor(broker.Refuse(broker.Denied, "alert-ends-grant", r.Body.Role, alert.Rule))
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Why: why})
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: why})
 		t.endExtensions(r.Grant.ID, "", func(broker.GrantID) broker.Reason { return why })
 	}
 }
 
-func (s *State) applyAlert(e *broker.GrantAlerted) {
+func (s *State) applyAlert(e *event.GrantAlerted) {
 	s.changeRequest(e.Grant.Stem(), func(r *Request) {
 		r.Alerted = append(slices.Clip(r.Alerted), e.Rule)
 		if _, open := s.reviews[e.Grant]; e.Action == policy.DemandReview && !open {
@@ -45,7 +46,7 @@ func (t *transition) acknowledgeAlerts(a statement.Acknowledgement, p statement.
 	if doc := t.chain.Current(); !doc.Operator(a.Person) && !doc.Auditor(a.Person) {
 		return broker.Refuse(broker.Denied, "alerts-not-allowed", a.Person)
 	}
-	t.addEvent(&broker.AlertsAcknowledged{Person: a.Person, Proof: p})
+	t.addEvent(&event.AlertsAcknowledged{Person: a.Person, Proof: p})
 	return nil
 }
 
@@ -53,6 +54,6 @@ func (t *transition) sendTestMessage(n statement.NotifyTest, p statement.Proof) 
 	if doc := t.chain.Current(); !doc.Operator(n.Person) && !doc.Auditor(n.Person) {
 		return broker.Refuse(broker.Denied, "alerts-not-allowed", n.Person)
 	}
-	t.addEvent(&broker.NotifyTested{Person: n.Person, Proof: p})
+	t.addEvent(&event.NotifyTested{Person: n.Person, Proof: p})
 	return nil
 }

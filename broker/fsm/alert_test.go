@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -29,8 +30,8 @@ func addAlertsAndAnswers(t *testing.T, dep *deployment) {
 	dep.accept(revision)
 	asked := dep.signRequest("erin", "watched", dep.state.Hosts()[0].Name)
 	grant := dep.accept(asked).Grant
-	act := func(rule policy.AlertRule) []broker.Event {
-		decided, _ := dep.apply(ActOn(broker.GrantAlert{Grant: grant, Rule: rule}, dep.now).WithRulesOf(dep.state))
+	act := func(rule policy.AlertRule) []event.Event {
+		decided, _ := dep.apply(ActOn(event.GrantAlert{Grant: grant, Rule: rule}, dep.now).WithRulesOf(dep.state))
 		return decided.Events
 	}
 	wantKinds(t, act(policy.FastApproval))

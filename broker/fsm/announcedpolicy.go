@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -39,13 +40,13 @@ func (t *transition) announce(early *policy.Announced, p statement.Proof) (Outco
 	}
 	switch announced := t.state.announced; {
 	case announced == nil:
-		t.addEvent(&broker.PolicyAnnounced{Revision: early.Revision, From: t.now.Add(early.Delay), Proof: p})
+		t.addEvent(&event.PolicyAnnounced{Revision: early.Revision, From: t.now.Add(early.Delay), Proof: p})
 	case announced.Proof.Hash() != p.Hash():
 		return Outcome{}, broker.Refuse(broker.Conflict, "policy-announced", announced.Revision, announced.From)
 	case t.now < announced.From:
 		return Outcome{Index: announced.Index}, nil
 	default:
-		t.adoptRevision(next, &broker.PolicyAdopted{Revision: early.Revision, Proof: announced.Proof})
+		t.adoptRevision(next, &event.PolicyAdopted{Revision: early.Revision, Proof: announced.Proof})
 	}
 	return outcomeOf(p.Hash(), t.events), nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -71,9 +72,9 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 	if err := t.checkApproval(r, d, o); err != nil {
 		return err
 	}
-	t.addEvent(&broker.DecisionFiled{Request: id, Person: d.Person, Verdict: d.Verdict, Checks: t.checks, Proof: p})
+	t.addEvent(&event.DecisionFiled{Request: id, Person: d.Person, Verdict: d.Verdict, Checks: t.checks, Proof: p})
 	if d.Verdict != statement.Approve {
-		t.addEvent(&broker.RequestDenied{Request: id, Person: d.Person})
+		t.addEvent(&event.RequestDenied{Request: id, Person: d.Person})
 		return nil
 	}
 	dossier := r.Dossier
@@ -85,7 +86,7 @@ func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p st
 	if !t.quorumFilled(r, checked, o.Hash) {
 		return nil
 	}
-	t.addEvent(&broker.RequestApproved{Request: id})
+	t.addEvent(&event.RequestApproved{Request: id})
 	return t.openGrant(checked, dossier, o.Hash)
 }
 

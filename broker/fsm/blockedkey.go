@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -56,7 +57,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 			return err
 		}
 	}
-	t.addEvent(&broker.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
+	t.addEvent(&event.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		t.endIfSigned(t.state.requests[stem], b)
 	}
@@ -76,9 +77,9 @@ func (t *transition) endIfSigned(r *Request, b statement.Block) {
 	why := t.reasonFor(broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.Person))
 	switch {
 	case r.live(t.now):
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
 	case r.StateAt(t.now) == broker.StatePending:
-		t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
+		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 	}
 }
 
@@ -116,7 +117,7 @@ func (t *transition) unblockKeys(b statement.Block, p statement.Proof) error {
 			return broker.Refuse(broker.Missing, "block-missing", key.Fingerprint())
 		}
 	}
-	t.addEvent(&broker.KeysUnblocked{Person: b.Person, Of: b.Of, Proof: p})
+	t.addEvent(&event.KeysUnblocked{Person: b.Person, Of: b.Of, Proof: p})
 	return nil
 }
 

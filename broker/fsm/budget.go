@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -84,7 +84,7 @@ func (t *transition) checkBudget(person statement.Person, name statement.RoleNam
 func (t *transition) timeOpened(person statement.Person, role statement.RoleName) statement.Seconds {
 	total := statement.Seconds(0)
 	for _, e := range t.events {
-		if opened, is := e.(*broker.GrantOpened); is && opened.Grant.Person == person && opened.Grant.Role == role {
+		if opened, is := e.(*event.GrantOpened); is && opened.Grant.Person == person && opened.Grant.Role == role {
 			total += opened.Grant.Until.Sub(opened.Grant.From)
 		}
 	}
@@ -123,7 +123,7 @@ func (s *State) cutUsage(g *broker.Grant) {
 
 // putUsage stores a usage. Nobody changes it from now on.
 func (s *State) putUsage(u *usage) {
-	u.sum = digest.Of(u)
+	u.sum = digestOf(u)
 	s.usage[personRole{u.Person, u.Role}] = u
 }
 

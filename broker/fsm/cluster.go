@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -200,7 +201,7 @@ func (t *transition) addBroker(b statement.Cluster, p statement.Proof) error {
 	case member && m.Watching == b.Watching:
 		return nil
 	}
-	t.addEvent(&broker.BrokerAdded{Broker: b.Broker, Disk: b.Disk, Watching: b.Watching, Person: b.Person, Proof: p})
+	t.addEvent(&event.BrokerAdded{Broker: b.Broker, Disk: b.Disk, Watching: b.Watching, Person: b.Person, Proof: p})
 	return nil
 }
 
@@ -218,7 +219,7 @@ func (t *transition) removeBroker(b statement.Cluster, p statement.Proof) error 
 		func(name statement.BrokerName) bool { return name != b.Broker }):
 		return broker.Refuse(broker.Conflict, "broker-last-vote", b.Broker)
 	}
-	t.addEvent(&broker.BrokerRemoved{Broker: b.Broker, Disk: b.Disk, Person: b.Person, Proof: p})
+	t.addEvent(&event.BrokerRemoved{Broker: b.Broker, Disk: b.Disk, Person: b.Person, Proof: p})
 	return nil
 }
 
@@ -233,7 +234,7 @@ func (t *transition) raiseRules(b statement.Cluster, p statement.Proof) error {
 	case b.Rules != t.rules:
 		return broker.Refuse(broker.Conflict, "rules-unknown", b.Rules)
 	}
-	t.addEvent(&broker.RulesRaised{Rules: b.Rules, Person: b.Person, Proof: p})
+	t.addEvent(&event.RulesRaised{Rules: b.Rules, Person: b.Person, Proof: p})
 	return nil
 }
 
@@ -299,7 +300,7 @@ func (s *State) voters(c policy.Chain) []statement.BrokerName {
 }
 
 // putMember makes a broker a member, or gives a member its vote.
-func (s *State) putMember(e *broker.BrokerAdded) {
+func (s *State) putMember(e *event.BrokerAdded) {
 	m := Member{Name: e.Broker, Disk: e.Disk, Watching: e.Watching, By: e.Person, At: e.At, Index: e.Index}
 	at, member := slices.BinarySearchFunc(s.cluster.Members, e.Broker, compareMember)
 	members := slices.Clone(s.cluster.Members)
@@ -323,7 +324,7 @@ func (s *State) removeDisk(r RemovedDisk) {
 
 // removeUnlisted removes for ever the brokers that a policy just adopted no longer lists: a broker that is listed again
 // later is a new one. Revisions of the founding chain may list and drop brokers freely.
-func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e *broker.PolicyAdopted) {
+func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e *event.PolicyAdopted) {
 	if e.Revision <= s.cluster.Founding {
 		return
 	}

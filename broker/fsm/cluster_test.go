@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -135,7 +134,7 @@ func TestRefusedClusterStatements(t *testing.T) {
 				t.Errorf("hint %q, want %q in it", refusal.Hint, c.hint)
 			}
 			wantKinds(t, dep.events[len(dep.events)-1:], "StatementRefused")
-			if digest.Of(dep.state.cluster) != digest.Of(before) {
+			if digestOf(dep.state.cluster) != digestOf(before) {
 				t.Errorf("the cluster changed: %+v", dep.state.cluster)
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -93,7 +94,7 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 			t.Fatalf("starts %+v", starts)
 		}
 		c := dep.tickCommand(dep.now, nil)
-		c.Starts = []broker.StartCheck{{Grant: starts[0].Grant,
+		c.Starts = []event.StartCheck{{Grant: starts[0].Grant,
 			Checks: broker.ProposerChecks{Hours: within, Local: "Mon 09:10"}}}
 		d, err := dep.apply(c)
 		if err != nil {
@@ -114,7 +115,7 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 		dep.now += 600
 		d := verdict(dep, false)
 		wantKinds(t, d.Events, "GrantRevoked")
-		if why := d.Events[0].(*broker.GrantRevoked).Why.String(); why != "role db-admin is only available at its "+
+		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is only available at its "+
 			"hours, and it is Mon 09:10 in Europe/Berlin" {
 			t.Errorf("why %q", why)
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -52,9 +53,9 @@ type Command struct {
 	Proof    statement.Proof       `json:"proof,omitzero"`    // of every kind but those that the leader makes
 	State    *StateAt              `json:"state,omitzero"`    // for Tick only, optional
 	Checks   broker.ProposerChecks `json:"judged,omitzero"`   // by the leader
-	Starts   []broker.StartCheck   `json:"starts,omitempty"`  // for Tick only, by the leader
-	Alert    broker.GrantAlert     `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
-	Seeds    []broker.ResealedSeed `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
+	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only, by the leader
+	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
+	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same

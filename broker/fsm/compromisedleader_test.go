@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -122,7 +123,7 @@ func TestACompromisedLeadersClockOnlyEndsAccess(t *testing.T) {
 	}
 	for _, e := range d.Events {
 		switch e.(type) {
-		case *broker.GrantLapsed, *broker.RequestExpired:
+		case *event.GrantLapsed, *event.RequestExpired:
 		default:
 			t.Errorf("a tick became %s", e.Head().Kind)
 		}

@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // Decided is what a command makes happen.
 type Decided struct {
-	Events  []broker.Event // to be applied with Evolve in order, also when Decide refuses
+	Events  []event.Event // to be applied with Evolve in order, also when Decide refuses
 	Outcome Outcome
 }
 
@@ -81,15 +82,15 @@ type transition struct {
 	now    statement.Time
 	rules  int // of the command: those in force, or the next ones when it raises them
 	checks broker.ProposerChecks
-	starts []broker.StartCheck
-	events []broker.Event
+	starts []event.StartCheck
+	events []event.Event
 
 	recheck func(t *transition, by statement.Hash) // decides requests and grants again under a new policy
 }
 
 // addEvent stamps the next event and adds it.
-func (t *transition) addEvent(e broker.Event) {
-	broker.Stamp(e, t.state.index+uint64(len(t.events)), t.now)
+func (t *transition) addEvent(e event.Event) {
+	event.Stamp(e, t.state.index+uint64(len(t.events)), t.now)
 	t.events = append(t.events, e)
 }
 
@@ -252,7 +253,7 @@ func (t *transition) checkPolicyInForce(b statement.Body) error {
 // recordRefusal replaces the events so far by the record of a refusal.
 func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err error) {
 	h := o.Body.Header()
-	event := &broker.StatementRefused{Hash: o.Hash, Statement: h.Kind, Person: h.Person, Host: h.Host,
+	event := &event.StatementRefused{Hash: o.Hash, Statement: h.Kind, Person: h.Person, Host: h.Host,
 		Why: t.reasonFor(err), Hint: broker.RecordedHint(err, t.rules), Checks: t.checks, Proof: p}
 	var refusal *broker.Error
 	if errors.As(err, &refusal) {
@@ -295,9 +296,9 @@ func (t *transition) tick(leader *StateAt) (Outcome, error) {
 func (t *transition) recordDue(r *Request) {
 	switch {
 	case r.Grant == nil:
-		t.addEvent(&broker.RequestExpired{Request: r.ID})
+		t.addEvent(&event.RequestExpired{Request: r.ID})
 	case t.now >= r.Grant.Until:
-		t.addEvent(&broker.GrantLapsed{Grant: r.Grant.ID})
+		t.addEvent(&event.GrantLapsed{Grant: r.Grant.ID})
 	default:
 		t.startGrant(r)
 	}
@@ -306,13 +307,13 @@ func (t *transition) recordDue(r *Request) {
 // startGrant checks a grant again whose window was requested for later, and starts or revokes it.
 func (t *transition) startGrant(r *Request) {
 	if err := t.checkStart(r); err != nil {
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
 		return
 	}
 	if t.chain.Current().Roles[r.Body.Role].Hours != nil {
 		return // startWithinHours starts it, once the proposer has checked the hours
 	}
-	t.addEvent(&broker.GrantStarted{Grant: r.Grant.ID})
+	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID})
 }
 
 // checkStart checks a grant again as every host does, and also the codes that the role demands by now.
@@ -335,7 +336,7 @@ func (t *transition) checkStart(r *Request) error {
 
 // startWithinHours starts or revokes a grant of a role that has hours, by the proposer's check. It skips a grant that
 // is not due, over or started already, and one without a check: the record could not say why it happened.
-func (t *transition) startWithinHours(judged broker.StartCheck) {
+func (t *transition) startWithinHours(judged event.StartCheck) {
 	r := t.state.requests[judged.Grant.Stem()]
 	if r == nil || r.Grant == nil || !r.Waiting || r.ClosedAt != 0 || t.now < r.Grant.From || t.now >= r.Grant.Until ||
 		t.checkStart(r) != nil {
@@ -347,10 +348,10 @@ func (t *transition) startWithinHours(judged broker.StartCheck) {
 		return
 	}
 	if err := t.checkHours(r.Body.Role, role); err != nil {
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err), Checks: t.checks})
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err), Checks: t.checks})
 		return
 	}
-	t.addEvent(&broker.GrantStarted{Grant: r.Grant.ID, Checks: t.checks})
+	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID, Checks: t.checks})
 }
 
 // reasonFor returns an error's reason as the record has it under the rules in force.

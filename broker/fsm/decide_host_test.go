@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -162,7 +163,7 @@ func TestReports(t *testing.T) {
 	if err != nil {
 		t.Fatalf("a report that waited for days: %v", err)
 	}
-	if missed := d.Events[0].(*broker.HostReported).Missed; missed != 2 {
+	if missed := d.Events[0].(*event.HostReported).Missed; missed != 2 {
 		t.Errorf("%d reports missed, want 2", missed)
 	}
 	if again := dep.accept(late); again != d.Outcome {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -31,7 +32,7 @@ type deployment struct {
 	chain       policy.Chain
 	now         statement.Time
 	nonces      uint64
-	events      []broker.Event
+	events      []event.Event
 	commands    []Command
 	rules       int  // in force at the start; 0: the newest
 	skipDigests bool // do not check that Decide changes nothing, because digests take time
@@ -435,7 +436,7 @@ func (dep *deployment) requestOf(p statement.Proof) Request {
 	return r
 }
 
-func kinds(events []broker.Event) []broker.EventKind {
+func kinds(events []event.Event) []broker.EventKind {
 	var names []broker.EventKind
 	for _, e := range events {
 		names = append(names, e.Head().Kind)
@@ -443,7 +444,7 @@ func kinds(events []broker.Event) []broker.EventKind {
 	return names
 }
 
-func wantKinds(t tester, events []broker.Event, want ...broker.EventKind) {
+func wantKinds(t tester, events []event.Event, want ...broker.EventKind) {
 	t.Helper()
 	if got := kinds(events); !slices.Equal(got, want) {
 		t.Fatalf("events %v, want %v", got, want)

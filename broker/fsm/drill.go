@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -10,6 +11,6 @@ func (t *transition) announceDrill(d statement.Drill, p statement.Proof) error {
 	if doc := t.chain.Current(); !doc.Operator(d.Person) && !doc.Auditor(d.Person) {
 		return broker.Refuse(broker.Denied, "alerts-not-allowed", d.Person)
 	}
-	t.addEvent(&broker.DrillAnnounced{Person: d.Person, Proof: p})
+	t.addEvent(&event.DrillAnnounced{Person: d.Person, Proof: p})
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -112,7 +113,7 @@ func TestNoPolicyProlongsAWindow(t *testing.T) {
 
 func TestAnOldEventDoesNotMoveTimeBack(t *testing.T) {
 	dep := newDeployment(t)
-	Evolve(dep.state, &broker.RequestExpired{EventHead: broker.EventHead{V: broker.EventVersion,
+	Evolve(dep.state, &event.RequestExpired{Header: event.Header{V: event.Version,
 		Index: dep.state.Index(), At: startTime - 60, Kind: "RequestExpired"}})
 	if dep.state.Now() != startTime {
 		t.Errorf("now %s", dep.state.Now())

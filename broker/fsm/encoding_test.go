@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 )
 
 func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
@@ -29,12 +30,12 @@ func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
 		if touched == leaf {
 			t.Errorf("%s: nothing to touch", name)
 		}
-		if _, err := broker.DecodeEvent([]byte(touched)); err == nil {
+		if _, err := event.Decode([]byte(touched)); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
 	for _, data := range []string{leaf + " ", leaf + "{}", " " + leaf, leaf[1:], ""} {
-		if _, err := broker.DecodeEvent([]byte(data)); err == nil {
+		if _, err := event.Decode([]byte(data)); err == nil {
 			t.Errorf("accepted %.20q…", data)
 		}
 	}
@@ -43,7 +44,7 @@ func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
 func TestUnknownVersionsAndKindsStopTheBroker(t *testing.T) {
 	for _, leaf := range []string{`{"v":2,"index":0,"at":"","kind":"RequestExpired","request":""}`,
 		`{"v":1,"index":0,"at":"","kind":"GrantProlonged"}`, `{}`} {
-		if _, err := broker.DecodeEvent([]byte(leaf)); !errors.Is(err, broker.ErrUnknownVersion) ||
+		if _, err := event.Decode([]byte(leaf)); !errors.Is(err, broker.ErrUnknownVersion) ||
 			!broker.MustStop(err) {
 			t.Errorf("event %s: %v", leaf, err)
 		}
@@ -59,18 +60,18 @@ func TestUnknownVersionsAndKindsStopTheBroker(t *testing.T) {
 
 func FuzzDecodeEvent(f *testing.F) {
 	for _, e := range newDeploymentEvents() {
-		leaf, err := broker.EncodeEvent(e)
+		leaf, err := event.Encode(e)
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(leaf)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		e, err := broker.DecodeEvent(data)
+		e, err := event.Decode(data)
 		if err != nil {
 			return
 		}
-		again, err := broker.EncodeEvent(e)
+		again, err := event.Encode(e)
 		if err != nil || !bytes.Equal(again, data) {
 			t.Errorf("%q became %q: %v", data, again, err)
 		}

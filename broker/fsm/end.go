@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -35,7 +36,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		if err := t.checkLive(r); err != nil {
 			return err
 		}
-		t.addEvent(&broker.GrantReturned{Grant: r.Grant.ID, Person: e.Person, Proof: p})
+		t.addEvent(&event.GrantReturned{Grant: r.Grant.ID, Person: e.Person, Proof: p})
 		t.endExtensions(r.Grant.ID, e.Person, endedWith)
 		return nil
 	}
@@ -45,7 +46,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if err := t.checkLive(r); err != nil {
 		return err
 	}
-	t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: e.Person, Why: broker.Reason{Text: e.Reason}, Proof: &p})
+	t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: e.Person, Why: broker.Reason{Text: e.Reason}, Proof: &p})
 	t.endExtensions(r.Grant.ID, e.Person, endedWith)
 	return nil
 }
@@ -65,10 +66,10 @@ func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reaso
 		why := reason(of)
 		switch r := t.state.requests[stem]; {
 		case r.live(t.now):
-			t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: why})
+			t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: why})
 			t.endExtensions(r.Grant.ID, by, reason)
 		case r.StateAt(t.now) == broker.StatePending:
-			t.addEvent(&broker.RequestExpired{Request: r.ID, Why: why})
+			t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
 		}
 	}
 }
@@ -84,7 +85,7 @@ func (t *transition) withdraw(e statement.End, p statement.Proof) error {
 	if err := t.checkPending(r); err != nil {
 		return err
 	}
-	t.addEvent(&broker.RequestWithdrawn{Request: r.ID, Person: e.Person, Proof: p})
+	t.addEvent(&event.RequestWithdrawn{Request: r.ID, Person: e.Person, Proof: p})
 	return nil
 }
 
@@ -110,7 +111,7 @@ func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof
 	if _, err := broker.Prove(t.chain, d); err != nil {
 		return err
 	}
-	t.addEvent(&broker.CertificateIssued{Grant: r.Grant.ID, Key: c.Key, Proof: &p})
+	t.addEvent(&event.CertificateIssued{Grant: r.Grant.ID, Key: c.Key, Proof: &p})
 	return nil
 }
 

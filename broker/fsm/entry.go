@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -65,13 +65,13 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	case e.Left == 0 && t.now < e.At.Add(longestEntry(doc)):
 		return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
 	}
-	t.addEvent(&broker.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Proof: p})
+	t.addEvent(&event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Proof: p})
 	return nil
 }
 
 // addEntry keeps an entry until somebody has reviewed it. A report of a gap in the host's files counts as an entry that
 // is over.
-func (s *State) addEntry(e *broker.HostReported, report statement.Report) {
+func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 	added := broker.Entry{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}
 	for _, custodian := range report.Custodians() {
@@ -98,7 +98,7 @@ func (s *State) addEntry(e *broker.HostReported, report statement.Report) {
 }
 
 // endEntry notes that an entry is over. If two machines had the same name, the end is of the later one's entry.
-func (s *State) endEntry(e *broker.HostReported, report statement.Report) {
+func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	found := false
 	var last broker.Entry
 	for _, other := range s.entries {
@@ -113,7 +113,7 @@ func (s *State) endEntry(e *broker.HostReported, report statement.Report) {
 }
 
 // putEntry records an entry.
-func (s *State) putEntry(e broker.Entry) { s.entries[e.Report] = entry{e, digest.Of(e)} }
+func (s *State) putEntry(e broker.Entry) { s.entries[e.Report] = entry{e, digestOf(e)} }
 
 func (s *State) entrySums() []statement.Hash {
 	var sums []statement.Hash

@@ -5,21 +5,22 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // Evolve applies one event. It cannot fail, and nothing else changes a state: apply what Decide returns in order. The
 // same events give the same state everywhere.
-func Evolve(s *State, e broker.Event) {
+func Evolve(s *State, e event.Event) {
 	head := e.Head()
 	s.index = head.Index + 1
 	s.now = max(s.now, head.At)
-	if _, begins := e.(*broker.EpochBegun); begins {
+	if _, begins := e.(*event.EpochBegun); begins {
 		s.now = head.At
 	}
 	s.apply(e)
-	if p, carries := broker.ProofIn(e); carries {
+	if p, carries := event.ProofIn(e); carries {
 		s.recordOutcome(p.Hash(), e)
 	}
 	if s.now > s.sweepAt {
@@ -27,23 +28,23 @@ func Evolve(s *State, e broker.Event) {
 	}
 }
 
-func (s *State) apply(e broker.Event) {
+func (s *State) apply(e event.Event) {
 	switch e := e.(type) {
-	case *broker.PolicyAdopted:
+	case *event.PolicyAdopted:
 		s.adoptPolicy(e)
-	case *broker.PolicyAnnounced:
+	case *event.PolicyAnnounced:
 		s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof}
-	case *broker.PolicyForked:
+	case *event.PolicyForked:
 		s.forked = e.Revision
-	case *broker.HostEnrolled:
+	case *event.HostEnrolled:
 		s.enrolHost(e)
-	case *broker.HostReported:
+	case *event.HostReported:
 		s.reportHost(e)
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		s.removeHost(e)
-	case *broker.RequestFiled:
+	case *event.RequestFiled:
 		s.addRequest(e)
-	case *broker.DecisionFiled:
+	case *event.DecisionFiled:
 		s.changeRequest(e.Request.Stem(), func(r *Request) {
 			r.approvals = append(slices.Clip(r.approvals), approvalIn(e.Proof))
 			r.Dossier.Decisions = append(slices.Clip(r.Dossier.Decisions), e.Proof)
@@ -56,40 +57,40 @@ func (s *State) apply(e broker.Event) {
 			}
 		})
 		s.recordCodeAttempt(e.Person, e.Checks.Code)
-	case *broker.RequestApproved:
+	case *event.RequestApproved:
 		s.endPending(e.Request, broker.StateApproved, "")
-	case *broker.RequestDenied:
+	case *event.RequestDenied:
 		s.endPending(e.Request, broker.StateDenied, "")
-	case *broker.RequestExpired:
+	case *event.RequestExpired:
 		s.endPending(e.Request, broker.StateExpired, "")
 		if !e.Why.IsZero() {
 			s.changeRequest(e.Request.Stem(),
 				func(r *Request) { r.Dossier.Ended = &broker.Ended{How: broker.EndedByRevoke, At: s.now} })
 		}
-	case *broker.RequestWithdrawn:
+	case *event.RequestWithdrawn:
 		s.endPending(e.Request, broker.StateWithdrawn, e.Person)
-	case *broker.BrokerAdded:
+	case *event.BrokerAdded:
 		s.putMember(e)
-	case *broker.BrokerRemoved:
+	case *event.BrokerRemoved:
 		s.removeDisk(RemovedDisk{Name: e.Broker, Disk: e.Disk, By: e.Person, At: e.At, Index: e.Index})
-	case *broker.RulesRaised:
+	case *event.RulesRaised:
 		s.raiseRules(e.Rules)
-	case *broker.EpochBegun:
+	case *event.EpochBegun:
 		s.beginEpoch(e)
-	case *broker.KeysBlocked:
+	case *event.KeysBlocked:
 		s.applyBlock(e.Proof)
-	case *broker.KeysUnblocked:
+	case *event.KeysUnblocked:
 		s.applyBlock(e.Proof)
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		s.recordRefusedCode(e)
 	default:
 		s.applyGrant(e)
 	}
 }
 
-func (s *State) applyGrant(e broker.Event) {
+func (s *State) applyGrant(e event.Event) {
 	switch e := e.(type) {
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		s.endPending(e.Grant.Stem.Request(), broker.StateApproved, "")
 		s.changeRequest(e.Grant.Stem, func(r *Request) { r.Grant, r.Waiting = &e.Grant, e.Grant.From > s.now })
 		s.addUsage(e.Grant)
@@ -99,37 +100,37 @@ func (s *State) applyGrant(e broker.Event) {
 			opened.Outcome.Grant = e.Grant.ID
 			s.putOutcome(&opened)
 		}
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		s.endGrant(e.Grant, broker.EndedByReturn, e.Person)
-	case *broker.GrantRevoked:
+	case *event.GrantRevoked:
 		s.endGrant(e.Grant, broker.EndedByRevoke, e.Person)
-	case *broker.GrantLapsed:
+	case *event.GrantLapsed:
 		s.changeRequest(e.Grant.Stem(), s.closeRequest)
-	case *broker.CertificateIssued:
+	case *event.CertificateIssued:
 		s.addCertificate(e)
-	case *broker.GrantStarted:
+	case *event.GrantStarted:
 		s.changeRequest(e.Grant.Stem(), func(r *Request) { r.Waiting = false })
-	case *broker.GrantAlerted:
+	case *event.GrantAlerted:
 		s.applyAlert(e)
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		delete(s.reviews, e.Grant)
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		delete(s.entries, bodyOf[statement.Review](e.Proof).Entry)
-	case *broker.RenewalAsked:
+	case *event.RenewalAsked:
 		s.renewals[personRole{e.Person, e.Role}] = broker.Renewal{
 			Person: e.Person, Role: e.Role, Until: e.Until, At: e.At, Reason: bodyOf[statement.Renewal](e.Proof).Reason,
 		}
-	case *broker.FactorEnrolled:
+	case *event.FactorEnrolled:
 		s.enrolFactor(e)
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		s.resetFactor(e)
-	case *broker.FactorsResealed:
+	case *event.FactorsResealed:
 		s.resealFactors(e)
 	}
 }
 
 // recordRefusedCode records the use of a code in a refused statement.
-func (s *State) recordRefusedCode(e *broker.StatementRefused) {
+func (s *State) recordRefusedCode(e *event.StatementRefused) {
 	if e.Statement == statement.KindFactor {
 		s.recordCodeAttempt(e.Person, e.Checks.Old)
 		return
@@ -217,7 +218,7 @@ func (s *State) endGrant(id broker.GrantID, how broker.EndedHow, by statement.Pe
 	})
 }
 
-func (s *State) addCertificate(e *broker.CertificateIssued) {
+func (s *State) addCertificate(e *event.CertificateIssued) {
 	s.changeRequest(e.Grant.Stem(), func(r *Request) {
 		r.Issued = append(slices.Clip(r.Issued), Issued{Key: e.Key, Serial: e.Index})
 		if e.Proof == nil {
@@ -238,7 +239,7 @@ func (s *State) recomputeGrant(r *Request) {
 	r.Grant = &g
 }
 
-func (s *State) addRequest(e *broker.RequestFiled) {
+func (s *State) addRequest(e *event.RequestFiled) {
 	coded := s.chain.Current().RequestFactor(bodyOf[statement.Request](e.Proof)) == policy.TOTP
 	r := &Request{
 		ID: e.Request, Index: e.Index, FiledAt: e.At, State: broker.StatePending,
@@ -272,7 +273,7 @@ func (s *State) loadRequest(r *Request) {
 	}
 }
 
-func (s *State) adoptPolicy(e *broker.PolicyAdopted) {
+func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	next, err := extendChain(s.chain, e.Proof)
 	if err != nil {
 		return // Decide never adopts such a policy: the old one stays in force
@@ -296,7 +297,7 @@ func (s *State) adoptPolicy(e *broker.PolicyAdopted) {
 	}
 }
 
-func (s *State) enrolHost(e *broker.HostEnrolled) {
+func (s *State) enrolHost(e *event.HostEnrolled) {
 	s.putHost(&EnrolledHost{Name: e.Host, Index: e.Index, At: e.At, Enrolment: e.Proof})
 }
 
@@ -314,7 +315,7 @@ func (s *State) putHost(h *EnrolledHost) {
 	s.hosts[h.Name] = h
 }
 
-func (s *State) reportHost(e *broker.HostReported) {
+func (s *State) reportHost(e *event.HostReported) {
 	old, ok := s.hosts[e.Host]
 	if !ok {
 		return
@@ -365,13 +366,13 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 }
 
 // recordOutcome keeps the first outcome of a statement. Hosts and policies keep their own.
-func (s *State) recordOutcome(hash statement.Hash, e broker.Event) {
+func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	switch e.(type) {
-	case *broker.HostReported, *broker.HostEnrolled, *broker.PolicyAdopted:
+	case *event.HostReported, *event.HostEnrolled, *event.PolicyAdopted:
 		return
 	}
-	first := &firstOutcome{Hash: hash, At: s.now, Outcome: outcomeOf(hash, []broker.Event{e})}
-	if r, ok := e.(*broker.StatementRefused); ok {
+	first := &firstOutcome{Hash: hash, At: s.now, Outcome: outcomeOf(hash, []event.Event{e})}
+	if r, ok := e.(*event.StatementRefused); ok {
 		first.Refused = &storedRefusal{r.Error, r.Why, r.Hint}
 	}
 	s.putOutcome(first)
@@ -426,30 +427,30 @@ func (s *State) deleteRequest(r *Request) {
 }
 
 // outcomeOf returns the outcome of a statement from its events.
-func outcomeOf(hash statement.Hash, events []broker.Event) Outcome {
+func outcomeOf(hash statement.Hash, events []event.Event) Outcome {
 	var out Outcome
 	for i, e := range events {
 		if i == 0 {
 			out.Index = e.Head().Index
 		}
 		switch e := e.(type) {
-		case *broker.RequestFiled:
+		case *event.RequestFiled:
 			out.Request = e.Request
-		case *broker.DecisionFiled:
+		case *event.DecisionFiled:
 			out.Request = e.Request
-		case *broker.RequestWithdrawn:
+		case *event.RequestWithdrawn:
 			out.Request = e.Request
-		case *broker.GrantReturned:
+		case *event.GrantReturned:
 			out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
-		case *broker.GrantRevoked:
+		case *event.GrantRevoked:
 			if e.Proof != nil {
 				out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
 			}
-		case *broker.CertificateIssued:
+		case *event.CertificateIssued:
 			if e.Proof != nil {
 				out.Request, out.Grant = e.Grant.Stem().Request(), e.Grant
 			}
-		case *broker.GrantOpened:
+		case *event.GrantOpened:
 			if e.By == hash && out.Request == e.Grant.Stem.Request() {
 				out.Grant = e.Grant.ID
 			}

@@ -2,7 +2,7 @@ package fsm
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -148,7 +148,7 @@ func (t *transition) changeFactor(b statement.Factor, p statement.Proof) error {
 	if t.checks.Code == nil || !t.checks.Code.Right || t.checks.Code.Recovery != 0 {
 		return broker.Refuse(broker.Denied, "first-code-wrong")
 	}
-	t.addEvent(&broker.FactorEnrolled{Person: b.Person, Checks: t.checks, Proof: p})
+	t.addEvent(&event.FactorEnrolled{Person: b.Person, Checks: t.checks, Proof: p})
 	return nil
 }
 
@@ -161,12 +161,12 @@ func (t *transition) resetFactor(b statement.Factor, p statement.Proof) error {
 	case f == nil || len(f.Sealed) == 0:
 		return broker.Refuse(broker.Missing, "factor-to-reset-missing", b.Of)
 	}
-	t.addEvent(&broker.FactorReset{Person: b.Person, Of: b.Of, Proof: p})
+	t.addEvent(&event.FactorReset{Person: b.Person, Of: b.Of, Proof: p})
 	return nil
 }
 
 // enrolFactor stores a new seed. The steps of the old seed stay used.
-func (s *State) enrolFactor(e *broker.FactorEnrolled) {
+func (s *State) enrolFactor(e *event.FactorEnrolled) {
 	f := &factor{Person: e.Person, Sealed: bodyOf[statement.Factor](e.Proof).Sealed, At: e.At}
 	if e.Checks.Code != nil {
 		f.markUsed(*e.Checks.Code, e.At)
@@ -175,7 +175,7 @@ func (s *State) enrolFactor(e *broker.FactorEnrolled) {
 }
 
 // resetFactor deletes a seed and the number of wrong codes.
-func (s *State) resetFactor(e *broker.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
+func (s *State) resetFactor(e *event.FactorReset) { s.putFactor(&factor{Person: e.Of, At: e.At}) }
 
 // recordCodeAttempt records the use of a code, right or wrong. A right code that was used before counts as neither:
 // whoever saw it can send it again.
@@ -215,6 +215,6 @@ func (f *factor) markUsed(code broker.CodeCheck, now statement.Time) {
 
 // putFactor stores a factor. Nobody changes it from now on.
 func (s *State) putFactor(f *factor) {
-	f.sum = digest.Of(f)
+	f.sum = digestOf(f)
 	s.factors[f.Person] = f
 }

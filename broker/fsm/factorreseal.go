@@ -4,11 +4,12 @@ import (
 	"iter"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // Reseal returns the command that replaces sealed seeds, which are sorted by person. It changes nothing a second time.
-func Reseal(seeds []broker.ResealedSeed, at statement.Time) Command {
+func Reseal(seeds []event.ResealedSeed, at statement.Time) Command {
 	return Command{V: CommandVersion, At: at, Kind: ResealFactors, Seeds: seeds}
 }
 
@@ -25,13 +26,13 @@ func (s *State) SealedSeeds() iter.Seq2[statement.Person, []byte] {
 
 // resealFactors takes the seeds that replace the one in force. It skips those that were reset or enrolled anew
 // meanwhile, so that it never brings an old seed back.
-func (t *transition) resealFactors(seeds []broker.ResealedSeed) error {
-	if t.rules < broker.ResealRules {
-		return broker.Refuse(broker.Invalid, "rules-too-old", broker.ResealRules)
+func (t *transition) resealFactors(seeds []event.ResealedSeed) error {
+	if t.rules < event.ResealRules {
+		return broker.Refuse(broker.Invalid, "rules-too-old", event.ResealRules)
 	}
-	var taken []broker.ResealedSeed
+	var taken []event.ResealedSeed
 	var last statement.Person
-	for _, seed := range seeds[:min(len(seeds), broker.MaxResealed)] {
+	for _, seed := range seeds[:min(len(seeds), event.MaxResealed)] {
 		held, _ := t.state.SealedSeed(seed.Person)
 		if last < seed.Person && len(held) > 0 && seed.Was == statement.HashOf(held) &&
 			len(seed.Sealed) > 0 && len(seed.Sealed) <= statement.MaxSealed {
@@ -39,13 +40,13 @@ func (t *transition) resealFactors(seeds []broker.ResealedSeed) error {
 		}
 	}
 	if len(taken) > 0 {
-		t.addEvent(&broker.FactorsResealed{Seeds: taken})
+		t.addEvent(&event.FactorsResealed{Seeds: taken})
 	}
 	return nil
 }
 
 // resealFactors changes only the files: used codes stay used, and wrong ones stay counted.
-func (s *State) resealFactors(e *broker.FactorsResealed) {
+func (s *State) resealFactors(e *event.FactorsResealed) {
 	for _, seed := range e.Seeds {
 		if held := s.factors[seed.Person]; held != nil {
 			f := *held

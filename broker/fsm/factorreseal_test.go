@@ -4,16 +4,17 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // resealed is a person's present seed in another file.
-func (dep *deployment) resealed(person statement.Person) broker.ResealedSeed {
+func (dep *deployment) resealed(person statement.Person) event.ResealedSeed {
 	held, _ := dep.state.SealedSeed(person)
-	return broker.ResealedSeed{Person: person, Was: statement.HashOf(held), Sealed: append([]byte("again "), held...)}
+	return event.ResealedSeed{Person: person, Was: statement.HashOf(held), Sealed: append([]byte("again "), held...)}
 }
 
-func (dep *deployment) reseal(seeds ...broker.ResealedSeed) (Decided, error) {
+func (dep *deployment) reseal(seeds ...event.ResealedSeed) (Decided, error) {
 	return dep.apply(Reseal(seeds, dep.now).WithRulesOf(dep.state))
 }
 
@@ -40,7 +41,7 @@ func TestResealReplacesOnlyTheSeedInForce(t *testing.T) {
 	alices, empty, large, other := dep.resealed("alice"), dep.resealed("bob"), dep.resealed("bob"), dep.resealed("bob")
 	empty.Sealed, large.Sealed, other.Was = nil, make([]byte, statement.MaxSealed+1), statement.HashOf([]byte("other"))
 	dep.accept(dep.signFactorReset("dave", "alice"))
-	for sentence, seed := range map[string]broker.ResealedSeed{
+	for sentence, seed := range map[string]event.ResealedSeed{
 		"one that was reset meanwhile":       alices,
 		"one in place of a reset":            dep.resealed("alice"),
 		"one of somebody who never enrolled": dep.resealed("erin"),

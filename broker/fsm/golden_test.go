@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -290,11 +291,11 @@ func checkGolden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func encodeEvents(t *testing.T, events []broker.Event) [][]byte {
+func encodeEvents(t *testing.T, events []event.Event) [][]byte {
 	t.Helper()
 	var leaves [][]byte
 	for _, e := range events {
-		leaf, err := broker.EncodeEvent(e)
+		leaf, err := event.Encode(e)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -348,11 +349,11 @@ func TestEveryKindOfCommandKeepsItsEncoding(t *testing.T) {
 func TestEveryEventReadBackIsTheSameEvent(t *testing.T) {
 	dep := everyEvent(t)
 	for i, leaf := range encodeEvents(t, dep.events) {
-		e, err := broker.DecodeEvent(leaf)
+		e, err := event.Decode(leaf)
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := broker.EncodeEvent(e)
+		again, err := event.Encode(e)
 		if err != nil || !bytes.Equal(again, leaf) {
 			t.Errorf("event %d: %v: %s", i, err, again)
 		}
@@ -400,7 +401,7 @@ func (dep *deployment) recordAndState() map[string][]byte {
 	dep.t.Helper()
 	var log []byte
 	for _, e := range dep.events {
-		leaf, err := broker.EncodeEvent(e)
+		leaf, err := event.Encode(e)
 		if err != nil {
 			dep.t.Fatalf("%v", err)
 		}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -45,7 +46,7 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	if t.now > min(token.Expires, token.NotAfter) {
 		return broker.Refuse(broker.Expired, "token-expired", e.Host, min(token.Expires, token.NotAfter))
 	}
-	t.addEvent(&broker.HostEnrolled{Host: e.Host, Proof: p})
+	t.addEvent(&event.HostEnrolled{Host: e.Host, Proof: p})
 	return nil
 }
 
@@ -80,7 +81,7 @@ func (t *transition) reportHost(r statement.Report, p statement.Proof) error {
 	if r.Sequence == h.Sequence {
 		return broker.Refuse(broker.Conflict, "report-number-taken", r.Host, h.Sequence)
 	}
-	t.addEvent(&broker.HostReported{Host: r.Host, Missed: r.Sequence - h.Sequence - 1, Proof: p})
+	t.addEvent(&event.HostReported{Host: r.Host, Missed: r.Sequence - h.Sequence - 1, Proof: p})
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -40,7 +41,7 @@ func (s *State) Asks() []Ask {
 }
 
 // putAsk stores an ask, unless there are too many. The code of an open ask is taken: no other host can replace it.
-func (s *State) putAsk(e *broker.HostReported, report statement.Report) {
+func (s *State) putAsk(e *event.HostReported, report statement.Report) {
 	ask := Ask{report.Asked.Code, e.Host, report.Account, min(report.At, e.At), e.Index}
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, old Ask) bool { return !old.open(s.now) })
 	ofHost := 0

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/statement"
 )
@@ -51,7 +52,7 @@ func TestInvariantsInRandomHistories(t *testing.T) {
 func TestRandomHistoriesFindPlantedFaults(t *testing.T) {
 	lost := func(kinds ...broker.EventKind) func(*randomWalk) {
 		return func(w *randomWalk) {
-			w.dropEvent = func(e broker.Event) bool { return slices.Contains(kinds, e.Head().Kind) }
+			w.dropEvent = func(e event.Event) bool { return slices.Contains(kinds, e.Head().Kind) }
 		}
 	}
 	for fault, plant := range map[string]func(*randomWalk){
@@ -138,17 +139,17 @@ func endedRequestsStayEnded(w *randomWalk) error {
 	dead := map[broker.Stem]broker.EventKind{}
 	for _, e := range w.events {
 		switch e := e.(type) {
-		case *broker.RequestDenied:
+		case *event.RequestDenied:
 			dead[e.Request.Stem()] = e.Kind
-		case *broker.RequestWithdrawn:
+		case *event.RequestWithdrawn:
 			dead[e.Request.Stem()] = e.Kind
-		case *broker.RequestExpired:
+		case *event.RequestExpired:
 			dead[e.Request.Stem()] = e.Kind
-		case *broker.RequestApproved:
+		case *event.RequestApproved:
 			if how, over := dead[e.Request.Stem()]; over {
 				return fmt.Errorf("%s: %s, and then approved", e.Request, how)
 			}
-		case *broker.GrantOpened:
+		case *event.GrantOpened:
 			if how, over := dead[e.Grant.Stem]; over {
 				return fmt.Errorf("%s: %s, and then opened", e.Grant.ID, how)
 			}
@@ -159,7 +160,7 @@ func endedRequestsStayEnded(w *randomWalk) error {
 
 func quorumBeforeGrant(w *randomWalk) error {
 	for _, e := range w.last.Events {
-		opened, ok := e.(*broker.GrantOpened)
+		opened, ok := e.(*event.GrantOpened)
 		if !ok {
 			continue
 		}
@@ -192,15 +193,15 @@ func endedGrantsStayEnded(w *randomWalk) error {
 	for _, e := range w.events {
 		var id broker.GrantID
 		switch e := e.(type) {
-		case *broker.GrantOpened:
+		case *event.GrantOpened:
 			id = e.Grant.ID
-		case *broker.CertificateIssued:
+		case *event.CertificateIssued:
 			id = e.Grant
-		case *broker.GrantReturned:
+		case *event.GrantReturned:
 			id = e.Grant
-		case *broker.GrantRevoked:
+		case *event.GrantRevoked:
 			id = e.Grant
-		case *broker.GrantLapsed:
+		case *event.GrantLapsed:
 			id = e.Grant
 		default:
 			continue
@@ -209,7 +210,7 @@ func endedGrantsStayEnded(w *randomWalk) error {
 			return fmt.Errorf("%s: %s after %s", id, e.Head().Kind, how)
 		}
 		switch e.(type) {
-		case *broker.GrantReturned, *broker.GrantRevoked, *broker.GrantLapsed:
+		case *event.GrantReturned, *event.GrantRevoked, *event.GrantLapsed:
 			over[id] = e.Head().Kind
 		}
 	}
@@ -284,11 +285,11 @@ func decideChangesNothing(w *randomWalk) error {
 // replayGivesSameDigest applies the events since the last step, encoded and decoded, to a second state.
 func replayGivesSameDigest(w *randomWalk) error {
 	for ; w.replayedEvents < len(w.events); w.replayedEvents++ {
-		leaf, err := broker.EncodeEvent(w.events[w.replayedEvents])
+		leaf, err := event.Encode(w.events[w.replayedEvents])
 		if err != nil {
 			return err
 		}
-		again, err := broker.DecodeEvent(leaf)
+		again, err := event.Decode(leaf)
 		if err != nil {
 			return err
 		}
@@ -307,7 +308,7 @@ func replayGivesSameDigest(w *randomWalk) error {
 
 func certificatesForNamedKeys(w *randomWalk) error {
 	for _, e := range w.last.Events {
-		issued, ok := e.(*broker.CertificateIssued)
+		issued, ok := e.(*event.CertificateIssued)
 		if !ok {
 			continue
 		}

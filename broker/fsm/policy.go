@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -38,7 +39,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 		return Outcome{}, policyRefusal(
 			errors.New("its on_finding, console, breakglass, permit, alerts, on_alert, review or account of a directory needs rules 5: pim-ssh cluster rules 5"))
 	}
-	adopted := &broker.PolicyAdopted{Revision: next.Ref().Revision, Proof: p}
+	adopted := &event.PolicyAdopted{Revision: next.Ref().Revision, Proof: p}
 	if t.state.index == 0 {
 		adopted.Rules, adopted.Founding = c.Rules, c.Founding
 	}
@@ -50,7 +51,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 }
 
 // adoptRevision puts a revision in force, and decides again what was granted and requested before it.
-func (t *transition) adoptRevision(next policy.Chain, adopted *broker.PolicyAdopted) {
+func (t *transition) adoptRevision(next policy.Chain, adopted *event.PolicyAdopted) {
 	t.addEvent(adopted)
 	t.chain = next
 	t.recheck(t, adopted.Proof.Hash())
@@ -94,7 +95,7 @@ func (t *transition) recordFork(fork *policy.Fork, p statement.Proof) (Outcome, 
 	}
 	newest := t.chain.Ref().Revision
 	if fork.Revision == newest && t.state.forked != newest {
-		t.addEvent(&broker.PolicyForked{Revision: fork.Revision, Proof: p})
+		t.addEvent(&event.PolicyForked{Revision: fork.Revision, Proof: p})
 	}
 	return outcomeOf(p.Hash(), t.events), refusal
 }
@@ -125,7 +126,7 @@ func (t *transition) recheckRequests(by statement.Hash) {
 // earlier.
 func (t *transition) recheckGrant(r *Request) {
 	if _, err := broker.Prove(t.chain, r.Dossier); err != nil {
-		t.addEvent(&broker.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
+		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Why: t.reasonFor(err)})
 	}
 }
 
@@ -145,7 +146,7 @@ func (t *transition) recheckPending(r *Request, by statement.Hash) {
 		return
 	}
 	before := len(t.events)
-	t.addEvent(&broker.RequestApproved{Request: r.ID})
+	t.addEvent(&event.RequestApproved{Request: r.ID})
 	if err := t.openGrant(checked, r.Dossier, by); err != nil {
 		t.events = t.events[:before]
 	}

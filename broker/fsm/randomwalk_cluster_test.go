@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -81,7 +82,7 @@ func (c *modelCluster) list(names []string) bool {
 }
 
 // fourBrokerEvents are newDeploymentEvents and a policy that lists four brokers.
-var fourBrokerEvents = sync.OnceValue(func() []broker.Event {
+var fourBrokerEvents = sync.OnceValue(func() []event.Event {
 	return newFourBrokers(panicker{}).events
 })
 

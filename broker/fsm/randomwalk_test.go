@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -44,7 +45,7 @@ type randomWalk struct {
 	timeBefore     statement.Time
 	granted        map[broker.GrantID]broker.Grant // as first opened
 	repeated       bool                            // the latest step was one
-	dropEvent      func(broker.Event) bool         // whether an event does not reach the state; nil: all do
+	dropEvent      func(event.Event) bool          // whether an event does not reach the state; nil: all do
 	steps          [2]int                          // all so far, and those under the newest rules
 	replayed       *State                          // from the first replayedEvents events, each encoded and decoded
 	replayedEvents int
@@ -57,7 +58,7 @@ type sent struct {
 	proof  statement.Proof
 }
 
-var newDeploymentEvents = sync.OnceValue(func() []broker.Event {
+var newDeploymentEvents = sync.OnceValue(func() []event.Event {
 	return newDeployment(panicker{}).events
 })
 
@@ -71,7 +72,7 @@ func resumeDeployment(t tester) *deployment {
 	return resumeFromEvents(t, newDeploymentEvents())
 }
 
-func resumeFromEvents(t tester, log []broker.Event) *deployment {
+func resumeFromEvents(t tester, log []event.Event) *deployment {
 	dep := &deployment{t: t, state: NewState(), now: startTime, nonces: 1000, skipDigests: true}
 	for _, e := range log {
 		Evolve(dep.state, e)
@@ -191,7 +192,7 @@ func (w *randomWalk) fileStatement(kind CommandKind, p statement.Proof, created 
 func (w *randomWalk) noteGrants(d Decided) {
 	w.last = d
 	for _, e := range d.Events {
-		if opened, ok := e.(*broker.GrantOpened); ok {
+		if opened, ok := e.(*event.GrantOpened); ok {
 			if _, before := w.granted[opened.Grant.ID]; before {
 				w.disagree("%s opened twice", opened.Grant.ID)
 			}
@@ -440,7 +441,7 @@ func (w *randomWalk) apply(c Command) (Decided, error) {
 	d, err := w.decideOnly(c)
 	for _, e := range d.Events {
 		if w.dropEvent(e) {
-			e = &broker.PolicyForked{EventHead: e.Head()} // of no revision
+			e = &event.PolicyForked{Header: e.Head()} // of no revision
 		}
 		Evolve(w.state, e)
 		w.events = append(w.events, e)

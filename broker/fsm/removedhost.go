@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -39,7 +39,7 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 	case h.Identity != r.Identity:
 		return broker.Refuse(broker.Conflict, "removal-other-machine", r.Name)
 	}
-	t.addEvent(&broker.HostRemoved{Host: r.Name, Person: r.Person, Proof: p})
+	t.addEvent(&event.HostRemoved{Host: r.Name, Person: r.Person, Proof: p})
 	return nil
 }
 
@@ -76,7 +76,7 @@ func (s *State) sortedRemovedHosts() []*RemovedHost {
 }
 
 // removeHost takes a host out. Its name is free again; its identity and its token are not.
-func (s *State) removeHost(e *broker.HostRemoved) {
+func (s *State) removeHost(e *event.HostRemoved) {
 	h, enrolled := s.hosts[e.Host]
 	if !enrolled {
 		return
@@ -98,7 +98,7 @@ func (s *State) removeHost(e *broker.HostRemoved) {
 // putRemovedHost stores a removed machine and derives what is not encoded.
 func (s *State) putRemovedHost(f *RemovedHost) {
 	f.Identity = bodyOf[statement.Removal](f.Removal).Identity
-	f.sum = digest.Of(f)
+	f.sum = digestOf(f)
 	s.removedHosts[f.Identity], s.tokens[f.Token] = f, f.Name
 	s.sweepAt = min(s.sweepAt, f.Until)
 }

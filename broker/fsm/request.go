@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -115,7 +116,7 @@ func (t *transition) fileRequest(r statement.Request, o statement.Opened, p stat
 	if err := t.checkRequest(a); err != nil {
 		return err
 	}
-	t.addEvent(&broker.RequestFiled{Request: id, Person: r.Person, Role: r.Role, Checks: t.checks, Proof: p})
+	t.addEvent(&event.RequestFiled{Request: id, Person: r.Person, Role: r.Role, Checks: t.checks, Proof: p})
 	checked, err := broker.CheckRequest(t.chain, a, nil)
 	if err != nil {
 		return err
@@ -323,9 +324,9 @@ func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, 
 	if err := t.checkAskedWithCode(checked); err != nil {
 		return err
 	}
-	t.addEvent(&broker.GrantOpened{By: by, Grant: g})
+	t.addEvent(&event.GrantOpened{By: by, Grant: g})
 	for _, key := range g.Keys {
-		t.addEvent(&broker.CertificateIssued{Grant: g.ID, Key: key})
+		t.addEvent(&event.CertificateIssued{Grant: g.ID, Key: key})
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -62,7 +63,7 @@ func (t *transition) beginEpoch(c Command) (Outcome, error) {
 		return Outcome{}, broker.Refuse(broker.Expired, "restore-stale", r.NotAfter, c.At)
 	}
 	t.now = r.Created
-	t.addEvent(&broker.EpochBegun{Epoch: r.Epoch, Rules: t.rules, Person: r.Person, Proof: c.Proof})
+	t.addEvent(&event.EpochBegun{Epoch: r.Epoch, Rules: t.rules, Person: r.Person, Proof: c.Proof})
 	t.endAll(r)
 	return outcomeOf(o.Hash, t.events), nil
 }
@@ -72,12 +73,12 @@ func (t *transition) endAll(r statement.Restore) {
 	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
 		switch open := t.state.requests[stem]; {
 		case open.Grant == nil:
-			t.addEvent(&broker.RequestExpired{Request: open.ID})
+			t.addEvent(&event.RequestExpired{Request: open.ID})
 		case open.live(t.now):
-			t.addEvent(&broker.GrantRevoked{Grant: open.Grant.ID, Person: r.Person,
+			t.addEvent(&event.GrantRevoked{Grant: open.Grant.ID, Person: r.Person,
 				Why: t.reasonFor(broker.Refuse(broker.Conflict, "restored", r.Why))})
 		default:
-			t.addEvent(&broker.GrantLapsed{Grant: open.Grant.ID})
+			t.addEvent(&event.GrantLapsed{Grant: open.Grant.ID})
 		}
 	}
 }
@@ -92,7 +93,7 @@ func (s *State) checkEpoch(h statement.Head) error {
 
 // beginEpoch applies a restore. The brokers that the policy lists are its founders. Disks that were members before
 // never return.
-func (s *State) beginEpoch(e *broker.EpochBegun) {
+func (s *State) beginEpoch(e *event.EpochBegun) {
 	body := bodyOf[statement.Restore](e.Proof)
 	for _, m := range s.cluster.Members {
 		s.removeDisk(RemovedDisk{Name: m.Name, Disk: m.Disk, By: e.Person, At: e.At, Index: e.Index})

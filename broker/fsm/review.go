@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -56,7 +57,7 @@ func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 	if b.Person == r.Person {
 		return broker.Refuse(broker.Denied, "review-own")
 	}
-	t.addEvent(&broker.GrantReviewed{Grant: r.Grant, Person: b.Person, Proof: p})
+	t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Proof: p})
 	return nil
 }
 
@@ -72,7 +73,7 @@ func (t *transition) askRenewal(b statement.Renewal, p statement.Proof) error {
 	case b.Until <= ends:
 		return broker.Refuse(broker.Conflict, "eligible-until", b.Person, b.Role, ends)
 	}
-	t.addEvent(&broker.RenewalAsked{Person: b.Person, Role: b.Role, Until: b.Until, Proof: p})
+	t.addEvent(&event.RenewalAsked{Person: b.Person, Role: b.Role, Until: b.Until, Proof: p})
 	return nil
 }
 
@@ -101,6 +102,6 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 			return broker.Refuse(broker.Missing, "not-eligible", person, a.Role)
 		}
 	}
-	t.addEvent(&broker.EligibilityReviewed{Person: a.Person, Proof: p})
+	t.addEvent(&event.EligibilityReviewed{Person: a.Person, Proof: p})
 	return nil
 }

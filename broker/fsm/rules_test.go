@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -62,12 +63,12 @@ func TestANewDeploymentBeginsUnderTheNewestRules(t *testing.T) {
 		"no founders":               {fmt.Sprintf(`"rules":%d,`, broker.Rules), false},
 		"rules of a later build":    {fmt.Sprintf(`"rules":%d,"founding":1,`, broker.Rules+1), true},
 	} {
-		if _, err := broker.DecodeEvent(bytes.Replace(leaf, begun, []byte(c.spelled), 1)); err == nil ||
+		if _, err := event.Decode(bytes.Replace(leaf, begun, []byte(c.spelled), 1)); err == nil ||
 			broker.MustStop(err) != c.stops {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := broker.DecodeEvent(bytes.Replace(leaf, []byte(`"index":0,`), []byte(`"index":7,`), 1)); err == nil {
+	if _, err := event.Decode(bytes.Replace(leaf, []byte(`"index":0,`), []byte(`"index":7,`), 1)); err == nil {
 		t.Error("a deployment began in the middle")
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -53,13 +52,13 @@ func (s *State) Digest() statement.Hash {
 		for _, f := range s.removedHosts {
 			formers = append(formers, f.sum)
 		}
-		parts = append(parts, digest.OfSet(formers))
+		parts = append(parts, digestOfSet(formers))
 	}
 	if len(s.asks) > 0 {
 		parts = append(parts, s.Asks())
 	}
 	if len(s.entries) > 0 {
-		parts = append(parts, []statement.Hash{digest.OfSet(s.entrySums())})
+		parts = append(parts, []statement.Hash{digestOfSet(s.entrySums())})
 	}
 	if s.announced != nil {
 		parts = append(parts, s.announced)
@@ -67,7 +66,7 @@ func (s *State) Digest() statement.Hash {
 	if len(s.blocked) > 0 {
 		parts = append(parts, s.BlockedKeys())
 	}
-	return digest.Of(parts)
+	return digestOf(parts)
 }
 
 // limitHashes returns what the digest covers of second factors, budgets, reviews and renewals.
@@ -79,7 +78,7 @@ func (s *State) limitHashes() []any {
 	for _, held := range s.usage {
 		spans = append(spans, held.sum)
 	}
-	return []any{digest.OfSet(factors), digest.OfSet(spans), s.Reviews(), s.Renewals()}
+	return []any{digestOfSet(factors), digestOfSet(spans), s.Reviews(), s.Renewals()}
 }
 
 // EncodeState returns the state's only valid encoding, for snapshots.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/fsm/digest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -48,9 +47,9 @@ type State struct {
 	sweepAt    statement.Time // nothing is due to be dropped before now passes this
 
 	// Every change of requests, hosts or outcomes must call Set on the matching one.
-	requestSums digest.Map[broker.Stem]
-	hostSums    digest.Map[statement.HostName]
-	outcomeSums digest.Map[statement.Hash]
+	requestSums digestMap[broker.Stem]
+	hostSums    digestMap[statement.HostName]
+	outcomeSums digestMap[statement.Hash]
 }
 
 // firstOutcome is the outcome that a statement had when it was first decided.

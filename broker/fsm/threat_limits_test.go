@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -164,12 +165,12 @@ func TestKnownLimitFallbackDelayNeedsAnHonestBroker(t *testing.T) {
 // stop the replay.
 func TestThreatForgedEventsBreakNoReplay(t *testing.T) {
 	dep := newDeploymentWith(t, emergencyRole)
-	head := broker.EventHead{Index: dep.state.Index(), At: dep.now}
+	head := event.Header{Index: dep.state.Index(), At: dep.now}
 	seed := dep.signFactor("alice", "123456", "")
-	for _, e := range []broker.Event{
-		&broker.GrantOpened{EventHead: head, Grant: broker.Grant{ID: "g-22222222-222222", Person: "alice",
+	for _, e := range []event.Event{
+		&event.GrantOpened{Header: head, Grant: broker.Grant{ID: "g-22222222-222222", Person: "alice",
 			Role: "db-admin", Stem: "22222222-222222"}},
-		&broker.FactorEnrolled{EventHead: head, Person: "alice", Proof: seed},
+		&event.FactorEnrolled{Header: head, Person: "alice", Proof: seed},
 	} {
 		Evolve(dep.state, e)
 	}

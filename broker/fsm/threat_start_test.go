@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -13,22 +14,22 @@ import (
 func TestThreatACompromisedLeaderStartsNoGrantWithoutARecordedCheck(t *testing.T) {
 	within, without := broker.ProposerChecks{Hours: true, Local: "Mon 09:10"}, broker.ProposerChecks{Local: "Sun 03:00"}
 	for name, try := range map[string]struct {
-		said func(broker.GrantID) []broker.StartCheck
+		said func(broker.GrantID) []event.StartCheck
 		want []broker.EventKind
 	}{
-		"twice, with another in between": {func(g broker.GrantID) []broker.StartCheck {
-			return []broker.StartCheck{{Grant: g, Checks: within}, {Grant: lowest, Checks: within},
+		"twice, with another in between": {func(g broker.GrantID) []event.StartCheck {
+			return []event.StartCheck{{Grant: g, Checks: within}, {Grant: lowest, Checks: within},
 				{Grant: g, Checks: within}}
 		}, []broker.EventKind{"GrantStarted"}},
-		"started, then revoked": {func(g broker.GrantID) []broker.StartCheck {
-			return []broker.StartCheck{{Grant: g, Checks: within}, {Grant: lowest, Checks: within},
+		"started, then revoked": {func(g broker.GrantID) []event.StartCheck {
+			return []event.StartCheck{{Grant: g, Checks: within}, {Grant: lowest, Checks: within},
 				{Grant: g, Checks: without}}
 		}, []broker.EventKind{"GrantStarted"}},
-		"a verdict of nothing": {func(g broker.GrantID) []broker.StartCheck {
-			return []broker.StartCheck{{Grant: g, Checks: broker.ProposerChecks{}}}
+		"a verdict of nothing": {func(g broker.GrantID) []event.StartCheck {
+			return []event.StartCheck{{Grant: g, Checks: broker.ProposerChecks{}}}
 		}, nil},
-		"a verdict of something else": {func(g broker.GrantID) []broker.StartCheck {
-			return []broker.StartCheck{{Grant: g, Checks: broker.ProposerChecks{Source: "10.0.0.1"}}}
+		"a verdict of something else": {func(g broker.GrantID) []event.StartCheck {
+			return []event.StartCheck{{Grant: g, Checks: broker.ProposerChecks{Source: "10.0.0.1"}}}
 		}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

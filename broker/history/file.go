@@ -7,8 +7,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // fileVersion changes with the fields or the rules of package alert: a file of another version is made again.

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -62,11 +63,11 @@ func (h *History) readBatch() (n int, err error) {
 		var leaves [][]byte
 		leaves, _, err = h.log.Events(d.Events, batchSize)
 		for _, leaf := range leaves {
-			var event broker.Event
-			if event, err = broker.ReadEvent(leaf); err != nil {
+			var e event.Event
+			if e, err = event.Read(leaf); err != nil {
 				break
 			}
-			row := d.Observe(event)
+			row := d.Observe(e)
 			for _, person := range row.People() {
 				list := h.derived.ByPerson[person]
 				h.derived.ByPerson[person] = indexes{row.Index, binary.AppendUvarint(list.Steps, row.Index-list.Last)}
@@ -110,7 +111,7 @@ func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 }
 
 // CountsFor reports whether a report comes from a host of a known request's grant.
-func (h *History) CountsFor(report *broker.HostReported, id broker.RequestID) (counts bool) {
+func (h *History) CountsFor(report *event.HostReported, id broker.RequestID) (counts bool) {
 	h.View(func(d *alert.Detector) { counts = d.CountsFor(report, id) })
 	return counts
 }

@@ -3,8 +3,8 @@ package history
 import (
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -38,7 +38,7 @@ func TestReportsStayWithTheirGrantWhenTheHostIsEnrolledAnew(t *testing.T) {
 	ran := statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"}
 	before := uint64(len(log.Events))
 	log.Report("db1", ran)
-	log.Add(&broker.HostEnrolled{Host: "db1", Proof: d.Enrolment("db1", "db", brokertest.Key(t))})
+	log.Add(&event.HostEnrolled{Host: "db1", Proof: d.Enrolment("db1", "db", brokertest.Key(t))})
 	log.Report("db1", ran)
 	h := New(new(brokertest.Leaves).Follow(log), ignore)
 	must(t, h.CatchUp(t.Context()))

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sort"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -62,13 +62,13 @@ func (h *History) Rows(after Position) ([]Row, error) {
 }
 
 func (h *History) row(index uint64) (summary.Event, error) {
-	event, err := h.Event(index)
+	e, err := h.Event(index)
 	if err != nil {
 		return summary.Event{}, err
 	}
-	row := summary.Of(event)
+	row := summary.Of(e)
 	if r, known := h.Request(row.Request); known && r.Index < index {
-		if reported, is := event.(*broker.HostReported); is && !h.CountsFor(reported, row.Request) {
+		if reported, is := e.(*event.HostReported); is && !h.CountsFor(reported, row.Request) {
 			return row.WithoutGrant(), nil
 		}
 		filed, err := h.row(r.Index)
@@ -78,12 +78,12 @@ func (h *History) row(index uint64) (summary.Event, error) {
 }
 
 // Event reads one event.
-func (h *History) Event(index uint64) (broker.Event, error) {
+func (h *History) Event(index uint64) (event.Event, error) {
 	leaves, _, err := h.log.Events(index, 1)
 	if len(leaves) == 0 {
 		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
 	}
-	return broker.ReadEvent(leaves[0])
+	return event.Read(leaves[0])
 }
 
 // FirstAt returns the index of the first event at or after a time, among those that were read.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -68,7 +68,7 @@ func (r Runner) Run(ctx context.Context) {
 }
 
 func (r Runner) act(ctx context.Context) {
-	var due []broker.GrantAlert
+	var due []event.GrantAlert
 	r.View(func(d *alert.Detector) { due = slices.Clone(d.Due) })
 	for _, one := range due {
 		if _, err := r.Cluster.Propose(ctx, fsm.ActOn(one, r.Now())); err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // cursors has the cursor of each address.

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
-	"pim-ssh/pam/display"
+	"pim-ssh/broker/text"
 )
 
 const (
@@ -148,7 +148,7 @@ func errorText(err error) string {
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		return "the receiver's certificate is not trusted: name its authority's file with ca"
 	}
-	return display.Shorten(display.Printable(err.Error()), 300)
+	return text.Shorten(text.Printable(err.Error()), 300)
 }
 
 func (q *queue) retryLater(to statement.Person, err error) {

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/summary"
-	"pim-ssh/pam/display"
+	"pim-ssh/broker/text"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 
 // quoteFor returns how a service must get the text of people and hosts, so that it shows it and obeys none of it.
 func quoteFor(scheme string) func(string) string {
-	plain := func(text string) string { return display.Shorten(display.Printable(text), maxQuote) }
+	plain := func(s string) string { return text.Shorten(text.Printable(s), maxQuote) }
 	if slices.Contains([]string{"smtp", "pagerduty", "opsgenie", "signal", "pushover"}, scheme) {
 		return func(text string) string { return "> " + plain(text) }
 	}
@@ -39,7 +39,7 @@ func compose(batch []message, quote func(string) string) (title, body string) {
 		quote := quote
 		if whole := quote; len(batch) > 1 {
 			lines = append(lines, "", m.title())
-			quote = func(text string) string { return whole(display.Shorten(text, 160)) }
+			quote = func(s string) string { return whole(text.Shorten(s, 160)) }
 		}
 		if m.Kind != "RequestFiled" {
 			add("", m.Sentence(), quote)

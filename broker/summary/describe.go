@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -17,46 +18,46 @@ type Description struct {
 }
 
 // Describe describes an event. It leaves out the reasons that people wrote: Reason has them.
-func Describe(event broker.Event) Description {
-	switch e := event.(type) {
-	case *broker.RequestFiled:
+func Describe(ev event.Event) Description {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
 		return Description{string(e.Person), e.Request.Stem(), "asks for " + string(e.Role)}
-	case *broker.DecisionFiled:
+	case *event.DecisionFiled:
 		return Description{string(e.Person), e.Request.Stem(), string(e.Verdict)}
-	case *broker.RequestApproved:
+	case *event.RequestApproved:
 		return Description{"", e.Request.Stem(), "approved"}
-	case *broker.RequestDenied:
+	case *event.RequestDenied:
 		return Description{string(e.Person), e.Request.Stem(), "denied"}
-	case *broker.RequestWithdrawn:
+	case *event.RequestWithdrawn:
 		return Description{string(e.Person), e.Request.Stem(), "withdraws it"}
-	case *broker.RequestExpired:
+	case *event.RequestExpired:
 		return Description{"", e.Request.Stem(), "expired"}
-	case *broker.PolicyAdopted:
+	case *event.PolicyAdopted:
 		return Description{"", "", fmt.Sprintf("policy revision %d", e.Revision)}
-	case *broker.PolicyAnnounced:
+	case *event.PolicyAnnounced:
 		return Description{"", "",
 			fmt.Sprintf("custodians sign policy revision %d in place of the stewards; it counts from %s", e.Revision,
 				e.From)}
-	case *broker.PolicyForked:
+	case *event.PolicyForked:
 		return Description{"", "", fmt.Sprintf("a second policy revision %d", e.Revision)}
-	case *broker.HostEnrolled:
+	case *event.HostEnrolled:
 		return Description{string(e.Host), "", "joins"}
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		return Description{string(e.Person), "", fmt.Sprintf("removes host %s: %s", e.Host,
 			Body[statement.Removal](e.Proof).Why)}
-	case *broker.KeysBlocked:
+	case *event.KeysBlocked:
 		return Description{string(e.Person), "", "blocks " + blockText(Body[statement.Block](e.Proof))}
-	case *broker.KeysUnblocked:
+	case *event.KeysUnblocked:
 		return Description{string(e.Person), "", "unblocks " + blockText(Body[statement.Block](e.Proof))}
-	case *broker.HostReported:
+	case *event.HostReported:
 		return describeReport(e)
-	case *broker.BrokerAdded, *broker.BrokerRemoved, *broker.RulesRaised, *broker.EpochBegun:
-		return describeCluster(event)
-	case *broker.StatementRefused:
+	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun:
+		return describeCluster(ev)
+	case *event.StatementRefused:
 		return Description{string(e.Person) + string(e.Host), "", "refused: " + string(e.Statement) + ": " +
 			e.Why.String()}
 	default:
-		return describeGrant(event)
+		return describeGrant(ev)
 	}
 }
 
@@ -68,75 +69,75 @@ func blockText(b statement.Block) string {
 	return fmt.Sprintf("%s of %s: %s", strings.Join(keys, ", "), b.Of, b.Why)
 }
 
-func describeCluster(event broker.Event) Description {
-	switch e := event.(type) {
-	case *broker.BrokerAdded:
+func describeCluster(ev event.Event) Description {
+	switch e := ev.(type) {
+	case *event.BrokerAdded:
 		as := "as a voter"
 		if e.Watching {
 			as = "without a vote"
 		}
 		return Description{string(e.Person), "", fmt.Sprintf("adds broker %s, disk %s, %s", e.Broker, e.Disk, as)}
-	case *broker.BrokerRemoved:
+	case *event.BrokerRemoved:
 		return Description{string(e.Person), "", fmt.Sprintf("removes broker %s, disk %s", e.Broker,
 			cmp.Or(string(e.Disk), "it was founded with"))}
-	case *broker.RulesRaised:
+	case *event.RulesRaised:
 		return Description{string(e.Person), "", fmt.Sprintf("raises the rules to %d", e.Rules)}
-	case *broker.EpochBegun:
+	case *event.EpochBegun:
 		return Description{string(e.Person), "", fmt.Sprintf("restores the brokers, epoch %d begins: %s", e.Epoch,
 			Body[statement.Restore](e.Proof).Why)}
 	}
 	return Description{}
 }
 
-func describeGrant(event broker.Event) Description {
-	switch e := event.(type) {
-	case *broker.GrantOpened:
+func describeGrant(ev event.Event) Description {
+	switch e := ev.(type) {
+	case *event.GrantOpened:
 		return Description{string(e.Grant.Person), e.Grant.Stem,
 			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(e.Grant.Hosts, ","), e.Grant.Until)}
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		return Description{string(e.Person), e.Grant.Stem(), "gives it back"}
-	case *broker.GrantRevoked:
+	case *event.GrantRevoked:
 		return Description{string(e.Person), e.Grant.Stem(), "revoked"}
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		return Description{string(e.Person), e.Grant.Stem(), "reviewed"}
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		return Description{string(e.Person), "", "reviewed " + EntryID(e.Session, e.Host)}
-	case *broker.GrantStarted:
+	case *event.GrantStarted:
 		return Description{"", e.Grant.Stem(), "started"}
-	case *broker.RenewalAsked:
+	case *event.RenewalAsked:
 		return Description{string(e.Person), "", fmt.Sprintf("asks to be eligible for %s until %s", e.Role, e.Until)}
-	case *broker.FactorEnrolled:
+	case *event.FactorEnrolled:
 		return Description{string(e.Person), "", "enrols codes"}
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		return Description{string(e.Person), "", "resets the codes of " + string(e.Of)}
-	case *broker.FactorsResealed:
+	case *event.FactorsResealed:
 		return Description{"", "", fmt.Sprintf("the seeds of %d people are sealed to new brokers", len(e.Seeds))}
-	case *broker.GrantAlerted:
+	case *event.GrantAlerted:
 		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role acts on the alert %s: %s", e.Rule, e.Action)}
-	case *broker.AlertsAcknowledged:
+	case *event.AlertsAcknowledged:
 		ids := fmt.Sprint(Body[statement.Acknowledgement](e.Proof).Alerts)
 		return Description{string(e.Person), "", "acknowledges " + strings.Trim(ids, "[]")}
-	case *broker.EligibilityReviewed:
+	case *event.EligibilityReviewed:
 		a, answer := Body[statement.Attestation](e.Proof), "remove"
 		if a.Keep {
 			answer = "keep"
 		}
 		return Description{string(e.Person), "", fmt.Sprintf("reviews %s: %s %s", a.Role, answer, Join(a.People, ","))}
-	case *broker.DrillAnnounced:
+	case *event.DrillAnnounced:
 		d := Body[statement.Drill](e.Proof)
 		return Description{string(e.Person), "", fmt.Sprintf("announces a break-glass drill of %s on %s",
 			Join(d.Custodians, ","), d.On)}
-	case *broker.NotifyTested:
+	case *event.NotifyTested:
 		return Description{string(e.Person), "", "tests the notifications"}
-	case *broker.GrantLapsed:
+	case *event.GrantLapsed:
 		return Description{"", e.Grant.Stem(), "lapsed"}
-	case *broker.CertificateIssued:
+	case *event.CertificateIssued:
 		return Description{"", e.Grant.Stem(), "certificate for " + e.Key.Label()}
 	}
-	return Description{What: string(event.Head().Kind)}
+	return Description{What: string(ev.Head().Kind)}
 }
 
-func describeReport(e *broker.HostReported) Description {
+func describeReport(e *event.HostReported) Description {
 	var report statement.Report
 	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil {
 		return Description{Who: string(e.Host), What: "reports something unreadable"}

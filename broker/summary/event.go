@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -37,46 +38,46 @@ type Event struct {
 }
 
 // Of returns the row of an event. WithRequest adds what only the request's own event has.
-func Of(event broker.Event) Event {
-	head, text := event.Head(), Describe(event)
+func Of(ev event.Event) Event {
+	head, text := ev.Head(), Describe(ev)
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
-		Severity: policy.Info, Actor: text.Who, Source: broker.ProposerChecksIn(event).Source, What: text.What}
+		Severity: policy.Info, Actor: text.Who, Source: event.ProposerChecksIn(ev).Source, What: text.What}
 	if text.Stem != "" {
 		row.Request = text.Stem.Request()
 	}
-	switch e := event.(type) {
-	case *broker.RequestFiled:
+	switch e := ev.(type) {
+	case *event.RequestFiled:
 		r := Body[statement.Request](e.Proof)
 		row.Person, row.Role, row.Hosts, row.Duration, row.Ticket = r.Person, r.Role, r.Hosts, r.Duration, r.Ticket
 		if row.Why = r.Reason; r.At != 0 {
 			row.What += " from " + r.At.String()
 		}
 		return row
-	case *broker.DecisionFiled:
+	case *event.DecisionFiled:
 		row.Detail = string(e.Verdict)
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		g := e.Grant
 		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
-	case *broker.HostReported:
+	case *event.HostReported:
 		row.Hosts, row.Detail = []statement.HostName{e.Host}, string(Body[statement.Report](e.Proof).What)
-	case *broker.HostEnrolled:
+	case *event.HostEnrolled:
 		row.Hosts = []statement.HostName{e.Host}
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		row.Hosts = []statement.HostName{e.Host}
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		row.Person, row.Detail = e.Person, string(e.Statement)
-	case *broker.RenewalAsked:
+	case *event.RenewalAsked:
 		row.Person, row.Role = e.Person, e.Role
-	case *broker.FactorEnrolled:
+	case *event.FactorEnrolled:
 		row.Person = e.Person
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		row.Person = e.Of
-	case *broker.KeysBlocked:
+	case *event.KeysBlocked:
 		row.Person = e.Of
-	case *broker.KeysUnblocked:
+	case *event.KeysUnblocked:
 		row.Person = e.Of
 	}
-	row.Why = listedReason(event)
+	row.Why = listedReason(ev)
 	return row
 }
 

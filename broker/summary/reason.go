@@ -1,49 +1,49 @@
 package summary
 
 import (
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // Reason returns what a person wrote into the statement.
-func Reason(event broker.Event) string {
-	switch e := event.(type) {
-	case *broker.RequestFiled:
+func Reason(ev event.Event) string {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
 		return Body[statement.Request](e.Proof).Reason
-	case *broker.DecisionFiled:
+	case *event.DecisionFiled:
 		return Body[statement.Decision](e.Proof).Reason
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		return Body[statement.Review](e.Proof).Reason
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		return Body[statement.Review](e.Proof).Reason
-	case *broker.AlertsAcknowledged:
+	case *event.AlertsAcknowledged:
 		return Body[statement.Acknowledgement](e.Proof).Reason
-	case *broker.EligibilityReviewed:
+	case *event.EligibilityReviewed:
 		return Body[statement.Attestation](e.Proof).Reason
-	case *broker.GrantRevoked:
+	case *event.GrantRevoked:
 		return e.Why.String()
-	case *broker.RequestExpired:
+	case *event.RequestExpired:
 		return e.Why.String()
 	}
 	return ""
 }
 
 // listedReason is Reason, with the events whose why is empty in the JSON of release 0.1.0.
-func listedReason(event broker.Event) string {
-	switch e := event.(type) {
-	case *broker.RequestWithdrawn:
+func listedReason(ev event.Event) string {
+	switch e := ev.(type) {
+	case *event.RequestWithdrawn:
 		return Body[statement.End](e.Proof).Reason
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		return Body[statement.End](e.Proof).Reason
-	case *broker.RenewalAsked:
+	case *event.RenewalAsked:
 		return Body[statement.Renewal](e.Proof).Reason
-	case *broker.FactorReset:
+	case *event.FactorReset:
 		return Body[statement.Factor](e.Proof).Reason
-	case *broker.HostReported:
+	case *event.HostReported:
 		var report statement.Report
 		if statement.DecodeStrict(e.Proof.Payload, &report) == nil && report.What == statement.SessionRefused {
 			return report.Why
 		}
 	}
-	return Reason(event)
+	return Reason(ev)
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -150,13 +151,13 @@ func (r *Run) checkBrokers() []string {
 			wrong = append(wrong, fmt.Sprintf("lost: the log ends at %d: %s", one.index, op))
 			continue
 		}
-		event, err := broker.DecodeEvent(one.leaves[op.Answer.index])
+		e, err := event.Decode(one.leaves[op.Answer.index])
 		if err != nil {
 			wrong = append(wrong, err.Error())
 			continue
 		}
-		if proof, carries := broker.ProofIn(event); !carries || proof.Hash() != op.Proof {
-			wrong = append(wrong, fmt.Sprintf("lost: event %d is a %s: %s", op.Answer.index, event.Head().Kind, op))
+		if proof, carries := event.ProofIn(e); !carries || proof.Hash() != op.Proof {
+			wrong = append(wrong, fmt.Sprintf("lost: event %d is a %s: %s", op.Answer.index, e.Head().Kind, op))
 		}
 	}
 	return wrong
@@ -172,8 +173,8 @@ func (r *Run) checkKept() []string {
 		!slices.EqualFunc(leaves[:len(r.restoredFrom)], r.restoredFrom, bytes.Equal) {
 		return []string{"the log does not go on from the record it was restored from"}
 	}
-	event, err := broker.DecodeEvent(leaves[len(r.restoredFrom)])
-	if _, begins := event.(*broker.EpochBegun); err != nil || !begins {
+	e, err := event.Decode(leaves[len(r.restoredFrom)])
+	if _, begins := e.(*event.EpochBegun); err != nil || !begins {
 		return []string{fmt.Sprintf("event %d does not begin the epoch (%v)", len(r.restoredFrom), err)}
 	}
 	return nil
@@ -185,27 +186,27 @@ func (r *Run) fold() (map[broker.Stem]broker.Grant, map[broker.Stem]bool, []stri
 	var wrong []string
 	var now statement.Time
 	for index, leaf := range r.final[0].leaves {
-		event, err := broker.DecodeEvent(leaf)
+		ev, err := event.Decode(leaf)
 		if err != nil {
 			return nil, nil, append(wrong, fmt.Sprintf("event %d: %v", index, err))
 		}
-		if _, begins := event.(*broker.EpochBegun); begins {
+		if _, begins := ev.(*event.EpochBegun); begins {
 			now = 0 // by the operator's clock
 		}
-		if event.Head().Index != uint64(index) || event.Head().At < now {
-			wrong = append(wrong, fmt.Sprintf("event %d says that it is %d, at %s after %s", index, event.Head().Index,
-				event.Head().At, now))
+		if ev.Head().Index != uint64(index) || ev.Head().At < now {
+			wrong = append(wrong, fmt.Sprintf("event %d says that it is %d, at %s after %s", index, ev.Head().Index,
+				ev.Head().At, now))
 		}
-		now = event.Head().At
-		switch e := event.(type) {
-		case *broker.GrantOpened:
+		now = ev.Head().At
+		switch e := ev.(type) {
+		case *event.GrantOpened:
 			if _, twice := opened[e.Grant.Stem]; twice {
 				wrong = append(wrong, fmt.Sprintf("event %d opens %s a second time", index, e.Grant.ID))
 			}
 			opened[e.Grant.Stem] = e.Grant
-		case *broker.GrantReturned:
+		case *event.GrantReturned:
 			ended[e.Grant.Stem()] = true
-		case *broker.GrantRevoked:
+		case *event.GrantRevoked:
 			ended[e.Grant.Stem()] = true
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/transport"
@@ -30,10 +30,10 @@ func (br InjectedBug) apply(s *cluster.Seams) {
 	case NoSync:
 		s.Store = func(o *bbolt.Options) { o.NoSync = true }
 	case ApplyTwice:
-		s.Evolve = func(state *fsm.State, event broker.Event) {
-			fsm.Evolve(state, event)
-			if _, is := event.(*broker.DecisionFiled); is {
-				fsm.Evolve(state, event)
+		s.Evolve = func(state *fsm.State, e event.Event) {
+			fsm.Evolve(state, e)
+			if _, is := e.(*event.DecisionFiled); is {
+				fsm.Evolve(state, e)
 			}
 		}
 	case ForgetEnds:
@@ -50,12 +50,12 @@ type doneFuture struct{}
 func (doneFuture) Error() error { return nil }
 
 // evolveWithoutEnds folds everything but what ends a grant.
-func evolveWithoutEnds(state *fsm.State, event broker.Event) {
-	switch event.(type) {
-	case *broker.GrantReturned, *broker.GrantRevoked:
-		event = &broker.PolicyForked{EventHead: event.Head()} // of revision 0: nothing
+func evolveWithoutEnds(state *fsm.State, e event.Event) {
+	switch e.(type) {
+	case *event.GrantReturned, *event.GrantRevoked:
+		e = &event.PolicyForked{Header: e.Head()} // of revision 0: nothing
 	}
-	fsm.Evolve(state, event)
+	fsm.Evolve(state, e)
 }
 
 // withFastHeartbeats gives raft a transport that calls raft's heartbeat handler, as raft's own transport does.

@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -98,7 +99,7 @@ func writeEvents(log *EventLog, events iter.Seq2[[]byte, error]) (*fsm.State, er
 		if err != nil {
 			return nil, err
 		}
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		if err != nil || event.Head().Index != state.Index() {
 			return nil, errors.Join(err, fmt.Errorf("it is no event %d", state.Index()))
 		}

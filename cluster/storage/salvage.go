@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
@@ -114,7 +115,7 @@ func (s *Salvaged) fold() (*fsm.State, error) {
 		if err != nil {
 			return nil, err
 		}
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		if err == nil && event.Head().Index != state.Index() {
 			err = fmt.Errorf("it says that it is event %d", event.Head().Index)
 		}
@@ -174,8 +175,8 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 	if err != nil && broker.MustStop(err) {
 		return err
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		if err != nil {
 			return err
 		}
@@ -185,7 +186,7 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 			return errors.Join(err, fmt.Errorf("event %d is another one in %s: %w", state.Index(), EventsFile,
 				ErrDamaged))
 		}
-		fsm.Evolve(state, event)
+		fsm.Evolve(state, e)
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
 
@@ -62,8 +62,8 @@ func (d *testDisk) apply(command fsm.Command) {
 	d.must(d.entries.StoreLog(&raft.Log{Index: d.last, Term: 2, Type: raft.LogCommand, Data: data}))
 	decided, _ := fsm.Decide(d.state, command) // refused, which is an event too
 	var leaves [][]byte
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		d.must(err)
 		leaves = append(leaves, leaf)
 	}

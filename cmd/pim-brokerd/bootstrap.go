@@ -10,7 +10,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
 )
@@ -131,7 +131,7 @@ func readChainFile(path string) ([]statement.Proof, policy.Chain, error) {
 func readChain(data []byte) ([]statement.Proof, policy.Chain, error) {
 	var proofs []statement.Proof
 	var chain policy.Chain
-	for number, line := range bytes.Split(bytes.TrimSpace(textfile.Decode(data)), []byte("\n")) {
+	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
 		proof, err := statement.ParseProof(line)
 		if err != nil {
 			return nil, chain, fmt.Errorf("line %d: %w", number+1, err)

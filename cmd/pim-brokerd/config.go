@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/notify"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/cmd/settings"
+	"pim-ssh/cmd/program"
 )
 
 // Default places.
@@ -84,7 +84,7 @@ func readFile(path string) (config, error) {
 		return config{}, err
 	}
 	var c config
-	return c, settings.Parse(path, data, slices.Concat(keys, innerKeys), &c)
+	return c, program.ParseSettings(path, data, slices.Concat(keys, innerKeys), &c)
 }
 
 // withDefaults fills in every default except the name.

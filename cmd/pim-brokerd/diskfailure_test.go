@@ -66,7 +66,7 @@ func TestABrokerWhoseDiskFailsEndsAtOnce(t *testing.T) {
 	if said := b.output.String(); !strings.Contains(said, "the disk failed: input/output error") {
 		t.Errorf("it says\n%s", said)
 	}
-	again := program(t.Context(), "run", "--config", b.config)
+	again := brokerd(t.Context(), "run", "--config", b.config)
 	out, err := again.CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "the disk failed: input/output error") ||
 		!strings.Contains(string(out), "type pim-brokerd quarantine") {

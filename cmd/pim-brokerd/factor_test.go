@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -143,8 +144,8 @@ func codeIsTakenOnce(t *testing.T, r *testCluster, seed totp.Seed, step uint64) 
 		}
 	}
 	filed := 0
-	for _, event := range r.log("") {
-		if request, is := event.(*broker.RequestFiled); is && request.Proof.Hash() == same.Hash() {
+	for _, e := range r.log("") {
+		if request, is := e.(*event.RequestFiled); is && request.Proof.Hash() == same.Hash() {
 			filed++
 		}
 	}
@@ -291,10 +292,10 @@ func sourceIsTheConnections(t *testing.T, r *testCluster) {
 }
 
 // refusals are those on the record.
-func (r *testCluster) refusals() (all []*broker.StatementRefused) {
+func (r *testCluster) refusals() (all []*event.StatementRefused) {
 	r.t.Helper()
-	for _, event := range r.log("") {
-		if e, is := event.(*broker.StatementRefused); is {
+	for _, ev := range r.log("") {
+		if e, is := ev.(*event.StatementRefused); is {
 			all = append(all, e)
 		}
 	}

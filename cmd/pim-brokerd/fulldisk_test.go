@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -98,7 +99,7 @@ func TestFullDisksStillRecordEnds(t *testing.T) {
 			b.endLot(1)
 			b.checkNothingOpens()
 			r.waitFor("the lapse is recorded", func() bool {
-				return slices.ContainsFunc(r.log(""), func(e broker.Event) bool {
+				return slices.ContainsFunc(r.log(""), func(e event.Event) bool {
 					return e.Head().Kind == "GrantLapsed" && e.Head().At >= filled
 				})
 			})
@@ -214,7 +215,7 @@ func (b *fullDiskCluster) endLot(lot int) {
 }
 
 // checkOnlyEnds checks that the events from an index on are the ends alone. The one lapse may come earlier.
-func (b *fullDiskCluster) checkOnlyEnds(events []broker.Event, from int) {
+func (b *fullDiskCluster) checkOnlyEnds(events []event.Event, from int) {
 	b.t.Helper()
 	counts := map[broker.EventKind]int{}
 	for i, event := range events {

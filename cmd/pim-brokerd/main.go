@@ -12,8 +12,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"pim-ssh/cmd/buildinfo"
-	"pim-ssh/cmd/output"
+	"pim-ssh/cmd/program"
 )
 
 const usage = `usage:
@@ -38,7 +37,7 @@ func (e *missingFlag) Error() string { return e.command + " needs " + e.flag }
 func (e *missingFlag) Unwrap() error { return errUsage }
 
 // stdout takes all results. The program fails if one was not written.
-var stdout = &output.Writer{To: os.Stdout}
+var stdout = &program.Output{To: os.Stdout}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -101,7 +100,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case "version":
 		_, err := parse(words, args[1:], 0)
 		if err == nil {
-			fmt.Fprintln(stdout, "pim-brokerd", version, buildinfo.Commit(commit), runtime.Version())
+			fmt.Fprintln(stdout, "pim-brokerd", version, program.Commit(commit), runtime.Version())
 		}
 		return err
 	case "preflight": // run's own, in a process that may die of what it finds

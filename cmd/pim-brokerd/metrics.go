@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/edge"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -27,7 +28,7 @@ func newEventMetrics() eventMetrics {
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
 			Help: "Alerts since this broker started."}, []string{"rule"}),
 	}
-	for _, kind := range broker.EventKinds() { // a series that begins at 1 has no increase
+	for _, kind := range event.Kinds() { // a series that begins at 1 has no increase
 		e.events.WithLabelValues(string(kind))
 	}
 	for _, rule := range policy.AlertRules() {

@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/pam/display"
 )
 
 // oversight is what tells people of the events: the history with its alerts, the journal, and the notifier.
@@ -78,7 +78,7 @@ func (o *oversight) writeJournal(ctx context.Context) {
 }
 
 func (o *oversight) logRow(row summary.Event) {
-	level, text := slog.LevelInfo, display.Shorten(row.Sentence(), statement.MaxCommand)
+	level, text := slog.LevelInfo, text.Shorten(row.Sentence(), statement.MaxCommand)
 	if row.Severity.AtLeast(policy.Warning) {
 		level, text = slog.LevelWarn, "ALARM: "+text
 	}

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -40,8 +41,8 @@ func TestThreatAHostEndsOnlyItsOwnGrants(t *testing.T) {
 		file(r.signReport("web9", identity, uint64(i+1), report))
 	}
 	revoked := func(grant broker.GrantID) bool {
-		return slices.ContainsFunc(r.log(r.leader()), func(e broker.Event) bool {
-			ended, is := e.(*broker.GrantRevoked)
+		return slices.ContainsFunc(r.log(r.leader()), func(e event.Event) bool {
+			ended, is := e.(*event.GrantRevoked)
 			return is && ended.Grant == grant
 		})
 	}

@@ -69,7 +69,7 @@ func TestTheRealBrokerRefusesADamagedDisk(t *testing.T) {
 		if err := os.WriteFile(path, harmed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		out, err := program(t.Context(), "preflight", "--dir", filepath.Join(p.dir, "broker")).CombinedOutput()
+		out, err := brokerd(t.Context(), "preflight", "--dir", filepath.Join(p.dir, "broker")).CombinedOutput()
 		if err == nil {
 			continue
 		}
@@ -77,7 +77,7 @@ func TestTheRealBrokerRefusesADamagedDisk(t *testing.T) {
 		if refused > 4 { // each start waits for its port and its people
 			continue
 		}
-		started, err := program(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
+		started, err := brokerd(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
 		if err == nil || !strings.Contains(string(started), "type pim-brokerd quarantine, then pim-brokerd join") ||
 			strings.Contains(string(started), "goroutine") {
 			t.Errorf("preflight said %s; the start ended with %v:\n%s", out, err, started)

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// program is pim-brokerd with these words, as its own process.
-func program(ctx context.Context, words ...string) *exec.Cmd {
+// brokerd is pim-brokerd with these words, as its own process.
+func brokerd(ctx context.Context, words ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, os.Args[0], words...)
 	cmd.Env = append(os.Environ(), asProgram+"=1")
 	return cmd
@@ -65,7 +65,7 @@ func newProcess(t testing.TB) *process {
 // start runs the broker until it says that it is ready.
 func (p *process) start() {
 	p.t.Helper()
-	p.cmd, p.output = program(context.Background(), "dev", "--dir", p.dir), &bytes.Buffer{}
+	p.cmd, p.output = brokerd(context.Background(), "dev", "--dir", p.dir), &bytes.Buffer{}
 	if p.build != "" {
 		p.cmd.Path = p.build
 	}
@@ -216,11 +216,11 @@ func (p *process) checkNothingLost(all []acknowledged) {
 		if *frame.Index != next {
 			p.t.Fatalf("event %d where %d is next", *frame.Index, next)
 		}
-		event, err := broker.DecodeEvent(frame.Event)
+		e, err := event.Decode(frame.Event)
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		if request, is := event.(*broker.RequestFiled); is {
+		if request, is := e.(*event.RequestFiled); is {
 			filed[next] = request.Proof.Hash()
 		}
 	}
@@ -318,7 +318,7 @@ func TestBrokerWithoutRaftDBIsRefused(t *testing.T) {
 	if err := os.Remove(filepath.Join(p.dir, "broker", "raft.db")); err != nil {
 		t.Fatal(err)
 	}
-	out, err := program(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
+	out, err := brokerd(t.Context(), "dev", "--dir", p.dir).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "this is not the disk this broker left") {
 		t.Errorf("%v:\n%s", err, out)
 	}
@@ -402,7 +402,7 @@ func write(t testing.TB, dir, name, text string) string {
 
 func runProgram(t testing.TB, exit int, words ...string) string {
 	t.Helper()
-	cmd := program(t.Context(), words...)
+	cmd := brokerd(t.Context(), words...)
 	out, _ := cmd.CombinedOutput()
 	if code := cmd.ProcessState.ExitCode(); code != exit {
 		t.Errorf("%v: exit %d, want %d:\n%s", words, code, exit, out)

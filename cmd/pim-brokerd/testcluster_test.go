@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -163,9 +164,9 @@ func (r *testCluster) chainFile(dir string, chain policy.Chain) string {
 	return write(r.t, dir, "chain", text.String())
 }
 
-// program is a broker's own build with these words.
+// brokerd is a broker's own build with these words.
 func (r *testCluster) program(name statement.BrokerName, words ...string) *exec.Cmd {
-	cmd := program(context.Background(), words...)
+	cmd := brokerd(context.Background(), words...)
 	cmd.Path = r.brokers[name].build
 	return cmd
 }
@@ -371,27 +372,27 @@ func (r *testCluster) returnOf(person statement.Person, asked statement.Proof) s
 }
 
 // log reads every event as the auditor, from one broker or any, up to the first beat.
-func (r *testCluster) log(name statement.BrokerName) []broker.Event {
+func (r *testCluster) log(name statement.BrokerName) []event.Event {
 	r.t.Helper()
 	client := r.at(name, "frank")
-	events, err := untilAnswered(func() ([]broker.Event, error) { return r.read(client) })
+	events, err := untilAnswered(func() ([]event.Event, error) { return r.read(client) })
 	r.must(err)
 	return events
 }
 
-func (r *testCluster) read(client *api.Client) ([]broker.Event, error) {
+func (r *testCluster) read(client *api.Client) ([]event.Event, error) {
 	stream, err := client.Watch(r.t.Context(), nil)
 	if err != nil {
 		return nil, err
 	}
 	defer stream.Close()
-	var events []broker.Event
+	var events []event.Event
 	for {
 		frame, err := stream.Next()
 		if err != nil || frame.Beat != 0 {
 			return events, err
 		}
-		event, err := broker.DecodeEvent(frame.Event)
+		event, err := event.Decode(frame.Event)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -169,11 +170,11 @@ func (r *testCluster) checkNothingLost(all []acknowledged) {
 }
 
 // proofOf is the statement of the load's that an event holds.
-func proofOf(event broker.Event) (statement.Proof, bool) {
-	switch e := event.(type) {
-	case *broker.RequestFiled:
+func proofOf(ev event.Event) (statement.Proof, bool) {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
 		return e.Proof, true
-	case *broker.GrantReturned:
+	case *event.GrantReturned:
 		return e.Proof, true
 	default:
 		return statement.Proof{}, false

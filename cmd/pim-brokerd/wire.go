@@ -32,7 +32,7 @@ import (
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
-	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/program"
 )
 
 const (
@@ -117,14 +117,14 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 		return err
 	}
 	m := &member{name: c.Name, config: c, secrets: held,
-		calls: api.NewPeers(&held.certificate), log: journal.New()}
+		calls: api.NewPeers(&held.certificate), log: program.NewLog()}
 	defer m.calls.Close()
 	if err := preflight(ctx, c.Dir); err != nil {
 		return withAdvice(err)
 	}
 	m.front = edge.NewListener(listener, api.ServerTLS(held.certificate, m.brokers))
 	node, err := cluster.Open(cluster.Config{
-		Name: c.Name, Dir: c.Dir, Now: clock, Log: journal.Stderr(),
+		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(),
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},
 	})
 	if errors.Is(err, storage.ErrEmpty) {

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/cmd/settings"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 )
 
@@ -52,7 +52,7 @@ func readConfig(path string) (config, error) {
 
 func parseConfig(path string, data []byte) (config, error) {
 	var w configYAML
-	if err := settings.Parse(path, data, configKeys, &w); err != nil {
+	if err := program.ParseSettings(path, data, configKeys, &w); err != nil {
 		return config{}, err
 	}
 	c := config{Broker: w.Broker, Metrics: w.Metrics}

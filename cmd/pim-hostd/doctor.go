@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
 
@@ -114,8 +114,8 @@ func hostState() doctor.HostState {
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
-		Addresses: spool.ReadAddresses(spoolDir, journal.New())}
-	p.Chain, p.Host, p.Unread = spool.ReadPolicy(spoolDir, journal.New())
+		Addresses: spool.ReadAddresses(spoolDir, program.NewLog())}
+	p.Chain, p.Host, p.Unread = spool.ReadPolicy(spoolDir, program.NewLog())
 	return p
 }
 
@@ -165,8 +165,8 @@ const doctorLimit = enforceLimit + time.Minute
 
 // doctorInUnit runs `pim-hostd doctor` in a unit of its own, because the agent's unit does not see everything that sshd
 // sees. systemd limits its time.
-func doctorInUnit(unit string, args ...string) func(context.Context) ([]grants.Finding, error) {
-	return func(ctx context.Context) ([]grants.Finding, error) {
+func doctorInUnit(unit string, args ...string) func(context.Context) ([]ledger.Finding, error) {
+	return func(ctx context.Context) ([]ledger.Finding, error) {
 		program := append([]string{"/usr/sbin/pim-hostd", "doctor", "-o", "json"}, args...)
 		out, err := runScanInUnit(ctx, unit, doctorLimit, urgent, program...)
 		var exit *exec.ExitError
@@ -194,7 +194,7 @@ func watch() agent.Watch {
 
 // otherFindings returns the findings that the agent does not have from its look after each change. It takes that look
 // only while the host enforces.
-func otherFindings(ctx context.Context) ([]grants.Finding, error) {
+func otherFindings(ctx context.Context) ([]ledger.Finding, error) {
 	found, err := doctorInUnit("pim-hostd-doctor", "--rest")(ctx)
 	if enforce.Enforcing() {
 		found = slices.DeleteFunc(found, doctor.IsOfLogins)

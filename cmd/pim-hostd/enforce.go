@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 )
 
@@ -60,7 +60,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 
 // planHere returns what the policy in the spool and host.yaml demand of this host.
 func planHere(config config) (hostPlan, error) {
-	spool, err := openSpool(journal.New())
+	spool, err := openSpool(program.NewLog())
 	if err != nil {
 		return hostPlan{}, err
 	}

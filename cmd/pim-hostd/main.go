@@ -12,10 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker/textfile"
-	"pim-ssh/cmd/buildinfo"
-	"pim-ssh/cmd/journal"
-	"pim-ssh/cmd/output"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 )
 
@@ -39,7 +37,7 @@ const usage = `usage:
 var errUsage = errors.New("usage")
 
 // stdout takes all results. The program fails if one was not written.
-var stdout = &output.Writer{To: os.Stdout}
+var stdout = &program.Output{To: os.Stdout}
 
 func main() {
 	err := cmp.Or(dispatch(context.Background(), os.Args[1:]), stdout.Err())
@@ -101,7 +99,7 @@ func dispatch(ctx context.Context, args []string) error {
 	case "release":
 		return withLock(ctx, releaseHere)
 	case "version":
-		fmt.Fprintln(stdout, "pim-hostd", version, buildinfo.Commit(commit), runtime.Version())
+		fmt.Fprintln(stdout, "pim-hostd", version, program.Commit(commit), runtime.Version())
 		return nil
 	default:
 		return errUsage
@@ -114,7 +112,7 @@ func enrol(tokenFile string) error {
 	if err != nil {
 		return err
 	}
-	spool, err := openSpool(journal.New())
+	spool, err := openSpool(program.NewLog())
 	if err != nil {
 		return err
 	}
@@ -126,7 +124,7 @@ func enrol(tokenFile string) error {
 	if spool.MayEnrolAgain() {
 		next = "systemctl restart pim-hostd"
 	}
-	host, err := spool.Enrol(textfile.Decode(data), machineID, random)
+	host, err := spool.Enrol(text.Decode(data), machineID, random)
 	if err != nil {
 		return err
 	}

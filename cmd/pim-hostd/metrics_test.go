@@ -9,11 +9,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 func TestOnlyAHaltCountsAsNotGranting(t *testing.T) {
-	findings := []grants.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: grants.Unfit}}
+	findings := []ledger.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: ledger.Unfit}}
 	cutOff := broker.HostState{Conditions: []broker.HostCondition{broker.RefusesEverything("contact_stale", "", "")}}
 	for halt, granting := range map[error]float64{nil: 1, errors.New("the policy has forked"): 0} {
 		registry := prometheus.NewRegistry()

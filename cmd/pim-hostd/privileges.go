@@ -14,7 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
-	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/inventory"
 	"pim-ssh/pam/privileges"
@@ -146,7 +146,7 @@ func enrolmentHere() (policy.Chain, broker.Host, error) {
 	if _, err := os.Lstat(filepath.Join(spoolDir, "enrolment.json")); errors.Is(err, os.ErrNotExist) {
 		return policy.Chain{}, broker.Host{}, nil
 	}
-	spool, err := openSpool(journal.New())
+	spool, err := openSpool(program.NewLog())
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
 	}

@@ -21,16 +21,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/journal"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/entries"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // Paths on a host. The C module, the units and the drop-ins have the same paths.
@@ -50,7 +49,7 @@ const (
 
 var random = rand.Reader
 
-var entryFiles = entries.Files{Spool: enforce.Entries, Spare: runDir + "/entries", Recordings: enforce.Recordings,
+var entryFiles = report.EntryFiles{Spool: enforce.Entries, Spare: runDir + "/entries", Recordings: enforce.Recordings,
 	Cgroups: cgroupRoot}
 
 var tools = sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Log: spoolDir + "/sudo.json"}
@@ -78,7 +77,7 @@ func run(ctx context.Context) error {
 	defer stop()
 	var name atomic.Value
 	name.Store("")
-	log := journal.NewOnHost(func() string { return name.Load().(string) })
+	log := program.NewHostLog(func() string { return name.Load().(string) })
 	c, err := wire(log)
 	if err != nil {
 		return err
@@ -130,7 +129,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 	if err != nil {
 		return agent.Config{}, err
 	}
-	trees, err := proc.Hierarchies(cgroupRoot)
+	trees, err := system.Hierarchies(cgroupRoot)
 	if err != nil {
 		return agent.Config{}, err
 	}
@@ -149,7 +148,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 		HostKeys: new(enforce.HostKeys).Read,
 		Clock:    clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After},
 		Random:   random, Log: log,
-		Units: units.Systemd{Hierarchies: trees, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Sleep: "/usr/bin/sleep",
+		Units: system.Systemd{Hierarchies: trees, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Sleep: "/usr/bin/sleep",
 			Systemctl: "/usr/bin/systemctl",
 			Rm:        "/usr/bin/rm"},
 		Names: groups.NameService{Getent: "/usr/bin/getent", ID: "/usr/bin/id", Switch: "/etc/nsswitch.conf",

@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -65,7 +66,7 @@ func (b *record) fork(from int) *record {
 	b.t.Helper()
 	other := &record{deployment: b.deployment, state: fsm.NewState(), leaves: slices.Clone(b.leaves[:from])}
 	for _, leaf := range other.leaves {
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		b.must(err)
 		fsm.Evolve(other.state, event)
 	}
@@ -90,11 +91,11 @@ func (b *record) append(decided fsm.Decided, err error) {
 	if len(decided.Events) == 0 {
 		b.t.Fatalf("nothing came of it: %v", err)
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		b.must(err)
 		b.leaves = append(b.leaves, leaf)
-		fsm.Evolve(b.state, event)
+		fsm.Evolve(b.state, e)
 	}
 }
 
@@ -314,11 +315,11 @@ func TestAuditEscapesTheTextOfRecords(t *testing.T) {
 	refused := s.request("mallory", func(*statement.Request) {})
 	b.file(refused)
 	last := len(b.leaves) - 1
-	event, err := broker.DecodeEvent(b.leaves[last])
+	e, err := event.Decode(b.leaves[last])
 	s.must(err)
-	event.(*broker.StatementRefused).Why = broker.Reason{Text: "no\x1b[2J\r\n99 2026-11-23T08:00:00Z GrantOpened " +
+	e.(*event.StatementRefused).Why = broker.Reason{Text: "no\x1b[2J\r\n99 2026-11-23T08:00:00Z GrantOpened " +
 		"mallory\u202e"}
-	b.leaves[last], err = broker.EncodeEvent(event)
+	b.leaves[last], err = event.Encode(e)
 	s.must(err)
 	b.fork(len(b.leaves)).publish(dir, s.log)
 	for _, words := range [][]string{{"audit", "list", "--dir", dir}, {"audit", "list", "--dir", dir, "-o", "json"},

@@ -10,7 +10,6 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/keyblock"
 	"pim-ssh/cmd/pim-ssh/oversight"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/report"
@@ -60,7 +59,7 @@ func commands(env *cli.Env) *cobra.Command {
 			revokeCommand(env), reviewCommand(env), oversight.EligibilityCommand(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
-			breakglass.Command(env), keyblock.Command(env), oversight.AlertsCommand(env),
+			breakglass.Command(env), keyCommand(env), oversight.AlertsCommand(env),
 			oversight.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env),

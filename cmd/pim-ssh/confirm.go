@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -61,7 +60,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if flags, err = asked.defaults(flags); err != nil {
 		return err
 	}
-	names, err := scope.Scope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], hosts)
+	names, err := roleScope{Names: []statement.HostName{asked.Host}}.Expand(role, c.Policy().Roles[role], hosts)
 	if err != nil {
 		return err
 	}

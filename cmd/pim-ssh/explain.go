@@ -15,7 +15,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -102,7 +101,7 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who sta
 // explainRole explains a role for a person, on each of the hosts that are named.
 func explainRole(ctx context.Context, c *cli.Connection, what string, who statement.Person,
 	hosts map[statement.HostName]client.Host) (explanation, error) {
-	name, where, err := scope.Parse(what)
+	name, where, err := parseScope(what)
 	if err != nil {
 		return explanation{}, err
 	}

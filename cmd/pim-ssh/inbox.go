@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/keyblock"
 	"pim-ssh/cmd/pim-ssh/oversight"
 )
 
@@ -31,7 +30,7 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			keyblock.WarnStewards(cmd.Context(), c)
+			warnStewardsOfBlocks(cmd.Context(), c)
 			reminded := oversight.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)

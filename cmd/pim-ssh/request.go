@@ -18,7 +18,6 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
-	"pim-ssh/cmd/pim-ssh/scope"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -86,7 +85,7 @@ func requester(env *cli.Env) ssh.Requester {
 }
 
 func runRequest(ctx context.Context, env *cli.Env, subject string, flags requestFlags) error {
-	role, where, err := scope.Parse(subject)
+	role, where, err := parseScope(subject)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -65,7 +66,7 @@ func (b *record) checkpoint() []byte {
 }
 
 // openRestore opens the file of a restore as the broker does.
-func (s *deployment) openRestore(path string) (statement.Restore, []broker.Event) {
+func (s *deployment) openRestore(path string) (statement.Restore, []event.Event) {
 	s.t.Helper()
 	data, err := os.ReadFile(path)
 	s.must(err)
@@ -77,10 +78,10 @@ func (s *deployment) openRestore(path string) (statement.Restore, []broker.Event
 	s.must(err)
 	opened, err := statement.Open(proof)
 	s.must(err)
-	var events []broker.Event
+	var events []event.Event
 	for leaf, err := range all {
 		s.must(err)
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		s.must(err)
 		events = append(events, event)
 	}
@@ -131,8 +132,8 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 	if len(events) != len(b.leaves)+2 || int(body.Size) != len(events) || body.Policy != next.Ref() {
 		t.Fatalf("%d events of %d, under revision %d", len(events), len(b.leaves), body.Policy.Revision)
 	}
-	adopted, isPolicy := events[len(b.leaves)].(*broker.PolicyAdopted)
-	revoked, isEnd := events[len(b.leaves)+1].(*broker.GrantRevoked)
+	adopted, isPolicy := events[len(b.leaves)].(*event.PolicyAdopted)
+	revoked, isEnd := events[len(b.leaves)+1].(*event.GrantRevoked)
 	if !isPolicy || adopted.Revision != 2 || !isEnd || revoked.Proof != nil {
 		t.Errorf("%T, then %T", events[len(b.leaves)], events[len(b.leaves)+1])
 	}
@@ -155,8 +156,8 @@ func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	}
 	body, events := s.openRestore(made)
 	log := replay.NewReplay(s.now())
-	for _, event := range events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range events {
+		leaf, err := event.Encode(e)
 		s.must(err)
 		_, err = log.Take(leaf)
 		s.must(err)

@@ -6,15 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/cmd/buildinfo"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/program"
 )
 
 // version and commit are set by the Makefile (-ldflags "-X main.version=…").
 var version, commit = "dev", ""
 
 func versionText() string {
-	return fmt.Sprintf("pim-ssh %s %s %s", version, buildinfo.Commit(commit), runtime.Version())
+	return fmt.Sprintf("pim-ssh %s %s %s", version, program.Commit(commit), runtime.Version())
 }
 
 func versionCommand(env *cli.Env) *cobra.Command {
@@ -24,7 +24,7 @@ func versionCommand(env *cli.Env) *cobra.Command {
 		Args:  cli.NoArgs("pim-ssh version"),
 		RunE: func(*cobra.Command, []string) error {
 			if env.JSON() {
-				return env.Term.JSON(map[string]string{"version": version, "commit": buildinfo.Commit(commit),
+				return env.Term.JSON(map[string]string{"version": version, "commit": program.Commit(commit),
 					"go": runtime.Version()})
 			}
 			env.Term.Result("%s", versionText())

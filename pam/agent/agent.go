@@ -19,19 +19,14 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/entries"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/grants"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/reports"
-	"pim-ssh/pam/residue"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/terminals"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // Units runs the processes of each grant in a unit and ends them when the window is over, whether or not the agent
@@ -39,8 +34,8 @@ import (
 // process in the unit lives. Cgroup finds a unit's cgroup without asking another process; it returns false when there
 // is no such unit.
 type Units interface {
-	Open(ctx context.Context, w units.Window) (proc.Cgroup, error)
-	Cgroup(stem broker.Stem) (proc.Cgroup, bool)
+	Open(ctx context.Context, w system.Window) (system.Cgroup, error)
+	Cgroup(stem broker.Stem) (system.Cgroup, bool)
 	Close(ctx context.Context, stem broker.Stem) error
 	Stems(ctx context.Context) ([]broker.Stem, error)
 }
@@ -72,30 +67,30 @@ type Config struct {
 	// Look lists what is privileged on the machine, in a process of its own. It may be nil: then nobody reports what a
 	// grant left behind.
 	Look    func(ctx context.Context) (privileges.Look, error)
-	Version string        // of this program, for brokers
-	Watch   Watch         // finds ways past the grants; the zero Watch finds none
-	Entries entries.Files // files that record who enters without a grant
+	Version string            // of this program, for brokers
+	Watch   Watch             // finds ways past the grants; the zero Watch finds none
+	Entries report.EntryFiles // files that record who enters without a grant
 	// RefusedCustodians names logins as breakglass that sshd refused since the last call. It may be nil.
 	RefusedCustodians func(ctx context.Context) ([]string, error)
 	Beat              func() // called while the loop works: at least each 30 s, at most each second. It may be nil
 
-	Hierarchies []proc.Hierarchy // of cgroups, where logind keeps its sessions
+	Hierarchies []system.Hierarchy // of cgroups, where logind keeps its sessions
 }
 
 // Agent is pim-hostd at run time. New recovers what an earlier agent left, Run serves until its context ends.
 type Agent struct {
 	Config
-	*follow.Follower
+	*ledger.Follower
 	loopFields
-	openings     *grants.Index
+	openings     *ledger.Index
 	removedRules removedRules
 	sessions     *sessions.Registry
 	groups       *groups.Records
-	sudoRuns     *reports.SudoRuns
-	entries      *entries.Reporter
-	terminals    *terminals.Notifier
+	sudoRuns     *report.SudoRuns
+	entries      *report.EntryReporter
+	terminals    *Notifier
 	codes        *codes
-	residue      *residue.Watcher
+	residue      *report.ResidueWatcher
 	lock         *os.File
 	limits       limits
 	readiness    readiness
@@ -115,7 +110,7 @@ type Agent struct {
 type loopFields struct {
 	// extending lists the extensions of each grant, as they were when the loop's round began. Each change starts
 	// another round.
-	extending   map[broker.GrantID][]*grants.Entry
+	extending   map[broker.GrantID][]*ledger.Entry
 	maySudo     map[statement.Account]bool // who may run sudo, as the loop's round began
 	lostRights  lostRights
 	idleRound   bool          // the timer, not an event, started this round, and nothing is about to end
@@ -133,10 +128,10 @@ const (
 // caller closes the agent when Run has returned.
 func New(ctx context.Context, c Config) (*Agent, error) {
 	a := &Agent{Config: c, reload: clock.NewEvent(), startExpected: clock.NewEvent(),
-		terminals: terminals.NewNotifier(c.Log),
-		openings:  grants.NewIndex(), limits: defaultLimits()}
-	a.Follower = &follow.Follower{Config: follow.Config{
-		Store:    &grants.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
+		terminals: NewNotifier(c.Log),
+		openings:  ledger.NewIndex(), limits: defaultLimits()}
+	a.Follower = &ledger.Follower{Config: ledger.Config{
+		Store:    &ledger.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
 		HostKeys: c.HostKeys, Broker: c.Broker, BootID: c.BootID, MachineID: c.MachineID,
 		PolicyChanged: clock.NewEvent(), StateChanged: clock.NewEvent(),
 	}}
@@ -299,9 +294,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	a.extending, a.maySudo = a.Ledger.Extensions(), a.accountsWithSudo()
 	a.checkNewRevision() // after accountsWithSudo: what it closes for a moment must bring no hidden rules back
 	pause, whole := a.endSessionsWithoutRights(ctx), true
-	var due []grants.EntryWithStem // to be opened, or put right
+	var due []ledger.EntryWithStem // to be opened, or put right
 	s, looked := a.Snapshot(), 0
-	a.Ledger.Each(func(stem broker.Stem, e *grants.Entry) {
+	a.Ledger.Each(func(stem broker.Stem, e *ledger.Entry) {
 		if looked++; looked%batchSize == 0 && a.idleRound && len(a.Wake) == 0 && len(a.reload) == 0 {
 			<-a.Clock.After(yieldPause)
 		}
@@ -314,7 +309,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 		if _, rest := a.untilDue(s, e); rest > 0 {
 			pause = min(pause, rest)
 		} else {
-			due = append(due, grants.EntryWithStem{Stem: stem, Entry: e})
+			due = append(due, ledger.EntryWithStem{Stem: stem, Entry: e})
 		}
 	})
 	nextChange := a.Clock.Boot() + pause
@@ -408,14 +403,14 @@ func (a *Agent) rereadSpool() error {
 	if err != nil {
 		return err
 	}
-	h := grants.ContactAt(c.Heard, a.Clock)
+	h := ledger.ContactAt(c.Heard, a.Clock)
 	a.Ledger.Lock()
 	defer a.Ledger.Unlock()
 	if c.Chain.Ref().Revision < a.Ledger.Chain.Ref().Revision {
 		return fmt.Errorf("the spool holds policy revision %d, known is %d", c.Chain.Ref().Revision,
 			a.Ledger.Chain.Ref().Revision)
 	}
-	fresh := grants.NewLedger(c, h)
+	fresh := ledger.NewLedger(c, h)
 	maps.Copy(a.Ledger.Ended, fresh.Ended)
 	for stem, e := range fresh.Entries {
 		old, known := a.Ledger.Entries[stem]

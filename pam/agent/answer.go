@@ -16,11 +16,11 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/certs"
-	"pim-ssh/pam/display"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -38,9 +38,9 @@ type verdict struct {
 }
 
 func deny(why error, hint string) verdict {
-	if s := grants.StaleError(""); errors.As(why, &s) {
-		hint = grants.StaleHint
-	} else if errors.Is(why, grants.ErrCopy) {
+	if s := ledger.StaleError(""); errors.As(why, &s) {
+		hint = ledger.StaleHint
+	} else if errors.Is(why, ledger.ErrCopy) {
 		hint = "the original, and tell an operator"
 	}
 	return verdict{why: why, hint: hint}
@@ -55,7 +55,7 @@ const (
 
 // answer decides one question. It returns the verdict as well, for what remains to be done once the answer is given. It
 // never fails: it denies what it cannot decide.
-func (a *Agent) answer(ctx context.Context, q wire.Question, p *proc.Peer) (wire.Answer, verdict) {
+func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wire.Answer, verdict) {
 	if _, asked := q.(*wire.Status); asked {
 		return wire.Answer{Text: a.status()}, verdict{}
 	}
@@ -79,7 +79,7 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *proc.Peer) (wire
 
 // toAnswer turns a verdict into an answer for PAM. A host that only observes refuses nothing, and logs what it would
 // refuse.
-func (a *Agent) toAnswer(service, user string, p *proc.Peer, r verdict) wire.Answer {
+func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.Answer {
 	if r.allow {
 		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second))}
 		if r.runAs != "" && r.placed.Stem != "" {
@@ -106,11 +106,11 @@ const maxText = 600
 
 // refusalText is one line: why not, and what to type next.
 func refusalText(r verdict) string {
-	text := "pim-ssh: " + r.why.Error()
+	s := "pim-ssh: " + r.why.Error()
 	if r.hint != "" {
-		text += "; try: " + r.hint
+		s += "; try: " + r.hint
 	}
-	return display.Shorten(display.Printable(text), maxText)
+	return text.Shorten(text.Printable(s), maxText)
 }
 
 // isEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the state
@@ -125,7 +125,7 @@ func (a *Agent) isEnforcing() bool {
 const DoctorRemoteHost = "pim-hostd doctor"
 
 // judgeAccount decides PAM's account phase: may this login or sudo run go on at all?
-func (a *Agent) judgeAccount(ctx context.Context, q *wire.Account, p *proc.Peer) verdict {
+func (a *Agent) judgeAccount(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
 	switch q.Service {
 	case "sudo", "sudo-i":
 		return a.startSudo(ctx, q, p)
@@ -154,7 +154,7 @@ type caller struct {
 }
 
 // caller names who runs sudo: the kernel's real uid, which must be the uid of the name PAM was given.
-func (a *Agent) caller(name string, p *proc.Peer) (caller, error) {
+func (a *Agent) caller(name string, p *system.Peer) (caller, error) {
 	account, err := statement.ParseAccount(name)
 	if err != nil {
 		return caller{}, err
@@ -177,7 +177,7 @@ func (a *Agent) caller(name string, p *proc.Peer) (caller, error) {
 // sudoGrants returns the grants under which a process of the uid may start a sudo run now, those that lapse first in
 // front; when there is none, the verdict says why not.
 func (a *Agent) sudoGrants(ctx context.Context, uid uint32, name statement.Account,
-	p *proc.Peer) (live []grants.View, r verdict) {
+	p *system.Peer) (live []ledger.View, r verdict) {
 	_ = a.retryWhenOpen(ctx, func() error {
 		live, r = a.sudoGrantsNow(uid, name)
 		return r.why
@@ -193,7 +193,7 @@ func (a *Agent) sudoGrants(ctx context.Context, uid uint32, name statement.Accou
 	return live, r
 }
 
-func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]grants.View, verdict) {
+func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.View, verdict) {
 	s := a.Snapshot()
 	live, left, why := a.liveSudo(s, slices.Values(a.openings.ForSudo(name, uid)), name, uid)
 	if len(live) == 0 { // only grants that are not open can say why not
@@ -207,15 +207,15 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]grants.View
 
 // liveSudo picks those of some entries under which the uid may start a sudo run now, and how long what starts now may
 // last.
-func (a *Agent) liveSudo(s grants.Snapshot, of iter.Seq[*grants.Entry], name statement.Account,
-	uid uint32) (live []grants.View, left time.Duration, why error) {
+func (a *Agent) liveSudo(s ledger.Snapshot, of iter.Seq[*ledger.Entry], name statement.Account,
+	uid uint32) (live []ledger.View, left time.Duration, why error) {
 	for _, v := range a.Ledger.Filter(of, func(g broker.Grant) bool {
-		return len(g.Sudo) > 0 && grants.NotForHost(g, s.Host) == nil
+		return len(g.Sudo) > 0 && ledger.NotForHost(g, s.Host) == nil
 	}) {
 		if own, err := a.uidOf(v.SudoCaller(), name, uid); err != nil || own != uid {
 			continue
 		}
-		remaining, err := a.timeLeft(s, v, grants.Sudo)
+		remaining, err := a.timeLeft(s, v, ledger.Sudo)
 		if err != nil {
 			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
 				why = err
@@ -243,7 +243,7 @@ func (a *Agent) uidOf(account, known statement.Account, uid uint32) (uint32, err
 
 // timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. It checks
 // everything: the rule, this host's freshness and findings, and that the unit, timers and sudo rules are in place.
-func (a *Agent) timeLeft(s grants.Snapshot, v grants.View, part grants.Part) (time.Duration, error) {
+func (a *Agent) timeLeft(s ledger.Snapshot, v ledger.View, part ledger.Part) (time.Duration, error) {
 	if err := s.MayStartPart(part, v.Grant); err != nil {
 		return 0, err
 	}
@@ -252,7 +252,7 @@ func (a *Agent) timeLeft(s grants.Snapshot, v grants.View, part grants.Part) (ti
 	}
 	v.Gate.RLock()
 	defer v.Gate.RUnlock()
-	if v.Opened == nil || part == grants.Sudo && v.Opened.RulesHidden {
+	if v.Opened == nil || part == ledger.Sudo && v.Opened.RulesHidden {
 		return 0, fmt.Errorf("grant %s: %w", v.ID, errNotOpen)
 	}
 	if s.Remaining(v.Opened.End) <= 0 {
@@ -303,12 +303,12 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	s := a.Snapshot()
 	why := fmt.Errorf("nobody holds a live grant for %q on %s", account, s.Host.Name)
 	fits := func(g broker.Grant) bool {
-		return slices.Contains(g.Accounts, account) && grants.NotForHost(g, s.Host) == nil
+		return slices.Contains(g.Accounts, account) && ledger.NotForHost(g, s.Host) == nil
 	}
 	// the whole ledger is searched only when none of the few open grants allows it
-	for _, some := range []iter.Seq[*grants.Entry]{slices.Values(a.openings.ForLogin(account)), a.Ledger.All()} {
+	for _, some := range []iter.Seq[*ledger.Entry]{slices.Values(a.openings.ForLogin(account)), a.Ledger.All()} {
 		for _, v := range a.Ledger.Filter(some, fits) {
-			left, err := a.timeLeft(s, v, grants.Logins)
+			left, err := a.timeLeft(s, v, ledger.Logins)
 			if err == nil {
 				return verdict{allow: true, left: left, grant: v.Stem}
 			}
@@ -322,7 +322,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 
 // answerPrincipals answers sshd's AuthorizedPrincipalsCommand. Also on a host that only observes, a certificate gets a
 // principal only when a live grant calls for it: an answer here gives access.
-func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *proc.Peer) wire.Answer {
+func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
 	v, err := a.judgePrincipals(ctx, q)
 	if err != nil && a.catchUp(ctx) {
 		v, err = a.judgePrincipals(ctx, q)
@@ -336,13 +336,13 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *pro
 	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
 }
 
-func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (grants.View, error) {
+func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.View, error) {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	if err != nil {
-		return grants.View{}, err
+		return ledger.View{}, err
 	}
 	if ca, err := statement.KeyOf(cert.SignatureKey); err != nil || !sameKey(ca, q.CA) {
-		return grants.View{}, errors.New("sshd names another CA than the certificate")
+		return ledger.View{}, errors.New("sshd names another CA than the certificate")
 	}
 	return a.judgeCertificate(ctx, statement.Account(q.Account), cert)
 }
@@ -354,34 +354,34 @@ func sameKey(key statement.Key, given string) bool {
 }
 
 // judgeCertificate finds the grant that a certificate names, and checks everything in the certificate against it.
-func (a *Agent) judgeCertificate(ctx context.Context, account statement.Account, cert *ssh.Certificate) (grants.View,
+func (a *Agent) judgeCertificate(ctx context.Context, account statement.Account, cert *ssh.Certificate) (ledger.View,
 	error) {
 	if len(cert.ValidPrincipals) != 1 {
-		return grants.View{}, fmt.Errorf("certificate has %d principals, want the grant's one",
+		return ledger.View{}, fmt.Errorf("certificate has %d principals, want the grant's one",
 			len(cert.ValidPrincipals))
 	}
 	stem, err := broker.ParsePrincipal(cert.ValidPrincipals[0])
 	if err != nil {
-		return grants.View{}, fmt.Errorf("certificate: principal %.60q is no grant's", cert.ValidPrincipals[0])
+		return ledger.View{}, fmt.Errorf("certificate: principal %.60q is no grant's", cert.ValidPrincipals[0])
 	}
 	v, err := a.Ledger.ByStem(stem)
 	if err != nil {
-		return grants.View{}, err
+		return ledger.View{}, err
 	}
 	if !slices.Contains(v.Accounts, account) {
-		return grants.View{}, fmt.Errorf("grant %s does not log in as %q", v.ID, account)
+		return ledger.View{}, fmt.Errorf("grant %s does not log in as %q", v.ID, account)
 	}
 	s := a.Snapshot()
 	if err := s.Findings.WhyAccountWithheld(account, v.Grant); err != nil {
-		return grants.View{}, err
+		return ledger.View{}, err
 	}
 	want := certs.Want{Principal: v.Stem.Principal(), Keys: v.Keys, From: v.From, Until: v.Certified,
 		CAs: s.Chain.Current().CAKeys(), Extensions: v.Extensions()}
 	if err := certs.Check(cert, want, s.Now()); err != nil {
-		return grants.View{}, fmt.Errorf("grant %s: %w", v.ID, err)
+		return ledger.View{}, fmt.Errorf("grant %s: %w", v.ID, err)
 	}
 	return v, a.retryWhenOpen(ctx, func() error {
-		_, err := a.timeLeft(a.Snapshot(), v, grants.Logins)
+		_, err := a.timeLeft(a.Snapshot(), v, ledger.Logins)
 		return err
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -444,7 +444,7 @@ func TestRefusalNamesTheNextCommand(t *testing.T) {
 func TestRealUIDOfASetuidProgram(t *testing.T) {
 	for _, uid := range []int{0, aliceUID} {
 		sudo := newCaller(t, uid, 0)
-		got, err := proc.RealUID(sudo.cmd.Process.Pid)
+		got, err := system.RealUID(sudo.cmd.Process.Pid)
 		if err != nil || int(got) != uid {
 			t.Errorf("/proc says %d (%v), want %d", got, err, uid)
 		}
@@ -452,7 +452,7 @@ func TestRealUIDOfASetuidProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &proc.Peer{PID: sudo.cmd.Process.Pid, Pidfd: fd}
+		p := &system.Peer{PID: sudo.cmd.Process.Pid, Pidfd: fd}
 		if err := p.ReadRealUID(); err != nil || int(p.RealUID) != uid {
 			t.Errorf("the pidfd says %d (%v), want %d", p.RealUID, err, uid)
 		}

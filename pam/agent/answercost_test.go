@@ -18,9 +18,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/listener"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -36,7 +35,7 @@ func (s *serving) addOtherGrants(stem broker.Stem, n int) {
 		g.ID, g.Account = g.Stem.Grant(), statement.Account(fmt.Sprintf("p%d", i%500))
 		opened := *base.Opened
 		opened.As = g
-		e := &grants.Entry{Proof: grants.Proof{Dossier: base.Dossier, Grant: g, Whole: base.Whole}, Opened: &opened,
+		e := &ledger.Entry{Proof: ledger.Proof{Dossier: base.Dossier, Grant: g, Whole: base.Whole}, Opened: &opened,
 			LoopState: base.LoopState}
 		s.Ledger.Entries[g.Stem] = e
 		s.openings.Add(e, g, s.Lookup)
@@ -53,7 +52,7 @@ type timedSocket struct {
 // newTimedSocket opens a timedSocket for the length of the test. newHandler makes the function that answers a
 // connection.
 func newTimedSocket(t testing.TB, newHandler func(context.Context,
-	*listener.Listener) func(*listener.Conn)) *timedSocket {
+	*Listener) func(*Conn)) *timedSocket {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "pim")
 	if err != nil {
@@ -65,12 +64,12 @@ func newTimedSocket(t testing.TB, newHandler func(context.Context,
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := listener.New(l, (&setClock{}).clock(), slog.New(slog.DiscardHandler))
+	d := newListener(l, (&setClock{}).clock(), slog.New(slog.DiscardHandler))
 	ctx, stop := newContext(t)
 	answer := newHandler(ctx, d)
 	done := make(chan error, 1)
 	go func() {
-		done <- d.Serve(ctx, func(t *listener.Conn) {
+		done <- d.Serve(ctx, func(t *Conn) {
 			start := time.Now()
 			answer(t)
 			took := time.Since(start)
@@ -102,11 +101,11 @@ func (d *timedSocket) percentiles() percentiles {
 
 // cgroupMover answers as the agent does, but only moves the caller into another cgroup, which every answer to sudo
 // needs. So its time is the machine's part.
-func cgroupMover(t testing.TB, units *cgroupUnits) func(context.Context, *listener.Listener) func(*listener.Conn) {
+func cgroupMover(t testing.TB, units *cgroupUnits) func(context.Context, *Listener) func(*Conn) {
 	t.Helper()
-	var cgroups [2]*proc.OpenCgroup
+	var cgroups [2]*system.OpenCgroup
 	for i := range cgroups {
-		cgroup := proc.Cgroup{}
+		cgroup := system.Cgroup{}
 		for _, tree := range units.trees {
 			cgroup.Dirs = append(cgroup.Dirs, string(tree)+units.group+"/bare-"+strconv.Itoa(i))
 		}
@@ -117,9 +116,9 @@ func cgroupMover(t testing.TB, units *cgroupUnits) func(context.Context, *listen
 		t.Cleanup(cgroups[i].Close)
 	}
 	var n atomic.Int32
-	return func(context.Context, *listener.Listener) func(*listener.Conn) {
-		return func(talk *listener.Conn) {
-			p, err := proc.SocketPeer(talk.FD)
+	return func(context.Context, *Listener) func(*Conn) {
+		return func(talk *Conn) {
+			p, err := system.SocketPeer(talk.FD)
 			if err == nil {
 				defer p.Close()
 				_, err = wire.ReadQuestion(talk)
@@ -170,7 +169,7 @@ func TestAnswerReadsFewGrants(t *testing.T) {
 // somebody's sudo runs follow each other, with one, a hundred and ten thousand grants live. They should cost the same.
 func BenchmarkAnswers(b *testing.B) {
 	s, stem := newHostForManyGrants(b)
-	agents := func(ctx context.Context, d *listener.Listener) func(*listener.Conn) {
+	agents := func(ctx context.Context, d *Listener) func(*Conn) {
 		return s.handler(ctx, d, s.mayAskPAM)
 	}
 	start, login, machine := newTimedSocket(b, agents), newTimedSocket(b, agents),

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -34,7 +34,7 @@ const (
 )
 
 // ask answers pim-ssh sudo. The kernel says who asks, and the verified policy says what they may ask for.
-func (a *Agent) ask(q *wire.Ask, p *proc.Peer) wire.Answer {
+func (a *Agent) ask(q *wire.Ask, p *system.Peer) wire.Answer {
 	r, code := a.judgeAsk(q, p)
 	switch {
 	case r.allow:
@@ -48,7 +48,7 @@ func (a *Agent) ask(q *wire.Ask, p *proc.Peer) wire.Answer {
 
 // judgeAsk allows, refuses with a reason, or answers with a code. A question that only waits for its code is answered
 // with nothing.
-func (a *Agent) judgeAsk(q *wire.Ask, p *proc.Peer) (verdict, wire.Answer) {
+func (a *Agent) judgeAsk(q *wire.Ask, p *system.Peer) (verdict, wire.Answer) {
 	if p.EffectiveUID != p.RealUID {
 		return deny(errors.New("a program that runs as somebody else asks for nobody"), ""), wire.Answer{}
 	}
@@ -115,12 +115,12 @@ func readRequest(q *wire.Ask, uid uint32) (w request, err error) {
 }
 
 // mayRun reports whether sudo would allow the command now; or why not, though an open grant covers it.
-func (a *Agent) mayRun(s grants.Snapshot, w request) (allowed bool, why error) {
+func (a *Agent) mayRun(s ledger.Snapshot, w request) (allowed bool, why error) {
 	covers := func(g broker.Grant) bool {
-		return coverageOf(g.Sudo, w) != notCovered && grants.NotForHost(g, s.Host) == nil
+		return coverageOf(g.Sudo, w) != notCovered && ledger.NotForHost(g, s.Host) == nil
 	}
 	for _, v := range a.Ledger.Filter(slices.Values(a.openings.ForSudo(w.account, w.uid)), covers) {
-		if _, why = a.timeLeft(s, v, grants.Sudo); why == nil {
+		if _, why = a.timeLeft(s, v, ledger.Sudo); why == nil {
 			return true, nil
 		}
 	}
@@ -170,7 +170,7 @@ func resolveDir(command policy.Command) string {
 }
 
 // chooseRole fills in the role and the duration that the question left out, or refuses.
-func (a *Agent) chooseRole(s grants.Snapshot, w *request) verdict {
+func (a *Agent) chooseRole(s ledger.Snapshot, w *request) verdict {
 	role, fits := roleFor(s, *w)
 	switch {
 	case !fits && w.Role != "":
@@ -191,13 +191,13 @@ func (a *Agent) chooseRole(s grants.Snapshot, w *request) verdict {
 			formatDuration(rule.Longest))
 	case s.Halt != nil:
 		return deny(fmt.Errorf("granting has stopped on this host: %w", s.Halt), "")
-	case s.WhyWithheld(grants.Sudo, broker.Grant{Sudo: rule.Sudo}) != nil:
-		return deny(s.WhyWithheld(grants.Sudo, broker.Grant{Sudo: rule.Sudo}), "")
+	case s.WhyWithheld(ledger.Sudo, broker.Grant{Sudo: rule.Sudo}) != nil:
+		return deny(s.WhyWithheld(ledger.Sudo, broker.Grant{Sudo: rule.Sudo}), "")
 	case s.WhyRoleWithheld(broker.Grant{Role: w.Role}) != nil:
 		return deny(s.WhyRoleWithheld(broker.Grant{Role: w.Role}), "")
 	case s.Contact.CheckFresh(policy.Offline{Mode: policy.OfflineStrict}, s.Moment) != nil:
 		return deny(fmt.Errorf("%s is cut off from the brokers: no approver would see the request", s.Host.Name),
-			grants.StaleHint)
+			ledger.StaleHint)
 	}
 	return verdict{}
 }
@@ -212,7 +212,7 @@ func formatDuration(d statement.Seconds) string {
 
 // roleFor finds the role that fits best: one that names the command before one that allows all, then by name. It never
 // chooses an emergency role, which opens without approval and raises an alarm.
-func roleFor(s grants.Snapshot, w request) (found statement.RoleName, fits bool) {
+func roleFor(s ledger.Snapshot, w request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()
 	person := ownerOf(doc, w.account)
 	best := notCovered

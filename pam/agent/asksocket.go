@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/pam/listener"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -57,10 +56,10 @@ func (s *requestsByUID) done(uid uint32) {
 func (a *Agent) serveRequests(ctx context.Context, l *net.UnixListener) error {
 	path := l.Addr().String()
 	defer os.Remove(path) // so that a connection fails at once
-	d := listener.New(l, a.Clock, a.Log.With("socket", path))
+	d := newListener(l, a.Clock, a.Log.With("socket", path))
 	d.MaxAtOnce = maxRequests
 	active := requestsByUID{taken: map[uint32]int{}}
-	return d.Serve(ctx, func(t *listener.Conn) {
+	return d.Serve(ctx, func(t *Conn) {
 		if err := a.answerRequest(t, &active); err != nil {
 			a.Log.Debug("request not answered", "error", err)
 		}
@@ -72,8 +71,8 @@ func (a *Agent) serveRequests(ctx context.Context, l *net.UnixListener) error {
 	})
 }
 
-func (a *Agent) answerRequest(t *listener.Conn, active *requestsByUID) error {
-	p, err := proc.SocketPeer(t.FD)
+func (a *Agent) answerRequest(t *Conn, active *requestsByUID) error {
+	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}

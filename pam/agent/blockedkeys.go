@@ -6,9 +6,8 @@ import (
 	"slices"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/blocks"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 )
 
 // blockCountFile, in the spool, says how many keys are blocked.
@@ -16,7 +15,7 @@ const blockCountFile = "blocked-count"
 
 // openBlocks reads the list of blocked keys and repairs it.
 func (a *Agent) openBlocks() {
-	a.Blocks = blocks.Open(blocks.Config{StateDir: filepath.Dir(a.EnforcingDir), RunDir: a.RunDir,
+	a.Blocks = ledger.Open(ledger.BlockConfig{StateDir: filepath.Dir(a.EnforcingDir), RunDir: a.RunDir,
 		CountFile: a.Spool.Path(blockCountFile), Hierarchies: a.Hierarchies, IsEnforcing: a.isEnforcing, Clock: a.Clock,
 		Log: a.Log})
 	a.syncBlocks()
@@ -38,8 +37,8 @@ func (a *Agent) keepBlocks(ctx context.Context) {
 func (a *Agent) syncBlocks() {
 	a.Blocks.Sync(a.Ledger.Facts().Chain.Current())
 	found := a.Blocks.Findings()
-	for _, id := range blocks.FindingIDs {
-		if at := slices.IndexFunc(found, func(f grants.Finding) bool { return f.ID == id }); at >= 0 {
+	for _, id := range ledger.FindingIDs {
+		if at := slices.IndexFunc(found, func(f ledger.Finding) bool { return f.ID == id }); at >= 0 {
 			a.Warnings.Set(found[at])
 		} else {
 			a.Warnings.Clear(id)
@@ -48,7 +47,7 @@ func (a *Agent) syncBlocks() {
 }
 
 // checkSignersNotBlocked refuses a grant that rests on a blocked key.
-func (a *Agent) checkSignersNotBlocked(v grants.View) error {
+func (a *Agent) checkSignersNotBlocked(v ledger.View) error {
 	if a.Blocks.IsEmpty() {
 		return nil
 	}
@@ -59,7 +58,7 @@ func (a *Agent) checkSignersNotBlocked(v grants.View) error {
 }
 
 // judgeLoginBeforeBlock denies a caller whom a blocked key may have logged in. For all others its why is nil.
-func (a *Agent) judgeLoginBeforeBlock(account statement.Account, p *proc.Peer) verdict {
+func (a *Agent) judgeLoginBeforeBlock(account statement.Account, p *system.Peer) verdict {
 	next, err := a.Blocks.CheckCaller(a.Ledger.Facts().Chain, account, p.RealUID, p.PID)
 	return deny(err, next)
 }

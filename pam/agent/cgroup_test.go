@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // openUnit opens a grant's unit in real cgroups.
-func openUnit(t *testing.T, u *cgroupUnits, stem broker.Stem) proc.Cgroup {
+func openUnit(t *testing.T, u *cgroupUnits, stem broker.Stem) system.Cgroup {
 	t.Helper()
 	u.sudoers = t.TempDir()
-	cgroup, err := u.Open(t.Context(), units.Window{Stem: stem, Until: 1, Remaining: time.Hour})
+	cgroup, err := u.Open(t.Context(), system.Window{Stem: stem, Until: 1, Remaining: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +23,7 @@ func openUnit(t *testing.T, u *cgroupUnits, stem broker.Stem) proc.Cgroup {
 }
 
 // moveProcess moves one process into a cgroup.
-func moveProcess(p proc.Cgroup, pid int) error {
+func moveProcess(p system.Cgroup, pid int) error {
 	s, err := p.Open()
 	if err != nil {
 		return err
@@ -115,19 +114,19 @@ func TestDeadProcessIsNotMoved(t *testing.T) {
 	if err := moveProcess(unit.Child("s-1"), c.Process.Pid); err == nil {
 		t.Error("a dead process was placed")
 	}
-	if err := moveProcess(proc.Cgroup{}, 1); err == nil {
+	if err := moveProcess(system.Cgroup{}, 1); err == nil {
 		t.Error("a process was placed nowhere")
 	}
 }
 
 func TestFindCgroupRefusesOtherPaths(t *testing.T) {
-	trees, err := proc.Hierarchies("/sys/fs/cgroup")
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, group := range []string{"", "/", "/..", "/a/../..", "system.slice/x", "/system.slice//x",
 		"/no-such-group-anywhere"} {
-		if p, err := proc.FindCgroup(trees, group); err == nil {
+		if p, err := system.FindCgroup(trees, group); err == nil {
 			t.Errorf("%q is %v", group, p)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/pam/proc"
-
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // Moving a process between cgroups takes the kernel's one lock for that, whose first writer after a pause waits for an
@@ -59,7 +59,7 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 }
 
 // OwnProcs finds the cgroup.procs file of the cgroup we live in ourselves: writing 0 to it moves nobody anywhere.
-func OwnProcs(trees []proc.Hierarchy) (string, error) {
+func OwnProcs(trees []system.Hierarchy) (string, error) {
 	data, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err

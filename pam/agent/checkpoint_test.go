@@ -19,8 +19,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/reports"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -364,11 +364,11 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 		"records that contradict what was seen": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now, Checkpoint: newTestRecord(t, 299-i, unchanged).signed(t, deployment,
 				deployment.LogKey)}
-		}, "A BROKER'S RECORD CONTRADICTS", reports.LogPause},
+		}, "A BROKER'S RECORD CONTRADICTS", report.LogPause},
 		"longer records without their tiles": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now, Checkpoint: newTestRecord(t, 700+i, unchanged).signed(t, deployment,
 				deployment.LogKey)}
-		}, "is not proved", reports.LogPause},
+		}, "is not proved", report.LogPause},
 		"clocks far from ours": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now.Add(statement.Seconds(1000 + i)),
 				Checkpoint: first.signed(t, deployment, deployment.LogKey)}
@@ -376,7 +376,7 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 		"revisions that do not follow": {func(i int, now statement.Time) api.Frame {
 			p := deployment.Ask("alice", "root", "db1", statement.Seconds(60+i), deployment.Keys["alice"], nil)
 			return api.Frame{Policy: &p}
-		}, "policy revision refused", reports.LogPause},
+		}, "policy revision refused", report.LogPause},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, deployment)
@@ -387,7 +387,7 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 			evidence, written, start := a.Spool.Path(spool.AsideDir, spool.CheckpointFile+"-b1"), 0, a.Clock.Boot()
 			show := func(i int) {
 				if err := a.HandleFrame(c.frame(i, a.Clock.Now()),
-					&follow.Listing{Record: newTestRecord(t, 40, unchanged).source()}); err != nil {
+					&ledger.Listing{Record: newTestRecord(t, 40, unchanged).source()}); err != nil {
 					t.Fatal(err)
 				}
 				if os.Remove(evidence) == nil {

@@ -7,7 +7,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 func TestStaleHostStartsNothing(t *testing.T) {
@@ -39,9 +39,9 @@ func TestStaleHostStartsNothing(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			wall, boot := time.Unix(2_000_000_000, 0), 1000*time.Hour
 			clock := clock.Clock{Wall: func() time.Time { return wall }, Boot: func() time.Duration { return boot }}
-			var h grants.Contact
+			var h ledger.Contact
 			if !c.never {
-				h = grants.ContactAt(clock.Now(), clock)
+				h = ledger.ContactAt(clock.Now(), clock)
 			}
 			wall, boot = wall.Add(c.silent-c.back), boot+c.silent
 			if err := h.CheckFresh(c.offline, clock.Moment()); (err == nil) != c.starts {
@@ -57,10 +57,10 @@ func TestContactKeepsItsAgeOverARestart(t *testing.T) {
 	clock := clock.Clock{Wall: func() time.Time { return time.Unix(2_000_000_000, 0) }, Boot: func() time.Duration {
 		return time.Hour
 	}}
-	if grants.ContactAt(2_000_000_000-16, clock).CheckFresh(strict, clock.Moment()) == nil {
+	if ledger.ContactAt(2_000_000_000-16, clock).CheckFresh(strict, clock.Moment()) == nil {
 		t.Error("a restart made an old word fresh")
 	}
-	if err := grants.ContactAt(2_000_000_000-14, clock).CheckFresh(strict, clock.Moment()); err != nil {
+	if err := ledger.ContactAt(2_000_000_000-14, clock).CheckFresh(strict, clock.Moment()); err != nil {
 		t.Error(err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/ledger"
 )
 
 // newMachineWithCustodians returns a host under a policy with custodians, and a revision that two of them signed in
@@ -31,7 +31,7 @@ func newMachineWithCustodians(t *testing.T) (*machine, statement.Proof) {
 func (a *Agent) handleFrames(t *testing.T, want error, frames ...api.Frame) {
 	t.Helper()
 	for _, frame := range frames {
-		if err := a.HandleFrame(frame, &follow.Listing{Shown: true}); !errors.Is(err, want) {
+		if err := a.HandleFrame(frame, &ledger.Listing{Shown: true}); !errors.Is(err, want) {
 			t.Fatalf("got %v, want %v", err, want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 		t.Fatalf("after 50 minutes it judges by revision %d", revision)
 	}
 	m.clock.pass(10*time.Minute + time.Second)
-	a.handleFrames(t, follow.ErrStartOver, m.beat())
+	a.handleFrames(t, ledger.ErrStartOver, m.beat())
 	if doc := a.Ledger.Facts().Chain.Current(); doc.Revision != 3 || !doc.Steward("carol") {
 		t.Fatalf("after an hour it judges by revision %d", doc.Revision)
 	}
@@ -87,7 +87,7 @@ func TestAHostFollowsCustodiansOnlyWhenBrokersDo(t *testing.T) {
 	if revision := a.Ledger.Facts().Chain.Ref().Revision; revision != 2 {
 		t.Fatalf("it judges by revision %d", revision)
 	}
-	a.handleFrames(t, follow.ErrStartOver, api.Frame{Policy: &rescue})
+	a.handleFrames(t, ledger.ErrStartOver, api.Frame{Policy: &rescue})
 	if revision := a.Ledger.Facts().Chain.Ref().Revision; revision != 3 {
 		t.Errorf("it judges by revision %d", revision)
 	}

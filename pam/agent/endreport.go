@@ -2,12 +2,12 @@ package agent
 
 import (
 	"pim-ssh/broker"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 // reportEndOnce reports that a grant ended, once nothing of it is left on this machine. It ends nothing itself:
-// endIfOver and the timers in pam/units do.
-func (a *Agent) reportEndOnce(stem broker.Stem, e *grants.Entry) {
+// endIfOver and the timers in pam/system do.
+func (a *Agent) reportEndOnce(stem broker.Stem, e *ledger.Entry) {
 	a.Ledger.Lock()
 	t, unreported := e.Ended, e.Unreported
 	if t != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/entries"
+	"pim-ssh/pam/report"
 )
 
 // Somebody who entered without a grant is root, and may change the file that records the entry: the host reports what
@@ -64,8 +64,8 @@ func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
 	m, _ := newMachineWithCustodians(t)
 	a := m.startAgent()
 	dir := t.TempDir()
-	a.entries.Files = entries.Files{Spool: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
-	reported := a.entries.ReportNewEntries(entries.Progress{}, false)
+	a.entries.Files = report.EntryFiles{Spool: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
+	reported := a.entries.ReportNewEntries(report.Progress{}, false)
 	if err := os.RemoveAll(a.entries.Files.Spool); err != nil {
 		t.Fatal(err)
 	}
@@ -81,10 +81,10 @@ func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
 }
 
 // entryFiles are files of the spool, by name.
-func entryFiles(t *testing.T, files map[string]string) entries.Files {
+func entryFiles(t *testing.T, files map[string]string) report.EntryFiles {
 	t.Helper()
 	dir := t.TempDir()
-	f := entries.Files{Spool: dir + "/spool", Spare: dir + "/spare", Recordings: dir + "/recordings",
+	f := report.EntryFiles{Spool: dir + "/spool", Spare: dir + "/spare", Recordings: dir + "/recordings",
 		Cgroups: dir + "/cgroup"}
 	for name, text := range files {
 		path := filepath.Join(dir, name)

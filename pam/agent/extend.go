@@ -9,14 +9,13 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // An extension is a grant of its own, requested and approved like any other. What runs under the grant that it extends
@@ -27,12 +26,12 @@ import (
 // extensionOf returns the grant whose window ends what runs under g: the one that lasts longest among its extensions
 // and theirs. It returns an empty view when there is none. Each extension ends later than the grant it extends, so the
 // recursion ends.
-func (a *Agent) extensionOf(s grants.Snapshot, g broker.Grant) grants.View {
-	var best grants.View
+func (a *Agent) extensionOf(s ledger.Snapshot, g broker.Grant) ledger.View {
+	var best ledger.View
 	for _, e := range a.extending[g.ID] {
 		a.Ledger.RLock()
 		fits, ended, link := e.IsExtensionOf(g, s.Host), e.Ended != nil,
-			grants.View{Entry: e, Grant: e.Grant, Certified: e.Whole}
+			ledger.View{Entry: e, Grant: e.Grant, Certified: e.Whole}
 		a.Ledger.RUnlock()
 		if !fits || !ended && s.MayExtend(e, link.Grant) != nil {
 			continue
@@ -50,7 +49,7 @@ func (a *Agent) extensionOf(s grants.Snapshot, g broker.Grant) grants.View {
 
 // sessionsEnd returns when what runs under a grant must end, and the extension whose window decides that. Without an
 // extension it returns the grant's own end and an empty view.
-func (a *Agent) sessionsEnd(s grants.Snapshot, g broker.Grant, end clock.Deadline) (clock.Deadline, grants.View) {
+func (a *Agent) sessionsEnd(s ledger.Snapshot, g broker.Grant, end clock.Deadline) (clock.Deadline, ledger.View) {
 	by := a.extensionOf(s, g)
 	if by.Entry == nil {
 		return end, by
@@ -58,7 +57,7 @@ func (a *Agent) sessionsEnd(s grants.Snapshot, g broker.Grant, end clock.Deadlin
 	last, err := a.deadlineOf(by.Grant)
 	if err != nil {
 		a.Log.Error("an extension that carries nothing", "grant", g.ID, "extension", by.ID, "error", err)
-		return end, grants.View{}
+		return end, ledger.View{}
 	}
 	if latest := g.From.Add(maxUnitLife); last.Wall > latest {
 		last.Wall, last.Boot = latest, last.Boot-last.Wall.Sub(latest).Std()
@@ -78,10 +77,10 @@ func (a *Agent) maxLife(g broker.Grant) time.Duration {
 // startUnit makes sure that what runs under a grant ends at last, which may be after the grant's own window. First it
 // writes the extension's record, for an agent that restarts. Then it moves sessions that now end with another of their
 // grants to that grant's unit. Then it starts the unit and its timers.
-func (a *Agent) startUnit(ctx context.Context, e *grants.Entry, g broker.Grant, last clock.Deadline,
-	by grants.View) (proc.Cgroup, error) {
+func (a *Agent) startUnit(ctx context.Context, e *ledger.Entry, g broker.Grant, last clock.Deadline,
+	by ledger.View) (system.Cgroup, error) {
 	if err := a.recordExtension(by); err != nil {
-		return proc.Cgroup{}, err
+		return system.Cgroup{}, err
 	}
 	e.TimersFor, e.Last, e.Extension = 0, last, by.ID
 	e.Gate.Lock()
@@ -92,11 +91,11 @@ func (a *Agent) startUnit(ctx context.Context, e *grants.Entry, g broker.Grant, 
 	}
 	e.Gate.Unlock()
 	if err := a.moveSessions(g.Stem); err != nil {
-		return proc.Cgroup{}, err
+		return system.Cgroup{}, err
 	}
 	// The record outlives the timers: an agent that starts after them, under a clock set back, must know that the
 	// window was over.
-	cgroup, err := a.Units.Open(ctx, units.Window{Stem: g.Stem, Until: last.Wall, Remaining: a.Clock.Remaining(last),
+	cgroup, err := a.Units.Open(ctx, system.Window{Stem: g.Stem, Until: last.Wall, Remaining: a.Clock.Remaining(last),
 		MaxLife:     a.maxLife(g),
 		RemoveFiles: []string{a.sudoersPath(g.Stem)}, RemoveGroups: a.groups.RemoveCommand(g.Stem, e.Member),
 		KillMembers: a.groups.KillCommand(e.Member)})
@@ -107,7 +106,7 @@ func (a *Agent) startUnit(ctx context.Context, e *grants.Entry, g broker.Grant, 
 }
 
 // recordExtension writes the record of an extension's end, before the extension's own window may have begun.
-func (a *Agent) recordExtension(v grants.View) error {
+func (a *Agent) recordExtension(v ledger.View) error {
 	if v.Entry == nil || v.Present {
 		return nil
 	}
@@ -119,7 +118,7 @@ func (a *Agent) recordExtension(v grants.View) error {
 	return a.writeRecord(v.Entry, v.Grant, end)
 }
 
-func (a *Agent) writeRecord(e *grants.Entry, g broker.Grant, end clock.Deadline) error {
+func (a *Agent) writeRecord(e *ledger.Entry, g broker.Grant, end clock.Deadline) error {
 	r, err := json.Marshal(record{Grant: g.ID, Until: g.Until, BootID: a.BootID, Boottime: int64(end.Boot),
 		Member: e.Member})
 	if err != nil {
@@ -130,7 +129,7 @@ func (a *Agent) writeRecord(e *grants.Entry, g broker.Grant, end clock.Deadline)
 
 // continueUnderExtension keeps what runs under a lapsed grant for as long as an extension carries it, and reports
 // whether one does. Nothing starts under the lapsed grant any more.
-func (a *Agent) continueUnderExtension(ctx context.Context, e *grants.Entry, g broker.Grant) (bool, error) {
+func (a *Agent) continueUnderExtension(ctx context.Context, e *ledger.Entry, g broker.Grant) (bool, error) {
 	last, by := a.sessionsEnd(a.Snapshot(), g, e.End)
 	if by.Entry == nil || a.Clock.Remaining(last) <= 0 || a.hasNothingToCarry(e, g.Stem) {
 		return false, nil
@@ -152,7 +151,7 @@ func (a *Agent) continueUnderExtension(ctx context.Context, e *grants.Entry, g b
 
 // stopStarts makes sure that nothing more starts under a grant. It removes the sudo rules, and notes them as removed,
 // before the grant stops counting as open: so no run that these rules allowed is taken for another grant's.
-func (a *Agent) stopStarts(stem broker.Stem, e *grants.Entry) error {
+func (a *Agent) stopStarts(stem broker.Stem, e *ledger.Entry) error {
 	err := atomicfile.Remove(a.sudoersPath(stem))
 	if e.Opened != nil {
 		a.removedRules.add(e.Opened.As)

@@ -12,10 +12,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/system"
 )
 
 // The module asks the agent whenever the state directory is not plainly absent. An agent that took a disk error for
@@ -35,7 +35,7 @@ func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 			if err := damage(a.EnforcingDir); err != nil {
 				t.Fatal(err)
 			}
-			if got := a.toAnswer("sudo", "alice", &proc.Peer{}, deny(errNotOpen, "")); got.Allow {
+			if got := a.toAnswer("sudo", "alice", &system.Peer{}, deny(errNotOpen, "")); got.Allow {
 				t.Error("allowed")
 			}
 		})
@@ -135,7 +135,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 				t.Fatal(m.log)
 			}
 			opened, err := a.sessions.Start(sessions.Session{Stem: first.Stem(),
-				Grants: []broker.Stem{first.Stem(), other.Stem()}, Process: proc.Process{PID: run.cmd.Process.Pid},
+				Grants: []broker.Stem{first.Stem(), other.Stem()}, Process: system.Process{PID: run.cmd.Process.Pid},
 				Service: "sudo", Account: "postgres"}, cgroup)
 			if err = errors.Join(err, a.sessions.FinishStart(opened, 1), a.Close()); err != nil {
 				t.Fatal(err)
@@ -154,7 +154,7 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 	recorded, unrecorded := newCaller(t, aliceUID, 0), newCaller(t, aliceUID, 0)
 	for _, run := range []*callerProcess{recorded, unrecorded} {
 		s, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-			Process: proc.Process{PID: run.cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
+			Process: system.Process{PID: run.cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
 		if err == nil && run == recorded {
 			err = a.sessions.FinishStart(s, 1)
 		}
@@ -198,10 +198,10 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proc.Peer{PID: run.cmd.Process.Pid, RealUID: aliceUID, Pidfd: pidfd}
+	p := &system.Peer{PID: run.cmd.Process.Pid, RealUID: aliceUID, Pidfd: pidfd}
 	defer p.Close()
 	s := sessions.Session{Stem: live[0].Stem, Grants: []broker.Stem{live[0].Stem, live[1].Stem},
-		Process: proc.Process{PID: p.PID}, Service: "sudo", Account: "postgres"}
+		Process: system.Process{PID: p.PID}, Service: "sudo", Account: "postgres"}
 	if got := a.moveIntoUnit(live, s, p); got.allow {
 		t.Error("placed under a grant that had ended")
 	}
@@ -271,7 +271,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	a := start()
 	files := []string{fill()}
 	late := dbAdminDossier("erin", "db1")(deployment)
-	l := &follow.Listing{Shown: true}
+	l := &ledger.Listing{Shown: true}
 	ended := &api.EndedFrame{Request: revoked.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
 	for _, frame := range []api.Frame{{Dossier: &late}, {Ended: ended}, {Beat: brokertest.Now()}} {
 		if err := a.HandleFrame(frame, l); err != nil {

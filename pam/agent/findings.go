@@ -12,27 +12,27 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/reports"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 )
 
 // A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or another sshd starts. So the agent
 // compares a cheap fingerprint of its configuration often, and checks everything whenever the fingerprint changed, and
-// every few minutes. It puts back what enforce wrote and reports all else; pam/grants decides what a finding withholds.
+// every few minutes. It puts back what enforce wrote and reports all else; pam/ledger decides what a finding withholds.
 
 // Watch holds the functions that find ways past the grants. The zero Watch finds nothing.
 type Watch struct {
 	Fingerprint func() string // of the files that Findings reads; it costs next to nothing
 	// checks everything, in a process outside of the agent's own unit
-	Findings func(ctx context.Context) ([]grants.Finding, error)
+	Findings func(ctx context.Context) ([]ledger.Finding, error)
 	// finds whatever else keeps this host from its work; nil: nobody looks
-	All func(ctx context.Context) ([]grants.Finding, error)
+	All func(ctx context.Context) ([]ledger.Finding, error)
 	// finds what enforce would refuse on a host that observes; nil: nobody tries
-	Trial func(ctx context.Context) ([]grants.Finding, error)
+	Trial func(ctx context.Context) ([]ledger.Finding, error)
 }
 
 const (
@@ -93,8 +93,8 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 	}
 	known := w.a.Ledger.Facts().Findings.All
 	if err != nil {
-		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), grants.Finding{
-			ID: "unread", Where: "pim-hostd doctor", Kind: grants.Unread, Next: "pim-hostd doctor",
+		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), ledger.Finding{
+			ID: "unread", Where: "pim-hostd doctor", Kind: ledger.Unread, Next: "pim-hostd doctor",
 			What: "this host could not be looked at, and what was known before still counts: " + err.Error(),
 		})
 	} else {
@@ -109,15 +109,15 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 	return max(quickLookPause, took)
 }
 
-func isUnread(h grants.Finding) bool { return h.Kind == grants.Unread }
+func isUnread(h ledger.Finding) bool { return h.Kind == ledger.Unread }
 
 // stillCounted returns the earlier findings that withheld a part of grants and that this look does not mention, because
 // it could not read the files they were about.
-func stillCounted(before, now []grants.Finding) []grants.Finding {
-	return slices.DeleteFunc(slices.Clone(before), func(old grants.Finding) bool {
-		hidden := func(h grants.Finding) bool {
+func stillCounted(before, now []ledger.Finding) []ledger.Finding {
+	return slices.DeleteFunc(slices.Clone(before), func(old ledger.Finding) bool {
+		hidden := func(h ledger.Finding) bool {
 			return isUnread(h) && slices.ContainsFunc(strings.Fields(h.Withholds),
-				func(part string) bool { return old.WithholdsPart(grants.Part(part)) })
+				func(part string) bool { return old.WithholdsPart(ledger.Part(part)) })
 		}
 		return isUnread(old) || slices.Contains(now, old) || !slices.ContainsFunc(now, hidden)
 	})
@@ -127,26 +127,26 @@ func stillCounted(before, now []grants.Finding) []grants.Finding {
 // version of this program may want other files than the last one wrote. It tries each repair once. When the host
 // changed during a check that found something, it checks once more, because half of the findings may be older than the
 // change.
-func (w *findingsWatch) findAndRepair(ctx context.Context) ([]grants.Finding, error) {
+func (w *findingsWatch) findAndRepair(ctx context.Context) ([]ledger.Finding, error) {
 	w.a.checkSudoVersion(ctx)
-	var tried []grants.Finding
+	var tried []ledger.Finding
 	for repeated := false; ; {
 		findings, err := w.a.Watch.Findings(ctx)
 		if fingerprint := w.a.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint, repeated = fingerprint, true
 			continue
 		}
-		isRepairable := func(h grants.Finding) bool {
-			return (h.Kind == grants.Written || h.Kind == grants.Mended) && !slices.Contains(tried, h)
+		isRepairable := func(h ledger.Finding) bool {
+			return (h.Kind == ledger.Written || h.Kind == ledger.Mended) && !slices.Contains(tried, h)
 		}
 		if err != nil || w.a.ApplyPolicy == nil || !slices.ContainsFunc(findings, isRepairable) {
 			return findings, err
 		}
 		tried = append(tried, findings...)
 		w.a.logFindings("A WAY PAST THE GRANTS: mending it",
-			slices.DeleteFunc(slices.Clone(findings), func(h grants.Finding) bool { return h.Kind != grants.Written }))
+			slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool { return h.Kind != ledger.Written }))
 		w.a.logFindings("what custodians need is not as it should be: mending it",
-			slices.DeleteFunc(slices.Clone(findings), func(h grants.Finding) bool { return h.Kind != grants.Mended }))
+			slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool { return h.Kind != ledger.Mended }))
 		if err := w.a.applyPolicy(ctx); err != nil {
 			w.a.Log.Error("not mended", "error", err)
 		}
@@ -155,7 +155,7 @@ func (w *findingsWatch) findAndRepair(ctx context.Context) ([]grants.Finding, er
 }
 
 // logFindings writes findings to the journal, up to maxLogged of them.
-func (a *Agent) logFindings(what string, findings []grants.Finding) {
+func (a *Agent) logFindings(what string, findings []ledger.Finding) {
 	for i, h := range findings {
 		if i == maxLogged {
 			a.Log.Error(what, "more", len(findings)-i, "try", "pim-hostd doctor")
@@ -166,8 +166,8 @@ func (a *Agent) logFindings(what string, findings []grants.Finding) {
 }
 
 // setFindings takes the findings of a look and logs the new ones. The loop acts on them.
-func (a *Agent) setFindings(findings []grants.Finding) {
-	now := grants.NewFindings(findings)
+func (a *Agent) setFindings(findings []ledger.Finding) {
+	now := ledger.NewFindings(findings)
 	a.Ledger.Lock()
 	before := a.Ledger.Findings
 	a.Ledger.Findings = now
@@ -175,7 +175,7 @@ func (a *Agent) setFindings(findings []grants.Finding) {
 	if slices.Equal(before.All, findings) {
 		return
 	}
-	a.logNewFindings(slices.DeleteFunc(slices.Clone(findings), func(h grants.Finding) bool {
+	a.logNewFindings(slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool {
 		return slices.Contains(before.All, h)
 	}))
 	if was, is := before.Parts(), now.Parts(); !slices.Equal(was, is) {
@@ -185,7 +185,7 @@ func (a *Agent) setFindings(findings []grants.Finding) {
 	if before.Past != nil && now.Past == nil {
 		a.Log.Warn("the ways past the grants are shut or accepted")
 	}
-	accepted := func(h grants.Finding) bool { return h.Accepted }
+	accepted := func(h ledger.Finding) bool { return h.Accepted }
 	if slices.ContainsFunc(before.All, accepted) || slices.ContainsFunc(findings, accepted) {
 		a.residue.RequestSnapshot() // operators see it among the standing privileges
 	}
@@ -196,20 +196,20 @@ func (a *Agent) setFindings(findings []grants.Finding) {
 }
 
 // logNewFindings writes findings to the journal, each kind with its own message.
-func (a *Agent) logNewFindings(found []grants.Finding) {
-	for what, is := range map[string]func(grants.Finding) bool{
-		"A WAY PAST THE GRANTS":                             grants.Finding.IsWayPast,
+func (a *Agent) logNewFindings(found []ledger.Finding) {
+	for what, is := range map[string]func(ledger.Finding) bool{
+		"A WAY PAST THE GRANTS":                             ledger.Finding.IsWayPast,
 		"not known, and what was known before still counts": isUnread,
-		"a way past the grants that root accepted":          func(h grants.Finding) bool { return h.Accepted },
-		"this host is not as it should be": func(h grants.Finding) bool {
-			return h.Kind == grants.Unfit || h.Kind == grants.Mended
+		"a way past the grants that root accepted":          func(h ledger.Finding) bool { return h.Accepted },
+		"this host is not as it should be": func(h ledger.Finding) bool {
+			return h.Kind == ledger.Unfit || h.Kind == ledger.Mended
 		},
 	} {
-		a.logFindings(what, slices.DeleteFunc(slices.Clone(found), func(h grants.Finding) bool { return !is(h) }))
+		a.logFindings(what, slices.DeleteFunc(slices.Clone(found), func(h ledger.Finding) bool { return !is(h) }))
 	}
 }
 
-func (a *Agent) writeFindings(findings []grants.Finding) error {
+func (a *Agent) writeFindings(findings []ledger.Finding) error {
 	path := filepath.Join(a.RunDir, findingsFile)
 	if len(findings) == 0 {
 		return atomicfile.RemoveNoSync(path)
@@ -223,22 +223,22 @@ func (a *Agent) writeFindings(findings []grants.Finding) error {
 
 // loadFindings reads the findings of the agent before this one. A torn file is itself a finding, which withholds
 // nothing: the first look comes within seconds.
-func (a *Agent) loadFindings() []grants.Finding {
+func (a *Agent) loadFindings() []ledger.Finding {
 	data, err := os.ReadFile(filepath.Join(a.RunDir, findingsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	var findings []grants.Finding
+	var findings []ledger.Finding
 	if err == nil {
 		err = statement.DecodeStrict(data, &findings)
 	}
 	if err != nil {
-		return []grants.Finding{{ID: "unread", Where: findingsFile, Kind: grants.Unread,
+		return []ledger.Finding{{ID: "unread", Where: findingsFile, Kind: ledger.Unread,
 			What: findingsFile + ": " + strings.ToValidUTF8(err.Error(), "?"), Next: "pim-hostd doctor"}}
 	}
 	for i, h := range findings {
 		if h.Kind == "" { // an agent of 0.1.0 wrote it, which withheld everything: so does this one until it has looked
-			findings[i].Withholds = string(grants.Logins + " " + grants.SudoRules + " " + grants.Groups)
+			findings[i].Withholds = string(ledger.Logins + " " + ledger.SudoRules + " " + ledger.Groups)
 		}
 	}
 	return findings
@@ -249,7 +249,7 @@ func (a *Agent) loadFindings() []grants.Finding {
 func (a *Agent) checkSudoVersion(ctx context.Context) {
 	unfit := a.Tools.CheckVersion(ctx)
 	if errors.Is(unfit, sudoers.ErrVersionUnknown) {
-		if !a.Reports.SeenRecently("fit", reports.LogPause) {
+		if !a.Reports.SeenRecently("fit", report.LogPause) {
 			a.Log.Error("whether this machine's sudo is fit to grant with is not known", "error", unfit)
 		}
 		return

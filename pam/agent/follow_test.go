@@ -20,7 +20,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/ledger"
 )
 
 // scriptedBroker has a broker's TLS and routes, and sends what the test says, as a hostile broker can.
@@ -342,7 +342,7 @@ func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
 		index uint64
 		stays bool
 	}{{9, true}, {10, false}} {
-		l := &follow.Listing{Whole: true}
+		l := &ledger.Listing{Whole: true}
 		if err := a.HandleFrame(api.Frame{Index: at(c.index), Beat: a.Clock.Now()}, l); err != nil {
 			t.Fatal(err)
 		}

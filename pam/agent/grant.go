@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/grants"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 // record is /run/pim-ssh/open/<stem>.json: the window's end on the boottime clock, which nobody can set, for an agent
@@ -67,7 +67,7 @@ func (a *Agent) readRecord(stem broker.Stem) (record, error) {
 // untilDue returns how long until there is something to open or to correct for an entry; 0 or less when there is now.
 // An entry that gives groups is always due, because its memberships must be checked. It also returns the grant that
 // this holds for: a revision may replace the entry's at any time.
-func (a *Agent) untilDue(s grants.Snapshot, e *grants.Entry) (g broker.Grant, rest time.Duration) {
+func (a *Agent) untilDue(s ledger.Snapshot, e *ledger.Entry) (g broker.Grant, rest time.Duration) {
 	a.Ledger.RLock()
 	g, over := e.Grant, e.Refused != nil || e.IsOver(s.Now())
 	a.Ledger.RUnlock()
@@ -92,7 +92,7 @@ func (a *Agent) untilDue(s grants.Snapshot, e *grants.Entry) (g broker.Grant, re
 }
 
 // openIfDue opens a grant whose window has begun, and returns how long until the loop must look at it again.
-func (a *Agent) openIfDue(ctx context.Context, e *grants.Entry) time.Duration {
+func (a *Agent) openIfDue(ctx context.Context, e *ledger.Entry) time.Duration {
 	s := a.Snapshot()
 	g, rest := a.untilDue(s, e)
 	if rest > 0 {
@@ -115,7 +115,7 @@ func (a *Agent) openIfDue(ctx context.Context, e *grants.Entry) time.Duration {
 }
 
 // isUpToDate reports whether the unit, timers, rules and groups of an open grant are those it needs now.
-func (a *Agent) isUpToDate(s grants.Snapshot, e *grants.Entry, g broker.Grant) bool {
+func (a *Agent) isUpToDate(s ledger.Snapshot, e *ledger.Entry, g broker.Grant) bool {
 	if e.Opened == nil || !sameRules(e.Opened.As, g) || a.recordsRemoved(e) {
 		return false
 	}
@@ -132,7 +132,7 @@ func sameRules(a, b broker.Grant) bool {
 
 // open sets up everything that ends the window before the one thing that begins it: first the record, the unit and its
 // timers (read back) and the sudo rules, and only then the entry in the ledger by which sessions may start.
-func (a *Agent) open(ctx context.Context, e *grants.Entry, g broker.Grant) error {
+func (a *Agent) open(ctx context.Context, e *ledger.Entry, g broker.Grant) error {
 	end, err := a.deadlineOf(g)
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func (a *Agent) open(ctx context.Context, e *grants.Entry, g broker.Grant) error
 		a.removedRules.add(e.Opened.As)
 	}
 	e.Gate.Lock()
-	e.Opened = &grants.Opened{Cgroup: cgroup, End: end, Last: last, As: g, RulesHidden: hidden, Member: e.Member}
+	e.Opened = &ledger.Opened{Cgroup: cgroup, End: end, Last: last, As: g, RulesHidden: hidden, Member: e.Member}
 	e.Gate.Unlock()
 	e.Withheld = false
 	a.openings.Add(e, g, a.Lookup)
@@ -183,11 +183,11 @@ func (a *Agent) open(ctx context.Context, e *grants.Entry, g broker.Grant) error
 
 // openRules writes a grant's sudo rules, or removes them while they must be hidden; updateRules brings them back. A
 // sudo that reads nothing now, as in the middle of an upgrade, keeps nobody from logging in.
-func (a *Agent) openRules(ctx context.Context, e *grants.Entry, g broker.Grant) (hidden bool, err error) {
+func (a *Agent) openRules(ctx context.Context, e *ledger.Entry, g broker.Grant) (hidden bool, err error) {
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
 	}
-	if a.Snapshot().MayStartPart(grants.Sudo, g) == nil {
+	if a.Snapshot().MayStartPart(ledger.Sudo, g) == nil {
 		if err = a.Tools.WriteRules(ctx, filepath.Join(a.RunDir, sudoersDir), g); err == nil {
 			return false, nil
 		}
@@ -198,12 +198,12 @@ func (a *Agent) openRules(ctx context.Context, e *grants.Entry, g broker.Grant) 
 
 // endIfOver ends everything of a grant that may open nothing any more, and returns how long until the loop must look at
 // it again.
-func (a *Agent) endIfOver(ctx context.Context, s grants.Snapshot, stem broker.Stem, e *grants.Entry) time.Duration {
+func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, stem broker.Stem, e *ledger.Entry) time.Duration {
 	a.RetryTombstone(e)
 	a.Ledger.RLock()
 	g, over, refused, ended, unreported := e.Grant, e.IsOver(s.Now()), e.Refused, e.Ended, e.Unreported
 	if refused == nil {
-		refused = grants.NotForHost(e.Grant, a.Ledger.Host)
+		refused = ledger.NotForHost(e.Grant, a.Ledger.Host)
 	}
 	a.Ledger.RUnlock()
 	withheld := s.WhyRoleWithheld(g)
@@ -251,7 +251,7 @@ func (a *Agent) endIfOver(ctx context.Context, s grants.Snapshot, stem broker.St
 
 // endOrContinue ends everything of a grant that may start nothing more, or leaves what runs to the grant's extension.
 // It returns how long until the loop must look at the grant again.
-func (a *Agent) endOrContinue(ctx context.Context, stem broker.Stem, e *grants.Entry, g broker.Grant, refused error,
+func (a *Agent) endOrContinue(ctx context.Context, stem broker.Stem, e *ledger.Entry, g broker.Grant, refused error,
 	ended *spool.Tombstone) (time.Duration, error) {
 	why := endReason(refused, ended)
 	if refused == nil && (ended == nil || ended.How == spool.EndedByLapse) {
@@ -269,7 +269,7 @@ func (a *Agent) endOrContinue(ctx context.Context, stem broker.Stem, e *grants.E
 	e.Present, e.TimersFor, e.Withheld = false, 0, false
 	a.reportEndOnce(stem, e)
 	a.residue.GrantEnded(stem)
-	e.Termination = grants.Termination{}
+	e.Termination = ledger.Termination{}
 	return longPause, nil
 }
 
@@ -287,7 +287,7 @@ func endReason(refused error, ended *spool.Tombstone) string {
 // withhold ends what runs under a grant whose role does not go on while there is a way past the grants. What runs as
 // its extension ends with the grants that lapsed. The grant itself is not over, so its record stays: when it opens
 // again, its window is no longer than it was.
-func (a *Agent) withhold(ctx context.Context, stem broker.Stem, e *grants.Entry, why error) error {
+func (a *Agent) withhold(ctx context.Context, stem broker.Stem, e *ledger.Entry, why error) error {
 	if err := a.endAllButRecord(ctx, stem, e); err != nil {
 		return fmt.Errorf("withheld, %w", err)
 	}
@@ -299,14 +299,14 @@ func (a *Agent) withhold(ctx context.Context, stem broker.Stem, e *grants.Entry,
 // endGrant removes everything of a grant from the machine: its sudo rules, so that nothing more starts, its sessions in
 // other grants' units, its own unit with all processes in it, the timers, and last the record. The loop calls it again
 // until it returns nil.
-func (a *Agent) endGrant(ctx context.Context, stem broker.Stem, e *grants.Entry) error {
+func (a *Agent) endGrant(ctx context.Context, stem broker.Stem, e *ledger.Entry) error {
 	err := a.endAllButRecord(ctx, stem, e)
 	a.removeSocketDir(stem)
 	return errors.Join(err, atomicfile.Remove(a.recordPath(stem)))
 }
 
 // endAllButRecord does what endGrant does, but leaves the record.
-func (a *Agent) endAllButRecord(ctx context.Context, stem broker.Stem, e *grants.Entry) error {
+func (a *Agent) endAllButRecord(ctx context.Context, stem broker.Stem, e *ledger.Entry) error {
 	err := a.stopStarts(stem, e)
 	e.Termination.Count(a.sessionCgroups(stem))
 	return errors.Join(
@@ -320,7 +320,7 @@ func (a *Agent) endAllButRecord(ctx context.Context, stem broker.Stem, e *grants
 
 // endSessions kills the sessions that belong to a grant but live in the unit of another.
 func (a *Agent) endSessions(ctx context.Context, stem broker.Stem) error {
-	cgroups := map[string]proc.Cgroup{}
+	cgroups := map[string]system.Cgroup{}
 	for _, s := range a.sessions.OfGrant(stem) {
 		if s.Stem == stem {
 			continue
@@ -338,7 +338,7 @@ func (a *Agent) endSessions(ctx context.Context, stem broker.Stem) error {
 
 // cgroupOf returns the cgroup of a grant's unit: also for a grant that this agent has not opened again, or may not
 // open.
-func (a *Agent) cgroupOf(stem broker.Stem) (proc.Cgroup, bool) {
+func (a *Agent) cgroupOf(stem broker.Stem) (system.Cgroup, bool) {
 	a.Ledger.RLock()
 	e := a.Ledger.Entries[stem]
 	a.Ledger.RUnlock()
@@ -374,8 +374,8 @@ func (a *Agent) closeSession(n uint64) {
 }
 
 // cgroupsWithSessions returns the cgroups of the grants in whose units sessions run.
-func (a *Agent) cgroupsWithSessions() map[broker.Stem]proc.Cgroup {
-	units := map[broker.Stem]proc.Cgroup{}
+func (a *Agent) cgroupsWithSessions() map[broker.Stem]system.Cgroup {
+	units := map[broker.Stem]system.Cgroup{}
 	for _, s := range a.sessions.Filter(func(sessions.Session) bool { return true }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
 			units[s.Stem] = cgroup

@@ -13,11 +13,10 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -312,7 +311,7 @@ func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
 		"now": {0, true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			a.Ledger.Contact = grants.Contact{}
+			a.Ledger.Contact = ledger.Contact{}
 			if err := a.TakeBeat(a.Clock.Now().Add(c.skew)); err != nil {
 				t.Fatal(err)
 			}
@@ -329,7 +328,7 @@ type wakingUnits struct {
 	a *Agent
 }
 
-func (u wakingUnits) Open(ctx context.Context, w units.Window) (proc.Cgroup, error) {
+func (u wakingUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
 	u.a.Wake.Set()
 	return u.Units.Open(ctx, w)
 }
@@ -341,7 +340,7 @@ type slowUnits struct {
 	openedBesideOther int
 }
 
-func (u *slowUnits) Open(ctx context.Context, w units.Window) (proc.Cgroup, error) {
+func (u *slowUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
 	if u.has(u.other) {
 		u.openedBesideOther++
 	}

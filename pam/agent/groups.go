@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/grants"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/ledger"
 )
 
 // joinGroups makes sure that the account of a grant is in the grant's groups exactly while sessions may begin under the
 // grant.
-func (a *Agent) joinGroups(ctx context.Context, s grants.Snapshot, e *grants.Entry, g broker.Grant) {
+func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, e *ledger.Entry, g broker.Grant) {
 	want := len(e.Member.Groups) > 0 && e.Opened != nil && a.isEnforcing() && s.MayStart(g) == nil &&
-		(e.Joined || s.WhyWithheld(grants.Groups, g) == nil) // who is in them stays
+		(e.Joined || s.WhyWithheld(ledger.Groups, g) == nil) // who is in them stays
 	now := s.Boot
 	switch {
 	case want && e.Joined && a.groups.RecordsExist(e.Member):
@@ -47,7 +47,7 @@ func (a *Agent) joinGroups(ctx context.Context, s grants.Snapshot, e *grants.Ent
 
 // recordsRemoved reports whether somebody removed a grant's membership records. It may have been the grant's timers,
 // after somebody set the clock forward and back: then the timers are set again before the records return.
-func (a *Agent) recordsRemoved(e *grants.Entry) bool {
+func (a *Agent) recordsRemoved(e *ledger.Entry) bool {
 	return e.Joined && !a.groups.RecordsExist(e.Member)
 }
 
@@ -55,7 +55,7 @@ func (a *Agent) recordsRemoved(e *grants.Entry) bool {
 const loginDelay = 5 * time.Second
 
 // setMembership finds out which groups a grant gives here, and takes back those that it no longer gives.
-func (a *Agent) setMembership(ctx context.Context, e *grants.Entry, g broker.Grant) error {
+func (a *Agent) setMembership(ctx context.Context, e *ledger.Entry, g broker.Grant) error {
 	m, refused := a.groups.Resolve(ctx, g)
 	if gone := e.Member.Without(m); len(gone.Groups) > 0 {
 		if err := errors.Join(groups.Run(ctx, a.groups.RemoveCommand(g.Stem, gone)),
@@ -69,7 +69,7 @@ func (a *Agent) setMembership(ctx context.Context, e *grants.Entry, g broker.Gra
 }
 
 // reportRefusedGroups logs and reports, once, which of a grant's groups cannot be given here and why.
-func (a *Agent) reportRefusedGroups(e *grants.Entry, g broker.Grant, err error) {
+func (a *Agent) reportRefusedGroups(e *ledger.Entry, g broker.Grant, err error) {
 	if err == nil || e.Refusal == err.Error() {
 		return
 	}
@@ -81,7 +81,7 @@ func (a *Agent) reportRefusedGroups(e *grants.Entry, g broker.Grant, err error) 
 }
 
 // leaveGroups takes a grant's groups back from its account: sessions that begin now do not have them.
-func (a *Agent) leaveGroups(ctx context.Context, stem broker.Stem, e *grants.Entry) error {
+func (a *Agent) leaveGroups(ctx context.Context, stem broker.Stem, e *ledger.Entry) error {
 	if err := groups.Run(ctx, a.groups.RemoveCommand(stem, e.Member)); err != nil {
 		return err
 	}

@@ -7,9 +7,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 )
 
 // isPersonal reports whether an account is a person's own and no role's here.
@@ -25,7 +24,7 @@ func (a *Agent) isPersonal(account statement.Account) bool {
 // judgePersonalLogin decides on a login to a person's own account, and returns the grants whose groups the login would
 // have: it belongs into their units. The module asks only about accounts that are in a group by a grant, so without
 // such a grant the groups are ending, or beginning, at this moment.
-func (a *Agent) judgePersonalLogin(account statement.Account) ([]grants.View, verdict) {
+func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.View, verdict) {
 	views := a.groupGrants(account, true)
 	s := a.Snapshot()
 	command := "ssh " + string(account) + "@" + string(s.Host.Name)
@@ -47,10 +46,10 @@ func (a *Agent) judgePersonalLogin(account statement.Account) ([]grants.View, ve
 
 // groupGrants returns the open grants that put an account into groups here; with joined, only those whose membership
 // records may exist.
-func (a *Agent) groupGrants(account statement.Account, joined bool) []grants.View {
+func (a *Agent) groupGrants(account statement.Account, joined bool) []ledger.View {
 	gives := func(g broker.Grant) bool { return len(g.Groups) > 0 && g.Account == account }
 	return slices.DeleteFunc(a.Ledger.Filter(slices.Values(a.openings.ForAccount(account)), gives),
-		func(v grants.View) bool {
+		func(v ledger.View) bool {
 			v.Gate.RLock()
 			defer v.Gate.RUnlock()
 			return v.Opened == nil || len(v.Opened.Member.Groups) == 0 || joined && !v.Joined
@@ -59,13 +58,13 @@ func (a *Agent) groupGrants(account statement.Account, joined bool) []grants.Vie
 
 // addGroupGrants adds to the grants of a sudo run those that put its caller into groups, because sudo may pass on the
 // caller's groups. It refuses a run that would leave, by sudo, the unit of a grant that is not among them.
-func (a *Agent) addGroupGrants(live []grants.View, account statement.Account, p *proc.Peer) ([]grants.View, error) {
+func (a *Agent) addGroupGrants(live []ledger.View, account statement.Account, p *system.Peer) ([]ledger.View, error) {
 	for _, v := range a.groupGrants(account, false) {
-		if !slices.ContainsFunc(live, func(have grants.View) bool { return have.Stem == v.Stem }) {
+		if !slices.ContainsFunc(live, func(have ledger.View) bool { return have.Stem == v.Stem }) {
 			live = append(live, v)
 		}
 	}
-	in, name, err := units.OfProcess(p.PID)
+	in, name, err := system.GrantOfProcess(p.PID)
 	if in == "" || err != nil {
 		return live, err
 	}
@@ -82,10 +81,10 @@ func (a *Agent) addGroupGrants(live []grants.View, account statement.Account, p 
 }
 
 // isAmong reports whether one of the grants is the one named, or extends it.
-func (a *Agent) isAmong(stem broker.Stem, views []grants.View) bool {
+func (a *Agent) isAmong(stem broker.Stem, views []ledger.View) bool {
 	a.Ledger.RLock()
 	defer a.Ledger.RUnlock()
-	return slices.ContainsFunc(views, func(v grants.View) bool {
+	return slices.ContainsFunc(views, func(v ledger.View) bool {
 		at := v.Stem
 		for at != stem { // an id is a hash over what it extends: there is no way round
 			e := a.Ledger.Entries[at]

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
 
@@ -58,7 +58,7 @@ func TestChangedHostKeysAreReported(t *testing.T) {
 	a = m.startAgent()
 	a.Follower.HostKeys = func(context.Context) ([]statement.Key, error) { return shown, nil }
 	told("after a restart", both, shown)
-	if err := a.TakeRestore(signRestore(d, nil)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(d, nil)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	told("to brokers that were restored, and may know only what was before", both, shown, shown)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 // limits bound the dossiers and session connections that the agent keeps. At a limit the host loses access, never an
@@ -34,7 +34,7 @@ func (a *Agent) LimitsUsed() map[string]float64 {
 const idleUnitLife = time.Minute
 
 // hasNothingToCarry reports whether a grant lapsed a while ago and has no session.
-func (a *Agent) hasNothingToCarry(e *grants.Entry, stem broker.Stem) bool {
+func (a *Agent) hasNothingToCarry(e *ledger.Entry, stem broker.Stem) bool {
 	return e.Opened == nil && a.Clock.Remaining(e.End) < -idleUnitLife && len(a.sessions.OfGrant(stem)) == 0
 }
 
@@ -75,7 +75,7 @@ func (a *Agent) idleStems() []broker.Stem {
 		case busy[e] || e.EndNotOnDisk:
 		case e.Ended != nil:
 			ended = append(ended, stem)
-		case e.Refused != nil || grants.NotForHost(e.Grant, a.Ledger.Host) != nil:
+		case e.Refused != nil || ledger.NotForHost(e.Grant, a.Ledger.Host) != nil:
 			useless = append(useless, stem)
 		}
 	}

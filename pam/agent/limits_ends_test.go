@@ -11,8 +11,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
 
@@ -44,7 +43,7 @@ func (h *agingHost) must(err error) {
 
 func (h *agingHost) send(f api.Frame) {
 	h.t.Helper()
-	h.must(h.HandleFrame(f, &follow.Listing{}))
+	h.must(h.HandleFrame(f, &ledger.Listing{}))
 }
 
 // runLoop runs the loop until it has no more work.
@@ -255,7 +254,7 @@ func TestThreatInventedEndsLockNobodyOutForGood(t *testing.T) {
 func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 	h := newAgingHost(t)
 	live, revoked := h.grant("alice"), h.approve(h.request("erin", nil))
-	count, limit := 1<<16, grants.MaxEnds
+	count, limit := 1<<16, ledger.MaxEnds
 	if testing.Short() {
 		count, limit = 3000, 500
 	}

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/reports"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -20,11 +20,11 @@ func TestAccessEndsWithEveryTableFull(t *testing.T) {
 	h := newAgingHost(t)
 	h.MaxEnds, h.limits.dossiers, h.Reports.MaxWaiting = 8, 4, 8
 	live := h.grant("alice")
-	report := statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.Clock.Now(), Why: "no"}
+	r := statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.Clock.Now(), Why: "no"}
 	span := broker.RequestSpan{Person: "erin", Asked: h.Clock.Now(), Until: h.Clock.Now() + 3600}
 	h.withdrawMany(6, span)
 	for range 6 {
-		h.Reports.Write(report)
+		h.Reports.Write(r)
 	}
 	if used := h.LimitsUsed(); used["ends"] != 0.75 || used["reports"] != 0.75 {
 		t.Errorf("three quarters are used, and metrics get %v", used)
@@ -32,10 +32,10 @@ func TestAccessEndsWithEveryTableFull(t *testing.T) {
 	h.withdrawMany(20, span)
 	for range 10 {
 		h.show(broker.Dossier{Request: h.request("mallory", nil)}, false)
-		h.Reports.Write(report)
+		h.Reports.Write(r)
 	}
-	for range 2 * reports.QueueSize {
-		h.Reports.Put(report)
+	for range 2 * report.QueueSize {
+		h.Reports.Put(r)
 	}
 	h.revoke(live)
 	h.restart()
@@ -99,7 +99,7 @@ func TestOnePersonsReportsDisplaceNobodyElses(t *testing.T) {
 		r, err := h.Reports.Read(name)
 		h.must(err)
 		if commands[r.Command]++; r.What == statement.SessionClosed {
-			closed += reports.MergedCount(r.Why)
+			closed += report.MergedCount(r.Why)
 		}
 	}
 	if commands["/before"] != 1 || commands["/after"] != 1 || commands["/flood"] >= 64 || closed != 102 {
@@ -126,7 +126,7 @@ func TestAChainOfExtensionsKeepsNoIdleUnits(t *testing.T) {
 	x.passSeconds(700)
 	x.waitPresent(second, false)
 	x.m.clock.pass(30 * time.Hour)
-	if err := x.HandleFrame(api.Frame{Beat: x.Clock.Now()}, &follow.Listing{}); err != nil {
+	if err := x.HandleFrame(api.Frame{Beat: x.Clock.Now()}, &ledger.Listing{}); err != nil {
 		t.Fatal(err)
 	}
 	x.passTime(time.Hour + time.Second)

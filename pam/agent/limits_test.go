@@ -19,7 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
 )
@@ -52,7 +52,7 @@ func TestRepeatedFramesWriteNothing(t *testing.T) {
 			m := newMachine(t, deployment)
 			a := m.startAgent()
 			handle := func() os.FileInfo {
-				if err := a.HandleFrame(c.frame, &follow.Listing{}); err != nil {
+				if err := a.HandleFrame(c.frame, &ledger.Listing{}); err != nil {
 					t.Fatal(err)
 				}
 				info, err := os.Stat(filepath.Join(m.dir, "host", c.file))
@@ -179,14 +179,14 @@ func TestFramesAreReadAtALimitedRate(t *testing.T) {
 		done <- time.Time{}
 		return done
 	}
-	p := follow.NewFrameLimiter(c)
-	for range follow.FrameBurst {
+	p := ledger.NewFrameLimiter(c)
+	for range ledger.FrameBurst {
 		p.Wait(t.Context())
 	}
 	if waited != 0 {
 		t.Errorf("waited %v in a burst", waited)
 	}
-	for range 10 * follow.FramesPerSecond {
+	for range 10 * ledger.FramesPerSecond {
 		p.Wait(t.Context())
 	}
 	if waited < 8*time.Second {
@@ -203,14 +203,14 @@ func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
 	m.storeDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	if err := a.HandleFrame(api.Frame{Index: at(1 << 62), Beat: a.Clock.Now()}, &follow.Listing{}); err != nil {
+	if err := a.HandleFrame(api.Frame{Index: at(1 << 62), Beat: a.Clock.Now()}, &ledger.Listing{}); err != nil {
 		t.Fatal(err)
 	}
 	without := nextRevision(deployment, replaceBroker)
 	if err := a.TakePolicy(without.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.HandleFrame(api.Frame{Index: at(9), Beat: a.Clock.Now()}, &follow.Listing{Whole: true}); err != nil {
+	if err := a.HandleFrame(api.Frame{Index: at(9), Beat: a.Clock.Now()}, &ledger.Listing{Whole: true}); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())

@@ -11,12 +11,12 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 )
 
 // A policy revision may take an account or a sudo rule out of a role and leave the role. The role's grants stay valid,
@@ -28,7 +28,7 @@ import (
 type lostRights struct {
 	checked     statement.PolicyRef // the revision that what runs was checked against; zero: none is known
 	sessions    map[uint64]bool     // by number
-	termination grants.Termination
+	termination ledger.Termination
 	nextLook    time.Duration // boottime of the next step
 	failedKills int           // kills that failed, in a row
 }
@@ -90,7 +90,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	for name, role := range before.Roles {
 		narrower[name] = len(missing(rights(role), rights(now.Roles[name]))) > 0
 	}
-	a.Ledger.Each(func(stem broker.Stem, e *grants.Entry) {
+	a.Ledger.Each(func(stem broker.Stem, e *ledger.Entry) {
 		if !e.Present || !narrower[roles[stem]] {
 			return
 		}
@@ -175,7 +175,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	if wait := n.nextLook - now; wait > 0 {
 		return wait
 	}
-	cgroups := map[string]proc.Cgroup{}
+	cgroups := map[string]system.Cgroup{}
 	for _, s := range a.sessions.Filter(func(s sessions.Session) bool { return n.sessions[s.N] }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
 			cgroups[s.Name()] = cgroup.Child(s.Name())
@@ -206,7 +206,7 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 
 // killAll kills every process in the cgroups. It gives up after twice the grace, so that a process that does not die
 // delays no other end for long.
-func killAll(ctx context.Context, cgroups map[string]proc.Cgroup) error {
+func killAll(ctx context.Context, cgroups map[string]system.Cgroup) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*grace)
 	defer cancel()
 	var errs []error

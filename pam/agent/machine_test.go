@@ -23,10 +23,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/proc"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // machine is a host for tests: a real spool, real cgroups, real sudo parsers, and clocks that a test may set. Only PID
@@ -154,7 +153,7 @@ func (m *machine) onOwnDisk() (disk string, start func() *Agent) {
 }
 
 // startWithGrant starts an agent with an open grant of alice's.
-func (m *machine) startWithGrant(d *brokertest.Deployment) (*Agent, broker.Stem, proc.Cgroup) {
+func (m *machine) startWithGrant(d *brokertest.Deployment) (*Agent, broker.Stem, system.Cgroup) {
 	m.t.Helper()
 	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
@@ -276,22 +275,22 @@ func (j *journalLines) logger() *slog.Logger { return slog.New(slog.NewTextHandl
 // cgroupUnits runs processes in real cgroups without systemd. It has no timers, so tests end windows through the agent.
 type cgroupUnits struct {
 	t         testing.TB
-	trees     []proc.Hierarchy
+	trees     []system.Hierarchy
 	group     string
 	sudoers   string // no file of a grant may stand here before its unit does
 	mu        sync.Mutex
-	windows   map[broker.Stem]units.Window
+	windows   map[broker.Stem]system.Window
 	openError error // what Open says, when set
 }
 
 func newCgroupUnits(t testing.TB) *cgroupUnits {
 	t.Helper()
-	trees, err := proc.Hierarchies("/sys/fs/cgroup")
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
 	if err != nil {
 		t.Fatal(err)
 	}
 	u := &cgroupUnits{t: t, trees: trees, group: fmt.Sprintf("/pim-test-%d-%d", os.Getpid(), time.Now().UnixNano()),
-		windows: map[broker.Stem]units.Window{}}
+		windows: map[broker.Stem]system.Window{}}
 	for _, tree := range trees {
 		if err := os.Mkdir(string(tree)+u.group, 0o755); err != nil {
 			t.Fatal(err)
@@ -307,7 +306,7 @@ func newCgroupUnits(t testing.TB) *cgroupUnits {
 
 // removeTree kills what lives in a cgroup and removes it with all below.
 func removeTree(t testing.TB, dir string) {
-	if err := (proc.Cgroup{Dirs: []string{dir}}).Kill(context.Background()); err != nil {
+	if err := (system.Cgroup{Dirs: []string{dir}}).Kill(context.Background()); err != nil {
 		t.Error(err)
 	}
 	waitFor(t, "cgroup gone: "+dir, func() bool {
@@ -328,11 +327,11 @@ func removeTree(t testing.TB, dir string) {
 
 func (u *cgroupUnits) path(stem broker.Stem) string { return u.group + "/" + stem.Unit() }
 
-func (u *cgroupUnits) Open(_ context.Context, w units.Window) (proc.Cgroup, error) {
+func (u *cgroupUnits) Open(_ context.Context, w system.Window) (system.Cgroup, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.openError != nil {
-		return proc.Cgroup{}, u.openError
+		return system.Cgroup{}, u.openError
 	}
 	if _, err := os.Stat(filepath.Join(u.sudoers, w.Stem.SudoersFile())); err == nil && u.windows[w.Stem].Stem == "" {
 		u.t.Errorf("%s: sudoers stood before the unit", w.Stem)
@@ -342,22 +341,22 @@ func (u *cgroupUnits) Open(_ context.Context, w units.Window) (proc.Cgroup, erro
 	}
 	for _, tree := range u.trees {
 		if err := os.MkdirAll(string(tree)+u.path(w.Stem), 0o755); err != nil {
-			return proc.Cgroup{}, err
+			return system.Cgroup{}, err
 		}
 	}
 	u.windows[w.Stem] = w
-	return proc.FindCgroup(u.trees, u.path(w.Stem))
+	return system.FindCgroup(u.trees, u.path(w.Stem))
 }
 
-func (u *cgroupUnits) Cgroup(stem broker.Stem) (proc.Cgroup, bool) {
-	cgroup, err := proc.FindCgroup(u.trees, u.path(stem))
+func (u *cgroupUnits) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
+	cgroup, err := system.FindCgroup(u.trees, u.path(stem))
 	return cgroup, err == nil
 }
 
 func (u *cgroupUnits) Close(ctx context.Context, stem broker.Stem) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	cgroup, err := proc.FindCgroup(u.trees, u.path(stem))
+	cgroup, err := system.FindCgroup(u.trees, u.path(stem))
 	if err != nil {
 		return nil
 	}
@@ -383,7 +382,7 @@ func (u *cgroupUnits) Stems(context.Context) ([]broker.Stem, error) {
 }
 
 func (u *cgroupUnits) has(stem broker.Stem) bool {
-	_, err := proc.FindCgroup(u.trees, u.path(stem))
+	_, err := system.FindCgroup(u.trees, u.path(stem))
 	return err == nil
 }
 

@@ -11,8 +11,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/display"
-	"pim-ssh/pam/grants"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/ledger"
 )
 
 // Every two seconds the agent computes this host's state and hands it to the follower, which sends it to a broker. If
@@ -26,10 +26,10 @@ type readiness struct {
 	unwritten atomic.Pointer[grantFailure] // the last time that sudo rules were not written
 
 	mu         sync.Mutex
-	health     []grants.Finding // what the doctor found last, beside ways past the grants
+	health     []ledger.Finding // what the doctor found last, beside ways past the grants
 	healthMode statement.Mode   // in which the doctor found it; "": it has not looked yet
 	waysMode   statement.Mode   // in which the ways past the grants were last searched
-	trial      []grants.Finding // what enforce would refuse
+	trial      []ledger.Finding // what enforce would refuse
 	tried      bool             // enforce was tried since the host began to observe
 
 	fingerprinting sync.Mutex // one call of Watch.Fingerprint at a time
@@ -64,12 +64,12 @@ type assessment struct {
 	mode       statement.Mode
 	checking   bool // the doctor has not looked in this mode yet
 	untried    bool // the host observes, and enforce was not tried yet
-	conditions []grants.Condition
-	looked     []grants.Finding // those of the conditions that the doctor found
+	conditions []ledger.Condition
+	looked     []ledger.Finding // those of the conditions that the doctor found
 }
 
 // byDoctor reports whether a check of the doctor found a condition, and not the agent itself.
-func (s assessment) byDoctor(c grants.Condition) bool { return slices.Contains(s.looked, c.Finding) }
+func (s assessment) byDoctor(c ledger.Condition) bool { return slices.Contains(s.looked, c.Finding) }
 
 func (a *Agent) mode() statement.Mode {
 	if a.isEnforcing() {
@@ -80,7 +80,7 @@ func (a *Agent) mode() statement.Mode {
 
 func (a *Agent) assess() assessment {
 	now, r := assessment{mode: a.mode()}, &a.readiness
-	var health []grants.Finding
+	var health []ledger.Finding
 	r.mu.Lock()
 	if r.healthMode == now.mode {
 		health = r.health
@@ -92,10 +92,10 @@ func (a *Agent) assess() assessment {
 	r.mu.Unlock()
 	s := a.Snapshot() // after waysMode, so that it has the findings of that search
 	if now.mode == statement.Observing {
-		s.Findings = grants.Findings{} // they are from before it stopped enforcing
+		s.Findings = ledger.Findings{} // they are from before it stopped enforcing
 	}
 	// Findings that root accepted are reported with the standing privileges.
-	now.looked = slices.DeleteFunc(slices.Concat(s.Findings.All, health), func(h grants.Finding) bool {
+	now.looked = slices.DeleteFunc(slices.Concat(s.Findings.All, health), func(h ledger.Finding) bool {
 		return h.Accepted
 	})
 	a.Ledger.RLock()
@@ -107,7 +107,7 @@ func (a *Agent) assess() assessment {
 
 // ownFindings is what the agent knows to be wrong without the doctor's checks. Reasons to refuse are not listed here:
 // Snapshot.Conditions finds them.
-func (a *Agent) ownFindings() []grants.Finding {
+func (a *Agent) ownFindings() []ledger.Finding {
 	return slices.Concat(
 		a.Warnings.All(),
 		a.Disconnected(),
@@ -120,30 +120,30 @@ func (a *Agent) ownFindings() []grants.Finding {
 	)
 }
 
-func skewFinding(skew statement.Seconds) []grants.Finding {
-	if max(skew, -skew) <= grants.MaxHarmlessSkew {
+func skewFinding(skew statement.Seconds) []ledger.Finding {
+	if max(skew, -skew) <= ledger.MaxHarmlessSkew {
 		return nil
 	}
-	return []grants.Finding{{ID: "clock_skew", Where: "clock", Kind: grants.Unfit,
+	return []ledger.Finding{{ID: "clock_skew", Where: "clock", Kind: ledger.Unfit,
 		What: fmt.Sprintf(broker.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
 }
 
-func (a *Agent) fullDiskFinding() []grants.Finding {
+func (a *Agent) fullDiskFinding() []ledger.Finding {
 	a.Ledger.RLock()
 	defer a.Ledger.RUnlock()
 	if a.Ledger.Disk == nil || !a.Ledger.Roomy {
 		return nil
 	}
-	return []grants.Finding{{ID: "disk_full", Where: a.Spool.Path(), Kind: grants.Unfit,
+	return []ledger.Finding{{ID: "disk_full", Where: a.Spool.Path(), Kind: ledger.Unfit,
 		What: "the disk is full: grants open only while there is room for their ends", Next: "make room"}}
 }
 
-func (a *Agent) stuckFinding() []grants.Finding {
+func (a *Agent) stuckFinding() []ledger.Finding {
 	since := time.Duration(a.readiness.busySince.Load())
 	if since == 0 || a.Clock.Boot()-since < stuckAfter {
 		return nil
 	}
-	return []grants.Finding{{ID: "agent_stuck", Where: "agent", Kind: grants.Connection, Fails: grants.EveryPart,
+	return []ledger.Finding{{ID: "agent_stuck", Where: "agent", Kind: ledger.Connection, Fails: ledger.EveryPart,
 		What: "the agent opens and ends no grant, because it waits for systemd, sudo's tools or the disk",
 		Next: "systemctl status; journalctl -u pim-hostd"}}
 }
@@ -155,27 +155,27 @@ type grantFailure struct {
 }
 
 // stillFails returns the grant of a failure, if it is live: then the loop tries again.
-func (a *Agent) stillFails(f *grantFailure) (grants.View, bool) {
+func (a *Agent) stillFails(f *grantFailure) (ledger.View, bool) {
 	if f == nil || f.err == nil {
-		return grants.View{}, false
+		return ledger.View{}, false
 	}
 	v, err := a.Ledger.ByStem(f.stem)
 	return v, err == nil && a.Clock.Now() < v.Until
 }
 
 // unopenedFinding lasts while the agent tries to open a grant, and no other has opened since: the next would fail too.
-func (a *Agent) unopenedFinding() []grants.Finding {
+func (a *Agent) unopenedFinding() []ledger.Finding {
 	failure := a.readiness.unopened.Load()
 	v, fails := a.stillFails(failure)
 	if !fails {
 		return nil
 	}
-	return []grants.Finding{{ID: "grant_not_opened", Where: "agent", Kind: grants.Unfit, Fails: grants.EveryPart,
+	return []ledger.Finding{{ID: "grant_not_opened", Where: "agent", Kind: ledger.Unfit, Fails: ledger.EveryPart,
 		What: fmt.Sprintf("grant %s does not open: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
-func (a *Agent) unwrittenFinding() []grants.Finding {
+func (a *Agent) unwrittenFinding() []ledger.Finding {
 	failure := a.readiness.unwritten.Load()
 	v, fails := a.stillFails(failure)
 	if !fails {
@@ -186,7 +186,7 @@ func (a *Agent) unwrittenFinding() []grants.Finding {
 	if v.Opened == nil || !v.Opened.RulesHidden {
 		return nil
 	}
-	return []grants.Finding{{ID: "grant_not_opened", Where: "sudo", Kind: grants.Unfit, Fails: string(grants.Sudo),
+	return []ledger.Finding{{ID: "grant_not_opened", Where: "sudo", Kind: ledger.Unfit, Fails: string(ledger.Sudo),
 		What: fmt.Sprintf("grant %s has no sudo rules: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
@@ -194,7 +194,7 @@ func (a *Agent) unwrittenFinding() []grants.Finding {
 func (a *Agent) stateOf(now assessment) broker.HostState {
 	state := broker.HostState{Mode: now.mode, Version: a.Version, PolicyVersion: policy.Version,
 		Checking: now.checking || now.untried, More: max(0, len(now.conditions)-broker.MaxConditions)}
-	short := func(text string) string { return display.Shorten(display.Printable(text), broker.MaxConditionText) }
+	short := func(s string) string { return text.Shorten(text.Printable(s), broker.MaxConditionText) }
 	for _, c := range now.conditions[:len(now.conditions)-state.More] {
 		sent := broker.HostCondition{ID: short(c.ID), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
 			AllRoles: c.AllRoles || len(c.Roles) > broker.MaxConditionRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 const doctorPause = 5 * time.Minute
@@ -32,7 +32,7 @@ func (a *Agent) runDoctor(ctx context.Context) {
 type doctorWatch struct {
 	a           *Agent
 	mode        statement.Mode   // at the last look; "" before the first
-	found       []grants.Finding // by it
+	found       []ledger.Finding // by it
 	fingerprint string           // before it
 	lookedAt    time.Duration    // boottime at its end
 	nextLook    time.Duration    // boottime of the next look without a change
@@ -53,8 +53,8 @@ func (w *doctorWatch) look(ctx context.Context) {
 	}
 	if err != nil {
 		a.Log.Error("the doctor did not look at this host", "error", err)
-		found = append(slices.DeleteFunc(slices.Clone(w.found), isUnread), grants.Finding{ID: "unread",
-			Where: "pim-hostd doctor --rest", Kind: grants.Unread, Next: "pim-hostd doctor",
+		found = append(slices.DeleteFunc(slices.Clone(w.found), isUnread), ledger.Finding{ID: "unread",
+			Where: "pim-hostd doctor --rest", Kind: ledger.Unread, Next: "pim-hostd doctor",
 			What: "this host could not be looked at: " + err.Error()})
 	}
 	found = slices.DeleteFunc(found, isKnownToAgent)
@@ -71,8 +71,8 @@ func (w *doctorWatch) look(ctx context.Context) {
 }
 
 // isKnownToAgent reports whether the agent has a newer word on a finding than the doctor's last look.
-func isKnownToAgent(h grants.Finding) bool {
-	return h.Kind == grants.Connection ||
+func isKnownToAgent(h ledger.Finding) bool {
+	return h.Kind == ledger.Connection ||
 		slices.Contains([]string{"clock_skew", "granting_stopped", "host_removed", "policy_expired"}, h.ID)
 }
 

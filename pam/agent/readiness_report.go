@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/display"
-	"pim-ssh/pam/grants"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/ledger"
 )
 
 // The record gets the host's state as a report: alerts come from it, and brokers before 0.3.0 have nothing else. A host
@@ -78,8 +78,8 @@ func (r *stateReporter) report(state assessment) {
 
 // lasting returns the findings that belong in the record. It leaves out those about the connection, which are over when
 // a report arrives, and those of the agent that have lasted only a moment.
-func (r *stateReporter) lasting(state assessment, now time.Duration) []grants.Finding {
-	var found []grants.Finding
+func (r *stateReporter) lasting(state assessment, now time.Duration) []ledger.Finding {
+	var found []ledger.Finding
 	since := map[string]time.Duration{}
 	for _, c := range state.conditions {
 		first, known := r.since[c.ID]
@@ -87,7 +87,7 @@ func (r *stateReporter) lasting(state assessment, now time.Duration) []grants.Fi
 			first = now
 		}
 		since[c.ID] = first
-		if c.Kind != grants.Connection && (state.byDoctor(c) || now-first >= broker.StateEvery/2) {
+		if c.Kind != ledger.Connection && (state.byDoctor(c) || now-first >= broker.StateEvery/2) {
 			found = append(found, c.Finding)
 		}
 	}
@@ -96,7 +96,7 @@ func (r *stateReporter) lasting(state assessment, now time.Duration) []grants.Fi
 }
 
 // itemsOf turns findings into the items of a report, up to the report's limit.
-func itemsOf(found []grants.Finding) []string {
+func itemsOf(found []ledger.Finding) []string {
 	var items []string
 	for i, h := range found {
 		if i == statement.MaxItems-1 && len(found) > statement.MaxItems {
@@ -108,10 +108,10 @@ func itemsOf(found []grants.Finding) []string {
 }
 
 // itemOf writes a finding as one item, with its cure if there is room.
-func itemOf(h grants.Finding) string {
-	item := display.Printable(h.ID + ": " + h.Where + ": " + strings.TrimPrefix(h.What, h.Where+": "))
-	if cured := item + display.Printable("; try: "+h.Next); h.Next != "" && len(cured) <= statement.MaxItem {
+func itemOf(h ledger.Finding) string {
+	item := text.Printable(h.ID + ": " + h.Where + ": " + strings.TrimPrefix(h.What, h.Where+": "))
+	if cured := item + text.Printable("; try: "+h.Next); h.Next != "" && len(cured) <= statement.MaxItem {
 		return cured
 	}
-	return display.Shorten(item, statement.MaxItem)
+	return text.Shorten(item, statement.MaxItem)
 }

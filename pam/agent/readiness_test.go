@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 // watchedHost is an agent whose doctor finds what a test says, and whose watches look when the test says so.
@@ -22,7 +22,7 @@ type watchedHost struct {
 	*Agent
 	m        *machine
 	script   *scriptedWatch
-	health   []grants.Finding
+	health   []ledger.Finding
 	doctor   doctorWatch
 	reporter stateReporter
 }
@@ -33,7 +33,7 @@ func newWatchedHost(t *testing.T) *watchedHost {
 	h.Agent = h.m.startAgent()
 	h.Version, h.Watch = "0.6.0", h.script.watch()
 	h.Watch.Findings = nil
-	h.Watch.All = func(context.Context) ([]grants.Finding, error) { return slices.Clone(h.health), nil }
+	h.Watch.All = func(context.Context) ([]ledger.Finding, error) { return slices.Clone(h.health), nil }
 	h.doctor.a, h.reporter.a = h.Agent, h.Agent
 	return h
 }
@@ -73,12 +73,12 @@ func (h *watchedHost) observe() {
 
 func TestReadinessIsReportedOnChangeAndDaily(t *testing.T) {
 	h := newWatchedHost(t)
-	h.health = []grants.Finding{{ID: "broker_unreachable", Where: "b1", Kind: grants.Connection},
-		{ID: "disk_full", Where: "/run", What: "it is full", Next: "make room", Kind: grants.Unfit}}
+	h.health = []ledger.Finding{{ID: "broker_unreachable", Where: "b1", Kind: ledger.Connection},
+		{ID: "disk_full", Where: "/run", What: "it is full", Next: "make room", Kind: ledger.Unfit}}
 	h.wantReport(statement.Enforcing, "disk_full: /run: it is full; try: make room")
 	h.wantNoReport()
 	// What root accepted is no alarm.
-	h.setFindings([]grants.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
+	h.setFindings([]ledger.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
 		Accepted: true}})
 	h.wantNoReport()
 	if items := h.acceptedFindings(); len(items) != 1 ||
@@ -106,7 +106,7 @@ func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
 	if count != maxReports {
 		t.Errorf("%d reports, want %d", count, maxReports)
 	}
-	h.setFindings([]grants.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
+	h.setFindings([]ledger.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
 	h.wantReport(statement.Enforcing, "linger")
 	h.setFindings(nil)
 	h.wantNoReport()
@@ -155,7 +155,7 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 			if state := h.HostState(); !state.Checking {
 				t.Errorf("before the first look: %+v", state)
 			}
-			h.health = []grants.Finding{{ID: "agent_behind", Where: "agent"}}
+			h.health = []ledger.Finding{{ID: "agent_behind", Where: "agent"}}
 			h.wantReport(statement.Enforcing, "agent_behind")
 			h.health = nil
 			h.wantNoReport()
@@ -172,7 +172,7 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 	withholding := func(parts string) func(*machine, *Agent) {
 		return func(_ *machine, a *Agent) {
-			a.setFindings([]grants.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
+			a.setFindings([]ledger.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
 				Kind: "widens", Withholds: parts}})
 		}
 	}
@@ -186,10 +186,10 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 		"sudo is withheld":       {withholding("sudo"), "planted"},
 		"sudo is too old":        {func(_ *machine, a *Agent) { a.Ledger.Unfit = errors.New("old") }, "version_sudo"},
 		"the policy has forked":  {func(_ *machine, a *Agent) { a.Ledger.Halt = errors.New("f") }, "granting_stopped"},
-		"it is a copy":           {func(_ *machine, a *Agent) { a.Ledger.Copy = grants.ErrCopy }, "granting_stopped"},
+		"it is a copy":           {func(_ *machine, a *Agent) { a.Ledger.Copy = ledger.ErrCopy }, "granting_stopped"},
 		"the clock was set back": {func(m *machine, _ *Agent) { m.clock.set(-time.Hour, 0) }, "granting_stopped"},
 		"the grace has run out": {func(_ *machine, a *Agent) {
-			a.Ledger.Contact = grants.ContactAt(a.Clock.Now().Add(-statement.Day), a.Clock)
+			a.Ledger.Contact = ledger.ContactAt(a.Clock.Now().Add(-statement.Day), a.Clock)
 		}, "contact_stale"},
 		"systemd opens no unit": {func(m *machine, _ *Agent) { m.units.openError = errors.New("no systemd") },
 			"grant_not_opened"},
@@ -242,7 +242,7 @@ func TestTheStateNamesWhatWouldRefuseTheNextGrant(t *testing.T) {
 			m.clock.pass(stuckAfter)
 		},
 		"account_unusable": func(_ *machine, a *Agent) {
-			a.setFindings([]grants.Finding{
+			a.setFindings([]ledger.Finding{
 				{ID: "account_unusable", Where: "nobody", Fails: "logins", Account: "nobody"},
 				{ID: "account_unusable", Where: "postgres", Fails: "logins", Account: "postgres"}})
 		},
@@ -265,13 +265,13 @@ func TestAnyFindingsFitAState(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.enforce()
 	a := m.startAgent()
-	var many []grants.Finding
+	var many []ledger.Finding
 	for i := range 200 {
-		many = append(many, grants.Finding{ID: "mode", Where: fmt.Sprint(i, "\x1b[2J\n"),
+		many = append(many, ledger.Finding{ID: "mode", Where: fmt.Sprint(i, "\x1b[2J\n"),
 			What: strings.Repeat("é\xff", 400)})
 	}
 	many[199].Withholds = "logins"
-	a.Ledger.Findings = grants.NewFindings(many)
+	a.Ledger.Findings = ledger.NewFindings(many)
 	state := a.HostState()
 	if err := state.Check(); err != nil || len(state.Conditions)+state.More != 200 || state.Granting() {
 		t.Errorf("%d conditions and %d more, granting %v: %v", len(state.Conditions), state.More, state.Granting(), err)
@@ -279,9 +279,9 @@ func TestAnyFindingsFitAState(t *testing.T) {
 }
 
 func TestFindingsFitAReport(t *testing.T) {
-	var many []grants.Finding
+	var many []ledger.Finding
 	for range 200 {
-		many = append(many, grants.Finding{ID: "unread", Where: "a\x1b[2J\nb", What: strings.Repeat("é\xff", 400)})
+		many = append(many, ledger.Finding{ID: "unread", Where: "a\x1b[2J\nb", What: strings.Repeat("é\xff", 400)})
 	}
 	items := itemsOf(many)
 	if len(items) != statement.MaxItems || items[len(items)-1] != "and 101 more: pim-hostd doctor" {

@@ -11,11 +11,9 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/entries"
-	"pim-ssh/pam/grants"
 	"pim-ssh/pam/groups"
-	"pim-ssh/pam/reports"
-	"pim-ssh/pam/residue"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
@@ -37,21 +35,21 @@ func (a *Agent) recover(ctx context.Context) error {
 	a.Load(c)
 	a.openBlocks()
 	if findings := a.loadFindings(); a.isEnforcing() && len(findings) > 0 {
-		a.Ledger.Findings = grants.NewFindings(findings)
+		a.Ledger.Findings = ledger.NewFindings(findings)
 		a.logNewFindings(findings)
 	}
 	if a.sessions, err = sessions.Load(filepath.Join(a.RunDir, sessionsDir), a.Log); err != nil {
 		return err
 	}
 	a.lostRights.checked = a.readCheckedRevision()
-	if a.Reports, err = reports.New(a, a.Identity, a.Spool, a.Clock, a.Log); err != nil {
+	if a.Reports, err = report.New(a, a.Identity, a.Spool, a.Clock, a.Log); err != nil {
 		return err
 	}
 	a.checkSudoVersion(ctx)
 	a.residue, a.codes = a.newResidueWatcher(), newCodes(a)
-	a.sudoRuns = reports.NewSudoRuns(sudoers.Log{Path: a.Tools.Log, Taken: a.Spool.Path(spool.SudoTakenFile)},
+	a.sudoRuns = report.NewSudoRuns(sudoers.Log{Path: a.Tools.Log, Taken: a.Spool.Path(spool.SudoTakenFile)},
 		a.Reports, a.Clock, a.Log, a.sudoGrantOf)
-	a.entries = &entries.Reporter{
+	a.entries = &report.EntryReporter{
 		Files: a.Entries, Spool: a.Spool, Reports: a.Reports, Host: a, Clock: a.Clock, Log: a.Log, BootID: a.BootID,
 		Rules:             a.Rules.Load,
 		HasCustodians:     func() bool { return a.Ledger.Facts().Chain.Current().Breakglass != nil },
@@ -93,8 +91,8 @@ func (a *Agent) recover(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (a *Agent) newResidueWatcher() *residue.Watcher {
-	return residue.NewWatcher(residue.WatcherConfig{
+func (a *Agent) newResidueWatcher() *report.ResidueWatcher {
+	return report.NewResidueWatcher(report.ResidueConfig{
 		Look: a.Look, Spool: a.Spool, Reports: a.Reports, Clock: a.Clock, Log: a.Log, BootID: a.BootID,
 		Lookup: a.Lookup, IsEnforcing: a.isEnforcing, Accepted: a.acceptedFindings, Units: a.cgroupsWithSessions,
 		IsRecorded: func(stem broker.Stem) bool { _, err := os.Lstat(a.recordPath(stem)); return err == nil },
@@ -164,7 +162,7 @@ func (a *Agent) keepOrEnd(ctx context.Context, stem broker.Stem) error {
 	}
 	a.Log.Warn("ending what stands without a live grant", "grant", stem.Grant(), "why", why)
 	if e == nil {
-		e = &grants.Entry{}
+		e = &ledger.Entry{}
 	}
 	e.Member = member
 	if err := a.endGrant(ctx, stem, e); err != nil {
@@ -172,14 +170,14 @@ func (a *Agent) keepOrEnd(ctx context.Context, stem broker.Stem) error {
 	}
 	e.Present = false
 	a.reportEndOnce(stem, e)
-	e.Termination = grants.Termination{}
+	e.Termination = ledger.Termination{}
 	return nil
 }
 
 // keepUntil returns when the window of a grant that is still on the machine ends, or why the grant must end now. A
 // lapsed grant is kept while an extension continues what runs. A record that cannot be read ends the grant: nobody
 // knows how long the window has been open.
-func (a *Agent) keepUntil(e *grants.Entry) (clock.Deadline, error) {
+func (a *Agent) keepUntil(e *ledger.Entry) (clock.Deadline, error) {
 	switch {
 	case e == nil:
 		return clock.Deadline{}, errors.New("no dossier of it is known")
@@ -190,13 +188,13 @@ func (a *Agent) keepUntil(e *grants.Entry) (clock.Deadline, error) {
 	}
 	end, err := a.deadlineOf(e.Grant)
 	if err == nil && a.Clock.Remaining(end) > 0 && e.Ended == nil {
-		return end, grants.NotForHost(e.Grant, a.Ledger.Host)
+		return end, ledger.NotForHost(e.Grant, a.Ledger.Host)
 	}
 	if kept := a.EndForGood(e, spool.EndedByLapse); err != nil || kept != nil {
 		return clock.Deadline{}, errors.Join(err, kept)
 	}
 	if last, by := a.sessionsEnd(a.Snapshot(), e.Grant, end); by.Entry != nil && a.Clock.Remaining(last) > 0 {
-		return end, grants.NotForHost(e.Grant, a.Ledger.Host)
+		return end, ledger.NotForHost(e.Grant, a.Ledger.Host)
 	}
 	return clock.Deadline{}, errors.New("its window is over")
 }

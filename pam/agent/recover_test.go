@@ -9,10 +9,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // An agent dies with a grant open, something happens, and another agent starts: grants that are over end before any
@@ -119,9 +118,9 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-func processOf(t *testing.T, pid int) proc.Process {
+func processOf(t *testing.T, pid int) system.Process {
 	t.Helper()
-	stat, err := proc.ReadStat(pid)
+	stat, err := system.ReadStat(pid)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +178,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := m.units.Open(t.Context(), units.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
+	if _, err := m.units.Open(t.Context(), system.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
 		Remaining: time.Hour}); err != nil {
 		t.Fatal(err)
 	}

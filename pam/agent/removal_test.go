@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
 
@@ -94,19 +94,19 @@ func TestThreatHostAcceptsOnlyValidRemovals(t *testing.T) {
 		"dave's":                           {nil, deployment, false, nil},
 		"dave's, who was an operator then": {nil, deployment, true, nil},
 		"mallory's": {func(r *statement.Removal) { r.Person = "mallory" }, deployment, false,
-			follow.ErrInvalidRemoval},
+			ledger.ErrInvalidRemoval},
 		"carol's, who is an operator only now": {func(r *statement.Removal) { r.Person = "carol" }, deployment, true,
-			follow.ErrInvalidRemoval},
-		"another deployment's": {nil, other, false, follow.ErrInvalidRemoval},
+			ledger.ErrInvalidRemoval},
+		"another deployment's": {nil, other, false, ledger.ErrInvalidRemoval},
 		"one of another machine": {func(r *statement.Removal) {
 			r.Name = "web1"
 			r.Identity = deployment.Chain.Current().Brokers["b1"].Identity
-		}, deployment, false, follow.ErrInvalidRemoval},
+		}, deployment, false, ledger.ErrInvalidRemoval},
 		"one of the machine that had its name": {func(r *statement.Removal) {
 			r.Identity = deployment.Chain.Current().Brokers["b1"].Identity
-		}, deployment, false, follow.ErrInvalidRemoval},
+		}, deployment, false, ledger.ErrInvalidRemoval},
 		"one under a policy not heard of": {func(r *statement.Removal) { r.Policy.Revision = 9 }, deployment, false,
-			follow.ErrStartOver},
+			ledger.ErrStartOver},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, deployment)
@@ -128,7 +128,7 @@ func TestThreatHostAcceptsOnlyValidRemovals(t *testing.T) {
 			}
 			var after *uint64
 			_ = a.PrepareReconnect(err, &after)
-			if skips := errors.Is(err, follow.ErrInvalidRemoval); skips != (a.Skip == 1) {
+			if skips := errors.Is(err, ledger.ErrInvalidRemoval); skips != (a.Skip == 1) {
 				t.Errorf("%v: brokers passed over: %d", err, a.Skip)
 			}
 		})

@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/reports"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -87,7 +87,7 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 		}
 		switch r.What {
 		case statement.SessionClosed:
-			closed += reports.MergedCount(r.Why)
+			closed += report.MergedCount(r.Why)
 		case statement.GrantEnded:
 			ended++
 		}
@@ -101,7 +101,7 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 func TestClosedSessionsAreReportedWhenTheQueueIsFull(t *testing.T) {
 	t.Parallel()
 	a := newMachine(t, brokertest.New(t, nil)).startAgent()
-	for n := range reports.QueueSize + 5 {
+	for n := range report.QueueSize + 5 {
 		a.Reports.Put(newReport(statement.SessionOpened, n))
 	}
 	for n := range 50 {
@@ -109,12 +109,12 @@ func TestClosedSessionsAreReportedWhenTheQueueIsFull(t *testing.T) {
 	}
 	a.Reports.WriteQueued()
 	all := waitingReports(t, a)
-	if len(all) != reports.QueueSize+50 {
-		t.Errorf("%d wait, want %d", len(all), reports.QueueSize+50)
+	if len(all) != report.QueueSize+50 {
+		t.Errorf("%d wait, want %d", len(all), report.QueueSize+50)
 	}
 	a.Reports.Write(newReport(statement.SessionOpened, 1))
 	last := waitingReports(t, a)
-	if got, want := last[len(last)-1], fmt.Sprintf("%d opened s-1", reports.QueueSize+50+2); got != want {
+	if got, want := last[len(last)-1], fmt.Sprintf("%d opened s-1", report.QueueSize+50+2); got != want {
 		t.Errorf("%s, want %s: a gap for what was dropped", got, want)
 	}
 }

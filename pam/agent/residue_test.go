@@ -17,9 +17,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/residue"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/system"
 )
 
 // fileMachine is a machine with a directory as its root file system, which is searched for privileges for real.
@@ -208,7 +208,7 @@ func TestUnreadablePrivilegesAreReportedAsUnknown(t *testing.T) {
 	h.broken = errors.New("no memory")
 	h.clock.pass(301 * time.Second)
 	a.reconcile(t.Context())
-	for range residue.MaxTries {
+	for range report.MaxTries {
 		if got := h.reportedItems(a, statement.ResidueFound); len(got) != 0 {
 			t.Fatalf("too soon: %v", got)
 		}
@@ -268,7 +268,7 @@ func TestItemsAreBounded(t *testing.T) {
 	for n := range 250 {
 		many = append(many, fmt.Sprintf("planted: /%d%s: x", n, strings.Repeat("é", 300)))
 	}
-	got := residue.LimitItems(many)
+	got := report.LimitItems(many)
 	if len(got) != statement.MaxItems || got[len(got)-1] != "and 151 more" {
 		t.Errorf("%d items, the last %q", len(got), got[len(got)-1])
 	}
@@ -300,7 +300,7 @@ func TestProcessThatLeftItsUnitIsReported(t *testing.T) {
 		t.Fatal("not moved into the unit")
 	}
 	a.residue.Processes.Sample(stem, unit)
-	if outside, err := proc.FindCgroup(h.units.trees, h.units.group); err != nil ||
+	if outside, err := system.FindCgroup(h.units.trees, h.units.group); err != nil ||
 		outside.Add(inside.Process.Pid) != nil {
 		t.Fatal("not moved out of the unit", err)
 	}

@@ -14,8 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
 
@@ -99,7 +98,7 @@ func TestRequestBeforeARestoreNeverOpens(t *testing.T) {
 	m := newMachine(t, deployment)
 	a := m.startAgent()
 	d := strictDossier(deployment)
-	if err := a.TakeRestore(signRestore(deployment, nil)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(deployment, nil)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	if err := a.TakeDossier(d); err != nil {
@@ -140,36 +139,36 @@ func TestHostAcceptsOnlyValidRestores(t *testing.T) {
 		want   error
 		epoch  uint64 // known afterwards
 	}{
-		"dave's": {nil, policy.Chain{}, signRestore(deployment, nil), follow.ErrStartOver, 1},
+		"dave's": {nil, policy.Chain{}, signRestore(deployment, nil), ledger.ErrStartOver, 1},
 		"mallory's": {nil, policy.Chain{},
-			signRestore(deployment, func(r *statement.Restore) { r.Person = "mallory" }), follow.ErrOldEpoch, 0},
-		"another deployment's": {nil, policy.Chain{}, signRestore(other, nil), follow.ErrOldEpoch, 0},
+			signRestore(deployment, func(r *statement.Restore) { r.Person = "mallory" }), ledger.ErrOldEpoch, 0},
+		"another deployment's": {nil, policy.Chain{}, signRestore(other, nil), ledger.ErrOldEpoch, 0},
 		"one signed in the future": {nil, policy.Chain{},
 			signRestore(deployment, func(r *statement.Restore) { r.Created += 120; r.NotAfter += 120 }),
-			follow.ErrOldEpoch, 0},
+			ledger.ErrOldEpoch, 0},
 		"one under a policy not heard of": {nil, policy.Chain{},
-			signRestore(deployment, func(r *statement.Restore) { r.Policy.Revision = 9 }), follow.ErrStartOver, 0},
-		"no restore at all": {nil, policy.Chain{}, strictDossier(deployment).Request, follow.ErrOldEpoch, 0},
+			signRestore(deployment, func(r *statement.Restore) { r.Policy.Revision = 9 }), ledger.ErrStartOver, 0},
+		"no restore at all": {nil, policy.Chain{}, strictDossier(deployment).Request, ledger.ErrOldEpoch, 0},
 		"the same again":    {&first, policy.Chain{}, first, nil, 3},
 		"an older epoch": {&first, policy.Chain{},
 			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 2; r.Created += 9; r.NotAfter += 9 }),
-			follow.ErrOldEpoch, 3},
+			ledger.ErrOldEpoch, 3},
 		"a later epoch": {&first, policy.Chain{},
-			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 4 }), follow.ErrStartOver, 4},
+			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 4 }), ledger.ErrStartOver, 4},
 		"another of the same number, later": {&first, policy.Chain{},
 			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 3; r.Created += 9; r.NotAfter += 9 }),
-			follow.ErrStartOver,
+			ledger.ErrStartOver,
 			3},
 		"another of the same, earlier": {&first, policy.Chain{},
-			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 3; r.Created -= 9 }), follow.ErrOldEpoch, 3},
-		"an operator's of that time": {nil, resigned, signRestore(deployment, nil), follow.ErrStartOver, 1},
+			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 3; r.Created -= 9 }), ledger.ErrOldEpoch, 3},
+		"an operator's of that time": {nil, resigned, signRestore(deployment, nil), ledger.ErrStartOver, 1},
 		"a lower one, when the known operator was dismissed": {&first, resigned,
 			signRestoreUnder(deployment, resigned, "carol", func(r *statement.Restore) {
 				r.Epoch = 1
 				r.Created += 9
 				r.NotAfter += 9
 			}),
-			follow.ErrStartOver, 1},
+			ledger.ErrStartOver, 1},
 		"an older one, when the known operator was dismissed": {&first, resigned,
 			signRestore(deployment, func(r *statement.Restore) { r.Epoch = 1; r.Created -= 9 }), nil, 3},
 	} {
@@ -177,7 +176,7 @@ func TestHostAcceptsOnlyValidRestores(t *testing.T) {
 			m := newMachine(t, deployment)
 			a := m.startAgent()
 			if c.known != nil {
-				if err := a.TakeRestore(*c.known); !errors.Is(err, follow.ErrStartOver) {
+				if err := a.TakeRestore(*c.known); !errors.Is(err, ledger.ErrStartOver) {
 					t.Fatal(err)
 				}
 			}
@@ -202,10 +201,10 @@ func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
 	a := m.startAgent()
 	chain := a.Ledger.Facts().Chain
 	beforeCustodians := func(r *statement.Restore) { r.Epoch, r.Policy = 9, chain.Until(1).Ref() }
-	if err := a.TakeRestore(signRestore(m.deployment, beforeCustodians)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(m.deployment, beforeCustodians)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
-	if err := a.HandleFrame(m.beat(), &follow.Listing{Whole: true}); err != nil {
+	if err := a.HandleFrame(m.beat(), &ledger.Listing{Whole: true}); err != nil {
 		t.Errorf("a broker that does not show it: %v", err)
 	}
 	guarded := signRestore(m.deployment, func(r *statement.Restore) { r.Created += 9; r.NotAfter += 9 })
@@ -216,10 +215,10 @@ func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
 		}
 		guarded = guarded.Add(signed.Signatures...)
 	}
-	if err := a.TakeRestore(guarded); !errors.Is(err, follow.ErrStartOver) || a.Ledger.Facts().Epoch.Epoch != 1 {
+	if err := a.TakeRestore(guarded); !errors.Is(err, ledger.ErrStartOver) || a.Ledger.Facts().Epoch.Epoch != 1 {
 		t.Fatalf("one that custodians signed: %v", err)
 	}
-	if err := a.HandleFrame(m.beat(), &follow.Listing{Whole: true}); !errors.Is(err, follow.ErrOldEpoch) {
+	if err := a.HandleFrame(m.beat(), &ledger.Listing{Whole: true}); !errors.Is(err, ledger.ErrOldEpoch) {
 		t.Errorf("a broker that does not show that: %v", err)
 	}
 }
@@ -238,7 +237,7 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
 	a := m.startAgent()
-	if err := a.TakeRestore(signRestore(deployment, nil)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(deployment, nil)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	d := dossierAfterRestore(deployment)
@@ -246,13 +245,13 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := a.Ledger.Facts().Contact
-	stream := &follow.Listing{Whole: true}
+	stream := &ledger.Listing{Whole: true}
 	stranger := strictDossier(deployment)
 	for what, frame := range map[string]api.Frame{
 		"its beat":  {Index: at(1 << 30), Beat: statement.TimeOf(m.clock.Wall())},
 		"a dossier": {Dossier: &stranger},
 	} {
-		if err := a.HandleFrame(frame, stream); !errors.Is(err, follow.ErrOldEpoch) {
+		if err := a.HandleFrame(frame, stream); !errors.Is(err, ledger.ErrOldEpoch) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -270,7 +269,7 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 		t.Errorf("an end is an end, whoever says it: %v", err)
 	}
 	var after *uint64
-	_ = a.PrepareReconnect(follow.ErrOldEpoch, &after)
+	_ = a.PrepareReconnect(ledger.ErrOldEpoch, &after)
 	if a.Skip != 1 {
 		t.Error("it stays with that broker")
 	}
@@ -314,7 +313,7 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 			if err := a.TakeCheckpoint(first.signed(t, d, d.LogKey), first.source()); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.TakeRestore(signRestore(d, c.edit)); !errors.Is(err, follow.ErrStartOver) {
+			if err := a.TakeRestore(signRestore(d, c.edit)); !errors.Is(err, ledger.ErrStartOver) {
 				t.Fatal(err)
 			}
 			err := a.TakeCheckpoint(c.from.signed(t, d, d.LogKey), c.from.source())
@@ -325,7 +324,7 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 				"A BROKER'S RECORD CONTRADICTS"); alerted != (c.want != nil) {
 				t.Errorf("loud: %v\n%s", alerted, m.log)
 			}
-			if warned := slices.ContainsFunc(a.Warnings.All(), func(f grants.Finding) bool {
+			if warned := slices.ContainsFunc(a.Warnings.All(), func(f ledger.Finding) bool {
 				return f.ID == "record_not_believed" && strings.Contains(f.Next, "pim-ssh audit verify")
 			}); warned != (c.want != nil) {
 				t.Errorf("its state has %+v", a.Warnings.All())
@@ -346,7 +345,7 @@ func TestCheckpointThatARestoreLeavesOutIsSetAside(t *testing.T) {
 	if err := a.TakeCheckpoint(first.signed(t, d, d.LogKey), first.source()); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.TakeRestore(signRestore(d, addReason)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(d, addReason)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	aside, err := os.ReadDir(a.Spool.Path(spool.AsideDir))
@@ -367,7 +366,7 @@ func TestCheckpointThatARestoreLeavesOutIsSetAside(t *testing.T) {
 		h.TakePolicy(dismissed.Proofs()[1])); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.TakeRestore(signRestore(d, addReason)); !errors.Is(err, follow.ErrStartOver) ||
+	if err := h.TakeRestore(signRestore(d, addReason)); !errors.Is(err, ledger.ErrStartOver) ||
 		h.LogHead().Size != 300 {
 		t.Errorf("an operator who is none any more made it forget: %v, %+v", err, h.LogHead())
 	}
@@ -385,7 +384,7 @@ func TestOlderPolicyIsNotFollowed(t *testing.T) {
 	if err := a.TakePolicy(lost.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.TakeRestore(signRestore(deployment, addReason)); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(deployment, addReason)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	d := dossierAfterRestore(deployment) // which brokers that know revision 1 alone would grant
@@ -408,7 +407,7 @@ func TestTornRestoreStopsGranting(t *testing.T) {
 	m := newMachine(t, deployment)
 	a := m.startAgent()
 	proof := signRestore(deployment, nil)
-	if err := a.TakeRestore(proof); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(proof); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
@@ -426,7 +425,7 @@ func TestTornRestoreStopsGranting(t *testing.T) {
 		_ = a.Close()
 	}
 	a = m.startAgent()
-	if err := a.TakeRestore(proof); !errors.Is(err, follow.ErrStartOver) {
+	if err := a.TakeRestore(proof); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	m.clock.pass(3 * time.Second)

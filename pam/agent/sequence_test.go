@@ -26,11 +26,10 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // real is an agent with this machine's own systemd, beside a model of what should be on the machine.
@@ -101,7 +100,7 @@ func (r *real) spool() *spool.Spool {
 // start begins the next agent over what the last one left.
 func (r *real) start() {
 	r.t.Helper()
-	trees, err := proc.Hierarchies("/sys/fs/cgroup")
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -118,7 +117,7 @@ func (r *real) start() {
 		EnforcingDir: filepath.Join(r.dir, "enforcing"),
 		MachineID:    HashMachineID("m1"), BootID: "boot-1", Clock: r.clock.clock(), Random: rand.Reader,
 		Log: slog.New(slog.NewTextHandler(r.log, nil)),
-		Units: units.Systemd{Hierarchies: trees, Monotonic: monotonic, Sleep: "/usr/bin/sleep",
+		Units: system.Systemd{Hierarchies: trees, Monotonic: monotonic, Sleep: "/usr/bin/sleep",
 			Systemctl: "/usr/bin/systemctl", Rm: "/usr/bin/rm"},
 		Tools:    sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
 		OwnProcs: own, Lookup: lookupUID, Broker: "127.0.0.1:1", HostKeys: hostKeysForTests})
@@ -201,7 +200,7 @@ func (r *real) run(stem broker.Stem) string {
 		r.t.Fatalf("%s does not stand", stem)
 	}
 	s, err := r.agent.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-		Process: proc.Process{PID: c.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
+		Process: system.Process{PID: c.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
 	if err == nil {
 		err = r.agent.sessions.FinishStart(s, 1)
 	}

@@ -7,8 +7,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 )
 
 // The next agent must know the sessions that still run, and no others.
@@ -19,7 +19,7 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 	for _, lives := range []bool{true, false} {
 		sudo := newCaller(t, aliceUID, 0)
 		placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-			Process: proc.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo"}, cgroup)
+			Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo"}, cgroup)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 	a.reconcile(t.Context())
 	cgroup, _ := a.cgroupOf(stem)
 	sudo := newCaller(t, aliceUID, 0)
-	if _, err := a.sessions.Start(sessions.Session{Stem: stem, Process: proc.Process{PID: sudo.cmd.Process.Pid},
+	if _, err := a.sessions.Start(sessions.Session{Stem: stem, Process: system.Process{PID: sudo.cmd.Process.Pid},
 		Service: "sudo"}, cgroup); err != nil {
 		t.Error(err)
 	}

@@ -11,10 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/listener"
-	"pim-ssh/pam/proc"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -89,17 +88,17 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 }
 
 // serveSocket answers what connects until ctx ends.
-func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *proc.Peer) error) error {
+func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *system.Peer) error) error {
 	name := l.Addr().String()
-	d := listener.New(l, a.Clock, a.Log.With("socket", name))
+	d := newListener(l, a.Clock, a.Log.With("socket", name))
 	return d.Serve(ctx, a.handler(ctx, d, may))
 }
 
 // handler returns the function that answers a connection. What remains to be done after the answer runs in goroutines
 // of its own.
-func (a *Agent) handler(ctx context.Context, d *listener.Listener,
-	may func(wire.Question, *proc.Peer) error) func(*listener.Conn) {
-	return func(t *listener.Conn) {
+func (a *Agent) handler(ctx context.Context, d *Listener,
+	may func(wire.Question, *system.Peer) error) func(*Conn) {
+	return func(t *Conn) {
 		r, err := a.answerQuestion(ctx, t, may)
 		if err != nil {
 			d.Log.Warn("question refused", "error", err)
@@ -127,9 +126,9 @@ func (a *Agent) handler(ctx context.Context, d *listener.Listener,
 
 // answerQuestion takes one question and gives one answer; without an answer the other side refuses. It returns the
 // verdict: when more may come on the connection of a session, the caller does what is left to do.
-func (a *Agent) answerQuestion(ctx context.Context, t *listener.Conn,
-	may func(wire.Question, *proc.Peer) error) (verdict, error) {
-	p, err := proc.SocketPeer(t.FD)
+func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
+	may func(wire.Question, *system.Peer) error) (verdict, error) {
+	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
@@ -144,7 +143,7 @@ func (a *Agent) answerQuestion(ctx context.Context, t *listener.Conn,
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, err)
 	}
 	if account, is := q.(*wire.Account); is && strings.HasPrefix(account.Service, "sudo") {
-		if err := t.Extend(sudoExchange - listener.Timeout); err != nil {
+		if err := t.Extend(sudoExchange - Timeout); err != nil {
 			return verdict{}, err
 		}
 	}
@@ -189,7 +188,7 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s sessions
 
 // mayAskPAM refuses callers other than root and questions other than PAM's on the PAM socket. The socket's mode does
 // the same; this check does not rely on it.
-func (a *Agent) mayAskPAM(q wire.Question, p *proc.Peer) error {
+func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 {
 		return fmt.Errorf("uid %d asked on root's socket", p.EffectiveUID)
 	}
@@ -203,7 +202,7 @@ func (a *Agent) mayAskPAM(q wire.Question, p *proc.Peer) error {
 
 // mayAskPrincipals refuses callers other than the helper's account (and root, for diagnosis) and questions other than
 // the helper's one.
-func (a *Agent) mayAskPrincipals(q wire.Question, p *proc.Peer) error {
+func (a *Agent) mayAskPrincipals(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 && p.EffectiveUID != a.Helper {
 		return fmt.Errorf("uid %d asked on the principals socket", p.EffectiveUID)
 	}

@@ -8,17 +8,17 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
 // startSudo allows a sudo run when its real caller holds a live grant with a sudo rule here, and puts it into its
 // session at once: then open_session need not be asked. Which rule matched, PAM cannot see: sudoers decides that, and
 // may still let nothing begin.
-func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) verdict {
+func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
 	caller, err := a.caller(q.User, p)
 	if err != nil {
 		return deny(err, "")
@@ -46,7 +46,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 	if live, err = a.addGroupGrants(live, statement.Account(q.User), p); err != nil {
 		return deny(err, "")
 	}
-	r = a.moveIntoUnit(live, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service, Connected: room,
+	r = a.moveIntoUnit(live, sessions.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Connected: room,
 		Caller: statement.Account(q.User), Cmdline: cmdline}, p)
 	if room {
 		r.runAs = as // else open_session is asked too
@@ -55,8 +55,8 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *proc.Peer) ve
 }
 
 // ownersOfRun returns the grants that allow a run, or all if the run would else leave the grant of its session.
-func (a *Agent) ownersOfRun(live []grants.View, run sudoers.Run, p *proc.Peer) []grants.View {
-	owners := grants.OwnersOfRun(live, run.MayMatch)
+func (a *Agent) ownersOfRun(live []ledger.View, run sudoers.Run, p *system.Peer) []ledger.View {
+	owners := ledger.OwnersOfRun(live, run.MayMatch)
 	if len(owners) == 0 || len(owners) == len(live) {
 		return live
 	}
@@ -70,7 +70,7 @@ func (a *Agent) ownersOfRun(live []grants.View, run sudoers.Run, p *proc.Peer) [
 const maxRunAs = 600
 
 // runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.
-func (a *Agent) runAs(views []grants.View) string {
+func (a *Agent) runAs(views []ledger.View) string {
 	var accounts []string
 	findings := a.Ledger.Facts().Findings
 	for _, v := range views {
@@ -86,7 +86,7 @@ func (a *Agent) runAs(views []grants.View) string {
 
 // openSession decides on open_session. When it allows the session, it has moved the asking process into its grant's
 // unit.
-func (a *Agent) openSession(ctx context.Context, q *wire.Open, p *proc.Peer) verdict {
+func (a *Agent) openSession(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	switch q.Service {
 	case "sudo", "sudo-i":
 		return a.openSudo(ctx, q, p)
@@ -99,7 +99,7 @@ func (a *Agent) openSession(ctx context.Context, q *wire.Open, p *proc.Peer) ver
 
 // openSudo asks the kernel again who runs this sudo: its real uid is the caller's here too, and `sudo -b` opens the
 // session in a child of the process that asked the account question.
-func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdict {
+func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	caller, err := a.caller(q.RUser, p)
 	if err != nil {
 		return deny(err, "")
@@ -129,17 +129,17 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *proc.Peer) verdic
 	if live, err = a.addGroupGrants(live, statement.Account(q.RUser), p); err != nil {
 		return deny(err, "")
 	}
-	return a.moveIntoUnit(live, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service, Account: as,
+	return a.moveIntoUnit(live, sessions.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: as,
 		Caller: statement.Account(q.RUser), Cmdline: p.Cmdline()}, p)
 }
 
-func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *proc.Peer) verdict {
+func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	if account := statement.Account(q.User); a.isPersonal(account) {
 		views, r := a.judgePersonalLogin(account)
 		if len(views) == 0 {
 			return r
 		}
-		return a.moveIntoUnit(views, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service,
+		return a.moveIntoUnit(views, sessions.Session{Process: system.Process{PID: p.PID}, Service: q.Service,
 			Account: account}, p)
 	}
 	cert, err := authCertificate(q.AuthInfo)
@@ -151,14 +151,14 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *proc.Peer) verdi
 	if err != nil {
 		return deny(err, a.suggestCommand("", account))
 	}
-	return a.moveIntoUnit([]grants.View{v}, sessions.Session{Process: proc.Process{PID: p.PID}, Service: q.Service,
+	return a.moveIntoUnit([]ledger.View{v}, sessions.Session{Process: system.Process{PID: p.PID}, Service: q.Service,
 		Account: account}, p)
 }
 
 // moveIntoUnit puts the asking process into the unit of the first of its grants. The gates of all are held over the
 // move, so that none can end between the last look and the session's being known, and the caller is looked at once more
 // after it.
-func (a *Agent) moveIntoUnit(views []grants.View, s sessions.Session, p *proc.Peer) verdict {
+func (a *Agent) moveIntoUnit(views []ledger.View, s sessions.Session, p *system.Peer) verdict {
 	if !a.isEnforcing() {
 		return verdict{allow: true} // an observing host moves nobody
 	}
@@ -172,7 +172,7 @@ func (a *Agent) moveIntoUnit(views []grants.View, s sessions.Session, p *proc.Pe
 			return deny(fmt.Errorf("grant %s ended at this moment: try again", v.ID), "")
 		}
 	}
-	v := slices.MinFunc(views, func(x, y grants.View) int {
+	v := slices.MinFunc(views, func(x, y ledger.View) int {
 		return cmp.Compare(now.Remaining(x.Opened.Last), now.Remaining(y.Opened.Last))
 	})
 	s.Stem, s.Opened, s.Asked = v.Stem, now.Now(), now.Wall.UnixNano()
@@ -195,7 +195,7 @@ func (a *Agent) moveIntoUnit(views []grants.View, s sessions.Session, p *proc.Pe
 
 // finishStart does what is left of a start once its answer is given: the answer must not wait for it, and only a later
 // agent needs it.
-func (a *Agent) finishStart(v grants.View, s sessions.Session, p *proc.Peer) {
+func (a *Agent) finishStart(v ledger.View, s sessions.Session, p *system.Peer) {
 	start := uint64(0)
 	if !s.IsPending() {
 		a.Reports.SessionOpened(s)
@@ -237,7 +237,7 @@ func (a *Agent) sessionBegan(s sessions.Session, q *wire.Begun) {
 }
 
 // sessionClosedBy records that PAM closed the session which this process opened.
-func (a *Agent) sessionClosedBy(p *proc.Peer) {
+func (a *Agent) sessionClosedBy(p *system.Peer) {
 	process, err := p.Process()
 	if err != nil {
 		return // it is gone; the loop finds that out

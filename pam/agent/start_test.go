@@ -17,9 +17,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/proc"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
@@ -121,7 +121,7 @@ func TestShortRunIsReported(t *testing.T) {
 	a, stem, cgroup := m.startWithGrant(deployment)
 	sudo := newCaller(t, aliceUID, 0)
 	placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-		Process: proc.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
+		Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
 	if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
 		t.Fatal(err)
 	}
@@ -337,7 +337,7 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			sudo := newCaller(t, aliceUID, 0)
 			cgroup, _ := a.cgroupOf(stem)
 			placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-				Process: proc.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
+				Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
 			if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
 				t.Fatal(err)
 			}

@@ -8,11 +8,11 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/display"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 // Status is what the agent reports about itself to this host's doctor.
@@ -33,12 +33,12 @@ const maxWhy = 300
 const ownFindingsFile = "agent-findings.json"
 
 // ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
-func ReadOwnFindings(runDir string) ([]grants.Finding, error) {
+func ReadOwnFindings(runDir string) ([]ledger.Finding, error) {
 	data, err := os.ReadFile(filepath.Join(runDir, ownFindingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var found []grants.Finding
+	var found []ledger.Finding
 	if err == nil {
 		err = statement.DecodeStrict(data, &found)
 	}
@@ -46,11 +46,11 @@ func ReadOwnFindings(runDir string) ([]grants.Finding, error) {
 }
 
 func (a *Agent) writeOwnFindings() error {
-	var own []grants.Finding
+	var own []ledger.Finding
 	now := a.assess()
 	for _, c := range now.conditions {
 		if !now.byDoctor(c) {
-			c.Where, c.What, c.Next = display.Printable(c.Where), display.Printable(c.What), display.Printable(c.Next)
+			c.Where, c.What, c.Next = text.Printable(c.Where), text.Printable(c.What), text.Printable(c.Next)
 			own = append(own, c.Finding)
 		}
 	}
@@ -80,9 +80,9 @@ func (a *Agent) status() string {
 		status.CopyAt = found.Where
 	}
 	if s.Halt != nil {
-		status.Why = display.Shorten(display.Printable(s.Halt.Error()), maxWhy)
+		status.Why = text.Shorten(text.Printable(s.Halt.Error()), maxWhy)
 	} else if s.Now().Add(clock.MaxBehind) < s.Floor {
-		status.Granting, status.Why = false, grants.ErrClockBehind.Error()
+		status.Granting, status.Why = false, ledger.ErrClockBehind.Error()
 	}
 	data, err := json.Marshal(status)
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 )
 
 // PAM cannot see which of sudo's rules allowed a run: with any live grant of the account, the agent allows it. So the
@@ -38,7 +38,7 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	defer a.Ledger.RUnlock()
 	for _, e := range a.Ledger.Entries {
 		if e.Opened != nil && len(e.Grant.Sudo) > 0 && !found[e.Grant.SudoCaller()] &&
-			s.MayStartPart(grants.Sudo, e.Grant) == nil {
+			s.MayStartPart(ledger.Sudo, e.Grant) == nil {
 			found[e.Grant.SudoCaller()] = true
 		}
 	}
@@ -46,15 +46,15 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 }
 
 // hidesRules reports whether a grant's rules must be hidden now.
-func (a *Agent) hidesRules(s grants.Snapshot, g broker.Grant) bool {
+func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
-		(s.Findings.Withheld[grants.SudoRules] != nil ||
-			a.maySudo[g.SudoCaller()] && s.MayStartPart(grants.Sudo, g) != nil)
+		(s.Findings.Withheld[ledger.SudoRules] != nil ||
+			a.maySudo[g.SudoCaller()] && s.MayStartPart(ledger.Sudo, g) != nil)
 }
 
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
 // after that.
-func (a *Agent) updateRules(ctx context.Context, s grants.Snapshot, e *grants.Entry, g broker.Grant) {
+func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, e *ledger.Entry, g broker.Grant) {
 	hide := a.hidesRules(s, g)
 	if hide == e.Opened.RulesHidden || !hide && s.Boot < e.Retry {
 		return
@@ -80,7 +80,7 @@ func (a *Agent) updateRules(ctx context.Context, s grants.Snapshot, e *grants.En
 }
 
 // retryRules sets when the agent writes a grant's rules again after an error.
-func (a *Agent) retryRules(e *grants.Entry, g broker.Grant, err error) {
+func (a *Agent) retryRules(e *ledger.Entry, g broker.Grant, err error) {
 	a.readiness.unwritten.Store(&grantFailure{g.Stem, err})
 	e.Failures++
 	e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
@@ -101,7 +101,7 @@ func ticksAfterBoot() uint64 {
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		return math.MaxUint64 // then every process is too old
 	}
-	return uint64(time.Duration(t.Nano()) / proc.Tick)
+	return uint64(time.Duration(t.Nano()) / system.Tick)
 }
 
 // add records that the rules of a grant have just been removed.
@@ -140,12 +140,12 @@ func lastChange(dir string) uint64 {
 	if err != nil {
 		return now
 	}
-	return now - min(now, uint64(max(0, time.Since(info.ModTime()))/proc.Tick))
+	return now - min(now, uint64(max(0, time.Since(info.ModTime()))/system.Tick))
 }
 
 // checkRulesUsed reports why a sudo run may not go on, though its caller holds live grants: a rule that these grants do
 // not give may have allowed it.
-func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid uint32, p *proc.Peer) error {
+func (a *Agent) checkRulesUsed(live []ledger.View, name statement.Account, uid uint32, p *system.Peer) error {
 	var has []right
 	for _, v := range live {
 		has = append(has, commands(v.Sudo)...)
@@ -160,7 +160,7 @@ func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid u
 		if len(missing(commands(opened.As.Sudo), has)) == 0 {
 			continue
 		}
-		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(grants.Sudo, opened.As) == nil {
+		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(ledger.Sudo, opened.As) == nil {
 			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.As.Role, name)
 		}
 		a.Wake.Set() // the loop removes them
@@ -185,10 +185,10 @@ func (a *Agent) checkRulesUsed(live []grants.View, name statement.Account, uid u
 // returns none for a shared account in which several people hold one.
 func (a *Agent) sudoGrantOf(name string) (broker.Stem, bool) {
 	host := a.Ledger.Facts().Host
-	found := slices.DeleteFunc(a.Ledger.Grants(), func(v grants.View) bool {
-		return string(v.SudoCaller()) != name || len(v.Sudo) == 0 || grants.NotForHost(v.Grant, host) != nil
+	found := slices.DeleteFunc(a.Ledger.Grants(), func(v ledger.View) bool {
+		return string(v.SudoCaller()) != name || len(v.Sudo) == 0 || ledger.NotForHost(v.Grant, host) != nil
 	})
-	if len(found) == 0 || slices.ContainsFunc(found, func(v grants.View) bool { return v.Person != found[0].Person }) {
+	if len(found) == 0 || slices.ContainsFunc(found, func(v ledger.View) bool { return v.Person != found[0].Person }) {
 		return "", false
 	}
 	return found[0].Stem, true

@@ -13,7 +13,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/reports"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 )
@@ -47,7 +47,7 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []sessions.Sessio
 		a.sudoRuns.SessionStarted(s)
 	}
 	a.sudoRuns.Poll()
-	m.clock.pass(reports.MaxSessionWait + time.Second)
+	m.clock.pass(report.MaxSessionWait + time.Second)
 	a.sudoRuns.Poll()
 	a.Reports.WriteQueued()
 	names, err := a.Spool.List(spool.ReportDir)
@@ -109,10 +109,10 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			[]sessions.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
 			nil},
 		"a line of nobody's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"), []sessions.Session{asked(60, "root")},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + reports.Unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + report.Unlogged}, nil},
 		"another caller's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
 			[]sessions.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + reports.Unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + report.Unlogged}, nil},
 		"what sudo refused": {sudoLogEntry(now, 0, 6, "reject", "root", "/a") +
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
 			nil, []string{"refused alice sudo: command not allowed: /a as root",

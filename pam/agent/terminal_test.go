@@ -10,10 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/terminals"
-
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // testTerminal is a pseudo-terminal with a program on it. It keeps the program's process and what the terminal showed.
@@ -40,7 +39,7 @@ func newTestTerminal(t *testing.T, out *os.File, program ...string) *testTermina
 	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
-	path, _ := terminals.Device(unix.Mkdev(terminals.MajorPseudo, uint32(n))).Path()
+	path, _ := Device(unix.Mkdev(MajorPseudo, uint32(n))).Path()
 	slave, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +82,7 @@ func (s *testTerminal) output() string {
 }
 
 // moveTo moves the terminal's process into a session of a unit.
-func (s *testTerminal) moveTo(t *testing.T, unit proc.Cgroup, session string) *testTerminal {
+func (s *testTerminal) moveTo(t *testing.T, unit system.Cgroup, session string) *testTerminal {
 	t.Helper()
 	if err := moveProcess(unit.Child(session), s.cmd.Process.Pid); err != nil {
 		t.Fatal(err)
@@ -91,13 +90,13 @@ func (s *testTerminal) moveTo(t *testing.T, unit proc.Cgroup, session string) *t
 	return s
 }
 
-func (s *testTerminal) device(t *testing.T) terminals.Device {
+func (s *testTerminal) device(t *testing.T) Device {
 	t.Helper()
-	m, err := proc.ReadStat(s.cmd.Process.Pid)
+	m, err := system.ReadStat(s.cmd.Process.Pid)
 	if err != nil || m.Terminal == 0 {
 		t.Fatalf("no terminal: %v", err)
 	}
-	return terminals.Device(m.Terminal)
+	return Device(m.Terminal)
 }
 
 func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
@@ -111,7 +110,7 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 	if err := moveProcess(unit.Child("s-3"), startShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
 		t.Fatal(err)
 	}
-	found := terminals.DevicesOf(terminals.ProcessesIn([]proc.Cgroup{unit}))
+	found := DevicesOf(ProcessesIn([]system.Cgroup{unit}))
 	if len(found) != 2 {
 		t.Fatalf("%d terminals, want 2", len(found))
 	}
@@ -141,11 +140,11 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.output(), "begun") })
-	devices := map[terminals.Device]bool{}
-	for _, m := range terminals.ProcessesIn([]proc.Cgroup{unit}) {
-		devices[terminals.Device(m.Terminal)] = true
+	devices := map[Device]bool{}
+	for _, m := range ProcessesIn([]system.Cgroup{unit}) {
+		devices[Device(m.Terminal)] = true
 	}
-	found := terminals.DevicesOf(terminals.ProcessesIn([]proc.Cgroup{unit}))
+	found := DevicesOf(ProcessesIn([]system.Cgroup{unit}))
 	if len(devices) != 2 || len(found) != 1 || found[0] != outer.device(t) {
 		t.Errorf("terminals %v of %v, want the outer %v alone", found, devices, outer.device(t))
 	}
@@ -176,11 +175,11 @@ func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
 	if is, err := trap.Stat(); err != nil || is.Size() != 0 {
 		t.Errorf("what the process holds open was written to: %v, %v", is, err)
 	}
-	for sentence, device := range map[string]terminals.Device{
-		"none": 0, "a disk": terminals.Device(unix.Mkdev(8, 0)), "memory": terminals.Device(unix.Mkdev(1, 1)),
-		"whoever's terminal it is": terminals.Device(unix.Mkdev(5, 0)),
-		"a terminal that is gone":  terminals.Device(unix.Mkdev(terminals.MajorPseudo, 1<<19)),
-		"the console in front":     terminals.Device(unix.Mkdev(terminals.MajorVirtual, 0)),
+	for sentence, device := range map[string]Device{
+		"none": 0, "a disk": Device(unix.Mkdev(8, 0)), "memory": Device(unix.Mkdev(1, 1)),
+		"whoever's terminal it is": Device(unix.Mkdev(5, 0)),
+		"a terminal that is gone":  Device(unix.Mkdev(MajorPseudo, 1<<19)),
+		"the console in front":     Device(unix.Mkdev(MajorVirtual, 0)),
 	} {
 		if err := device.Write("x"); err == nil {
 			t.Errorf("%s was written to", sentence)
@@ -209,7 +208,7 @@ func TestThreatProgramNameForgesNoTerminal(t *testing.T) {
 		line, err := os.ReadFile("/proc/" + strconv.Itoa(c.Process.Pid) + "/comm")
 		return err == nil && strings.HasPrefix(string(line), ")")
 	})
-	if m, err := proc.ReadStat(c.Process.Pid); err != nil || m.Terminal != 0 || m.Parent != os.Getpid() {
+	if m, err := system.ReadStat(c.Process.Pid); err != nil || m.Terminal != 0 || m.Parent != os.Getpid() {
 		t.Errorf("%+v, %v", m, err)
 	}
 }

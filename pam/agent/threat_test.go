@@ -20,12 +20,10 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/follow"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/reports"
-	"pim-ssh/pam/residue"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/terminals"
+	"pim-ssh/pam/system"
 )
 
 // Attack: a hostile broker ends a grant and gives as the reason a text that a terminal obeys. Some terminals type an
@@ -37,7 +35,7 @@ func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
 	s.startReading()
 	const word = "\x1b]0;id >/root/owned\a\x1b[21t\r\n[sudo] password for alice: \u009b21t"
 	if err := x.HandleFrame(api.Frame{Ended: &api.EndedFrame{Request: x.first.Request.Hash(),
-		How: broker.EndedHow(word), At: brokertest.Now()}}, &follow.Listing{Shown: true}); err != nil {
+		How: broker.EndedHow(word), At: brokertest.Now()}}, &ledger.Listing{Shown: true}); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now") })
@@ -73,7 +71,7 @@ func TestThreatForkingGroupMemberIsKilled(t *testing.T) {
 	stem := m.storeDossier(deployment.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	slice := proc.Cgroup{}
+	slice := system.Cgroup{}
 	for _, tree := range m.units.trees {
 		dir := string(tree) + fmt.Sprintf("/user.slice/user-%d.slice", aliceUID)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -169,15 +167,15 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.sudoRuns.Poll()
-	if n := strings.Count(m.log.String(), "sudo refused"); n < reports.MaxRefusals || n >= many {
-		t.Errorf("%d of %d refusals told, want %d\n%.2000s", n, many, reports.MaxRefusals, m.log)
+	if n := strings.Count(m.log.String(), "sudo refused"); n < report.MaxRefusals || n >= many {
+		t.Errorf("%d of %d refusals told, want %d\n%.2000s", n, many, report.MaxRefusals, m.log)
 	}
 	before := len(a.Reports.Queue)
 	for n := range many {
 		a.Reports.Refused("sshd", "erin", "", fmt.Sprint("pid ", n, " is gone"))
 	}
-	if n := len(a.Reports.Queue) - before; n != reports.MaxRefusals {
-		t.Errorf("%d of %d refusals told, want %d", n, many, reports.MaxRefusals)
+	if n := len(a.Reports.Queue) - before; n != report.MaxRefusals {
+		t.Errorf("%d of %d refusals told, want %d", n, many, report.MaxRefusals)
 	}
 }
 
@@ -262,7 +260,7 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 }
 
 // startProcesses starts a session with many processes, all of which ignore SIGTERM.
-func startProcesses(t *testing.T, cgroup proc.Cgroup, many int) {
+func startProcesses(t *testing.T, cgroup system.Cgroup, many int) {
 	t.Helper()
 	c := exec.Command(compileProgram(t,
 		fmt.Sprintf("signal(SIGTERM, SIG_IGN); char c; read(0, &c, 1); for (int i = 0; i < %d; i++) if (fork() == 0) "+
@@ -304,12 +302,12 @@ func TestThreatRememberedProcessesAreBounded(t *testing.T) {
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
 	cgroup, _ := a.cgroupOf(stem)
-	startProcesses(t, cgroup.Child("s-99"), residue.MaxSeen+200)
+	startProcesses(t, cgroup.Child("s-99"), report.MaxSeen+200)
 	sampled := make(chan int, 1)
 	go func() { a.residue.Processes.Sample(stem, cgroup); sampled <- len(a.residue.Processes.Seen[stem]) }()
 	select {
 	case n := <-sampled:
-		if n != residue.MaxSeen {
+		if n != report.MaxSeen {
 			t.Errorf("%d are remembered", n)
 		}
 	case <-time.After(time.Minute):
@@ -344,10 +342,10 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 	if err := moveProcess(unit.Child("s-1"), c.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := proc.ReadStat(c.Process.Pid); err != nil || terminals.Device(m.Terminal) != victimsDevice {
+	if m, err := system.ReadStat(c.Process.Pid); err != nil || Device(m.Terminal) != victimsDevice {
 		t.Fatalf("her terminal is %v, want %v: %v", m.Terminal, victimsDevice, err)
 	}
-	terminals.NewNotifier((&journalLines{}).logger()).Write([]proc.Cgroup{unit}, "1 minute left")
+	NewNotifier((&journalLines{}).logger()).Write([]system.Cgroup{unit}, "1 minute left")
 	if err := victimsDevice.Write("all"); err != nil {
 		t.Fatal(err)
 	}
@@ -365,7 +363,7 @@ func TestThreatHangingToolIsKilled(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := proc.RunTool(ctx, nil, "/bin/sh", "-c",
+		_, err := system.RunTool(ctx, nil, "/bin/sh", "-c",
 			"trap 'echo >"+marker+"; exit 1' TERM; sleep 120 & echo $! >"+marker+".pid; wait")
 		ended <- err
 	}()

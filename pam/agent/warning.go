@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/pam/grants"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
 )
 
 // warnBeforeEnd writes on the terminals of a grant's sessions how long they have left, at the marks.
-func (a *Agent) warnBeforeEnd(s grants.Snapshot, stem broker.Stem, e *grants.Entry) {
+func (a *Agent) warnBeforeEnd(s ledger.Snapshot, stem broker.Stem, e *ledger.Entry) {
 	if !e.Present || e.Last.Wall == 0 {
 		return
 	}
@@ -23,7 +23,7 @@ func (a *Agent) warnBeforeEnd(s grants.Snapshot, stem broker.Stem, e *grants.Ent
 		last = e.Extension
 	}
 	if cgroup, exists := a.cgroupOf(stem); exists {
-		a.terminals.Notify([]proc.Cgroup{cgroup}, "pim-ssh: "+formatMinutes(mark)+" left: pim-ssh extend "+string(last)+
+		a.terminals.Notify([]system.Cgroup{cgroup}, "pim-ssh: "+formatMinutes(mark)+" left: pim-ssh extend "+string(last)+
 			` --why "..."`)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 func TestWarningMarks(t *testing.T) {
@@ -43,7 +43,7 @@ func TestWarningMarks(t *testing.T) {
 		"a wall clock set on by half an hour of the hour": {[]look{{1, 40 * m}, {1, 10 * m}}, []time.Duration{10 * m}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			var w grants.Warning
+			var w ledger.Warning
 			var warned []time.Duration
 			for _, l := range c.looks {
 				if mark := w.Due(l.end, l.left); mark != 0 {

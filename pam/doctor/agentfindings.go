@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/pam/agent"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 // checkedByDoctor are the ids of the agent's findings that the doctor has checks of its own for.
@@ -21,20 +21,20 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 	}
 	isUnheard := func(f Finding) bool { return f.ID == "brokers_unheard" }
 	if slices.ContainsFunc(own, func(f Finding) bool {
-		return f.Kind == grants.Connection && !isUnheard(f) && f.ID != "contact_stale"
+		return f.Kind == ledger.Connection && !isUnheard(f) && f.ID != "contact_stale"
 	}) {
 		found = slices.DeleteFunc(found, isUnheard)
 	}
 	// a stale contact is the effect of another finding about the connection
 	explained := slices.ContainsFunc(slices.Concat(found, own), func(f Finding) bool {
-		return f.Kind == grants.Connection && f.ID != "contact_stale"
+		return f.Kind == ledger.Connection && f.ID != "contact_stale"
 	})
 	for _, f := range own {
 		if slices.Contains(checkedByDoctor, f.ID) || f.ID == "contact_stale" && explained {
 			continue
 		}
 		// The agent tells brokers of it. As another kind it would come back to the agent, and outlast its cause.
-		f.Kind, f.Where, f.What, f.Next = grants.Connection, oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
+		f.Kind, f.Where, f.What, f.Next = ledger.Connection, oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
 		found = append(found, f)
 	}
 	return found

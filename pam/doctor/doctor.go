@@ -12,30 +12,30 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/entries"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 )
 
 // Finding is one thing that is wrong. Ids never change; What and Next are for people.
-type Finding = grants.Finding
+type Finding = ledger.Finding
 
 func finding(id, where, what, next string) Finding {
 	return meaning(Finding{ID: id, Where: where, What: what, Next: next}, enforce.MeaningOf(id, ""))
 }
 
 // failsWithout has the parts of grants that need a file of ours.
-var failsWithout = map[string]string{"pim-principals": string(grants.Logins), "pam_pim.so": grants.EveryPart}
+var failsWithout = map[string]string{"pim-principals": string(ledger.Logins), "pam_pim.so": ledger.EveryPart}
 
 func meaning(f Finding, m enforce.Meaning) Finding {
-	f.Kind, f.Withholds = grants.Kind(m.Kind), string(m.Withholds)
+	f.Kind, f.Withholds = ledger.Kind(m.Kind), string(m.Withholds)
 	switch f.ID { // under these, something fails that the agent allows
 	case "account_unusable":
-		f.Fails, f.Account = string(grants.Logins), statement.Account(f.Where)
+		f.Fails, f.Account = string(ledger.Logins), statement.Account(f.Where)
 	case "sshd_not_listening", "sshd_port":
-		f.Fails = string(grants.Logins)
+		f.Fails = string(ledger.Logins)
 	case "userdb_group", "userdb_missing":
-		f.Fails = string(grants.Groups)
+		f.Fails = string(ledger.Groups)
 	case "file_missing":
 		f.Fails = failsWithout[path.Base(f.Where)]
 	}
@@ -54,8 +54,8 @@ type HostState struct {
 
 	Addresses []string // by which people's ssh knows this host
 
-	Entries entries.Files // they include drills
-	Since   string        // a file as old as break-glass on this host
+	Entries report.EntryFiles // they include drills
+	Since   string            // a file as old as break-glass on this host
 
 	Spool     string // directories of the agent
 	RunDir    string

@@ -8,7 +8,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/grants"
+	"pim-ssh/pam/ledger"
 )
 
 func TestVersionFloors(t *testing.T) {
@@ -68,20 +68,20 @@ func TestOneLineRemovesControlCharacters(t *testing.T) {
 
 // The agent acts on the kinds and parts that enforce defines.
 func TestAgentAndEnforceUseTheSameKinds(t *testing.T) {
-	for ours, theirs := range map[enforce.Kind]grants.Kind{enforce.Written: grants.Written,
-		enforce.Mended: grants.Mended,
-		enforce.Unread: grants.Unread, enforce.Unfit: grants.Unfit, enforce.Connection: grants.Connection} {
+	for ours, theirs := range map[enforce.Kind]ledger.Kind{enforce.Written: ledger.Written,
+		enforce.Mended: ledger.Mended,
+		enforce.Unread: ledger.Unread, enforce.Unfit: ledger.Unfit, enforce.Connection: ledger.Connection} {
 		if string(ours) != string(theirs) {
 			t.Errorf("enforce says %s, the agent %s", ours, theirs)
 		}
 	}
-	for ours, theirs := range map[enforce.Part]grants.Part{enforce.Logins: grants.Logins, enforce.Sudo: grants.Sudo,
-		enforce.SudoRules: grants.SudoRules, enforce.Groups: grants.Groups, enforce.OneAccount: grants.OneAccount} {
+	for ours, theirs := range map[enforce.Part]ledger.Part{enforce.Logins: ledger.Logins, enforce.Sudo: ledger.Sudo,
+		enforce.SudoRules: ledger.SudoRules, enforce.Groups: ledger.Groups, enforce.OneAccount: ledger.OneAccount} {
 		if string(ours) != string(theirs) {
 			t.Errorf("enforce says %s, the agent %s", ours, theirs)
 		}
 	}
-	if f := finding("agent_silent", "", "", ""); f.Kind != grants.Connection {
+	if f := finding("agent_silent", "", "", ""); f.Kind != ledger.Connection {
 		t.Errorf("%+v", f)
 	}
 }
@@ -91,7 +91,7 @@ func TestUnreadableSettingsAreFound(t *testing.T) {
 	p := HostState{Unread: errors.New("not enrolled"), Now: time.Now,
 		Settings: errors.New("/etc/pim-ssh/host.yaml:3:5: unknown field")}
 	got := CheckEnforcement(t.Context(), p).Findings
-	if len(got) != 2 || got[0].Kind != grants.Unread || !strings.Contains(got[0].What, "host.yaml:3:5: unknown field") {
+	if len(got) != 2 || got[0].Kind != ledger.Unread || !strings.Contains(got[0].What, "host.yaml:3:5: unknown field") {
 		t.Errorf("%+v", got)
 	}
 }

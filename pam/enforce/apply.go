@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // Apply makes the host enforce the plan. It is idempotent: the agent calls it again when the policy changes. The tool

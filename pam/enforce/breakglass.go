@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/atomicfile"
 )
 
 // Break-glass lets custodians enter a host while no pim-ssh process answers. sshd itself demands several of their keys,

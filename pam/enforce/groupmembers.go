@@ -4,7 +4,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 // endGroupMemberships ends every membership in a Unix group that a grant gave. Processes that still have the group are

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 const needrestartDropIn = "/etc/needrestart/conf.d/pim-ssh.conf"

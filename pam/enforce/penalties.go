@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 const penaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"

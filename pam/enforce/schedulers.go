@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.

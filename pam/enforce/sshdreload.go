@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 // reloadPending exists from before our files for sshd are written until sshd has them. So the next run makes up for a

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 // Paths on a host. Tests that need others run on a machine of their own.

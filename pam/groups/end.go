@@ -14,11 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/proc"
-	"pim-ssh/pam/units"
+	"pim-ssh/pam/system"
 )
 
 // Two scripts for Debian's own sh, grep and id end a membership. systemd's timers run them even when none of our
@@ -122,7 +121,7 @@ func (m Membership) carriedBy(status string) bool {
 
 // inUnit reports whether a process is in a grant's unit.
 func inUnit(pid int) bool {
-	stem, _, err := units.OfProcess(pid)
+	stem, _, err := system.GrantOfProcess(pid)
 	return err == nil && stem != "" // a process that has exited is in no unit
 }
 
@@ -131,7 +130,7 @@ func Run(ctx context.Context, command []string) error {
 	if command == nil {
 		return nil
 	}
-	_, err := proc.RunTool(ctx, nil, command[0], command[1:]...)
+	_, err := system.RunTool(ctx, nil, command[0], command[1:]...)
 	return err
 }
 

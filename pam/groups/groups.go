@@ -15,10 +15,10 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 )
 
 // A grant's Unix groups go to the person's own account only. The accounts of a role are shared, and somebody who logs
@@ -69,7 +69,7 @@ type Records struct {
 
 // gid finds a group by its name.
 func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, error) {
-	out, err := proc.RunTool(ctx, nil, n.Getent, "group", string(group))
+	out, err := system.RunTool(ctx, nil, n.Getent, "group", string(group))
 	if err != nil {
 		return 0, fmt.Errorf("there is no group %s here: groupadd --system %s, or take it out of the role", group,
 			group)
@@ -84,7 +84,7 @@ func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, e
 
 // groupsOf returns the groups that a new session of an account would have.
 func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([]uint32, error) {
-	out, err := proc.RunTool(ctx, nil, n.ID, "-G", "--", string(account))
+	out, err := system.RunTool(ctx, nil, n.ID, "-G", "--", string(account))
 	if err != nil {
 		return nil, err
 	}

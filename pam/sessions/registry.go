@@ -15,9 +15,9 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 )
 
 // Session is one login or sudo run: the processes in the cgroup s-<N> below Stem's unit. It ends with the first of
@@ -27,7 +27,7 @@ type Session struct {
 	Stem   broker.Stem   `json:"stem"`
 	Grants []broker.Stem `json:"grants"`
 	// the sshd or sudo that asked; Start is 0 when the end of its connection shows that it has exited
-	Process proc.Process      `json:"process"`
+	Process system.Process    `json:"process"`
 	Service string            `json:"service"`
 	Account statement.Account `json:"account,omitzero"` // logged in as, or run as; "" while the session is pending
 	Opened  statement.Time    `json:"opened"`
@@ -38,9 +38,9 @@ type Session struct {
 	Cmdline string `json:"-"`
 
 	// the connection that started it is open and may report more; the session is not removed before it closes
-	Connected bool             `json:"-"`
-	Closed    bool             `json:"-"` // by PAM; its background processes may still live
-	cgroup    *proc.OpenCgroup // nil after FinishStart
+	Connected bool               `json:"-"`
+	Closed    bool               `json:"-"` // by PAM; its background processes may still live
+	cgroup    *system.OpenCgroup // nil after FinishStart
 }
 
 // Name is the name of the session in reports, and of its cgroup.
@@ -69,7 +69,7 @@ type Registry struct {
 // emptyCgroup is a cgroup that was made for a later session, with the number of that session.
 type emptyCgroup struct {
 	n      uint64
-	cgroup *proc.OpenCgroup
+	cgroup *system.OpenCgroup
 }
 
 // MaxPrepared is how many empty cgroups one unit has: so many sessions may start before another cgroup has to be
@@ -119,7 +119,7 @@ func read(path string) (Session, error) {
 
 // Start gives the session a number and moves its process into a cgroup of its own in the unit. The caller answers the
 // question and then calls FinishStart at once.
-func (r *Registry) Start(s Session, unit proc.Cgroup) (Session, error) {
+func (r *Registry) Start(s Session, unit system.Cgroup) (Session, error) {
 	next, err := r.takePrepared(s.Stem, unit)
 	if err != nil {
 		return s, err
@@ -140,7 +140,7 @@ func (r *Registry) Start(s Session, unit proc.Cgroup) (Session, error) {
 }
 
 // takePrepared returns an empty cgroup of a grant's unit, and makes one if there is none.
-func (r *Registry) takePrepared(stem broker.Stem, unit proc.Cgroup) (emptyCgroup, error) {
+func (r *Registry) takePrepared(stem broker.Stem, unit system.Cgroup) (emptyCgroup, error) {
 	r.mu.Lock()
 	ready := r.prepared[stem]
 	if len(ready) > 0 {
@@ -153,7 +153,7 @@ func (r *Registry) takePrepared(stem broker.Stem, unit proc.Cgroup) (emptyCgroup
 	return r.makeCgroup(unit)
 }
 
-func (r *Registry) makeCgroup(unit proc.Cgroup) (emptyCgroup, error) {
+func (r *Registry) makeCgroup(unit system.Cgroup) (emptyCgroup, error) {
 	r.mu.Lock()
 	r.lastNumber++
 	n := r.lastNumber
@@ -249,7 +249,7 @@ func (r *Registry) Connections() int {
 }
 
 // Prepare makes an empty cgroup in a grant's unit for a later session.
-func (r *Registry) Prepare(stem broker.Stem, unit proc.Cgroup) error {
+func (r *Registry) Prepare(stem broker.Stem, unit system.Cgroup) error {
 	another, err := r.makeCgroup(unit)
 	if err != nil {
 		return err
@@ -283,7 +283,7 @@ func (r *Registry) OfGrant(stem broker.Stem) []Session {
 }
 
 // OfProcess returns the session that a process started.
-func (r *Registry) OfProcess(p proc.Process) (Session, bool) {
+func (r *Registry) OfProcess(p system.Process) (Session, bool) {
 	found := r.Filter(func(s Session) bool { return s.Process == p })
 	if len(found) == 0 {
 		return Session{}, false

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // asideRetention is how long a file that was set aside stays for somebody to look at.

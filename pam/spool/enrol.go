@@ -12,9 +12,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // TokenFile is what `pim-ssh host token` writes and `pim-hostd enrol` reads: the policy that an operator's CLI

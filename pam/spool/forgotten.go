@@ -6,8 +6,8 @@ import (
 	"maps"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // Forgotten stands in for the tombstones that were deleted: it covers the request of each. The host takes no new

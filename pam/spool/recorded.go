@@ -6,8 +6,8 @@ import (
 	"io/fs"
 	"os"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 const (

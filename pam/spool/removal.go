@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"os"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // RemovedError is why nothing starts on a host that was removed, and why it follows no broker. The zero value is used

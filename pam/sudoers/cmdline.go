@@ -7,7 +7,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 )
 
 // Run is what sudo's command line asks for. The caller cannot change the command line of a setuid program.
@@ -19,7 +19,7 @@ type Run struct {
 // ParseCmdline reads sudo's /proc/PID/cmdline. It knows the common short options, and returns false for all else.
 func ParseCmdline(cmdline string) (Run, bool) {
 	words := strings.Split(strings.TrimSuffix(cmdline, "\x00"), "\x00")
-	if len(cmdline) >= proc.BufferSize || path.Base(words[0]) != "sudo" {
+	if len(cmdline) >= system.BufferSize || path.Base(words[0]) != "sudo" {
 		return Run{}, false
 	}
 	run, shell := Run{As: "root"}, false

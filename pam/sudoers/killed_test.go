@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
-	"pim-ssh/pam/atomicfile"
 	"pim-ssh/pam/killtest"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/display"
+	"pim-ssh/broker/text"
 )
 
 // Log is the file in which sudo logs, in JSON, what people with a live grant run. The sudoers file of each grant
@@ -148,11 +148,11 @@ func (e jsonEntry) entry(ran bool) LogEntry {
 	inherited := ""
 	for _, variable := range e.Env {
 		if value, is := strings.CutPrefix(variable, "SUDO_COMMAND="); is {
-			inherited = display.Shorten(value, display.MaxCommandLine)
+			inherited = text.Shorten(value, text.MaxCommandLine)
 		}
 	}
-	return LogEntry{Accepted: ran, Reason: display.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
-		Started: e.Asked.time(), Logged: e.Logged.time(), Command: display.CommandLine(words),
+	return LogEntry{Accepted: ran, Reason: text.Shorten(e.Reason, statement.MaxReason), Caller: e.By, RunAs: e.As,
+		Started: e.Asked.time(), Logged: e.Logged.time(), Command: text.CommandLine(words),
 		Argv: "\x00" + strings.Join(e.Args, "\x00") + "\x00", Terminal: e.TTY, SudoCommand: inherited}
 }
 

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/statement"
-	"pim-ssh/pam/display"
-
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 func TestParseLogReadsWhatSudoWrites(t *testing.T) {
@@ -47,7 +47,7 @@ func TestParseLogReadsWhatSudoWrites(t *testing.T) {
 		"rubbish": {"sudo: hello", nil, true},
 		"a very long command is cut, and says so": {"{" +
 			entry("accept", "/bin/sh", `"sh", "`+strings.Repeat("é", 4000)+`"`) + "}",
-			[]string{display.Shorten(`/bin/sh "`+strings.Repeat("é", 2000), display.MaxCommandLine)}, false},
+			[]string{text.Shorten(`/bin/sh "`+strings.Repeat("é", 2000), text.MaxCommandLine)}, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			runs, err := ParseLog([]byte(c.text))
@@ -58,7 +58,7 @@ func TestParseLogReadsWhatSudoWrites(t *testing.T) {
 			for _, r := range runs {
 				got = append(got, r.Command)
 				if r.Caller != "alice" || r.RunAs != "postgres" || r.Started.Unix() != 11 ||
-					r.Logged.Nanosecond() != 5 || !r.Accepted || len(r.Command) > display.MaxCommandLine {
+					r.Logged.Nanosecond() != 5 || !r.Accepted || len(r.Command) > text.MaxCommandLine {
 					t.Errorf("read as %+v", r)
 				}
 			}

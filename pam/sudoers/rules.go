@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 )
 
 // Rule is one line of a grant's sudoers file, and what cvtsudoers must read back from it.
@@ -172,10 +172,10 @@ type Tools struct {
 
 // verify has sudo's own parsers read the text, and compares the result with the intended rules.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
-	if _, err := proc.RunTool(ctx, text, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
+	if _, err := system.RunTool(ctx, text, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
 		return err
 	}
-	parsed, err := proc.RunTool(ctx, text, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
+	parsed, err := system.RunTool(ctx, text, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strconv"
 
-	"pim-ssh/pam/proc"
+	"pim-ssh/pam/system"
 )
 
 // oldestSudo is the oldest sudo with which this host grants sudo. Older versions have known ways to run more than a
@@ -22,7 +22,7 @@ var ErrVersionUnknown = errors.New("the version of sudo is not known")
 // CheckVersion returns an error if this machine's sudo is too old. It asks visudo, which comes from the same build:
 // sudo itself does not start in a process that, like ours, may not change its uid.
 func (t Tools) CheckVersion(ctx context.Context) error {
-	out, err := proc.RunTool(ctx, nil, t.Visudo, "-V")
+	out, err := system.RunTool(ctx, nil, t.Visudo, "-V")
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrVersionUnknown, err)
 	}

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -44,9 +44,9 @@ func (g *growing) apply(command fsm.Command, err error) time.Duration {
 	start := time.Now()
 	decided, refused := fsm.Decide(g.state, command.WithRulesOf(g.state))
 	g.must(cmp.Or(err, refused))
-	for _, event := range decided.Events {
-		fsm.Evolve(g.state, event)
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		fsm.Evolve(g.state, e)
+		leaf, err := event.Encode(e)
 		g.must(err)
 		g.leaves = append(g.leaves, leaf)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -65,7 +65,7 @@ func TestRestoreSettlesAClockThatRanAhead(t *testing.T) {
 	whole := &ownedBroker{t, recorded(t)}
 	begun := whole.state().Epoch().Begun
 	whole.leaves = slices.DeleteFunc(whole.leaves, func(leaf []byte) bool {
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		return err != nil || event.Head().Index > uint64(whole.epoch()) && event.Head().At > begun
 	})
 	r := whole.record()
@@ -112,7 +112,7 @@ func TestForgedRestoreIsNamed(t *testing.T) {
 // decodes reports whether all entries are events. If not, Verify has nothing left to find.
 func (o *ownedBroker) decodes() bool {
 	for _, leaf := range o.leaves {
-		if _, err := broker.DecodeEvent(leaf); err != nil {
+		if _, err := event.Decode(leaf); err != nil {
 			return false
 		}
 	}

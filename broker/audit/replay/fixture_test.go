@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -42,7 +43,7 @@ func (o *ownedBroker) state() *fsm.State {
 	o.t.Helper()
 	state := fsm.NewState()
 	for _, leaf := range o.leaves {
-		event, err := broker.DecodeEvent(leaf)
+		event, err := event.Decode(leaf)
 		if err != nil {
 			o.t.Fatal(err)
 		}
@@ -131,8 +132,8 @@ func (o *ownedBroker) file(p statement.Proof, at statement.Time) {
 	if err != nil || len(decided.Events) == 0 {
 		o.t.Fatalf("%v, %d events", err, len(decided.Events))
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		if err != nil {
 			o.t.Fatal(err)
 		}

@@ -3,14 +3,14 @@ package replay
 import (
 	"bytes"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // readAhead decodes events and verifies their signatures on other processors, some batches before take needs them. It
 // decides nothing: the replay opens each proof itself, and finds it remembered.
 type readAhead struct {
-	take    func(index uint64, leaf []byte, event broker.Event)
+	take    func(index uint64, leaf []byte, event event.Event)
 	filling []decoded
 	started []chan []decoded
 }
@@ -18,7 +18,7 @@ type readAhead struct {
 type decoded struct {
 	index uint64
 	leaf  []byte
-	event broker.Event // nil: not decoded
+	event event.Event // nil: not decoded
 }
 
 const (
@@ -49,8 +49,8 @@ func decodeAll(batch []decoded) []decoded {
 		if !bytes.Contains(d.leaf, []byte(`"proof":{`)) {
 			continue
 		}
-		batch[i].event, _ = broker.DecodeEvent(d.leaf) // the replay names an error in its place
-		if proof, carries := broker.ProofIn(batch[i].event); carries {
+		batch[i].event, _ = event.Decode(d.leaf) // the replay names an error in its place
+		if proof, carries := event.ProofIn(batch[i].event); carries {
 			_, _ = statement.Open(proof)
 		}
 	}

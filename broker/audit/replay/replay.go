@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -16,7 +17,7 @@ import (
 type Replay struct {
 	state  *fsm.State
 	now    statement.Time // the auditor's clock: no event may be later
-	due    []broker.Event // events that must follow from the latest statement
+	due    []event.Event  // events that must follow from the latest statement
 	counts Counts
 	future *futureEvent // the first event of this epoch with a time in the future
 }
@@ -45,10 +46,10 @@ func (r *Replay) State() *fsm.State { return r.state }
 func (r *Replay) Counts() Counts { return r.counts }
 
 // Take decides the next event again and applies it to the state. After an error the Replay cannot go on.
-func (r *Replay) Take(leaf []byte) (broker.Event, error) { return r.takeDecoded(leaf, nil) }
+func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(leaf, nil) }
 
 // takeDecoded is Take with the result of DecodeEvent, or with nil if the caller has none.
-func (r *Replay) takeDecoded(leaf []byte, event broker.Event) (broker.Event, error) {
+func (r *Replay) takeDecoded(leaf []byte, event event.Event) (event.Event, error) {
 	event, err := r.take(leaf, event)
 	if err != nil && r.future != nil && event != nil && event.Head().Index == r.future.index {
 		err = r.future.why // which explains the other error
@@ -56,32 +57,32 @@ func (r *Replay) takeDecoded(leaf []byte, event broker.Event) (broker.Event, err
 	return event, err
 }
 
-func (r *Replay) take(leaf []byte, event broker.Event) (_ broker.Event, err error) {
+func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
 	expected := r.expects(leaf)
 	if expected {
-		event = r.due[0]
-	} else if event == nil {
-		if event, err = broker.DecodeEvent(leaf); err != nil {
+		e = r.due[0]
+	} else if e == nil {
+		if e, err = event.Decode(leaf); err != nil {
 			return nil, fmt.Errorf("is no event that brokers write: %w", err)
 		}
 	}
-	if err := r.checkPlace(event); err != nil {
-		return event, err
+	if err := r.checkPlace(e); err != nil {
+		return e, err
 	}
 	if len(r.due) == 0 {
-		if err := r.decide(event); err != nil {
-			return event, err
+		if err := r.decide(e); err != nil {
+			return e, err
 		}
 	}
 	if !expected {
-		if err := checkSame(r.due[0], event, leaf); err != nil {
-			return event, err
+		if err := checkSame(r.due[0], e, leaf); err != nil {
+			return e, err
 		}
 	}
 	r.due = r.due[1:]
-	fsm.Evolve(r.state, event)
-	r.count(event)
-	return event, nil
+	fsm.Evolve(r.state, e)
+	r.count(e)
+	return e, nil
 }
 
 // expects reports whether a leaf is exactly the event that follows from the last statement. It needs no decoding then.
@@ -89,7 +90,7 @@ func (r *Replay) expects(leaf []byte) bool {
 	if len(r.due) == 0 {
 		return false
 	}
-	want, err := broker.EncodeEvent(r.due[0])
+	want, err := event.Encode(r.due[0])
 	return err == nil && bytes.Equal(want, leaf)
 }
 
@@ -112,9 +113,9 @@ func (r *Replay) Done() error {
 }
 
 // checkPlace checks an event's index and time.
-func (r *Replay) checkPlace(event broker.Event) error {
-	head := event.Head()
-	_, begins := event.(*broker.EpochBegun)
+func (r *Replay) checkPlace(e event.Event) error {
+	head := e.Head()
+	_, begins := e.(*event.EpochBegun)
 	if begins {
 		r.future = nil
 	}
@@ -132,23 +133,23 @@ func (r *Replay) checkPlace(event broker.Event) error {
 }
 
 // decide computes the events that must stand here, from the first of them.
-func (r *Replay) decide(event broker.Event) error {
-	head := event.Head()
+func (r *Replay) decide(e event.Event) error {
+	head := e.Head()
 	command := fsm.TickAt(head.At, nil)
-	if alerted, is := event.(*broker.GrantAlerted); is {
+	if alerted, is := e.(*event.GrantAlerted); is {
 		command = fsm.ActOn(alerted.GrantAlert, head.At)
 	}
-	if resealed, is := event.(*broker.FactorsResealed); is {
+	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}
-	proof, carries := broker.ProofIn(event)
+	proof, carries := event.ProofIn(e)
 	if carries {
 		var err error
 		if command, err = fsm.CommandFor(proof, head.At); err != nil {
 			return fmt.Errorf("%s: the statement in it is invalid: %w", head.Kind, err)
 		}
 	}
-	decided, err := fsm.Decide(r.state, r.withRules(command, event))
+	decided, err := fsm.Decide(r.state, r.withRules(command, e))
 	switch {
 	case len(decided.Events) > 0:
 		r.due = decided.Events
@@ -164,15 +165,15 @@ func (r *Replay) decide(event broker.Event) error {
 
 // withRules gives a command the rules by which the event was decided. The first event names them. A statement that
 // raises the rules is decided by the new ones, unless it is refused.
-func (r *Replay) withRules(command fsm.Command, event broker.Event) fsm.Command {
+func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
-	command.Checks, command.Starts = broker.ProposerChecksIn(event), broker.StartChecksIn(event)
-	switch event := event.(type) {
-	case *broker.PolicyAdopted:
+	command.Checks, command.Starts = event.ProposerChecksIn(e), event.StartChecksIn(e)
+	switch event := e.(type) {
+	case *event.PolicyAdopted:
 		if event.Index == 0 {
 			command.Rules, command.Founding = event.Rules, event.Founding
 		}
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		command.Rules = r.state.Rules()
 	}
 	return command
@@ -180,15 +181,15 @@ func (r *Replay) withRules(command fsm.Command, event broker.Event) fsm.Command 
 
 // checkSame compares an event with the one that must stand here. The wording of a refusal may differ in logs of rules
 // 4.
-func checkSame(want, have broker.Event, leaf []byte) error {
-	refused, isRefused := want.(*broker.StatementRefused)
-	recorded, hasRefusal := have.(*broker.StatementRefused)
+func checkSame(want, have event.Event, leaf []byte) error {
+	refused, isRefused := want.(*event.StatementRefused)
+	recorded, hasRefusal := have.(*event.StatementRefused)
 	if isRefused && hasRefusal && refused.Why.Code == "" && recorded.Why.Code == "" && recorded.Hint != nil {
 		again := *refused
 		again.Why, again.Hint = recorded.Why, recorded.Hint
 		want = &again
 	}
-	encoded, err := broker.EncodeEvent(want)
+	encoded, err := event.Encode(want)
 	if err != nil {
 		return err
 	}
@@ -209,15 +210,15 @@ func checkSame(want, have broker.Event, leaf []byte) error {
 	}
 }
 
-func (r *Replay) count(event broker.Event) {
+func (r *Replay) count(e event.Event) {
 	r.counts.Events++
-	if _, carries := broker.ProofIn(event); carries {
+	if _, carries := event.ProofIn(e); carries {
 		r.counts.Statements++
 	}
-	switch event.(type) {
-	case *broker.GrantOpened:
+	switch e.(type) {
+	case *event.GrantOpened:
 		r.counts.Grants++
-	case *broker.StatementRefused:
+	case *event.StatementRefused:
 		r.counts.Refused++
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -63,7 +63,7 @@ type Complaint struct {
 // Event is one event as it was read. The embedded event may be nil when it does not decode.
 type Event struct {
 	Index uint64
-	broker.Event
+	event.Event
 	Chain policy.Chain // in force when it happened
 }
 
@@ -126,38 +126,38 @@ func (run *verification) end() {
 }
 
 // take replays one event. After the first fault the rest is only passed on.
-func (run *verification) take(index uint64, leaf []byte, event broker.Event) {
+func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 	if run.failed != nil {
-		if event, err := broker.DecodeEvent(leaf); err == nil {
+		if event, err := event.Decode(leaf); err == nil {
 			run.show(index, event)
 		}
 		return
 	}
-	event, err := run.replay.takeDecoded(leaf, event)
+	e, err := run.replay.takeDecoded(leaf, e)
 	if err != nil {
 		run.failed = &audit.Fault{Index: index, Why: err.Error(), Err: err}
 		run.result.Failed = index
 	}
-	if event == nil {
+	if e == nil {
 		return
 	}
-	run.show(index, event)
-	switch event := event.(type) {
-	case *broker.HostReported:
+	run.show(index, e)
+	switch event := e.(type) {
+	case *event.HostReported:
 		run.addReport(index, event, err)
-	case *broker.EpochBegun:
+	case *event.EpochBegun:
 		run.addRestore(index, event, err)
 	}
 }
 
-func (run *verification) show(index uint64, event broker.Event) {
+func (run *verification) show(index uint64, event event.Event) {
 	if run.each != nil {
 		run.each(Event{Index: index, Event: event, Chain: run.replay.State().Chain()})
 	}
 }
 
 // addRestore stores a restore.
-func (run *verification) addRestore(index uint64, e *broker.EpochBegun, wrong error) {
+func (run *verification) addRestore(index uint64, e *event.EpochBegun, wrong error) {
 	var body statement.Restore
 	if err := statement.DecodeStrict(e.Proof.Payload, &body); err != nil || wrong != nil {
 		return
@@ -173,7 +173,7 @@ func (run *verification) excused(epoch uint64, head statement.LogHead, before ui
 }
 
 // addReport stores what a host reports about the record itself.
-func (run *verification) addReport(index uint64, e *broker.HostReported, wrong error) {
+func (run *verification) addReport(index uint64, e *event.HostReported, wrong error) {
 	var report statement.Report
 	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil || wrong != nil {
 		return // Decide has opened it

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -65,16 +65,16 @@ func TestForgedEventsAreNamed(t *testing.T) {
 		}, "does not say what follows"},
 		"signs for bob with a key of its own": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
-			event, err := broker.DecodeEvent(o.leaves[i])
+			e, err := event.Decode(o.leaves[i])
 			if err != nil {
 				o.t.Fatal(err)
 			}
-			filed := event.(*broker.DecisionFiled)
+			filed := e.(*event.DecisionFiled)
 			if filed.Proof, err = statement.SignPayload(statement.KindDecision, filed.Proof.Payload,
 				signtest.Ed25519("b1 identity")); err != nil {
 				o.t.Fatal(err)
 			}
-			if o.leaves[i], err = broker.EncodeEvent(filed); err != nil {
+			if o.leaves[i], err = event.Encode(filed); err != nil {
 				o.t.Fatal(err)
 			}
 			return i
@@ -216,11 +216,11 @@ func FuzzTake(f *testing.F) {
 			}
 		}
 		index := r.State().Index()
-		event, err := r.Take(leaf)
-		if err == nil && (event == nil || r.State().Index() != index+1) {
+		e, err := r.Take(leaf)
+		if err == nil && (e == nil || r.State().Index() != index+1) {
 			t.Error("accepted, but not applied")
 		}
-		if _, opened := event.(*broker.GrantOpened); opened && err == nil {
+		if _, opened := e.(*event.GrantOpened); opened && err == nil {
 			t.Error("a grant opened without a request")
 		}
 	})

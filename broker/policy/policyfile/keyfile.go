@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 )
 
 // ssh2Key matches a public key of RFC 4716, as PuTTY saves it. The group is what follows the headers.
@@ -27,7 +27,7 @@ type PublicKey struct {
 
 // ReadKeys reads a file of public keys: OpenSSH's lines, one key in SSH2 format, or one in PEM format.
 func ReadKeys(data []byte) ([]PublicKey, error) {
-	text := string(textfile.Decode(data))
+	text := string(text.Decode(data))
 	if strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, "PuTTY-User-Key-File") {
 		return nil, errors.New("this is a private key, which nobody else may see: use its public half")
 	}

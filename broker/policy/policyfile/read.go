@@ -15,7 +15,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 )
 
 // Lifetime is the default lifetime of a revision.
@@ -122,14 +122,14 @@ func (r *reader) report(p place, format string, args ...any) {
 }
 
 // parseYAML returns the root of the file, which consists only of mappings, lists and one-line scalars.
-func (r *reader) parseYAML(text []byte) ast.Node {
-	if len(text) <= 2*maxFile { // as UTF-16; checkText refuses a longer one at once
-		text = textfile.Decode(text)
+func (r *reader) parseYAML(s []byte) ast.Node {
+	if len(s) <= 2*maxFile { // as UTF-16; checkText refuses a longer one at once
+		s = text.Decode(s)
 	}
-	if !r.checkText(text) {
+	if !r.checkText(s) {
 		return nil
 	}
-	r.source = string(text)
+	r.source = string(s)
 	r.tokens = lexer.Tokenize(r.source)
 	if !r.checkTokens(r.tokens) {
 		return nil

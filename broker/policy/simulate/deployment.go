@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -18,7 +19,7 @@ import (
 type deployment struct {
 	file   policyfile.Scenarios
 	doc    policy.Document // as written
-	events []broker.Event
+	events []event.Event
 	chain  policy.Chain
 	nonces int
 }
@@ -88,7 +89,7 @@ func apply(state *fsm.State, proof statement.Proof, at statement.Time, judged br
 }
 
 // evolve decides a command and applies its events to the state.
-func evolve(state *fsm.State, c fsm.Command) ([]broker.Event, error) {
+func evolve(state *fsm.State, c fsm.Command) ([]event.Event, error) {
 	decided, err := fsm.Decide(state, c.WithRulesOf(state))
 	for _, e := range decided.Events {
 		fsm.Evolve(state, e)

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/edge/judge"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -110,7 +111,7 @@ func advance(state *fsm.State, at statement.Time) {
 	command := fsm.TickAt(at, nil)
 	for _, start := range state.Starts(at) {
 		within, local := judge.Hours(start.Hours, start.From)
-		command.Starts = append(command.Starts, broker.StartCheck{Grant: start.Grant,
+		command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
 			Checks: broker.ProposerChecks{Hours: within, Local: local}})
 	}
 	_, _ = evolve(state, command) // a tick without a digest is never refused

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
-	"pim-ssh/pam/display"
 )
 
 func exportCommand(env *cli.Env, dir *string) *cobra.Command {
@@ -46,11 +46,11 @@ func export(s *Selection, format string, to io.Writer) error {
 	if format == "csv" {
 		_ = cells.Write(summary.CSVHeader()) // Flush returns the error
 	}
-	err := s.Each(func(_ broker.Event, row summary.Event) error {
+	err := s.Each(func(_ event.Event, row summary.Event) error {
 		switch format {
 		case "csv":
-			row.What, row.Why, row.Ticket = display.Printable(row.What), display.Printable(row.Why),
-				display.Printable(row.Ticket)
+			row.What, row.Why, row.Ticket = text.Printable(row.What), text.Printable(row.Why),
+				text.Printable(row.Ticket)
 			return cells.Write(row.CSV())
 		case "ocsf":
 			return lines.JSON(row.OCSF())

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -19,16 +20,16 @@ type requestHosts struct {
 	hosts []statement.HostName // none until the request is a grant
 }
 
-func (g *grantHosts) observe(event broker.Event) {
+func (g *grantHosts) observe(ev event.Event) {
 	if g.requests == nil {
 		g.requests, g.enrolled = map[broker.RequestID]requestHosts{}, map[statement.HostName]uint64{}
 	}
-	switch e := event.(type) {
-	case *broker.HostEnrolled:
+	switch e := ev.(type) {
+	case *event.HostEnrolled:
 		g.enrolled[e.Host] = e.Index
-	case *broker.RequestFiled:
+	case *event.RequestFiled:
 		g.requests[e.Request] = requestHosts{filed: e.Index}
-	case *broker.GrantOpened:
+	case *event.GrantOpened:
 		if r, seen := g.requests[e.Grant.Stem.Request()]; seen {
 			g.requests[e.Grant.Stem.Request()] = requestHosts{r.filed, e.Grant.Hosts}
 		}
@@ -36,8 +37,8 @@ func (g *grantHosts) observe(event broker.Event) {
 }
 
 // isForeign reports whether an event is a report about a request that was seen and is no grant of that machine.
-func (g *grantHosts) isForeign(event broker.Event, about broker.RequestID) bool {
-	reported, is := event.(*broker.HostReported)
+func (g *grantHosts) isForeign(e event.Event, about broker.RequestID) bool {
+	reported, is := e.(*event.HostReported)
 	r, seen := g.requests[about]
 	return is && seen && (!slices.Contains(r.hosts, reported.Host) || g.enrolled[reported.Host] > r.filed)
 }

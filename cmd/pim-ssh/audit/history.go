@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -51,7 +52,7 @@ func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (
 	if err != nil {
 		return log, err
 	}
-	log.err = s.Each(func(event broker.Event, row summary.Event) error {
+	log.err = s.Each(func(event event.Event, row summary.Event) error {
 		log.events = append(log.events, replay.Event{Event: event, Index: row.Index})
 		return nil
 	})
@@ -114,7 +115,7 @@ func (l eventLog) printAll(env *cli.Env) error {
 	var rows [][]string
 	for _, e := range l.events {
 		if env.JSON() {
-			leaf, err := broker.EncodeEvent(broker.WithTexts(e.Event))
+			leaf, err := event.Encode(event.WithTexts(e.Event))
 			if err != nil {
 				return err
 			}
@@ -203,11 +204,11 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 }
 
 // entryIn returns the id of the entry that an event is about; "" for none.
-func entryIn(event broker.Event) string {
-	switch e := event.(type) {
-	case *broker.EntryReviewed:
+func entryIn(ev event.Event) string {
+	switch e := ev.(type) {
+	case *event.EntryReviewed:
 		return summary.EntryID(e.Session, e.Host)
-	case *broker.HostReported:
+	case *event.HostReported:
 		var report statement.Report
 		if err := statement.DecodeStrict(e.Proof.Payload, &report); err == nil && report.What.Entry() {
 			return summary.EntryID(report.Session, report.Host)
@@ -244,8 +245,8 @@ func (e eventJSON) sentence() string {
 }
 
 // refusesFor reports whether an event refuses a statement about a request.
-func refusesFor(event broker.Event, stem broker.Stem) bool {
-	refused, is := event.(*broker.StatementRefused)
+func refusesFor(e event.Event, stem broker.Stem) bool {
+	refused, is := e.(*event.StatementRefused)
 	if !is {
 		return false
 	}
@@ -270,7 +271,7 @@ func stemOf(events []replay.Event, id string) (broker.Stem, error) {
 	var found []broker.Stem
 	for _, e := range events {
 		stem := summary.Describe(e.Event).Stem
-		if refused, is := e.Event.(*broker.StatementRefused); is && refused.Statement == statement.KindRequest {
+		if refused, is := e.Event.(*event.StatementRefused); is && refused.Statement == statement.KindRequest {
 			stem = broker.StemOf(refused.Hash)
 		}
 		if stem != "" && strings.HasPrefix(string(stem), client.BareID(id)) && !slices.Contains(found, stem) {

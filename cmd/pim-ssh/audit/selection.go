@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -63,7 +64,7 @@ func wasListed(chain policy.Chain, person statement.Person) bool {
 }
 
 // Each calls take for each event in order, until it returns an error.
-func (s *Selection) Each(take func(broker.Event, summary.Event) error) error {
+func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	filed := map[broker.RequestID]summary.Event{}
 	var granted grantHosts
 	return s.eachIndex(func(index uint64) error {
@@ -118,7 +119,7 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 	return index, err
 }
 
-func (s *Selection) event(index uint64) (broker.Event, error) {
+func (s *Selection) event(index uint64) (event.Event, error) {
 	leaf, err := s.Record.Entry(index)
 	if err != nil && broker.KindOf(err) == "" {
 		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
@@ -126,7 +127,7 @@ func (s *Selection) event(index uint64) (broker.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	return broker.ReadEvent(leaf)
+	return event.Read(leaf)
 }
 
 // selectionFlags are the flags that select events.

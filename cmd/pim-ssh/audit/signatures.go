@@ -3,15 +3,15 @@ package audit
 import (
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
 // signatures says who signed an event's statement, and whether the signatures hold. failed is the first event of the
 // record that is not sound.
 func signatures(e replay.Event, failed uint64) (text string, holds bool) {
-	proof, signed := broker.ProofIn(e.Event)
+	proof, signed := event.ProofIn(e.Event)
 	switch {
 	case e.Index == failed:
 		return "NOT SOUND", false
@@ -39,9 +39,9 @@ func signatures(e replay.Event, failed uint64) (text string, holds bool) {
 	return text, true
 }
 
-func openSigners(proof statement.Proof, event broker.Event) ([]statement.Signer, error) {
-	switch event.(type) {
-	case *broker.PolicyAdopted, *broker.PolicyAnnounced, *broker.PolicyForked:
+func openSigners(proof statement.Proof, e event.Event) ([]statement.Signer, error) {
+	switch e.(type) {
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked:
 		return statement.OpenPayload(statement.KindPolicy, proof)
 	}
 	o, err := statement.Open(proof)

@@ -17,7 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -107,7 +107,7 @@ func (e *Env) ReadSettings() (Settings, error) {
 		return Settings{}, err
 	}
 	var s Settings
-	if err := statement.DecodeStrict(textfile.Decode(data), &s); err != nil {
+	if err := statement.DecodeStrict(text.Decode(data), &s); err != nil {
 		return Settings{}, Invalid(client.ErrNotJoined.Hint, "%s: %v", path, err)
 	}
 	return s, nil

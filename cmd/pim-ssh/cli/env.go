@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/output"
 	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/cmd/program"
 )
 
 // Env is what a command works with: everything outside the program that it depends on, the flags that every command
@@ -30,7 +30,7 @@ type Env struct {
 	NoInput bool
 
 	Term    *term.Terminal
-	Results output.Writer // Stdout, for Term and help texts
+	Results program.Output // Stdout, for Term and help texts
 
 	Command string // the words that were typed, such as "policy sign"
 	Subject string // its first argument

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"pim-ssh/pam/atomicfile"
+	"pim-ssh/broker/atomicfile"
 )
 
 // ReadFile reads a file that a person named, and refuses one of more than limit bytes.

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -98,7 +99,7 @@ func backupRecord(env *cli.Env, record replay.Record, path string, keys []age.Re
 	err = writeEncrypted(path, backup.Record, record.Signed.Text, keys, func(out *backup.Writer) error {
 		var failed error
 		each := func(e replay.Event) {
-			leaf, err := broker.EncodeEvent(e.Event)
+			leaf, err := event.Encode(e.Event)
 			if err == nil {
 				err = out.Add(leaf)
 			}

@@ -7,18 +7,20 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strings"
+
+	"filippo.io/age"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"strings"
-
-	"filippo.io/age"
 )
 
 // restoration is a restore that is being signed.
@@ -134,12 +136,12 @@ func (r *restoration) add(state *fsm.State, proof statement.Proof, at statement.
 	if err != nil {
 		return err
 	}
-	for _, event := range decided.Events {
-		leaf, err := broker.EncodeEvent(event)
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
 		if err != nil {
 			return err
 		}
-		fsm.Evolve(state, event)
+		fsm.Evolve(state, e)
 		r.record.Tree.Add(leaf)
 		r.added = append(r.added, leaf)
 	}

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -86,7 +86,7 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 	}
 	var bodies []statement.HostToken
 	lineOf := map[statement.HostName]int{}
-	for i, line := range strings.Split(strings.ReplaceAll(string(textfile.Decode(data)), "\r", "\n"), "\n") {
+	for i, line := range strings.Split(strings.ReplaceAll(string(text.Decode(data)), "\r", "\n"), "\n") {
 		host := parseHostLine(line, flags.labels)
 		if host.name == "" {
 			continue

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs"
-	"pim-ssh/pam/atomicfile"
 )
 
 // Grants keeps the keys and certificates of a person's grants where ssh clients find them: in the runtime directory,

@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/atomicfile"
 )
 
 // LoginName is the name of the file for an account on a host.

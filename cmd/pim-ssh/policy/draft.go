@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/policy/draft"
 	"pim-ssh/pam/inventory"
@@ -141,7 +141,7 @@ func readBrokers(path string) ([]string, error) {
 	}
 	data, err := cli.ReadFile(path, statement.MaxPayload)
 	var lines []string
-	for line := range strings.Lines(string(textfile.Decode(data))) {
+	for line := range strings.Lines(string(text.Decode(data))) {
 		if strings.Contains(line, ": {address: ") {
 			lines = append(lines, strings.TrimSpace(line))
 		}
@@ -161,7 +161,7 @@ func readInventories(paths []string) ([]inventory.Host, error) {
 		if err != nil {
 			return nil, cli.Invalid(inventoryHint, "%v", err)
 		}
-		if err := addHosts(hosts, textfile.Decode(data)); err != nil {
+		if err := addHosts(hosts, text.Decode(data)); err != nil {
 			return nil, cli.Invalid(inventoryHint, "%s: %v", path, err)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/textfile"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -85,7 +85,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	if bytes.HasPrefix(bytes.TrimSpace(textfile.Decode(data)), []byte(`{"payload"`)) {
+	if bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`)) {
 		return cosign(ctx, env, flags, data)
 	}
 	chain, j, err := chainToFollow(ctx, env, flags)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -89,43 +90,43 @@ func (m *month) closeDays(day int) {
 	}
 }
 
-func (m *month) add(event broker.Event, row summary.Event) error {
+func (m *month) add(ev event.Event, row summary.Event) error {
 	if row.At >= m.until { // a clock was ahead before a restore
 		return nil
 	}
 	m.closeDays(m.dayOf(row.At))
 	var report statement.Report
-	switch e := event.(type) {
-	case *broker.PolicyAdopted:
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
 		m.revision = e.Revision
-	case *broker.RequestFiled:
+	case *event.RequestFiled:
 		m.requests[e.Request] = row
 		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
-	case *broker.HostRemoved:
+	case *event.HostRemoved:
 		delete(m.privileges, e.Host)
-	case *broker.HostReported:
+	case *event.HostReported:
 		if report = summary.Body[statement.Report](e.Proof); report.What == statement.HostPrivileges {
 			m.privileges[e.Host] = len(summary.EffectivePrivileges(report.Items))
 		}
 	}
 	if row.At >= m.since {
 		m.Events, m.Last = m.Events+1, row.At
-		m.count(event, row)
+		m.count(ev, row)
 		m.countReport(report, row)
 	}
 	return nil
 }
 
-func (m *month) count(event broker.Event, row summary.Event) {
+func (m *month) count(ev event.Event, row summary.Event) {
 	reviewed := ""
-	switch e := event.(type) {
-	case *broker.GrantOpened:
+	switch e := ev.(type) {
+	case *event.GrantOpened:
 		m.countGrant(e, row)
-	case *broker.RequestDenied:
+	case *event.RequestDenied:
 		m.role(cmp.Or(row.Role, "unknown")).Denied++
-	case *broker.GrantReviewed:
+	case *event.GrantReviewed:
 		reviewed = string(e.Grant)
-	case *broker.EntryReviewed:
+	case *event.EntryReviewed:
 		reviewed = summary.EntryID(e.Session, e.Host)
 	}
 	if one := m.incidents[reviewed]; one != nil {
@@ -133,7 +134,7 @@ func (m *month) count(event broker.Event, row summary.Event) {
 	}
 }
 
-func (m *month) countGrant(e *broker.GrantOpened, row summary.Event) {
+func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
 	role := m.role(row.Role)
 	role.Grants++
 	role.Hours[e.Grant.From.Std().Hour()]++

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy/policyfile"
-	"pim-ssh/pam/display"
+	"pim-ssh/broker/text"
 )
 
 func list(words []string) string {
@@ -19,7 +19,7 @@ func list(words []string) string {
 }
 
 // comment writes text of a host so that it stays a comment.
-func comment(text string) string { return "# " + display.Printable(text) }
+func comment(s string) string { return "# " + text.Printable(s) }
 
 // Policy returns policy.yaml. The brokers are lines that pim-brokerd init printed.
 func (d *Draft) Policy(stewards, brokers []string) string {

@@ -1,0 +1,44 @@
+package event
+
+import "pim-ssh/broker"
+
+// StartCheck is what the proposer of a Tick checked for a grant that is to start.
+type StartCheck struct {
+	Grant  broker.GrantID        `json:"grant"`
+	Checks broker.ProposerChecks `json:"judged"`
+}
+
+// ProposerChecksIn returns the checks that an event records, of the statement in it or of the Tick that made it. An
+// auditor who decides the event again has to trust them.
+func ProposerChecksIn(e Event) broker.ProposerChecks {
+	switch e := e.(type) {
+	case *RequestFiled:
+		return e.Checks
+	case *DecisionFiled:
+		return e.Checks
+	case *StatementRefused:
+		return e.Checks
+	case *FactorEnrolled:
+		return e.Checks
+	case *GrantStarted:
+		return e.Checks
+	case *GrantRevoked:
+		return e.Checks
+	}
+	return broker.ProposerChecks{}
+}
+
+// StartChecksIn returns the check of a scheduled start that an event records; nothing for any other event.
+func StartChecksIn(e Event) []StartCheck {
+	judged := ProposerChecksIn(e)
+	if judged == (broker.ProposerChecks{}) {
+		return nil
+	}
+	switch e := e.(type) {
+	case *GrantStarted:
+		return []StartCheck{{e.Grant, judged}}
+	case *GrantRevoked:
+		return []StartCheck{{e.Grant, judged}}
+	}
+	return nil
+}

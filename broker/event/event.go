@@ -1,0 +1,351 @@
+package event
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Version is the only event encoding this code understands.
+const Version = 1
+
+// Header stands first in every event.
+type Header struct {
+	V     int              `json:"v"`
+	Index uint64           `json:"index"` // 0-based leaf number in the audit log
+	At    statement.Time   `json:"at"`    // State.Now once the event is applied
+	Kind  broker.EventKind `json:"kind"`
+}
+
+// Head returns the head itself.
+func (h Header) Head() Header { return h }
+
+func (h *Header) stamp(with Header) { *h = with }
+
+// Event is one thing that happened: a pointer to one of the types below. Nobody changes it once Decide has returned it.
+// Its encoding is a leaf of the record: golden files freeze the field order.
+type Event interface {
+	// Head returns the version, index, time and kind.
+	Head() Header
+	// stamp sets the head; see Stamp.
+	stamp(with Header)
+	// kind returns the type's own name; it seals the set.
+	kind() broker.EventKind
+}
+
+// Stamp sets an event's head. Only the state machine stamps events, when it decides them.
+func Stamp(e Event, index uint64, at statement.Time) {
+	e.stamp(Header{V: Version, Index: index, At: at, Kind: e.kind()})
+}
+
+// RequestFiled: somebody requested a role.
+type RequestFiled struct {
+	Header  `json:",embed"`
+	Request broker.RequestID      `json:"request"`
+	Person  statement.Person      `json:"person"`
+	Role    statement.RoleName    `json:"role"`
+	Checks  broker.ProposerChecks `json:"judged,omitzero"`
+	Proof   statement.Proof       `json:"proof"`
+}
+
+// DecisionFiled: an approver said yes or no.
+type DecisionFiled struct {
+	Header  `json:",embed"`
+	Request broker.RequestID      `json:"request"`
+	Person  statement.Person      `json:"person"` // the approver
+	Verdict statement.Verdict     `json:"verdict"`
+	Checks  broker.ProposerChecks `json:"judged,omitzero"`
+	Proof   statement.Proof       `json:"proof"`
+}
+
+// RequestApproved: the quorum is complete. GrantOpened follows.
+type RequestApproved struct {
+	Header  `json:",embed"`
+	Request broker.RequestID `json:"request"`
+}
+
+// RequestDenied: one denial ends a request.
+type RequestDenied struct {
+	Header  `json:",embed"`
+	Request broker.RequestID `json:"request"`
+	Person  statement.Person `json:"person"` // who denied
+}
+
+// RequestWithdrawn: the requester took it back.
+type RequestWithdrawn struct {
+	Header  `json:",embed"`
+	Request broker.RequestID `json:"request"`
+	Person  statement.Person `json:"person"`
+	Proof   statement.Proof  `json:"proof"`
+}
+
+// RequestExpired: nobody answered in time, or the request can no longer become a grant.
+type RequestExpired struct {
+	Header  `json:",embed"`
+	Request broker.RequestID `json:"request"`
+	Why     broker.Reason    `json:"why,omitzero"` // if something else than time ended it
+}
+
+// GrantOpened: the dossier proves a grant. One CertificateIssued for each of its keys follows.
+type GrantOpened struct {
+	Header `json:",embed"`
+	By     statement.Hash `json:"by"` // the decision, request or policy that completed the quorum
+	Grant  broker.Grant   `json:"grant"`
+}
+
+// GrantReturned: the holder gave it back.
+type GrantReturned struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID   `json:"grant"`
+	Person statement.Person `json:"person"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// GrantRevoked: somebody else ended the grant, or the policy that was just adopted no longer allows it.
+type GrantRevoked struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID        `json:"grant"`
+	Person statement.Person      `json:"person,omitzero"` // none when the policy revoked it
+	Why    broker.Reason         `json:"why"`
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // what the proposer of its start checked
+	Proof  *statement.Proof      `json:"proof"`           // null when the policy did, or with the grant that it extends
+}
+
+// GrantLapsed: the grant's window is over. This is only a record: hosts and certificates end the window by themselves.
+type GrantLapsed struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID `json:"grant"`
+}
+
+// CertificateIssued: a certificate for this key may be signed. Its serial number is this event's index.
+type CertificateIssued struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID   `json:"grant"`
+	Key    statement.Key    `json:"key"`
+	Proof  *statement.Proof `json:"proof"` // the certificate statement; null when the request named the key
+}
+
+// PolicyAdopted: a new revision is in force.
+type PolicyAdopted struct {
+	Header   `json:",embed"`
+	Revision uint64          `json:"revision"`
+	Rules    int             `json:"rules,omitzero"`    // only in the first: in force from here on
+	Founding uint64          `json:"founding,omitzero"` // only in the first: its brokers found the cluster
+	Proof    statement.Proof `json:"proof"`
+}
+
+// PolicyAnnounced: custodians signed the next revision in place of the stewards. PolicyAdopted follows, unless the
+// stewards sign another revision before.
+type PolicyAnnounced struct {
+	Header   `json:",embed"`
+	Revision uint64          `json:"revision"`
+	From     statement.Time  `json:"from"` // when it comes into force
+	Proof    statement.Proof `json:"proof"`
+}
+
+// PolicyForked: the stewards signed two policies with the same number. Nothing is granted until a later revision is
+// adopted.
+type PolicyForked struct {
+	Header   `json:",embed"`
+	Revision uint64          `json:"revision"`
+	Proof    statement.Proof `json:"proof"` // the one that is not in force
+}
+
+// HostEnrolled: a machine joined with an operator's token.
+type HostEnrolled struct {
+	Header `json:",embed"`
+	Host   statement.HostName `json:"host"`
+	Proof  statement.Proof    `json:"proof"`
+}
+
+// HostReported: a host reported what it saw.
+type HostReported struct {
+	Header `json:",embed"`
+	Host   statement.HostName `json:"host"`
+	Missed uint64             `json:"missed,omitzero"` // sequence numbers that never arrived: withheld or lost
+	Proof  statement.Proof    `json:"proof"`
+}
+
+// BrokerAdded: an operator made a broker a member, or gave a vote to a member that had none.
+type BrokerAdded struct {
+	Header   `json:",embed"`
+	Broker   statement.BrokerName `json:"broker"`
+	Disk     statement.Disk       `json:"disk"`
+	Watching bool                 `json:"watching"`
+	Person   statement.Person     `json:"person"`
+	Proof    statement.Proof      `json:"proof"`
+}
+
+// BrokerRemoved: an operator removed a broker's disk from the cluster for ever.
+type BrokerRemoved struct {
+	Header `json:",embed"`
+	Broker statement.BrokerName `json:"broker"`
+	Disk   statement.Disk       `json:"disk,omitzero"` // none: the one it had when the cluster was founded
+	Person statement.Person     `json:"person"`
+	Proof  statement.Proof      `json:"proof"`
+}
+
+// RulesRaised: every later event is decided under these rules.
+type RulesRaised struct {
+	Header `json:",embed"`
+	Rules  int              `json:"rules"`
+	Person statement.Person `json:"person"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// StatementRefused: the rules refuse a fresh, authentic statement of a person or host.
+type StatementRefused struct {
+	Header    `json:",embed"`
+	Hash      statement.Hash        `json:"hash"`
+	Statement statement.Kind        `json:"statement"`
+	Person    statement.Person      `json:"person,omitzero"`
+	Host      statement.HostName    `json:"host,omitzero"`
+	Error     broker.Kind           `json:"error"`
+	Why       broker.Reason         `json:"why"`
+	Hint      *string               `json:"hint,omitzero"` // by rules 4 only; later ones have it by the code in Why
+	Checks    broker.ProposerChecks `json:"judged,omitzero"`
+	Proof     statement.Proof       `json:"proof"`
+}
+
+// EpochBegun: the deployment continues from a copy of its record. The events that follow at once end every grant and
+// request from before. Its time is the operator's, and may be earlier than that of the events before it.
+type EpochBegun struct {
+	Header `json:",embed"`
+	Epoch  uint64           `json:"epoch"`
+	Rules  int              `json:"rules"` // in force from here on
+	Person statement.Person `json:"person"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// GrantStarted: a grant that was requested for a later moment was checked again, and its window has begun.
+type GrantStarted struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID        `json:"grant"`
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // what the proposer checked, if the role has hours
+}
+
+// GrantReviewed: somebody reviewed what was done under an emergency grant.
+type GrantReviewed struct {
+	Header `json:",embed"`
+	Grant  broker.GrantID   `json:"grant"`
+	Person statement.Person `json:"person"` // the reviewer
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// EntryReviewed: somebody reviewed what was done by break-glass, or by root at a host's console.
+type EntryReviewed struct {
+	Header  `json:",embed"`
+	Host    statement.HostName `json:"host"`
+	Session string             `json:"session"` // the host's name for it
+	Person  statement.Person   `json:"person"`  // the reviewer
+	Proof   statement.Proof    `json:"proof"`
+}
+
+// RenewalAsked: somebody asks the stewards for a later end of an eligibility.
+type RenewalAsked struct {
+	Header `json:",embed"`
+	Person statement.Person   `json:"person"`
+	Role   statement.RoleName `json:"role"`
+	Until  statement.Time     `json:"until"`
+	Proof  statement.Proof    `json:"proof"`
+}
+
+// FactorEnrolled: a person enrolled a new seed for their codes.
+type FactorEnrolled struct {
+	Header `json:",embed"`
+	Person statement.Person      `json:"person"`
+	Checks broker.ProposerChecks `json:"judged"`
+	Proof  statement.Proof       `json:"proof"`
+}
+
+// FactorReset: an operator deleted a person's seed.
+type FactorReset struct {
+	Header `json:",embed"`
+	Person statement.Person `json:"person"` // the operator
+	Of     statement.Person `json:"of"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// HostRemoved: an operator removed a host. Its name is free again.
+type HostRemoved struct {
+	Header `json:",embed"`
+	Host   statement.HostName `json:"host"`
+	Person statement.Person   `json:"person"`
+	Proof  statement.Proof    `json:"proof"`
+}
+
+// KeysBlocked: brokers refuse these keys of a person from now on. The ends of what the keys signed follow.
+type KeysBlocked struct {
+	Header `json:",embed"`
+	Person statement.Person `json:"person"` // who blocked them
+	Of     statement.Person `json:"of"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// KeysUnblocked: a steward lifted a block.
+type KeysUnblocked KeysBlocked
+
+// AlertsAcknowledged: somebody has looked at alerts.
+type AlertsAcknowledged struct {
+	Header `json:",embed"`
+	Person statement.Person `json:"person"`
+	Proof  statement.Proof  `json:"proof"`
+}
+
+// EligibilityReviewed: a reviewer answered whether people should stay eligible.
+type EligibilityReviewed AlertsAcknowledged
+
+// NotifyTested: an operator asked for a test message to each address.
+type NotifyTested AlertsAcknowledged
+
+// DrillAnnounced: an operator or an auditor said that custodians are about to test break-glass on a host.
+type DrillAnnounced AlertsAcknowledged
+
+// GrantAlerted: the leader found an alert on which the grant's role acts. For an end, GrantRevoked follows.
+type GrantAlerted struct {
+	Header     `json:",embed"`
+	GrantAlert `json:",embed"`
+	Action     policy.AlertAction `json:"action"`
+}
+
+// GrantAlert is the leader's word that a rule fired for a grant. It can only take access away.
+type GrantAlert struct {
+	Grant broker.GrantID   `json:"grant"`
+	Rule  policy.AlertRule `json:"rule"`
+}
+
+func (RequestFiled) kind() broker.EventKind        { return "RequestFiled" }
+func (DecisionFiled) kind() broker.EventKind       { return "DecisionFiled" }
+func (RequestApproved) kind() broker.EventKind     { return "RequestApproved" }
+func (RequestDenied) kind() broker.EventKind       { return "RequestDenied" }
+func (RequestWithdrawn) kind() broker.EventKind    { return "RequestWithdrawn" }
+func (RequestExpired) kind() broker.EventKind      { return "RequestExpired" }
+func (GrantOpened) kind() broker.EventKind         { return "GrantOpened" }
+func (GrantReturned) kind() broker.EventKind       { return "GrantReturned" }
+func (GrantRevoked) kind() broker.EventKind        { return "GrantRevoked" }
+func (GrantLapsed) kind() broker.EventKind         { return "GrantLapsed" }
+func (CertificateIssued) kind() broker.EventKind   { return "CertificateIssued" }
+func (PolicyAdopted) kind() broker.EventKind       { return "PolicyAdopted" }
+func (PolicyAnnounced) kind() broker.EventKind     { return "PolicyAnnounced" }
+func (PolicyForked) kind() broker.EventKind        { return "PolicyForked" }
+func (HostEnrolled) kind() broker.EventKind        { return "HostEnrolled" }
+func (HostReported) kind() broker.EventKind        { return "HostReported" }
+func (BrokerAdded) kind() broker.EventKind         { return "BrokerAdded" }
+func (BrokerRemoved) kind() broker.EventKind       { return "BrokerRemoved" }
+func (RulesRaised) kind() broker.EventKind         { return "RulesRaised" }
+func (EpochBegun) kind() broker.EventKind          { return "EpochBegun" }
+func (StatementRefused) kind() broker.EventKind    { return "StatementRefused" }
+func (GrantStarted) kind() broker.EventKind        { return "GrantStarted" }
+func (GrantReviewed) kind() broker.EventKind       { return "GrantReviewed" }
+func (EntryReviewed) kind() broker.EventKind       { return "EntryReviewed" }
+func (RenewalAsked) kind() broker.EventKind        { return "RenewalAsked" }
+func (FactorEnrolled) kind() broker.EventKind      { return "FactorEnrolled" }
+func (FactorReset) kind() broker.EventKind         { return "FactorReset" }
+func (HostRemoved) kind() broker.EventKind         { return "HostRemoved" }
+func (KeysBlocked) kind() broker.EventKind         { return "KeysBlocked" }
+func (KeysUnblocked) kind() broker.EventKind       { return "KeysUnblocked" }
+func (DrillAnnounced) kind() broker.EventKind      { return "DrillAnnounced" }
+func (NotifyTested) kind() broker.EventKind        { return "NotifyTested" }
+func (EligibilityReviewed) kind() broker.EventKind { return "EligibilityReviewed" }
+func (AlertsAcknowledged) kind() broker.EventKind  { return "AlertsAcknowledged" }
+func (GrantAlerted) kind() broker.EventKind        { return "GrantAlerted" }

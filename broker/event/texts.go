@@ -1,0 +1,24 @@
+package event
+
+import "pim-ssh/broker"
+
+// WithTexts returns an event with texts in place of codes, as rules 4 wrote them: for people, and for programs that
+// know no codes.
+func WithTexts(e Event) Event {
+	withText := func(r broker.Reason) broker.Reason { return broker.Reason{Text: r.String()} }
+	switch e := e.(type) {
+	case *StatementRefused:
+		copied, refusal := *e, e.Why.Refusal(e.Error, e.Hint)
+		copied.Why, copied.Hint = withText(e.Why), &refusal.Hint
+		return &copied
+	case *GrantRevoked:
+		copied := *e
+		copied.Why = withText(e.Why)
+		return &copied
+	case *RequestExpired:
+		copied := *e
+		copied.Why = withText(e.Why)
+		return &copied
+	}
+	return e
+}

@@ -1,0 +1,29 @@
+package fsm
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker/statement"
+)
+
+func TestAMapHasTheHashOfItsValues(t *testing.T) {
+	var m digestMap[int]
+	random, plain := rand.New(rand.NewPCG(1, 2)), map[int]statement.Hash{}
+	for step := range 20_000 {
+		switch key, value := random.IntN(500), random.IntN(2000); { // some values are equal
+		case random.IntN(30) == 0 || step == 0:
+			if m.Hash() != digestOfSet(slices.Collect(maps.Values(plain))) {
+				t.Fatalf("another hash after %d steps", step)
+			}
+		case random.IntN(3) == 0:
+			m.Set(key, nil)
+			delete(plain, key)
+		default:
+			m.Set(key, value)
+			plain[key] = digestOf(value)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const scopeHint = "write ROLE@HOST, ROLE@HOST,HOST or ROLE@LABEL=VALUE"
+
+// roleScope is the part after the @: host names, or labels of which a host must carry all. It is empty when nothing was
+// typed.
+type roleScope struct {
+	Names  []statement.HostName
+	Labels map[string]string
+}
+
+// parseScope reads ROLE[@SCOPE].
+func parseScope(text string) (statement.RoleName, roleScope, error) {
+	name, rest, scoped := strings.Cut(text, "@")
+	role, err := statement.ParseRoleName(name)
+	if err != nil {
+		return "", roleScope{}, cli.Usage("pim-ssh roles", "%v", err)
+	}
+	if !scoped {
+		return role, roleScope{}, nil
+	}
+	parsed, err := parseHosts(rest)
+	return role, parsed, err
+}
+
+func parseHosts(text string) (roleScope, error) {
+	var s roleScope
+	for part := range strings.SplitSeq(text, ",") {
+		label, value, isLabel := strings.Cut(part, "=")
+		if isLabel {
+			if s.Labels == nil {
+				s.Labels = map[string]string{}
+			}
+			if earlier, twice := s.Labels[label]; twice && earlier != value {
+				return roleScope{}, cli.Usage(scopeHint, "label %s is given twice: no host carries both", label)
+			}
+			s.Labels[label] = value
+			continue
+		}
+		name, err := statement.ParseHostName(part)
+		if err != nil {
+			return roleScope{}, cli.Usage(scopeHint, "%v", err)
+		}
+		s.Names = append(s.Names, name)
+	}
+	if len(s.Names) > 0 && len(s.Labels) > 0 {
+		return roleScope{}, cli.Usage(scopeHint, "scope %q mixes hosts and labels", text)
+	}
+	if err := statement.CheckLabels(s.Labels); err != nil {
+		return roleScope{}, cli.Usage(scopeHint, "%v", err)
+	}
+	return s, nil
+}
+
+// Expand turns a scope into the names of hosts that the role reaches, sorted. Without a scope the role must reach
+// exactly one host, so that leaving it out never means all.
+func (s roleScope) Expand(name statement.RoleName, role policy.Role,
+	hosts map[statement.HostName]client.Host) ([]statement.HostName, error) {
+	reached := []statement.HostName{}
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		if role.Hosts.Selects(host, hosts[host].Token.Labels) {
+			reached = append(reached, host)
+		}
+	}
+	switch {
+	case len(s.Names) > 0:
+		return s.byName(name, hosts, reached)
+	case len(s.Labels) > 0:
+		return s.byLabel(name, hosts, reached)
+	case len(reached) == 1:
+		return reached, nil
+	case len(reached) == 0:
+		return nil, cli.Missing("ask an operator: pim-ssh host token NAME", "role %s reaches no enrolled host", name)
+	}
+	return nil, cli.Usage("pim-ssh request "+string(name)+"@"+cli.List(reached), "role %s reaches %d hosts: say which",
+		name, len(reached))
+}
+
+func (s roleScope) byName(role statement.RoleName, hosts map[statement.HostName]client.Host,
+	reached []statement.HostName) ([]statement.HostName, error) {
+	for _, name := range s.Names {
+		if _, known := hosts[name]; !known {
+			return nil, cli.Missing("pim-ssh roles", "no host %s is enrolled", name)
+		}
+		if !slices.Contains(reached, name) {
+			return nil, cli.Missing("pim-ssh roles", "role %s does not reach host %s", role, name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(s.Names))), nil
+}
+
+func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName]client.Host,
+	reached []statement.HostName) ([]statement.HostName, error) {
+	wanted := policy.Selector{Labels: s.Labels}
+	var chosen []statement.HostName
+	for _, name := range reached {
+		if wanted.Selects(name, hosts[name].Token.Labels) {
+			chosen = append(chosen, name)
+		}
+	}
+	if len(chosen) == 0 {
+		return nil, cli.Missing("pim-ssh roles", "role %s reaches no host with these labels", role)
+	}
+	return chosen, nil
+}

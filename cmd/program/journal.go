@@ -1,0 +1,65 @@
+package program
+
+import (
+	"bytes"
+	"io"
+	"log/slog"
+	"os"
+
+	sdjournal "github.com/coreos/go-systemd/v22/journal"
+)
+
+// alert is pam/agent's LevelAlert: somebody must look at once.
+const alert = slog.LevelError + 4
+
+// NewLog returns a logger that writes to standard error or, if that is the journal, to journald with fields.
+func NewLog() *slog.Logger { return NewHostLog(func() string { return "" }) }
+
+// NewHostLog is New for the agent, whose lines are all about its own host.
+func NewHostLog(name func() string) *slog.Logger {
+	if is, _ := sdjournal.StderrIsJournalStream(); is {
+		return slog.New(withFields{host: name})
+	}
+	return logTo(Stderr())
+}
+
+// Stderr is standard error for writers of whole lines, such as slog and raft's logger.
+func Stderr() io.Writer {
+	if os.Getenv("JOURNAL_STREAM") == "" {
+		return os.Stderr
+	}
+	return prioritized{os.Stderr}
+}
+
+func logTo(w io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{ReplaceAttr: func(groups []string,
+		a slog.Attr) slog.Attr {
+		switch {
+		case len(groups) > 0:
+		case a.Key == slog.TimeKey:
+			return slog.Attr{}
+		case a.Key == slog.LevelKey && a.Value.Any() == alert:
+			return slog.String(slog.LevelKey, "ALERT")
+		}
+		return a
+	}}))
+}
+
+// priorities maps the level words of slog and raft to journald's prefixes.
+var priorities = map[string]string{"level=ALERT": "<1>", "level=ERROR": "<3>", "[ERROR]": "<3>", "level=WARN": "<4>",
+	"[WARN]": "<4>"}
+
+// prioritized writes journald's priority prefix (sd-daemon(3)) before each line.
+type prioritized struct{ w io.Writer }
+
+// Write writes one line of slog's or raft's. The level is its first word, or the second one after a time. Later words
+// may be anybody's text.
+func (p prioritized) Write(line []byte) (int, error) {
+	for _, word := range bytes.SplitN(line, []byte(" "), 3)[:min(2, bytes.Count(line, []byte(" ")))] {
+		if priority, known := priorities[string(word)]; known {
+			_, err := p.w.Write(append([]byte(priority), line...))
+			return len(line), err
+		}
+	}
+	return p.w.Write(line)
+}

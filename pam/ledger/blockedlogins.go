@@ -1,0 +1,207 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// A thief may have logged in to the owner's account before the block. Nobody can tell that login from the owner's, and
+// processes of one account can control each other. So the account gets no sudo while anything from before the block
+// runs in it. The owner can end all of that without any privilege. Nothing is ended unasked.
+
+// loginsName is the file in RunDir that keeps earlierLogins for the next agent. A reboot ends all logins.
+const loginsName = "blocked-logins.json"
+
+// earlierLogins says which logins a blocked key may have opened.
+type earlierLogins struct {
+	Moments  []moment `json:"moments"`  // a key is in one of them at most
+	Observed bool     `json:"observed"` // the host only observed at the last Sync, so blocked keys opened accounts
+
+	pending []statement.Key // blocked since the last Sync
+	unsaved bool
+}
+
+// moment is when some keys stopped opening accounts here.
+type moment struct {
+	Keys    []statement.Key   `json:"keys"`
+	Tick    uint64            `json:"tick"`    // boottime, in the unit of the start times of processes
+	Cgroups map[string]uint64 `json:"cgroups"` // logind's sessions and user managers: the inode by the directory
+}
+
+func readLogins(c BlockConfig) (logins earlierLogins) {
+	data := readRegular(filepath.Join(c.RunDir, loginsName))
+	if data == nil {
+		return logins
+	}
+	if err := statement.DecodeStrict(data, &logins); err != nil {
+		c.Log.Error("which logins are older than a block is not known: all count as older", "error", err)
+		return earlierLogins{Observed: true}
+	}
+	return logins
+}
+
+// takePending returns the keys that could open accounts until now.
+func (l *BlockList) takePending(enforcing bool) []statement.Key {
+	l.mu.Lock()
+	keys, observed := l.logins.pending, l.logins.Observed
+	l.logins.pending = nil
+	l.mu.Unlock()
+	if observed && enforcing {
+		return l.keys()
+	}
+	return keys
+}
+
+// noteLogins records that the keys may have opened every login that exists now.
+func (l *BlockList) noteLogins(keys []statement.Key, enforcing bool) error {
+	now := moment{Keys: keys, Tick: uint64(l.config.Clock.Boot() / system.Tick)}
+	if len(keys) > 0 {
+		now.Cgroups = loginCgroups(l.config.Hierarchies)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if observed := !enforcing && len(l.blocked) > 0; observed != l.logins.Observed {
+		l.logins.Observed, l.logins.unsaved = observed, true
+	}
+	if len(keys) > 0 {
+		l.logins.add(now)
+	}
+	if !l.logins.unsaved {
+		return nil
+	}
+	data, err := json.Marshal(l.logins)
+	if err == nil {
+		err = atomicfile.WriteNoSync(filepath.Join(l.config.RunDir, loginsName), data)
+	}
+	l.logins.unsaved = err != nil
+	return err
+}
+
+func (e *earlierLogins) add(now moment) {
+	moved := map[statement.Key]bool{}
+	for _, key := range now.Keys {
+		moved[key] = true
+	}
+	var kept []moment
+	for _, m := range e.Moments {
+		m.Keys = slices.DeleteFunc(slices.Clone(m.Keys), func(key statement.Key) bool { return moved[key] })
+		if len(m.Keys) > 0 {
+			kept = append(kept, m)
+		}
+	}
+	e.Moments, e.unsaved = append(kept, now), true
+}
+
+// loginCgroups lists the sessions and user managers of all accounts. Without privilege a process can move among those
+// of its account, but cannot leave them or make another.
+func loginCgroups(trees []system.Hierarchy) map[string]uint64 {
+	found := map[string]uint64{}
+	for _, tree := range trees {
+		dirs, _ := filepath.Glob(string(tree) + "/user.slice/user-*.slice/*.s[ce]*") // the pattern is well formed
+		for _, dir := range dirs {
+			if inode := inodeOf(dir); inode != 0 {
+				found[dir] = inode
+			}
+		}
+	}
+	return found
+}
+
+// inodeOf tells a cgroup from a later one of the same name. It returns 0 for anything but a directory.
+func inodeOf(dir string) uint64 {
+	info, err := os.Stat(dir)
+	if err != nil || !info.IsDir() {
+		return 0
+	}
+	return info.Sys().(*syscall.Stat_t).Ino
+}
+
+// CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
+// returns what the person types then.
+func (l *BlockList) CheckCaller(chain policy.Chain, account statement.Account, uid uint32,
+	pid int) (next string, err error) {
+	m, key, found := l.newestMoment(chain, account)
+	if !found {
+		return "", nil
+	}
+	slice := fmt.Sprintf("/user.slice/user-%d.slice/", uid)
+	why := fmt.Sprintf("the key %s is blocked, and", key.Fingerprint())
+	switch {
+	case m.hasRunning(slice):
+		return fmt.Sprintf("loginctl kill-user -s KILL %d, which ends all your processes here; then log in again", uid),
+			fmt.Errorf("%s a login as %s from before the block still runs", why, account)
+	case !isBelow(pid, slice) && !m.isBeforeLoginOf(pid, uid):
+		return "log in again, and type sudo outside of tmux and screen",
+			errors.New(why + " this process may come from a login before the block")
+	}
+	return "", nil
+}
+
+// newestMoment returns the last moment at which a key of the account's owner, which is still blocked, could log in.
+func (l *BlockList) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range slices.Backward(l.logins.Moments) {
+		for _, key := range m.Keys {
+			b, isBlocked := l.blocked[key]
+			if isBlocked && (chain.Current().People[b.of].Account == account ||
+				chain.Until(b.order.Revision).Current().People[b.of].Account == account) {
+				return m, key, true
+			}
+		}
+	}
+	return moment{}, "", false
+}
+
+// hasRunning reports whether a session or the user manager in a slice still has processes.
+func (m moment) hasRunning(slice string) bool {
+	for dir, inode := range m.Cgroups {
+		if !strings.Contains(dir, slice) || inodeOf(dir) != inode {
+			continue
+		}
+		if pids, err := (system.Cgroup{Dirs: []string{dir}}).PIDs(); err != nil || len(pids) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func isBelow(pid int, slice string) bool {
+	var buffer [system.BufferSize]byte
+	text, _ := system.ReadFile(pid, "cgroup", &buffer) // a process that is gone is nowhere
+	return strings.Contains(string(text), ":"+slice)
+}
+
+// maxAncestors ends the walk if pids are reused under it.
+const maxAncestors = 1000
+
+// isBeforeLoginOf is for logins that logind does not track. It reports whether the nearest ancestor of another account,
+// such as the sshd of the login, started after the moment. For a process that left its parent that is PID 1.
+func (m moment) isBeforeLoginOf(pid int, uid uint32) bool {
+	stat, err := system.ReadStat(pid)
+	for range maxAncestors {
+		if err != nil {
+			return false
+		}
+		var owner uint32
+		if owner, err = system.RealUID(stat.Parent); err == nil {
+			stat, err = system.ReadStat(stat.Parent)
+		}
+		if err == nil && owner != uid {
+			return stat.Start > m.Tick
+		}
+	}
+	return false
+}

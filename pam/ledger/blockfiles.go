@@ -1,0 +1,214 @@
+package ledger
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// listName is the name of the list in StateDir and in RunDir. The PAM module reads both: the copy in /run can be
+// written while the disk is full. A line is "TYPE BASE64 PERSON REVISION CREATED". Without blocks there is no file.
+const listName = "blocked-keys"
+
+// listFile is one copy of the list.
+type listFile struct {
+	path    string
+	seen    fs.FileInfo // when it was last found right or written; nil: it did not exist
+	changes uint64      // List.changes at that time; 0: never
+	failed  bool        // the last write failed
+}
+
+// Open reads both copies of the list. A key is blocked if either has it. Open cannot fail: what is lost is a finding
+// until a broker sends it again. The caller calls Sync next.
+func Open(c BlockConfig) *BlockList {
+	l := &BlockList{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
+		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},
+		files: []*listFile{{path: filepath.Join(c.RunDir, listName)}, {path: filepath.Join(c.StateDir, listName)}}}
+	run, runDamaged := parseList(readRegular(l.files[0].path))
+	disk, diskDamaged := parseList(readRegular(l.files[1].path))
+	maps.Copy(l.blocked, disk)
+	maps.Copy(l.blocked, run)
+	l.count, _ = strconv.Atoi(strings.TrimSpace(string(readRegular(c.CountFile)))) // none: no key was blocked
+	l.lost = max(0, l.count-len(l.blocked))
+	if runDamaged {
+		l.noteRepair(l.files[0])
+	}
+	if diskDamaged || len(disk) < l.count {
+		l.noteRepair(l.files[1])
+	}
+	l.logins = readLogins(c)
+	return l
+}
+
+// readRegular returns the content of a regular file, and nothing for anything else.
+func readRegular(path string) []byte {
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	data, _ := os.ReadFile(path) // what cannot be read counts as missing
+	return data
+}
+
+// parseList returns the blocks of all lines that are sound, and whether there are other lines.
+func parseList(text []byte) (blocked map[statement.Key]block, damaged bool) {
+	blocked = map[statement.Key]block{}
+	for line := range strings.Lines(string(text)) {
+		key, b, err := parseLine(line)
+		if err != nil {
+			damaged = true
+			continue
+		}
+		blocked[key] = b
+	}
+	return blocked, damaged
+}
+
+func parseLine(line string) (key statement.Key, b block, err error) {
+	words := strings.Split(strings.TrimSuffix(line, "\n"), " ")
+	if len(words) != 5 {
+		return "", block{}, errors.New("want five words")
+	}
+	var errs [4]error
+	key, errs[0] = statement.ParseKey(words[0] + " " + words[1])
+	b.of, errs[1] = statement.ParsePerson(words[2])
+	b.order.Revision, errs[2] = strconv.ParseUint(words[3], 10, 64)
+	b.order.Created, errs[3] = statement.ParseTime(words[4])
+	return key, b, errors.Join(errs[:]...)
+}
+
+func formatList(blocked map[statement.Key]block) (text []byte) {
+	for _, key := range slices.Sorted(maps.Keys(blocked)) {
+		b := blocked[key]
+		text = fmt.Appendf(text, "%s %s %d %s\n", key, b.of, b.order.Revision, b.order.Created)
+	}
+	return text
+}
+
+// Sync writes the copies of the list that are out of date or were changed, and notes the logins from before each new
+// block. It costs two stat calls while nothing changes. What fails is a finding, and the next call tries again.
+func (l *BlockList) Sync(doc *policy.Document) {
+	l.syncing.Lock()
+	defer l.syncing.Unlock()
+	l.dropUnblockable(doc)
+	enforcing := l.config.IsEnforcing()
+	fresh := l.takePending(enforcing)
+	errs := []error{l.noteLogins(fresh, enforcing)} // before the lists too, in case the agent dies in between
+	hadGap := true                                  // no copy has refused the keys all the time since the last call
+	for _, f := range l.files {
+		hadFailed := f.failed
+		wasChanged, err := l.syncFile(f)
+		hadGap, f.failed, errs = hadGap && (wasChanged || hadFailed), err != nil, append(errs, err)
+	}
+	if hadGap {
+		fresh = l.keys()
+	}
+	err := errors.Join(append(errs, l.noteLogins(fresh, enforcing), l.writeCount())...)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil && l.unwritten == nil {
+		l.config.Log.Error("the list of blocked keys is not written, trying again", "error", err)
+	}
+	l.unwritten = err
+}
+
+// dropUnblockable removes the keys that a later revision gave to a custodian or a CA.
+func (l *BlockList) dropUnblockable(doc *policy.Document) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, key := range broker.Unblockable(doc) {
+		if _, isBlocked := l.blocked[key]; isBlocked {
+			l.config.Log.Warn("block dropped: the key is now a custodian's or a CA's", "key", key.Fingerprint())
+			l.remove(key)
+		}
+	}
+}
+
+func (l *BlockList) keys() []statement.Key {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Collect(maps.Keys(l.blocked))
+}
+
+// syncFile makes one copy right, and reports whether somebody else had changed it.
+func (l *BlockList) syncFile(f *listFile) (wasChanged bool, err error) {
+	info, _ := os.Lstat(f.path) // nil if it is missing
+	wasChanged = f.changes != 0 && !isSameVersion(info, f.seen)
+	l.mu.Lock()
+	changes, text := l.changes, []byte(nil)
+	isDue := wasChanged || f.changes != changes
+	if isDue {
+		text = formatList(l.blocked)
+	}
+	l.mu.Unlock()
+	if !isDue {
+		return false, nil
+	}
+	if len(text) > 0 && bytes.Equal(readRegular(f.path), text) {
+		f.seen, f.changes = info, changes
+		return false, nil
+	}
+	if wasChanged {
+		l.noteRepair(f)
+	}
+	f.changes = 0
+	if err := replace(f.path, info, text); err != nil {
+		return wasChanged, err
+	}
+	f.seen, _ = os.Lstat(f.path)
+	f.changes = changes
+	return wasChanged, nil
+}
+
+func isSameVersion(a, b fs.FileInfo) bool {
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}
+
+// replace writes a list over whatever is at its path.
+func replace(path string, there fs.FileInfo, text []byte) error {
+	if there != nil && (there.IsDir() || len(text) == 0) {
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	if len(text) == 0 {
+		return nil
+	}
+	return atomicfile.Write(path, text, 0o600)
+}
+
+func (l *BlockList) noteRepair(f *listFile) {
+	l.config.Log.Error("the list of blocked keys is missing or was changed: writing it again", "file", f.path)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.repaired, l.repairedAt = f.path, l.config.Clock.Boot()
+}
+
+// writeCount notes how many keys are blocked. While keys are lost the old number stays, for the next agent.
+func (l *BlockList) writeCount() error {
+	l.mu.Lock()
+	count, isComplete := len(l.blocked), l.lost == 0
+	l.mu.Unlock()
+	if count == l.count || !isComplete {
+		return nil
+	}
+	err := atomicfile.Write(l.config.CountFile, fmt.Appendf(nil, "%d\n", count), 0o600)
+	if err == nil {
+		l.count = count
+	}
+	return err
+}

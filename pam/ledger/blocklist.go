@@ -1,0 +1,209 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/system"
+)
+
+// BlockConfig is what a list needs of the host.
+type BlockConfig struct {
+	StateDir    string // /var/lib/pim-ssh
+	RunDir      string // /run/pim-ssh
+	CountFile   string // in the spool: how many keys are blocked, so that a lost list is noticed after a reboot
+	Hierarchies []system.Hierarchy
+	IsEnforcing func() bool
+	Clock       clock.Clock
+	Log         *slog.Logger
+}
+
+// BlockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards bound
+// its size. It is safe for concurrent use.
+type BlockList struct {
+	config BlockConfig
+
+	// syncing is held during Sync, which alone uses files and count. Answers to sudo never wait for the disk.
+	syncing sync.Mutex
+	files   []*listFile
+	count   int // what CountFile says
+
+	mu         sync.Mutex
+	blocked    map[statement.Key]block
+	changes    uint64 // of blocked; a file that was written before the last change is out of date
+	logins     earlierLogins
+	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
+	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
+	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
+	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
+	unwritten  error                   // why the last Sync failed
+	repaired   string                  // the file that was repaired last
+	repairedAt time.Duration           // boottime
+}
+
+// block is what a host keeps of the newest verified block of a key.
+type block struct {
+	of    statement.Person
+	order broker.BlockOrder
+}
+
+// Take verifies a block or a lift of one key and applies it. Sync then writes the change.
+//
+// A valid block always counts, also an old one: brokers can take access away in other ways too. A lift counts only if
+// it comes after the newest block that this host knows.
+func (l *BlockList) Take(chain policy.Chain, key statement.Key, p statement.Proof) error {
+	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known, isBlocked := l.blocked[key]
+	if delete(l.forgotten, key); isBlocked || err == nil {
+		l.named[key] = true
+	}
+	switch {
+	case b.Lift && !isBlocked:
+		return nil
+	case b.Lift:
+		return l.lift(key, b, signer, err)
+	case err != nil:
+		return err
+	case !isBlocked:
+		l.config.Log.Warn("key blocked", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)
+		l.logins.pending = append(l.logins.pending, key)
+	}
+	delete(l.notLifted, key)
+	order := broker.OrderOf(b)
+	// A signer can name any future revision, and no lift would ever come after that. If the revision is real, brokers
+	// send the block again once this host has it, because the digests differ.
+	order.Revision = min(order.Revision, chain.Ref().Revision)
+	if !isBlocked || order.After(known.order) {
+		l.blocked[key] = block{b.Of, order}
+		l.changes++
+	}
+	return nil
+}
+
+// lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
+func (l *BlockList) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
+	known := l.blocked[key]
+	_, signerIsBlocked := l.blocked[signer]
+	switch {
+	case invalid != nil:
+		l.notLifted[key] = invalid
+	case b.Of != known.of:
+		l.notLifted[key] = fmt.Errorf("it names %s, and the key was blocked as one of %s", b.Of, known.of)
+	case signerIsBlocked:
+		l.notLifted[key] = fmt.Errorf("%s signed it with a blocked key", b.Person)
+	case !broker.OrderOf(b).After(known.order):
+		l.notLifted[key] = errors.New("it is not newer than the block")
+	default:
+		l.config.Log.Warn("block lifted", "key", key.Fingerprint(), "of", b.Of, "by", b.Person, "why", b.Why)
+		l.remove(key)
+	}
+	return l.notLifted[key]
+}
+
+// remove takes a key off the list. The caller holds mu.
+func (l *BlockList) remove(key statement.Key) {
+	delete(l.blocked, key)
+	delete(l.notLifted, key)
+	delete(l.forgotten, key)
+	l.changes++
+}
+
+// Complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
+// it knows of. The others stay blocked.
+func (l *BlockList) Complete(all bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lost = 0
+	for key := range l.blocked {
+		if all && !l.named[key] {
+			l.forgotten[key] = true
+		}
+	}
+	clear(l.named)
+}
+
+// Digest returns the hash by which a broker sees whether this host lacks a block or a lift.
+func (l *BlockList) Digest() statement.Hash {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	orders := make(map[statement.Key]broker.BlockOrder, len(l.blocked))
+	for key, b := range l.blocked {
+		orders[key] = b.order
+	}
+	return broker.BlocksDigest(orders)
+}
+
+// IsEmpty reports whether no key is blocked.
+func (l *BlockList) IsEmpty() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.blocked) == 0
+}
+
+// CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
+// such a grant, unless a restore made them forget the block.
+func (l *BlockList) CheckSigners(d broker.Dossier) error {
+	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
+		o, err := statement.Open(p)
+		if err != nil {
+			continue // it proves nothing
+		}
+		l.mu.Lock()
+		b, isBlocked := l.blocked[o.Signers[0].Key]
+		l.mu.Unlock()
+		if isBlocked {
+			return fmt.Errorf("grant %s was signed with the key %s of %s, which is blocked on this host",
+				d.Stem().Grant(), o.Signers[0].Key.Fingerprint(), b.of)
+		}
+	}
+	return nil
+}
+
+// repairShownFor is how long a repair stays among the findings, so that operators hear of it.
+const repairShownFor = 10 * time.Minute
+
+// FindingIDs are the ids that Findings uses.
+var FindingIDs = []string{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted",
+	"block_forgotten"}
+
+// Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
+func (l *BlockList) Findings() []Finding {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var found []Finding
+	add := func(id, where, what, next string) {
+		found = append(found, Finding{ID: id, Where: where, What: what, Next: next, Kind: Unfit})
+	}
+	if l.unwritten != nil {
+		add("blocked_keys_unwritten", l.config.StateDir, "the list of blocked keys is not written, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
+	}
+	if l.lost > 0 {
+		add("blocked_keys_lost", l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
+	}
+	if l.repaired != "" && l.config.Clock.Boot()-l.repairedAt < repairShownFor {
+		add("blocked_keys_repaired", l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
+	}
+	if len(l.notLifted) > 0 {
+		key := slices.Min(slices.Collect(maps.Keys(l.notLifted)))
+		name := key.Fingerprint()
+		add("block_not_lifted", name, fmt.Sprintf("this key of %s stays blocked here, because the lift does not count: %v", l.blocked[key].of, l.notLifted[key]),
+			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
+	}
+	if len(l.forgotten) > 0 {
+		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
+		add("block_forgotten", key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+			"pim-ssh key block "+key.Fingerprint()+" --why …")
+	}
+	return found
+}

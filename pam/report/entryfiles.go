@@ -1,0 +1,186 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// EntryFiles is where enter.sh records entries without a grant, and where sudo records what custodians do. The zero value
+// has no files.
+type EntryFiles struct {
+	Spool      string // one file for each entry, named by its number
+	Spare      string // the same, written while the disk of Spool was full
+	Recordings string
+	Cgroups    string // the cgroups in which break-glass sessions run
+}
+
+// Entry is the content of one file.
+type Entry struct {
+	at            statement.Time
+	boot          string
+	process       string // pid and start time of the login
+	service       string // sshd, login, or pim-hostd for a drill
+	account       statement.Account
+	lastRecording uint64   // the number of sudo's last recording when it began
+	items         []string // the items of its report
+}
+
+// entryEnd is what was recorded at the end of an entry.
+type entryEnd struct {
+	at            statement.Time
+	lastRecording uint64 // the number of sudo's last recording
+}
+
+// readEntry reads an entry; the error of a missing one is fs.ErrNotExist.
+func (f EntryFiles) readEntry(number uint64) (Entry, error) {
+	text, err := f.read(strconv.FormatUint(number, 10))
+	if err != nil {
+		return Entry{}, err
+	}
+	var e Entry
+	for line := range strings.Lines(text) {
+		what, says, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		switch what {
+		case "at":
+			e.at, err = seconds(says)
+		case "boot":
+			e.boot = says
+		case "process":
+			e.process = says
+		case "service":
+			e.service = says
+		case "account":
+			e.account = statement.Account(says)
+		case "custodian":
+			says, err = custodianItem(says)
+			e.items = append(e.items, says)
+		case "recorded":
+			e.lastRecording, err = recordingNumber(says)
+		case "tty":
+			e.items = append(e.items, statement.ItemTTY+says)
+		case "failed":
+			e.items = append(e.items, says)
+		}
+		if err != nil {
+			return Entry{}, fmt.Errorf("%s: %w", what, err)
+		}
+	}
+	return e, nil
+}
+
+func (f EntryFiles) read(name string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(f.Spool, name))
+	if errors.Is(err, os.ErrNotExist) {
+		text, err = os.ReadFile(filepath.Join(f.Spare, name))
+	}
+	return string(text), err
+}
+
+// seconds reads a time as date +%s prints it.
+func seconds(text string) (statement.Time, error) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	return statement.Time(n), err
+}
+
+// custodianItem makes "NAME: SHA256:…" of "TYPE KEY NAME".
+func custodianItem(text string) (string, error) {
+	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(text))
+	if err != nil {
+		return "", err
+	}
+	return statement.ItemCustodian + text[strings.LastIndexByte(text, ' ')+1:] + ": " + ssh.FingerprintSHA256(key), nil
+}
+
+// Last returns the highest number that was given to an entry, and whether the file that counts them exists.
+func (f EntryFiles) Last() (last uint64, counted bool) {
+	for _, dir := range []string{f.Spool, f.Spare} {
+		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
+			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
+			last, counted = max(last, n), counted || err == nil
+		}
+		names, _ := filepath.Glob(filepath.Join(dir, "[1-9]*")) // the pattern is well formed
+		for _, name := range names {
+			if n, err := strconv.ParseUint(filepath.Base(name), 10, 63); err == nil {
+				last = max(last, n)
+			}
+		}
+	}
+	return last, counted
+}
+
+// writeLast writes the number of the last entry, in Spool or, if that fails, in Spare. enter.sh gives the next entry
+// the number after it.
+func (f EntryFiles) writeLast(last uint64) error {
+	var errs []error
+	for _, dir := range []string{f.Spool, f.Spare} {
+		err := os.MkdirAll(dir, 0o700)
+		if err == nil {
+			err = atomicfile.WriteNoDirSync(filepath.Join(dir, "last"), []byte(strconv.FormatUint(last, 10)+"\n"),
+				0o600)
+		}
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// end reports whether an entry has ended. Fields of the end that nobody recorded are zero.
+func (f EntryFiles) end(number uint64, e Entry, boot string) (left entryEnd, over bool) {
+	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
+		for line := range strings.Lines(text) {
+			switch what, says, _ := strings.Cut(strings.TrimSpace(line), ": "); what {
+			case "at":
+				left.at, _ = seconds(says)
+			case "recorded":
+				left.lastRecording, _ = recordingNumber(says)
+			}
+		}
+		return left, true
+	}
+	if e.boot != boot {
+		return left, true
+	}
+	for _, tree := range []string{"", "unified", "systemd"} {
+		units, _ := filepath.Glob(filepath.Join(f.Cgroups, tree,
+			fmt.Sprintf("system.slice/pim-breakglass@%d-*.service", number)))
+		if len(units) > 0 {
+			return left, false
+		}
+	}
+	var login system.Process
+	if _, err := fmt.Sscan(e.process, &login.PID, &login.Start); err != nil {
+		return left, true
+	}
+	now, err := system.ReadStat(login.PID)
+	return left, err != nil || now.Process != login
+}
+
+// Drill is the last break-glass drill on this host.
+type Drill struct {
+	At     statement.Time // zero: never
+	Failed []string
+}
+
+// LastDrill finds the last drill among the entries.
+func (f EntryFiles) LastDrill() Drill {
+	last, _ := f.Last()
+	for n := last; n > 0; n-- {
+		if e, err := f.readEntry(n); err == nil && e.service == drillService {
+			return Drill{At: e.at, Failed: slices.Clone(e.items)}
+		}
+	}
+	return Drill{}
+}

@@ -1,0 +1,83 @@
+package report
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// recordingNumber reads a number in the base 36 that sudo uses: 00000Z comes before 000010, whose directory is
+// 00/00/10.
+func recordingNumber(text string) (uint64, error) {
+	return strconv.ParseUint(strings.ReplaceAll(strings.TrimSpace(text), "/", ""), 36, 63)
+}
+
+// recordings returns an item for each of sudo's recordings after one number and up to another; 0 means up to the
+// last. A recording is a directory. Its hash is that of its files joined together, as `cat PATH/* | sha256sum` prints
+// it.
+func (f EntryFiles) recordings(after, last uint64) []string {
+	if last == 0 {
+		text, _ := os.ReadFile(filepath.Join(f.Recordings, "seq"))
+		last, _ = recordingNumber(string(text))
+	}
+	var items []string
+	err := filepath.WalkDir(f.Recordings, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || d.Name() != "log" {
+			return err
+		}
+		dir := filepath.Dir(path)
+		number, odd := recordingNumber(strings.TrimPrefix(dir, f.Recordings))
+		if odd != nil || number <= after || number > last {
+			return nil
+		}
+		sum, err := hashAll(dir)
+		items = append(items, statement.ItemRecording+dir+": "+sum)
+		return err
+	})
+	missing := uint64(0)
+	if last > after {
+		missing = last - after - uint64(len(items))
+	}
+	if last < after || missing > 0 || err != nil && !os.IsNotExist(err) {
+		items = append(items, fmt.Sprintf("%ssome of sudo's recordings were taken away from %s, or cannot be read",
+			statement.ItemMissing, f.Recordings))
+	}
+	if more := len(items) - statement.MaxItems; more > 0 {
+		items = append(items[:statement.MaxItems-1], fmt.Sprintf("%s%d more recordings, in %s",
+			statement.ItemMissing, more+1, f.Recordings))
+	}
+	return items
+}
+
+func hashAll(dir string) (string, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return "", err
+	}
+	slices.SortFunc(files, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	sum := sha256.New()
+	for _, file := range files {
+		if err := addFile(sum, filepath.Join(dir, file.Name())); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)), nil
+}
+
+func addFile(to io.Writer, path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = io.Copy(to, file)
+	return err
+}

@@ -1,0 +1,213 @@
+package report
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/spool"
+)
+
+// testHost is db1 of a deployment, with its spool and the brokers' rule for the numbers of its reports.
+type testHost struct {
+	*Reporter
+	t          *testing.T
+	deployment *brokertest.Deployment
+	restart    func()
+	written    int
+
+	taken  []statement.Report
+	last   statement.Hash
+	missed uint64
+}
+
+func (h *testHost) NewHead(kind statement.Kind, _ statement.Seconds) (statement.Head, error) {
+	head := h.deployment.Head(kind, "")
+	nonce := make([]byte, 16)
+	_, err := rand.Read(nonce)
+	head.Host, head.Nonce = "db1", hex.EncodeToString(nonce)
+	return head, err
+}
+
+func (h *testHost) SeenRecord() (statement.LogHead, uint64) { return statement.LogHead{}, 0 }
+
+func (h *testHost) IsRemoved() bool { return false }
+
+func (h *testHost) AccountOf(string) statement.Account { return "" }
+
+func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
+	dir, err := os.MkdirTemp("/dev/shm", "pim-reports") // each report is synced to disk
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	h, log := &testHost{t: t, deployment: d}, slog.New(slog.DiscardHandler)
+	identity, _ := brokertest.PrivateKey(t)
+	h.restart = func() {
+		files, err := spool.NewSpool(dir, log, time.Now)
+		if err == nil {
+			h.Reporter, err = New(h, identity, files, clock.Clock{Wall: time.Now, After: time.After,
+				Boot: func() time.Duration { return time.Hour }}, log)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.restart()
+	return h
+}
+
+// add writes reports. Their sessions count 1, 2, 3 …
+func (h *testHost) add(what statement.ReportWhat, n int) {
+	for range n {
+		h.written++
+		h.Write(statement.Report{What: what, Grant: "g-aaaaaaaaaaaaaaaaaaaaaaaaaa", Service: "sudo", Account: "root",
+			Session: fmt.Sprintf("s-%04d", h.written), At: brokertest.Now()})
+	}
+}
+
+// take is what brokers do with a report.
+func (h *testHost) take(p statement.Proof) error {
+	opened, err := statement.Open(p)
+	if err != nil {
+		return err
+	}
+	report, last := opened.Body.(statement.Report), uint64(0)
+	if len(h.taken) > 0 {
+		last = h.taken[len(h.taken)-1].Sequence
+	}
+	switch {
+	case p.Hash() == h.last:
+		return nil
+	case report.Sequence <= last:
+		h.t.Errorf("%s has the number %d, after %d", report.Session, report.Sequence, last)
+		return broker.Refusef(broker.Conflict, "", "the number is taken")
+	}
+	h.taken, h.last, h.missed = append(h.taken, report), p.Hash(), h.missed+report.Sequence-last-1
+	return nil
+}
+
+// send sends so many reports. The next one fails: after the brokers took it, if answerLost.
+func (h *testHost) send(most int, answerLost bool) {
+	h.t.Helper()
+	err := h.Send(h.t.Context(), func(_ context.Context, p statement.Proof) error {
+		if most--; most >= 0 {
+			return h.take(p)
+		}
+		if answerLost {
+			_ = h.take(p)
+		}
+		return broker.Refusef(broker.Unavailable, "", "no answer")
+	})
+	if err != nil && broker.KindOf(err) != broker.Unavailable {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *testHost) sessions() (all []string) {
+	for _, report := range h.taken {
+		all = append(all, report.Session)
+	}
+	return all
+}
+
+func TestEndsOvertakeRoutineReports(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionOpened, 100)
+	h.add(statement.GrantEnded, 2)
+	h.send(3, false)
+	if got, want := h.sessions(), []string{"s-0001", "s-0101", "s-0102"}; !slices.Equal(got, want) {
+		t.Fatalf("sent %q, want %q", got, want)
+	}
+	sent := 0
+	if err := h.Send(t.Context(), func(_ context.Context, p statement.Proof) error {
+		if sent++; sent == 5 {
+			h.add(statement.GrantEnded, 1) // it does not wait for the next Send
+		}
+		return h.take(p)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if got := h.sessions(); len(got) != 103 || got[8] != "s-0103" || h.missed != 0 || h.Count != 0 {
+		t.Errorf("sent %q, with %d missing and %d left", got, h.missed, h.Count)
+	}
+}
+
+func TestAFewReportsStayInOrder(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionClosed, leastOvertaken-1)
+	h.add(statement.GrantEnded, 1)
+	if h.send(100, false); len(h.taken) != leastOvertaken || !slices.IsSorted(h.sessions()) {
+		t.Errorf("sent %q", h.sessions())
+	}
+}
+
+func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionOpened, 30)
+	h.add(statement.GrantEnded, 2)
+	h.send(3, false)
+	for _, name := range []string{"0000000000000002.json", "0000000000000020.json"} {
+		if err := os.Remove(h.files.Path(spool.ReportDir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if h.send(100, false); len(h.taken) != 30 || h.missed != 2 {
+		t.Errorf("%d taken and %d missing, want 30 and 2", len(h.taken), h.missed)
+	}
+}
+
+// Whatever answers are lost, and whenever the agent restarts, each report arrives once, each kind in order, and no
+// number is left out.
+func TestEachReportArrivesOnce(t *testing.T) {
+	d := brokertest.New(t, nil)
+	rapid.Check(t, func(r *rapid.T) {
+		h := newTestHost(t, d)
+		h.add(statement.SessionOpened, leastOvertaken+4)
+		for range 10 {
+			h.add(statement.SessionOpened, rapid.IntRange(0, 1).Draw(r, "routine"))
+			h.add(statement.GrantEnded, rapid.IntRange(0, 1).Draw(r, "urgent"))
+			h.send(rapid.IntRange(0, 2).Draw(r, "answers"), rapid.Bool().Draw(r, "lost"))
+			if rapid.Bool().Draw(r, "restart") {
+				h.restart()
+			}
+		}
+		h.send(1000, false)
+		last := map[statement.ReportWhat]string{}
+		for _, report := range h.taken {
+			if report.Session <= last[report.What] {
+				r.Fatalf("sent %q", h.sessions())
+			}
+			last[report.What] = report.Session
+		}
+		if len(h.taken) != h.written || h.missed != 0 || h.Count != 0 {
+			r.Fatalf("%d of %d taken, %d missing, %d left", len(h.taken), h.written, h.missed, h.Count)
+		}
+	})
+}
+
+func TestReportsOfEndsAreBoundedToo(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.MaxWaiting = 5
+	h.add(statement.GrantEnded, 30)
+	if h.Count != keptFactor*h.MaxWaiting {
+		t.Errorf("%d reports wait", h.Count)
+	}
+	h.send(100, false)
+	h.add(statement.GrantEnded, 1)
+	if h.send(100, false); h.missed != 10 {
+		t.Errorf("brokers miss %d reports, want 10", h.missed)
+	}
+}

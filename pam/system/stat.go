@@ -1,0 +1,57 @@
+package system
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Stat is the part of /proc/PID/stat that the agent uses.
+type Stat struct {
+	Process
+	Name     string // which the process chooses itself
+	Parent   int
+	Session  int    // of setsid: the pid of its leader
+	Terminal uint32 // its device number; 0: it has none
+}
+
+// Tick is the kernel's unit of start times: USER_HZ is 100 on every Linux that Go runs on.
+const Tick = time.Second / 100
+
+// Started is when the process started, as boottime.
+func (s Stat) Started() time.Duration { return time.Duration(s.Start) * Tick }
+
+// ReadStat reads /proc/PID/stat.
+func ReadStat(pid int) (Stat, error) {
+	var buffer [BufferSize]byte
+	data, err := ReadFile(pid, "stat", &buffer)
+	if err != nil {
+		return Stat{}, err
+	}
+	return ParseStat(pid, data)
+}
+
+// ParseStat counts fields from the last ')' on: a process chooses its own name, which may contain anything.
+func ParseStat(pid int, data []byte) (Stat, error) {
+	open, end := bytes.IndexByte(data, '('), bytes.LastIndexByte(data, ')')
+	fields := strings.Fields(string(data[end+1:]))
+	const state = 3 // the first field behind the name, as proc(5) counts them
+	if open < 0 || end < open || len(fields) <= 22-state {
+		return Stat{}, fmt.Errorf("process %d: its stat is cut short", pid)
+	}
+	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end])}
+	var errs [4]error
+	s.Parent, errs[0] = strconv.Atoi(fields[4-state])
+	s.Session, errs[1] = strconv.Atoi(fields[6-state])
+	device, err := strconv.ParseInt(fields[7-state], 10, 64) // a signed number
+	s.Terminal, errs[2] = uint32(device), err
+	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)
+	for _, err := range errs {
+		if err != nil {
+			return Stat{}, fmt.Errorf("process %d: %w", pid, err)
+		}
+	}
+	return s, nil
+}

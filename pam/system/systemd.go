@@ -1,0 +1,251 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	sd "github.com/coreos/go-systemd/v22/dbus"
+	"github.com/godbus/dbus/v5"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Window is what a grant's unit and timers are made from.
+type Window struct {
+	Stem         broker.Stem
+	Until        statement.Time // when what runs ends, for the timers' calendar
+	Remaining    time.Duration  // the same for the timers' stopwatch; > 0
+	MaxLife      time.Duration  // the longest that extensions may ever make of it
+	RemoveFiles  []string       // absolute paths of files that go when the timers fire
+	RemoveGroups []string       // the command that takes the grant's groups back; nil for none
+	// the command that kills, after the unit, whatever still carries those groups; nil for none
+	KillMembers []string
+}
+
+// Systemd runs each grant's processes in a transient unit of PID 1: pim-g-<stem>.service, with a sleeping process. Two
+// timers end the unit; windowend.go has them. Once Open has returned, nothing of ours needs to live for the window to
+// end. Every call makes its own connection to /run/systemd/private, so that it works without dbus-daemon and across a
+// daemon-reexec.
+type Systemd struct {
+	Hierarchies []Hierarchy
+	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
+	Sleep       string               // /usr/bin/sleep
+	Systemctl   string               // /usr/bin/systemctl
+	Rm          string               // /usr/bin/rm
+}
+
+const timeout = 5 * time.Second
+
+func property(name string, value any) sd.Property {
+	return sd.Property{Name: name, Value: dbus.MakeVariant(value)}
+}
+
+func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
+
+// Open starts the grant's unit and timers, or keeps those that are active already. It returns the unit's cgroup only
+// after it has read all of them back and they are as they must be.
+func (s Systemd) Open(ctx context.Context, w Window) (Cgroup, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := sd.NewSystemdConnectionContext(ctx)
+	if err != nil {
+		return Cgroup{}, fmt.Errorf("systemd: %w", err)
+	}
+	defer c.Close()
+	if err := s.startUnit(ctx, c, w); err != nil {
+		return Cgroup{}, err
+	}
+	for _, t := range timers {
+		if err := s.startTimer(ctx, c, t, t.window(w)); err != nil {
+			return Cgroup{}, err
+		}
+	}
+	return s.checkUnit(ctx, c, w)
+}
+
+func (s Systemd) startUnit(ctx context.Context, c *sd.Conn, w Window) error {
+	state, err := activeState(ctx, c, w.Stem.Unit())
+	if err != nil || state == "active" {
+		return err
+	}
+	if state == "failed" {
+		_ = c.ResetFailedUnitContext(ctx, w.Stem.Unit()) // only to free the name; the start reports what is wrong
+	}
+	return start(ctx, c, w.Stem.Unit(), []sd.Property{
+		property("Description", "pim-ssh grant "+string(w.Stem.Grant())),
+		property("Type", "exec"),
+		sd.PropExecStart([]string{s.Sleep, "infinity"}, false),
+		// Delegate=yes, but no accounting that all other services would have to join
+		property("DelegateControllers", []string{}),
+		property("KillMode", "control-group"),
+		property("TimeoutStopUSec", micro(time.Second)),
+		// systemd does not change it while the unit runs
+		property("RuntimeMaxUSec", micro(w.MaxLife+secondDelay.Std())),
+		property("OOMPolicy", "continue"), // a process out of memory ends no other session
+		property("TasksMax", uint64(math.MaxUint64)),
+		property("CollectMode", "inactive-or-failed"),
+	}, nil)
+}
+
+// checkUnit reads back that the unit runs, ends as a whole and within a second, and finds its cgroup.
+func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (Cgroup, error) {
+	unit := w.Stem.Unit()
+	state, err := activeState(ctx, c, unit)
+	if err != nil {
+		return Cgroup{}, err
+	}
+	got, err := c.GetUnitTypePropertiesContext(ctx, unit, "Service")
+	if err != nil {
+		return Cgroup{}, fmt.Errorf("%s: %w", unit, err)
+	}
+	if state != "active" || got["KillMode"] != "control-group" || got["TimeoutStopUSec"] != micro(time.Second) ||
+		got["Delegate"] != true ||
+		got["SendSIGKILL"] != true {
+		return Cgroup{}, fmt.Errorf("%s is %s, KillMode %v, TimeoutStopUSec %v, Delegate %v: a drop-in changes it",
+			unit, state, got["KillMode"],
+			got["TimeoutStopUSec"], got["Delegate"])
+	}
+	group, _ := got["ControlGroup"].(string)
+	cgroup, err := FindCgroup(s.Hierarchies, group)
+	if err != nil {
+		return Cgroup{}, fmt.Errorf("%s: %w", unit, err)
+	}
+	return cgroup, nil
+}
+
+// Cgroup finds the cgroup of a grant's unit, without asking systemd.
+func (s Systemd) Cgroup(stem broker.Stem) (Cgroup, bool) {
+	cgroup, err := FindCgroup(s.Hierarchies, "/system.slice/"+stem.Unit())
+	return cgroup, err == nil
+}
+
+// Close kills everything in the grant's unit and then stops its timers. A unit that does not exist is no error.
+func (s Systemd) Close(ctx context.Context, stem broker.Stem) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// First through the cgroup: PID 1 may be busy for seconds with a daemon-reload, or not answer at all.
+	if cgroup, stands := s.Cgroup(stem); stands {
+		if err := cgroup.Kill(ctx); err != nil {
+			return err
+		}
+	}
+	c, err := sd.NewSystemdConnectionContext(ctx)
+	if err != nil {
+		return fmt.Errorf("systemd: %w", err)
+	}
+	defer c.Close()
+	if err := s.killUnit(ctx, c, stem.Unit()); err != nil {
+		return fmt.Errorf("%s: %w", stem.Unit(), err)
+	}
+	for _, t := range timers {
+		if state, err := activeState(ctx, c, t.unit(stem)); err != nil {
+			return err
+		} else if state == "inactive" {
+			continue
+		}
+		if err := stop(ctx, c, t.unit(stem)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
+	state, err := activeState(ctx, c, unit)
+	if err != nil {
+		return err
+	}
+	got, err := c.GetUnitTypePropertiesContext(ctx, unit, "Service")
+	if err != nil {
+		return err
+	}
+	group, _ := got["ControlGroup"].(string)
+	if cgroup, err := FindCgroup(s.Hierarchies, group); group != "" && err == nil {
+		if err := cgroup.Kill(ctx); err != nil {
+			return err
+		}
+	}
+	if state == "inactive" || state == "failed" {
+		return nil
+	}
+	return stop(ctx, c, unit)
+}
+
+// Stems lists the grants that have a unit or an active timer, sorted.
+func (s Systemd) Stems(ctx context.Context) ([]broker.Stem, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c, err := sd.NewSystemdConnectionContext(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("systemd: %w", err)
+	}
+	defer c.Close()
+	units, err := c.ListUnitsByPatternsContext(ctx, nil, []string{"pim-g-*"})
+	if err != nil {
+		return nil, fmt.Errorf("systemd: %w", err)
+	}
+	var stems []broker.Stem
+	for _, u := range units {
+		name := strings.TrimSuffix(u.Name, ".timer")
+		for _, t := range timers {
+			name = strings.TrimSuffix(name, t.suffix)
+		}
+		stem, err := broker.ParsePrincipal(strings.TrimSuffix(name, ".service"))
+		if err == nil && u.LoadState != "not-found" {
+			stems = append(stems, stem)
+		}
+	}
+	slices.Sort(stems)
+	return slices.Compact(stems), nil
+}
+
+// activeState returns a unit's ActiveState; "inactive" when it does not exist.
+func activeState(ctx context.Context, c *sd.Conn, unit string) (string, error) {
+	p, err := c.GetUnitPropertyContext(ctx, unit, "ActiveState")
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", unit, err)
+	}
+	state, _ := p.Value.Value().(string)
+	return state, nil
+}
+
+func start(ctx context.Context, c *sd.Conn, unit string, properties []sd.Property, aux []sd.PropertyCollection) error {
+	done := make(chan string, 1)
+	if aux == nil {
+		aux = []sd.PropertyCollection{}
+	}
+	if _, err := c.StartTransientUnitAux(ctx, unit, "replace", properties, aux, done); err != nil {
+		return fmt.Errorf("%s: %w", unit, err)
+	}
+	return waitForJob(ctx, unit, done)
+}
+
+func stop(ctx context.Context, c *sd.Conn, unit string) error {
+	done := make(chan string, 1)
+	if _, err := c.StopUnitContext(ctx, unit, "replace", done); err != nil {
+		var gone dbus.Error
+		if errors.As(err, &gone) && gone.Name == "org.freedesktop.systemd1.NoSuchUnit" {
+			return nil
+		}
+		return fmt.Errorf("%s: %w", unit, err)
+	}
+	return waitForJob(ctx, unit, done)
+}
+
+func waitForJob(ctx context.Context, unit string, done <-chan string) error {
+	select {
+	case result := <-done:
+		if result != "done" {
+			return fmt.Errorf("%s: systemd's job ended as %s", unit, result)
+		}
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%s: %w", unit, ctx.Err())
+	}
+}
