@@ -58,14 +58,14 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	go run ./packaging/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
+	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
 test-more: deps ## what CI runs beside make test: the race detector, Ansible, Prometheus, and random sequences on a host
-	@go run ./packaging/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
+	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestPrometheusAndTheJournal|TestSequencesOfGrants)$$ ./packaging/lab"
 unit: deps ## the tests that boot no machines
-	@go run ./packaging/suite "$(UNIT_TESTS)"
+	@.ci/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
-	@go run ./packaging/suite "-tags lab,soak $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
+	@.ci/suite "-tags lab,soak $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
 	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
 repeat: deps ## each test that has failed by chance COUNT (50) times, beside two busy processes
@@ -82,8 +82,8 @@ chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUT
 	@mkdir -p build
 	go test -count=1 -v -timeout 0 ./cluster/clustertest -run '^TestChaos$$' -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
 soak: chaos ## what is long by nature: chaos, then every random run, then kills by the hundred on real machines
-	@go run ./packaging/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/edge ./broker/effect ./broker/api ./cluster/..."
-	LAB_SOAK=1 LAB_SEED=$(SEED) go run ./packaging/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
+	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/edge ./broker/effect ./broker/api ./cluster/..."
+	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
 clean: ## forget build/ and the cached Debian tree
 	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree-* || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }
 	rm -rf --one-file-system build .cache

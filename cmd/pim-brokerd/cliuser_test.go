@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/suite/inputs"
+	"pim-ssh/packaging/inputs"
 )
 
 // cliBuild is where the real pim-ssh is, once a test needs it.

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/packaging/suite/inputs"
+	"pim-ssh/packaging/inputs"
 )
 
 func TestMain(m *testing.M) {

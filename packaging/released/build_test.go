@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"pim-ssh/packaging/suite/inputs"
+	"pim-ssh/packaging/inputs"
 )
 
 // release is a released version, with the newest rules that it knows.

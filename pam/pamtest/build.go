@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"pim-ssh/packaging/suite/inputs"
+	"pim-ssh/packaging/inputs"
 )
 
 // Program is a program or library built from pam/module.

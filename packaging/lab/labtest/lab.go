@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/packaging/suite/inputs"
+	"pim-ssh/packaging/inputs"
 )
 
 // Lab is a set of running machines: brokers b1 …, hosts db1 web1 h3 …, and desk, where people work.
