@@ -82,7 +82,7 @@ chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUT
 	@mkdir -p build
 	go test -count=1 -v -timeout 0 ./cluster/clustertest -run '^TestChaos$$' -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
 soak: chaos ## what is long by nature: chaos, then every random run, then kills by the hundred on real machines
-	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/edge ./broker/effect ./broker/api ./cluster/..."
+	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"
 clean: ## forget build/ and the cached Debian tree
 	@! grep -qsF '$(CURDIR)/.cache/' /run/pim-lab/*/tree-* || { echo "make clean: a lab stands on .cache; first: LAB=name packaging/lab/lab down" >&2; exit 1; }

@@ -52,7 +52,7 @@ func TestAPartitionedBrokerShowsNothing(t *testing.T) {
 			r.WaitFor("another leader", func() bool { return r.Leader() != alone })
 			r.File(r.Leader())
 			start := time.Now()
-			if err := r.Node(alone).View(t.Context(), func(s *fsm.State) {
+			if err := r.Node(alone).ReadLinearizable(t.Context(), func(s *fsm.State) {
 				t.Errorf("%s, alone, showed %d events", alone, s.Index())
 			}); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("%s, alone: %v", alone, err)
@@ -118,7 +118,7 @@ func TestABrokerThatPolicyDropsHasNoVote(t *testing.T) {
 			return next != gone && len(r.Node(next).Raft().GetConfiguration().Configuration().Servers) == 2
 		})
 		r.WaitFor("it shows nothing any more", func() bool {
-			return broker.KindOf(r.Node(gone).View(t.Context(), func(*fsm.State) {})) == broker.Unavailable
+			return broker.KindOf(r.Node(gone).ReadLinearizable(t.Context(), func(*fsm.State) {})) == broker.Unavailable
 		})
 		r.File(r.Leader())
 	})

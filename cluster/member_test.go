@@ -79,7 +79,7 @@ func TestAWatchingBrokerServesAndNeverVotes(t *testing.T) {
 		}
 		r.Stop("b1")
 		r.Stop("b2")
-		if err := r.Node("b4").View(t.Context(), func(*fsm.State) {}); broker.KindOf(err) != broker.Unavailable {
+		if err := r.Node("b4").ReadLinearizable(t.Context(), func(*fsm.State) {}); broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("without a majority of those that vote it shows a state: %v", err)
 		}
 		if state := r.Node("b4").Raft().State(); state != raft.Follower {
@@ -110,7 +110,7 @@ func TestARemovedBrokerIsRefusedAndToldWhy(t *testing.T) {
 			return len(told) > 0 && strings.Contains(slices.Collect(maps.Values(told))[0].Why, string(gone)+
 				" was removed by dave at ")
 		})
-		if err := r.Node(gone).View(t.Context(), func(*fsm.State) {}); broker.KindOf(err) != broker.Unavailable {
+		if err := r.Node(gone).ReadLinearizable(t.Context(), func(*fsm.State) {}); broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("it shows a state: %v", err)
 		}
 		if _, have := r.State(r.Leader()); r.Node(gone).Status().Events >= have {
@@ -324,7 +324,7 @@ func TestNonvoterCannotConfirmALeader(t *testing.T) {
 		}
 		for range 100 { // raft asks the watcher first in some of them
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-			err := r.Node(leader).Lead(ctx, func(*fsm.State) {})
+			err := r.Node(leader).ReadLinearizableAsLeader(ctx, func(*fsm.State) {})
 			cancel()
 			if err == nil {
 				t.Fatal("a leader without any other that votes shows a state")

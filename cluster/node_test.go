@@ -84,7 +84,7 @@ func TestRepeatedStatementGetsItsFirstAnswer(t *testing.T) {
 func TestUnknownSignerAddsNoRaftEntry(t *testing.T) {
 	l := newSingleNode(t)
 	stranger := brokertest.New(t, nil)
-	if err := l.node.View(t.Context(), func(*fsm.State) {}); err != nil { // the term's own barrier is an entry too
+	if err := l.node.ReadLinearizable(t.Context(), func(*fsm.State) {}); err != nil { // the term's own barrier is an entry too
 		t.Fatal(err)
 	}
 	last := l.node.raft.LastIndex()
@@ -198,7 +198,7 @@ func TestANodeWithoutQuorumAnswersNothing(t *testing.T) {
 		deadline := time.Now().Add(10 * time.Second)
 		for l.node.raft.State() == raft.Leader {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-			err := l.node.View(ctx, func(*fsm.State) {})
+			err := l.node.ReadLinearizable(ctx, func(*fsm.State) {})
 			cancel()
 			if time.Now().After(deadline) {
 				t.Fatalf("it still leads; a read says %v", err)
@@ -206,7 +206,7 @@ func TestANodeWithoutQuorumAnswersNothing(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := l.node.View(ctx, func(*fsm.State) {
+		if err := l.node.ReadLinearizable(ctx, func(*fsm.State) {
 			t.Error("a state was shown")
 		}); broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("a read says %v", err)

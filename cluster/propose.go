@@ -23,7 +23,7 @@ const handOverEvery = 5 * time.Second
 // A command that would change nothing (a repeated statement, or one of an unknown signer) is answered from committed
 // state and never becomes a raft entry. So only members of the deployment can fill the log.
 func (n *Node) Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	return n.propose(ctx, command, n.Lead)
+	return n.propose(ctx, command, n.ReadLinearizableAsLeader)
 }
 
 // propose is Propose with a way to look at the state before.

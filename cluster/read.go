@@ -27,11 +27,11 @@ var (
 	errNothing  = errors.New("the first policy, or the restore, is not filed yet")
 )
 
-// View lets fn look at a state that holds everything acknowledged before View was called, whoever leads: a leader makes
+// ReadLinearizable lets fn look at a state that holds everything acknowledged before ReadLinearizable was called, whoever leads: a leader makes
 // sure that it still does, any other broker asks the leader how far the log has come and waits until it has come as
 // far. It fails with Unavailable when that takes longer than viewTimeout: a broker cut off from the majority shows
 // nothing. fn must neither keep the state nor take long.
-func (n *Node) View(ctx context.Context, fn func(*fsm.State)) error {
+func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	index, err := n.leaderIndex.wait(ctx)
@@ -41,8 +41,8 @@ func (n *Node) View(ctx context.Context, fn func(*fsm.State)) error {
 	return n.showState(ctx, err, fn)
 }
 
-// Lead is View on the leader. Any other broker returns broker.ErrNotLeader at once.
-func (n *Node) Lead(ctx context.Context, fn func(*fsm.State)) error {
+// ReadLinearizableAsLeader is ReadLinearizable on the leader. Any other broker returns broker.ErrNotLeader at once.
+func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	if leader := n.Leader(); leader != n.name {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker does not lead", Hint: "try again in a moment",
 			Err: broker.ErrNotLeader}
@@ -51,13 +51,13 @@ func (n *Node) Lead(ctx context.Context, fn func(*fsm.State)) error {
 	return n.showState(ctx, n.confirmLeading(ctx), fn)
 }
 
-// Peek is View for the checks before and after a proposal, which the commit confirms. On the leader it asks no
+// ReadUnconfirmed is ReadLinearizable for the checks before and after a proposal, which the commit confirms. On the leader it asks no
 // majority, and does not wait for the disk.
-func (n *Node) Peek(ctx context.Context, fn func(*fsm.State)) error {
+func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
 	if n.readAsLeader(fn) {
 		return nil
 	}
-	return n.View(ctx, fn)
+	return n.ReadLinearizable(ctx, fn)
 }
 
 // readAsLeader calls fn if this node takes itself for the leader, and has applied all that earlier leaders committed.
@@ -98,9 +98,9 @@ func (n *Node) showState(ctx context.Context, err error, fn func(*fsm.State)) er
 	return nil
 }
 
-// Local calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is. Only
+// ReadStale calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is. Only
 // the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a record.
-func (n *Node) Local(fn func(*fsm.State)) error {
+func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	return n.machine.show(context.Background(), func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
 			state = fsm.NewState()
@@ -109,9 +109,9 @@ func (n *Node) Local(fn func(*fsm.State)) error {
 	})
 }
 
-// Sample calls fn with what this node has applied, for metrics. Unlike Local it does not wait for the disk, and it
+// ReadStaleUnsynced calls fn with what this node has applied, for metrics. Unlike ReadStale it does not wait for the disk, and it
 // shows a restored state before the restore is filed.
-func (n *Node) Sample(fn func(*fsm.State)) error { return n.machine.read(fn) }
+func (n *Node) ReadStaleUnsynced(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
 // Chain returns the policies that this node knows, whoever leads. They serve to find and check other brokers, and never
 // to answer a person or a host.
@@ -136,7 +136,7 @@ func (n *Node) Ready(ctx context.Context) error {
 	retry := time.NewTicker(readyEvery)
 	defer retry.Stop()
 	for {
-		err := n.View(ctx, func(*fsm.State) {})
+		err := n.ReadLinearizable(ctx, func(*fsm.State) {})
 		if err == nil || n.Err() != nil {
 			return n.Err()
 		}

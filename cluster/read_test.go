@@ -27,7 +27,7 @@ func TestAnswersToEarlierHeartbeatsConfirmNoLeader(t *testing.T) {
 		cut(false, true)
 		_ = network.Sleep(t.Context(), 150*time.Millisecond)
 		time.AfterFunc(10*time.Millisecond, func() { cut(true, false) })
-		if r.Node(leader).Lead(t.Context(), func(*fsm.State) {}) == nil {
+		if r.Node(leader).ReadLinearizableAsLeader(t.Context(), func(*fsm.State) {}) == nil {
 			t.Fatal("a leader that reaches nobody shows a state")
 		}
 	})

@@ -118,7 +118,7 @@ func TestBrokerOfAnOlderEpochIsRefused(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if err := r.Node("b3").View(ctx, func(*fsm.State) {
+		if err := r.Node("b3").ReadLinearizable(ctx, func(*fsm.State) {
 			t.Error("it shows its old record")
 		}); broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("it answers %v", err)
@@ -144,7 +144,7 @@ func TestNothingIsAnsweredBeforeTheEpochBegins(t *testing.T) {
 		r.Start("b1")
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if err := r.Node("b1").View(ctx, func(*fsm.State) {
+		if err := r.Node("b1").ReadLinearizable(ctx, func(*fsm.State) {
 			t.Error("it shows something")
 		}); broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("it answers %v", err)

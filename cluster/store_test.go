@@ -28,13 +28,13 @@ func TestSampleDoesNotWaitForTheDisk(t *testing.T) {
 		waiting.Go(func() { l.propose(l.refusal()) })
 		synctest.Wait()
 		published := make(chan struct{})
-		waiting.Go(func() { l.node.Local(func(*fsm.State) {}); close(published) })
+		waiting.Go(func() { l.node.ReadStale(func(*fsm.State) {}); close(published) })
 		var sampled uint64
-		if err := l.node.Sample(func(s *fsm.State) { sampled = s.Index() }); err != nil || sampled != before+1 {
+		if err := l.node.ReadStaleUnsynced(func(s *fsm.State) { sampled = s.Index() }); err != nil || sampled != before+1 {
 			t.Errorf("sampled %d events after %d: %v", sampled, before, err)
 		}
 		if synctest.Wait(); isClosed(published) {
-			t.Error("Local returned before the event was stored")
+			t.Error("ReadStale returned before the event was stored")
 		}
 	})
 }

@@ -93,8 +93,8 @@ func (h *History) change(fn func(*alert.Detector) []summary.Event) {
 	}
 }
 
-// View calls fn with the detector. fn must neither change nor keep it.
-func (h *History) View(fn func(*alert.Detector)) {
+// WithDetector calls fn with the detector. fn must neither change nor keep it.
+func (h *History) WithDetector(fn func(*alert.Detector)) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	fn(h.derived.Detector)
@@ -102,7 +102,7 @@ func (h *History) View(fn func(*alert.Detector)) {
 
 // Request returns what is known of a request, until a week after its end.
 func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
-	h.View(func(d *alert.Detector) {
+	h.WithDetector(func(d *alert.Detector) {
 		if known = d.Requests[id] != nil; known {
 			r = *d.Requests[id]
 		}
@@ -112,7 +112,7 @@ func (h *History) Request(id broker.RequestID) (r alert.Request, known bool) {
 
 // CountsFor reports whether a report comes from a host of a known request's grant.
 func (h *History) CountsFor(report *event.HostReported, id broker.RequestID) (counts bool) {
-	h.View(func(d *alert.Detector) { counts = d.CountsFor(report, id) })
+	h.WithDetector(func(d *alert.Detector) { counts = d.CountsFor(report, id) })
 	return counts
 }
 

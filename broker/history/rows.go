@@ -31,7 +31,7 @@ type Row struct {
 
 // End returns the position after all that was read.
 func (h *History) End() (end Position) {
-	h.View(func(d *alert.Detector) { end = Position{d.Events, d.Raised} })
+	h.WithDetector(func(d *alert.Detector) { end = Position{d.Events, d.Raised} })
 	return end
 }
 
@@ -49,7 +49,7 @@ func (h *History) Rows(after Position) ([]Row, error) {
 		}
 		rows = append(rows, Row{row, Position{index + 1, 0}})
 	}
-	h.View(func(d *alert.Detector) {
+	h.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(statement.AlertID{Event: max(after.Events, 1) - 1, N: after.Alerts}) {
 			if a.ID.Event >= end {
 				break

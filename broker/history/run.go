@@ -17,8 +17,8 @@ import (
 type Cluster interface {
 	// Propose has the cluster decide a command, if this broker leads.
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
-	// View returns when this broker has all that is committed.
-	View(ctx context.Context, fn func(*fsm.State)) error
+	// ReadLinearizable returns when this broker has all that is committed.
+	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
 	// ClockDiffers reports whether this broker's clock differs from those of most brokers.
 	ClockDiffers(ctx context.Context) bool
 	// Low reports whether the disk is almost full.
@@ -69,7 +69,7 @@ func (r Runner) Run(ctx context.Context) {
 
 func (r Runner) act(ctx context.Context) {
 	var due []event.GrantAlert
-	r.View(func(d *alert.Detector) { due = slices.Clone(d.Due) })
+	r.WithDetector(func(d *alert.Detector) { due = slices.Clone(d.Due) })
 	for _, one := range due {
 		if _, err := r.Cluster.Propose(ctx, fsm.ActOn(one, r.Now())); err != nil {
 			return // another broker leads, or the next round tries again
@@ -82,8 +82,8 @@ func (r Runner) act(ctx context.Context) {
 // every host would seem silent to it.
 func (r Runner) advance(ctx context.Context) {
 	to, due := r.Now().Add(-settled), false
-	r.View(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
-	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.View(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
+	r.WithDetector(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
+	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
 		r.change(func(d *alert.Detector) []summary.Event { d.Advance(to); return nil })
 	}
 }

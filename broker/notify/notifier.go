@@ -21,8 +21,8 @@ import (
 type Cluster interface {
 	// Leads reports whether this broker leads, as far as it knows.
 	Leads() bool
-	// Lead calls fn with the state, if a majority confirms that this broker leads.
-	Lead(ctx context.Context, fn func(*fsm.State)) error
+	// ReadLinearizableAsLeader calls fn with the state, if a majority confirms that this broker leads.
+	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
 	// OthersDeliveries returns the leader's cursors; on the leader, those of all brokers that answer.
 	OthersDeliveries(ctx context.Context) []api.Deliveries
 }
@@ -83,7 +83,7 @@ func New(c Config) *Notifier {
 func (n *Notifier) Deliveries() api.Deliveries {
 	all := n.cursors.copy()
 	invalid := maps.Clone(n.invalid)
-	n.History.View(func(d *alert.Detector) {
+	n.History.WithDetector(func(d *alert.Detector) {
 		for name, r := range n.routes {
 			for _, role := range r.roles {
 				if _, known := d.Document().Roles[statement.RoleName(role)]; !known && d.Events > 0 {
@@ -104,7 +104,7 @@ func (n *Notifier) Deliveries() api.Deliveries {
 func (n *Notifier) Run(ctx context.Context) {
 	for len(n.cursors.copy()) > 0 && ctx.Err() == nil {
 		var epoch fsm.Epoch
-		leads := n.Cluster.Lead(ctx, func(s *fsm.State) { epoch = s.Epoch() }) == nil && n.History.CatchUp(ctx) == nil
+		leads := n.Cluster.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { epoch = s.Epoch() }) == nil && n.History.CatchUp(ctx) == nil
 		for _, theirs := range n.Cluster.OthersDeliveries(ctx) {
 			n.cursors.merge(theirs, n.History.End())
 		}

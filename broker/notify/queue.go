@@ -89,7 +89,7 @@ func (q *queue) fill() {
 		}
 		var doc *policy.Document
 		counts := q.countWaiting()
-		q.History.View(func(d *alert.Detector) { doc = d.Document() })
+		q.History.WithDetector(func(d *alert.Detector) { doc = d.Document() })
 		for _, row := range rows {
 			if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
 				row.ID += fmt.Sprintf("@%d", q.epoch.Number)

@@ -223,7 +223,7 @@ func (r *Run) readState(ctx context.Context, l *process) bool {
 	if l.broker.cluster.Network.WaitUnfrozen(ctx, l.broker.Name) != nil {
 		return false
 	}
-	err := l.node.View(ctx, func(s *fsm.State) { seen.index, seen.now, seen.digest = s.Index(), s.Now(), s.Digest() })
+	err := l.node.ReadLinearizable(ctx, func(s *fsm.State) { seen.index, seen.now, seen.digest = s.Index(), s.Now(), s.Digest() })
 	if err != nil || l.dead.Load() || l.broker.cluster.Network.WaitUnfrozen(ctx, l.broker.Name) != nil {
 		return false
 	}
@@ -280,7 +280,7 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 		return network.ErrRefused
 	}
 	e := finalState{name: name}
-	if err := l.node.View(ctx, func(s *fsm.State) {
+	if err := l.node.ReadLinearizable(ctx, func(s *fsm.State) {
 		e.index, e.now, e.digest = s.Index(), s.Now(), s.Digest()
 	}); err != nil {
 		return err

@@ -21,11 +21,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/edge"
-	"pim-ssh/broker/edge/judge"
-	"pim-ssh/broker/effect"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest/crashimage"
@@ -253,7 +251,7 @@ type process struct {
 	dir      string
 	listener *network.Listener
 	node     *cluster.Node
-	edge     *edge.Server
+	edge     *server.Server
 	ctx      context.Context // ends when it is gone
 	cancel   context.CancelFunc
 	dead     atomic.Bool
@@ -295,13 +293,13 @@ func (b *Broker) startProcess() error {
 		return err
 	}
 	l.node = node
-	l.edge = edge.New(edge.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
+	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
 		Random: rand.Reader,
 		Log:    slog.New(slog.NewTextHandler(b.cluster.log.of(b.Name), &slog.HandlerOptions{Level: slog.LevelError}))})
 	b.mu.Lock()
 	b.running = l
 	b.mu.Unlock()
-	sweep := &effect.Sweep{Cluster: leading{node}, Now: b.now, Every: sweepEvery, Hours: judge.Hours,
+	sweep := &server.Sweep{Cluster: node, Now: b.now, Every: sweepEvery,
 		Log: slog.New(slog.DiscardHandler)}
 	go sweep.Run(l.ctx)
 	go l.watchdog()
@@ -309,12 +307,6 @@ func (b *Broker) startProcess() error {
 }
 
 func noRecord(string) ([]byte, error) { return nil, fs.ErrNotExist }
-
-// leading is a node for what only the leader does, as in cmd/pim-brokerd.
-type leading struct{ *cluster.Node }
-
-// View is Lead.
-func (l leading) View(ctx context.Context, fn func(*fsm.State)) error { return l.Lead(ctx, fn) }
 
 // watchdog ends the process when the node says that it may not go on, as pim-brokerd does.
 func (l *process) watchdog() {
@@ -419,7 +411,7 @@ func (b *Broker) Kill(silent bool) {
 
 // logTime is the time of this broker's log.
 func (l *process) logTime() (now statement.Time) {
-	_ = l.node.Local(func(s *fsm.State) { now = s.Now() }) // a node that failed has none
+	_ = l.node.ReadStale(func(s *fsm.State) { now = s.Now() }) // a node that failed has none
 	return now
 }
 
@@ -429,7 +421,7 @@ func (b *Broker) Up() bool { return b.process() != nil }
 // index is how many events a broker shows, or 0 when it shows nothing.
 func (c *Cluster) index(b *Broker) (index uint64) {
 	if l := b.process(); l != nil {
-		_ = l.node.View(context.Background(), func(s *fsm.State) { index = s.Index() }) // 0
+		_ = l.node.ReadLinearizable(context.Background(), func(s *fsm.State) { index = s.Index() }) // 0
 	}
 	return index
 }

@@ -53,7 +53,7 @@ func (l *process) Sum(ctx context.Context, leader statement.BrokerName, events u
 // Index asks the broker that leads, over the network.
 func (l *process) Index(ctx context.Context, leader statement.BrokerName) (index uint64, err error) {
 	err = l.ask(ctx, leader, func(there *process) error {
-		return there.node.Lead(ctx, func(s *fsm.State) { index = s.Index() })
+		return there.node.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { index = s.Index() })
 	})
 	return index, err
 }

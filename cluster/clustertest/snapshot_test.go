@@ -22,7 +22,7 @@ func TestALeaderShowsWhatAFollowerHasShown(t *testing.T) {
 		}()
 		shown := uint64(0)
 		c.WaitFor("the follower has more", func() bool {
-			if err := c.Node(follower).Local(func(s *fsm.State) { shown = s.Index() }); err != nil {
+			if err := c.Node(follower).ReadStale(func(s *fsm.State) { shown = s.Index() }); err != nil {
 				t.Fatal(err)
 			}
 			return shown > before

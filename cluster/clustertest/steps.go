@@ -311,7 +311,7 @@ func (c *Cluster) View(at statement.BrokerName, look func(*fsm.State)) {
 	c.Deployment.T.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
-	if err := c.Node(at).View(ctx, look); err != nil {
+	if err := c.Node(at).ReadLinearizable(ctx, look); err != nil {
 		c.Deployment.T.Fatalf("%s: %v", at, err)
 	}
 }

@@ -3,8 +3,8 @@ package main
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/edge"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 )
 
@@ -27,10 +27,10 @@ func (m *member) Self() api.PeerStatus {
 }
 
 // Seats are raft's members as far as this broker knows.
-func (m *member) Seats() []edge.Seat {
-	var same []edge.Seat
+func (m *member) Seats() []server.Seat {
+	var same []server.Seat
 	for _, seat := range m.node.Load().Seats() {
-		same = append(same, edge.Seat(seat))
+		same = append(same, server.Seat(seat))
 	}
 	return same
 }

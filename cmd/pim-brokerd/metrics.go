@@ -7,10 +7,10 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
-	"pim-ssh/broker/edge"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/metrics"
@@ -47,11 +47,11 @@ func (e eventMetrics) count(row summary.Event) {
 
 // timedCluster measures how long decisions take.
 type timedCluster struct {
-	edge.Cluster
+	server.Cluster
 	seconds prometheus.Histogram
 }
 
-func newTimedCluster(c edge.Cluster) timedCluster {
+func newTimedCluster(c server.Cluster) timedCluster {
 	return timedCluster{c, prometheus.NewHistogram(prometheus.HistogramOpts{Name: "pim_broker_decision_seconds",
 		Help:    "Time from a verified statement to its committed answer, on the leader.",
 		Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})}
@@ -63,23 +63,23 @@ func (c timedCluster) Propose(ctx context.Context, command fsm.Command) (fsm.Out
 	return c.Cluster.Propose(ctx, command)
 }
 
-func (o *oversight) metrics(config metrics.Config, server *edge.Server, decisions timedCluster) metrics.Server {
+func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions timedCluster) metrics.Server {
 	node := o.node.Load()
 	scrape := func(s metrics.Scrape) {
 		s.Add("pim_broker_build_info", "The version.", 1, "version", version)
 		s.Flag("pim_broker_leader", "This broker leads.", o.Leads())
 		s.Flag("pim_broker_disk_low", "The disk is almost full.", node.Low())
-		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(server.ConnectedHosts()))
-		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(server.Malformed()))
+		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(srv.ConnectedHosts()))
+		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(srv.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
-		_ = node.Sample(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
-		o.scrapeHosts(s, server)
+		_ = node.ReadStaleUnsynced(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
+		o.scrapeHosts(s, srv)
 		o.scrapeAlerts(s)
-		o.scrapeLimits(s, server)
+		o.scrapeLimits(s, srv)
 	}
 	return metrics.Server{Config: config, Log: o.log,
 		Collectors: []prometheus.Collector{metrics.Func(scrape), o.counts.events, o.counts.alerts, decisions.seconds},
-		Ready:      func(ctx context.Context) error { return node.View(ctx, func(*fsm.State) {}) }}
+		Ready:      func(ctx context.Context) error { return node.ReadLinearizable(ctx, func(*fsm.State) {}) }}
 }
 
 func scrapeState(s metrics.Scrape, state *fsm.State) {
@@ -114,10 +114,10 @@ func scrapeState(s metrics.Scrape, state *fsm.State) {
 }
 
 // scrapeHosts adds what hosts say about themselves to any broker.
-func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
+func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 	var doc *policy.Document
 	var hosts []fsm.EnrolledHost
-	_ = o.node.Load().Sample(func(state *fsm.State) { // a failed node is about to stop
+	_ = o.node.Load().ReadStaleUnsynced(func(state *fsm.State) { // a failed node is about to stop
 		if state.Index() > 0 {
 			doc, hosts = state.Chain().Current(), state.Hosts()
 		}
@@ -127,7 +127,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
 	}
 	var granting float64
 	refusing := map[string]float64{broker.SilentID: 0}
-	for _, host := range server.HostStates(context.Background(), doc, hosts) {
+	for _, host := range srv.HostStates(context.Background(), doc, hosts) {
 		if cause, refuses := host.State.Refusal(); refuses {
 			refusing[o.causes.Of(cause.ID)]++
 		} else if host.State.Granting() {
@@ -142,7 +142,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, server *edge.Server) {
 
 func (o *oversight) scrapeAlerts(s metrics.Scrape) {
 	open := map[policy.Severity]float64{policy.Info: 0, policy.Warning: 0, policy.Critical: 0}
-	o.history.View(func(d *alert.Detector) {
+	o.history.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.Alerts {
 			if a.AcknowledgedBy == "" {
 				open[a.Severity]++

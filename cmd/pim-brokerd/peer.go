@@ -157,13 +157,7 @@ func (m *member) Leader(ctx context.Context) (policy.Broker, bool, error) {
 	}
 }
 
-// Lead calls fn with the state if this broker leads.
-func (m *member) Lead(ctx context.Context, fn func(*fsm.State)) error {
-	return m.node.Load().Lead(ctx, fn)
+// ReadLinearizableAsLeader calls fn with the state if this broker leads.
+func (m *member) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
+	return m.node.Load().ReadLinearizableAsLeader(ctx, fn)
 }
-
-// leading is the cluster for tasks of the leader: on any other broker its View fails at once.
-type leading struct{ *cluster.Node }
-
-// View is Lead.
-func (l leading) View(ctx context.Context, fn func(*fsm.State)) error { return l.Lead(ctx, fn) }

@@ -24,9 +24,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/edge"
-	"pim-ssh/broker/edge/judge"
-	"pim-ssh/broker/effect"
+	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster"
@@ -102,7 +100,7 @@ type member struct {
 	name    statement.BrokerName
 	config  config
 	secrets secrets
-	front   *edge.Listener
+	front   *server.Listener
 	calls   *api.Peers
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
@@ -122,7 +120,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	if err := preflight(ctx, c.Dir); err != nil {
 		return withAdvice(err)
 	}
-	m.front = edge.NewListener(listener, api.ServerTLS(held.certificate, m.brokers))
+	m.front = server.NewListener(listener, api.ServerTLS(held.certificate, m.brokers))
 	node, err := cluster.Open(cluster.Config{
 		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(),
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},
@@ -142,23 +140,23 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 func (m *member) run(told context.Context, node *cluster.Node, ready func() error) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(told))
 	defer cancel()
-	record := &effect.Record{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
+	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
-	server := edge.New(edge.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
+	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries})
-	sweep := &effect.Sweep{Cluster: leading{node}, Now: clock, Every: sweepEvery, Hours: judge.Hours, Log: m.log}
+	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
 	parts := []func() error{
 		func() error { return m.front.Run(ctx) },
-		func() error { return server.Serve(ctx, m.front.HTTP()) },
+		func() error { return srv.Serve(ctx, m.front.HTTP()) },
 		func() error { sweep.Run(ctx); return nil },
-		func() error { server.ResealSeeds(ctx); return nil },
+		func() error { srv.ResealSeeds(ctx); return nil },
 		func() error { record.Run(ctx); return nil },
 		func() error { oversight.history.Run(ctx); return nil },
 		func() error { oversight.writeJournal(ctx); return nil },
 		func() error { oversight.notifier.Run(ctx); return nil },
-		func() error { oversight.metrics(m.config.Metrics, server, decisions).Run(ctx); return nil },
+		func() error { oversight.metrics(m.config.Metrics, srv, decisions).Run(ctx); return nil },
 		func() error { return m.announce(ctx, node, ready) },
 		func() error { m.reportStatus(ctx, node); return nil },
 		func() error { return waitForFailure(ctx, node) },
@@ -176,7 +174,7 @@ func (m *member) run(told context.Context, node *cluster.Node, ready func() erro
 		}
 		all = append(all, err)
 	}
-	m.log.Info("stopped", "rubbish", server.Malformed())
+	m.log.Info("stopped", "rubbish", srv.Malformed())
 	return errors.Join(all...)
 }
 

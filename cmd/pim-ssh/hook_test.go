@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	hooks "pim-ssh/broker/edge/judge"
+	hooks "pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )

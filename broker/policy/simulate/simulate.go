@@ -3,9 +3,9 @@ package simulate
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/edge/judge"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -110,7 +110,7 @@ func nonempty(text string) []string {
 func advance(state *fsm.State, at statement.Time) {
 	command := fsm.TickAt(at, nil)
 	for _, start := range state.Starts(at) {
-		within, local := judge.Hours(start.Hours, start.From)
+		within, local := start.Hours.At(start.From, time.LoadLocation)
 		command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
 			Checks: broker.ProposerChecks{Hours: within, Local: local}})
 	}
@@ -155,7 +155,7 @@ func needs(all []broker.Need) string {
 func (d *deployment) brokerChecks(role policy.Role, from string, given bool, at statement.Time) broker.ProposerChecks {
 	j := broker.ProposerChecks{Hours: true}
 	if role.Hours != nil {
-		j.Hours, j.Local = judge.Hours(*role.Hours, at)
+		j.Hours, j.Local = role.Hours.At(at, time.LoadLocation)
 	}
 	switch {
 	case given:

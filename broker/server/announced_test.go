@@ -1,0 +1,77 @@
+package server
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// TestCustodiansPolicyIsAnnounced checks that hosts with an open stream, hosts that connect later and people all get
+// the announced policy, and that it is never among the revisions in force.
+func TestCustodiansPolicyIsAnnounced(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	guards := s.deployment.Custodians(3600)
+	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, guards })
+	early, err := s.hostClient("db1").Watch(t.Context(), nil)
+	s.must(err)
+	s.frames(early, 2) // both revisions
+
+	doc := s.deployment.Chain.Next(*s.deployment.Chain.Current(), s.deployment.Chain.Current().Expires)
+	doc.Stewards.People = []statement.Person{"carol"}
+	rescue := s.deployment.SignPolicy(doc, "c1", "c2")
+	s.mustSubmit(rescue)
+	if frame := s.frames(early, 1)[0]; frame.Announced == nil || frame.Announced.Hash() != rescue.Hash() ||
+		frame.Policy != nil {
+		t.Errorf("the host with an open stream got %+v", frame)
+	}
+	late, err := s.hostClient("db1").Watch(t.Context(), nil)
+	s.must(err)
+	if frames := s.frames(late, 3); frames[2].Announced == nil || frames[2].Announced.Hash() != rescue.Hash() {
+		t.Errorf("the host that came later got %+v", frames[2])
+	}
+	shown, err := s.clientOf("").Policies(t.Context(), 0)
+	s.must(err)
+	if len(shown.Policies) != 2 || shown.Announced == nil || shown.Announced.Hash() != rescue.Hash() {
+		t.Errorf("people are shown %d revisions, and %v", len(shown.Policies), shown.Announced != nil)
+	}
+	s.checkOldBuildsGetNoAnnouncement(t, rescue)
+
+	s.revise(func(*policy.Document) {}) // dave, whom the custodians would replace, signs: the announcement ends
+	if frame := s.frames(early, 1)[0]; frame.Policy == nil || frame.Policy.Hash() != s.deployment.Chain.Ref().Hash {
+		t.Errorf("the host then got %+v", frame)
+	}
+	if shown, err = s.clientOf("").Policies(t.Context(), 2); err != nil || len(shown.Policies) != 1 ||
+		shown.Announced != nil {
+		t.Errorf("people are shown %+v, %v", shown, err)
+	}
+}
+
+// checkOldBuildsGetNoAnnouncement checks that builds of 0.1.0, which cannot read it, get no announced policy.
+func (s *testBroker) checkOldBuildsGetNoAnnouncement(t *testing.T, rescue statement.Proof) {
+	t.Helper()
+	request := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/policy", nil)
+	request.Header.Set(api.HeaderRules, "4")
+	answer := httptest.NewRecorder()
+	s.server.ServeHTTP(answer, request)
+	if body := answer.Body.String(); answer.Code != 200 || strings.Contains(body, "announced") ||
+		!strings.HasPrefix(body, `{"policies":[{`) {
+		t.Errorf("%d: %.200s", answer.Code, body)
+	}
+	s.must(s.server.cluster.ReadLinearizable(t.Context(), func(state *fsm.State) {
+		for rules, announced := range map[int]bool{4: false, 5: true} {
+			host := &hostReader{host: "db1", now: s.server.now, knownRules: rules}
+			frames := host.openingFrames(state, nil, true)
+			event, err := host.frames(state, []event.Event{&event.PolicyAnnounced{Revision: 3, Proof: rescue}})
+			if is := len(frames) == 3; is != announced || err != nil || len(event) == 1 != announced {
+				t.Errorf("a host that knows rules %d gets %d frames at first, and %d later: %v", rules,
+					len(frames), len(event), err)
+			}
+		}
+	}))
+}

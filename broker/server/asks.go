@@ -1,0 +1,39 @@
+package server
+
+import (
+	"net/http"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// askByCode answers with the report of what somebody asked for on a host, and only to them: for anybody else a code
+// that they guessed, or that was sent to them, does not exist.
+func (s *Server) askByCode(w http.ResponseWriter, r *http.Request) (any, error) {
+	var found fsm.Ask
+	_, err := s.read(func(a personRead) (any, error) {
+		code, err := statement.ParseAskCode(r.PathValue("code"))
+		if err != nil {
+			return nil, broker.Refusef(broker.Invalid, "pim-ssh confirm CODE", "%w", err)
+		}
+		var open bool
+		found, open = a.state.Ask(code, a.now)
+		if _, enrolled := a.state.Host(found.Host); !open || !enrolled ||
+			a.doc.People[a.person].Account != found.Account {
+			return nil, broker.Refusef(broker.Missing, "type it on the host again: pim-ssh sudo COMMAND",
+				"no code %s of yours is open: it is for whoever typed pim-ssh sudo, and for ten minutes",
+				code.Display())
+		}
+		return nil, nil
+	})(w, r)
+	if err != nil {
+		return nil, err
+	}
+	proof, err := s.report(found.Index)
+	if err != nil {
+		return nil, err
+	}
+	return api.AskView{Report: *proof}, nil
+}

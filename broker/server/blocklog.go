@@ -1,0 +1,178 @@
+package server
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// blocksPerFrame keeps a frame below api.MaxFrame, also with statements of the largest size.
+const blocksPerFrame = 32
+
+// blockLog finds the blocks and lifts in the log, for hosts. The state has neither their signatures nor the lifts. The
+// log is read once after a broker's start, beside the streams: none of them waits for it.
+type blockLog struct {
+	start  sync.Once
+	newest atomic.Pointer[blockView]
+}
+
+// blockView is what the log says of blocks up to some event. It never changes.
+type blockView struct {
+	ready    bool          // the log was read to its end
+	found    []loggedBlock // the newest statement about each key, by index
+	digest   statement.Hash
+	outdated chan struct{} // closed when there is a newer view
+}
+
+type loggedBlock struct {
+	api.KeyStatement
+	index uint64
+	lift  bool
+	order broker.BlockOrder
+}
+
+// blockView returns the newest view. The first call starts to read the log, until the server stops.
+func (s *Server) blockView() *blockView {
+	s.blocks.start.Do(func() {
+		s.blocks.newest.Store(&blockView{outdated: make(chan struct{})})
+		go s.followBlocks()
+	})
+	return s.blocks.newest.Load()
+}
+
+func (s *Server) followBlocks() {
+	newest, changed := map[statement.Key]loggedBlock{}, true
+	for next := uint64(0); ; {
+		leaves, grown, err := s.cluster.Events(next, historyPage)
+		var found []loggedBlock
+		if err == nil {
+			found, err = blocksIn(leaves)
+		}
+		for _, b := range found {
+			newest[b.Key], changed = b, true
+		}
+		var again <-chan time.Time
+		switch {
+		case err != nil:
+			s.log.Error("hosts get no new blocks of keys: the log cannot be read", "index", next, "error", err)
+			leaves, grown, again = nil, nil, time.After(api.BeatEvery*time.Second)
+		case len(leaves) > 0:
+			again = time.After(0)
+		case changed:
+			close(s.blocks.newest.Swap(newBlockView(newest)).outdated)
+			changed = false
+		}
+		next += uint64(len(leaves))
+		select {
+		case <-s.stopping:
+			return
+		case <-grown:
+		case <-again:
+		}
+	}
+}
+
+func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
+	for _, leaf := range leaves {
+		if !event.MayBeKind(leaf, "KeysBlocked", "KeysUnblocked") {
+			continue
+		}
+		ev, err := event.Decode(leaf)
+		if err != nil {
+			return nil, err
+		}
+		var proof statement.Proof
+		switch e := ev.(type) {
+		case *event.KeysBlocked:
+			proof = e.Proof
+		case *event.KeysUnblocked:
+			proof = e.Proof
+		default:
+			continue
+		}
+		var b statement.Block
+		if err := statement.DecodeStrict(proof.Payload, &b); err != nil {
+			return nil, err
+		}
+		for _, key := range b.Keys {
+			found = append(found, loggedBlock{api.KeyStatement{Key: key, Proof: proof}, ev.Head().Index, b.Lift,
+				broker.OrderOf(b)})
+		}
+	}
+	return found, nil
+}
+
+func newBlockView(newest map[statement.Key]loggedBlock) *blockView {
+	view := &blockView{ready: true, outdated: make(chan struct{})}
+	blocked := map[statement.Key]broker.BlockOrder{}
+	for key, b := range newest {
+		if view.found = append(view.found, b); !b.lift {
+			blocked[key] = b.order
+		}
+	}
+	slices.SortFunc(view.found, func(a, b loggedBlock) int {
+		return cmp.Or(cmp.Compare(a.index, b.index), cmp.Compare(a.Key, b.Key))
+	})
+	view.digest = broker.BlocksDigest(blocked)
+	return view
+}
+
+// from returns the position in found of the first statement at or after an index.
+func (v *blockView) from(index uint64) int {
+	at, _ := slices.BinarySearchFunc(v.found, index,
+		func(b loggedBlock, index uint64) int { return cmp.Compare(b.index, index) })
+	return at
+}
+
+// blockFeed is how far a host's stream has got with blocks.
+type blockFeed struct {
+	digest statement.Hash // what the host said it has
+	begun  bool           // the first frame was sent
+	next   uint64         // statements before this index were sent, or the host had them
+}
+
+// blockFeedOf returns nil for a reader that gets no blocks.
+func blockFeedOf(who streamReader, r *http.Request) *blockFeed {
+	digest, err := statement.ParseHash(r.Header.Get(api.HeaderBlocks))
+	if host, is := who.(*hostReader); !is || err != nil || host.removal != nil {
+		return nil
+	}
+	return &blockFeed{digest: digest}
+}
+
+// sendBlocks sends the statements that the host lacks, and returns a channel that is closed when there are more. It
+// sends none ahead of the stream's events, because the host needs the policy revisions before them.
+func (st *stream) sendBlocks() (<-chan struct{}, error) {
+	feed := st.blocks
+	if feed == nil {
+		return nil, nil
+	}
+	view := st.server.blockView()
+	if !view.ready {
+		return view.outdated, nil
+	}
+	if !feed.begun && feed.digest == view.digest && len(view.found) > 0 {
+		feed.next = view.found[len(view.found)-1].index + 1
+	}
+	due := view.found[view.from(feed.next):view.from(max(feed.next, st.next))]
+	all := !feed.begun && feed.digest != view.digest
+	for len(due) > 0 || !feed.begun {
+		frame := api.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
+		for _, b := range due[:min(len(due), blocksPerFrame)] {
+			frame.Keys, feed.next = append(frame.Keys, b.KeyStatement), b.index+1
+		}
+		if err := st.write([]api.Frame{{Blocks: &frame}}); err != nil {
+			return nil, err
+		}
+		due, feed.begun = due[len(frame.Keys):], true
+	}
+	return view.outdated, nil
+}

@@ -1,0 +1,127 @@
+package server
+
+import (
+	"bytes"
+	"maps"
+	"os"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// block has dave block keys of a person, or lift that.
+func (s *testBroker) block(of statement.Person, lift bool, keys ...statement.Key) statement.Block {
+	s.t.Helper()
+	b := statement.Block{Head: s.deployment.Head(statement.KindBlock, "dave"), Of: of, Keys: keys, Lift: lift, Why: "x"}
+	s.mustSubmit(s.deployment.Sign(b, "dave"))
+	return b
+}
+
+// nextBlocks reads one complete series of frames with blocks, and returns for each key whether it is blocked.
+func (s *testBroker) nextBlocks(stream *api.Stream) map[statement.Key]bool {
+	s.t.Helper()
+	blocked := map[statement.Key]bool{}
+	for {
+		frame := s.frames(stream, 1)[0].Blocks
+		if frame == nil {
+			continue
+		}
+		for _, one := range frame.Keys {
+			b, _, err := broker.CheckBlockOnHost(s.deployment.Chain, one.Proof, one.Key)
+			s.must(err)
+			blocked[one.Key] = !b.Lift
+		}
+		if len(blocked) > 1 && !frame.All {
+			s.t.Error("the whole list does not say that it is")
+		}
+		if !frame.More {
+			return blocked
+		}
+	}
+}
+
+func TestHostsGetTheBlocksThatTheyLack(t *testing.T) {
+	var keys []statement.Key
+	for range blocksPerFrame + 3 {
+		key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	s := newTestBroker(t, func(doc *policy.Document) {
+		doc.People["mallory"] = policy.PersonEntry{Keys: keys, Account: "mallory"}
+	}, nil)
+	all := s.block("mallory", false, keys...)
+	s.block("mallory", true, keys[0])
+	s.enrol("db9", "db")
+	watch := func(digest statement.Hash, after *uint64) *api.Stream {
+		stream, err := s.client(api.Config{Policy: s.deployment.Chain.Current(), Identity: s.hosts["db9"],
+			Blocks: digest}).Watch(t.Context(), after)
+		s.must(err)
+		t.Cleanup(stream.Close)
+		return stream
+	}
+	want, has := map[statement.Key]bool{keys[0]: false}, map[statement.Key]broker.BlockOrder{}
+	for _, key := range keys[1:] {
+		want[key], has[key] = true, broker.OrderOf(all)
+	}
+	last := s.events() - 1
+	for _, after := range []*uint64{nil, &last} {
+		if got := s.nextBlocks(watch(broker.BlocksDigest(nil), after)); !maps.Equal(got, want) {
+			t.Errorf("a host without blocks gets %v", got)
+		}
+	}
+	upToDate, older := watch(broker.BlocksDigest(has), nil), watch(statement.Hash{}, nil)
+	if got := s.nextBlocks(upToDate); len(got) > 0 {
+		t.Errorf("a host that has all gets %v", got)
+	}
+	erin := s.deployment.Chain.Current().People["erin"].Keys[0]
+	for _, lift := range []bool{false, true} {
+		s.block("erin", lift, erin)
+		if got := s.nextBlocks(upToDate); !maps.Equal(got, map[statement.Key]bool{erin: !lift}) {
+			t.Errorf("an open stream gets %v", got)
+		}
+	}
+	s.revise(func(*policy.Document) {})
+	for _, frame := range s.frames(older, 2) {
+		if frame.Policy == nil {
+			t.Errorf("a host of 0.2.0 gets %+v", frame)
+		}
+	}
+}
+
+// The frozen log of rules 5 has blocks as 0.2.0 recorded them: mallory's, and alice's that was lifted.
+func TestBlocksOfRelease020ReachHosts(t *testing.T) {
+	text, err := os.ReadFile("../fsm/testdata/rules5/log.ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leaves, state := bytes.Split(bytes.TrimSpace(text), []byte("\n")), fsm.NewState()
+	for _, leaf := range leaves {
+		event, err := event.Decode(leaf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fsm.Evolve(state, event)
+	}
+	found, err := blocksIn(leaves)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocked := map[statement.Person]bool{}
+	for _, one := range found {
+		b, _, err := broker.CheckBlockOnHost(state.Chain(), one.Proof, one.Key)
+		if blocked[b.Of] = !b.Lift; err != nil {
+			t.Errorf("event %d: %v", one.index, err)
+		}
+	}
+	if !maps.Equal(blocked, map[statement.Person]bool{"mallory": true, "alice": false}) {
+		t.Errorf("blocked: %v", blocked)
+	}
+}

@@ -1,0 +1,102 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
+)
+
+// grant answers with one grant. Its holder also gets, while it is waiting or active, a certificate for each key whose
+// CertificateIssued is committed. They are signed after the state is released, because the CA may be a slow device.
+func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
+	var issue []certs.Spec
+	answer, err := s.read(func(a personRead) (any, error) {
+		found, err := a.find("grant", a.state.FindGrant, true)
+		if err != nil {
+			return nil, err
+		}
+		if found.Body.Person == a.person && live(*found.Grant, a.now) {
+			issue = certificateSpecs(found)
+			err = s.checkCA(a)
+		}
+		return a.grantView(found), err
+	})(w, r)
+	if err != nil {
+		return nil, err
+	}
+	view, isGrant := answer.(api.GrantView)
+	if !isGrant {
+		return nil, broker.Refusef(broker.Unavailable, "", "no grant to show")
+	}
+	return s.withCertificates(view, issue)
+}
+
+// granted returns a grant with the certificates that its holder's statement has just made. After any error it
+// returns nil, and the holder asks for them.
+func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantView {
+	if outcome.Grant == "" {
+		return nil
+	}
+	var view api.GrantView
+	var issue []certs.Spec
+	err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) {
+		a := personRead{doc: state.Chain().Current(), now: s.now()}
+		r, held := state.Request(outcome.Request)
+		if !held || r.Grant == nil || !live(*r.Grant, a.now) || s.checkCA(a) != nil {
+			return
+		}
+		view, issue = a.grantView(r), certificateSpecs(r)
+		if len(r.Dossier.Certificates) > 0 {
+			issue = slices.DeleteFunc(issue[len(issue)-1:],
+				func(c certs.Spec) bool { return c.Serial != outcome.Index })
+		}
+	})
+	if err != nil || len(issue) == 0 {
+		return nil
+	}
+	signed, _ := s.withCertificates(view, issue)
+	return signed
+}
+
+func (s *Server) withCertificates(view api.GrantView, issue []certs.Spec) (*api.GrantView, error) {
+	for _, spec := range issue {
+		line, err := certs.Sign(s.random, spec, s.ca)
+		if err != nil {
+			return nil, broker.Refusef(broker.Unavailable, "ask an operator to look at this broker's CA key",
+				"no certificate: %w", err)
+		}
+		view.Certificates = append(view.Certificates,
+			api.CertificateView{Key: spec.Key, Serial: spec.Serial,
+				Certificate: strings.TrimSuffix(string(line), "\n")})
+	}
+	return &view, nil
+}
+
+// checkCA refuses to sign when the policy does not list this broker's CA, because no host would accept the certificate.
+func (s *Server) checkCA(a personRead) error {
+	key, err := statement.KeyOf(s.ca.PublicKey())
+	if err != nil || !slices.Contains(a.doc.CAKeys(), key) {
+		return broker.Refusef(broker.Unavailable, api.UnlistedCAHint, api.UnlistedCA)
+	}
+	return nil
+}
+
+// certificateSpecs are the certificates that a grant's committed events allow.
+func certificateSpecs(r fsm.Request) []certs.Spec {
+	all := make([]certs.Spec, 0, len(r.Issued))
+	for _, issued := range r.Issued {
+		all = append(all, certs.Spec{
+			Principal: r.Grant.Stem.Principal(), Key: issued.Key, From: r.Grant.From, Until: r.Grant.Until,
+			Serial: issued.Serial, Extensions: r.Grant.Extensions(),
+			KeyID: string(r.Grant.Person) + ":" + string(r.Grant.ID),
+		})
+	}
+	return all
+}

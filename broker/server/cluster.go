@@ -1,0 +1,249 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Member is this broker's own view of the cluster. Its methods ask no other broker.
+type Member interface {
+	// Self is what this broker answers about itself.
+	Self() api.PeerStatus
+	// Seats are raft's members.
+	Seats() []Seat
+	// Chain is the newest policy that this broker knows: the keys and addresses of brokers.
+	Chain() policy.Chain
+}
+
+// Seat is one of raft's members.
+type Seat struct {
+	Name  statement.BrokerName
+	Disk  statement.Disk // empty: the one that it was bootstrapped with
+	Votes bool
+}
+
+// statusTimeout is how long a broker may take to answer a status request.
+const statusTimeout = 1500 * time.Millisecond
+
+// policiesAtOnce is how many policies one broker sends another in an answer.
+const policiesAtOnce = 16
+
+// peerStatus answers another broker with this one's status and the policies after the one it knows. It works without a
+// leader, which is when it is needed.
+func (s *Server) peerStatus(_ http.ResponseWriter, r *http.Request) (any, error) {
+	after, given, err := number(r, "after")
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	status := s.ownStatus()
+	if given {
+		proofs := s.member.Chain().Until(after + policiesAtOnce).Proofs()
+		status.Policies = proofs[min(after, uint64(len(proofs))):]
+	}
+	return status, nil
+}
+
+// ownStatus is what this broker answers about itself.
+func (s *Server) ownStatus() api.PeerStatus {
+	status := s.member.Self()
+	status.CA, _ = statement.KeyOf(s.ca.PublicKey()) // a broker does not start with a key of another type
+	return status
+}
+
+// clusterState is what the state holds of the cluster.
+type clusterState struct {
+	chain    policy.Chain
+	rules    int
+	epoch    uint64
+	events   uint64
+	members  []fsm.Member
+	removals []fsm.RemovedDisk
+}
+
+func clusterStateOf(state *fsm.State) clusterState {
+	return clusterState{state.Chain(), state.Rules(), state.Epoch().Number, state.Index(), state.Members(),
+		state.RemovedDisks()}
+}
+
+// clusterStatus answers operators, auditors and stewards with the status of all brokers.
+func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, error) {
+	var all clusterState
+	_, err := s.read(func(a personRead) (any, error) {
+		if !a.seesAllHosts() {
+			return nil, broker.Refusef(broker.Denied, "ask an operator or an auditor",
+				"%s is neither operator nor auditor", a.person)
+		}
+		all = clusterStateOf(a.state)
+		return nil, nil
+	})(w, r)
+	if err != nil {
+		return nil, err
+	}
+	self := s.ownStatus()
+	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
+		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
+	s.askAll(r.Context(), all, self, answer.Brokers)
+	return answer, nil
+}
+
+// leader is the name of the broker that leads, or "".
+func (s *Server) leader(ctx context.Context, self statement.BrokerName, chain policy.Chain) statement.BrokerName {
+	if s.peer == nil {
+		return self
+	}
+	leads, own, err := s.peer.Leader(ctx)
+	if own {
+		return self
+	}
+	for name, listed := range chain.Current().Brokers {
+		if err == nil && listed.Identity == leads.Identity {
+			return name
+		}
+	}
+	return ""
+}
+
+// brokerViews lists the brokers that policy lists or raft still has, sorted by name.
+func (all clusterState) brokerViews(seats []Seat) []api.BrokerView {
+	views := map[statement.BrokerName]api.BrokerView{}
+	for _, seat := range seats {
+		view := api.BrokerView{Name: seat.Name, Membership: api.MembershipLeaving, Disk: seat.Disk,
+			Founding: seat.Disk == ""}
+		if all.stays(seat) {
+			view.Membership = api.MembershipVoter
+		}
+		views[seat.Name] = view
+	}
+	for name, listed := range all.chain.Current().Brokers {
+		view, seated := views[name]
+		view.Name, view.Address = name, listed.Address
+		switch {
+		case seated:
+		case all.removed(name, ""):
+			view.Membership = api.MembershipRemoved
+		default:
+			view.Membership = api.MembershipListed
+		}
+		views[name] = view
+	}
+	for _, m := range all.members {
+		view := views[m.Name]
+		view.Name, view.Disk, view.Founding = m.Name, m.Disk, false
+		switch votes := slices.Contains(seats, Seat{m.Name, m.Disk, true}); {
+		case votes:
+			view.Membership = api.MembershipVoter
+		case m.Watching:
+			view.Membership = api.MembershipWatching
+		default:
+			view.Membership = api.MembershipCatchingUp
+		}
+		views[m.Name] = view
+	}
+	var list []api.BrokerView
+	for _, view := range views {
+		list = append(list, view)
+	}
+	slices.SortFunc(list, func(a, b api.BrokerView) int { return strings.Compare(string(a.Name), string(b.Name)) })
+	return list
+}
+
+// stays reports whether a founding member keeps its seat.
+func (all clusterState) stays(seat Seat) bool {
+	_, listed := all.chain.Current().Brokers[seat.Name]
+	return seat.Disk == "" && listed && !all.removed(seat.Name, "")
+}
+
+func (all clusterState) removed(name statement.BrokerName, disk statement.Disk) bool {
+	return slices.ContainsFunc(all.removals, func(r fsm.RemovedDisk) bool { return r.Name == name && r.Disk == disk })
+}
+
+// askAll adds what each broker answers about itself.
+func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStatus, views []api.BrokerView) {
+	ask := make([]statement.BrokerName, len(views))
+	for i, view := range views {
+		ask[i] = view.Name
+	}
+	answers := s.askPeers(ctx, all.chain, self, ask)
+	for i := range views {
+		view, answer := &views[i], answers[views[i].Name]
+		if answer.err != nil {
+			view.Why = answer.err.Error()
+			continue
+		}
+		view.Reachable, view.Rules, view.Version, view.DiskLow, view.RefusedBy = true, answer.Rules, answer.Version,
+			answer.DiskLow, answer.RefusedBy
+		if answer.older {
+			continue
+		}
+		if answer.CA != "" && !slices.Contains(all.chain.Current().CAKeys(), answer.CA) {
+			view.Why = "it issues no certificates, because the policy does not list the CA key that it runs with; if it has a new key, on it: systemctl restart pim-brokerd; else a steward lists its key"
+		}
+		view.ClockAhead = answer.Now.Sub(self.Now)
+		if all.events > answer.Events {
+			view.Behind = all.events - answer.Events
+		}
+		if view.Disk == "" {
+			view.Disk = answer.Disk
+		}
+	}
+}
+
+// peerAnswer is a broker's answer about itself, or why there is none.
+type peerAnswer struct {
+	api.PeerStatus
+	older bool // its build has no status route: only Rules and Version are known
+	err   error
+}
+
+// askPeers asks brokers for their status, all at the same time. For this one it takes self.
+func (s *Server) askPeers(ctx context.Context, chain policy.Chain, self api.PeerStatus,
+	names []statement.BrokerName) map[statement.BrokerName]peerAnswer {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	answers := map[statement.BrokerName]peerAnswer{}
+	for _, name := range names {
+		asked.Go(func() {
+			answer := s.askPeer(ctx, chain, self, name)
+			mu.Lock()
+			defer mu.Unlock()
+			answers[name] = answer
+		})
+	}
+	asked.Wait()
+	return answers
+}
+
+func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerStatus,
+	name statement.BrokerName) peerAnswer {
+	to, listed := chain.Current().Brokers[name]
+	switch {
+	case name == self.Name:
+		return peerAnswer{PeerStatus: self}
+	case !listed:
+		return peerAnswer{err: fmt.Errorf("the policy lists no broker %s", name)}
+	case s.peers == nil:
+		return peerAnswer{err: errors.New("this broker is alone")}
+	}
+	status, err := s.peers.Status(ctx, name, to, chain.Ref().Revision)
+	if broker.KindOf(err) == broker.Missing { // it has no such route
+		return peerAnswer{PeerStatus: api.PeerStatus{Name: name, Rules: 1, Version: "0"}, older: true}
+	}
+	return peerAnswer{PeerStatus: status, err: err}
+}

@@ -1,0 +1,92 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// checkClusterChange asks the other brokers before a change to the cluster that could stop them. The state cannot tell,
+// because it does not hold what each broker's build can do. Only the leader calls it.
+func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) error {
+	if command.Kind != fsm.RaiseRules && command.Kind != fsm.ChangeCluster {
+		return nil
+	}
+	var e event.Event
+	var chain policy.Chain
+	err := s.viewAsLeader(ctx, func(state *fsm.State) {
+		chain = state.Chain()
+		command := command.WithRulesOf(state)
+		command.At = s.now()
+		if decided, refused := fsm.Decide(state, command); refused == nil && len(decided.Events) > 0 {
+			e = decided.Events[0]
+		}
+	})
+	if err != nil || e == nil {
+		return err
+	}
+	seats := s.member.Seats()
+	switch event := e.(type) {
+	case *event.RulesRaised:
+		return s.checkRulesKnown(ctx, chain, seats, event.Rules)
+	case *event.BrokerRemoved:
+		return s.checkMajorityRemains(ctx, chain, seats, event)
+	default:
+		return nil
+	}
+}
+
+// checkRulesKnown refuses rules that a member's build does not know: that member would stop.
+func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats []Seat, rules int) error {
+	var names []statement.BrokerName
+	for _, seat := range seats {
+		names = append(names, seat.Name)
+	}
+	answers := s.askPeers(ctx, chain, s.member.Self(), names)
+	slices.Sort(names)
+	for _, name := range names {
+		answer := answers[name]
+		switch {
+		case answer.err != nil:
+			return broker.Refusef(broker.Conflict, "start it, or: pim-ssh cluster remove "+string(name),
+				"%s does not answer, so nobody knows whether it knows rules %d: %w", name, rules, answer.err)
+		case answer.Rules < rules:
+			return broker.Refusef(broker.Conflict, "upgrade pim-brokerd on "+string(name)+" first",
+				"%s runs pim-brokerd %.40s, which does not know rules %d", name, answer.Version, rules)
+		}
+	}
+	return nil
+}
+
+// checkMajorityRemains refuses to remove a broker when no majority of the remaining voters answers.
+func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, seats []Seat,
+	e *event.BrokerRemoved) error {
+	var left, silent []statement.BrokerName
+	for _, seat := range seats {
+		if seat.Votes && (seat.Name != e.Broker || seat.Disk != e.Disk) {
+			left = append(left, seat.Name)
+		}
+	}
+	answers := s.askPeers(ctx, chain, s.member.Self(), left)
+	for _, name := range left {
+		if answers[name].err != nil {
+			silent = append(silent, name)
+		}
+	}
+	if len(left)-len(silent) > len(left)/2 {
+		return nil
+	}
+	slices.Sort(silent)
+	hint := "add another one first: pim-ssh cluster add"
+	if len(silent) > 0 {
+		hint = "start " + string(silent[0]) + " first, or remove that one"
+	}
+	return broker.Refusef(broker.Conflict, hint,
+		"without %s no majority is left: %d of %d brokers that vote would answer", e.Broker, len(left)-len(silent),
+		len(left))
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"crypto/ed25519"
+	"errors"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/totp"
+)
+
+// errOthersSeed says that a seed belongs to another person: with a copy of it somebody could test that person's codes.
+var errOthersSeed = errors.New("the seed is somebody else's")
+
+// checkCode checks a code against a person's sealed seed, which this broker's identity key opens. A seed that it does not
+// open is an error, not a wrong code.
+func checkCode(sealed []byte, identity ed25519.PrivateKey, person statement.Person, code string,
+	at statement.Time) (*broker.CodeCheck, error) {
+	seed, err := totp.Unseal(sealed, identity)
+	if err != nil {
+		return nil, err
+	}
+	if seed.Person != person {
+		return nil, errOthersSeed
+	}
+	of := statement.HashOf(sealed)
+	if statement.RecoveryCode(code) {
+		n := seed.CheckRecovery(code)
+		return &broker.CodeCheck{Right: n != 0, Recovery: n, Seed: of}, nil
+	}
+	step, right := seed.Check(code, at)
+	return &broker.CodeCheck{Right: right, Step: step, Seed: of}, nil
+}

@@ -1,0 +1,217 @@
+package server
+
+import (
+	"container/list"
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"sync"
+)
+
+// connections limits how many connections are open, in all and from each address. At a limit a new connection replaces
+// the one that has been idle for longest: at the limit of an address one from that address, so that idle connections
+// behind a shared address shut nobody out.
+type connections struct {
+	total, perAddress int
+
+	mu   sync.Mutex
+	open int
+	idle *list.List // of *connection, the most recently used last
+	from map[string]*addressConnections
+}
+
+// addressConnections are the open connections from one address.
+type addressConnections struct {
+	open int
+	idle *list.List // of *connection
+}
+
+func newConnections(most, each int) *connections {
+	return &connections{total: most, perAddress: each, idle: list.New(), from: map[string]*addressConnections{}}
+}
+
+// connection is an open connection that counts towards the limits until it is closed.
+type connection struct {
+	net.Conn
+	set           *connections
+	address       string
+	idleInAll     *list.Element // in set.idle; nil while the connection must not be replaced
+	idleAtAddress *list.Element // in the list of its address
+	removed       bool
+	releaseSlot   func() // gives back the slot of limitHandshakes; only the handshake uses it
+}
+
+// add counts a new connection, or closes it when no other can be replaced.
+func (p *connections) add(conn net.Conn) *connection {
+	at, _, err := net.SplitHostPort(conn.RemoteAddr().String())
+	if err != nil {
+		at = conn.RemoteAddr().String()
+	}
+	c := &connection{Conn: conn, set: p, address: at}
+	p.mu.Lock()
+	out, room := p.makeRoom(at)
+	if room {
+		p.list(c)
+	}
+	p.mu.Unlock()
+	if out != nil {
+		out.Conn.Close()
+	}
+	if !room {
+		conn.Close()
+		return nil
+	}
+	return c
+}
+
+// makeRoom reports whether there is room, and which connection has to be closed for it. The caller holds mu.
+func (p *connections) makeRoom(at string) (out *connection, room bool) {
+	from := p.idle
+	switch here := p.from[at]; {
+	case here != nil && here.open >= p.perAddress:
+		from = here.idle
+	case p.open < p.total:
+		return nil, true
+	}
+	oldest := from.Front()
+	if oldest == nil {
+		return nil, false
+	}
+	out = oldest.Value.(*connection)
+	p.remove(out)
+	return out, true
+}
+
+// list adds a connection to the counts and to the idle ones. The caller holds mu.
+func (p *connections) list(c *connection) {
+	here := p.from[c.address]
+	if here == nil {
+		here = &addressConnections{idle: list.New()}
+		p.from[c.address] = here
+	}
+	p.open++
+	here.open++
+	c.idleInAll, c.idleAtAddress = p.idle.PushBack(c), here.idle.PushBack(c)
+}
+
+// remove takes a connection out of the counts. The caller holds mu.
+func (p *connections) remove(c *connection) {
+	if c.removed {
+		return
+	}
+	c.removed = true
+	here := p.from[c.address]
+	p.notIdle(c, here)
+	p.open--
+	if here.open--; here.open == 0 {
+		delete(p.from, c.address)
+	}
+}
+
+func (p *connections) notIdle(c *connection, here *addressConnections) {
+	if c.idleInAll != nil {
+		p.idle.Remove(c.idleInAll)
+		here.idle.Remove(c.idleAtAddress)
+		c.idleInAll, c.idleAtAddress = nil, nil
+	}
+}
+
+// Read waits for the caller's next bytes: the costly part of the handshake is over by then.
+func (c *connection) Read(b []byte) (int, error) {
+	c.endHandshake()
+	return c.Conn.Read(b)
+}
+
+func (c *connection) endHandshake() {
+	if c.releaseSlot != nil {
+		c.releaseSlot()
+	}
+}
+
+// Close closes the connection.
+func (c *connection) Close() error {
+	c.set.mu.Lock()
+	c.set.remove(c)
+	c.set.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// keep prevents that the connection is replaced.
+func (c *connection) keep() {
+	c.set.mu.Lock()
+	defer c.set.mu.Unlock()
+	if !c.removed {
+		c.set.notIdle(c, c.set.from[c.address])
+	}
+}
+
+// markUsed makes the connection the most recently used one, which may be replaced again.
+func (c *connection) markUsed() {
+	c.set.mu.Lock()
+	defer c.set.mu.Unlock()
+	if here := c.set.from[c.address]; !c.removed {
+		c.set.notIdle(c, here)
+		c.idleInAll, c.idleAtAddress = c.set.idle.PushBack(c), here.idle.PushBack(c)
+	}
+}
+
+// connectionOf returns the connection below a TLS connection of a Listener, and nil for any other.
+func connectionOf(conn net.Conn) *connection {
+	secure, is := conn.(*tls.Conn)
+	if !is {
+		return nil
+	}
+	c, _ := secure.NetConn().(*connection)
+	return c
+}
+
+type connectionKey struct{}
+
+func withConnection(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connectionKey{}, connectionOf(conn))
+}
+
+// keepConnection prevents that the connection of a request is replaced, until letGo is called.
+func keepConnection(ctx context.Context) (letGo func()) {
+	c, _ := ctx.Value(connectionKey{}).(*connection)
+	if c == nil {
+		return func() {}
+	}
+	c.keep()
+	return c.markUsed
+}
+
+// unusedConnections are connections that have not sent a request yet. http.Server.Shutdown waits five seconds for them,
+// and clients keep spare ones that never send any.
+type unusedConnections struct {
+	mu     sync.Mutex
+	open   map[net.Conn]struct{}
+	closed bool
+}
+
+// track is the server's ConnState hook.
+func (n *unusedConnections) track(conn net.Conn, is http.ConnState) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case is != http.StateNew:
+		delete(n.open, conn)
+	case n.closed:
+		conn.Close()
+	case n.open == nil:
+		n.open = map[net.Conn]struct{}{conn: {}}
+	default:
+		n.open[conn] = struct{}{}
+	}
+}
+
+// close closes them, and every connection that comes later.
+func (n *unusedConnections) close() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.closed = true
+	for conn := range n.open {
+		conn.Close()
+	}
+}

@@ -1,0 +1,52 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+)
+
+// entriesOnPage is how many entries one answer holds: each has two reports of at most statement.MaxPayload.
+const entriesOnPage = 50
+
+// entries answers GET /v1/entries: who entered hosts without a grant. The state has only the indexes of the reports in
+// the log. The log is read after the state is released.
+func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
+	var open []broker.Entry
+	if _, err := s.read(func(a personRead) (any, error) {
+		if !a.seesAllHosts() {
+			return nil, broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
+				a.person)
+		}
+		after := uint64(0)
+		if typed := a.request.URL.Query().Get("after"); typed != "" {
+			var err error
+			if after, err = strconv.ParseUint(typed, 10, 64); err != nil {
+				return nil, broker.Refusef(broker.Invalid, "", "after=%.20q: want the index of an event", typed)
+			}
+		}
+		open = slices.DeleteFunc(a.state.Entries(), func(e broker.Entry) bool { return e.Index <= after })
+		return nil, nil
+	})(w, r); err != nil {
+		return nil, err
+	}
+	answer := api.Entries{More: len(open) > entriesOnPage}
+	for _, e := range open[:min(len(open), entriesOnPage)] {
+		view := api.EntryView{Index: e.Index, Host: e.Host, At: e.At, More: e.More}
+		report, err := s.report(e.Index)
+		if err != nil {
+			return nil, err
+		}
+		view.Report = *report
+		if e.Left > e.Index {
+			if view.Left, err = s.report(e.Left); err != nil {
+				return nil, err
+			}
+		}
+		answer.Entries = append(answer.Entries, view)
+	}
+	return answer, nil
+}

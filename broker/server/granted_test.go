@@ -1,0 +1,35 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+func TestAnAnswerHasTheCertificateOnlyForItsHolder(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	d, first, second := s.deployment, brokertest.Key(t), signtest.Public(brokertest.Key(t))
+	file := func(p statement.Proof, key statement.Key) broker.GrantID {
+		t.Helper()
+		answer := s.mustSubmit(p)
+		if g := answer.Granted; g == nil || len(g.Certificates) != 1 || g.Certificates[0].Key != key {
+			t.Fatalf("the answer has %+v", g)
+		}
+		if s.mustSubmit(p).Granted != nil {
+			t.Error("a repeated statement reads the grant")
+		}
+		return *answer.Grant
+	}
+	grant := file(d.Ask("alice", "web-deploy", "web1", 600, first, nil), signtest.Public(first))
+	file(d.Sign(statement.Certificate{Head: d.Head(statement.KindCertificate, "alice"), Grant: string(grant),
+		Key: second}, "alice"), second)
+	asked := d.Ask("alice", "db-admin", "db1", 600, first, nil)
+	for i, p := range []statement.Proof{asked, d.Approve("bob", asked, nil), asked} {
+		if s.mustSubmit(p).Granted != nil {
+			t.Errorf("statement %d is answered with a certificate", i)
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	historyReadTime = time.Second // for which a caller waits until the history has read the log
+	historyPage     = 1024
+)
+
+func (s *Server) updateHistory(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, historyReadTime)
+	defer cancel()
+	return s.history.CatchUp(ctx)
+}
+
+// addHistory adds what the log shows of a request: the results of the checks when it was filed, and whether it is the
+// first of its kind.
+func (s *Server) addHistory(view *api.RequestView, r fsm.Request) {
+	known, _ := s.history.Request(r.ID)
+	view.First, view.Unusual = known.First, known.UnusualHour && known.Ended == 0
+	leaves, _, err := s.cluster.Events(r.Index, 1)
+	if err != nil || len(leaves) == 0 || !bytes.Contains(leaves[0], []byte(`"judged":`)) {
+		return
+	}
+	var filed struct {
+		Judged broker.ProposerChecks `json:"judged"`
+	}
+	if err := json.Unmarshal(leaves[0], &filed); err != nil {
+		return
+	}
+	if view.Judged = filed.Judged; view.Judged.Code != nil {
+		view.Judged.Code.Seed = statement.Hash{} // not for display
+	}
+}
+
+// openHistory lets a person read the history if check accepts them, and brings it up to date.
+func (s *Server) openHistory(r *http.Request, check func(personRead) error) error {
+	if _, err := s.read(func(a personRead) (any, error) { return nil, check(a) })(nil, r); err != nil {
+		return err
+	}
+	return s.updateHistory(r.Context())
+}
+
+func operatorOrAuditor(a personRead) error {
+	if a.doc.Operator(a.person) || a.doc.Auditor(a.person) {
+		return nil
+	}
+	return broker.Refuse(broker.Denied, "alerts-not-allowed", a.person)
+}
+
+func (s *Server) alerts(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var after statement.AlertID
+	query := r.URL.Query()
+	if query.Has("after") {
+		if err := after.UnmarshalText([]byte(query.Get("after"))); err != nil {
+			return nil, broker.Refusef(broker.Invalid, "", "after: %w", err)
+		}
+	}
+	if err := s.openHistory(r, operatorOrAuditor); err != nil {
+		return nil, err
+	}
+	var page api.Alerts
+	s.history.WithDetector(func(d *alert.Detector) {
+		for _, a := range d.After(after) {
+			if page.More = len(page.Alerts) == historyPage; page.More {
+				return
+			}
+			if a.AcknowledgedBy == "" || query.Get("all") == "true" {
+				page.Alerts = append(page.Alerts, a)
+			}
+		}
+	})
+	return page, nil
+}
+
+func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error) {
+	role := statement.RoleName(r.PathValue("role"))
+	if err := s.openHistory(r, func(a personRead) error {
+		if a.seesAllHosts() || a.doc.ReviewsEligibility(a.person, role) {
+			return nil
+		}
+		return broker.Refuse(broker.Denied, "attestation-not-reviewer", a.person, role)
+	}); err != nil {
+		return nil, err
+	}
+	answer := api.Eligibilities{Answers: map[uint64]statement.Proof{}}
+	s.history.WithDetector(func(d *alert.Detector) { answer.People = d.Eligibilities(role, s.now()) })
+	for _, e := range answer.People {
+		if _, read := answer.Answers[e.Answer]; read || e.By == "" {
+			continue
+		}
+		ev, err := s.history.Event(e.Answer)
+		if err != nil {
+			return nil, err
+		}
+		answer.Answers[e.Answer], _ = event.ProofIn(ev)
+	}
+	return answer, nil
+}
+
+func (s *Server) eventsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
+	from, _, err := number(r, "from")
+	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
+		return nil, err
+	}
+	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, 8*historyPage)}, nil
+}
+
+func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any, error) {
+	if passed, err := s.forward(w, r, nil); passed || err != nil {
+		return nil, err
+	}
+	return s.read(func(a personRead) (any, error) { return s.deliveries(), operatorOrAuditor(a) })(w, r)
+}
+
+func (s *Server) peerDeliveries(_ http.ResponseWriter, r *http.Request) (any, error) {
+	return s.deliveries(), s.checkPeer(r)
+}

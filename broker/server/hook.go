@@ -1,0 +1,194 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// HeaderSignature carries the signature of a hook's answer: base64 of an SSHSIG blob over the body's exact bytes, in
+// the namespace hook@pim-ssh.
+const HeaderSignature = "PIM-Hook-Signature"
+
+// KindHook is the namespace of hooks' signatures, which keeps them apart from all others.
+const KindHook statement.Kind = "hook"
+
+// Limits of a call to a hook.
+const (
+	hookTimeout   = 3 * time.Second
+	maxHookAnswer = 16 << 10 // bytes
+	maxWhy        = 200      // bytes
+)
+
+// Evaluation is the question to a hook, as JSON in the body of a POST.
+type Evaluation struct {
+	V          int                  `json:"v"`
+	Evaluation string               `json:"evaluation"` // 32 random hex digits, which the answer must repeat
+	Statement  statement.Proof      `json:"statement"`  // the request or decision, as its author signed it
+	Request    *statement.Proof     `json:"request"`    // with a decision: the request that it is on; else null
+	Person     statement.Person     `json:"person"`     // who signed the statement
+	Role       statement.RoleName   `json:"role"`
+	Hosts      []statement.HostName `json:"hosts"`  // of the request
+	Source     string               `json:"source"` // the address that the statement came from
+}
+
+// HookWord is the verdict in a hook's answer.
+type HookWord string
+
+// All verdicts. The zero value is none of them.
+const (
+	Allow  HookWord = "allow"
+	Refuse HookWord = "refuse"
+	Demand HookWord = "demand" // so many approvals beside the role's own
+)
+
+// HookAnswer is the body of a hook's answer, signed. Unknown members are refused.
+type HookAnswer struct {
+	Evaluation string   `json:"evaluation"`
+	Verdict    HookWord `json:"verdict"`
+	Approvals  int      `json:"approvals,omitzero"` // with demand: 1 to broker.MaxMore
+	Why        string   `json:"why,omitzero"`
+}
+
+// hookCaller calls the hooks of roles, a limited number at once. It is safe for concurrent use.
+type hookCaller struct {
+	random io.Reader
+	client *http.Client
+	slots  slots
+}
+
+// newHookCaller makes a caller of hooks. Random makes the ids of evaluations.
+func newHookCaller(random io.Reader) *hookCaller {
+	return &hookCaller{
+		random: random,
+		client: &http.Client{
+			Transport: &http.Transport{
+				DialContext: (&net.Dialer{Timeout: hookTimeout}).DialContext, DisableKeepAlives: true,
+				DisableCompression:     true,
+				MaxResponseHeaderBytes: maxHookAnswer,
+			},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}
+}
+
+// Ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
+// refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
+// nil.
+func (h *hookCaller) Ask(ctx context.Context, hook policy.Hook, about Evaluation) (*broker.HookVerdict, error) {
+	release, err := h.slots.take(about.Person, hook.URL)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	id := make([]byte, 16)
+	if _, err := io.ReadFull(h.random, id); err != nil {
+		return nil, fmt.Errorf("evaluation: %w", err)
+	}
+	about.V, about.Evaluation = 1, hex.EncodeToString(id)
+	answer, err := h.answer(ctx, hook, about)
+	var fault answerFault
+	switch {
+	case errors.As(err, &fault):
+		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: true, Why: string(fault)}, err
+	case err != nil:
+		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: true, Why: "it did not answer"}, err
+	default:
+		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: answer.Verdict == Refuse,
+			More: answer.Approvals, Why: answer.Why}, nil
+	}
+}
+
+// answerFault says what is wrong with an answer, without any text of the hook's.
+type answerFault string
+
+func (s answerFault) Error() string { return string(s) }
+
+func (h *hookCaller) answer(ctx context.Context, hook policy.Hook, about Evaluation) (HookAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
+	defer cancel()
+	body, err := json.Marshal(about, json.Deterministic(true))
+	if err != nil {
+		return HookAnswer{}, fmt.Errorf("evaluation: %w", err)
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, hook.URL, bytes.NewReader(body))
+	if err != nil {
+		return HookAnswer{}, fmt.Errorf("evaluation: %w", err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := h.client.Do(request)
+	if err != nil {
+		return HookAnswer{}, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return HookAnswer{}, answerFault(fmt.Sprintf("it answered %d", response.StatusCode))
+	}
+	data, err := io.ReadAll(io.LimitReader(response.Body, maxHookAnswer+1))
+	if err != nil {
+		return HookAnswer{}, err
+	}
+	if len(data) > maxHookAnswer {
+		return HookAnswer{}, answerFault(fmt.Sprintf("its answer is larger than %d bytes", maxHookAnswer))
+	}
+	if err := signedBy(hook.Key, data, response.Header.Values(HeaderSignature)); err != nil {
+		return HookAnswer{}, err
+	}
+	return decodeHookAnswer(data, about.Evaluation)
+}
+
+// signedBy checks an answer's signature by the key in the policy, before the answer is decoded.
+func signedBy(key statement.Key, data []byte, signatures []string) error {
+	if len(signatures) != 1 {
+		return answerFault("its answer is not signed")
+	}
+	blob, err := base64.StdEncoding.Strict().DecodeString(signatures[0])
+	if err != nil {
+		return answerFault("its answer's signature is not in base64")
+	}
+	signers, err := statement.OpenPayload(KindHook, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
+	if err != nil || len(signers) != 1 {
+		return errors.Join(answerFault("its answer's signature does not hold"), err)
+	}
+	if signers[0].Key != key {
+		return answerFault("its answer is signed by another key than the policy names")
+	}
+	return nil
+}
+
+func decodeHookAnswer(data []byte, evaluation string) (HookAnswer, error) {
+	var answer HookAnswer
+	if err := statement.DecodeStrict(data, &answer); err != nil {
+		return HookAnswer{}, errors.Join(answerFault("its answer is not understood"), err)
+	}
+	if err := statement.CheckText(answer.Why, maxWhy); err != nil {
+		return HookAnswer{}, errors.Join(answerFault("its reason is no plain text of at most 200 bytes"), err)
+	}
+	if answer.Evaluation != evaluation {
+		return HookAnswer{}, answerFault("its answer is to another evaluation")
+	}
+	fits := false
+	switch answer.Verdict {
+	case Allow, Refuse:
+		fits = answer.Approvals == 0
+	case Demand:
+		fits = answer.Approvals >= 1 && answer.Approvals <= broker.MaxMore
+	}
+	if !fits {
+		return HookAnswer{}, answerFault("its verdict is none that a hook may give")
+	}
+	return answer, nil
+}

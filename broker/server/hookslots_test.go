@@ -1,0 +1,40 @@
+package server
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
+	var h hookCaller
+	var releases []func()
+	fill := func(person func(int) statement.Person, url func(int) string) int {
+		for n := 0; ; n++ {
+			release, err := h.slots.take(person(n), url(n))
+			if broker.KindOf(err) == broker.Unavailable {
+				return n
+			}
+			releases = append(releases, release)
+		}
+	}
+	anybody := func(n int) statement.Person { return statement.Person(fmt.Sprint("p", n)) }
+	anyURL := func(n int) string { return fmt.Sprint(n) }
+	if n := fill(func(int) statement.Person { return "alice" }, anyURL); n != hooksPerPerson {
+		t.Errorf("one person has %d slots", n)
+	}
+	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.Used() != 1 {
+		t.Errorf("one hook has %d slots, and %v is used", n, h.Used())
+	}
+	if fill(anybody, anyURL); len(releases) != hooksAtOnce {
+		t.Errorf("%d slots in all", len(releases))
+	}
+	for _, release := range releases {
+		release()
+	}
+	if h.Used() != 0 || len(h.slots.byPerson)+len(h.slots.byURL) != 0 {
+		t.Errorf("%v and %v stay", h.slots.byPerson, h.slots.byURL)
+	}
+}

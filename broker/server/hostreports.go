@@ -1,0 +1,94 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// hostReportsPage is how many hosts one answer holds: each has two reports of at most statement.MaxPayload.
+const hostReportsPage = 50
+
+// seesAllHosts reports whether the caller may see the reports of all hosts, which show how each can be entered.
+func (a personRead) seesAllHosts() bool {
+	return a.doc.Operator(a.person) || a.doc.Auditor(a.person) || a.doc.Steward(a.person)
+}
+
+// hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The
+// log is read after the state is released.
+func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error) {
+	answer := api.HostReports{}
+	var hosts []fsm.EnrolledHost
+	if _, err := s.read(func(a personRead) (any, error) {
+		if !a.seesAllHosts() {
+			return nil, broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
+				a.person)
+		}
+		var err error
+		hosts, err = a.hostPage()
+		return nil, err
+	})(w, r); err != nil {
+		return nil, err
+	}
+	answer.More = len(hosts) > hostReportsPage
+	for _, host := range hosts[:min(len(hosts), hostReportsPage)] {
+		one := api.HostReport{Host: host.Name}
+		var err error
+		if host.Readiness != nil {
+			one.Readiness, err = s.report(host.Readiness.Index)
+		}
+		if host.StandingPrivilege != nil && err == nil {
+			one.StandingPrivilege, err = s.report(host.StandingPrivilege.Index)
+		}
+		if err != nil {
+			return nil, err
+		}
+		answer.Hosts = append(answer.Hosts, one)
+	}
+	return answer, nil
+}
+
+// hostPage returns the host that is asked for, or those after a name, one more than an answer holds.
+func (a personRead) hostPage() ([]fsm.EnrolledHost, error) {
+	query := a.request.URL.Query()
+	if query.Has("host") && query.Has("after") {
+		return nil, broker.Refusef(broker.Invalid, "", "want host or after, not both")
+	}
+	if query.Has("host") {
+		host, known := a.state.Host(statement.HostName(query.Get("host")))
+		if !known {
+			return nil, broker.Refusef(broker.Missing, "pim-ssh host list", "no host %.80s is enrolled",
+				query.Get("host"))
+		}
+		return []fsm.EnrolledHost{host}, nil
+	}
+	after := statement.HostName(query.Get("after"))
+	hosts := slices.DeleteFunc(a.state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Name <= after })
+	return hosts[:min(len(hosts), hostReportsPage+1)], nil
+}
+
+// report reads the report that is the event at index.
+func (s *Server) report(index uint64) (*statement.Proof, error) {
+	leaves, _, err := s.cluster.Events(index, 1)
+	if err != nil {
+		return nil, err
+	}
+	if len(leaves) == 0 {
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker has no event %d yet",
+			index)
+	}
+	e, err := event.Decode(leaves[0])
+	if err != nil {
+		return nil, err
+	}
+	reported, is := e.(*event.HostReported)
+	if !is {
+		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is no report", index)
+	}
+	return &reported.Proof, nil
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/statement"
+)
+
+// Each host sends its state to the broker that serves its stream. That broker keeps the newest one in memory, and
+// nowhere else: a host sends it again on every new stream.
+
+const (
+	stateLife = time.Hour // for which the last state of a silent host is kept
+	// statePause is the least time between two lines of one host: a host must not keep a broker busy.
+	statePause = 50 * time.Millisecond
+)
+
+// hostStates has the newest state that each host sent to this broker: one entry for each enrolled host at most.
+type hostStates struct {
+	mu      sync.Mutex
+	by      map[statement.HostName]heardState
+	sweptAt time.Time
+}
+
+type heardState struct {
+	state broker.HostState
+	at    time.Time
+	since time.Time // when the stream began that brought it
+}
+
+// put keeps a state, unless a later stream of the host brings states too: when a network heals, lines of a stream that
+// the host gave up long ago still arrive.
+func (h *hostStates) put(host statement.HostName, heard heardState) {
+	now := heard.at
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.by == nil {
+		h.by = map[statement.HostName]heardState{}
+	}
+	if now.Sub(h.sweptAt) > stateLife {
+		maps.DeleteFunc(h.by, func(_ statement.HostName, old heardState) bool { return now.Sub(old.at) > stateLife })
+		h.sweptAt = now
+	}
+	if known := h.by[host]; !known.since.After(heard.since) || now.Sub(known.at) > api.SilentAfter {
+		h.by[host] = heard
+	}
+}
+
+// of returns the whole states of some hosts. Without names it returns those of all hosts, and only counts the
+// conditions that refuse nothing.
+func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardState {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := len(hosts) == 0
+	if all {
+		hosts = slices.Collect(maps.Keys(h.by))
+	}
+	var found []api.HeardState
+	for _, host := range hosts {
+		heard, known := h.by[host]
+		if !known {
+			continue
+		}
+		if all {
+			heard.state = withRefusalsOnly(heard.state)
+		}
+		found = append(found, api.HeardState{Host: host, AgeMillis: now.Sub(heard.at).Milliseconds(),
+			State: heard.state})
+	}
+	return found
+}
+
+func withRefusalsOnly(state broker.HostState) broker.HostState {
+	refusals := slices.DeleteFunc(slices.Clone(state.Conditions),
+		func(c broker.HostCondition) bool { return len(c.Refuses) == 0 })
+	state.Conditions, state.More = refusals, state.More+len(state.Conditions)-len(refusals)
+	return state
+}
+
+// hostWatch answers POST /v1/host-watch: it streams the frames of a host, and reads its states meanwhile.
+func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) {
+	key, shown := hostKey(r)
+	if !shown {
+		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller showed no host's key")
+	}
+	control := http.NewResponseController(w)
+	if err := control.EnableFullDuplex(); err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(r.Context())
+	var reading sync.WaitGroup
+	defer func() { // nothing may read the body after the handler has returned
+		stop()
+		_ = control.SetReadDeadline(time.Now()) // an error means that the connection is closed
+		reading.Wait()
+	}()
+	host := &hostReader{identity: key, now: s.now, knownRules: knownRules(r)}
+	return nil, s.serveStream(w, r.WithContext(ctx), host, func() {
+		if name := host.host; host.removal == nil {
+			reading.Go(func() {
+				defer stop()
+				s.readStates(ctx, name, bufio.NewScanner(r.Body))
+			})
+		}
+	})
+}
+
+// readStates keeps the states that a host sends, until its stream ends. Only they make the host count as seen: a write
+// to a host whose agent hangs succeeds for a long time.
+func (s *Server) readStates(ctx context.Context, host statement.HostName, lines *bufio.Scanner) {
+	lines.Buffer(make([]byte, 256), api.MaxStateLine)
+	heard := heardState{since: time.Now()}
+	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
+		if line := lines.Bytes(); first || len(line) > 0 {
+			heard.state = s.parseState(line)
+		}
+		heard.at = time.Now()
+		s.hostStates.put(host, heard)
+		s.lastSeen.set(host, s.now())
+		select {
+		case <-ctx.Done():
+		case <-time.After(statePause):
+		}
+	}
+}
+
+// parseState reads a state. One that cannot be read does not end the stream, which carries revocations.
+func (s *Server) parseState(line []byte) broker.HostState {
+	state, err := api.ParseHostState(line)
+	if err == nil {
+		return state
+	}
+	s.malformed.Add(1)
+	return broker.HostState{Conditions: []broker.HostCondition{broker.RefusesEverything("state_unread",
+		fmt.Sprintf("brokers cannot read what this host says about itself: %.100q", err), "pim-hostd doctor")}}
+}
+
+// peerHostStates tells another broker the states that hosts sent to this one. It works without a leader.
+func (s *Server) peerHostStates(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	var hosts []statement.HostName
+	for name := range strings.FieldsFuncSeq(r.URL.Query().Get("hosts"), func(c rune) bool { return c == ',' }) {
+		hosts = append(hosts, statement.HostName(name))
+	}
+	return api.PeerHostStates{Hosts: s.hostStates.of(hosts, time.Now())}, nil
+}

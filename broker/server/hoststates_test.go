@@ -1,0 +1,184 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+func readyState(conditions ...broker.HostCondition) broker.HostState {
+	return broker.HostState{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: 5, Conditions: conditions}
+}
+
+// sendStates opens a host's stream, and returns it with what feeds it.
+func (s *testBroker) sendStates(host statement.HostName) (*api.StateFeed, *api.Stream) {
+	s.t.Helper()
+	feed := new(api.StateFeed)
+	stream, err := s.hostClient(host).WatchAsHost(s.t.Context(), nil, feed)
+	s.must(err)
+	s.t.Cleanup(stream.Close)
+	return feed, stream
+}
+
+// publish sends a state until an operator sees it with this first condition; "" is none.
+func (s *testBroker) publish(host statement.HostName, feed *api.StateFeed, state broker.HostState, id string) {
+	s.t.Helper()
+	dave := s.clientOf("dave")
+	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
+		feed.Publish(state)
+		views, err := dave.HostStates(s.t.Context(), host)
+		s.must(err)
+		if len(views) == 1 && append(views[0].State.Conditions, broker.HostCondition{})[0].ID == id {
+			return
+		}
+		if time.Now().After(end) {
+			s.t.Fatalf("operators see %+v, want the condition %q", views, id)
+		}
+	}
+}
+
+func TestTheNewestStateArrivesAndStaysOutOfTheRecord(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	feed, stream := s.sendStates("db1")
+	before := s.events()
+	for range 1000 {
+		feed.Publish(readyState(broker.RefusesEverything("earlier", "it was so", "wait")))
+		feed.Publish(readyState())
+	}
+	s.publish("db1", feed, readyState(broker.RefusesEverything("last", "it is so", "mend it")), "last")
+	if s.events() != before {
+		t.Errorf("the record grew from %d to %d events", before, s.events())
+	}
+	// A state that brokers cannot take does not count as ready, and does not end the stream.
+	s.publish("db1", feed, readyState(broker.HostCondition{ID: "x", What: "\x1b[2J"}), "state_unread")
+	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	if frames := s.frames(stream, 2); frames[1].Dossier == nil {
+		t.Errorf("%+v", frames)
+	}
+	s.publish("db1", feed, readyState(), "")
+}
+
+// The stream of a host whose agent hangs stays open.
+func TestAHostThatSendsNothingIsSilent(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	s.sendStates("db1")
+	s.server.hostStates.put("db1", heardState{state: readyState(), at: time.Now().Add(-api.SilentAfter - time.Second)})
+	views, err := s.clientOf("dave").HostStates(t.Context(), "")
+	s.must(err)
+	if len(views) != 1 || !views[0].Silent || views[0].State.Granting() || s.server.ConnectedHosts() != 0 {
+		t.Errorf("%+v, and %d hosts count as connected", views, s.server.ConnectedHosts())
+	}
+	s.server.hostStates.put("web1", heardState{state: readyState(), at: time.Now().Add(2 * stateLife)})
+	if kept := s.server.hostStates.of(nil, time.Now()); len(kept) != 1 {
+		t.Errorf("after two hours it keeps %+v", kept)
+	}
+}
+
+func TestLateLinesOfAnEarlierStreamDoNotCount(t *testing.T) {
+	var states hostStates
+	now := time.Now()
+	states.put("db1", heardState{readyState(broker.SilentHost("newer")), now, now})
+	states.put("db1", heardState{readyState(), now.Add(time.Second), now.Add(-time.Minute)})
+	if got := states.of(nil, now); got[0].State.Granting() {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestAHostWithoutAState(t *testing.T) {
+	reported := func(version string) fsm.EnrolledHost {
+		return fsm.EnrolledHost{Name: "db1", Readiness: &broker.Readiness{Mode: statement.Enforcing, Version: version}}
+	}
+	for sentence, c := range map[string]struct {
+		host   fsm.EnrolledHost
+		heard  gathered
+		silent string // "": its reports count
+	}{
+		"one that has never reported is not known": {host: fsm.EnrolledHost{Name: "db1"}},
+		"one of 0.1.0 is shown from its reports":   {host: reported("0.1.0")},
+		"one of 0.2.0 is shown from its reports":   {host: reported("0.2.0")},
+		"a later one may be at an older broker":    {host: reported("0.3.0"), heard: gathered{older: true}},
+		"a later one is silent":                    {host: reported("0.3.0"), silent: "it is connected to no broker"},
+		"a broker that gave no answer is named": {reported("0.3.0"), gathered{unanswered: []string{"b2"}},
+			"it is connected to no broker (no answer from b2)"},
+	} {
+		view, known := c.heard.view(c.host)
+		if cause, _ := view.State.Refusal(); known != (c.silent != "") || cause.What != c.silent {
+			t.Errorf("%s: %+v, %v", sentence, view, known)
+		}
+	}
+	old := reported("0.2.0").Readiness
+	if !old.State(4).Granting() || old.State(5).Granting() {
+		t.Errorf("0.2.0 under policies of version 4 and 5: %+v, %+v", old.State(4), old.State(5))
+	}
+}
+
+func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob").Stem().Request()
+	feed, _ := s.sendStates("db1")
+	refusing := func(id string, role statement.RoleName, wayPast bool) broker.HostCondition {
+		return broker.HostCondition{ID: id, What: "the cause", Next: "the cure", Refuses: []string{"logins"},
+			Roles: []statement.RoleName{role}, WayPast: wayPast}
+	}
+	for _, c := range []struct {
+		condition broker.HostCondition
+		want      []api.HostRefusal
+	}{
+		{refusing("of its role", "db-admin", false), []api.HostRefusal{{Host: "db1", What: "the cause",
+			Next: "the cure"}}},
+		{refusing("of another role", "web-deploy", false), nil},
+		{refusing("a way past the grants", "db-admin", true), []api.HostRefusal{{Host: "db1",
+			What: "it withholds this role because of a finding", Next: "pim-hostd doctor"}}},
+	} {
+		s.publish("db1", feed, readyState(c.condition), c.condition.ID)
+		got, err := s.clientOf("alice").Unready(t.Context(), id)
+		if err != nil || !slices.Equal(got.Refusing, c.want) || len(got.Findings)+len(got.Refusing) != 1 {
+			t.Errorf("%s: %+v, %v", c.condition.ID, got, err)
+		}
+	}
+	var older api.Unready
+	addUnready(&older, "db1", readyState(refusing("x", "db-admin", false)), "db-admin", false)
+	if older.Refusing != nil || len(older.Findings) != 1 {
+		t.Errorf("a client of 0.2.0 gets %+v", older)
+	}
+}
+
+// A broker of 0.2.0 has no such route, and answers while the body is still open.
+func TestAHostFollowsABrokerThatTakesNoStates(t *testing.T) {
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
+		all := server.mux
+		server.mux = http.NewServeMux()
+		server.mux.Handle("/", all)
+		server.mux.HandleFunc("/v1/host-watch", func(w http.ResponseWriter, _ *http.Request) {
+			answerError(w, errNoRoute)
+		})
+	})
+	if _, stream := s.sendStates("db1"); s.frames(stream, 1)[0].Policy == nil {
+		t.Error("the stream does not begin with the policy")
+	}
+}
+
+func FuzzParseHostState(f *testing.F) {
+	f.Add([]byte(`{"mode":"enforcing","version":"0.3.0","policy_version":5,"of_a_later_build":[1],"more":2,` +
+		`"conditions":[{"id":"a","where":"b","what":"c","next":"d","refuses":["sudo"],"roles":["ops"]}]}`))
+	f.Add([]byte(`{"mode":"observing","conditions":[{"what":"\u001b[2J"}]}`))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		state := new(Server).parseState(line)
+		if len(state.Conditions) > broker.MaxConditions {
+			t.Errorf("%d conditions", len(state.Conditions))
+		}
+		for _, c := range state.Conditions {
+			if strings.ContainsAny(c.ID+c.Where+c.What+c.Next+state.Version, "\x1b\n") {
+				t.Errorf("%+v", c)
+			}
+		}
+	})
+}

@@ -1,0 +1,218 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// hostReader is an enrolled host, known by its TLS key. It gets what it needs to judge grants itself, and their ends.
+type hostReader struct {
+	identity   statement.Key
+	now        func() statement.Time
+	lastSeen   *lastSeen // nil for a host that sends its state, and is seen by that
+	host       statement.HostName
+	rules      int // in force when access was last checked
+	knownRules int // the newest rules that the host's build knows
+
+	// of a host that was removed: it gets this, the policies to verify it by, and nothing else
+	removal     *statement.Proof
+	removalSent bool // removal was sent
+}
+
+func (h *hostReader) name() string { return "host " + string(h.identity) }
+
+func (h *hostReader) checkAccess(state *fsm.State) error {
+	enrolled, known := state.HostOf(h.identity)
+	if former, was := state.RemovedHost(h.identity); was {
+		h.removal = &former.Removal
+		if h.removalSent {
+			return state.CheckNotRemoved(h.identity)
+		}
+		return nil
+	}
+	if !known {
+		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
+			h.identity.Fingerprint())
+	}
+	h.host, h.rules = enrolled.Name, state.Rules()
+	if h.lastSeen != nil {
+		h.lastSeen.set(h.host, h.now())
+	}
+	return nil
+}
+
+// lastSeen is when this broker last served each host's stream.
+type lastSeen struct {
+	mu sync.Mutex
+	at map[statement.HostName]statement.Time
+}
+
+func (s *lastSeen) set(host statement.HostName, now statement.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.at == nil {
+		s.at = map[statement.HostName]statement.Time{}
+	}
+	s.at[host] = now
+}
+
+func (s *lastSeen) of(host statement.HostName) statement.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.at[host]
+}
+
+func (s *lastSeen) since(oldest statement.Time) (hosts int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, at := range s.at {
+		if at >= oldest {
+			hosts++
+		}
+	}
+	return hosts
+}
+
+// openingFrames returns these policies, or the whole chain, and every dossier of this host whose window is not over.
+// Ended ones are included: a host that lost its disk must learn what was ended.
+func (h *hostReader) openingFrames(state *fsm.State, policies []statement.Proof, whole bool) []api.Frame {
+	frames := []api.Frame{}
+	if whole {
+		policies = state.Chain().Proofs()
+	}
+	for _, proof := range policies {
+		frames = append(frames, api.Frame{Policy: &proof})
+	}
+	if h.removal != nil {
+		h.removalSent = true
+		return append(frames, api.Frame{Removal: h.removal})
+	}
+	frames = append(frames, h.resumingFrames(state)...)
+	if announced, is := state.Announced(); is && h.knownRules >= 5 {
+		frames = append(frames, api.Frame{Announced: &announced.Proof})
+	}
+	for _, r := range state.RequestsAt(h.host) {
+		switch {
+		case r.Grant != nil && h.needsGrant(state, r):
+			frames = append(frames, api.Frame{Dossier: &r.Dossier})
+		case r.State == broker.StateWithdrawn || r.State == broker.StateExpired && r.Dossier.Ended != nil &&
+			r.Dossier.Ended.How == broker.EndedByRevoke:
+			frames = append(frames, api.Frame{Ended: h.endedOf(r)})
+		}
+	}
+	return frames
+}
+
+// needsGrant reports whether a grant belongs into the opening frames. The log decides, because this broker's clock may
+// be wrong: one that is behind would list a lapsed grant, and one that is ahead would leave out a revocation.
+func (h *hostReader) needsGrant(state *fsm.State, r fsm.Request) bool {
+	if r.Dossier.Ended == nil {
+		return r.ClosedAt == 0
+	}
+	return min(h.now(), state.Now()) < r.Grant.Until
+}
+
+// canResume is true when so many events are sent sooner than openingFrames.
+func (h *hostReader) canResume(events uint64) bool { return events <= batch && h.removal == nil }
+
+// resumingFrames is the restore that began the newest epoch, if any: what the host learned before it may be missing
+// from the record.
+func (h *hostReader) resumingFrames(state *fsm.State) []api.Frame {
+	epoch := state.Epoch()
+	if epoch.Number == 0 {
+		return nil
+	}
+	return []api.Frame{{Restore: &epoch.Proof}}
+}
+
+// readLog is never needed: the state holds everything for hosts.
+func (h *hostReader) readLog(context.Context) error { return nil }
+
+func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
+	var frames []api.Frame
+	for _, event := range events {
+		frame, ours := h.frame(state, event)
+		if !ours || h.removal != nil && frame.Policy == nil && frame.Removal == nil {
+			continue
+		}
+		frame.Index = indexOf(event.Head().Index)
+		frames = append(frames, frame)
+		if frame.Removal != nil {
+			h.removalSent = true
+			break
+		}
+	}
+	return frames, nil
+}
+
+// frame turns one event into this host's frame; false when it does not concern the host.
+func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		return api.Frame{Policy: &e.Proof}, true
+	case *event.PolicyAnnounced:
+		return api.Frame{Announced: &e.Proof}, h.knownRules >= 5
+	case *event.PolicyForked:
+		return api.Frame{Policy: &e.Proof}, true
+	case *event.EpochBegun:
+		return api.Frame{Restore: &e.Proof}, true
+	case *event.HostRemoved:
+		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
+	case *event.GrantOpened:
+		return h.dossier(state, e.Grant.Stem)
+	case *event.CertificateIssued:
+		if e.Proof == nil {
+			return api.Frame{}, false
+		}
+		return h.dossier(state, e.Grant.Stem())
+	case *event.GrantReturned:
+		return h.ended(state, e.Grant.Stem())
+	case *event.GrantRevoked:
+		return h.ended(state, e.Grant.Stem())
+	case *event.RequestWithdrawn:
+		return h.ended(state, e.Request.Stem())
+	case *event.RequestExpired:
+		if e.Why.IsZero() {
+			return api.Frame{}, false // the host itself sees that the window is over
+		}
+		return h.ended(state, e.Request.Stem())
+	default:
+		return api.Frame{}, false
+	}
+}
+
+// dossier is a request's current dossier. One that the state has dropped ended long ago.
+func (h *hostReader) dossier(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
+	r, held := state.Request(stem.Request())
+	if !held || !slices.Contains(r.Body.Hosts, h.host) {
+		return api.Frame{}, false
+	}
+	return api.Frame{Dossier: &r.Dossier}, true
+}
+
+func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
+	r, held := state.Request(stem.Request())
+	if !held || !slices.Contains(r.Body.Hosts, h.host) {
+		return api.Frame{}, false
+	}
+	return api.Frame{Ended: h.endedOf(r)}, true
+}
+
+// endedOf is the frame for a request that was withdrawn, or whose grant was ended.
+func (h *hostReader) endedOf(r fsm.Request) *api.EndedFrame {
+	frame := &api.EndedFrame{Request: r.Dossier.Request.Hash(), How: broker.EndedByWithdraw, At: r.ClosedAt}
+	if r.Dossier.Ended != nil {
+		frame.How, frame.At = r.Dossier.Ended.How, r.Dossier.Ended.At
+	}
+	if h.knownRules >= 6 {
+		frame.Span = broker.SpanOf(r.Body)
+	}
+	return frame
+}

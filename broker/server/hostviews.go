@@ -1,0 +1,214 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// A broker that is asked how hosts are asks the other brokers at that moment. So all brokers give the same answer,
+// whichever of them leads or serves the host.
+
+// gathered is what the brokers have heard from some hosts.
+type gathered struct {
+	newest     map[statement.HostName]api.HeardState
+	unanswered []string // the brokers that gave no answer
+	older      bool     // a broker before 0.3.0 runs: it may serve any host, and has no states
+}
+
+func (g *gathered) add(states []api.HeardState) {
+	for _, heard := range states {
+		if known, has := g.newest[heard.Host]; !has || heard.AgeMillis < known.AgeMillis {
+			g.newest[heard.Host] = heard
+		}
+	}
+}
+
+// heardWithin reports whether a broker has heard from a host within a time.
+func (g *gathered) heardWithin(host statement.HostName, limit time.Duration) bool {
+	heard, has := g.newest[host]
+	return has && heard.AgeMillis <= limit.Milliseconds()
+}
+
+// isComplete reports whether another broker can add nothing: each host that sends states has sent its last line to
+// a broker that answered.
+func (g *gathered) isComplete(hosts []fsm.EnrolledHost) bool {
+	return !slices.ContainsFunc(hosts, func(h fsm.EnrolledHost) bool {
+		return !sendsNoState(h) && !g.heardWithin(h.Name, broker.StateEvery+time.Second)
+	})
+}
+
+// sendsNoState reports whether a host's last report was by a release that sends no state.
+func sendsNoState(h fsm.EnrolledHost) bool {
+	return h.Readiness != nil && broker.PolicyVersionOfRelease(h.Readiness.Version) != 0
+}
+
+type peerStates struct {
+	from   statement.BrokerName
+	states []api.HeardState
+	err    error
+}
+
+// gather collects the states of some hosts. It stops as soon as it has all, so that a dead broker delays nobody. With
+// whole, and few enough hosts, the states have all their conditions.
+func (s *Server) gather(ctx context.Context, doc *policy.Document, hosts []fsm.EnrolledHost, whole bool) gathered {
+	var names []statement.HostName
+	if whole && len(hosts) <= api.MaxNamedHosts {
+		for _, h := range hosts {
+			names = append(names, h.Name)
+		}
+	}
+	g := gathered{newest: map[statement.HostName]api.HeardState{}}
+	g.add(s.hostStates.of(names, time.Now()))
+	if s.peers == nil || g.isComplete(hosts) {
+		return g
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	answers, asked, self := make(chan peerStates, len(doc.Brokers)), 0, s.member.Self().Name
+	for name, peer := range doc.Brokers {
+		if name == self {
+			continue
+		}
+		asked++
+		go func() {
+			states, err := s.peers.HostStates(ctx, peer, names)
+			answers <- peerStates{name, states, err}
+		}()
+	}
+	for ; asked > 0 && !g.isComplete(hosts); asked-- {
+		switch answer := <-answers; {
+		case broker.KindOf(answer.err) == broker.Missing: // it has no such route
+			g.older = true
+		case answer.err != nil:
+			g.unanswered = append(g.unanswered, string(answer.from))
+		default:
+			g.add(answer.states)
+		}
+	}
+	slices.Sort(g.unanswered)
+	return g
+}
+
+// view returns how a host is, or false if only its reports can say that.
+func (g *gathered) view(h fsm.EnrolledHost) (api.HostStateView, bool) {
+	heard, has := g.newest[h.Name]
+	if g.heardWithin(h.Name, api.SilentAfter) {
+		return api.HostStateView{Host: h.Name, State: heard.State}, true
+	}
+	if g.older || sendsNoState(h) || !has && h.Readiness == nil {
+		return api.HostStateView{}, false
+	}
+	state, why := heard.State, fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
+	if !has {
+		state = broker.HostState{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
+		why = "it is connected to no broker"
+	}
+	if len(g.unanswered) > 0 {
+		why += " (no answer from " + strings.Join(g.unanswered, ", ") + ")"
+	}
+	state.Conditions = append([]broker.HostCondition{broker.SilentHost(why)}, state.Conditions...)
+	return api.HostStateView{Host: h.Name, Silent: true, State: state}, true
+}
+
+// HostStates returns how some hosts are, as api.HostStates says, with only the conditions that refuse something.
+func (s *Server) HostStates(ctx context.Context, doc *policy.Document, hosts []fsm.EnrolledHost) []api.HostStateView {
+	g := s.gather(ctx, doc, hosts, false)
+	return g.views(hosts)
+}
+
+func (g *gathered) views(hosts []fsm.EnrolledHost) []api.HostStateView {
+	var views []api.HostStateView
+	for _, h := range hosts {
+		if view, known := g.view(h); known {
+			views = append(views, view)
+		}
+	}
+	return views
+}
+
+// hostStatesAnswer answers GET /v1/host-states. The other brokers are asked after the state is released.
+func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, error) {
+	var doc *policy.Document
+	var hosts []fsm.EnrolledHost
+	one := r.URL.Query().Has("host")
+	if _, err := s.read(func(a personRead) (_ any, err error) {
+		switch doc = a.doc; {
+		case !a.seesAllHosts():
+			err = broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
+				a.person)
+		case one:
+			hosts, err = a.hostPage()
+		default:
+			hosts = a.state.Hosts()
+		}
+		return nil, err
+	})(w, r); err != nil {
+		return nil, err
+	}
+	g := s.gather(r.Context(), doc, hosts, one)
+	return api.HostStates{Hosts: g.views(hosts)}, nil
+}
+
+// unready answers GET /v1/unready/{id}.
+func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
+	var doc *policy.Document
+	var role statement.RoleName
+	var hosts []fsm.EnrolledHost
+	if _, err := s.read(func(a personRead) (any, error) {
+		request, err := a.find("request", a.state.FindRequest, false)
+		if err != nil {
+			return nil, err
+		}
+		doc, role = a.doc, request.Body.Role
+		for _, name := range request.Body.Hosts {
+			if host, enrolled := a.state.Host(name); enrolled {
+				hosts = append(hosts, host)
+			}
+		}
+		return nil, nil
+	})(w, r); err != nil {
+		return nil, err
+	}
+	g := s.gather(r.Context(), doc, hosts, true)
+	var answer api.Unready
+	for _, h := range hosts {
+		view, known := g.view(h)
+		if !known && h.Readiness != nil {
+			view.State = h.Readiness.State(doc.V)
+		}
+		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= 6)
+	}
+	return answer, nil
+}
+
+// addUnready adds a host to the answer, unless it is ready. Who asks for a role does not learn how a host can be
+// entered without one.
+func addUnready(answer *api.Unready, host statement.HostName, state broker.HostState, role statement.RoleName,
+	withCauses bool) {
+	i := slices.IndexFunc(state.Conditions, func(c broker.HostCondition) bool { return c.RefusesRole(role) })
+	switch {
+	case state.Mode == statement.Observing:
+		answer.Observing = append(answer.Observing, host)
+	case i >= 0 && withCauses:
+		c := state.Conditions[i]
+		if c.WayPast {
+			c.What, c.Next = "", ""
+		}
+		answer.Refusing = append(answer.Refusing, api.HostRefusal{Host: host,
+			What: cmp.Or(c.What, "it withholds this role because of a finding"),
+			Next: cmp.Or(c.Next, "pim-hostd doctor")})
+	case len(state.Conditions)+state.More > 0:
+		answer.Findings = append(answer.Findings, host)
+	}
+}

@@ -1,0 +1,28 @@
+package server
+
+// LimitsUsed returns for each limit of the server how much of it is used, from 0 to 1. For a limit of each key it is
+// the share of the one that uses most.
+func (s *Server) LimitsUsed() map[string]float64 {
+	s.streams.mu.Lock()
+	streams := s.streams.total
+	s.streams.mu.Unlock()
+	return map[string]float64{
+		"streams":          float64(streams) / watchersTotal,
+		"statements":       float64(len(s.filing)) / maxFiling,
+		"large_statements": float64(len(s.large)) / maxLarge,
+		"statement_rate":   max(s.knownKeys.mostUsed(s.now()), s.endKeys.mostUsed(s.now())),
+		"hooks":            s.hooks.Used(),
+	}
+}
+
+// Used returns how much of the limit of connections is used, in all or by the address that has most, from 0 to 1.
+func (l *Listener) Used() float64 {
+	c := l.connections
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	used := float64(c.open) / float64(c.total)
+	for _, from := range c.from {
+		used = max(used, float64(from.open)/float64(c.perAddress))
+	}
+	return used
+}

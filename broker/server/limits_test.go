@@ -1,0 +1,158 @@
+package server
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+func (s *testBroker) wantUsed(limit string, want float64) {
+	s.t.Helper()
+	if got := s.server.LimitsUsed()[limit]; got != want {
+		s.t.Errorf("%s: %v is used, want %v", limit, got, want)
+	}
+}
+
+func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	bob, later := signtest.Public(s.deployment.Keys["bob"]), brokertest.Now()+3000 // nothing is refilled before
+	s.must(s.server.knownKeys.take(bob, later, rateBurst*3/4))
+	s.wantUsed("statement_rate", 0.75)
+	s.must(s.server.knownKeys.take(bob, later, rateBurst/4))
+	s.mustRefuse(s.deployment.Ask("bob", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
+	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
+
+	s.must(s.server.endKeys.take(bob, later, rateBurst))
+	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
+}
+
+func TestKeysThatFileNothingAreForgotten(t *testing.T) {
+	p, now := rateLimiter{keepAll: true}, brokertest.Now()
+	for _, step := range []struct {
+		key   statement.Key
+		after statement.Seconds
+	}{{"a removed host's", 0}, {"a busy one", sweepEvery}, {"another", sweepEvery + 1}} {
+		if err := p.take(step.key, now.Add(step.after), rateBurst); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(p.left) != 2 || p.take("a busy one", now.Add(sweepEvery+1), rateBurst) == nil {
+		t.Errorf("%v", p.left)
+	}
+}
+
+// An open stream goes on, and a revocation is filed and reaches its host.
+func TestAllStreamsTogetherAreLimited(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	stream, err := s.hostClient("db1").Watch(t.Context(), nil)
+	s.must(err)
+	defer stream.Close()
+	for n := 2; n <= watchersTotal; n++ {
+		if s.must(s.server.streams.add(string(rune(n)))); n == watchersTotal*3/4 {
+			s.wantUsed("streams", 0.75)
+		}
+	}
+	if _, err := s.clientOf("erin").Watch(t.Context(), nil); broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("one more: %v", err)
+	}
+	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
+	for s.frames(stream, 1)[0].Ended == nil {
+	}
+}
+
+// A statement waits for a slot, in the order of arrival. It is refused only if none comes free in time.
+func TestStatementsAtOnceAreLimited(t *testing.T) {
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	for range maxFiling {
+		s.server.filing <- struct{}{}
+	}
+	s.wantUsed("statements", 1)
+	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
+	<-s.server.filing
+	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
+}
+
+// One address has as many statements open as it can. A revocation from another is filed.
+func TestOneAddressGetsHalfOfTheSlotsForStatements(t *testing.T) {
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) { server.slotWait = 50 * time.Millisecond })
+	grant, flooder := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"), netip.MustParseAddr("192.0.2.1")
+	post := func(from string, size int) int {
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(t.Context(), "POST", "/v1/statements",
+			strings.NewReader(strings.Repeat("x", size)))
+		r.RemoteAddr = from + ":1"
+		s.server.ServeHTTP(deadlineRecorder{w}, r)
+		return w.Code
+	}
+	var releases []func()
+	for all, shares := range map[chan struct{}]*addressSlots{s.server.filing: &s.server.filingFrom,
+		s.server.large: &s.server.largeFrom} {
+		for range cap(all) / 2 {
+			release, err := s.server.takeShared(t.Context(), all, shares, flooder)
+			s.must(err)
+			releases = append(releases, release)
+		}
+	}
+	for _, size := range []int{1, api.MaxStatementBody + 1} {
+		if own, other := post("192.0.2.1", size), post("192.0.2.2", size); own != http.StatusServiceUnavailable ||
+			other != http.StatusBadRequest {
+			t.Errorf("%d bytes: %d for the same address, %d for another", size, own, other)
+		}
+	}
+	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
+	for _, release := range releases {
+		release()
+	}
+	if len(s.server.largeFrom.by) != 0 || post("192.0.2.1", 1) != http.StatusBadRequest {
+		t.Error("the address has no slots again, or stays listed")
+	}
+}
+
+// deadlineRecorder is a recorder that takes deadlines.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetReadDeadline(time.Time) error { return nil }
+
+func TestUseOfConnectionsShows(t *testing.T) {
+	var front *Listener
+	s := newTestBroker(t, nil, func(_ *Server, l *Listener) { front, l.connections.perAddress = l, 8 })
+	for range 6 {
+		stream, err := s.clientOf("alice").Watch(t.Context(), nil)
+		s.must(err)
+		defer stream.Close()
+	}
+	if used := front.Used(); used < 0.75 || used > 1 {
+		t.Errorf("%v is used", used)
+	}
+}
+
+// Hosts before 0.3.0 refuse a frame with a field that they do not know.
+func TestOnlyNewHostsGetTheSpanOfAnEndedRequest(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	asked := s.deployment.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), nil)
+	id := s.mustSubmit(asked).Request
+	s.mustSubmit(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "alice"),
+		Request: string(id), How: statement.Withdraw}, "alice"))
+	for rules, want := range map[int]broker.RequestSpan{5: {}, 6: broker.Dossier{Request: asked}.Span()} {
+		var frame api.Frame
+		s.must(s.node.ReadLinearizable(t.Context(), func(state *fsm.State) {
+			frame, _ = (&hostReader{host: "db1", knownRules: rules}).ended(state, id.Stem())
+		}))
+		if frame.Ended.Span != want || (rules == 6) != (want.Person == "alice") {
+			t.Errorf("rules %d: %+v, want %+v", rules, frame.Ended.Span, want)
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// writeNotifier calls wrote after each write.
+type writeNotifier struct {
+	net.Conn
+	wrote func()
+}
+
+func (c writeNotifier) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	c.wrote()
+	return n, err
+}
+
+// Ten thousand hosts that wait too long dial again. A broker that first finished the handshakes they gave up on would
+// never serve any of them in time.
+func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(err)
+	key, signer := brokertest.PrivateKey(t)
+	own, err := api.SelfSigned(rand.Reader, key)
+	must(err)
+	config := api.ServerTLS(own, func() []statement.Key { return nil })
+	var costly atomic.Int32
+	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		costly.Add(1)
+		return &own, nil
+	}
+	config.Certificates = nil
+	front := NewListener(listener, config)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- front.Run(ctx) }()
+	defer func() {
+		cancel()
+		must(<-ended)
+	}()
+	for range handshakesAtOnce {
+		front.handshakes <- struct{}{}
+	}
+	as := api.ClientTLS(api.ProtocolHTTP, []statement.Key{signtest.Public(signer)}, nil)
+	var gone []net.Conn
+	for range 20 {
+		conn, err := net.Dial("tcp", front.HTTP().Addr().String())
+		must(err)
+		defer conn.Close()
+		output, say := context.WithCancel(ctx)
+		hello := writeNotifier{conn, say}
+		go tls.Client(hello, as).HandshakeContext(ctx)
+		<-output.Done()
+		must(conn.(*net.TCPConn).CloseWrite())
+		gone = append(gone, conn)
+	}
+	for range handshakesAtOnce {
+		<-front.handshakes
+	}
+	for _, conn := range gone {
+		must(conn.SetReadDeadline(time.Now().Add(time.Minute)))
+		io.Copy(io.Discard, conn)
+	}
+	if n := costly.Load(); n > 0 {
+		t.Errorf("%d handshakes were done for %d callers that had hung up", n, len(gone))
+	}
+	conn, err := tls.Dial("tcp", front.HTTP().Addr().String(), as)
+	must(err)
+	must(conn.Close())
+}

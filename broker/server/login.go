@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"crypto/subtle"
+	"net/http"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// login answers whoever knows the whole hash of a request. Anybody else learns only the policy's revision, which is
+// public.
+func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
+	hash, err := statement.ParseHash(r.PathValue("hash"))
+	if err != nil {
+		return nil, broker.Refusef(broker.Invalid, "", "%w", err)
+	}
+	name := statement.HostName(r.PathValue("host"))
+	var answer api.Login
+	var doc *policy.Document
+	var host fsm.EnrolledHost
+	var role statement.RoleName
+	err = s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
+		answer.Policy, doc = state.Chain().Ref(), state.Chain().Current()
+		found, _ := state.Request(broker.StemOf(hash).Request())
+		if found.Grant == nil || subtle.ConstantTimeCompare(found.Grant.Request[:], hash[:]) != 1 ||
+			!slices.Contains(found.Grant.Hosts, name) {
+			return
+		}
+		host, _ = state.Host(name)
+		answer.Phase, answer.Token, role = found.Grant.Phase(s.now()), host.Token, found.Grant.Role
+		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
+	})
+	if err == nil && answer.Phase == broker.PhaseActive && !answer.Token.IsZero() {
+		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role)
+	}
+	return answer, err
+}
+
+// loginGatherTimeout is how long a login waits for the broker that serves the host. ssh waits meanwhile.
+const loginGatherTimeout = 200 * time.Millisecond
+
+// loginRefusal returns why a host would refuse a login under a role, as a request is told it. A host is not called
+// silent while a broker that may serve it has not answered.
+func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fsm.EnrolledHost,
+	role statement.RoleName) api.HostRefusal {
+	ctx, cancel := context.WithTimeout(ctx, loginGatherTimeout)
+	defer cancel()
+	heard := s.gather(ctx, doc, []fsm.EnrolledHost{host}, true)
+	view, known := heard.view(host)
+	if !known || view.Silent && len(heard.unanswered) > 0 {
+		return api.HostRefusal{}
+	}
+	view.State.Conditions = slices.DeleteFunc(slices.Clone(view.State.Conditions),
+		func(c broker.HostCondition) bool { return !slices.Contains(c.Refuses, "logins") })
+	var unready api.Unready
+	if addUnready(&unready, host.Name, view.State, role, true); len(unready.Refusing) == 0 {
+		return api.HostRefusal{}
+	}
+	return unready.Refusing[0]
+}

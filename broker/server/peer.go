@@ -1,0 +1,102 @@
+package server
+
+import (
+	"context"
+	"net/http"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// peerIndex tells another broker how many events there are.
+func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var answer api.PeerIndex
+	err := s.viewForPeer(r, func(state *fsm.State) { answer.Events = state.Index() })
+	return answer, err
+}
+
+// peerSum returns the value by which another broker checks events that it got from anybody. It asks no other broker and
+// works without a leader: what is in the log is committed, and the caller may be the one without whom no majority can
+// elect one.
+func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
+	of, _, err := number(r, "of")
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	if of > 0 {
+		last, _, err := s.cluster.Events(of-1, 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(last) == 0 {
+			return nil, broker.Refusef(broker.Missing, "", "there is no event %d yet", of-1)
+		}
+	}
+	sum, err := s.cluster.Sum(of)
+	return api.PeerSum{Sum: sum}, err
+}
+
+// peerEvents returns a batch of this broker's log to another broker. It asks no other broker.
+func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error) {
+	from, _, err := number(r, "from")
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	events, _, err := s.cluster.Events(from, batch)
+	return api.PeerEvents{Events: firstPage(events, func(leaf []byte) int { return len(leaf) })}, err
+}
+
+// checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.
+func (s *Server) checkPeer(r *http.Request) error {
+	if key, shown := hostKey(r); !shown || !listsBroker(s.member.Chain().Current(), key) {
+		return broker.Refusef(broker.Denied, "", "this is between brokers")
+	}
+	return nil
+}
+
+// viewForPeer calls fn with the state for a caller that has proved the key of a broker in the current policy. Only the
+// leader answers: two brokers that both asked on would ask each other for ever.
+func (s *Server) viewForPeer(r *http.Request, fn func(*fsm.State)) error {
+	denied := broker.Refusef(broker.Denied, "", "this is between brokers")
+	key, shown := hostKey(r)
+	if !shown {
+		return denied
+	}
+	refused := error(denied)
+	err := s.viewAsLeader(r.Context(), func(state *fsm.State) {
+		if listsBroker(state.Chain().Current(), key) {
+			refused = nil
+			fn(state)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return refused
+}
+
+func (s *Server) viewAsLeader(ctx context.Context, fn func(*fsm.State)) error {
+	if s.peer == nil {
+		return s.cluster.ReadLinearizable(ctx, fn)
+	}
+	return s.peer.ReadLinearizableAsLeader(ctx, fn)
+}
+
+// listsBroker reports whether a key is the identity of a broker in a policy.
+func listsBroker(doc *policy.Document, key statement.Key) bool {
+	for _, listed := range doc.Brokers {
+		if listed.Identity == key {
+			return true
+		}
+	}
+	return false
+}

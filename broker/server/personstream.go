@@ -1,0 +1,189 @@
+package server
+
+import (
+	"context"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// personReader is a person, who gets the events that concern them; an auditor gets all.
+type personReader struct {
+	read signedRead
+	// when the signed read was checked: the stream may outlast it, but not the key or the session
+	opened  statement.Time
+	now     func() statement.Time
+	log     func(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+	person  statement.Person
+	auditor bool
+
+	requests map[broker.Stem]bool // the person's own requests that this stream has seen
+	started  bool
+	start    uint64 // index of the stream's first event; readLog reads those before it
+	logRead  bool
+}
+
+func (p *personReader) name() string { return "person " + string(p.read.body.Person) }
+
+func (p *personReader) checkAccess(state *fsm.State) error {
+	person, err := p.read.reader(state, p.opened, p.now())
+	if err != nil {
+		return err
+	}
+	p.person, p.auditor = person, state.Chain().Current().Auditor(person)
+	return nil
+}
+
+// openingFrames returns none: a person's stream starts with the first event.
+func (p *personReader) openingFrames(*fsm.State, []statement.Proof, bool) []api.Frame { return nil }
+
+// canResume is always true: a person's stream is the events.
+func (p *personReader) canResume(uint64) bool { return true }
+
+// resumingFrames returns none: restores are among the events.
+func (p *personReader) resumingFrames(*fsm.State) []api.Frame { return nil }
+
+func (p *personReader) frames(state *fsm.State, events []event.Event) ([]api.Frame, error) {
+	var frames []api.Frame
+	if !p.started && len(events) > 0 {
+		p.started, p.start = true, events[0].Head().Index
+	}
+	for _, e := range events {
+		own, err := p.concerns(state, e)
+		if err != nil {
+			return nil, err
+		}
+		if !own {
+			continue
+		}
+		leaf, err := event.Encode(event.WithTexts(e))
+		if err != nil {
+			return nil, err
+		}
+		frames = append(frames, api.Frame{Index: indexOf(e.Head().Index), Event: leaf})
+	}
+	return frames, nil
+}
+
+// concerns reports whether the person caused an event, or it is about their request.
+func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
+	if p.auditor {
+		return true, nil
+	}
+	actor, stem := subjectOf(e)
+	if filed, isRequest := e.(*event.RequestFiled); isRequest && filed.Person == p.person {
+		p.addRequest(stem)
+	}
+	if actor == p.person || stem == "" {
+		return actor == p.person, nil
+	}
+	return p.isRequester(state, stem)
+}
+
+// isRequester reports whether a request is the person's. The state drops requests an hour after they end: a stream that
+// resumes further back needs the log.
+func (p *personReader) isRequester(state *fsm.State, stem broker.Stem) (bool, error) {
+	if p.requests[stem] {
+		return true, nil
+	}
+	if r, held := state.Request(stem.Request()); held {
+		return r.Body.Person == p.person, nil
+	}
+	if !p.logRead && p.start > 0 {
+		return false, errReadLog
+	}
+	return false, nil
+}
+
+func (p *personReader) addRequest(stem broker.Stem) {
+	if p.requests == nil {
+		p.requests = map[broker.Stem]bool{}
+	}
+	p.requests[stem] = true
+}
+
+// readLog finds the person's own requests in the log before the stream's first event, once.
+func (p *personReader) readLog(ctx context.Context) error {
+	p.logRead = true
+	for index := uint64(0); index < p.start && ctx.Err() == nil; {
+		leaves, _, err := p.log(index, batch)
+		if err != nil || len(leaves) == 0 {
+			return err
+		}
+		for _, leaf := range leaves {
+			if err := p.readLeaf(leaf); err != nil {
+				return err
+			}
+		}
+		index += uint64(len(leaves))
+	}
+	return ctx.Err()
+}
+
+func (p *personReader) readLeaf(leaf []byte) error {
+	if !event.MayBeKind(leaf, "RequestFiled") {
+		return nil
+	}
+	e, err := event.Decode(leaf)
+	if filed, isRequest := e.(*event.RequestFiled); err == nil && isRequest && filed.Person == p.person {
+		p.addRequest(filed.Request.Stem())
+	}
+	return err
+}
+
+// subjectOf returns the person who caused an event and the request that it is about; either may be empty.
+func subjectOf(ev event.Event) (statement.Person, broker.Stem) {
+	switch e := ev.(type) {
+	case *event.RequestFiled:
+		return e.Person, e.Request.Stem()
+	case *event.DecisionFiled:
+		return e.Person, e.Request.Stem()
+	case *event.RequestApproved:
+		return "", e.Request.Stem()
+	case *event.RequestDenied:
+		return e.Person, e.Request.Stem()
+	case *event.RequestWithdrawn:
+		return e.Person, e.Request.Stem()
+	case *event.RequestExpired:
+		return "", e.Request.Stem()
+	case *event.GrantOpened:
+		return e.Grant.Person, e.Grant.Stem
+	case *event.GrantReturned:
+		return e.Person, e.Grant.Stem()
+	case *event.GrantRevoked:
+		return e.Person, e.Grant.Stem()
+	case *event.GrantLapsed:
+		return "", e.Grant.Stem()
+	case *event.CertificateIssued:
+		return "", e.Grant.Stem()
+	case *event.GrantAlerted:
+		return "", e.Grant.Stem()
+	case *event.GrantStarted:
+		return "", e.Grant.Stem()
+	case *event.GrantReviewed:
+		return e.Person, e.Grant.Stem()
+	case *event.EntryReviewed:
+		return e.Person, ""
+	case *event.RenewalAsked:
+		return e.Person, ""
+	case *event.FactorEnrolled:
+		return e.Person, ""
+	case *event.KeysBlocked:
+		return e.Of, ""
+	case *event.KeysUnblocked:
+		return e.Of, ""
+	case *event.FactorReset:
+		return e.Of, ""
+	case *event.StatementRefused:
+		return e.Person, ""
+	case *event.EpochBegun:
+		return e.Person, ""
+	case *event.HostRemoved:
+		return e.Person, ""
+	default:
+		return "", ""
+	}
+}

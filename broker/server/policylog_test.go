@@ -1,0 +1,197 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// heardFrames is what a host has learned from its streams.
+type heardFrames map[string]bool
+
+func (k heardFrames) add(f api.Frame) {
+	switch {
+	case f.Policy != nil:
+		k["policy "+f.Policy.Hash().String()] = true
+	case f.Dossier != nil:
+		k["dossier "+string(f.Dossier.Stem())] = true
+		if f.Dossier.Ended != nil {
+			k["end "+string(f.Dossier.Stem())] = true
+		}
+	case f.Ended != nil:
+		k["end "+string(broker.StemOf(f.Ended.Request))] = true
+	}
+}
+
+// untilBeat reads a host's stream up to its first beat.
+func (s *testBroker) untilBeat(host statement.HostName, after *uint64) (frames []api.Frame, reached uint64) {
+	s.t.Helper()
+	stream, err := s.hostClient(host).Watch(s.t.Context(), after)
+	s.must(err)
+	defer stream.Close()
+	for {
+		frame, err := stream.Next()
+		s.must(err)
+		if frame.Beat != 0 {
+			return frames, *frame.Index
+		}
+		frames = append(frames, frame)
+	}
+}
+
+// db1 loses its stream after each event of a long log. What it learned before and what it gets afterwards must be what
+// it would have learned with one stream.
+func TestHostLearnsTheSameAfterADisconnect(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	received := []heardFrames{} // by event index
+	stayed := heardFrames{}
+	first, reached := s.untilBeat("db1", nil)
+	for _, frame := range first {
+		stayed.add(frame)
+	}
+	for range reached + 1 {
+		received = append(received, maps.Clone(stayed))
+	}
+	stay := func() {
+		frames, now := s.untilBeat("db1", &reached)
+		for len(received) <= int(now) {
+			if len(frames) > 0 && *frames[0].Index == uint64(len(received)) {
+				stayed.add(frames[0])
+				frames = frames[1:]
+				continue
+			}
+			received = append(received, maps.Clone(stayed))
+		}
+		reached = now
+	}
+	var extensions []broker.Stem
+	for _, happens := range []func(){
+		func() { s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob") },
+		func() { s.removeKey("mallory", "none of hers") },
+		func() {
+			s.mustSubmit(s.endOf("bob", s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"),
+				statement.Revoke))
+		},
+		func() { s.grant("alice", "web-deploy", "web1", brokertest.Key(t)) },
+		func() {
+			asked := s.mustSubmit(s.deployment.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), nil))
+			s.mustSubmit(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "alice"),
+				Request: string(asked.Request), How: statement.Withdraw}, "alice"))
+		},
+		func() { s.removeKey("erin", "none of hers either") },
+		func() { s.addUnrelatedEvents(batch / 2) }, // few enough to be replayed
+		func() { s.addUnrelatedEvents(batch / 2) },
+		func() { s.addUnrelatedEvents(batch / 2) },
+		func() {
+			s.mustSubmit(s.endOf("alice", s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"),
+				statement.Return))
+		},
+		func() { s.addUnrelatedEvents(batch / 2) },
+		func() { // extensions end with their grant, open or pending
+			first := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+			for _, approved := range []bool{true, false} {
+				ask := s.deployment.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
+					r.Extends = string(first)
+				})
+				s.mustSubmit(ask)
+				if approved {
+					s.mustSubmit(s.deployment.Approve("bob", ask, nil))
+				}
+				extensions = append(extensions, broker.StemOf(ask.Hash()))
+			}
+			s.mustSubmit(s.endOf("bob", first, statement.Revoke))
+		},
+	} {
+		happens()
+		stay()
+	}
+	for _, stem := range extensions {
+		if !stayed["end "+string(stem)] {
+			t.Errorf("it does not learn that %s ended", stem.Grant())
+		}
+	}
+	anew := 0
+	for after, before := range received {
+		at := uint64(after)
+		frames, now := s.untilBeat("db1", &at)
+		learned := maps.Clone(before)
+		for _, frame := range frames {
+			if frame.Policy != nil && frame.Index == nil {
+				anew++
+				if before["policy "+frame.Policy.Hash().String()] {
+					t.Errorf("after %d: it is sent a policy that it knows", at)
+				}
+			}
+			learned.add(frame)
+		}
+		for what := range stayed {
+			if !learned[what] {
+				t.Errorf("after %d: it does not learn of the %s", at, what)
+			}
+		}
+		if now != reached {
+			t.Errorf("after %d: it has reached %d of %d", at, now, reached)
+		}
+	}
+	if len(received) != int(reached)+1 || anew == 0 {
+		t.Errorf("%d indexes of %d, %d policies that are not in the log", len(received), reached+1, anew)
+	}
+}
+
+// TestPolicyLogReadsEachEventOnce asks for many ranges of one log.
+func TestPolicyLogReadsEachEventOnce(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	for i := range 3 {
+		s.removeKey("mallory", statement.Key(fmt.Sprint("none of hers: ", i)))
+		s.addUnrelatedEvents(10)
+	}
+	total, counted, want := s.events(), uint64(0), map[uint64]statement.Hash{}
+	for index := range total {
+		if adopted, is := s.event(index).(*event.PolicyAdopted); is {
+			want[index] = adopted.Proof.Hash()
+		}
+	}
+	read := func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+		leaves, grown, err := s.node.Events(index, min(limit, 7))
+		counted += uint64(len(leaves))
+		return leaves, grown, err
+	}
+	var known policyLog
+	for _, events := range [][2]uint64{{total / 2, total - 3}, {total - 2, total}, {3, total / 2}, {0, total}, {0, 0},
+		{total, total}, {1, total - 1}} {
+		proofs, near, err := known.between(read, events[0], events[1])
+		s.must(err)
+		for index := events[0]; index < events[1]; index++ {
+			if hash, is := want[index]; is {
+				if len(proofs) == 0 || proofs[0].Hash() != hash {
+					t.Fatalf("from %d to %d the policy of event %d is missing", events[0], events[1], index)
+				}
+				proofs = proofs[1:]
+			}
+		}
+		if !near || len(proofs) > 0 {
+			t.Errorf("from %d to %d there are %d more; near: %t", events[0], events[1], len(proofs), near)
+		}
+	}
+	if counted > total {
+		t.Errorf("%d events were read of %d", counted, total)
+	}
+	if _, near, err := known.between(read, 0, policyLogReach+1); near || err != nil {
+		t.Errorf("so far back it goes: %v", err)
+	}
+	broken := errors.New("broken")
+	failing := func(uint64, int) ([][]byte, <-chan struct{}, error) { return nil, nil, broken }
+	if _, _, err := (&policyLog{}).between(failing, 3, 9); !errors.Is(err, broken) {
+		t.Errorf("a log that cannot be read: %v", err)
+	}
+	if _, _, err := (&policyLog{}).between(read, total, total+1); broker.KindOf(err) != broker.Unavailable {
+		t.Errorf("a log that is not there yet: %v", err)
+	}
+}

@@ -1,0 +1,344 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// EventLog is what Publisher needs of the cluster: this broker's own committed events, whichever broker leads.
+type EventLog interface {
+	// ReadStale calls fn with the state that this broker has applied so far.
+	ReadStale(fn func(*fsm.State)) error
+	// Events returns at most limit committed events from index on, and a channel that is closed once there are more.
+	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+}
+
+// Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
+const (
+	publishEvery = 200 * time.Millisecond
+	publishBusy  = time.Second        // the pause grows to this while publishing takes long
+	publishRetry = 5 * time.Second    // after a failure
+	publishBatch = 16 * audit.Width   // events appended at once
+	recordMode   = fs.FileMode(0o600) // readers ask the broker
+	tileDir      = "tile"             // has all files but the checkpoint
+	tempSuffix   = ".tmp"             // of a file being written
+)
+
+// Publisher publishes the events as files that nobody can change unnoticed: tiles, and a signed checkpoint over them.
+// After a crash it continues from the checkpoint. It signs nothing that contradicts what it signed before. A damaged
+// record blocks no decision. Only one Publisher may use a directory.
+type Publisher struct {
+	Dir    string // created if missing
+	Key    ssh.Signer
+	Events EventLog
+	Log    *slog.Logger
+
+	head   statement.LogHead // what the files hold
+	epoch  uint64            // of the state that is being published
+	loaded bool
+	newest atomic.Pointer[audit.Signed]
+	// partialTiles has those that were read and checked since the last checkpoint. Every host asks for the same.
+	partialTiles sync.Map
+	damaged      atomic.Bool // a file was altered: write all of them again
+}
+
+// Run publishes until ctx ends.
+func (r *Publisher) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		pause := publishEvery
+		_, grown, err := r.Events.Events(r.head.Size, 1)
+		if err == nil {
+			begun := time.Now()
+			err = r.Publish()
+			pause = min(max(pause, 50*time.Since(begun)), publishBusy)
+		}
+		if err != nil {
+			r.Log.Error("THE RECORD IS NOT PUBLISHED", "error", err)
+			grown, pause = nil, publishRetry
+		}
+		if r.newest.Load() == nil {
+			grown = nil // before the first state: a snapshot may come without new events
+		}
+		if grown != nil {
+			select {
+			case <-grown:
+			case <-time.After(publishRetry): // a reader may have found damage
+			case <-ctx.Done():
+			}
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// Publish appends to the record what this broker has applied, and signs a checkpoint.
+func (r *Publisher) Publish() error {
+	var checkpoint audit.Checkpoint
+	err := r.Events.ReadStale(func(state *fsm.State) {
+		checkpoint.Size, checkpoint.Deployment, checkpoint.State = state.Index(), state.Chain().Deployment(),
+			state.Digest()
+		r.epoch = state.Epoch().Number
+	})
+	if err != nil || checkpoint.Size == 0 {
+		return err
+	}
+	if err := r.load(checkpoint.Deployment); err != nil {
+		return err
+	}
+	if r.damaged.Swap(false) {
+		r.head = statement.LogHead{} // undamaged files are written again with the same content
+	}
+	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
+		return r.restore(newest.LogHead)
+	}
+	if err := r.grow(checkpoint.Size); err != nil {
+		return err
+	}
+	return r.sign(checkpoint)
+}
+
+// grow writes the files of the first size events. When existing files are damaged it writes all of them again.
+func (r *Publisher) grow(size uint64) error {
+	before := r.head
+	err := r.growTo(size)
+	if err != nil && before.Size > 0 {
+		r.Log.Warn("the record's files are damaged and made anew from the events", "error", err)
+		err = errors.Join(r.clear(), r.growTo(size))
+	}
+	return err
+}
+
+// restore makes the files match the newest signed checkpoint when there are no new events to sign. After a restart the
+// event log is complete before the state is.
+func (r *Publisher) restore(signed statement.LogHead) error {
+	last, _, err := r.Events.Events(signed.Size-1, 1)
+	if err == nil && len(last) == 0 {
+		err = fmt.Errorf("this broker signed %d events, and its event log does not hold them: %w", signed.Size,
+			audit.ErrShrunk)
+	}
+	if err != nil || r.head == signed {
+		return err
+	}
+	if err := r.grow(signed.Size); err != nil {
+		return err
+	}
+	return audit.Extends(r.files(), signed, r.head)
+}
+
+// load reads what an earlier run left, and checks the files to which the record appends; each other file is checked
+// when somebody reads it. Files that differ from what this broker signed are removed.
+func (r *Publisher) load(deployment statement.Hash) error {
+	if r.loaded {
+		return nil
+	}
+	if err := os.MkdirAll(r.Dir, 0o700); err != nil {
+		return err
+	}
+	key, err := statement.KeyOf(r.Key.PublicKey())
+	if err != nil {
+		return err
+	}
+	text, err := os.ReadFile(filepath.Join(r.Dir, audit.PathCheckpoint))
+	if err == nil {
+		var signed audit.Signed
+		if signed, err = audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": key}); err == nil {
+			r.newest.Store(&signed)
+			r.head = signed.LogHead
+		}
+	}
+	r.loaded = true
+	if err == nil {
+		err = audit.CheckEnd(r.files(), r.head)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
+		return r.clear()
+	case err != nil:
+		r.Log.Warn("the record on disk is damaged and made anew from the events", "dir", r.Dir, "error", err)
+		return r.clear()
+	}
+	return r.removeLeftovers()
+}
+
+// clear removes all files. The checkpoint that was signed still counts: sign compares the new files with it.
+func (r *Publisher) clear() error {
+	r.head = statement.LogHead{}
+	return os.RemoveAll(filepath.Join(r.Dir, tileDir))
+}
+
+// growTo writes the files of the first size events.
+func (r *Publisher) growTo(size uint64) error {
+	for r.head.Size < size {
+		first := audit.First(r.head.Size)
+		events, _, err := r.Events.Events(first, int(min(size-first, publishBatch)))
+		if err != nil {
+			return err
+		}
+		head, files, err := audit.Grow(r.head, r.files(), events)
+		if err != nil {
+			return err
+		}
+		if head.Size == r.head.Size {
+			return fmt.Errorf("the event log ends at %d, before event %d", head.Size, size)
+		}
+		for _, file := range files {
+			if err := r.write(file.Path, file.Data); err != nil {
+				return err
+			}
+		}
+		r.head = head
+	}
+	return nil
+}
+
+// sign signs a checkpoint over the files, unless it contradicts an earlier one.
+func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
+	before := statement.LogHead{}
+	if newest := r.newest.Load(); newest != nil {
+		before = newest.LogHead
+	}
+	if err := audit.Extends(r.files(), before, r.head); err != nil {
+		return fmt.Errorf("this broker signed another log before, and signs no second one: %w", err)
+	}
+	checkpoint.LogHead = r.head
+	text, err := audit.Sign(checkpoint, r.Key)
+	if err != nil {
+		return err
+	}
+	if err := r.write(audit.PathCheckpoint, text); err != nil {
+		return err
+	}
+	r.newest.Store(&audit.Signed{Checkpoint: checkpoint, Text: text})
+	r.partialTiles.Clear()
+	return errors.Join(r.signForWitnesses(checkpoint), r.removePartials(before))
+}
+
+// signForWitnesses publishes a restored record a second time, as a log with an origin of its own.
+func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
+	if r.epoch == 0 {
+		return nil
+	}
+	text, err := audit.SignForWitnesses(checkpoint, r.epoch, r.Key)
+	if err != nil {
+		return err
+	}
+	dir := audit.EpochDir(r.epoch)
+	if err := r.write(dir+"/"+audit.PathCheckpoint, text); err != nil {
+		return err
+	}
+	if err := os.Symlink("../"+tileDir, filepath.Join(r.Dir, dir, tileDir)); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// files reads the record's own files.
+func (r *Publisher) files() audit.Source { return audit.FromFS(os.DirFS(r.Dir)) }
+
+// Read returns a file of the record for others: the newest checkpoint, or a tile under it. It never returns an altered
+// file.
+func (r *Publisher) Read(path string) ([]byte, error) {
+	newest := r.newest.Load()
+	switch {
+	case newest == nil:
+		return nil, fmt.Errorf("nothing is published yet: %w", fs.ErrNotExist)
+	case path == audit.PathCheckpoint:
+		return newest.Text, nil
+	}
+	if err := audit.CheckSize(newest.Size, path); err != nil {
+		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
+	}
+	if data, known := r.partialTiles.Load(path); known {
+		return data.([]byte), nil
+	}
+	data, err := r.files()(path)
+	if err == nil {
+		err = audit.CheckFile(r.files(), newest.LogHead, path, data)
+	}
+	if err != nil {
+		return nil, r.markDamaged(err)
+	}
+	if entries, _ := audit.CheckPath(path); !entries && strings.Contains(path, ".p/") {
+		r.partialTiles.Store(path, data)
+	}
+	return data, nil
+}
+
+// markDamaged has all files written again, and refuses the one that was read.
+func (r *Publisher) markDamaged(err error) error {
+	if !r.damaged.Swap(true) {
+		r.Log.Warn("the record on disk is damaged and made anew from the events", "dir", r.Dir, "error", err)
+	}
+	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is being repaired: %w",
+		err)
+}
+
+// write replaces a whole file. It does not sync: after a crash the files are made again from the events, which are
+// synced.
+func (r *Publisher) write(name string, data []byte) error {
+	path := filepath.Join(r.Dir, filepath.FromSlash(name))
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(path+tempSuffix, data, recordMode); err != nil {
+		return err
+	}
+	return os.Rename(path+tempSuffix, path)
+}
+
+// removePartials removes the partial tiles of a smaller record: wider ones have replaced them.
+func (r *Publisher) removePartials(before statement.LogHead) error {
+	current := audit.Partials(r.head.Size)
+	for _, name := range audit.Partials(before.Size) {
+		if slices.Contains(current, name) {
+			continue
+		}
+		path := filepath.Join(r.Dir, filepath.FromSlash(name))
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		_ = os.Remove(filepath.Dir(path)) // stays while it holds another
+	}
+	return nil
+}
+
+// removeLeftovers removes files that a crash left behind.
+func (r *Publisher) removeLeftovers() error {
+	current := audit.Partials(r.head.Size)
+	return filepath.WalkDir(filepath.Join(r.Dir, tileDir), func(path string, entry fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		name, err := filepath.Rel(r.Dir, path)
+		if err != nil {
+			return err
+		}
+		name = filepath.ToSlash(name)
+		if !strings.Contains(name, ".p/") && !strings.HasSuffix(name, tempSuffix) || slices.Contains(current, name) {
+			return nil
+		}
+		return os.Remove(path)
+	})
+}

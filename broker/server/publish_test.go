@@ -1,0 +1,253 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// testLog is a broker's own log, to which tests add events.
+type testLog struct {
+	t      testing.TB
+	state  *fsm.State
+	leaves [][]byte
+	grown  chan struct{}
+}
+
+func newTestLog(t testing.TB, d *brokertest.Deployment) *testLog {
+	g := &testLog{t: t, state: fsm.NewState(), grown: make(chan struct{})}
+	for _, p := range d.Chain.Proofs() {
+		g.file(p)
+	}
+	return g
+}
+
+func (g *testLog) file(p statement.Proof) {
+	g.t.Helper()
+	command, err := fsm.CommandFor(p, brokertest.Now())
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	decided, err := fsm.Decide(g.state, command.WithRulesOf(g.state))
+	if err != nil && len(decided.Events) == 0 {
+		g.t.Fatal(err)
+	}
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
+		if err != nil {
+			g.t.Fatal(err)
+		}
+		g.leaves = append(g.leaves, leaf)
+		fsm.Evolve(g.state, e)
+	}
+	close(g.grown)
+	g.grown = make(chan struct{})
+}
+
+// addRefusals adds n events: mallory requests a role that she is not eligible for.
+func (g *testLog) addRefusals(d *brokertest.Deployment, n int) {
+	g.t.Helper()
+	key := brokertest.Key(g.t)
+	for range n {
+		g.file(d.Ask("mallory", "root", "db1", 60, key, nil))
+	}
+}
+
+func (g *testLog) ReadStale(fn func(*fsm.State)) error { fn(g.state); return nil }
+
+func (g *testLog) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	from := min(index, uint64(len(g.leaves)))
+	return g.leaves[from:min(from+uint64(limit), uint64(len(g.leaves)))], g.grown, nil
+}
+
+// verifyRecord verifies a record as an auditor does.
+func verifyRecord(t *testing.T, d *brokertest.Deployment, source audit.Source, others ...audit.Signed) (audit.Signed,
+	error) {
+	t.Helper()
+	text, err := source(audit.PathCheckpoint)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = replay.Verify(replay.Record{Source: source, Signed: signed, Others: others, Pinned: d.Chain,
+		Now: brokertest.Now()}, nil)
+	return signed, err
+}
+
+func files(t *testing.T, dir string) []string {
+	t.Helper()
+	var names []string
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if !entry.IsDir() {
+			names = append(names, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return names
+}
+
+// TestRecordFollowsTheLogAfterRestartsAndDamage publishes in steps. After each step the record is sound, has no file
+// too many, and begins with what was signed before.
+func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	dir := filepath.Join(t.TempDir(), "record")
+	open := func() *Publisher {
+		return &Publisher{Dir: dir, Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	}
+	record, seen := open(), []audit.Signed{}
+	damage := map[int]func(){
+		2: func() { record = open() },
+		3: func() { must(t, os.RemoveAll(filepath.Join(dir, "tile"))) },
+		4: func() {
+			must(t, os.WriteFile(filepath.Join(dir, "tile/0/000"), []byte("rubbish"), 0o600))
+			record = open()
+		},
+		5: func() { must(t, os.WriteFile(filepath.Join(dir, "checkpoint"), nil, 0o600)); record = open() },
+		6: func() {
+			must(t, os.WriteFile(filepath.Join(dir, "tile/0/001.p/9"), []byte("left by a crash"), 0o600))
+			record = open()
+		},
+	}
+	for step, n := range []int{0, 1, 60, 250, 0, 0, 1} {
+		log.addRefusals(d, n)
+		if harm := damage[step]; harm != nil {
+			harm()
+		}
+		must(t, record.Publish())
+		if step == 4 { // a file of long ago is looked at when somebody asks for it
+			if _, err := record.Read("tile/0/000"); broker.KindOf(err) != broker.Unavailable {
+				t.Errorf("rubbish is handed out: %v", err)
+			}
+			must(t, record.Publish())
+		}
+		signed, err := verifyRecord(t, d, record.Read, seen...)
+		if err != nil || signed.Size != uint64(len(log.leaves)) {
+			t.Fatalf("step %d: %d of %d events: %v", step, signed.Size, len(log.leaves), err)
+		}
+		seen = append(seen, signed)
+		if _, err := verifyRecord(t, d, audit.FromFS(os.DirFS(dir))); err != nil {
+			t.Errorf("step %d: a copy of the directory: %v", step, err)
+		}
+	}
+	want := []string{"checkpoint", "tile/0/000", "tile/0/001.p/57", "tile/1/000.p/1", "tile/entries/000",
+		"tile/entries/001.p/57"}
+	if got := files(t, dir); !slices.Equal(got, want) {
+		t.Errorf("files %v, want %v", got, want)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestBrokerSignsNoContradictingLog replaces the event log under a record, as when a broker's disk was restored or
+// rewritten.
+func TestBrokerSignsNoContradictingLog(t *testing.T) {
+	d := brokertest.New(t, nil)
+	honest, other := newTestLog(t, d), newTestLog(t, d)
+	honest.addRefusals(d, 20)
+	other.addRefusals(d, 40)
+	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
+		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, record.Publish())
+	before, err := record.Read(audit.PathCheckpoint)
+	must(t, err)
+	record.Events = other
+	if err := record.Publish(); !errors.Is(err, audit.ErrForked) {
+		t.Errorf("another log: %v", err)
+	}
+	again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: other, Log: record.Log}
+	if err := again.Publish(); !errors.Is(err, audit.ErrForked) {
+		t.Errorf("another log, after a restart: %v", err)
+	}
+	short := newTestLog(t, d)
+	back := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: short, Log: record.Log}
+	if err := back.Publish(); !errors.Is(err, audit.ErrShrunk) {
+		t.Errorf("an older log, put back: %v", err)
+	}
+	after, err := again.Read(audit.PathCheckpoint)
+	if err != nil || string(after) != string(before) {
+		t.Errorf("it signed %q after %q: %v", after, before, err)
+	}
+}
+
+// TestEachOfAThousandFlippedBytesIsNamed changes one byte of a stored record at a time, in entries, tiles and the
+// checkpoint. The fault must name the right file.
+func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	log.addRefusals(d, 280)
+	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, record.Publish())
+	named, flips := map[string]int{}, 1000
+	if testing.Short() {
+		flips = 200
+	}
+	for i := range flips {
+		name := flipByte(t, record.Dir, i, func(name string) {
+			text, err := os.ReadFile(filepath.Join(record.Dir, audit.PathCheckpoint))
+			must(t, err)
+			source := audit.FromFS(os.DirFS(record.Dir))
+			signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
+			if err == nil {
+				_, err = audit.Read(source, signed.LogHead, func(uint64, []byte) {})
+			}
+			var wrong *audit.Fault
+			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || wrong != nil &&
+				wrong.Where != name {
+				t.Errorf("flip %d in %s: %v", i, name, err)
+			}
+		})
+		named[strings.Split(name, ".p/")[0]]++
+	}
+	t.Log(named)
+	if len(named) != 6 {
+		t.Errorf("only these files were changed: %v", named)
+	}
+}
+
+// A partial tile that was served once comes from memory until the next checkpoint, whatever happens to its file.
+func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	must(t, record.Publish())
+	path := fmt.Sprintf("tile/0/000.p/%d", len(log.leaves))
+	want, err := record.Read(path)
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(record.Dir, path), make([]byte, len(want)), 0o600))
+	if got, err := record.Read(path); err != nil || !slices.Equal(got, want) {
+		t.Errorf("with its file altered: %x, %v", got, err)
+	}
+	log.addRefusals(d, 1)
+	must(t, record.Publish())
+	if _, kept := record.partialTiles.Load(path); kept {
+		t.Error("the tile of the last checkpoint is still in memory")
+	}
+	_, err = verifyRecord(t, d, record.Read)
+	must(t, err)
+}

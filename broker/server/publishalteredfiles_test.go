@@ -1,0 +1,61 @@
+package server
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+)
+
+// TestAlteredFilesAreNotServed alters one byte at a time under a running record. A reader gets the signed content or an
+// error, and the next Publish repairs the file.
+func TestAlteredFilesAreNotServed(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	log.addRefusals(d, 300)
+	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
+	must(t, record.Publish())
+	want := map[string][]byte{}
+	for _, name := range files(t, record.Dir) {
+		data, err := record.Read(name)
+		must(t, err)
+		want[name] = data
+	}
+	flips, refused := 300, 0
+	if testing.Short() {
+		flips = 60
+	}
+	for i := range flips {
+		flipByte(t, record.Dir, i, func(altered string) {
+			for name, whole := range want {
+				data, err := record.Read(name)
+				if err == nil && !bytes.Equal(data, whole) {
+					t.Errorf("flip %d in %s: %s is served altered", i, altered, name)
+				}
+				if err != nil && broker.KindOf(err) != broker.Unavailable {
+					t.Errorf("flip %d in %s: %s: %v", i, altered, name, err)
+				}
+				if err != nil {
+					refused++
+				}
+			}
+			if altered == audit.PathCheckpoint {
+				return // the one in memory is handed out, and the next one written over it
+			}
+			must(t, record.Publish())
+			if data, err := os.ReadFile(filepath.Join(record.Dir, altered)); err != nil ||
+				!bytes.Equal(data, want[altered]) {
+				t.Errorf("flip %d in %s was not repaired: %v", i, altered, err)
+			}
+		})
+		must(t, record.Publish())
+	}
+	if refused < flips/3 {
+		t.Errorf("only %d reads of %d flips were refused", refused, flips)
+	}
+}

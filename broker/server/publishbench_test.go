@@ -1,0 +1,49 @@
+package server
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+)
+
+// BenchmarkLoadRecord compares the time to load a record of 100,000 entries with that of 10,000: old entries should
+// cost almost nothing.
+func BenchmarkLoadRecord(b *testing.B) {
+	for b.Loop() {
+		small, large := loadTime(b, 10_000), loadTime(b, 99_856) // their last bundles are equally long
+		b.ReportMetric(large.Seconds()*1000, "best-ms")
+		b.ReportMetric(small.Seconds()*1000, "floor-ms")
+	}
+}
+
+// loadTime returns the best time to load a record of so many entries.
+func loadTime(b *testing.B, entries int) time.Duration {
+	b.Helper()
+	d := brokertest.New(b, nil)
+	log := newTestLog(b, d)
+	log.addRefusals(d, 1)
+	last, err := event.Decode(log.leaves[len(log.leaves)-1])
+	must(b, err)
+	for filler := last.(*event.StatementRefused); len(log.leaves) < entries; {
+		next := *filler
+		next.Index = log.state.Index()
+		leaf, err := event.Encode(&next)
+		must(b, err)
+		log.leaves = append(log.leaves, leaf)
+		fsm.Evolve(log.state, &next)
+	}
+	record := &Publisher{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
+	must(b, record.Publish())
+	best := time.Hour
+	for range 200 {
+		again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: log, Log: record.Log}
+		start := time.Now()
+		must(b, again.Publish())
+		best = min(best, time.Since(start))
+	}
+	return best
+}

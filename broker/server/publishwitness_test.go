@@ -1,0 +1,51 @@
+package server
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/mod/sumdb/note"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+)
+
+func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newTestLog(t, d)
+	begun := &event.EpochBegun{Epoch: 2, Rules: broker.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
+	event.Stamp(begun, log.state.Index(), brokertest.Now())
+	leaf, err := event.Encode(begun)
+	must(t, err)
+	log.leaves = append(log.leaves, leaf)
+	fsm.Evolve(log.state, begun)
+	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
+
+	origin := fmt.Sprintf("pim-ssh/%s/epoch-2", d.Chain.Deployment())
+	key, err := note.NewEd25519VerifierKey(origin,
+		d.LogKey.PublicKey().(ssh.CryptoPublicKey).CryptoPublicKey().(ed25519.PublicKey))
+	must(t, err)
+	verifier, err := note.NewVerifier(key)
+	must(t, err)
+	source := audit.FromFS(os.DirFS(record.Dir + "/epoch-2"))
+	for range 2 {
+		log.addRefusals(d, 1)
+		must(t, record.Publish())
+		text, err := source(audit.PathCheckpoint)
+		must(t, err)
+		opened, err := note.Open(text, note.VerifierList(verifier))
+		must(t, err)
+		if !strings.HasPrefix(opened.Text, fmt.Sprintf("%s\n%d\n", origin, len(log.leaves))) {
+			t.Errorf("of %d events:\n%s", len(log.leaves), text)
+		}
+		must(t, audit.CheckEnd(source, record.head))
+	}
+}

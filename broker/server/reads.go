@@ -1,0 +1,221 @@
+package server
+
+import (
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// personRead is a person's read with the state that answers it.
+type personRead struct {
+	state   *fsm.State
+	doc     *policy.Document
+	now     statement.Time
+	person  statement.Person
+	request *http.Request
+}
+
+// read makes a handler of a function that answers an authenticated person from the state.
+func (s *Server) read(answer func(personRead) (any, error)) handler {
+	return func(_ http.ResponseWriter, r *http.Request) (any, error) {
+		shown, err := s.openRead(r)
+		if err != nil {
+			return nil, err
+		}
+		var body any
+		err = s.view(r.Context(), func(state *fsm.State) error {
+			now := s.now()
+			person, err := shown.reader(state, now, now)
+			if err == nil {
+				body, err = answer(personRead{state, state.Chain().Current(), now, person, r})
+			}
+			return err
+		})
+		return body, err
+	}
+}
+
+// policy answers anybody: the chain is signed.
+func (s *Server) policy(w http.ResponseWriter, r *http.Request) (any, error) {
+	after, given, err := number(r, "after")
+	if err != nil {
+		return nil, err
+	}
+	if !given {
+		after = 0
+	}
+	var proofs []statement.Proof
+	var announced fsm.Announced
+	var is bool
+	if err := s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
+		proofs = state.Chain().Proofs()
+		announced, is = state.Announced()
+	}); err != nil {
+		return nil, err
+	}
+	answer := api.Policies{Policies: proofs[min(after, uint64(len(proofs))):]}
+	if knownRules(r) >= 6 { // older clients do not ask for the rest
+		answer.Policies = firstPage(answer.Policies, func(p statement.Proof) int { return len(p.Payload) })
+	}
+	if is && knownRules(r) >= 5 {
+		answer.Announced = &announced.Proof
+	}
+	s.logFailure(r, s.writePolicies(w, answer))
+	return nil, nil
+}
+
+// knownRules is the newest rules that the caller's build knows by its own word: 0.1.0 cannot read what came with later
+// ones.
+func knownRules(r *http.Request) int {
+	rules, err := strconv.Atoi(r.Header.Get(api.HeaderRules))
+	if err != nil {
+		return 0
+	}
+	return rules
+}
+
+// writePolicies writes api.Policies one revision at a time: anybody may ask for all revisions, and read slowly.
+func (s *Server) writePolicies(w http.ResponseWriter, answer api.Policies) error {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	before := `{"policies":[`
+	for _, proof := range answer.Policies {
+		encoded, err := s.encoded.policy(proof)
+		if err != nil {
+			return err
+		}
+		if _, err := io.WriteString(w, before); err != nil {
+			return err
+		}
+		if _, err := w.Write(encoded); err != nil {
+			return err
+		}
+		before = ","
+	}
+	if len(answer.Policies) > 0 {
+		before = ""
+	}
+	end := "]}\n"
+	if answer.Announced != nil {
+		encoded, err := s.encoded.policy(*answer.Announced)
+		if err != nil {
+			return err
+		}
+		end = `],"announced":` + string(encoded) + "}\n"
+	}
+	_, err := w.Write([]byte(before + end))
+	return err
+}
+
+// number reads a decimal query parameter without leading zeros or signs, and whether it was given.
+func number(r *http.Request, name string) (uint64, bool, error) {
+	query := r.URL.Query()
+	if !query.Has(name) {
+		return 0, false, nil
+	}
+	n, err := strconv.ParseUint(query.Get(name), 10, 64)
+	if err != nil || strconv.FormatUint(n, 10) != query.Get(name) {
+		return 0, false, broker.Refusef(broker.Invalid, "", "%s: want a plain number", name)
+	}
+	return n, true, nil
+}
+
+func whoami(a personRead) (any, error) {
+	entry := a.doc.People[a.person]
+	who := api.Whoami{
+		Person: a.person, Account: entry.Account, Deployment: a.state.Chain().Deployment(),
+		Policy:  a.state.Chain().Ref(),
+		Steward: a.doc.Steward(a.person), Operator: a.doc.Operator(a.person), Auditor: a.doc.Auditor(a.person),
+		Keys: entry.Keys,
+	}
+	sealed, locked := a.state.SealedSeed(a.person)
+	who.Factor.Enrolled = len(sealed) > 0
+	if who.Factor.Enrolled && knownRules(a.request) >= event.ResealRules {
+		who.SeedUnreadableBy = recipientsOf(a.doc).lacking(sealed)
+	}
+	if a.now < locked {
+		who.Factor.LockedUntil = locked
+	}
+	for _, role := range slices.Sorted(maps.Keys(a.doc.Roles)) {
+		if a.doc.Eligible(a.person, role) {
+			who.Eligible = append(who.Eligible, role)
+		}
+	}
+	return who, nil
+}
+
+func blockedKeys(a personRead) (any, error) {
+	return api.BlockedKeys{Keys: slices.DeleteFunc(a.state.BlockedKeys(), func(b broker.BlockedKey) bool {
+		return b.Of != a.person && !a.seesAllHosts()
+	})}, nil
+}
+
+func roles(a personRead) (any, error) {
+	answer := api.Roles{}
+	enrolled := a.state.Hosts()
+	for _, name := range slices.Sorted(maps.Keys(a.doc.Roles)) {
+		role := a.doc.Roles[name]
+		view := api.RoleView{
+			Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Longest: role.Longest, Default: role.Default,
+			Eligible: a.doc.Eligible(a.person, name), SudoFrom: role.SudoFrom,
+		}
+		a.addLimits(&view, role)
+		if parts := role.Quorum(); len(parts) > 0 {
+			view.Approvals = parts[0].Count
+			view.Approvers = slices.DeleteFunc(a.doc.Approvers(name), func(p statement.Person) bool {
+				return p == a.person
+			})
+		}
+		for _, host := range enrolled {
+			if role.Hosts.Selects(host.Name, host.Labels) {
+				view.Hosts = append(view.Hosts, host.Name)
+			}
+		}
+		answer.Roles = append(answer.Roles, view)
+	}
+	return answer, nil
+}
+
+// addLimits adds the settings that came with version 2 of the policy.
+func (a personRead) addLimits(view *api.RoleView, role policy.Role) {
+	if parts := role.Quorum(); len(parts) > 1 {
+		view.Parts = parts
+	}
+	view.Fallback, view.Factors, view.ReasonLeast, view.ApproverReason, view.Ticket = role.Fallback, role.Factors,
+		role.ReasonLeast, role.ApproverReason, role.Ticket
+	view.Emergency, view.PlainKey, view.Hours, view.Networks, view.Hook = role.Emergency, role.PlainKey, role.Hours,
+		role.Networks, role.Hook != nil
+	view.Budget = a.budget(a.person, view.Role)
+	view.Groups, view.RootEquivalent = role.Groups, role.RootEquivalent
+	view.EligibleUntil = broker.EligibleUntil(a.doc, a.person, view.Role)
+}
+
+// hosts lists the enrolled hosts and the removals of former ones. A host was last seen at its last report in the log,
+// or when this broker last served its stream.
+func (s *Server) hosts(a personRead) (any, error) {
+	answer := api.Hosts{}
+	for _, host := range a.state.Hosts() {
+		view := api.HostView{
+			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,
+			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)),
+			Rekeyed: host.Rekeyed,
+		}
+		if a.seesAllHosts() {
+			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
+		}
+		answer.Hosts = append(answer.Hosts, view)
+	}
+	for _, former := range a.state.RemovedHosts() {
+		answer.Removed = append(answer.Removed, former.Removal)
+	}
+	return answer, nil
+}

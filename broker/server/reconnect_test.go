@@ -1,0 +1,265 @@
+package server
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// reconnection is how many hosts reconnect at once, and after what.
+type reconnection struct {
+	hosts     int
+	people    int // in the policy
+	processes int // processes that simulate the hosts
+
+	missed int // events since the hosts lost their streams; 0: they also lost what they knew
+}
+
+// reconnectCost is what a reconnection took.
+type reconnectCost struct {
+	// until the last host had its first beat; processor time of the broker and of the hosts
+	wall, broker, hosts time.Duration
+	// from filing revocations that cover all hosts until the last host has its own
+	revoked         time.Duration
+	attempts, bytes int
+	grown, peak     uint64  // MB of memory that the broker has more than before, and had at most
+	live            float64 // bytes of grown that are no garbage
+}
+
+func (c reconnectCost) String() string {
+	return fmt.Sprintf("all fresh after %s; the broker's processor time %s, the hosts' %s; %d attempts, %d kB; %d MB "+
+		"more memory, %d at most",
+		c.wall.Round(time.Millisecond), c.broker.Round(time.Millisecond), c.hosts.Round(time.Millisecond), c.attempts,
+		c.bytes>>10, c.grown, c.peak)
+}
+
+// measure has the hosts reconnect at once. Each has grants of its own among those of all others.
+func (h reconnection) measure(t testing.TB) reconnectCost {
+	t.Helper()
+	// they share one address here
+	s := newTestBroker(t, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3 * h.hosts })
+	s.revise(withPeople(s, h.people))
+	names := s.enrolAll(h.hosts)
+	grant := func(by statement.Person, some []statement.HostName) broker.GrantID {
+		return *s.mustSubmit(s.deployment.Ask(by, "web-deploy", some[0], 600, brokertest.Key(t),
+			func(r *statement.Request) { r.Hosts = some })).Grant
+	}
+	for i := range min(h.hosts, 180) {
+		grant("alice", names[i*h.hosts/180:min(h.hosts, i*h.hosts/180+20)])
+	}
+	var ends []statement.Proof
+	if h.missed > 0 {
+		for some := range slices.Chunk(names, statement.MaxHosts) {
+			ends = append(ends, s.endOf("dave", grant("erin", some), statement.Revoke))
+		}
+	}
+	s.must(s.record.Publish())
+	order := simulation{Address: s.address, Policy: s.deployment.Chain.Current(),
+		Deployment: s.deployment.Chain.Deployment()}
+	if h.missed > 0 {
+		after := s.events() - 1
+		order.After, order.Seen = &after, s.newestHead()
+		s.addUnrelatedEvents(h.missed)
+		s.must(s.record.Publish())
+	}
+	fleets := s.startHosts(order, names, h.processes)
+	c := reconnectAll(fleets)
+	if ends != nil {
+		start := time.Now()
+		s.proposeAll(len(ends), func(i int) statement.Proof { return ends[i] })
+		for _, f := range fleets {
+			f.readLine()
+		}
+		c.revoked = time.Since(start)
+	}
+	return c
+}
+
+// startHosts starts n processes that simulate these hosts, ready to connect.
+func (s *testBroker) startHosts(order simulation, names []statement.HostName, n int) (all []*hostProcess) {
+	s.t.Helper()
+	for i := range n {
+		order.Keys = nil
+		for _, name := range names[i*len(names)/n : (i+1)*len(names)/n] {
+			order.Keys = append(order.Keys, s.hosts[name])
+		}
+		all = append(all, startHostProcess(s.t, order))
+	}
+	return all
+}
+
+// reconnectAll lets all hosts connect and measures until each has had its first beat.
+func reconnectAll(fleets []*hostProcess) (c reconnectCost) {
+	var before, at runtime.MemStats
+	debug.FreeOSMemory() // else the memory of an earlier measurement is used again, and not counted
+	runtime.ReadMemStats(&before)
+	used, start := cpuTime(), time.Now()
+	for _, f := range fleets {
+		f.connect()
+	}
+	for _, f := range fleets {
+		order := f.result()
+		c.hosts += time.Duration(order.CPU * float64(time.Second))
+		c.attempts += order.Attempts
+		c.bytes += order.Bytes
+	}
+	c.wall, c.broker = time.Since(start), cpuTime()-used
+	runtime.ReadMemStats(&at)
+	had, has := before.Sys-before.HeapReleased, at.Sys-at.HeapReleased
+	c.grown, c.peak = (has-min(had, has))>>20, peakMemory()>>20
+	runtime.GC()
+	runtime.GC() // the second empties sync.Pools
+	runtime.ReadMemStats(&at)
+	c.live = float64(at.HeapAlloc+at.StackInuse) - float64(before.HeapAlloc+before.StackInuse)
+	return c
+}
+
+// peakMemory is the most memory that this process ever had, in bytes.
+func peakMemory() (most uint64) {
+	status, err := os.ReadFile("/proc/self/status")
+	if err != nil {
+		panic(err)
+	}
+	for line := range strings.Lines(string(status)) {
+		if _, err := fmt.Sscanf(line, "VmHWM: %d kB", &most); err == nil {
+			return most << 10
+		}
+	}
+	return 0
+}
+
+// proposeAll proposes n statements, many at the same time.
+func (s *testBroker) proposeAll(n int, do func(i int) statement.Proof) {
+	s.t.Helper()
+	var all sync.WaitGroup
+	for worker := range 32 {
+		all.Go(func() {
+			for i := worker; i < n; i += 32 {
+				command, err := fsm.CommandFor(do(i), 0)
+				if err == nil {
+					_, err = s.node.Propose(s.t.Context(), command)
+				}
+				if err != nil && broker.KindOf(err) != broker.Missing {
+					s.t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+// enrolAll enrols hosts past the API and its rate limits.
+func (s *testBroker) enrolAll(n int) []statement.HostName {
+	s.t.Helper()
+	names, keys := make([]statement.HostName, n), make([]ed25519.PrivateKey, n)
+	s.proposeAll(n, func(i int) statement.Proof {
+		names[i] = statement.HostName(fmt.Sprintf("w%05d", i))
+		var identity ssh.Signer
+		keys[i], identity = brokertest.PrivateKey(s.t)
+		return s.deployment.Enrolment(names[i], "web", identity)
+	})
+	for i, name := range names {
+		s.hosts[name] = keys[i]
+	}
+	return names
+}
+
+// addUnrelatedEvents adds n events that concern no host.
+func (s *testBroker) addUnrelatedEvents(n int) {
+	s.t.Helper()
+	s.proposeAll(n, func(int) statement.Proof {
+		return s.deployment.Ask("alice", "web-deploy", "nowhere", 60, s.deployment.Keys["alice"], nil)
+	})
+}
+
+// newestHead is the head of the record's newest checkpoint.
+func (s *testBroker) newestHead() *statement.LogHead {
+	s.t.Helper()
+	text, err := s.record.Read(audit.PathCheckpoint)
+	s.must(err)
+	signed, err := audit.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
+	s.must(err)
+	return &signed.LogHead
+}
+
+// reconnections are all kinds, those that missed least first.
+func reconnections(hosts, fleets int) (all []reconnection) {
+	for _, missed := range []int{10, 1000, 0} {
+		all = append(all, reconnection{hosts, 500, fleets, missed})
+	}
+	return all
+}
+
+func (h reconnection) String() string {
+	if h.missed == 0 {
+		return fmt.Sprint(h.hosts, " hosts that remember nothing")
+	}
+	return fmt.Sprint(h.hosts, " hosts that missed ", h.missed, " events")
+}
+
+// TestAllHostsReconnectAtOnce checks that every host gets a beat, whatever it missed.
+func TestAllHostsReconnectAtOnce(t *testing.T) {
+	all := reconnections(400, 1)
+	if testing.Short() {
+		all = []reconnection{{30, 50, 1, 10}, {30, 50, 1, 0}}
+	}
+	for _, h := range all {
+		t.Logf("%s: %s", h, h.measure(t))
+	}
+}
+
+// BenchmarkTenThousandHostsReconnectAtOnce simulates the hosts in processes of their own, on the same machine.
+func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
+	for _, h := range reconnections(10_000, 2) {
+		b.Run(h.String(), func(b *testing.B) {
+			for b.Loop() {
+				c := h.measure(b)
+				b.Log(c)
+				b.ReportMetric(c.wall.Seconds(), "s-until-all-fresh")
+				b.ReportMetric(c.broker.Seconds(), "broker-CPU-s")
+				b.ReportMetric(c.hosts.Seconds(), "hosts-CPU-s")
+				b.ReportMetric(float64(c.grown<<10)/float64(h.hosts), "KB-per-host")
+				b.ReportMetric(c.live/1024/float64(h.hosts), "live-KB-per-host")
+				b.ReportMetric(c.revoked.Seconds()*1000, "revoked-ms")
+				b.ReportMetric(brokertest.SignAndVerifyMS(), "ed25519-ms")
+				b.ReportMetric(brokertest.SignAndVerifyMS()*float64(h.hosts)/1000, "ed25519-s")
+			}
+		})
+	}
+}
+
+// BenchmarkEventWithAThousandHostStreams is what an event costs the broker for each open host stream that it does not
+// concern.
+func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
+	s := newTestBroker(b, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3000 })
+	names := s.enrolAll(1000)
+	s.must(s.record.Publish())
+	const events = 320
+	cost := func() time.Duration {
+		used := cpuTime()
+		s.addUnrelatedEvents(events)
+		s.untilBeat(names[0], nil) // it comes after them all
+		return (cpuTime() - used) / events
+	}
+	alone := cost()
+	reconnectAll(s.startHosts(simulation{Address: s.address, Policy: s.deployment.Chain.Current(),
+		Deployment: s.deployment.Chain.Deployment()}, names, 1))
+	for b.Loop() {
+		b.ReportMetric(float64(cost()-alone)/1000, "CPU-ns/host")
+	}
+}

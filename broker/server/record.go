@@ -1,0 +1,81 @@
+package server
+
+import (
+	"errors"
+	"io/fs"
+	"net/http"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/fsm"
+)
+
+// recordFile answers with a file of this broker's record. Auditors may read all of it, and operators, who make backups;
+// hosts may read the tree but not the entries.
+func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error) {
+	path := strings.TrimPrefix(r.URL.Path, "/v1/")
+	entries := false
+	if path != audit.PathCheckpoint {
+		var err error
+		if entries, err = audit.CheckPath(path); err != nil {
+			return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "%w", err)
+		}
+	}
+	if err := s.checkRecordAccess(r, entries); err != nil {
+		return nil, err
+	}
+	data, err := s.record(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the record has no %s", path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if path == audit.PathCheckpoint {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	_, _ = w.Write(data) // an error means that the connection is closed
+	return nil, nil
+}
+
+// checkRecordAccess accepts auditors, operators and, except for entries, enrolled hosts.
+func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
+	key, shown := hostKey(r)
+	if shown && r.Header.Get(api.HeaderProof) == "" {
+		return s.view(r.Context(), func(state *fsm.State) error {
+			if _, enrolled := state.HostOf(key); !enrolled || entries {
+				return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE",
+					"no host with the key %s may read this", key.Fingerprint())
+			}
+			return nil
+		})
+	}
+	evidence, err := s.openRead(r)
+	if err != nil {
+		return err
+	}
+	return s.view(r.Context(), func(state *fsm.State) error {
+		now := s.now()
+		person, err := evidence.reader(state, now, now)
+		if doc := state.Chain().Current(); err == nil && !doc.Auditor(person) && !doc.Operator(person) {
+			err = broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", person)
+		}
+		return err
+	})
+}
+
+// newestCheckpoint is the record's newest signed checkpoint, which hosts get with each beat; "" before there is one.
+func (s *Server) newestCheckpoint() string {
+	if s.record == nil {
+		return ""
+	}
+	text, err := s.record(audit.PathCheckpoint)
+	if err != nil {
+		return ""
+	}
+	return string(text)
+}

@@ -1,0 +1,121 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/brokertest"
+)
+
+// checkpoint is the newest checkpoint that a client is served.
+func (s *testBroker) checkpoint(client *api.Client) audit.Signed {
+	s.t.Helper()
+	text, err := client.Record(s.t.Context())(audit.PathCheckpoint)
+	s.must(err)
+	signed, err := audit.Open(text, s.deployment.Chain.Deployment(), s.deployment.Chain.Current().LogKeys())
+	s.must(err)
+	return signed
+}
+
+// An auditor verifies the whole record, and a host that it extends the one it saw before.
+func TestAuditorAndHostVerifyTheServedRecord(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.must(s.record.Publish())
+	older := s.checkpoint(s.hostClient("db1"))
+	s.grant("erin", "db-admin", "db1", brokertest.Key(t), "carol")
+	s.must(s.record.Publish())
+	frank := s.clientOf("frank")
+	signed := s.checkpoint(frank)
+	found, err := replay.Verify(replay.Record{Source: frank.Record(t.Context()), Signed: signed,
+		Others: []audit.Signed{older}, Pinned: s.deployment.Chain,
+		Now: brokertest.Now()}, nil)
+	if err != nil || found.Grants != 2 || found.Events != s.events() {
+		t.Errorf("%+v: %v", found.Counts, err)
+	}
+	if err := audit.Extends(s.hostClient("db1").Record(t.Context()), older.LogHead, signed.LogHead); err != nil {
+		t.Errorf("to a host: %v", err)
+	}
+	if _, err := s.hostClient("db1").Record(t.Context())("tile/entries/000.p/1"); broker.KindOf(err) != broker.Denied {
+		t.Errorf("a host reads entries: %v", err)
+	}
+}
+
+// TestOnlyTilesOfTheRecordAreServed asks for other paths.
+func TestOnlyTilesOfTheRecordAreServed(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	s.must(s.record.Publish())
+	read := s.clientOf("frank").Record(t.Context())
+	for _, path := range []string{"tile/0/000.p/200", "tile/0/001", "tile/0/000.p/0", "tile/7/000", "tile/entries/",
+		"tile/checkpoint", "tile/0/000.p/1/x", "tile/x"} {
+		if data, err := read(path); broker.KindOf(err) != broker.Missing {
+			t.Errorf("%s: %d bytes, %v", path, len(data), err)
+		}
+	}
+	for _, path := range []string{"tile/../checkpoint", "tile/0/%2e%2e/000", "tile//0/000", "tile/0/000.p/1?x=1",
+		"tile/0/000.p/../../../checkpoint"} {
+		if data, err := read(path); err == nil {
+			t.Errorf("%s: %d bytes", path, len(data))
+		}
+	}
+}
+
+// Beats to people have none, nor beats before the first checkpoint.
+func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	beat := func(client *api.Client) api.Frame {
+		stream, err := client.Watch(t.Context(), nil)
+		s.must(err)
+		defer stream.Close()
+		for {
+			frame, err := stream.Next()
+			s.must(err)
+			if frame.Beat != 0 {
+				return frame
+			}
+			if frame.Checkpoint != "" {
+				t.Error("a checkpoint came with something else")
+			}
+		}
+	}
+	if frame := beat(s.hostClient("db1")); frame.Checkpoint != "" {
+		t.Errorf("before anything is published: %q", frame.Checkpoint)
+	}
+	s.must(s.record.Publish())
+	signed := s.checkpoint(s.clientOf("frank"))
+	if frame := beat(s.hostClient("db1")); frame.Checkpoint != string(signed.Text) {
+		t.Errorf("a host gets %q", frame.Checkpoint)
+	}
+	if frame := beat(s.clientOf("frank")); frame.Checkpoint != "" {
+		t.Errorf("a person gets %q", frame.Checkpoint)
+	}
+}
+
+// A host verifies the record before it opens its stream. Both must need only one TLS handshake.
+func TestStreamReusesTheConnectionOfARead(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	s.must(s.record.Publish())
+	open := func() int {
+		s.listener.connections.mu.Lock()
+		defer s.listener.connections.mu.Unlock()
+		return s.listener.connections.open
+	}
+	before, host := open(), s.hostClient("db1")
+	for _, path := range []string{audit.PathCheckpoint, audit.Partials(s.newestHead().Size)[0], "tile/0/007"} {
+		// does not exist
+		if _, err := host.RecordOnce(t.Context())(path); err != nil && broker.KindOf(err) != broker.Missing &&
+			broker.KindOf(err) != broker.Denied {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+	stream, err := host.Watch(t.Context(), nil)
+	s.must(err)
+	defer stream.Close()
+	s.frames(stream, 1)
+	if more := open() - before; more != 1 {
+		t.Errorf("%d connections", more)
+	}
+}

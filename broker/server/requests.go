@@ -1,0 +1,203 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// concerns reports whether a request and its grant concern the caller.
+func (a personRead) concerns(r fsm.Request) bool { return fsm.MaySee(a.doc, r.Body, a.person) }
+
+// concerning returns the requests that concern the caller and for which keep is true, newest first.
+func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
+	found := a.state.RequestsWhere(func(r *fsm.Request) bool { return keep(*r) && a.concerns(*r) })
+	slices.Reverse(found)
+	return found
+}
+
+// includesEnded reports whether the caller asks for ended requests too.
+func (a personRead) includesEnded() (bool, error) {
+	switch value := a.request.URL.Query().Get("all"); value {
+	case "", "false":
+		return false, nil
+	case "true":
+		return true, nil
+	default:
+		return false, broker.Refusef(broker.Invalid, "", "all=%.20q: want true or false", value)
+	}
+}
+
+// find returns the one request that concerns the caller and whose id starts with the path's id. One that does not
+// concern the caller is reported as missing, so that nobody learns that it exists.
+func (a personRead) find(what string, find func(string) (fsm.Request, error), grant bool) (fsm.Request, error) {
+	typed := a.request.PathValue("id")
+	missing := broker.Refusef(broker.Missing, "pim-ssh status", "no %s %.40s", what, typed)
+	r, err := find(typed)
+	switch {
+	case err == nil && a.concerns(r):
+		return r, nil
+	case err == nil:
+		return fsm.Request{}, missing
+	case broker.KindOf(err) != broker.Conflict:
+		return fsm.Request{}, err
+	}
+	stem := strings.TrimPrefix(strings.TrimPrefix(typed, "r-"), "g-")
+	found := a.concerning(func(r fsm.Request) bool {
+		return strings.HasPrefix(string(r.ID.Stem()), stem) && (!grant || r.Grant != nil)
+	})
+	switch len(found) {
+	case 0:
+		return fsm.Request{}, missing
+	case 1:
+		return found[0], nil
+	default:
+		return fsm.Request{}, broker.Refusef(broker.Conflict, "type more of the id", "%s %.40s could be %s or %s", what,
+			typed, found[0].ID, found[1].ID)
+	}
+}
+
+func requests(a personRead) ([]fsm.Request, error) {
+	all, err := a.includesEnded()
+	if err != nil {
+		return nil, err
+	}
+	return a.concerning(func(r fsm.Request) bool { return all || r.StateAt(a.now) == broker.StatePending }), nil
+}
+
+func inbox(a personRead) ([]fsm.Request, error) {
+	found := a.state.Inbox(a.person, a.now)
+	slices.Reverse(found)
+	return found, nil
+}
+
+// requests makes a handler of a function that finds requests. What only the log knows of them is read after the state
+// is released.
+func (s *Server) requests(find func(personRead) ([]fsm.Request, error)) handler {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		var found []fsm.Request
+		answer := api.Requests{}
+		_, err := s.read(func(a personRead) (any, error) {
+			var err error
+			if found, err = find(a); err != nil {
+				return nil, err
+			}
+			for _, one := range found {
+				answer.Requests = append(answer.Requests, a.requestView(one))
+			}
+			return nil, nil
+		})(w, r)
+		if err != nil {
+			return nil, err
+		}
+		_ = s.updateHistory(r.Context()) // what is not read yet gives no hint
+		for i, one := range found {
+			s.addHistory(&answer.Requests[i], one)
+		}
+		return answer, nil
+	}
+}
+
+// request answers with one request.
+func (s *Server) request(w http.ResponseWriter, r *http.Request) (any, error) {
+	one := s.requests(func(a personRead) ([]fsm.Request, error) {
+		found, err := a.find("request", a.state.FindRequest, false)
+		return []fsm.Request{found}, err
+	})
+	answer, err := one(w, r)
+	if err != nil {
+		return nil, err
+	}
+	return answer.(api.Requests).Requests[0], nil
+}
+
+func reviews(a personRead) (any, error) {
+	open := slices.DeleteFunc(a.state.Reviews(), func(r broker.Review) bool {
+		return !a.doc.Auditor(a.person) && !broker.MayReview(a.doc, r, a.person)
+	})
+	return api.Reviews{Reviews: open}, nil
+}
+
+func renewals(a personRead) (any, error) {
+	open := slices.DeleteFunc(a.state.Renewals(), func(r broker.Renewal) bool {
+		return !a.doc.Steward(a.person) && r.Person != a.person
+	})
+	return api.Renewals{Renewals: open}, nil
+}
+
+func (a personRead) requestView(r fsm.Request) api.RequestView {
+	view := api.RequestView{
+		ID: r.ID, Role: r.Body.Role, Scope: r.Body.Hosts, Person: r.Body.Person, State: r.StateAt(a.now),
+		Reason: r.Body.Reason,
+		Ticket: r.Body.Ticket, Duration: r.Body.Duration, FiledAt: r.FiledAt, ExpiresAt: r.Body.Expires,
+		Decisions: decisions(r.Dossier), Dossier: r.Dossier, MoreApprovals: r.ExtraApprovals,
+		Budget: a.budget(r.Body.Person, r.Body.Role),
+	}
+	if view.State == broker.StatePending {
+		view.Needs = a.state.Needs(r.ID, a.now)
+	}
+	if r.Grant != nil {
+		view.Grant = &r.Grant.ID
+	}
+	return view
+}
+
+// budget is what a person has used of a role's budget; nil for a role without one.
+func (a personRead) budget(person statement.Person, name statement.RoleName) *api.BudgetView {
+	b := a.doc.Roles[name].Budget
+	if b == (policy.Budget{}) {
+		return nil
+	}
+	return &api.BudgetView{Time: b.Time, Per: b.Per, Used: a.state.Used(person, name, b.Per, a.now)}
+}
+
+// decisions decodes a dossier's decisions for display. Their signatures were verified when they were filed; to verify
+// them again for every reader would block the cluster.
+func decisions(d broker.Dossier) []api.DecisionView {
+	var views []api.DecisionView
+	for _, proof := range d.Decisions {
+		var decision statement.Decision
+		if err := statement.DecodeStrict(proof.Payload, &decision); err != nil {
+			continue
+		}
+		views = append(views, api.DecisionView{Person: decision.Person, Verdict: decision.Verdict,
+			Reason: decision.Reason, At: decision.Created})
+	}
+	return views
+}
+
+func grants(a personRead) (any, error) {
+	all, err := a.includesEnded()
+	if err != nil {
+		return nil, err
+	}
+	answer := api.Grants{}
+	for _, r := range a.concerning(func(r fsm.Request) bool {
+		return r.Grant != nil && (all || live(*r.Grant, a.now))
+	}) {
+		answer.Grants = append(answer.Grants, a.grantView(r))
+	}
+	return answer, nil
+}
+
+// live reports whether a grant is waiting or active.
+func live(g broker.Grant, now statement.Time) bool {
+	phase := g.Phase(now)
+	return phase == broker.PhaseWaiting || phase == broker.PhaseActive
+}
+
+func (a personRead) grantView(r fsm.Request) api.GrantView {
+	g := r.Grant
+	view := api.GrantView{
+		ID: g.ID, Request: r.ID, Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts, From: g.From,
+		Until: g.Until,
+		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn,
+	}
+	return view
+}

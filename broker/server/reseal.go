@@ -1,0 +1,166 @@
+package server
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/totp"
+)
+
+// A person seals a seed to the brokers that the policy lists then. When it lists another identity key later, the leader
+// has the seed sealed again, by itself or by a broker that can open it. The seed is in the clear only in memory.
+
+// Pauses between two looks at the seeds.
+const (
+	resealEvery      = 2 * time.Second
+	resealRetryEvery = 30 * time.Second // after a look that left seeds behind
+)
+
+// recipients are the brokers of a policy, as sealed seeds name them.
+type recipients map[statement.BrokerName]totp.Recipient
+
+func recipientsOf(doc *policy.Document) recipients {
+	all := recipients{}
+	for name, listed := range doc.Brokers {
+		all[name] = totp.RecipientOf(listed.Identity)
+	}
+	return all
+}
+
+// lacking returns the brokers that a seed is not sealed to, sorted.
+func (all recipients) lacking(sealed []byte) (names []statement.BrokerName) {
+	for name, recipient := range all {
+		if !recipient.In(sealed) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// ResealSeeds keeps every seed sealed to every broker of the policy, while this broker leads and until ctx ends.
+func (s *Server) ResealSeeds(ctx context.Context) {
+	for pause, logged := resealEvery, 0; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		left, err := s.resealOnce(ctx)
+		if pause = resealEvery; left > 0 {
+			pause = resealRetryEvery
+		}
+		if left > 0 && left != logged {
+			s.log.Warn("CODES: not every broker can check people's codes", "people", left, "error", err, "hint",
+				"see CHANGING BROKERS in pim-brokerd(8)")
+		}
+		logged = left
+	}
+}
+
+// resealOnce seals again the seeds that lack a broker. It returns how many are left, and why one of them is.
+func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
+	var doc *policy.Document
+	var rules int
+	stale := map[statement.Person][]byte{}
+	if err := s.viewAsLeader(ctx, func(state *fsm.State) {
+		doc, rules = state.Chain().Current(), state.Rules()
+		brokers := recipientsOf(doc)
+		for person, sealed := range state.SealedSeeds() {
+			if _, listed := doc.People[person]; listed && len(brokers.lacking(sealed)) > 0 {
+				stale[person] = sealed
+			}
+		}
+	}); err != nil || len(stale) == 0 {
+		return 0, nil // another broker leads, or nothing is to do
+	}
+	if rules < event.ResealRules {
+		return len(stale), errors.New("seeds follow the brokers from rules 6 on: pim-ssh cluster rules")
+	}
+	answering := maps.Clone(doc.Brokers)
+	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), event.MaxResealed) {
+		var seeds []event.ResealedSeed
+		for _, person := range people {
+			seed, err := s.reseal(doc, person, stale[person])
+			if errors.Is(err, totp.ErrForeign) {
+				seed, err = s.askToReseal(ctx, doc, answering, person)
+			}
+			if err != nil {
+				left, why = left+1, err
+				continue
+			}
+			seeds = append(seeds, seed)
+		}
+		if len(seeds) == 0 {
+			continue
+		}
+		if _, err := s.cluster.Propose(ctx, fsm.Reseal(seeds, s.now())); err != nil {
+			left, why = left+len(seeds), err
+		}
+	}
+	return left, why
+}
+
+// reseal opens a seed with this broker's own keys, and seals it to the brokers of a policy.
+func (s *Server) reseal(doc *policy.Document, of statement.Person, sealed []byte) (event.ResealedSeed, error) {
+	var to []statement.Key
+	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
+		to = append(to, doc.Brokers[name].Identity)
+	}
+	again, err := totp.Reseal(sealed, of, append([]ed25519.PrivateKey{s.identity}, s.formerKeys...), to)
+	return event.ResealedSeed{Person: of, Was: statement.HashOf(sealed), Sealed: again}, err
+}
+
+// askToReseal asks one broker after the other. It deletes those from answering that do not answer, so that a dead one
+// costs one timeout, and not one for each person.
+func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
+	answering map[statement.BrokerName]policy.Broker, of statement.Person) (event.ResealedSeed, error) {
+	for _, name := range slices.Sorted(maps.Keys(answering)) {
+		if s.peers == nil {
+			break
+		}
+		seed, err := s.peers.ResealedSeed(ctx, answering[name], of)
+		if err != nil && broker.KindOf(err) != broker.Missing {
+			delete(answering, name)
+		}
+		if err != nil || seed.Person != of || len(recipientsOf(doc).lacking(seed.Sealed)) > 0 {
+			continue
+		}
+		if opened, err := totp.Unseal(seed.Sealed, s.identity); err == nil && opened.Person == of {
+			return seed, nil
+		}
+	}
+	return event.ResealedSeed{}, errors.New("no broker that answers has a key that opens the seed of " + string(of))
+}
+
+// peerSeed seals a seed again for the leader. The caller chooses neither the seed nor the recipients: both come from
+// this broker's state.
+func (s *Server) peerSeed(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	person := statement.Person(r.PathValue("person"))
+	var doc *policy.Document
+	var sealed []byte
+	if err := s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
+		doc = state.Chain().Current()
+		sealed, _ = state.SealedSeed(person)
+	}); err != nil {
+		return nil, err
+	}
+	seed, err := s.reseal(doc, person, sealed)
+	if err != nil {
+		return nil, broker.Refusef(broker.Missing, "", "this broker opens no seed of that person: %w", err)
+	}
+	return seed, nil
+}

@@ -1,0 +1,264 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"path"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/history"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Cluster is what this package needs of the cluster. Its methods may be called concurrently.
+type Cluster interface {
+	// Propose has the cluster decide a command, to which it adds its own time. A refusal is a *broker.Error. After
+	// Unavailable the outcome is unknown, and proposing the same command again is harmless.
+	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
+	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with Unavailable. fn must
+	// not keep the state.
+	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
+	// ReadUnconfirmed is ReadLinearizable without the proof that this broker still leads. What it shows needs a commit to confirm it.
+	ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error
+	// Events returns at most limit committed events from index on, as their leaf bytes, and a channel that is closed
+	// when more are committed.
+	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+	// Sum returns the hash chain's value after the first so many events, which must exist.
+	Sum(events uint64) (statement.Hash, error)
+}
+
+// Peer is what this package needs of a broker that has others beside it.
+type Peer interface {
+	// Leader returns the leader's entry in the policy; own reports that it is this broker. Without a leader it waits a
+	// moment for one, then fails with Unavailable.
+	Leader(ctx context.Context) (leader policy.Broker, own bool, err error)
+	// ReadLinearizableAsLeader is Cluster.ReadLinearizable on the leader, and broker.ErrNotLeader on any other broker.
+	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
+}
+
+// Deadlines and limits for one caller.
+const (
+	headerTimeout   = 5 * time.Second
+	readTimeout     = 15 * time.Second
+	writeTimeout    = 30 * time.Second
+	idleTimeout     = 60 * time.Second
+	shutdownTimeout = 5 * time.Second
+	// for open requests when the server stops; then they are refused, and clients ask another broker
+	finishTimeout = 500 * time.Millisecond
+	maxHeader     = 40 << 10 // bytes; two proofs in base64 fit
+	maxFiling     = 128      // statements that are verified and decided at once
+	maxLarge      = 4        // of those larger than any statement but a policy
+)
+
+// Config is what a server needs.
+type Config struct {
+	Cluster Cluster
+	Peer    Peer       // nil: this broker is alone
+	Peers   *api.Peers // calls other brokers; nil with Peer
+	Member  Member
+	CA      ssh.Signer
+	Seeds   ed25519.PrivateKey // this broker's identity key, which decrypts the seeds of codes; nil: it checks no codes
+	// FormerSeeds are identity keys that this broker or a lost one had. They only open seeds to seal them again.
+	FormerSeeds []ed25519.PrivateKey
+	Record      audit.Source // this broker's record: its newest checkpoint and its tiles
+	Now         func() statement.Time
+	Random      io.Reader
+	Log         *slog.Logger
+
+	History    *history.History      // nil: the server has one of its own
+	Deliveries func() api.Deliveries // nil: it notifies nobody
+}
+
+// Server answers every route of package api.
+type Server struct {
+	cluster      Cluster
+	peer         Peer
+	peers        *api.Peers
+	member       Member
+	ca           ssh.Signer
+	identity     ed25519.PrivateKey // decrypts the seeds of codes
+	formerKeys   []ed25519.PrivateKey
+	hooks        *hookCaller
+	record       audit.Source
+	now          func() statement.Time
+	random       io.Reader
+	log          *slog.Logger
+	mux          *http.ServeMux
+	filing       chan struct{} // one slot for each open statement
+	large        chan struct{} // one slot for each large one
+	filingFrom   addressSlots
+	largeFrom    addressSlots
+	slotWait     time.Duration // how long a statement waits for its slot
+	malformed    atomic.Uint64
+	streams      streamCounts
+	hostStreams  hostStreams
+	hostStates   hostStates
+	events       eventCache
+	encoded      encodedPolicies
+	knownKeys    rateLimiter // for the keys of people and hosts
+	endKeys      rateLimiter // for what people sign to take access away, whatever else they have filed
+	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
+	lastSeen     lastSeen
+	history      *history.History
+	deliveries   func() api.Deliveries
+	policies     policyLog
+	blocks       blockLog
+	frameTimeout time.Duration // how long a reader of a stream may take for one frame
+	stopping     chan struct{} // closed when Serve ends, which ends the streams
+}
+
+// New makes a server that serves api.Routes.
+func New(config Config) *Server {
+	s := &Server{
+		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
+		identity: config.Seeds, hooks: newHookCaller(config.Random), record: config.Record, now: config.Now,
+		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
+		large:     make(chan struct{}, maxLarge),
+		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		endKeys:    rateLimiter{keepAll: true},
+		formerKeys: config.FormerSeeds,
+		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
+	}
+	if s.history == nil {
+		s.history = history.New(config.Cluster, func(summary.Event) {})
+	}
+	if s.deliveries == nil {
+		s.deliveries = func() api.Deliveries { return nil }
+	}
+	bound := s.handlers()
+	for _, route := range api.Routes() {
+		s.mux.Handle(route.Method+" "+route.Path, checkedRoute{s, route, bound[route.Name]})
+	}
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { answerError(w, errNoRoute) })
+	return s
+}
+
+// handler answers one request. Its result is encoded as JSON, an error as an api.Problem. A handler that has written
+// the answer itself returns nil, nil.
+type handler func(w http.ResponseWriter, r *http.Request) (any, error)
+
+// handlers maps the names of api.Routes to their handlers. A route without one is refused.
+func (s *Server) handlers() map[api.RouteName]handler {
+	return map[api.RouteName]handler{
+		api.RoutePolicy:         s.policy,
+		api.RouteStatements:     s.statements,
+		api.RouteWhoami:         s.read(whoami),
+		api.RouteRoles:          s.read(roles),
+		api.RouteRequests:       s.requests(requests),
+		api.RouteRequest:        s.request,
+		api.RouteGrants:         s.read(grants),
+		api.RouteGrant:          s.grant,
+		api.RouteLogin:          s.login,
+		api.RouteInbox:          s.requests(inbox),
+		api.RouteReviews:        s.read(reviews),
+		api.RouteEntries:        s.entries,
+		api.RouteBlockedKeys:    s.read(blockedKeys),
+		api.RouteActivity:       s.activity,
+		api.RouteUnready:        s.unready,
+		api.RouteRenewals:       s.read(renewals),
+		api.RouteHosts:          s.read(s.hosts),
+		api.RouteHostReports:    s.hostReports,
+		api.RouteAsk:            s.askByCode,
+		api.RouteWatch:          s.watch,
+		api.RouteHostWatch:      s.hostWatch,
+		api.RouteHostStates:     s.hostStatesAnswer,
+		api.RoutePeerHostStates: s.peerHostStates,
+		api.RouteIdentityUse:    s.identityUse,
+		api.RouteCheckpoint:     s.recordFile,
+		api.RouteTile:           s.recordFile,
+		api.RouteCluster:        s.clusterStatus,
+		api.RouteHealth:         s.health,
+		api.RouteAlerts:         s.alerts,
+		api.RouteEligibility:    s.eligibility,
+		api.RouteEventsOf:       s.eventsOf,
+		api.RouteDeliveries:     s.leadersDeliveries,
+		api.RoutePeerDeliveries: s.peerDeliveries,
+		api.RoutePeerIndex:      s.peerIndex,
+		api.RoutePeerEvents:     s.peerEvents,
+		api.RoutePeerSum:        s.peerSum,
+		api.RoutePeerSeed:       s.peerSeed,
+		api.RoutePeerStatus:     s.peerStatus,
+	}
+}
+
+// view calls ask with the state, and returns its error or why there is no state to see.
+func (s *Server) view(ctx context.Context, ask func(*fsm.State) error) error {
+	var refused error
+	err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) { refused = ask(state) })
+	return cmp.Or(err, refused)
+}
+
+// Malformed returns how many bodies and headers held no well-signed statement. They are counted and leave no other
+// trace.
+func (s *Server) Malformed() uint64 { return s.malformed.Load() }
+
+// ConnectedHosts returns how many hosts this broker served during the last three beats.
+func (s *Server) ConnectedHosts() int { return s.lastSeen.since(s.now().Add(-3 * api.BeatEvery)) }
+
+// ServeHTTP refuses paths that are not in their shortest form, and routes all others.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	asked, _, _ := strings.Cut(r.RequestURI, "?")
+	if asked != r.URL.Path || !strings.HasPrefix(asked, "/") || path.Clean(asked) != asked {
+		answerError(w, errNoRoute)
+		return
+	}
+	s.mux.ServeHTTP(w, r)
+}
+
+// Serve answers on a listener of TLS connections until ctx ends, then waits for open requests.
+func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	var unused unusedConnections
+	requests, abandon := context.WithCancel(context.WithoutCancel(ctx))
+	defer abandon()
+	server := &http.Server{
+		Handler: s, BaseContext: func(net.Listener) context.Context {
+			return requests
+		}, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
+		IdleTimeout: idleTimeout,
+		ConnContext: withConnection, ConnState: func(conn net.Conn, is http.ConnState) {
+			unused.track(conn, is)
+			if c := connectionOf(conn); c != nil {
+				c.markUsed()
+			}
+		},
+		MaxHeaderBytes: maxHeader, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(listener) }()
+	select {
+	case err := <-ended:
+		close(s.stopping)
+		return err
+	case <-ctx.Done():
+	}
+	close(s.stopping)
+	unused.close()
+	defer time.AfterFunc(finishTimeout, abandon).Stop() // a request that waits for a leader may never get one here
+	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	defer cancel()
+	if err := server.Shutdown(wait); err != nil {
+		s.log.Warn("stopping with open requests", "error", err)
+		return server.Close()
+	}
+	return nil
+}
+
+// health reports whether this broker can answer.
+func (s *Server) health(_ http.ResponseWriter, r *http.Request) (any, error) {
+	err := s.cluster.ReadLinearizable(r.Context(), func(*fsm.State) {})
+	return api.Health{Ready: err == nil}, nil
+}

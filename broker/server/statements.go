@@ -1,0 +1,228 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// statements files one signed statement. A body that is no known kind of statement, or whose signatures do not hold, is
+// only counted; an authentic statement that is refused becomes an event inside the cluster.
+//
+// A broker that does not lead forwards it to the leader.
+func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error) {
+	body, err := readUpTo(r.Body, api.MaxStatementBody+1)
+	if err != nil {
+		return nil, err
+	}
+	slots, shares, source := s.filing, &s.filingFrom, s.source(r)
+	if len(body) > api.MaxStatementBody {
+		slots, shares = s.large, &s.largeFrom
+	}
+	release, err := s.takeShared(r.Context(), slots, shares, source)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if slots == s.large {
+		if body, err = readRest(w, r, body); err != nil {
+			return nil, err
+		}
+	}
+	proof, err := statement.ParseProof(body)
+	if err != nil {
+		s.malformed.Add(1)
+		return nil, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
+	}
+	command, err := fsm.CommandFor(proof, s.now())
+	if err != nil {
+		s.malformed.Add(1)
+		return nil, err
+	}
+	if command.Kind == fsm.BeginEpoch {
+		return nil, broker.Refusef(broker.Denied, "pim-brokerd restore FILE, on each broker",
+			"a restore begins with the brokers' disks, and is not filed")
+	}
+	if passed, err := s.forward(w, r, body); passed || err != nil {
+		return nil, err
+	}
+	outcome, err := s.propose(r.Context(), proof, command, source)
+	if err != nil {
+		return nil, err
+	}
+	answer := api.Answer{Index: outcome.Index, Request: outcome.Request}
+	if outcome.Grant != "" {
+		answer.Grant = &outcome.Grant
+	}
+	byHolder := command.Kind == fsm.FileRequest || command.Kind == fsm.IssueCertificate
+	if byHolder && outcome.isNew && knownRules(r) >= 5 {
+		answer.Granted = s.granted(r.Context(), outcome.Outcome)
+	}
+	return answer, nil
+}
+
+// filed is the outcome of a statement.
+type filed struct {
+	fsm.Outcome
+	isNew bool // false for a repetition, which anybody who saw the statement can send
+}
+
+// propose has the cluster decide, within the rate limit of the key that signed. A statement that leaves nothing in the
+// log (a repetition, a stranger's) is refunded: sending somebody else's statement again costs them nothing.
+func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm.Command,
+	source netip.Addr) (filed, error) {
+	large := len(proof.Payload) > statement.MaxPayload
+	if large {
+		if err := s.checkSignatureCount(ctx, proof); err != nil {
+			return filed{}, err
+		}
+	}
+	key, body, err := signer(proof, command)
+	if err != nil {
+		s.malformed.Add(1)
+		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
+	}
+	var before uint64
+	var checks *neededChecks
+	limiter, signsPolicies := &s.unknownKeys, false
+	var refused error
+	look := func(state *fsm.State) {
+		before = state.Index()
+		person, isPerson := state.Chain().Current().KeyOwner(key)
+		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
+		if _, isHost := state.HostOf(key); isPerson || isHost {
+			limiter = &s.knownKeys
+		}
+		if isPerson && command.DiskRoom() == fsm.RoomLeast {
+			limiter = &s.endKeys
+		}
+		checks = s.checksFor(state, proof, body, key)
+		refused = checkReviewable(state, body, person, s.now())
+	}
+	if err = s.cluster.ReadUnconfirmed(ctx, look); err == nil && (refused != nil || needsNewestState(body, checks)) {
+		err = s.cluster.ReadLinearizable(ctx, look)
+	}
+	if err != nil || refused != nil {
+		return filed{}, cmp.Or(err, refused)
+	}
+	if large && !signsPolicies {
+		s.malformed.Add(1)
+		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign",
+			"key %s is neither a steward's nor a custodian's", key.Fingerprint())
+	}
+	weight := weight(proof.Payload)
+	if err := limiter.take(key, s.now(), weight); err != nil {
+		return filed{}, err
+	}
+	if err := s.checkClusterChange(ctx, command); err != nil {
+		limiter.refund(key, weight)
+		return filed{}, err
+	}
+	if command, err = s.addChecks(ctx, checks, command, source); err != nil {
+		return filed{}, err
+	}
+	outcome, err := s.cluster.Propose(ctx, command)
+	if outcome.Index < before {
+		limiter.refund(key, weight)
+	}
+	return filed{outcome, outcome.Index >= before}, err
+}
+
+// checkReviewable refuses the review of a grant that is not over: more may happen under it. The rules accept such a
+// review, and records have some.
+func checkReviewable(state *fsm.State, body statement.Body, signer statement.Person, now statement.Time) error {
+	review, is := body.(statement.Review)
+	if !is || review.Grant == "" {
+		return nil
+	}
+	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
+	if !held || r.Grant == nil || !live(*r.Grant, now) ||
+		!broker.MayReview(state.Chain().Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role}, signer) {
+		return nil
+	}
+	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,
+		"%s lasts until %s, and is reviewed when it is over", review.Grant, r.Grant.Until)
+}
+
+// policyKeys returns the keys of stewards and custodians, in the newest revision and in the one before. The latter
+// signed the newest: they file it again when an answer was lost, and they may have signed a fork of it.
+func policyKeys(chain policy.Chain) []statement.Key {
+	var keys []statement.Key
+	for _, doc := range []*policy.Document{chain.Current(), chain.Until(chain.Ref().Revision - 1).Current()} {
+		for _, steward := range doc.Stewards.People {
+			keys = append(keys, doc.People[steward].Keys...)
+		}
+		keys = slices.AppendSeq(keys, maps.Values(doc.Custodians()))
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// checkSignatureCount refuses a large policy with more signatures than there are keys to sign it, before any is
+// verified.
+func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof) error {
+	return s.view(ctx, func(state *fsm.State) error {
+		if len(proof.Signatures) <= len(policyKeys(state.Chain())) {
+			return nil
+		}
+		s.malformed.Add(1)
+		return broker.Refusef(broker.Denied, "pim-ssh policy sign",
+			"it has more signatures than stewards and custodians have keys")
+	})
+}
+
+// signer returns the key of a proof's first signature, which holds, and the statement that it signed; nil for a policy.
+func signer(proof statement.Proof, command fsm.Command) (statement.Key, statement.Body, error) {
+	if command.Kind == fsm.AdoptPolicy {
+		signers, err := statement.OpenPayload(statement.KindPolicy, proof)
+		if err != nil {
+			return "", nil, err
+		}
+		return signers[0].Key, nil, nil
+	}
+	opened, err := statement.Open(proof)
+	if err != nil {
+		return "", nil, err
+	}
+	return opened.Signers[0].Key, opened.Body, nil
+}
+
+// takeSlot waits for one of the slots that limit how many statements are open.
+func (s *Server) takeSlot(ctx context.Context, slots chan struct{}) error {
+	ctx, cancel := context.WithTimeout(ctx, s.slotWait)
+	defer cancel()
+	select {
+	case slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many statements at once")
+	}
+}
+
+// readRest reads the rest of a large body, within a deadline of its own: it occupies one of few slots.
+func readRest(w http.ResponseWriter, r *http.Request, first []byte) ([]byte, error) {
+	if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTimeout)); err != nil {
+		return nil, err
+	}
+	rest, err := readUpTo(r.Body, api.MaxPolicyBody)
+	return append(first, rest...), err
+}
+
+func readUpTo(body io.Reader, most int64) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(body, most))
+	if err != nil {
+		return nil, broker.Refusef(broker.Invalid, "", "the body was not read: %w", err)
+	}
+	return data, nil
+}

@@ -1,0 +1,129 @@
+package server
+
+import (
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// joinAs returns a client that knows the deployment's present chain. Its clock stands still, so no delay ends for it.
+func (s *testBroker) joinAs(person statement.Person) *client.Client {
+	s.t.Helper()
+	file, err := client.FormatChainFile(s.deployment.Chain.Proofs())
+	s.must(err)
+	now := time.Now()
+	c, err := client.Join(client.Config{Dir: s.t.TempDir(), Person: person, Signer: s.deployment.Keys[person],
+		Now: func() time.Time { return now }}, file)
+	s.must(err)
+	s.t.Cleanup(c.Close)
+	return c
+}
+
+// withCustodians starts a broker whose revision 2 has custodians. It returns a revision 3 in which carol replaces dave
+// as steward, and which is too large for any other statement.
+func withCustodians(t *testing.T, delay statement.Seconds) (*testBroker, policy.Document) {
+	s := newTestBroker(t, nil, nil)
+	custodians := s.deployment.Custodians(delay)
+	s.revise(func(doc *policy.Document) { doc.V, doc.Breakglass = 4, custodians })
+	return s, s.deployment.NextPolicy(func(doc *policy.Document) {
+		withPeople(s, 1000)(doc)
+		doc.Stewards.People = []statement.Person{"carol"}
+	})
+}
+
+func TestCustodiansReplaceStewardsInALargePolicy(t *testing.T) {
+	t.Parallel() // it waits
+	s, doc := withCustodians(t, 1)
+	away := s.joinAs("dave")
+	rescue := s.deployment.SignPolicy(doc, "c1", "c2", "c3")
+	again := time.NewTicker(200 * time.Millisecond)
+	defer again.Stop()
+	for inForce := false; !inForce; <-again.C {
+		s.mustSubmit(rescue) // in place of the leader's tick
+		shown, err := s.clientOf("").Policies(t.Context(), 2)
+		s.must(err)
+		inForce = len(shown.Policies) == 1
+	}
+	s.must(away.Update(t.Context()))
+	if a := away.Announced(); away.Policy().Revision != 2 || a == nil || !a.InForce {
+		t.Fatalf("a client that was away follows revision %d, and waits for %+v", away.Policy().Revision, a)
+	}
+	own := s.deployment.SignPolicy(s.deployment.NextPolicy(func(doc *policy.Document) { doc.Expires++ }), "dave")
+	if err := away.CheckNotTaken(t.Context(), away.Chain(), own.Hash()); broker.KindOf(err) != broker.Denied {
+		t.Errorf("dave is about to sign another revision 3: %v", err)
+	}
+	if _, _, err := away.PublishPolicy(t.Context(), []statement.Proof{own}); broker.KindOf(err) != broker.Denied {
+		t.Errorf("dave publishes another revision 3: %v", err)
+	}
+
+	// He signs the custodians' file instead, and follows it at once.
+	same := s.deployment.SignPolicy(doc, "c1", "c2", "dave")
+	s.must(away.CheckNotTaken(t.Context(), away.Chain(), same.Hash()))
+	_, filed, err := away.PublishPolicy(t.Context(), []statement.Proof{same})
+	if err != nil || filed != 0 || away.Policy().Revision != 3 || away.Announced() != nil {
+		t.Errorf("%d filed, revision %d, %v", filed, away.Policy().Revision, err)
+	}
+}
+
+func TestClientsAndHostsFollowWhenAStewardSignsTheAnnouncedRevision(t *testing.T) {
+	s, doc := withCustodians(t, 3600)
+	clients := map[string]*client.Client{"saw the announcement": s.joinAs("alice"), "was away": s.joinAs("bob")}
+	open, err := s.hostClient("db1").Watch(t.Context(), nil)
+	s.must(err)
+	s.frames(open, 2)
+	s.mustSubmit(s.deployment.SignPolicy(doc, "c1", "c2"))
+	s.must(clients["saw the announcement"].Update(t.Context()))
+
+	signed := s.deployment.SignPolicy(doc, "c1", "c2", "dave")
+	s.mustSubmit(signed)
+	s.mustSubmit(signed) // the answer was lost, and dave is no steward any more
+	for which, c := range clients {
+		s.must(c.Update(t.Context()))
+		if c.Policy().Revision != 3 || c.Announced() != nil {
+			t.Errorf("the client that %s follows revision %d", which, c.Policy().Revision)
+		}
+	}
+	late, err := s.hostClient("web1").Watch(t.Context(), nil)
+	s.must(err)
+	for which, frame := range map[string]api.Frame{"db1": s.frames(open, 2)[1], "web1": s.frames(late, 3)[2]} {
+		if _, err := s.deployment.Chain.Advance(*frame.Policy); err != nil {
+			t.Errorf("%s cannot follow at once: %v", which, err)
+		}
+	}
+}
+
+// The chain of a large deployment soon fits into no answer. Brokers send it in parts, to clients and to each other.
+func TestALongChainOfLargePoliciesIsSentInParts(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	away, steward := s.joinAs("alice"), s.joinAs("dave")
+	for range 3 {
+		s.revise(withPeople(s, 7000))
+	}
+	first, err := s.clientOf("").Policies(t.Context(), 0)
+	s.must(err)
+	if len(first.Policies) != 3 {
+		t.Errorf("the first answer has %d of 4 revisions", len(first.Policies))
+	}
+	s.must(away.Update(t.Context()))
+	if away.Chain().Ref() != s.deployment.Chain.Ref() {
+		t.Errorf("a client that was away follows revision %d", away.Policy().Revision)
+	}
+	if _, filed, err := steward.PublishPolicy(t.Context(), s.deployment.Chain.Proofs()); filed != 0 || err != nil {
+		t.Errorf("publishing it again files %d: %v", filed, err)
+	}
+
+	request := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/policy", nil)
+	request.Header.Set(api.HeaderRules, "5")
+	answer := httptest.NewRecorder()
+	s.server.ServeHTTP(answer, request)
+	if got := strings.Count(answer.Body.String(), `"payload"`); got != 4 {
+		t.Errorf("a client of 0.2.0, which asks once, gets %d of 4 revisions", got)
+	}
+}

@@ -1,0 +1,363 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// Limits of watch streams. A stream has no queue but reads the event log as fast as its reader takes it, so a slow
+// reader costs one batch. It is disconnected when a write takes too long, and resumes from the index it reached.
+const (
+	batch           = 64 // events read at once
+	frameTimeout    = 10 * time.Second
+	watchersPerName = 8
+	watchersTotal   = 20_000
+)
+
+// errGone ends the stream of a reader that disconnected or was too slow; it resumes from where it was.
+var errGone = errors.New("the reader is gone")
+
+// streamCounts counts open streams by their readers' names.
+type streamCounts struct {
+	mu    sync.Mutex
+	total int
+	by    map[string]int
+}
+
+// add counts one more stream, or refuses it.
+func (w *streamCounts) add(name string) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.total >= watchersTotal || w.by[name] >= watchersPerName {
+		return broker.Refusef(broker.Unavailable, "close another watch, or try another broker",
+			"too many watch streams")
+	}
+	if w.by == nil {
+		w.by = map[string]int{}
+	}
+	w.total++
+	w.by[name]++
+	return nil
+}
+
+func (w *streamCounts) remove(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.total--
+	if w.by[name]--; w.by[name] == 0 {
+		delete(w.by, name)
+	}
+}
+
+// eventCache caches the newest decoded events, because all streams read the same ones at about the same time. Nobody
+// may change a decoded event.
+type eventCache struct {
+	mu    sync.Mutex
+	slots [1024]struct {
+		index uint64
+		event event.Event
+	}
+}
+
+func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
+	slot := &r.slots[index%uint64(len(r.slots))]
+	r.mu.Lock()
+	known, at := slot.event, slot.index
+	r.mu.Unlock()
+	if known != nil && at == index {
+		return known, nil
+	}
+	event, err := event.Decode(leaf)
+	if err != nil {
+		return nil, err
+	}
+	r.mu.Lock()
+	slot.index, slot.event = index, event
+	r.mu.Unlock()
+	return event, nil
+}
+
+// streamReader is a person or a host that watches. It turns events into the frames that it may see.
+type streamReader interface {
+	// name is the reader's name in streamCounts.
+	name() string
+	// checkAccess refuses a reader that may not read by this state. It is called before every batch.
+	checkAccess(*fsm.State) error
+	// openingFrames returns the first frames of a stream that does not replay all events: what a new reader needs
+	// (whole), or the same with only these policies.
+	openingFrames(state *fsm.State, policies []statement.Proof, whole bool) []api.Frame
+	// canResume reports whether a reader that missed so many events gets them one by one, without openingFrames.
+	canResume(events uint64) bool
+	// resumingFrames returns the first frames of a stream that starts without openingFrames.
+	resumingFrames(*fsm.State) []api.Frame
+	// frames turns consecutive events into frames, by a state that holds at least these events. It blocks the state, so
+	// it reads nothing else: when it needs the log it returns errReadLog, and is called again after readLog.
+	frames(*fsm.State, []event.Event) ([]api.Frame, error)
+	// readLog reads what frames needs of the log. The state is not blocked meanwhile.
+	readLog(context.Context) error
+}
+
+// errReadLog is returned by frames when readLog must be called first.
+var errReadLog = errors.New("the log has to be read first")
+
+// watch streams frames until the reader disconnects, is too slow, or may no longer read.
+func (s *Server) watch(w http.ResponseWriter, r *http.Request) (any, error) {
+	who, err := s.watcher(r)
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.serveStream(w, r, who, func() {})
+}
+
+// serveStream streams frames to a reader. It calls admitted once the reader may read, before the first frame.
+func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamReader, admitted func()) error {
+	after, given, err := number(r, "after")
+	if err != nil {
+		return err
+	}
+	st := &stream{server: s, reader: who, out: w, control: http.NewResponseController(w)}
+	opening, err := st.authorise(r.Context(), after, given)
+	if err != nil {
+		return err
+	}
+	if err := s.streams.add(who.name()); err != nil { // after authorise, which proves that the name is the caller's
+		return err
+	}
+	defer s.streams.remove(who.name())
+	defer keepConnection(r.Context())()
+	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
+		var remove func()
+		st.copyAt, remove = s.hostStreams.add(host.identity)
+		defer remove()
+	}
+	st.blocks = blockFeedOf(who, r)
+	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
+		return err
+	}
+	admitted()
+	if err := st.start(opening); err != nil {
+		return err
+	}
+	if err := st.follow(r.Context()); !errors.Is(err, errGone) {
+		s.logFailure(r, err)
+	}
+	return nil
+}
+
+// watcher finds out who watches: a proof in the headers is a person's, without one the TLS key is a host's.
+func (s *Server) watcher(r *http.Request) (streamReader, error) {
+	if key, shown := hostKey(r); shown && r.Header.Get(api.HeaderProof) == "" {
+		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
+	}
+	shown, err := s.openRead(r)
+	if err != nil {
+		return nil, err
+	}
+	return &personReader{read: shown, opened: s.now(), now: s.now, log: s.cluster.Events}, nil
+}
+
+// stream is one open watch.
+type stream struct {
+	server   *Server
+	reader   streamReader
+	out      http.ResponseWriter
+	control  *http.ResponseController
+	next     uint64          // index of the first event that is not sent yet
+	copyAt   chan netip.Addr // nil for people
+	blocks   *blockFeed      // nil for people, and for hosts before 0.3.0
+	lastView stateView
+	sentView stateView // the newest one whose events have all been sent
+}
+
+// authorise checks that the reader may read, and finds out where the stream begins and with which frames. Until it
+// returns nothing is sent, so the caller can answer with its error.
+func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
+	far := uint64(0) // how many events there are, when the reader missed too many of them
+	err = st.server.view(ctx, func(state *fsm.State) error {
+		if err := st.reader.checkAccess(state); err != nil {
+			return err
+		}
+		switch have := state.Index(); {
+		case !given || after >= have:
+			opening = st.openAt(state, have, nil, true)
+		case st.reader.canResume(have - after - 1):
+			st.next, opening = after+1, st.reader.resumingFrames(state)
+		default:
+			far = have
+		}
+		return nil
+	})
+	if err != nil || far == 0 {
+		return opening, err
+	}
+	policies, near, err := st.server.policies.between(st.server.cluster.Events, after+1, far)
+	if err != nil {
+		return nil, err
+	}
+	err = st.server.view(ctx, func(state *fsm.State) error {
+		if err := st.reader.checkAccess(state); err != nil {
+			return err
+		}
+		opening = st.openAt(state, far, policies, !near) // newer events follow one by one
+		return nil
+	})
+	return opening, err
+}
+
+// openAt returns the opening frames of a stream that goes on from event next. Without any, the stream starts with the
+// first event.
+func (st *stream) openAt(state *fsm.State, next uint64, policies []statement.Proof, whole bool) []api.Frame {
+	opening := st.reader.openingFrames(state, policies, whole)
+	if opening != nil {
+		st.next = next
+	}
+	return opening
+}
+
+// start sends the status and the opening frames.
+func (st *stream) start(opening []api.Frame) error {
+	st.out.Header().Set("Content-Type", "application/x-ndjson")
+	st.out.Header().Set("Cache-Control", "no-store")
+	st.out.WriteHeader(http.StatusOK)
+	if len(opening) == 0 && st.control.Flush() != nil { // the reader sees at once that the stream is open
+		return errGone
+	}
+	return st.write(opening)
+}
+
+// follow sends events as they are committed, and a beat when there is none.
+func (st *stream) follow(ctx context.Context) error {
+	beats := time.NewTicker(api.BeatEvery * time.Second)
+	defer beats.Stop()
+	due := st.lastView.number + 1 // a beat is due for this view of the state or a later one; 0: none is due
+	for {
+		grown, more, err := st.sendBatch(ctx)
+		switch {
+		case err != nil:
+			return err
+		case more || st.sentView.number < due:
+			continue
+		case due != 0:
+			if err := st.beat(); err != nil {
+				return err
+			}
+			due = 0
+		}
+		moreBlocks, err := st.sendBlocks()
+		if err != nil {
+			return err
+		}
+		select {
+		case <-grown:
+		case <-moreBlocks:
+		case address := <-st.copyAt:
+			return st.write([]api.Frame{{CopyAt: address}})
+		case <-beats.C:
+			due = st.lastView.number + 1
+		case <-ctx.Done():
+			return nil
+		case <-st.server.stopping:
+			return nil
+		}
+	}
+}
+
+// stateView is one look at the state: its number in this stream, the time before it, and how many events the state had.
+type stateView struct {
+	number, events uint64
+	at             statement.Time
+}
+
+// sendBatch sends one batch of events, and reports whether more may follow at once.
+func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bool, err error) {
+	now := stateView{number: st.lastView.number + 1, at: st.server.now()}
+	leaves, grown, err := st.server.cluster.Events(st.next, batch)
+	if err != nil {
+		return nil, false, err
+	}
+	events := make([]event.Event, len(leaves))
+	for i, leaf := range leaves {
+		if events[i], err = st.server.events.decode(st.next+uint64(i), leaf); err != nil {
+			return nil, false, err
+		}
+	}
+	frames, err := st.framesFor(ctx, events, &now)
+	if errors.Is(err, errReadLog) {
+		if err = st.reader.readLog(ctx); err == nil {
+			frames, err = st.framesFor(ctx, events, &now)
+		}
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	st.next += uint64(len(events))
+	for _, l := range []stateView{st.lastView, now} {
+		// the events were read before the state, which may hold more of them
+		if st.next >= l.events {
+			st.sentView = l
+		}
+	}
+	st.lastView = now
+	// the next check of access ends the stream, without a beat before it
+	removed := len(frames) > 0 && frames[len(frames)-1].Removal != nil
+	return grown, removed || len(events) == batch, st.write(frames)
+}
+
+// framesFor turns events into frames for the reader, if it may still read.
+func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
+	err error) {
+	err = st.server.view(ctx, func(state *fsm.State) error {
+		now.events = state.Index()
+		err := st.reader.checkAccess(state)
+		if err == nil {
+			frames, err = st.reader.frames(state, events)
+		}
+		return err
+	})
+	return frames, err
+}
+
+// beat sends the broker's time, which says that everything before it has been sent, and the index of the last event.
+// Before the first event there is no index.
+func (st *stream) beat() error {
+	frame := api.Frame{Beat: st.sentView.at}
+	if host, isHost := st.reader.(*hostReader); isHost {
+		frame.Checkpoint, frame.Rules = st.server.newestCheckpoint(), host.rules
+	}
+	if st.next > 0 {
+		frame.Index = indexOf(st.next - 1)
+	}
+	return st.write([]api.Frame{frame})
+}
+
+func indexOf(index uint64) *uint64 { return &index }
+
+// write sends frames, one a line. A reader that does not take them in time is disconnected.
+func (st *stream) write(frames []api.Frame) error {
+	for _, frame := range frames {
+		line, err := st.server.encoded.frame(frame)
+		if err != nil {
+			return err
+		}
+		if err := st.control.SetWriteDeadline(time.Now().Add(st.server.frameTimeout)); err != nil {
+			return err
+		}
+		if _, err := st.out.Write(line); err != nil {
+			return errGone
+		}
+	}
+	if len(frames) > 0 && st.control.Flush() != nil {
+		return errGone
+	}
+	return nil
+}

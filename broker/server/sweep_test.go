@@ -1,0 +1,203 @@
+package server
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/cluster"
+	"pim-ssh/cluster/storage"
+	"pim-ssh/cluster/transport"
+)
+
+// TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
+func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
+	d := brokertest.New(t, nil)
+	now := brokertest.Now()
+	clock := func() statement.Time { return now }
+	config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: clock, Log: io.Discard, Network: transport.Alone()}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(storage.Bootstrap(config.StorageOptions(), d.Chain.Proofs()))
+	node, err := cluster.Open(config)
+	must(err)
+	defer node.Close()
+	must(node.Ready(t.Context()))
+
+	ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
+		r.Expires = now + 100
+	})
+	for _, proof := range []statement.Proof{enrolment(t, d), ask} {
+		command, err := fsm.CommandFor(proof, now)
+		must(err)
+		_, err = node.Propose(t.Context(), command)
+		must(err)
+	}
+
+	sweep := &Sweep{Cluster: node, Now: clock, Log: slog.New(slog.DiscardHandler)}
+	index := func() (n uint64) {
+		must(node.ReadLinearizable(context.Background(), func(s *fsm.State) { n = s.Index() }))
+		return n
+	}
+	before := index()
+	for range 3 {
+		sweep.Once(t.Context())
+	}
+	if index() != before {
+		t.Errorf("with nothing due the sweep recorded %d events", index()-before)
+	}
+	now += 101
+	for range 3 {
+		sweep.Once(t.Context())
+	}
+	if index() != before+1 {
+		t.Fatalf("the sweep recorded %d events, want one", index()-before)
+	}
+	leaves, _, err := node.Events(before, 1)
+	must(err)
+	e, err := event.Decode(leaves[0])
+	must(err)
+	if expired, is := e.(*event.RequestExpired); !is || expired.Request != broker.StemOf(ask.Hash()).Request() {
+		t.Errorf("it recorded %+v", e)
+	}
+}
+
+// testCluster decides what is proposed, without other brokers.
+type testCluster struct{ *testLog }
+
+func (p testCluster) ReadLinearizableAsLeader(_ context.Context, fn func(*fsm.State)) error {
+	return p.ReadStale(fn)
+}
+
+func (p testCluster) Propose(_ context.Context, command fsm.Command) (fsm.Outcome, error) {
+	decided, err := fsm.Decide(p.state, command.WithRulesOf(p.state))
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
+		must(p.t, err)
+		p.leaves = append(p.leaves, leaf)
+		fsm.Evolve(p.state, e)
+	}
+	return decided.Outcome, err
+}
+
+// TestSweepChecksTheHoursOfAScheduledStart has one grant start within its role's hours, and one outside them.
+func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	must(t, err)
+	start := brokertest.Now() - brokertest.Now()%60 + 115 // the sweep comes in the next minute, which must not count
+	clock := start.Std().In(berlin)
+	minute := (int(clock.Weekday())+6)%7*24*60 + clock.Hour()*60 + clock.Minute()
+	for within, want := range map[bool]broker.EventKind{true: "GrantStarted", false: "GrantRevoked"} {
+		from := minute
+		if !within {
+			from = (minute + 1) % (7 * 24 * 60)
+		}
+		d := brokertest.New(t, func(doc *policy.Document) {
+			role := doc.Roles["db-admin"]
+			role.Hosts.Labels = map[string]string{"tier": "web"}
+			role.Hours = &policy.Hours{Zone: "Europe/Berlin", Weekly: []policy.Span{{From: from, Until: from + 1}}}
+			doc.Roles["db-admin"] = role
+		})
+		log := newTestLog(t, d)
+		log.enrol(d, "db1")
+		ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })
+		for _, p := range []statement.Proof{ask,
+			d.Ask("erin", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })} {
+			log.fileJudged(p, broker.ProposerChecks{Hours: true})
+			log.fileJudged(d.Approve("bob", p, nil), broker.ProposerChecks{Hours: true})
+		}
+		log.fileJudged(d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
+			r.Expires = start
+		}), broker.ProposerChecks{Hours: true})
+		sweep := &Sweep{Cluster: testCluster{log}, Now: func() statement.Time { return start + 10 },
+			Log: slog.New(slog.DiscardHandler)}
+		sweep.Once(t.Context())
+		e, err := event.Decode(log.leaves[len(log.leaves)-1])
+		must(t, err)
+		if judged := event.ProposerChecksIn(e); e.Head().Kind != want || judged.Hours != within ||
+			judged.Local != clock.Format("Mon 15:04") {
+			t.Errorf("%t: %s %+v: %s", within, e.Head().Kind, judged, log.leaves[len(log.leaves)-1])
+		}
+		if log.state.Due(start + 10) {
+			t.Error("the start is still due")
+		}
+		auditor := replay.NewReplay(start + 10)
+		for i, leaf := range log.leaves {
+			if _, err := auditor.Take(leaf); err != nil {
+				t.Fatalf("an audit refuses event %d: %v", i, err)
+			}
+		}
+	}
+}
+
+// enrolment enrols db1.
+func enrolment(t *testing.T, d *brokertest.Deployment) statement.Proof {
+	t.Helper()
+	once, identity := brokertest.Key(t), brokertest.Key(t)
+	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: "db1",
+		Labels:    map[string]string{"tier": "db"},
+		Addresses: []string{"db1"}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
+	head := d.Head(statement.KindEnrolment, "")
+	head.Host = "db1"
+	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: token,
+		MachineID: statement.HashOf([]byte("db1")), Identity: signtest.Public(identity),
+		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return proof
+}
+
+// enrol enrols a host and returns its identity key.
+func (g *testLog) enrol(d *brokertest.Deployment, name statement.HostName) ssh.Signer {
+	g.t.Helper()
+	once, identity := brokertest.Key(g.t), brokertest.Key(g.t)
+	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: name,
+		Labels:    map[string]string{"tier": "web"},
+		Addresses: []string{string(name)}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
+	head := d.Head(statement.KindEnrolment, "")
+	head.Host = name
+	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
+		Identity: signtest.Public(identity),
+		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
+	must(g.t, err)
+	g.file(p)
+	return identity
+}
+
+// fileJudged files a statement with the results of the proposer's checks.
+func (g *testLog) fileJudged(p statement.Proof, j broker.ProposerChecks) {
+	g.t.Helper()
+	command, err := fsm.CommandFor(p, brokertest.Now())
+	must(g.t, err)
+	if j.Code != nil {
+		j.Code.Seed = statement.HashOf([]byte("x")) // the only seed there is
+	}
+	command.Checks = j
+	decided, _ := fsm.Decide(g.state, command.WithRulesOf(g.state))
+	if len(decided.Events) == 0 {
+		g.t.Fatal("nothing came of it")
+	}
+	for _, e := range decided.Events {
+		leaf, err := event.Encode(e)
+		must(g.t, err)
+		g.leaves = append(g.leaves, leaf)
+		fsm.Evolve(g.state, e)
+	}
+}
