@@ -1,12 +1,10 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -14,13 +12,14 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
 // The body never ends. Each line is a broker.HostState, or empty when the state is the same as before.
 const (
 	SilentAfter  = 7 * time.Second // without a line for so long, a host's state no longer counts
-	MaxStateLine = 128 << 10       // bytes, newline included
+	MaxStateLine = watch.MaxStateLine
 )
 
 // HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that are known by their reports alone:
@@ -102,38 +101,9 @@ func ParseHostState(line []byte) (broker.HostState, error) {
 	return state, state.Check()
 }
 
-// StateFeed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
-type StateFeed struct {
-	mu      sync.Mutex
-	state   broker.HostState
-	at      time.Time     // when it was published
-	changed chan struct{} // closed by the next Publish; nil: nobody waits
-}
-
-// Publish replaces the state. Each call sends a line: a host calls it every broker.StateEvery.
-func (f *StateFeed) Publish(state broker.HostState) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.state, f.at = state, time.Now()
-	if f.changed != nil {
-		close(f.changed)
-		f.changed = nil
-	}
-}
-
-// newest returns the state, whether it is new enough to be sent, and a channel that the next Publish closes.
-func (f *StateFeed) newest() (broker.HostState, bool, <-chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.changed == nil {
-		f.changed = make(chan struct{})
-	}
-	return f.state, time.Since(f.at) < 2*broker.StateEvery, f.changed
-}
-
 // WatchAsHost is Watch, and sends the host's states to the same broker while the stream is open. A broker before 0.3.0
 // takes no states, and gets a plain Watch.
-func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *StateFeed) (*Stream, error) {
+func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *watch.StateFeed) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {
 		stream, err = c.openStream(ctx, after, func(ctx context.Context) (*http.Response, error) {
@@ -151,7 +121,7 @@ func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *StateFe
 
 // sendStates begins a request whose body is a host's states, and returns when the answer begins. The body ends with
 // ctx, or when the transport closes it.
-func (c *Client) sendStates(ctx context.Context, address, path string, states *StateFeed) (*http.Response, error) {
+func (c *Client) sendStates(ctx context.Context, address, path string, states *watch.StateFeed) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	body, out := io.Pipe()
 	request, err := c.newRequest(ctx, address, http.MethodPost, path, body)
@@ -161,33 +131,8 @@ func (c *Client) sendStates(ctx context.Context, address, path string, states *S
 	}
 	// Without Close, a broker that refuses would wait for the end of the body before it answers.
 	request.ContentLength, request.Close = -1, true
-	go func() { out.CloseWithError(states.writeTo(ctx, out)) }()
+	go func() { out.CloseWithError(states.WriteLines(ctx, out)) }()
 	// The transport's own limit begins at the end of the body.
 	defer time.AfterFunc(c.timeout, cancel).Stop()
 	return c.http.Do(request)
-}
-
-// writeTo writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.
-func (f *StateFeed) writeTo(ctx context.Context, out io.Writer) error {
-	var last []byte
-	for {
-		state, isNew, changed := f.newest()
-		encoded, err := json.Marshal(state)
-		switch {
-		case err != nil, !isNew:
-		case bytes.Equal(encoded, last):
-			_, err = io.WriteString(out, "\n")
-		default:
-			last = encoded
-			_, err = out.Write(append(encoded, '\n'))
-		}
-		if err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-changed:
-		}
-	}
 }

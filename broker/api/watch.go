@@ -2,7 +2,6 @@ package api
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -11,11 +10,29 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
-// streamTimeout is how long a stream may send nothing before it counts as dead.
-const streamTimeout = 3 * BeatEvery * time.Second
+// The frames of a stream, under the names that released programs use.
+type (
+	Frame      = watch.Frame
+	EndedFrame = watch.EndedFrame
+
+	BlocksFrame  = watch.BlocksFrame
+	KeyStatement = watch.KeyStatement
+	BadFrame     = watch.BadFrame
+	StateFeed    = watch.StateFeed
+)
+
+// The limits of a stream, under the names that released programs use.
+const (
+	BeatEvery = watch.BeatEvery
+	MaxFrame  = watch.MaxFrame
+)
+
+// HeaderBlocks, on a host's watch, is broker.BlocksDigest of the keys that the host refuses. Only hosts that send it
+// get frames with Blocks: older ones cannot read them.
+const HeaderBlocks = "PIM-Blocks"
 
 // Stream reads one watch stream. It is not safe for concurrent use, except Close. The caller reconnects: after an error
 // from Next, call Watch again with Position, after a pause with jitter.
@@ -59,53 +76,35 @@ func (c *Client) openStream(ctx context.Context, after *uint64,
 		defer cancel()
 		return nil, readAnswer(response, nil)
 	}
-	dead := time.AfterFunc(streamTimeout, cancel)
+	dead := time.AfterFunc(watch.DeadAfter, cancel)
 	dead.Stop()
 	return &Stream{body: response.Body, lines: bufio.NewReaderSize(response.Body, 64<<10), cancel: cancel, dead: dead,
 		after: after}, nil
 }
 
-// BadFrame is a line of a stream that is no frame which this build can read. The stream goes on behind it.
-type BadFrame struct {
-	InList bool // it has no index, like the frames that a stream begins with
-	Err    error
-}
-
-// Error says what is wrong with the line.
-func (b *BadFrame) Error() string { return b.Err.Error() }
-
-// Next waits for the next frame. It fails when the stream ends or sends nothing for three beats, and with a *BadFrame
-// when it sends something malformed.
+// Next waits for the next frame. It fails when the stream ends or sends nothing for three beats, and with a
+// *watch.BadFrame when it sends something malformed.
 func (s *Stream) Next() (Frame, error) {
-	s.dead.Reset(streamTimeout)
-	line, err := s.line()
-	s.dead.Stop()
+	line, err := s.NextLine()
 	if err != nil {
-		return Frame{}, &broker.Error{Kind: broker.Unavailable, Msg: "the watch stream ended", Err: err}
+		return Frame{}, err
 	}
-	frame, err := parseFrame(line)
-	if err != nil {
-		return Frame{}, &broker.Error{Kind: broker.Invalid, Msg: "the watch stream is not understood",
-			Err: &BadFrame{InList: !bytes.HasPrefix(line, []byte(`{"index":`)), Err: err}}
-	}
+	frame, err := watch.Parse(line)
 	if frame.Index != nil {
 		s.after = frame.Index
 	}
-	return frame, nil
+	return frame, err
 }
 
-func parseFrame(line []byte) (Frame, error) {
-	if len(line) >= MaxFrame {
-		return Frame{}, errors.New("it is too large")
+// NextLine is Next for a caller that passes frames on without decoding them. It does not advance Position.
+func (s *Stream) NextLine() ([]byte, error) {
+	s.dead.Reset(watch.DeadAfter)
+	defer s.dead.Stop()
+	line, err := s.line()
+	if err != nil {
+		return nil, &broker.Error{Kind: broker.Unavailable, Msg: "the watch stream ended", Err: err}
 	}
-	var frame Frame
-	if err := statement.DecodeStrict(line, &frame); err != nil {
-		return Frame{}, err
-	}
-	if !frame.valid() {
-		return Frame{}, errors.New("it has no content, or too much")
-	}
-	return frame, nil
+	return line, nil
 }
 
 // line reads one line. Of one that is longer than MaxFrame it keeps only enough to show that.

@@ -21,6 +21,7 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
@@ -61,6 +62,8 @@ type Config struct {
 	Exempt   func() []statement.Account                              // accounts whose sudo rules enforce keeps
 	// host:port to dial in place of the policy's addresses; may be empty
 	Broker string
+	// Uplink is the process that talks to brokers.
+	Uplink link.Uplink
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error
@@ -132,7 +135,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		openings:  ledger.NewIndex(), limits: defaultLimits()}
 	a.Follower = &ledger.Follower{Config: ledger.Config{
 		Store:    &ledger.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
-		HostKeys: c.HostKeys, Broker: c.Broker, BootID: c.BootID, MachineID: c.MachineID,
+		HostKeys: c.HostKeys, Broker: c.Broker, Uplink: c.Uplink, BootID: c.BootID, MachineID: c.MachineID,
 		PolicyChanged: clock.NewEvent(), StateChanged: clock.NewEvent(),
 	}}
 	a.reconciled.L = &sync.Mutex{}

@@ -1,13 +1,13 @@
 package ledger
 
 import (
-	"pim-ssh/broker/api"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/report"
 )
 
 // takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that
 // does not count is logged, and holds up nothing else.
-func (f *Follower) takeBlocks(frame api.BlocksFrame) {
+func (f *Follower) takeBlocks(frame watch.BlocksFrame) {
 	chain := f.Ledger.Facts().Chain
 	for _, s := range frame.Keys {
 		err := f.Blocks.Take(chain, s.Key, s.Proof)

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"pim-ssh/broker/api"
+	"pim-ssh/pam/link"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 
 // checkNotACopy returns when no other running machine has this identity. It asks the brokers before this agent's first
 // stream, so the machine that ran first stays the host.
-func (f *Follower) checkNotACopy(ctx context.Context, client *api.Client) error {
+func (f *Follower) checkNotACopy(ctx context.Context, client *link.Client) error {
 	for !f.unique {
 		inUse, err := client.ClaimIdentity(ctx)
 		if err != nil {

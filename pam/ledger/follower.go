@@ -14,11 +14,12 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
@@ -34,6 +35,7 @@ type Config struct {
 	*Store
 	Identity      ed25519.PrivateKey
 	HostKeys      func(context.Context) ([]statement.Key, error)
+	Uplink        link.Uplink
 	Broker        string // host:port to dial in place of the policy's addresses; may be empty
 	BootID        string
 	MachineID     statement.Hash
@@ -45,8 +47,8 @@ type Config struct {
 type Follower struct {
 	Config
 	Blocks   *BlockList
-	Warnings Warnings      // what the agent finds wrong while it runs; they are part of this host's state
-	States   api.StateFeed // the host's state, which each stream sends to its broker
+	Warnings Warnings        // what the agent finds wrong while it runs; they are part of this host's state
+	States   watch.StateFeed // the host's state, which each stream sends to its broker
 
 	connection      connection
 	skipped         skipped
@@ -112,8 +114,8 @@ func causeOf(err error) error {
 // until it breaks or the policy names other brokers.
 func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	s := f.Ledger.Facts()
-	client, err := api.NewClient(api.Config{Policy: s.Chain.Current(), Address: f.Broker, Identity: f.Identity,
-		Skip: f.Skip, Blocks: f.Blocks.Digest()})
+	client, err := f.Uplink.Open(ctx, link.Route{Brokers: s.Chain.Current().Brokers, Address: f.Broker, Skip: f.Skip,
+		Blocks: f.Blocks.Digest()}, f.Identity)
 	if err != nil {
 		return err
 	}
@@ -129,7 +131,7 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	proveCtx, cancelProve := context.WithTimeout(ctx, proveTimeout)
 	f.ProveNewRecord(client.RecordOnce(proveCtx))
 	cancelProve()
-	stream, err := client.WatchAsHost(ctx, *after, &f.States)
+	stream, err := client.Watch(ctx, *after, &f.States)
 	if err != nil {
 		return err
 	}
@@ -185,7 +187,7 @@ type Listing struct {
 }
 
 // HandleFrame handles one frame.
-func (f *Follower) HandleFrame(frame api.Frame, l *Listing) error {
+func (f *Follower) HandleFrame(frame watch.Frame, l *Listing) error {
 	if frame.Index == nil && (frame.Policy != nil || frame.Dossier != nil) {
 		l.Whole = true // the broker did not know our position and starts from the beginning
 	}
@@ -381,7 +383,7 @@ func (f *Follower) TakeDossier(d broker.Dossier) error {
 			return nil // another request with the same stem: the first one stays
 		}
 		if had, has := encodeDossier(e.Dossier), encodeDossier(merged); bytes.Equal(had, has) ||
-			len(has) > api.MaxFrame {
+			len(has) > watch.MaxFrame {
 			return nil // nothing new, or larger than any frame of a broker
 		}
 		d = merged

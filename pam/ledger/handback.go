@@ -9,8 +9,9 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
 
@@ -20,19 +21,19 @@ import (
 // submitter files this host's statements over one connection.
 type submitter struct {
 	f      *Follower
-	client *api.Client
+	client *link.Client
 
 	epochKnown  chan struct{} // closed at the stream's first beat: by then the broker has shown its epoch
 	firstBeat   sync.Once
 	policiesOut bool // the brokers were asked for their policy revision over this connection
 }
 
-func (f *Follower) newSubmitter(client *api.Client) *submitter {
+func (f *Follower) newSubmitter(client *link.Client) *submitter {
 	return &submitter{f: f, client: client, epochKnown: make(chan struct{})}
 }
 
 // noteFrame is called after each frame that was handled without an error.
-func (s *submitter) noteFrame(frame api.Frame) {
+func (s *submitter) noteFrame(frame watch.Frame) {
 	if frame.Beat != 0 {
 		s.firstBeat.Do(func() {
 			close(s.epochKnown)
@@ -56,18 +57,18 @@ func (s *submitter) submit(ctx context.Context, p statement.Proof) error {
 		}
 	}
 	facts := s.f.Ledger.Facts()
-	answer, err := s.client.Submit(ctx, p)
+	index, err := s.client.Submit(ctx, p)
 	// brokers that lack the revision which a statement names answer that they are unavailable
 	mayLackPolicy := !facts.Epoch.IsZero() && facts.Chain.Ref().Revision > facts.Epoch.Policy.Revision
 	if broker.KindOf(err) == broker.Unavailable && mayLackPolicy && !s.policiesOut {
 		s.policiesOut = s.f.handInPolicies(ctx, s.client) == nil
-		answer, err = s.client.Submit(ctx, p)
+		index, err = s.client.Submit(ctx, p)
 	}
 	if err == nil {
 		s.f.Warnings.Clear(brokersBehind)
 	}
 	if err == nil && isEntry {
-		s.f.keepRecorded(spool.Recorded{Epoch: facts.Epoch.Epoch, Index: answer.Index}, p)
+		s.f.keepRecorded(spool.Recorded{Epoch: facts.Epoch.Epoch, Index: index}, p)
 	}
 	return err
 }
@@ -121,7 +122,7 @@ const brokersBehind = "brokers_behind"
 
 // handInPolicies files the policy revisions that this host follows and the brokers lack. The stewards' signatures
 // prove them. Without them brokers take no report of this host, and stewards might sign the same number twice.
-func (f *Follower) handInPolicies(ctx context.Context, client *api.Client) error {
+func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) error {
 	proofs := f.Ledger.Facts().Chain.Proofs()
 	held := len(proofs)
 	for ; held > 0; held-- {
@@ -129,7 +130,7 @@ func (f *Follower) handInPolicies(ctx context.Context, client *api.Client) error
 		if err != nil {
 			return err
 		}
-		if len(shown.Policies) > 0 {
+		if len(shown) > 0 {
 			break
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
+	"pim-ssh/broker/watch"
 )
 
 // Pauses between attempts to reach a broker. They vary at random, so that ten thousand hosts do not connect at once.
@@ -28,7 +28,7 @@ const (
 )
 
 // quietLimit is how long a stream may bring no frame before this host doubts it.
-const quietLimit = (api.BeatEvery + 2) * time.Second
+const quietLimit = (watch.BeatEvery + 2) * time.Second
 
 // The ids of the warnings about the connection.
 const (

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
 
@@ -29,16 +30,16 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 	if isRefusedEnrolment(why) {
 		f.noteRefusedEnrolment()
 	}
-	if !api.IsWrongBroker(why) && !isUnknownHost(why) {
+	if !link.IsWrongBroker(why) && !link.IsUnknownHost(why) {
 		return
 	}
-	client, err := api.NewClient(api.Config{Policy: f.Ledger.Facts().Chain.Current(), Address: f.Broker,
-		Identity: f.Identity})
+	client, err := f.Uplink.Open(ctx, link.Route{Brokers: f.Ledger.Facts().Chain.Current().Brokers, Address: f.Broker},
+		f.Identity)
 	if err != nil {
 		return // followOnce has the same error
 	}
 	defer client.Close()
-	if isUnknownHost(why) {
+	if link.IsUnknownHost(why) {
 		f.enrolAgain(ctx, client)
 		return
 	}
@@ -47,8 +48,8 @@ func (f *Follower) regainContact(ctx context.Context, why error) {
 
 // followSignedByStewards follows revisions from an unknown source. What custodians signed in place of the stewards
 // counts only from brokers, who announce it to everybody.
-func (f *Follower) followSignedByStewards(shown api.Policies) {
-	for _, proof := range shown.Policies {
+func (f *Follower) followSignedByStewards(shown []statement.Proof) {
+	for _, proof := range shown {
 		next, err := f.Ledger.Facts().Chain.Advance(proof)
 		if err != nil || f.followPolicy(next) != nil {
 			return
@@ -56,15 +57,9 @@ func (f *Follower) followSignedByStewards(shown api.Policies) {
 	}
 }
 
-// isUnknownHost reports whether a broker refused a stream because no host has this identity.
-func isUnknownHost(err error) bool {
-	var refusal *broker.Error
-	return errors.As(err, &refusal) && refusal.Kind == broker.Denied && refusal.Hint == api.HintUnknownHost
-}
-
 // enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
 // refuse that, root may enrol it with a new token.
-func (f *Follower) enrolAgain(ctx context.Context, client *api.Client) {
+func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 	f.EndUnlisted(nil) // it would not hear of their revocation
 	now := f.Clock.Boot()
 	if now < f.enrolAgainAt {

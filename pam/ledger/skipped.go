@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
@@ -38,9 +39,9 @@ type skipped struct {
 }
 
 // handleNext handles the next frame of a stream, and returns an error only if the stream has to end.
-func (f *Follower) handleNext(stream *api.Stream, l *Listing) (api.Frame, error) {
+func (f *Follower) handleNext(stream *link.Stream, l *Listing) (watch.Frame, error) {
 	frame, err := stream.Next()
-	var bad *api.BadFrame
+	var bad *watch.BadFrame
 	switch {
 	case errors.As(err, &bad):
 		f.skip(bad, !bad.InList || l.Done || !l.Whole, l)

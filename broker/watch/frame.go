@@ -1,7 +1,15 @@
-package api
+// Package watch is what travels on a watch stream: the frames that a broker sends, and the states that a host sends
+// back.
+//
+// It is trusted code, because root decodes frames with it. It assumes nothing about its input, and proves nothing: a
+// frame that parses is still only what a broker or the uplink says.
+package watch
 
 import (
+	"bytes"
+	"errors"
 	"net/netip"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -9,9 +17,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BeatEvery is how often, in seconds, a stream without other frames has a beat. After three missing beats it counts as
-// dead.
+// BeatEvery is how often, in seconds, a stream without other frames has a beat.
 const BeatEvery = 5
+
+// DeadAfter is how long a stream may bring nothing before it counts as dead.
+const DeadAfter = 3 * BeatEvery * time.Second
 
 // MaxFrame is the largest frame in bytes, newline included.
 const MaxFrame = 4 << 20
@@ -28,7 +38,7 @@ const MaxFrame = 4 << 20
 // that beat, the next one starts over. A position from long ago gives the same, but only the policies since then.
 type Frame struct {
 	Index   *uint64          `json:"index,omitzero"` // everything up to this log index has been sent; it comes first
-	Event   jsontext.Value   `json:"event,omitzero"` // the log's entry, with every reason in words
+	Event   jsontext.Value   `json:"event,omitzero"` // the event, with every reason in words
 	Policy  *statement.Proof `json:"policy,omitzero"`
 	Restore *statement.Proof `json:"restore,omitzero"` // the restore that began the newest epoch
 	Dossier *broker.Dossier  `json:"dossier,omitzero"`
@@ -42,7 +52,7 @@ type Frame struct {
 	// CopyAt is the address of another machine that has this host's identity. Hosts of 0.1.0 do not get it.
 	CopyAt netip.Addr `json:"copy_at,omitzero"`
 
-	// Blocks are blocks and lifts of keys, for hosts that send HeaderBlocks. The frame has no Index.
+	// Blocks are blocks and lifts of keys, for hosts that send the digest of their list. The frame has no Index.
 	Blocks *BlocksFrame `json:"blocks,omitzero"`
 
 	// with a host's beat: the newest signed checkpoint of the broker's record
@@ -59,6 +69,47 @@ type EndedFrame struct {
 
 	// Span tells the host how long to keep the tombstone. Hosts before 0.3.0 do not get it.
 	Span broker.RequestSpan `json:"span,omitzero"`
+}
+
+// BlocksFrame has blocks and lifts, in the order of the record. A stream brings the newest statement about every key
+// that was ever blocked, unless the host's digest shows that it has them, and then each new one. The first such frame
+// of a stream comes also when it is empty.
+type BlocksFrame struct {
+	Keys []KeyStatement `json:"keys"`
+	More bool           `json:"more,omitzero"` // the next frame of this kind follows at once
+	All  bool           `json:"all,omitzero"`  // these frames name every key that the record knows of
+}
+
+// KeyStatement is the newest block or lift of one key. A statement may name other keys too, which have newer ones.
+type KeyStatement struct {
+	Key   statement.Key   `json:"key"`
+	Proof statement.Proof `json:"proof"`
+}
+
+// BadFrame is a line of a stream that is no frame which this build can read. The stream goes on behind it.
+type BadFrame struct {
+	InList bool // it has no index, like the frames that a stream begins with
+	Err    error
+}
+
+// Error says what is wrong with the line.
+func (b *BadFrame) Error() string { return b.Err.Error() }
+
+// Parse decodes one line, without its newline. Its error wraps a *BadFrame.
+func Parse(line []byte) (Frame, error) {
+	var frame Frame
+	err := errors.New("the frame is too large")
+	if len(line) < MaxFrame {
+		err = statement.DecodeStrict(line, &frame)
+	}
+	if err == nil && !frame.valid() {
+		err = errors.New("the frame must have exactly one kind of content")
+	}
+	if err != nil {
+		return Frame{}, &broker.Error{Kind: broker.Invalid, Msg: "cannot parse a frame of the watch stream",
+			Err: &BadFrame{InList: !bytes.HasPrefix(line, []byte(`{"index":`)), Err: err}}
+	}
+	return frame, nil
 }
 
 // valid reports whether exactly one member is set.

@@ -1,0 +1,70 @@
+package watch
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+)
+
+// MaxStateLine is the largest state of a host in bytes, newline included.
+const MaxStateLine = 128 << 10
+
+// StateFeed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
+type StateFeed struct {
+	mu      sync.Mutex // guards all fields
+	state   broker.HostState
+	at      time.Time     // when it was published
+	changed chan struct{} // closed by the next Publish; nil: nobody waits
+}
+
+// Publish replaces the state. Each call sends a line: a host calls it every broker.StateEvery.
+func (f *StateFeed) Publish(state broker.HostState) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.state, f.at = state, time.Now()
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
+	}
+}
+
+// newest returns the state, whether it is new enough to be sent, and a channel that the next Publish closes.
+func (f *StateFeed) newest() (broker.HostState, bool, <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.changed == nil {
+		f.changed = make(chan struct{})
+	}
+	return f.state, time.Since(f.at) < 2*broker.StateEvery, f.changed
+}
+
+// WriteLines writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.
+func (f *StateFeed) WriteLines(ctx context.Context, out io.Writer) error {
+	var last []byte
+	for {
+		state, isNew, changed := f.newest()
+		encoded, err := json.Marshal(state)
+		switch {
+		case err != nil, !isNew:
+		case bytes.Equal(encoded, last):
+			_, err = io.WriteString(out, "\n")
+		default:
+			last = encoded
+			_, err = out.Write(append(encoded, '\n'))
+		}
+		if err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-changed:
+		}
+	}
+}
