@@ -1,4 +1,5 @@
-// Package link is the root agent's way to brokers.
+// Package link is the root agent's way to brokers. It decides nothing and verifies nothing: its callers check every
+// signature in what it returns. Read client.go first.
 package link
 
 import (
