@@ -46,15 +46,7 @@ func (r release) build(t *testing.T) build {
 	if _, err := os.Stat(kept); err == nil {
 		return build(kept)
 	}
-	source := t.TempDir()
-	archive, err := git("archive", r.commit)
-	if err != nil {
-		t.Fatalf("commit %.12s is not in this repository, and its programs are needed for this test"+
-			" (in a shallow clone: git fetch --unshallow): %v", r.commit, err)
-	}
-	unpack := exec.Command("tar", "-x", "-C", source)
-	unpack.Stdin = bytes.NewReader(archive)
-	must(t, unpack.Run())
+	source := r.source(t)
 	made, err := os.MkdirTemp(filepath.Dir(kept), "new-")
 	must(t, err)
 	defer os.RemoveAll(made)
@@ -65,6 +57,20 @@ func (r release) build(t *testing.T) build {
 		must(t, err)
 	}
 	return build(kept)
+}
+
+// source unpacks the released version into a temporary directory.
+func (r release) source(t *testing.T) string {
+	t.Helper()
+	source := t.TempDir()
+	archive, err := git("archive", r.commit)
+	if err != nil {
+		t.Fatalf("commit %.12s is not in this repository, and its programs are needed for this test (in a shallow clone: git fetch --unshallow): %v", r.commit, err)
+	}
+	unpack := exec.Command("tar", "-x", "-C", source)
+	unpack.Stdin = bytes.NewReader(archive)
+	must(t, unpack.Run())
+	return source
 }
 
 // buildOnce makes all tests share one build.

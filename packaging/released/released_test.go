@@ -50,6 +50,9 @@ func upgradeFrom(t *testing.T, r release, today build) {
 	l.readEverything(today).wantAll(t, before, "under newer rules")
 	l.upgradeHosts(today)
 	l.continueRequests(today)
+	if r == clientRelease {
+		l.runJob()
+	}
 	l.readOldFiles(old, today)
 	l.restoreOldBackup(today)
 }
