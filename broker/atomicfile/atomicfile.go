@@ -3,12 +3,13 @@
 //
 // Write and Remove return once the change is on the disk, so that it outlives a crash of the machine. The variants
 // whose names say so leave a sync out: WriteNoSync for /run, which is gone after a crash anyway, and WriteNoDirSync for
-// many files at once, after which the caller calls SyncDir. Everything on a host that replaces a file goes through
-// here. It decides no content.
+// many files at once, after which the caller calls SyncDir. Hosts, brokers and the client all replace files through
+// this package.
 package atomicfile
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -35,7 +36,7 @@ func Write(path string, data []byte, mode fs.FileMode) error {
 
 // WriteOwned is Write for a file that belongs to another user.
 func WriteOwned(path string, data []byte, mode fs.FileMode, uid, gid int) error {
-	if err := replace(path, data, mode, &owner{uid, gid}); err != nil {
+	if err := replace(path, bytesOf(data), mode, &owner{uid, gid}); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -43,7 +44,7 @@ func WriteOwned(path string, data []byte, mode fs.FileMode, uid, gid int) error 
 
 // WriteNoDirSync is Write without the directory's sync: the caller calls SyncDir once for all that it writes there.
 func WriteNoDirSync(path string, data []byte, mode fs.FileMode) error {
-	return replace(path, data, mode, nil)
+	return replace(path, bytesOf(data), mode, nil)
 }
 
 // WriteNoSync is Write without any sync, for files that one process alone writes. Its temporary file has one name for
@@ -56,16 +57,28 @@ func WriteNoSync(path string, data []byte) error {
 	return os.Rename(temp, path)
 }
 
+// WriteStream is WriteNoDirSync for content that is too large for memory. If fill fails, path stays as it was.
+func WriteStream(path string, mode fs.FileMode, fill func(io.Writer) error) error {
+	return replace(path, fill, mode, nil)
+}
+
+func bytesOf(data []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}
+}
+
 type owner struct{ uid, gid int }
 
 // replace writes a temporary file in the same directory and renames it. Each writer has one of its own: the agent and
 // an operator may write the same file at once.
-func replace(path string, data []byte, mode fs.FileMode, to *owner) error {
+func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), tempPattern)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	err = fill(f)
 	if to != nil {
 		err = errors.Join(err, f.Chown(to.uid, to.gid))
 	}

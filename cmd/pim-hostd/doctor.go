@@ -16,7 +16,7 @@ import (
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/spool"
 )
 
@@ -137,7 +137,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-		printAccept(&b, enforce.Kind(f.Kind), f.ID, f.Where)
+		printAccept(&b, enforce.Kind(f.Kind), string(f.ID), f.Where)
 	}
 	if len(r.Findings) == 0 {
 		b.WriteString("no finding\n")
@@ -165,8 +165,8 @@ const doctorLimit = enforceLimit + time.Minute
 
 // doctorInUnit runs `pim-hostd doctor` in a unit of its own, because the agent's unit does not see everything that sshd
 // sees. systemd limits its time.
-func doctorInUnit(unit string, args ...string) func(context.Context) ([]ledger.Finding, error) {
-	return func(ctx context.Context) ([]ledger.Finding, error) {
+func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.Finding, error) {
+	return func(ctx context.Context) ([]finding.Finding, error) {
 		program := append([]string{"/usr/sbin/pim-hostd", "doctor", "-o", "json"}, args...)
 		out, err := runScanInUnit(ctx, unit, doctorLimit, urgent, program...)
 		var exit *exec.ExitError
@@ -194,7 +194,7 @@ func watch() agent.Watch {
 
 // otherFindings returns the findings that the agent does not have from its look after each change. It takes that look
 // only while the host enforces.
-func otherFindings(ctx context.Context) ([]ledger.Finding, error) {
+func otherFindings(ctx context.Context) ([]finding.Finding, error) {
 	found, err := doctorInUnit("pim-hostd-doctor", "--rest")(ctx)
 	if enforce.Enforcing() {
 		found = slices.DeleteFunc(found, doctor.IsOfLogins)

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // agentMetrics is ready while grants may start on this host.
@@ -21,7 +21,7 @@ func agentMetrics(a *agent.Agent, config metrics.Config) metrics.Server {
 
 // scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
 // host itself has halted, and not while brokers are away.
-func scrapeState(s metrics.Scrape, halt error, findings []ledger.Finding, state broker.HostState) {
+func scrapeState(s metrics.Scrape, halt error, findings []finding.Finding, state broker.HostState) {
 	s.Flag("pim_host_granting", "Grants may start here.", halt == nil)
 	_, refuses := state.Refusal()
 	s.Flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)

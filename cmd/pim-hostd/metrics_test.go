@@ -9,11 +9,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/cmd/metrics"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 func TestOnlyAHaltCountsAsNotGranting(t *testing.T) {
-	findings := []ledger.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: ledger.Unfit}}
+	findings := []finding.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: finding.Unfit}}
 	cutOff := broker.HostState{Conditions: []broker.HostCondition{broker.RefusesEverything("contact_stale", "", "")}}
 	for halt, granting := range map[error]float64{nil: 1, errors.New("the policy has forked"): 0} {
 		registry := prometheus.NewRegistry()

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/system"
 )
 
 // lastConfig is the last valid copy of host.yaml. enforce and the agent's checks update it.
@@ -47,7 +48,7 @@ type exemptions struct {
 	path, last string
 	log        *slog.Logger
 	mu         sync.Mutex
-	seen       fileState
+	seen       system.FileState
 	accounts   []statement.Account
 }
 
@@ -60,7 +61,7 @@ func newExemptions(path, last string, log *slog.Logger) *exemptions {
 func (e *exemptions) now() []statement.Account {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if stateOf(e.path) != e.seen {
+	if system.StateOf(e.path) != e.seen {
 		e.read()
 	}
 	return e.accounts
@@ -69,7 +70,7 @@ func (e *exemptions) now() []statement.Account {
 // read keeps the last exemptions if the file cannot be read. The caller holds mu, or is the only user.
 func (e *exemptions) read() {
 	first := e.accounts == nil
-	e.seen = stateOf(e.path)
+	e.seen = system.StateOf(e.path)
 	c, why := currentConfig(e.path, e.last)
 	if why != nil {
 		e.log.Error("host.yaml cannot be read, and its last valid content still counts", "error", why)

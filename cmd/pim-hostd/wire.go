@@ -137,8 +137,8 @@ func wire(log *slog.Logger) (agent.Config, error) {
 	if err != nil {
 		return agent.Config{}, err
 	}
-	users := newPasswd("/etc/passwd")
-	helper, err := users.lookup(helperAccount)
+	users := system.NewUIDs(system.PasswdFile)
+	helper, err := users.Lookup(helperAccount)
 	if err != nil {
 		return agent.Config{}, fmt.Errorf("%s: %w: systemd-sysusers makes it", helperAccount, err)
 	}
@@ -155,7 +155,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 			Cache:   "/run/nscd/socket",
 			Records: enforce.MemberRecords},
 		Tools: tools, Hierarchies: trees,
-		OwnProcs: ownProcs, Lookup: users.lookup, Helper: helper,
+		OwnProcs: ownProcs, Lookup: users.Lookup, Helper: helper,
 		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker,
 		Entries: entryFiles, RefusedCustodians: new(refusedLogins).read,
 		Version: version, ApplyPolicy: reapply, Look: scanInUnit, Watch: watch(), Beat: func() {

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/certs"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/system"
@@ -215,7 +216,7 @@ func (a *Agent) liveSudo(s ledger.Snapshot, of iter.Seq[*ledger.Entry], name sta
 		if own, err := a.uidOf(v.SudoCaller(), name, uid); err != nil || own != uid {
 			continue
 		}
-		remaining, err := a.timeLeft(s, v, ledger.Sudo)
+		remaining, err := a.timeLeft(s, v, finding.Sudo)
 		if err != nil {
 			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
 				why = err
@@ -243,7 +244,7 @@ func (a *Agent) uidOf(account, known statement.Account, uid uint32) (uint32, err
 
 // timeLeft returns how long what starts now under a part of a grant may last, or why nothing may start. It checks
 // everything: the rule, this host's freshness and findings, and that the unit, timers and sudo rules are in place.
-func (a *Agent) timeLeft(s ledger.Snapshot, v ledger.View, part ledger.Part) (time.Duration, error) {
+func (a *Agent) timeLeft(s ledger.Snapshot, v ledger.View, part finding.Part) (time.Duration, error) {
 	if err := s.MayStartPart(part, v.Grant); err != nil {
 		return 0, err
 	}
@@ -252,7 +253,7 @@ func (a *Agent) timeLeft(s ledger.Snapshot, v ledger.View, part ledger.Part) (ti
 	}
 	v.Gate.RLock()
 	defer v.Gate.RUnlock()
-	if v.Opened == nil || part == ledger.Sudo && v.Opened.RulesHidden {
+	if v.Opened == nil || part == finding.Sudo && v.Opened.RulesHidden {
 		return 0, fmt.Errorf("grant %s: %w", v.ID, errNotOpen)
 	}
 	if s.Remaining(v.Opened.End) <= 0 {
@@ -308,7 +309,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	// the whole ledger is searched only when none of the few open grants allows it
 	for _, some := range []iter.Seq[*ledger.Entry]{slices.Values(a.openings.ForLogin(account)), a.Ledger.All()} {
 		for _, v := range a.Ledger.Filter(some, fits) {
-			left, err := a.timeLeft(s, v, ledger.Logins)
+			left, err := a.timeLeft(s, v, finding.Logins)
 			if err == nil {
 				return verdict{allow: true, left: left, grant: v.Stem}
 			}
@@ -381,7 +382,7 @@ func (a *Agent) judgeCertificate(ctx context.Context, account statement.Account,
 		return ledger.View{}, fmt.Errorf("grant %s: %w", v.ID, err)
 	}
 	return v, a.retryWhenOpen(ctx, func() error {
-		_, err := a.timeLeft(a.Snapshot(), v, ledger.Logins)
+		_, err := a.timeLeft(a.Snapshot(), v, finding.Logins)
 		return err
 	})
 }

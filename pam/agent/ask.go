@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
@@ -120,7 +121,7 @@ func (a *Agent) mayRun(s ledger.Snapshot, w request) (allowed bool, why error) {
 		return coverageOf(g.Sudo, w) != notCovered && ledger.NotForHost(g, s.Host) == nil
 	}
 	for _, v := range a.Ledger.Filter(slices.Values(a.openings.ForSudo(w.account, w.uid)), covers) {
-		if _, why = a.timeLeft(s, v, ledger.Sudo); why == nil {
+		if _, why = a.timeLeft(s, v, finding.Sudo); why == nil {
 			return true, nil
 		}
 	}
@@ -191,8 +192,8 @@ func (a *Agent) chooseRole(s ledger.Snapshot, w *request) verdict {
 			formatDuration(rule.Longest))
 	case s.Halt != nil:
 		return deny(fmt.Errorf("granting has stopped on this host: %w", s.Halt), "")
-	case s.WhyWithheld(ledger.Sudo, broker.Grant{Sudo: rule.Sudo}) != nil:
-		return deny(s.WhyWithheld(ledger.Sudo, broker.Grant{Sudo: rule.Sudo}), "")
+	case s.WhyWithheld(finding.Sudo, broker.Grant{Sudo: rule.Sudo}) != nil:
+		return deny(s.WhyWithheld(finding.Sudo, broker.Grant{Sudo: rule.Sudo}), "")
 	case s.WhyRoleWithheld(broker.Grant{Role: w.Role}) != nil:
 		return deny(s.WhyRoleWithheld(broker.Grant{Role: w.Role}), "")
 	case s.Contact.CheckFresh(policy.Offline{Mode: policy.OfflineStrict}, s.Moment) != nil:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
@@ -38,7 +39,7 @@ func (a *Agent) syncBlocks() {
 	a.Blocks.Sync(a.Ledger.Facts().Chain.Current())
 	found := a.Blocks.Findings()
 	for _, id := range ledger.FindingIDs {
-		if at := slices.IndexFunc(found, func(f ledger.Finding) bool { return f.ID == id }); at >= 0 {
+		if at := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == id }); at >= 0 {
 			a.Warnings.Set(found[at])
 		} else {
 			a.Warnings.Clear(id)

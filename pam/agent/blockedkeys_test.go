@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // The broker shows a block, and does not end the grant that the key approved: it lies, or it was restored.
@@ -46,6 +46,6 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "the repair in the host's state", func() bool {
-		return slices.ContainsFunc(s.Warnings.All(), func(f ledger.Finding) bool { return f.Where == list })
+		return slices.ContainsFunc(s.Warnings.All(), func(f finding.Finding) bool { return f.Where == list })
 	})
 }

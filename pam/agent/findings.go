@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
@@ -28,11 +29,11 @@ import (
 type Watch struct {
 	Fingerprint func() string // of the files that Findings reads; it costs next to nothing
 	// checks everything, in a process outside of the agent's own unit
-	Findings func(ctx context.Context) ([]ledger.Finding, error)
+	Findings func(ctx context.Context) ([]finding.Finding, error)
 	// finds whatever else keeps this host from its work; nil: nobody looks
-	All func(ctx context.Context) ([]ledger.Finding, error)
+	All func(ctx context.Context) ([]finding.Finding, error)
 	// finds what enforce would refuse on a host that observes; nil: nobody tries
-	Trial func(ctx context.Context) ([]ledger.Finding, error)
+	Trial func(ctx context.Context) ([]finding.Finding, error)
 }
 
 const (
@@ -93,8 +94,8 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 	}
 	known := w.a.Ledger.Facts().Findings.All
 	if err != nil {
-		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), ledger.Finding{
-			ID: "unread", Where: "pim-hostd doctor", Kind: ledger.Unread, Next: "pim-hostd doctor",
+		findings = append(slices.DeleteFunc(slices.Clone(known), isUnread), finding.Finding{
+			ID: "unread", Where: "pim-hostd doctor", Kind: finding.Unread, Next: "pim-hostd doctor",
 			What: "this host could not be looked at, and what was known before still counts: " + err.Error(),
 		})
 	} else {
@@ -109,15 +110,14 @@ func (w *findingsWatch) look(ctx context.Context) time.Duration {
 	return max(quickLookPause, took)
 }
 
-func isUnread(h ledger.Finding) bool { return h.Kind == ledger.Unread }
+func isUnread(h finding.Finding) bool { return h.Kind == finding.Unread }
 
 // stillCounted returns the earlier findings that withheld a part of grants and that this look does not mention, because
 // it could not read the files they were about.
-func stillCounted(before, now []ledger.Finding) []ledger.Finding {
-	return slices.DeleteFunc(slices.Clone(before), func(old ledger.Finding) bool {
-		hidden := func(h ledger.Finding) bool {
-			return isUnread(h) && slices.ContainsFunc(strings.Fields(h.Withholds),
-				func(part string) bool { return old.WithholdsPart(ledger.Part(part)) })
+func stillCounted(before, now []finding.Finding) []finding.Finding {
+	return slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
+		hidden := func(h finding.Finding) bool {
+			return isUnread(h) && slices.ContainsFunc(h.Withholds.All(), old.Withholds.Has)
 		}
 		return isUnread(old) || slices.Contains(now, old) || !slices.ContainsFunc(now, hidden)
 	})
@@ -127,26 +127,26 @@ func stillCounted(before, now []ledger.Finding) []ledger.Finding {
 // version of this program may want other files than the last one wrote. It tries each repair once. When the host
 // changed during a check that found something, it checks once more, because half of the findings may be older than the
 // change.
-func (w *findingsWatch) findAndRepair(ctx context.Context) ([]ledger.Finding, error) {
+func (w *findingsWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
 	w.a.checkSudoVersion(ctx)
-	var tried []ledger.Finding
+	var tried []finding.Finding
 	for repeated := false; ; {
 		findings, err := w.a.Watch.Findings(ctx)
 		if fingerprint := w.a.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint, repeated = fingerprint, true
 			continue
 		}
-		isRepairable := func(h ledger.Finding) bool {
-			return (h.Kind == ledger.Written || h.Kind == ledger.Mended) && !slices.Contains(tried, h)
+		isRepairable := func(h finding.Finding) bool {
+			return (h.Kind == finding.Written || h.Kind == finding.Mended) && !slices.Contains(tried, h)
 		}
 		if err != nil || w.a.ApplyPolicy == nil || !slices.ContainsFunc(findings, isRepairable) {
 			return findings, err
 		}
 		tried = append(tried, findings...)
 		w.a.logFindings("A WAY PAST THE GRANTS: mending it",
-			slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool { return h.Kind != ledger.Written }))
+			slices.DeleteFunc(slices.Clone(findings), func(h finding.Finding) bool { return h.Kind != finding.Written }))
 		w.a.logFindings("what custodians need is not as it should be: mending it",
-			slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool { return h.Kind != ledger.Mended }))
+			slices.DeleteFunc(slices.Clone(findings), func(h finding.Finding) bool { return h.Kind != finding.Mended }))
 		if err := w.a.applyPolicy(ctx); err != nil {
 			w.a.Log.Error("not mended", "error", err)
 		}
@@ -155,7 +155,7 @@ func (w *findingsWatch) findAndRepair(ctx context.Context) ([]ledger.Finding, er
 }
 
 // logFindings writes findings to the journal, up to maxLogged of them.
-func (a *Agent) logFindings(what string, findings []ledger.Finding) {
+func (a *Agent) logFindings(what string, findings []finding.Finding) {
 	for i, h := range findings {
 		if i == maxLogged {
 			a.Log.Error(what, "more", len(findings)-i, "try", "pim-hostd doctor")
@@ -166,7 +166,7 @@ func (a *Agent) logFindings(what string, findings []ledger.Finding) {
 }
 
 // setFindings takes the findings of a look and logs the new ones. The loop acts on them.
-func (a *Agent) setFindings(findings []ledger.Finding) {
+func (a *Agent) setFindings(findings []finding.Finding) {
 	now := ledger.NewFindings(findings)
 	a.Ledger.Lock()
 	before := a.Ledger.Findings
@@ -175,7 +175,7 @@ func (a *Agent) setFindings(findings []ledger.Finding) {
 	if slices.Equal(before.All, findings) {
 		return
 	}
-	a.logNewFindings(slices.DeleteFunc(slices.Clone(findings), func(h ledger.Finding) bool {
+	a.logNewFindings(slices.DeleteFunc(slices.Clone(findings), func(h finding.Finding) bool {
 		return slices.Contains(before.All, h)
 	}))
 	if was, is := before.Parts(), now.Parts(); !slices.Equal(was, is) {
@@ -185,7 +185,7 @@ func (a *Agent) setFindings(findings []ledger.Finding) {
 	if before.Past != nil && now.Past == nil {
 		a.Log.Warn("the ways past the grants are shut or accepted")
 	}
-	accepted := func(h ledger.Finding) bool { return h.Accepted }
+	accepted := func(h finding.Finding) bool { return h.Accepted }
 	if slices.ContainsFunc(before.All, accepted) || slices.ContainsFunc(findings, accepted) {
 		a.residue.RequestSnapshot() // operators see it among the standing privileges
 	}
@@ -196,20 +196,20 @@ func (a *Agent) setFindings(findings []ledger.Finding) {
 }
 
 // logNewFindings writes findings to the journal, each kind with its own message.
-func (a *Agent) logNewFindings(found []ledger.Finding) {
-	for what, is := range map[string]func(ledger.Finding) bool{
-		"A WAY PAST THE GRANTS":                             ledger.Finding.IsWayPast,
+func (a *Agent) logNewFindings(found []finding.Finding) {
+	for what, is := range map[string]func(finding.Finding) bool{
+		"A WAY PAST THE GRANTS":                             finding.Finding.IsWayPast,
 		"not known, and what was known before still counts": isUnread,
-		"a way past the grants that root accepted":          func(h ledger.Finding) bool { return h.Accepted },
-		"this host is not as it should be": func(h ledger.Finding) bool {
-			return h.Kind == ledger.Unfit || h.Kind == ledger.Mended
+		"a way past the grants that root accepted":          func(h finding.Finding) bool { return h.Accepted },
+		"this host is not as it should be": func(h finding.Finding) bool {
+			return h.Kind == finding.Unfit || h.Kind == finding.Mended
 		},
 	} {
-		a.logFindings(what, slices.DeleteFunc(slices.Clone(found), func(h ledger.Finding) bool { return !is(h) }))
+		a.logFindings(what, slices.DeleteFunc(slices.Clone(found), func(h finding.Finding) bool { return !is(h) }))
 	}
 }
 
-func (a *Agent) writeFindings(findings []ledger.Finding) error {
+func (a *Agent) writeFindings(findings []finding.Finding) error {
 	path := filepath.Join(a.RunDir, findingsFile)
 	if len(findings) == 0 {
 		return atomicfile.RemoveNoSync(path)
@@ -223,22 +223,22 @@ func (a *Agent) writeFindings(findings []ledger.Finding) error {
 
 // loadFindings reads the findings of the agent before this one. A torn file is itself a finding, which withholds
 // nothing: the first look comes within seconds.
-func (a *Agent) loadFindings() []ledger.Finding {
+func (a *Agent) loadFindings() []finding.Finding {
 	data, err := os.ReadFile(filepath.Join(a.RunDir, findingsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	var findings []ledger.Finding
+	var findings []finding.Finding
 	if err == nil {
 		err = statement.DecodeStrict(data, &findings)
 	}
 	if err != nil {
-		return []ledger.Finding{{ID: "unread", Where: findingsFile, Kind: ledger.Unread,
+		return []finding.Finding{{ID: "unread", Where: findingsFile, Kind: finding.Unread,
 			What: findingsFile + ": " + strings.ToValidUTF8(err.Error(), "?"), Next: "pim-hostd doctor"}}
 	}
 	for i, h := range findings {
 		if h.Kind == "" { // an agent of 0.1.0 wrote it, which withheld everything: so does this one until it has looked
-			findings[i].Withholds = string(ledger.Logins + " " + ledger.SudoRules + " " + ledger.Groups)
+			findings[i].Withholds = finding.Parts(finding.Logins + " " + finding.SudoRules + " " + finding.Groups)
 		}
 	}
 	return findings
@@ -272,7 +272,7 @@ func (a *Agent) acceptedFindings() []privileges.StandingPrivilege {
 	var items []privileges.StandingPrivilege
 	for _, h := range a.Ledger.Facts().Findings.All {
 		if h.Accepted {
-			items = append(items, privileges.StandingPrivilege{What: "accepted", Subject: h.ID,
+			items = append(items, privileges.StandingPrivilege{What: "accepted", Subject: string(h.ID),
 				Detail: privileges.Printable(strings.TrimPrefix(h.What, h.Where+": ") + ", at " + h.Where)})
 		}
 	}

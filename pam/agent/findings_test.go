@@ -13,11 +13,12 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/wire"
 )
 
-var wayPast = []ledger.Finding{{ID: "sshd_not_included", Where: "sshd", What: "sshd does not read our file",
+var wayPast = []finding.Finding{{ID: "sshd_not_included", Where: "sshd", What: "sshd does not read our file",
 	Next: "write Include",
 	Kind: "other_way"}}
 
@@ -35,7 +36,7 @@ func withholdOnFinding(names ...statement.RoleName) func(*policy.Document) {
 // scriptedWatch is a watch with the answers of a test. It counts its calls.
 type scriptedWatch struct {
 	fingerprint string
-	findings    []ledger.Finding
+	findings    []finding.Finding
 	err         error
 	looks       int
 	repairs     int
@@ -44,7 +45,7 @@ type scriptedWatch struct {
 func (l *scriptedWatch) watch() Watch {
 	return Watch{
 		Fingerprint: func() string { return l.fingerprint },
-		Findings:    func(context.Context) ([]ledger.Finding, error) { l.looks++; return l.findings, l.err },
+		Findings:    func(context.Context) ([]finding.Finding, error) { l.looks++; return l.findings, l.err },
 	}
 }
 
@@ -54,20 +55,20 @@ func TestFindingWithholdsItsPartOfGrants(t *testing.T) {
 	type starts struct{ login, sudo, root, rules bool }
 	all := starts{true, true, true, true}
 	for sentence, c := range map[string]struct {
-		found ledger.Finding
+		found finding.Finding
 		want  starts
 	}{
 		"another way":            {wayPast[0], all},
-		"one that root accepted": {ledger.Finding{ID: "x", Kind: "other_way", Accepted: true}, all},
-		"a file that is unreadable": {ledger.Finding{ID: "unread", Kind: ledger.Unread,
+		"one that root accepted": {finding.Finding{ID: "x", Kind: "other_way", Accepted: true}, all},
+		"a file that is unreadable": {finding.Finding{ID: "unread", Kind: finding.Unread,
 			Withholds: "logins sudo sudo_rules groups"}, all},
-		"a CA that opens too much": {ledger.Finding{ID: "x", Kind: "widens", Withholds: "logins"},
+		"a CA that opens too much": {finding.Finding{ID: "x", Kind: "widens", Withholds: "logins"},
 			starts{false, true, true, true}},
-		"a planted sudo rule": {ledger.Finding{ID: "x", Kind: "widens", Withholds: "sudo"},
+		"a planted sudo rule": {finding.Finding{ID: "x", Kind: "widens", Withholds: "sudo"},
 			starts{true, false, true, true}},
-		"a sudo that asks no PAM": {ledger.Finding{Kind: "widens", Withholds: "sudo_rules"},
+		"a sudo that asks no PAM": {finding.Finding{Kind: "widens", Withholds: "sudo_rules"},
 			starts{true, false, false, false}},
-		"a file that stays changed": {ledger.Finding{ID: "x", Kind: ledger.Written, Withholds: "logins"},
+		"a file that stays changed": {finding.Finding{ID: "x", Kind: finding.Written, Withholds: "logins"},
 			starts{false, true, true, true}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -95,7 +96,7 @@ func TestFindingWithholdsItsPartOfGrants(t *testing.T) {
 				_, rules, _ := m.present(narrow)
 				return starts{login.Allow, sudo.Allow, root.Allow, rules}
 			}
-			s.setFindings([]ledger.Finding{c.found})
+			s.setFindings([]finding.Finding{c.found})
 			s.settle()
 			if got := now(); got != c.want {
 				t.Errorf("%+v, want %+v\n%s", got, c.want, m.log)
@@ -247,22 +248,22 @@ func TestEverythingIsCheckedOnlyAfterAChange(t *testing.T) {
 // A file that cannot be read is logged and changes nothing, however long it lasts: what worked works, and what was
 // withheld stays withheld. A look that can read everything decides anew.
 func TestUnreadableFileChangesNoFinding(t *testing.T) {
-	planted := ledger.Finding{ID: "sudoers_of_no_grant", Where: "g-x", What: "no grant's", Kind: "widens",
+	planted := finding.Finding{ID: "sudoers_of_no_grant", Where: "g-x", What: "no grant's", Kind: "widens",
 		Withholds: "sudo"}
-	refused := ledger.Finding{ID: "sudoers_refused", Where: "/etc/sudoers", What: "50-x:3:1: syntax error",
-		Kind:      ledger.Unread,
+	refused := finding.Finding{ID: "sudoers_refused", Where: "/etc/sudoers", What: "50-x:3:1: syntax error",
+		Kind:      finding.Unread,
 		Withholds: "sudo sudo_rules"}
-	unreadSSHD := []ledger.Finding{{ID: "sshd_refuses", Kind: ledger.Unread, Withholds: "logins"}}
+	unreadSSHD := []finding.Finding{{ID: "sshd_refuses", Kind: finding.Unread, Withholds: "logins"}}
 	for sentence, c := range map[string]struct {
-		before, then []ledger.Finding
+		before, then []finding.Finding
 		err          error
 		withheld     bool
 	}{
-		"a file, and all was well":        {nil, []ledger.Finding{refused}, nil, false},
-		"a file, and a rule was planted":  {[]ledger.Finding{planted}, []ledger.Finding{refused}, nil, true},
-		"a file that says nothing of it":  {[]ledger.Finding{planted}, unreadSSHD, nil, false},
+		"a file, and all was well":        {nil, []finding.Finding{refused}, nil, false},
+		"a file, and a rule was planted":  {[]finding.Finding{planted}, []finding.Finding{refused}, nil, true},
+		"a file that says nothing of it":  {[]finding.Finding{planted}, unreadSSHD, nil, false},
 		"the whole, and all was well":     {nil, nil, errors.New("timed out"), false},
-		"the whole, and rule was planted": {[]ledger.Finding{planted}, nil, errors.New("timed out"), true},
+		"the whole, and rule was planted": {[]finding.Finding{planted}, nil, errors.New("timed out"), true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, brokertest.New(t, nil))
@@ -275,7 +276,7 @@ func TestUnreadableFileChangesNoFinding(t *testing.T) {
 			l.findings, l.err, l.fingerprint = c.then, c.err, "2"
 			for range 3 {
 				w.look(t.Context())
-				if got := a.Ledger.Findings.Withheld[ledger.Sudo] != nil; got != c.withheld ||
+				if got := a.Ledger.Findings.Withheld[finding.Sudo] != nil; got != c.withheld ||
 					a.Ledger.Findings.Past != nil != c.withheld {
 					t.Fatalf("withheld %v: %+v", got, a.Ledger.Findings)
 				}
@@ -298,9 +299,9 @@ func TestRepairedFindingIsDropped(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.enforce()
 	a := m.startAgent()
-	l := &scriptedWatch{fingerprint: "1", findings: []ledger.Finding{{ID: "file_gone",
+	l := &scriptedWatch{fingerprint: "1", findings: []finding.Finding{{ID: "file_gone",
 		Where: "/etc/sudoers.d/zz-pim-ssh", What: "gone",
-		Next: "pim-hostd enforce", Kind: ledger.Written}}}
+		Next: "pim-hostd enforce", Kind: finding.Written}}}
 	a.Watch = l.watch()
 	a.ApplyPolicy = func(context.Context) error { l.repairs++; l.findings = nil; return nil }
 	w := findingsWatch{a: a}
@@ -308,7 +309,7 @@ func TestRepairedFindingIsDropped(t *testing.T) {
 	if l.repairs != 1 || a.Ledger.Findings.Past != nil || !strings.Contains(m.log.String(), "mending it") {
 		t.Errorf("mended %d times, %v\n%s", l.repairs, a.Ledger.Findings.Past, m.log)
 	}
-	l.fingerprint, l.findings = "2", slices.Concat(wayPast, []ledger.Finding{{ID: "file_gone", Kind: ledger.Written}})
+	l.fingerprint, l.findings = "2", slices.Concat(wayPast, []finding.Finding{{ID: "file_gone", Kind: finding.Written}})
 	a.ApplyPolicy = func(context.Context) error { l.findings = wayPast; return errors.New("not in step") }
 	w.look(t.Context())
 	if a.Ledger.Findings.Past == nil {
@@ -325,8 +326,8 @@ func TestLookDuringAChangeIsRepeated(t *testing.T) {
 	a := m.startAgent()
 	l := &scriptedWatch{fingerprint: "1", findings: wayPast}
 	a.Watch = l.watch()
-	look, after := a.Watch.Findings, []ledger.Finding{{ID: "file_gone", Kind: ledger.Written}}
-	a.Watch.Findings = func(ctx context.Context) ([]ledger.Finding, error) {
+	look, after := a.Watch.Findings, []finding.Finding{{ID: "file_gone", Kind: finding.Written}}
+	a.Watch.Findings = func(ctx context.Context) ([]finding.Finding, error) {
 		defer func() { l.fingerprint, l.findings = l.fingerprint+"+", after }()
 		return look(ctx)
 	}

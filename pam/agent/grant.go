@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
@@ -187,7 +188,7 @@ func (a *Agent) openRules(ctx context.Context, e *ledger.Entry, g broker.Grant) 
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
 	}
-	if a.Snapshot().MayStartPart(ledger.Sudo, g) == nil {
+	if a.Snapshot().MayStartPart(finding.Sudo, g) == nil {
 		if err = a.Tools.WriteRules(ctx, filepath.Join(a.RunDir, sudoersDir), g); err == nil {
 			return false, nil
 		}

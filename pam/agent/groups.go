@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/ledger"
 )
@@ -15,7 +16,7 @@ import (
 // grant.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, e *ledger.Entry, g broker.Grant) {
 	want := len(e.Member.Groups) > 0 && e.Opened != nil && a.isEnforcing() && s.MayStart(g) == nil &&
-		(e.Joined || s.WhyWithheld(ledger.Groups, g) == nil) // who is in them stays
+		(e.Joined || s.WhyWithheld(finding.Groups, g) == nil) // who is in them stays
 	now := s.Boot
 	switch {
 	case want && e.Joined && a.groups.RecordsExist(e.Member):

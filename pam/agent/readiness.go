@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 )
 
@@ -26,11 +27,11 @@ type readiness struct {
 	unwritten atomic.Pointer[grantFailure] // the last time that sudo rules were not written
 
 	mu         sync.Mutex
-	health     []ledger.Finding // what the doctor found last, beside ways past the grants
-	healthMode statement.Mode   // in which the doctor found it; "": it has not looked yet
-	waysMode   statement.Mode   // in which the ways past the grants were last searched
-	trial      []ledger.Finding // what enforce would refuse
-	tried      bool             // enforce was tried since the host began to observe
+	health     []finding.Finding // what the doctor found last, beside ways past the grants
+	healthMode statement.Mode    // in which the doctor found it; "": it has not looked yet
+	waysMode   statement.Mode    // in which the ways past the grants were last searched
+	trial      []finding.Finding // what enforce would refuse
+	tried      bool              // enforce was tried since the host began to observe
 
 	fingerprinting sync.Mutex // one call of Watch.Fingerprint at a time
 }
@@ -65,7 +66,7 @@ type assessment struct {
 	checking   bool // the doctor has not looked in this mode yet
 	untried    bool // the host observes, and enforce was not tried yet
 	conditions []ledger.Condition
-	looked     []ledger.Finding // those of the conditions that the doctor found
+	looked     []finding.Finding // those of the conditions that the doctor found
 }
 
 // byDoctor reports whether a check of the doctor found a condition, and not the agent itself.
@@ -80,7 +81,7 @@ func (a *Agent) mode() statement.Mode {
 
 func (a *Agent) assess() assessment {
 	now, r := assessment{mode: a.mode()}, &a.readiness
-	var health []ledger.Finding
+	var health []finding.Finding
 	r.mu.Lock()
 	if r.healthMode == now.mode {
 		health = r.health
@@ -95,7 +96,7 @@ func (a *Agent) assess() assessment {
 		s.Findings = ledger.Findings{} // they are from before it stopped enforcing
 	}
 	// Findings that root accepted are reported with the standing privileges.
-	now.looked = slices.DeleteFunc(slices.Concat(s.Findings.All, health), func(h ledger.Finding) bool {
+	now.looked = slices.DeleteFunc(slices.Concat(s.Findings.All, health), func(h finding.Finding) bool {
 		return h.Accepted
 	})
 	a.Ledger.RLock()
@@ -107,7 +108,7 @@ func (a *Agent) assess() assessment {
 
 // ownFindings is what the agent knows to be wrong without the doctor's checks. Reasons to refuse are not listed here:
 // Snapshot.Conditions finds them.
-func (a *Agent) ownFindings() []ledger.Finding {
+func (a *Agent) ownFindings() []finding.Finding {
 	return slices.Concat(
 		a.Warnings.All(),
 		a.Disconnected(),
@@ -120,30 +121,30 @@ func (a *Agent) ownFindings() []ledger.Finding {
 	)
 }
 
-func skewFinding(skew statement.Seconds) []ledger.Finding {
+func skewFinding(skew statement.Seconds) []finding.Finding {
 	if max(skew, -skew) <= ledger.MaxHarmlessSkew {
 		return nil
 	}
-	return []ledger.Finding{{ID: "clock_skew", Where: "clock", Kind: ledger.Unfit,
+	return []finding.Finding{{ID: "clock_skew", Where: "clock", Kind: finding.Unfit,
 		What: fmt.Sprintf(broker.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
 }
 
-func (a *Agent) fullDiskFinding() []ledger.Finding {
+func (a *Agent) fullDiskFinding() []finding.Finding {
 	a.Ledger.RLock()
 	defer a.Ledger.RUnlock()
 	if a.Ledger.Disk == nil || !a.Ledger.Roomy {
 		return nil
 	}
-	return []ledger.Finding{{ID: "disk_full", Where: a.Spool.Path(), Kind: ledger.Unfit,
+	return []finding.Finding{{ID: "disk_full", Where: a.Spool.Path(), Kind: finding.Unfit,
 		What: "the disk is full: grants open only while there is room for their ends", Next: "make room"}}
 }
 
-func (a *Agent) stuckFinding() []ledger.Finding {
+func (a *Agent) stuckFinding() []finding.Finding {
 	since := time.Duration(a.readiness.busySince.Load())
 	if since == 0 || a.Clock.Boot()-since < stuckAfter {
 		return nil
 	}
-	return []ledger.Finding{{ID: "agent_stuck", Where: "agent", Kind: ledger.Connection, Fails: ledger.EveryPart,
+	return []finding.Finding{{ID: "agent_stuck", Where: "agent", Kind: finding.Connection, Fails: finding.EveryPart,
 		What: "the agent opens and ends no grant, because it waits for systemd, sudo's tools or the disk",
 		Next: "systemctl status; journalctl -u pim-hostd"}}
 }
@@ -164,18 +165,18 @@ func (a *Agent) stillFails(f *grantFailure) (ledger.View, bool) {
 }
 
 // unopenedFinding lasts while the agent tries to open a grant, and no other has opened since: the next would fail too.
-func (a *Agent) unopenedFinding() []ledger.Finding {
+func (a *Agent) unopenedFinding() []finding.Finding {
 	failure := a.readiness.unopened.Load()
 	v, fails := a.stillFails(failure)
 	if !fails {
 		return nil
 	}
-	return []ledger.Finding{{ID: "grant_not_opened", Where: "agent", Kind: ledger.Unfit, Fails: ledger.EveryPart,
+	return []finding.Finding{{ID: "grant_not_opened", Where: "agent", Kind: finding.Unfit, Fails: finding.EveryPart,
 		What: fmt.Sprintf("grant %s does not open: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.
-func (a *Agent) unwrittenFinding() []ledger.Finding {
+func (a *Agent) unwrittenFinding() []finding.Finding {
 	failure := a.readiness.unwritten.Load()
 	v, fails := a.stillFails(failure)
 	if !fails {
@@ -186,7 +187,7 @@ func (a *Agent) unwrittenFinding() []ledger.Finding {
 	if v.Opened == nil || !v.Opened.RulesHidden {
 		return nil
 	}
-	return []ledger.Finding{{ID: "grant_not_opened", Where: "sudo", Kind: ledger.Unfit, Fails: string(ledger.Sudo),
+	return []finding.Finding{{ID: "grant_not_opened", Where: "sudo", Kind: finding.Unfit, Fails: finding.Parts(finding.Sudo),
 		What: fmt.Sprintf("grant %s has no sudo rules: %v", v.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
@@ -196,7 +197,7 @@ func (a *Agent) stateOf(now assessment) broker.HostState {
 		Checking: now.checking || now.untried, More: max(0, len(now.conditions)-broker.MaxConditions)}
 	short := func(s string) string { return text.Shorten(text.Printable(s), broker.MaxConditionText) }
 	for _, c := range now.conditions[:len(now.conditions)-state.More] {
-		sent := broker.HostCondition{ID: short(c.ID), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
+		sent := broker.HostCondition{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
 			AllRoles: c.AllRoles || len(c.Roles) > broker.MaxConditionRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
 		for _, part := range c.Parts {
 			sent.Refuses = append(sent.Refuses, string(part))

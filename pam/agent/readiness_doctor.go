@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 const doctorPause = 5 * time.Minute
@@ -31,11 +31,11 @@ func (a *Agent) runDoctor(ctx context.Context) {
 // doctorWatch holds what runDoctor remembers between looks.
 type doctorWatch struct {
 	a           *Agent
-	mode        statement.Mode   // at the last look; "" before the first
-	found       []ledger.Finding // by it
-	fingerprint string           // before it
-	lookedAt    time.Duration    // boottime at its end
-	nextLook    time.Duration    // boottime of the next look without a change
+	mode        statement.Mode    // at the last look; "" before the first
+	found       []finding.Finding // by it
+	fingerprint string            // before it
+	lookedAt    time.Duration     // boottime at its end
+	nextLook    time.Duration     // boottime of the next look without a change
 }
 
 // look runs the checks when it is time, when the mode has changed, or when a file has: at once if that may have
@@ -53,8 +53,8 @@ func (w *doctorWatch) look(ctx context.Context) {
 	}
 	if err != nil {
 		a.Log.Error("the doctor did not look at this host", "error", err)
-		found = append(slices.DeleteFunc(slices.Clone(w.found), isUnread), ledger.Finding{ID: "unread",
-			Where: "pim-hostd doctor --rest", Kind: ledger.Unread, Next: "pim-hostd doctor",
+		found = append(slices.DeleteFunc(slices.Clone(w.found), isUnread), finding.Finding{ID: "unread",
+			Where: "pim-hostd doctor --rest", Kind: finding.Unread, Next: "pim-hostd doctor",
 			What: "this host could not be looked at: " + err.Error()})
 	}
 	found = slices.DeleteFunc(found, isKnownToAgent)
@@ -71,9 +71,9 @@ func (w *doctorWatch) look(ctx context.Context) {
 }
 
 // isKnownToAgent reports whether the agent has a newer word on a finding than the doctor's last look.
-func isKnownToAgent(h ledger.Finding) bool {
-	return h.Kind == ledger.Connection ||
-		slices.Contains([]string{"clock_skew", "granting_stopped", "host_removed", "policy_expired"}, h.ID)
+func isKnownToAgent(h finding.Finding) bool {
+	return h.Kind == finding.Connection ||
+		slices.Contains([]finding.ID{"clock_skew", "granting_stopped", "host_removed", "policy_expired"}, h.ID)
 }
 
 // fingerprint calls Watch.Fingerprint, which both watches need.

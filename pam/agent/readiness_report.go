@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // The record gets the host's state as a report: alerts come from it, and brokers before 0.3.0 have nothing else. A host
@@ -56,7 +56,7 @@ func (r *stateReporter) report(state assessment) {
 	found := r.lasting(state, now)
 	var ids, places []string
 	for _, h := range found {
-		ids, places = append(ids, h.ID), append(places, h.ID+" "+h.Where)
+		ids, places = append(ids, string(h.ID)), append(places, h.Name())
 	}
 	slices.Sort(places)
 	summary := strings.Join(places, "\n")
@@ -78,16 +78,16 @@ func (r *stateReporter) report(state assessment) {
 
 // lasting returns the findings that belong in the record. It leaves out those about the connection, which are over when
 // a report arrives, and those of the agent that have lasted only a moment.
-func (r *stateReporter) lasting(state assessment, now time.Duration) []ledger.Finding {
-	var found []ledger.Finding
+func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.Finding {
+	var found []finding.Finding
 	since := map[string]time.Duration{}
 	for _, c := range state.conditions {
-		first, known := r.since[c.ID]
+		first, known := r.since[string(c.ID)]
 		if !known {
 			first = now
 		}
-		since[c.ID] = first
-		if c.Kind != ledger.Connection && (state.byDoctor(c) || now-first >= broker.StateEvery/2) {
+		since[string(c.ID)] = first
+		if c.Kind != finding.Connection && (state.byDoctor(c) || now-first >= broker.StateEvery/2) {
 			found = append(found, c.Finding)
 		}
 	}
@@ -96,7 +96,7 @@ func (r *stateReporter) lasting(state assessment, now time.Duration) []ledger.Fi
 }
 
 // itemsOf turns findings into the items of a report, up to the report's limit.
-func itemsOf(found []ledger.Finding) []string {
+func itemsOf(found []finding.Finding) []string {
 	var items []string
 	for i, h := range found {
 		if i == statement.MaxItems-1 && len(found) > statement.MaxItems {
@@ -108,8 +108,8 @@ func itemsOf(found []ledger.Finding) []string {
 }
 
 // itemOf writes a finding as one item, with its cure if there is room.
-func itemOf(h ledger.Finding) string {
-	item := text.Printable(h.ID + ": " + h.Where + ": " + strings.TrimPrefix(h.What, h.Where+": "))
+func itemOf(h finding.Finding) string {
+	item := text.Printable(string(h.ID) + ": " + h.Where + ": " + strings.TrimPrefix(h.What, h.Where+": "))
 	if cured := item + text.Printable("; try: "+h.Next); h.Next != "" && len(cured) <= statement.MaxItem {
 		return cured
 	}

@@ -14,7 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/wire"
 )
 
@@ -164,14 +164,14 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	s := m.serveWithBroker(b)
 	allowSocket(t, s.pam)
 	root := newCaller(t, 0, 0)
-	refusal := func() (ledger.Finding, bool) {
+	refusal := func() (finding.Finding, bool) {
 		root.ask(s.pam, &wire.Status{})
 		own, err := ReadOwnFindings(s.RunDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		i := slices.IndexFunc(own, func(f ledger.Finding) bool { return f.ID == "brokers_refuse" })
-		return append(own, ledger.Finding{})[max(i, 0)], i >= 0
+		i := slices.IndexFunc(own, func(f finding.Finding) bool { return f.ID == "brokers_refuse" })
+		return append(own, finding.Finding{})[max(i, 0)], i >= 0
 	}
 	waitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
 	if f, _ := refusal(); f.What != "brokers refuse this machine's enrolment: no" ||

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 )
 
@@ -22,7 +23,7 @@ type watchedHost struct {
 	*Agent
 	m        *machine
 	script   *scriptedWatch
-	health   []ledger.Finding
+	health   []finding.Finding
 	doctor   doctorWatch
 	reporter stateReporter
 }
@@ -33,7 +34,7 @@ func newWatchedHost(t *testing.T) *watchedHost {
 	h.Agent = h.m.startAgent()
 	h.Version, h.Watch = "0.6.0", h.script.watch()
 	h.Watch.Findings = nil
-	h.Watch.All = func(context.Context) ([]ledger.Finding, error) { return slices.Clone(h.health), nil }
+	h.Watch.All = func(context.Context) ([]finding.Finding, error) { return slices.Clone(h.health), nil }
 	h.doctor.a, h.reporter.a = h.Agent, h.Agent
 	return h
 }
@@ -73,12 +74,12 @@ func (h *watchedHost) observe() {
 
 func TestReadinessIsReportedOnChangeAndDaily(t *testing.T) {
 	h := newWatchedHost(t)
-	h.health = []ledger.Finding{{ID: "broker_unreachable", Where: "b1", Kind: ledger.Connection},
-		{ID: "disk_full", Where: "/run", What: "it is full", Next: "make room", Kind: ledger.Unfit}}
+	h.health = []finding.Finding{{ID: "broker_unreachable", Where: "b1", Kind: finding.Connection},
+		{ID: "disk_full", Where: "/run", What: "it is full", Next: "make room", Kind: finding.Unfit}}
 	h.wantReport(statement.Enforcing, "disk_full: /run: it is full; try: make room")
 	h.wantNoReport()
 	// What root accepted is no alarm.
-	h.setFindings([]ledger.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
+	h.setFindings([]finding.Finding{{ID: "mode", Where: "/etc/sudoers", What: "of mode 0666", Kind: "other_way",
 		Accepted: true}})
 	h.wantNoReport()
 	if items := h.acceptedFindings(); len(items) != 1 ||
@@ -106,7 +107,7 @@ func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
 	if count != maxReports {
 		t.Errorf("%d reports, want %d", count, maxReports)
 	}
-	h.setFindings([]ledger.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
+	h.setFindings([]finding.Finding{{ID: "linger", Where: "postgres", What: "postgres lingers"}})
 	h.wantReport(statement.Enforcing, "linger")
 	h.setFindings(nil)
 	h.wantNoReport()
@@ -155,7 +156,7 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 			if state := h.HostState(); !state.Checking {
 				t.Errorf("before the first look: %+v", state)
 			}
-			h.health = []ledger.Finding{{ID: "agent_behind", Where: "agent"}}
+			h.health = []finding.Finding{{ID: "agent_behind", Where: "agent"}}
 			h.wantReport(statement.Enforcing, "agent_behind")
 			h.health = nil
 			h.wantNoReport()
@@ -172,8 +173,8 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 	withholding := func(parts string) func(*machine, *Agent) {
 		return func(_ *machine, a *Agent) {
-			a.setFindings([]ledger.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
-				Kind: "widens", Withholds: parts}})
+			a.setFindings([]finding.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
+				Kind: "widens", Withholds: finding.Parts(parts)}})
 		}
 	}
 	for sentence, c := range map[string]struct {
@@ -242,7 +243,7 @@ func TestTheStateNamesWhatWouldRefuseTheNextGrant(t *testing.T) {
 			m.clock.pass(stuckAfter)
 		},
 		"account_unusable": func(_ *machine, a *Agent) {
-			a.setFindings([]ledger.Finding{
+			a.setFindings([]finding.Finding{
 				{ID: "account_unusable", Where: "nobody", Fails: "logins", Account: "nobody"},
 				{ID: "account_unusable", Where: "postgres", Fails: "logins", Account: "postgres"}})
 		},
@@ -265,9 +266,9 @@ func TestAnyFindingsFitAState(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.enforce()
 	a := m.startAgent()
-	var many []ledger.Finding
+	var many []finding.Finding
 	for i := range 200 {
-		many = append(many, ledger.Finding{ID: "mode", Where: fmt.Sprint(i, "\x1b[2J\n"),
+		many = append(many, finding.Finding{ID: "mode", Where: fmt.Sprint(i, "\x1b[2J\n"),
 			What: strings.Repeat("é\xff", 400)})
 	}
 	many[199].Withholds = "logins"
@@ -279,9 +280,9 @@ func TestAnyFindingsFitAState(t *testing.T) {
 }
 
 func TestFindingsFitAReport(t *testing.T) {
-	var many []ledger.Finding
+	var many []finding.Finding
 	for range 200 {
-		many = append(many, ledger.Finding{ID: "unread", Where: "a\x1b[2J\nb", What: strings.Repeat("é\xff", 400)})
+		many = append(many, finding.Finding{ID: "unread", Where: "a\x1b[2J\nb", What: strings.Repeat("é\xff", 400)})
 	}
 	items := itemsOf(many)
 	if len(items) != statement.MaxItems || items[len(items)-1] != "and 101 more: pim-hostd doctor" {

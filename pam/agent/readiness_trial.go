@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // trialPause is the least time before a trial of enforce, from the last one or from when the host began to observe. A
@@ -37,7 +37,7 @@ func (w *trialWatch) look(ctx context.Context, a *Agent) {
 		return
 	}
 	if err != nil {
-		found = []ledger.Finding{{ID: "enforce_untried", Where: "enforce", Kind: ledger.Unfit, Next: "pim-hostd doctor",
+		found = []finding.Finding{{ID: "enforce_untried", Where: "enforce", Kind: finding.Unfit, Next: "pim-hostd doctor",
 			What: "it is not known whether enforce would work here: " + err.Error()}}
 	}
 	now = a.Clock.Boot()
@@ -52,7 +52,7 @@ func (w *trialWatch) forget(a *Agent) {
 	a.readiness.setTrial(nil, false)
 }
 
-func (r *readiness) setTrial(found []ledger.Finding, tried bool) {
+func (r *readiness) setTrial(found []finding.Finding, tried bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.trial, r.tried = found, tried

@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 	h := newWatchedHost(t)
-	var refused []ledger.Finding
+	var refused []finding.Finding
 	var failure error
 	trials, w := 0, findingsWatch{a: h.Agent}
-	h.Watch.Findings = func(context.Context) ([]ledger.Finding, error) { return nil, nil }
-	h.Watch.Trial = func(context.Context) ([]ledger.Finding, error) {
+	h.Watch.Findings = func(context.Context) ([]finding.Finding, error) { return nil, nil }
+	h.Watch.Trial = func(context.Context) ([]finding.Finding, error) {
 		trials++
 		return slices.Clone(refused), failure
 	}
@@ -37,7 +37,7 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 		}
 	}
 	h.observe()
-	refused = []ledger.Finding{{ID: "sshd_not_included", Where: "sshd", What: "enforce would refuse: no Include"}}
+	refused = []finding.Finding{{ID: "sshd_not_included", Where: "sshd", What: "enforce would refuse: no Include"}}
 	after(0, 0, "checking")
 	after(trialPause, 1, "sshd_not_included")
 	after(trialPause, 1, "sshd_not_included") // nothing has changed
@@ -56,7 +56,7 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 func TestTheDoctorNoticesAChangeOnAHostWithoutFindings(t *testing.T) {
 	h := newWatchedHost(t)
 	h.wantReport(statement.Enforcing)
-	h.health, h.script.fingerprint = []ledger.Finding{{ID: "console_closed", Where: "root", Kind: ledger.Unfit}}, "2"
+	h.health, h.script.fingerprint = []finding.Finding{{ID: "console_closed", Where: "root", Kind: finding.Unfit}}, "2"
 	h.wantNoReport()
 	h.m.clock.pass(retryLookPause)
 	h.wantReport(statement.Enforcing, "console_closed")

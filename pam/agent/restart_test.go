@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // An agent that is stopped while a program of its checks the machine answers until the program has ended: the next
@@ -19,7 +19,7 @@ func TestStoppingAgentStillAnswers(t *testing.T) {
 	looks, ending, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	l := &scriptedWatch{fingerprint: "1"}
 	a.Watch = l.watch()
-	a.Watch.Findings = func(ctx context.Context) ([]ledger.Finding, error) {
+	a.Watch.Findings = func(ctx context.Context) ([]finding.Finding, error) {
 		close(looks)
 		<-ctx.Done()
 		close(ending)

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
@@ -324,7 +325,7 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 				"A BROKER'S RECORD CONTRADICTS"); alerted != (c.want != nil) {
 				t.Errorf("loud: %v\n%s", alerted, m.log)
 			}
-			if warned := slices.ContainsFunc(a.Warnings.All(), func(f ledger.Finding) bool {
+			if warned := slices.ContainsFunc(a.Warnings.All(), func(f finding.Finding) bool {
 				return f.ID == "record_not_believed" && strings.Contains(f.Next, "pim-ssh audit verify")
 			}); warned != (c.want != nil) {
 				t.Errorf("its state has %+v", a.Warnings.All())

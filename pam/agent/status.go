@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 )
 
@@ -33,12 +34,12 @@ const maxWhy = 300
 const ownFindingsFile = "agent-findings.json"
 
 // ReadOwnFindings returns the findings that only the agent knows. Ask the agent for its status first.
-func ReadOwnFindings(runDir string) ([]ledger.Finding, error) {
+func ReadOwnFindings(runDir string) ([]finding.Finding, error) {
 	data, err := os.ReadFile(filepath.Join(runDir, ownFindingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var found []ledger.Finding
+	var found []finding.Finding
 	if err == nil {
 		err = statement.DecodeStrict(data, &found)
 	}
@@ -46,7 +47,7 @@ func ReadOwnFindings(runDir string) ([]ledger.Finding, error) {
 }
 
 func (a *Agent) writeOwnFindings() error {
-	var own []ledger.Finding
+	var own []finding.Finding
 	now := a.assess()
 	for _, c := range now.conditions {
 		if !now.byDoctor(c) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/wire"
 )
 
@@ -19,7 +19,7 @@ func TestStatus(t *testing.T) {
 	allowSocket(t, s.pam)
 	allowSocket(t, s.principals)
 	root := newCaller(t, 0, 0)
-	for _, findings := range [][]ledger.Finding{nil, wayPast} {
+	for _, findings := range [][]finding.Finding{nil, wayPast} {
 		s.setFindings(findings)
 		got := root.ask(s.pam, &wire.Status{})
 		status, err := ParseStatus(got.Text)

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
@@ -38,7 +39,7 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	defer a.Ledger.RUnlock()
 	for _, e := range a.Ledger.Entries {
 		if e.Opened != nil && len(e.Grant.Sudo) > 0 && !found[e.Grant.SudoCaller()] &&
-			s.MayStartPart(ledger.Sudo, e.Grant) == nil {
+			s.MayStartPart(finding.Sudo, e.Grant) == nil {
 			found[e.Grant.SudoCaller()] = true
 		}
 	}
@@ -48,8 +49,8 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 // hidesRules reports whether a grant's rules must be hidden now.
 func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
-		(s.Findings.Withheld[ledger.SudoRules] != nil ||
-			a.maySudo[g.SudoCaller()] && s.MayStartPart(ledger.Sudo, g) != nil)
+		(s.Findings.Withheld[finding.SudoRules] != nil ||
+			a.maySudo[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g) != nil)
 }
 
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
@@ -160,7 +161,7 @@ func (a *Agent) checkRulesUsed(live []ledger.View, name statement.Account, uid u
 		if len(missing(commands(opened.As.Sudo), has)) == 0 {
 			continue
 		}
-		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(ledger.Sudo, opened.As) == nil {
+		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(finding.Sudo, opened.As) == nil {
 			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.As.Role, name)
 		}
 		a.Wake.Set() // the loop removes them

@@ -363,7 +363,7 @@ func TestThreatHangingToolIsKilled(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := system.RunTool(ctx, nil, "/bin/sh", "-c",
+		_, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, "/bin/sh", "-c",
 			"trap 'echo >"+marker+"; exit 1' TERM; sleep 120 & echo $! >"+marker+".pid; wait")
 		ended <- err
 	}()

@@ -24,7 +24,7 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 
 // IsOfLogins reports whether CheckLogins makes such findings.
 func IsOfLogins(f Finding) bool {
-	return slices.Contains([]string{"account_unusable", "sshd_not_listening", "sshd_port"}, f.ID)
+	return slices.Contains([]string{"account_unusable", "sshd_not_listening", "sshd_port"}, string(f.ID))
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
@@ -42,7 +42,7 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 			why, next = p.pamRefusal(name)
 		}
 		if why != "" && ctx.Err() == nil {
-			found = append(found, finding("account_unusable", name, "no grant can log in as "+name+": "+why, next))
+			found = append(found, newFinding("account_unusable", name, "no grant can log in as "+name+": "+why, next))
 		}
 	}
 	return found

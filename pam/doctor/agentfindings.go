@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"pim-ssh/pam/agent"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 // checkedByDoctor are the ids of the agent's findings that the doctor has checks of its own for.
@@ -16,25 +16,25 @@ var checkedByDoctor = []string{"brokers_unheard", "clock_skew", "disk_full", "gr
 func withAgentFindings(p HostState, found []Finding) []Finding {
 	own, err := agent.ReadOwnFindings(p.RunDir)
 	if err != nil {
-		return append(found, finding("unread", "agent", "what the agent found is not known: "+oneLine(err.Error()),
+		return append(found, newFinding("unread", "agent", "what the agent found is not known: "+oneLine(err.Error()),
 			"df /run; journalctl -u pim-hostd -p err"))
 	}
 	isUnheard := func(f Finding) bool { return f.ID == "brokers_unheard" }
 	if slices.ContainsFunc(own, func(f Finding) bool {
-		return f.Kind == ledger.Connection && !isUnheard(f) && f.ID != "contact_stale"
+		return f.Kind == finding.Connection && !isUnheard(f) && f.ID != "contact_stale"
 	}) {
 		found = slices.DeleteFunc(found, isUnheard)
 	}
 	// a stale contact is the effect of another finding about the connection
 	explained := slices.ContainsFunc(slices.Concat(found, own), func(f Finding) bool {
-		return f.Kind == ledger.Connection && f.ID != "contact_stale"
+		return f.Kind == finding.Connection && f.ID != "contact_stale"
 	})
 	for _, f := range own {
-		if slices.Contains(checkedByDoctor, f.ID) || f.ID == "contact_stale" && explained {
+		if slices.Contains(checkedByDoctor, string(f.ID)) || f.ID == "contact_stale" && explained {
 			continue
 		}
 		// The agent tells brokers of it. As another kind it would come back to the agent, and outlast its cause.
-		f.Kind, f.Where, f.What, f.Next = ledger.Connection, oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
+		f.Kind, f.Where, f.What, f.Next = finding.Connection, oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
 		found = append(found, f)
 	}
 	return found

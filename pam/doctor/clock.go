@@ -29,6 +29,6 @@ func checkClock(context.Context, HostState) []Finding {
 	if err != nil {
 		what = "adjtimex: " + err.Error()
 	}
-	return []Finding{finding("clock_unsynchronised", "clock", what,
+	return []Finding{newFinding("clock_unsynchronised", "clock", what,
 		"apt-get install systemd-timesyncd, or chrony; then: timedatectl")}
 }

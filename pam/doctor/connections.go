@@ -44,42 +44,42 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	const enable = "systemctl enable --now pim-hostd.socket pim-hostd.service"
 	for _, unit := range []string{"pim-hostd.socket", "pim-hostd.service"} {
 		if state := atBoot(ctx, unit); state != "enabled" {
-			found = append(found, finding("agent_not_enabled", unit, unit+" does not start at boot: it is "+state,
+			found = append(found, newFinding("agent_not_enabled", unit, unit+" does not start at boot: it is "+state,
 				enable))
 		}
 	}
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
-		return append(found, finding("agent_silent", p.PAMSocket,
+		return append(found, newFinding("agent_silent", p.PAMSocket,
 			"the agent gives no answer, so nothing starts under a grant: "+oneLine(err.Error()), enable+
 				"; why: journalctl -u pim-hostd"))
 	}
 	if status.Removed {
-		return append(found, finding("host_removed", "agent", oneLine(status.Why), spool.RemovedHint))
+		return append(found, newFinding("host_removed", "agent", oneLine(status.Why), spool.RemovedHint))
 	}
 	now := statement.TimeOf(p.Now())
 	if !status.Granting {
-		found = append(found, finding("granting_stopped", "agent", oneLine(status.Why),
+		found = append(found, newFinding("granting_stopped", "agent", oneLine(status.Why),
 			"journalctl -u pim-hostd -p err"))
 	}
 	if p.Unread == nil && status.Revision < p.Chain.Ref().Revision {
 		// an agent that is ahead got a revision after the spool was read
-		found = append(found, finding("agent_behind", "agent",
+		found = append(found, newFinding("agent_behind", "agent",
 			fmt.Sprintf("the agent judges by policy revision %d, the spool holds %d", status.Revision,
 				p.Chain.Ref().Revision), "systemctl reload pim-hostd"))
 	}
 	if status.CopyAt != "" {
-		found = append(found, finding("machine_copied", status.CopyAt,
+		found = append(found, newFinding("machine_copied", status.CopyAt,
 			"a copy of this machine runs at "+status.CopyAt+", with this host's keys",
 			"stop the copy, or enrol it by its own token: see THE LIFE OF A HOST in pim-hostd(8)"))
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
-		found = append(found, finding("clock_skew", "clock",
+		found = append(found, newFinding("clock_skew", "clock",
 			fmt.Sprintf(broker.SkewText, status.Skew),
 			"set the clock that is wrong: timedatectl, on both"))
 	}
 	if now.Sub(status.Heard) > maxSilence {
-		found = append(found, finding("brokers_unheard", "agent", lastContact(now, status.Heard),
+		found = append(found, newFinding("brokers_unheard", "agent", lastContact(now, status.Heard),
 			"check the network; why: journalctl -u pim-hostd | grep 'not following'"))
 	}
 	return withAgentFindings(p, found)
@@ -145,7 +145,7 @@ func checkBroker(ctx context.Context, p HostState, name statement.BrokerName, b 
 	if err == nil {
 		return nil
 	}
-	f := finding("broker_unreachable", string(name),
+	f := newFinding("broker_unreachable", string(name),
 		oneLine("broker "+string(name)+" at "+b.Address+": "+withCause(err)), "from here: nc -vz "+
 			strings.ReplaceAll(b.Address, ":", " ")+"; there: systemctl status pim-brokerd")
 	return &f

@@ -15,8 +15,8 @@ func CheckConsole(ctx context.Context, plan enforce.Plan, now time.Time) []Findi
 		return nil
 	}
 	why, next := readLogin(ctx, "root").consoleRefusal(dayOf(now))
-	f := finding("console_closed", "root", why+", so the console opens for nobody", next)
-	if why == "" || plan.Accepts(enforce.Unfit, f.ID, f.Where) {
+	f := newFinding("console_closed", "root", why+", so the console opens for nobody", next)
+	if why == "" || plan.Accepts(enforce.Unfit, string(f.ID), f.Where) {
 		return nil
 	}
 	return []Finding{f}

@@ -12,30 +12,30 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 )
 
 // Finding is one thing that is wrong. Ids never change; What and Next are for people.
-type Finding = ledger.Finding
+type Finding = finding.Finding
 
-func finding(id, where, what, next string) Finding {
-	return meaning(Finding{ID: id, Where: where, What: what, Next: next}, enforce.MeaningOf(id, ""))
+func newFinding(id finding.ID, where, what, next string) Finding {
+	return meaning(Finding{ID: id, Where: where, What: what, Next: next}, enforce.MeaningOf(string(id), ""))
 }
 
 // failsWithout has the parts of grants that need a file of ours.
-var failsWithout = map[string]string{"pim-principals": string(ledger.Logins), "pam_pim.so": ledger.EveryPart}
+var failsWithout = map[string]finding.Parts{"pim-principals": finding.Parts(finding.Logins), "pam_pim.so": finding.EveryPart}
 
 func meaning(f Finding, m enforce.Meaning) Finding {
-	f.Kind, f.Withholds = ledger.Kind(m.Kind), string(m.Withholds)
+	f.Kind, f.Withholds = finding.Kind(m.Kind), finding.Parts(m.Withholds)
 	switch f.ID { // under these, something fails that the agent allows
 	case "account_unusable":
-		f.Fails, f.Account = string(ledger.Logins), statement.Account(f.Where)
+		f.Fails, f.Account = finding.Parts(finding.Logins), statement.Account(f.Where)
 	case "sshd_not_listening", "sshd_port":
-		f.Fails = string(ledger.Logins)
+		f.Fails = finding.Parts(finding.Logins)
 	case "userdb_group", "userdb_missing":
-		f.Fails = string(ledger.Groups)
+		f.Fails = finding.Parts(finding.Groups)
 	case "file_missing":
 		f.Fails = failsWithout[path.Base(f.Where)]
 	}
@@ -96,12 +96,12 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
 	if p.Settings != nil {
-		r.Findings = append(r.Findings, finding("settings_unread", "/etc/pim-ssh/host.yaml",
+		r.Findings = append(r.Findings, newFinding("settings_unread", "/etc/pim-ssh/host.yaml",
 			oneLine(p.Settings.Error())+"; its last valid content still counts",
 			"repair that line; then: pim-hostd doctor"))
 	}
 	if p.Unread != nil {
-		r.Findings = append(r.Findings, finding("not_enrolled", p.Spool, oneLine(p.Unread.Error()),
+		r.Findings = append(r.Findings, newFinding("not_enrolled", p.Spool, oneLine(p.Unread.Error()),
 			"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token"))
 		return r
 	}
@@ -121,7 +121,7 @@ func (p HostState) checkPAM(service, account string) []Finding {
 	if p.Account(service, account) != nil {
 		return nil
 	}
-	return []Finding{finding("pam_lets_pass", service+" "+account, "PAM lets "+account+
+	return []Finding{newFinding("pam_lets_pass", service+" "+account, "PAM lets "+account+
 		" log in without a grant, whatever its files say: pam_pim.so is not ours, or is not asked",
 		"apt-get install --reinstall pim-ssh-host; then: pim-hostd enforce")}
 }
@@ -154,13 +154,13 @@ func (p HostState) plan() enforce.Plan {
 }
 
 func findings(problems []*enforce.Problem) []Finding {
-	var found []Finding
+	var all []Finding
 	for _, p := range problems {
-		f := meaning(Finding{ID: p.ID, Where: oneLine(p.Where), What: oneLine(p.Msg), Next: oneLine(p.Hint)}, p.Meaning)
+		f := meaning(Finding{ID: finding.ID(p.ID), Where: oneLine(p.Where), What: oneLine(p.Msg), Next: oneLine(p.Hint)}, p.Meaning)
 		f.Accepted = p.Accepted
-		found = append(found, f)
+		all = append(all, f)
 	}
-	return found
+	return all
 }
 
 func mode() string {
@@ -187,10 +187,10 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	what := fmt.Sprintf("policy revision %d expires at %s", p.Chain.Ref().Revision, expires)
 	switch {
 	case now >= expires:
-		return []Finding{finding("policy_expired", "policy", what+": nothing new starts",
+		return []Finding{newFinding("policy_expired", "policy", what+": nothing new starts",
 			"ask a steward: pim-ssh policy sign")}
 	case now.Add(near) >= expires:
-		return []Finding{finding("policy_expires_soon", "policy", what, "ask a steward: pim-ssh policy sign")}
+		return []Finding{newFinding("policy_expires_soon", "policy", what, "ask a steward: pim-ssh policy sign")}
 	}
 	return nil
 }

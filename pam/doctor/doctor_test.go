@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/finding"
 )
 
 func TestVersionFloors(t *testing.T) {
@@ -39,7 +38,7 @@ func TestPolicyThatExpiresSoonIsFound(t *testing.T) {
 		got := checkPolicyExpiry(t.Context(), HostState{Chain: chain, Now: func() time.Time {
 			return expires.Add(-before)
 		}})
-		if want == "" && len(got) == 0 || len(got) == 1 && got[0].ID == want {
+		if want == "" && len(got) == 0 || len(got) == 1 && string(got[0].ID) == want {
 			continue
 		}
 		t.Errorf("%v before: %+v, want %q", before, got, want)
@@ -66,32 +65,12 @@ func TestOneLineRemovesControlCharacters(t *testing.T) {
 	}
 }
 
-// The agent acts on the kinds and parts that enforce defines.
-func TestAgentAndEnforceUseTheSameKinds(t *testing.T) {
-	for ours, theirs := range map[enforce.Kind]ledger.Kind{enforce.Written: ledger.Written,
-		enforce.Mended: ledger.Mended,
-		enforce.Unread: ledger.Unread, enforce.Unfit: ledger.Unfit, enforce.Connection: ledger.Connection} {
-		if string(ours) != string(theirs) {
-			t.Errorf("enforce says %s, the agent %s", ours, theirs)
-		}
-	}
-	for ours, theirs := range map[enforce.Part]ledger.Part{enforce.Logins: ledger.Logins, enforce.Sudo: ledger.Sudo,
-		enforce.SudoRules: ledger.SudoRules, enforce.Groups: ledger.Groups, enforce.OneAccount: ledger.OneAccount} {
-		if string(ours) != string(theirs) {
-			t.Errorf("enforce says %s, the agent %s", ours, theirs)
-		}
-	}
-	if f := finding("agent_silent", "", "", ""); f.Kind != ledger.Connection {
-		t.Errorf("%+v", f)
-	}
-}
-
 // The finding names the line of host.yaml.
 func TestUnreadableSettingsAreFound(t *testing.T) {
 	p := HostState{Unread: errors.New("not enrolled"), Now: time.Now,
 		Settings: errors.New("/etc/pim-ssh/host.yaml:3:5: unknown field")}
 	got := CheckEnforcement(t.Context(), p).Findings
-	if len(got) != 2 || got[0].Kind != ledger.Unread || !strings.Contains(got[0].What, "host.yaml:3:5: unknown field") {
+	if len(got) != 2 || got[0].Kind != finding.Unread || !strings.Contains(got[0].What, "host.yaml:3:5: unknown field") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -23,7 +23,7 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 	last := p.Entries.LastDrill()
 	if len(last.Failed) > 0 {
 		what := fmt.Sprintf("the drill of %s failed: %s", last.At, oneLine(strings.Join(last.Failed, "; ")))
-		return []Finding{finding("breakglass_drill_failed", "drill", what, "repair that; then "+next)}
+		return []Finding{newFinding("breakglass_drill_failed", "drill", what, "repair that; then "+next)}
 	}
 	since, what := last.At, fmt.Sprintf("custodians last tried to enter at %s", last.At)
 	if since == 0 {
@@ -36,5 +36,5 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 	if statement.TimeOf(p.Now()) < since.Add(drillEvery) {
 		return nil
 	}
-	return []Finding{finding("breakglass_drill", "drill", what+": keys get lost, and nobody notices", next)}
+	return []Finding{newFinding("breakglass_drill", "drill", what+": keys get lost, and nobody notices", next)}
 }

@@ -38,16 +38,16 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	case err != nil: // another finding says that /proc cannot be read
 		return nil
 	case len(at) == 0:
-		return []Finding{finding("sshd_not_listening", "sshd", "no sshd listens here, so nobody can log in",
+		return []Finding{newFinding("sshd_not_listening", "sshd", "no sshd listens here, so nobody can log in",
 			"systemctl start ssh; why: journalctl -u ssh")}
 	case len(p.Addresses) == 0 || slices.ContainsFunc(p.Addresses, func(a string) bool { return reaches(a, at, own) }):
 		return nil
 	}
 	known := strings.Join(p.Addresses, ",")
-	f := finding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names another, but sshd listens at %v", known, at),
+	f := newFinding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names another, but sshd listens at %v", known, at),
 		"let sshd listen there too, or enrol this host anew: pim-ssh host token "+string(p.Host.Name)+
 			" --address [HOST]:PORT")
-	if p.plan().Accepts(enforce.Unfit, f.ID, f.Where) {
+	if p.plan().Accepts(enforce.Unfit, string(f.ID), f.Where) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}
 	return []Finding{f}

@@ -18,13 +18,13 @@ func checkGroupLookup(context.Context, HostState) []Finding {
 	const conf = "/etc/nsswitch.conf"
 	var found []Finding
 	if libraries, _ := filepath.Glob("/usr/lib/*/libnss_systemd.so.2"); len(libraries) == 0 { // the pattern is valid
-		found = append(found, finding("userdb_missing", "libnss-systemd",
+		found = append(found, newFinding("userdb_missing", "libnss-systemd",
 			"libnss-systemd is not installed: Unix groups of a grant would not count",
 			"apt-get install libnss-systemd"))
 	}
 	text, err := os.ReadFile(conf)
 	if err != nil {
-		return append(found, finding("userdb_group", conf, err.Error(), "apt-get install --reinstall libc-bin"))
+		return append(found, newFinding("userdb_group", conf, err.Error(), "apt-get install --reinstall libc-bin"))
 	}
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
@@ -34,13 +34,13 @@ func checkGroupLookup(context.Context, HostState) []Finding {
 		}
 		if files, systemd := slices.Index(words, "files"), slices.Index(words, "systemd"); files < 0 ||
 			systemd < files {
-			found = append(found, finding("userdb_group", conf,
+			found = append(found, newFinding("userdb_group", conf,
 				fmt.Sprintf("%s: %q: Unix groups of a grant would not count", conf, strings.Join(words, " ")),
 				"write into "+conf+": group: files systemd"))
 		}
 		return found
 	}
-	return append(found, finding("userdb_group", conf, conf+" has no line for group", "write into "+conf+
+	return append(found, newFinding("userdb_group", conf, conf+" has no line for group", "write into "+conf+
 		": group: files systemd"))
 }
 
@@ -58,11 +58,11 @@ func checkPackageFiles(ctx context.Context, _ HostState) []Finding {
 			continue
 		}
 		file := words[len(words)-1]
-		found = append(found, finding("file_altered", file, file+" is not what the package installed",
+		found = append(found, newFinding("file_altered", file, file+" is not what the package installed",
 			"apt-get install --reinstall "+ourPackage))
 	}
 	if err != nil && len(found) == 0 && len(out) > 0 {
-		found = append(found, finding("package_unknown", ourPackage, oneLine(string(out)), "apt-get install "+
+		found = append(found, newFinding("package_unknown", ourPackage, oneLine(string(out)), "apt-get install "+
 			ourPackage))
 	}
 	return found
@@ -83,7 +83,7 @@ func checkDiskSpace(_ context.Context, p HostState) []Finding {
 		}
 		what := fmt.Sprintf("%s has room for %d MB and %d files: a host that cannot keep an end grants nothing",
 			dir, free>>20, fs.Ffree)
-		found = append(found, finding("disk_full", dir, what, "make room: df -h "+dir))
+		found = append(found, newFinding("disk_full", dir, what, "make room: df -h "+dir))
 	}
 	return found
 }

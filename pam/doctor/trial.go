@@ -19,7 +19,7 @@ func CheckTrial(ctx context.Context, p HostState) ([]Finding, error) {
 
 // Untried is the finding that CheckTrial failed.
 func Untried(err error) Finding {
-	return finding("enforce_untried", "enforce",
+	return newFinding("enforce_untried", "enforce",
 		"it is not known whether enforce would work here: "+oneLine(err.Error()),
 		"pim-hostd enforce runs the same checks, and undoes everything if one fails")
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
 )
 
 // minVersion is the oldest version of a program that pim-ssh is tested with.
@@ -35,14 +36,14 @@ var minVersions = []minVersion{
 func checkVersions(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	if err := p.Tools.CheckVersion(ctx); err != nil {
-		found = append(found, finding("version_sudo", "sudo", oneLine(err.Error()), "apt-get install sudo"))
+		found = append(found, newFinding("version_sudo", "sudo", oneLine(err.Error()), "apt-get install sudo"))
 	}
 	for _, f := range minVersions {
 		output, err := f.version(ctx)
 		if err != nil {
-			found = append(found, finding(f.id, f.program, oneLine(err.Error()), f.next))
+			found = append(found, newFinding(finding.ID(f.id), f.program, oneLine(err.Error()), f.next))
 		} else if !f.satisfied(output) {
-			found = append(found, finding(f.id, f.program,
+			found = append(found, newFinding(finding.ID(f.id), f.program,
 				fmt.Sprintf("%s says %.40q; at least %d.%d is needed", f.program, output, f.least[0], f.least[1]),
 				f.next))
 		}

@@ -17,7 +17,7 @@ import (
 // make findings, and the ids in doctor's table of versions.
 func foundIDs(t *testing.T) []string {
 	t.Helper()
-	at := map[string]int{"finding": 0, "findingAbout": 1}
+	at := map[string]int{"finding": 0, "newFinding": 0, "findingAbout": 1}
 	var ids []string
 	for _, pattern := range []string{"*.go", "../doctor/*.go"} {
 		files, err := filepath.Glob(pattern)

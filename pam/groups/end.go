@@ -130,7 +130,7 @@ func Run(ctx context.Context, command []string) error {
 	if command == nil {
 		return nil
 	}
-	_, err := system.RunTool(ctx, nil, command[0], command[1:]...)
+	_, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, command[0], command[1:]...)
 	return err
 }
 

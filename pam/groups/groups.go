@@ -69,7 +69,7 @@ type Records struct {
 
 // gid finds a group by its name.
 func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, error) {
-	out, err := system.RunTool(ctx, nil, n.Getent, "group", string(group))
+	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.Getent, "group", string(group))
 	if err != nil {
 		return 0, fmt.Errorf("there is no group %s here: groupadd --system %s, or take it out of the role", group,
 			group)
@@ -84,7 +84,7 @@ func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, e
 
 // groupsOf returns the groups that a new session of an account would have.
 func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([]uint32, error) {
-	out, err := system.RunTool(ctx, nil, n.ID, "-G", "--", string(account))
+	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.ID, "-G", "--", string(account))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system"
 )
 
@@ -174,16 +175,16 @@ func (l *BlockList) CheckSigners(d broker.Dossier) error {
 const repairShownFor = 10 * time.Minute
 
 // FindingIDs are the ids that Findings uses.
-var FindingIDs = []string{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted",
+var FindingIDs = []finding.ID{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted",
 	"block_forgotten"}
 
 // Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
-func (l *BlockList) Findings() []Finding {
+func (l *BlockList) Findings() []finding.Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var found []Finding
-	add := func(id, where, what, next string) {
-		found = append(found, Finding{ID: id, Where: where, What: what, Next: next, Kind: Unfit})
+	var found []finding.Finding
+	add := func(id finding.ID, where, what, next string) {
+		found = append(found, finding.Finding{ID: id, Where: where, What: what, Next: next, Kind: finding.Unfit})
 	}
 	if l.unwritten != nil {
 		add("blocked_keys_unwritten", l.config.StateDir, "the list of blocked keys is not written, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)

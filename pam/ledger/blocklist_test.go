@@ -106,7 +106,7 @@ func (h *host) wantFindings(ids ...string) {
 	h.t.Helper()
 	var got []string
 	for _, f := range h.Findings() {
-		if got = append(got, f.ID); !slices.Contains(FindingIDs, f.ID) {
+		if got = append(got, string(f.ID)); !slices.Contains(FindingIDs, f.ID) {
 			h.t.Errorf("%s is not among FindingIDs", f.ID)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
@@ -93,8 +94,8 @@ func (f *Follower) noteBelief(why error, s Facts) {
 }
 
 func (f *Follower) warnOfRecord(what, next string) {
-	f.Warnings.Set(Finding{ID: recordNotBelieved, Where: "record", What: what, Next: next,
-		Kind: Connection})
+	f.Warnings.Set(finding.Finding{ID: recordNotBelieved, Where: "record", What: what, Next: next,
+		Kind: finding.Connection})
 }
 
 // ProveNewRecord proves the new part of the brokers' record before a stream is opened, over the same connection.

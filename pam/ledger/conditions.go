@@ -5,12 +5,12 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/spool"
 )
 
@@ -20,7 +20,7 @@ import (
 // curedError is a reason to refuse, with the finding that names it and its cure.
 type curedError struct {
 	error
-	finding Finding
+	finding finding.Finding
 }
 
 // Unwrap returns the reason.
@@ -30,37 +30,37 @@ func (e *curedError) Unwrap() error { return e.error }
 // safe for concurrent use.
 type Warnings struct {
 	mu   sync.Mutex
-	byID map[string]Finding
+	byID map[finding.ID]finding.Finding
 }
 
 // Set adds a warning, or replaces the one with the same id.
-func (w *Warnings) Set(f Finding) {
+func (w *Warnings) Set(f finding.Finding) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.byID == nil {
-		w.byID = map[string]Finding{}
+		w.byID = map[finding.ID]finding.Finding{}
 	}
 	w.byID[f.ID] = f
 }
 
 // Clear removes the warning with this id, if there is one.
-func (w *Warnings) Clear(id string) {
+func (w *Warnings) Clear(id finding.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.byID, id)
 }
 
 // All returns the warnings, sorted by id.
-func (w *Warnings) All() []Finding {
+func (w *Warnings) All() []finding.Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.SortedFunc(maps.Values(w.byID), func(a, b Finding) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.SortedFunc(maps.Values(w.byID), func(a, b finding.Finding) int { return cmp.Compare(a.ID, b.ID) })
 }
 
 // Condition is a finding, with what a new grant could not start because of it.
 type Condition struct {
-	Finding
-	Parts    []Part               // sorted; of Logins, Sudo and Groups
+	finding.Finding
+	Parts    []finding.Part       // sorted; of Logins, Sudo and Groups
 	Roles    []statement.RoleName // sorted
 	AllRoles bool                 // Roles are all that reach this host
 }
@@ -70,7 +70,7 @@ const MaxHarmlessSkew statement.Seconds = 10
 
 // Conditions returns the findings, and one more for each other reason why a grant that brokers opened at this moment
 // would be refused. Those that refuse something come first. This host's clock is skew ahead of the brokers'.
-func (s Snapshot) Conditions(found []Finding, skew statement.Seconds) []Condition {
+func (s Snapshot) Conditions(found []finding.Finding, skew statement.Seconds) []Condition {
 	var all conditions
 	for _, f := range found {
 		all = append(all, Condition{Finding: f})
@@ -96,7 +96,7 @@ func (s Snapshot) Conditions(found []Finding, skew statement.Seconds) []Conditio
 
 type conditions []Condition
 
-func (all *conditions) add(f Finding, part Part, role statement.RoleName) {
+func (all *conditions) add(f finding.Finding, part finding.Part, role statement.RoleName) {
 	i := slices.IndexFunc(*all, func(c Condition) bool { return c.ID == f.ID && c.Where == f.Where })
 	if i < 0 {
 		i, *all = len(*all), append(*all, Condition{Finding: f})
@@ -105,9 +105,9 @@ func (all *conditions) add(f Finding, part Part, role statement.RoleName) {
 	c.Parts, c.Roles = withSorted(c.Parts, part), withSorted(c.Roles, role)
 }
 
-func (all *conditions) addFailures(found []Finding, part Part, g broker.Grant) {
+func (all *conditions) addFailures(found []finding.Finding, part finding.Part, g broker.Grant) {
 	for _, f := range found {
-		if f.fails(part, g) || f.withholdsAccountOf(part, g) {
+		if fails(f, part, g) || withholdsAccountOf(f, part, g) {
 			all.add(f, part, g.Role)
 		}
 	}
@@ -145,43 +145,40 @@ func (s Snapshot) sampleGrants(from statement.Time) []broker.Grant {
 }
 
 // partsOf lists what a grant gives.
-func partsOf(g broker.Grant) []Part {
-	var parts []Part
+func partsOf(g broker.Grant) []finding.Part {
+	var parts []finding.Part
 	if len(g.Accounts) > 0 {
-		parts = append(parts, Logins)
+		parts = append(parts, finding.Logins)
 	}
 	if len(g.Sudo) > 0 {
-		parts = append(parts, Sudo)
+		parts = append(parts, finding.Sudo)
 	}
 	if len(g.Groups) > 0 {
-		parts = append(parts, Groups)
+		parts = append(parts, finding.Groups)
 	}
 	return parts
 }
 
-// EveryPart is the Fails of a finding under which no new grant works.
-const EveryPart = string(Logins + " " + Sudo + " " + Groups)
-
 // fails reports whether a part of a grant fails because of the finding, although the agent allows it.
-func (f Finding) fails(part Part, g broker.Grant) bool {
-	return slices.Contains(strings.Fields(f.Fails), string(part)) &&
-		(f.Account == "" || part != Logins || slices.Contains(g.Accounts, f.Account))
+func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
+	return f.Fails.Has(part) &&
+		(f.Account == "" || part != finding.Logins || slices.Contains(g.Accounts, f.Account))
 }
 
 // findingOf names a reason to refuse, and its cure.
-func (s Snapshot) findingOf(err error, found []Finding) Finding {
+func (s Snapshot) findingOf(err error, found []finding.Finding) finding.Finding {
 	if cured := new(curedError); errors.As(err, &cured) {
 		return cured.finding
 	}
-	f := Finding{ID: "granting_stopped", Where: "agent", What: err.Error(), Next: "journalctl -u pim-hostd -p err",
-		Kind: Unfit}
-	skewed := slices.IndexFunc(found, func(f Finding) bool { return f.ID == "clock_skew" })
-	disbelief := slices.IndexFunc(found, func(f Finding) bool { return f.ID == "record_not_believed" })
+	f := finding.Finding{ID: "granting_stopped", Where: "agent", What: err.Error(), Next: "journalctl -u pim-hostd -p err",
+		Kind: finding.Unfit}
+	skewed := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == "clock_skew" })
+	disbelief := slices.IndexFunc(found, func(f finding.Finding) bool { return f.ID == "record_not_believed" })
 	switch {
 	case errors.As(err, new(StaleError)) && disbelief >= 0:
 		return found[disbelief]
 	case errors.As(err, new(StaleError)):
-		f.ID, f.Kind, f.Next = "contact_stale", Connection, "pim-hostd doctor"
+		f.ID, f.Kind, f.Next = "contact_stale", finding.Connection, "pim-hostd doctor"
 	case errors.Is(err, ErrClockBehind):
 		f.Next = "timedatectl"
 	case errors.Is(err, ErrCopy):

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"time"
 
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 )
 
@@ -57,12 +58,12 @@ type seenCopy struct {
 }
 
 // Copies returns a finding while a copy of this machine asks the brokers.
-func (f *Follower) Copies() []Finding {
+func (f *Follower) Copies() []finding.Finding {
 	seen := f.seenCopy.Load()
 	if seen == nil || f.Clock.Boot()-seen.at > rebootTime {
 		return nil
 	}
-	return []Finding{{ID: "machine_copied", Where: seen.address.String(), Kind: Unfit,
+	return []finding.Finding{{ID: "machine_copied", Where: seen.address.String(), Kind: finding.Unfit,
 		What: "a copy of this machine runs there, with this host's keys",
 		Next: "stop the copy, or enrol it by its own token"}}
 }

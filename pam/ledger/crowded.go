@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 )
 
 // recentEnds counts the tombstones of requests that were made within the time that a request can wait, in all and by
@@ -32,14 +33,14 @@ func (s *Store) EndsUsed() float64 {
 }
 
 // Crowded warns when recent ends fill more than half of the table of tombstones.
-func (s *Store) Crowded() []Finding {
+func (s *Store) Crowded() []finding.Finding {
 	recent, byPerson := s.recentEnds()
 	if recent <= s.MaxEnds/2 {
 		return nil
 	}
 	most := slices.MaxFunc(slices.Sorted(maps.Keys(byPerson)),
 		func(a, b statement.Person) int { return byPerson[a] - byPerson[b] })
-	found := Finding{ID: "ends_crowded", Where: "tombstones", Kind: Unfit,
+	found := finding.Finding{ID: "ends_crowded", Where: "tombstones", Kind: finding.Unfit,
 		What: fmt.Sprintf("requests that ended early fill over half of the %d places here; most are %s's",
 			s.MaxEnds, most),
 		Next: "pim-ssh audit list --person " + string(most)}
@@ -47,5 +48,5 @@ func (s *Store) Crowded() []Finding {
 		found.What = fmt.Sprintf("requests that ended early fill over half of the %d places here; brokers do not say whose", s.MaxEnds)
 		found.Next = "upgrade the brokers; pim-ssh audit list shows who withdraws requests"
 	}
-	return []Finding{found}
+	return []finding.Finding{found}
 }

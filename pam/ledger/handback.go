@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
@@ -137,8 +138,8 @@ func (f *Follower) handInPolicies(ctx context.Context, client *link.Client) erro
 	for i, proof := range proofs[held:] {
 		if _, err := client.Submit(ctx, proof); err != nil {
 			err = fmt.Errorf("the brokers lack policy revision %d, and refuse it from this host: %w", held+i+1, err)
-			f.Warnings.Set(Finding{ID: brokersBehind, Where: "policy", What: err.Error(),
-				Kind: Connection,
+			f.Warnings.Set(finding.Finding{ID: brokersBehind, Where: "policy", What: err.Error(),
+				Kind: finding.Connection,
 				Next: "an operator: pim-ssh cluster rules; a steward: pim-ssh policy apply CHAINFILE"})
 			return err
 		}

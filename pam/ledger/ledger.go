@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
@@ -317,7 +318,7 @@ func (s Snapshot) MayStart(g broker.Grant) error {
 }
 
 // MayStartPart is MayStart for one part of what the grant gives.
-func (s Snapshot) MayStartPart(part Part, g broker.Grant) error {
+func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
 	if err := s.MayStart(g); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/finding"
 )
 
 // Pauses between attempts to reach a broker. They vary at random, so that ten thousand hosts do not connect at once.
@@ -183,13 +184,13 @@ func refusalIn(err error) *broker.Error {
 func isRefusedEnrolment(err error) bool { return errors.Is(err, errEnrolment) && refusalIn(err) != nil }
 
 // Disconnected returns a finding while this host would not hear of a new grant or a revocation.
-func (f *Follower) Disconnected() []Finding {
+func (f *Follower) Disconnected() []finding.Finding {
 	c := &f.connection
 	c.mu.Lock()
 	failure, quiet := c.failure, c.synced && f.Clock.Boot()-c.frameAt > quietLimit
 	c.mu.Unlock()
-	found := Finding{ID: idUnheard, Where: "agent", Next: "pim-hostd doctor", Kind: Connection,
-		Fails: EveryPart}
+	found := finding.Finding{ID: idUnheard, Where: "agent", Next: "pim-hostd doctor", Kind: finding.Connection,
+		Fails: finding.EveryPart}
 	switch refusal := refusalIn(failure); {
 	case f.IsRemoved(), failure == nil && !quiet:
 		return nil
@@ -208,5 +209,5 @@ func (f *Follower) Disconnected() []Finding {
 	default:
 		found.ID, found.What, found.Next = idLeft, failure.Error(), "journalctl -u pim-hostd | grep 'not following'"
 	}
-	return []Finding{found}
+	return []finding.Finding{found}
 }

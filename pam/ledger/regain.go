@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
@@ -76,7 +77,7 @@ func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
 	name := f.Host().Name
 	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
 	what := "the brokers do not know this host, as after a restore from an older backup: " + err.Error()
-	f.Warnings.Set(Finding{ID: hostUnknown, Where: "agent", What: what, Next: next, Kind: Connection})
+	f.Warnings.Set(finding.Finding{ID: hostUnknown, Where: "agent", What: what, Next: next, Kind: finding.Connection})
 	if broker.KindOf(err) == broker.Unavailable {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
@@ -86,14 +87,14 @@ func (f *Follower) noteSkipped(l *Listing) {
 }
 
 func (f *Follower) warnOfSkipped(why error) {
-	f.Warnings.Set(Finding{ID: idSkipped, Where: "agent", Kind: Unfit,
+	f.Warnings.Set(finding.Finding{ID: idSkipped, Where: "agent", Kind: finding.Unfit,
 		What: "a grant may be unknown here, because this host could not take what a broker sent: " + why.Error(),
 		Next: "systemctl restart pim-hostd; if it comes again, upgrade the package pim-ssh-host"})
 }
 
 // warnOfPolicy says that this host has refused a revision. New requests name it, so their grants open nothing here.
 func (f *Follower) warnOfPolicy(payload []byte, why error) {
-	found := Finding{ID: idPolicyRefused, Where: "policy", Kind: Unfit, Fails: EveryPart,
+	found := finding.Finding{ID: idPolicyRefused, Where: "policy", Kind: finding.Unfit, Fails: finding.EveryPart,
 		What: "this host refused a policy revision that brokers follow: " + why.Error(),
 		Next: "systemctl restart pim-hostd; if it comes again, tell the stewards"}
 	if version := policy.VersionOf(payload); version > policy.Version {
@@ -111,8 +112,8 @@ func (f *Follower) warnOfDelay() {
 		f.Warnings.Clear(idPolicyDelayed)
 		return
 	}
-	f.Warnings.Set(Finding{ID: idPolicyDelayed, Where: "policy", Kind: Connection,
-		Fails: EveryPart, Next: "wait",
+	f.Warnings.Set(finding.Finding{ID: idPolicyDelayed, Where: "policy", Kind: finding.Connection,
+		Fails: finding.EveryPart, Next: "wait",
 		What: fmt.Sprintf("brokers follow a revision that custodians signed; this host follows it in %s",
 			f.announced.Remaining(f.Clock).Round(time.Minute))})
 }

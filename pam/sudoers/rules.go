@@ -172,10 +172,10 @@ type Tools struct {
 
 // verify has sudo's own parsers read the text, and compares the result with the intended rules.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
-	if _, err := system.RunTool(ctx, text, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
+	if _, err := (system.Runner{Stdin: text, Timeout: system.AgentTimeout}).Run(ctx, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
 		return err
 	}
-	parsed, err := system.RunTool(ctx, text, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
+	parsed, err := (system.Runner{Stdin: text, Timeout: system.AgentTimeout}).Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err
 	}

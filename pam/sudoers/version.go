@@ -22,7 +22,7 @@ var ErrVersionUnknown = errors.New("the version of sudo is not known")
 // CheckVersion returns an error if this machine's sudo is too old. It asks visudo, which comes from the same build:
 // sudo itself does not start in a process that, like ours, may not change its uid.
 func (t Tools) CheckVersion(ctx context.Context) error {
-	out, err := system.RunTool(ctx, nil, t.Visudo, "-V")
+	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, t.Visudo, "-V")
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrVersionUnknown, err)
 	}

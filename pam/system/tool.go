@@ -5,30 +5,50 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"strings"
 	"syscall"
 	"time"
 )
 
-// toolTimeout is how long one of the machine's tools may take.
-const toolTimeout = 2 * time.Second
+// AgentTimeout is how long a tool may take while the agent waits for it to open or end a grant.
+const AgentTimeout = 2 * time.Second
 
-// RunTool runs one of the machine's tools on some input and returns its standard output. What the tool prints to
-// standard error becomes part of the error.
-func RunTool(ctx context.Context, stdin []byte, tool string, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
-	defer cancel()
-	command := exec.CommandContext(ctx, tool, args...)
-	command.Env = []string{"LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
-	// on SIGTERM, seek.sh thaws the processes that it froze
-	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
-	// ends the wait for a child of the tool that still holds our pipe
-	command.WaitDelay = time.Second
-	command.Stdin = bytes.NewReader(stdin)
-	var errs bytes.Buffer
-	command.Stderr = &errs
-	out, err := command.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", tool, err, bytes.TrimSpace(errs.Bytes()))
+// Runner runs the machine's tools, in the C locale and with none of our environment. The zero value is ready.
+type Runner struct {
+	Stdin   []byte
+	Env     []string      // further variables, as NAME=VALUE
+	Timeout time.Duration // then SIGTERM, and SIGKILL a second later; 0: only the context ends the tool
+	Stderr  bool          // the output includes standard error
+	Attr    *syscall.SysProcAttr
+}
+
+// Run returns a tool's output, also if it fails. The error has the command line and all that the tool printed.
+func (r Runner) Run(ctx context.Context, tool string, args ...string) ([]byte, error) {
+	if r.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
 	}
-	return out, nil
+	cmd := exec.CommandContext(ctx, tool, args...)
+	if r.Timeout > 0 {
+		// SIGTERM lets seek.sh thaw the processes that it froze.
+		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+		cmd.WaitDelay = time.Second // also for a child of the tool that still holds our pipe
+	}
+	var out, errs bytes.Buffer
+	cmd.Env = append([]string{"LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, r.Env...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = bytes.NewReader(r.Stdin), &out, &errs, r.Attr
+	if r.Stderr {
+		cmd.Stderr = &out
+	}
+	if err := cmd.Run(); err != nil {
+		return out.Bytes(), fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err,
+			bytes.TrimSpace(append(errs.Bytes(), out.Bytes()...)))
+	}
+	return out.Bytes(), nil
+}
+
+// Run is Runner.Run for a tool that needs nothing but its input, which may be nil.
+func Run(ctx context.Context, stdin []byte, tool string, args ...string) ([]byte, error) {
+	return Runner{Stdin: stdin}.Run(ctx, tool, args...)
 }

@@ -1,14 +1,16 @@
-package main
+package system
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"pim-ssh/broker/statement"
 )
 
-func TestLookup(t *testing.T) {
+func TestUIDsLookup(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "passwd")
 	write := func(text string) {
 		t.Helper()
@@ -19,7 +21,7 @@ func TestLookup(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p := newPasswd(path)
+	p := NewUIDs(path)
 	write("alice:x:61001:61001::/home/alice:/bin/sh\nalice:x:0:0::/root:/bin/sh\nshort:x:5\nodd:x:minus:0::/:/bin/sh\n")
 	for sentence, c := range map[string]struct {
 		account statement.Account
@@ -33,14 +35,28 @@ func TestLookup(t *testing.T) {
 		"an odd number is left to the C library too": {"odd", 0, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			uid, err := p.lookup(c.account)
+			uid, err := p.Lookup(c.account)
 			if (err == nil) != c.found || uid != c.uid {
 				t.Errorf("%d, %v", uid, err)
 			}
 		})
 	}
 	write("alice:x:61009:61001::/home/alice:/bin/sh\n")
-	if uid, err := p.lookup("alice"); err != nil || uid != 61009 {
+	if uid, err := p.Lookup("alice"); err != nil || uid != 61009 {
 		t.Errorf("after the file was replaced: %d, %v", uid, err)
 	}
+}
+
+// A parsed file, written out again, parses to the same accounts.
+func FuzzParsePasswd(f *testing.F) {
+	f.Add("root:x:0:0:root:/root:/bin/bash\nroot:x:1:1:::\nshort:x:5\n:x:2:2:::\nbig:x:4294967296:0:::")
+	f.Fuzz(func(t *testing.T, text string) {
+		accounts, again := ParsePasswd(text), ""
+		for _, a := range accounts {
+			again += fmt.Sprintf("%s:x:%d:%d:%s:%s:%s\n", a.Name, a.UID, a.GID, a.Comment, a.Home, a.Shell)
+		}
+		if got := ParsePasswd(again); !slices.Equal(got, accounts) {
+			t.Errorf("%v, then %v", accounts, got)
+		}
+	})
 }

@@ -1,0 +1,100 @@
+// Package finding says what doctor and the agent can find wrong with a host, and what each finding withholds from
+// grants.
+//
+// A finding raises an alarm and ends nothing. Only the part of grants that would give more than they say is withheld.
+// The package looks at nothing itself. id.go has the ids, meaning.go their kinds; pim-hostd(8) explains each.
+package finding
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// Finding is one thing that is wrong with a host. Its JSON is that of `pim-hostd doctor -o json`.
+type Finding struct {
+	ID        ID     `json:"id"`
+	Where     string `json:"where"` // the file, program or account concerned
+	What      string `json:"what"`  // for people
+	Next      string `json:"next"`  // for people: what to do
+	Kind      Kind   `json:"kind,omitzero"`
+	Withholds Parts  `json:"withholds,omitzero"` // what the agent refuses because of it
+	Accepted  bool   `json:"accepted,omitzero"`  // by root, in host.yaml
+
+	Fails   Parts             `json:"fails,omitzero"`   // what sshd or sudo refuses although the agent allows it
+	Account statement.Account `json:"account,omitzero"` // if set, logins fail only as this account
+}
+
+// Kind says what a finding means for grants.
+type Kind string
+
+// The closed set of kinds.
+const (
+	// Written: somebody changed what enforce wrote. The agent writes it again, and withholds only if that fails.
+	Written Kind = "written"
+	// Mended: like Written, but the change only keeps custodians out or removes the end of their sessions.
+	Mended Kind = "mended"
+	// Widens: our own certificates, rules or groups would give more than a grant says. That part is withheld.
+	Widens Kind = "widens"
+	// OtherWay: somebody can get privileges without a grant. Grants continue.
+	OtherWay Kind = "other_way"
+	// Unread: something cannot be read, or a tool refuses it. Of Withholds, only what was withheld before stays so.
+	Unread Kind = "unread"
+	// Unfit: the host cannot do its work, or needs a repair. Nobody gains a privilege.
+	Unfit Kind = "unfit"
+	// Connection: like Unfit, but brokers notice it themselves.
+	Connection Kind = "connection"
+)
+
+// Part is a part of what a grant gives.
+type Part string
+
+// The closed set of parts.
+const (
+	Logins     Part = "logins"     // logins by certificate
+	Sudo       Part = "sudo"       // sudo under grants that do not allow everything as root; PAM refuses it
+	SudoRules  Part = "sudo_rules" // sudo under all grants; their rules are removed, because sudo does not ask PAM
+	Groups     Part = "groups"     // Unix groups
+	OneAccount Part = "account"    // logins and sudo as the account in Where
+)
+
+// Parts is a set of parts. It is a string with spaces between them, so that findings can be compared with ==.
+type Parts string
+
+// EveryPart is the Fails of a finding under which no new grant works.
+const EveryPart = Parts(Logins + " " + Sudo + " " + Groups)
+
+// All returns the parts of the set.
+func (p Parts) All() []Part {
+	var parts []Part
+	for part := range strings.FieldsSeq(string(p)) {
+		parts = append(parts, Part(part))
+	}
+	return parts
+}
+
+// Has reports whether a part is in the set.
+func (p Parts) Has(part Part) bool { return slices.Contains(p.All(), part) }
+
+// IsWayPast reports whether somebody may get privileges without a grant, and root has not accepted that. A kind that
+// this version does not know counts as such.
+func (f Finding) IsWayPast() bool {
+	return !f.Accepted && !slices.Contains([]Kind{Mended, Unread, Unfit, Connection}, f.Kind)
+}
+
+// IsRepairable reports whether `pim-hostd enforce` repairs the finding.
+func (f Finding) IsRepairable() bool { return f.Kind == Written || f.Kind == Mended }
+
+// Name returns "ID WHERE", by which host.yaml accepts a finding.
+func (f Finding) Name() string { return string(f.ID) + " " + f.Where }
+
+// FromSomeAddresses is the Where of BreakglassSSHD if sshd admits custodians, but not from everywhere.
+const FromSomeAddresses = "sshd from some addresses"
+
+// IsAcceptable reports whether host.yaml can accept the finding: an OtherWay, or something that an administrator may
+// intend and the host cannot know.
+func (f Finding) IsAcceptable() bool {
+	return f.Kind == OtherWay || f.ID == ConsoleClosed || f.ID == SSHDPort || f.ID == UserServices ||
+		f.ID == BreakglassSSHD && f.Where == FromSomeAddresses
+}

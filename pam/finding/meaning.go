@@ -1,0 +1,110 @@
+package finding
+
+// Subject tells the cases of an id apart that mean different things for grants. It is one of these constants, or the
+// name of the PAM service or sudo option concerned.
+type Subject string
+
+// Subjects that are no service or option.
+const (
+	AboutPrincipals     Subject = "principals"      // the sshd keywords that make sshd ask the agent
+	AboutServiceAccount Subject = "service account" // a sudo rule that names no person's account
+	AboutLoginSessions  Subject = "login sessions"  // the shared PAM stack that calls pam_systemd
+	AboutRoot           Subject = "root"            // root's own user manager
+	AboutOthersFiles    Subject = "others' files"   // an account or a unit file that enforce may not change
+)
+
+// New returns a finding with the Kind and Withholds of its id.
+func New(id ID, where, what, next string) Finding { return NewAbout("", id, where, what, next) }
+
+// NewAbout is New for an id whose meaning depends on its subject.
+func NewAbout(about Subject, id ID, where, what, next string) Finding {
+	kind, withholds := meaning(id, about)
+	return Finding{ID: id, Where: where, What: what, Next: next, Kind: kind, Withholds: Parts(withholds)}
+}
+
+// meaning returns the kind of a finding, and the parts that it withholds, with spaces between them.
+func meaning(id ID, about Subject) (Kind, Part) {
+	switch id {
+	case ConsoleMode, FileChanged, FileGone, PAMMovesSessions, SchedulerOpen:
+		return Written, "" // what a changed file opens has ids of its own, and cron and at ask PAM too
+	case AccountNotGoverned, UserManager:
+		return Written, Logins // a session, or what it starts, would be in no grant's unit
+	case SudoersNoDeny:
+		return Written, Sudo // an old rule would let the holder of any grant run more
+
+	case BreakglassAccount, BreakglassEntries, BreakglassKeys, BreakglassPAM, BreakglassUnit:
+		if about == AboutOthersFiles {
+			return Unfit, ""
+		}
+		return Mended, ""
+
+	case SSHDCAElsewhere, SSHDCAForOthers, SSHDWithoutPAM:
+		return Widens, Logins // a certificate would open another account, or outlive the window
+	case SSHDMatchBeforeOurs, SSHDOverruled:
+		if about == AboutPrincipals {
+			return Widens, Logins // sshd would not ask the agent which certificates count
+		}
+		return OtherWay, ""
+
+	case SudoConfPlugin, SudoConfPluginDir, SudoersOfNoGrant, SudoersSources:
+		return Widens, Sudo // other rules would decide what the holder of a grant runs
+	case SudoersRuleBehindDeny:
+		if about == AboutServiceAccount {
+			return OtherWay, "" // PAM refuses whoever holds no grant
+		}
+		return Widens, Sudo
+	case SudoWithoutPAM:
+		if about == "pam_session" {
+			return OtherWay, "" // a run is in its grant's unit, but brokers get no report of it
+		}
+		return Widens, SudoRules
+
+	case PAMCommon:
+		if about == AboutLoginSessions {
+			return Widens, Logins // pam_systemd would move a login out of its grant's unit
+		}
+		return OtherWay, "" // services that lose our line have ids of their own
+	case PAMEndsBeforeOurs, PAMNotCalled:
+		switch about {
+		case "sshd":
+			return Widens, Logins + " " + Groups
+		case "sudo", "sudo-i":
+			return Widens, SudoRules
+		}
+		return OtherWay, Groups // the service would start processes that keep a grant's groups
+	case PAMLetsPass:
+		return Widens, Logins + " " + SudoRules + " " + Groups
+
+	case FileMode, FileOwner, SchedulerAllows, SSHDIncludedForSome, SSHDNotIncluded, SSHDOfAnotherMake,
+		SudoersAfterOurs, SudoersLastLine:
+		return OtherWay, ""
+
+	case SettingsUnread:
+		return Unread, ""
+	case SSHDRefuses, SSHDUnread:
+		return Unread, Logins
+	case SudoersRefused:
+		return Unread, Sudo + " " + SudoRules
+	case Unreadable:
+		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount
+
+	case UserServices:
+		if about == AboutRoot {
+			return Unfit, "" // root can have systemd start anything anyway
+		}
+		return Unfit, OneAccount // what a session asks the user manager to start would outlive the window
+	case AccountUnusable, AgentBehind, AgentNotEnabled, BlockForgotten, BlockNotLifted, BlockedKeysLost,
+		BlockedKeysRepaired, BlockedKeysUnwritten, BreakglassDrill, BreakglassDrillFailed, BreakglassProgram,
+		BreakglassSSHD, BreakglassSudo, ClockSkew, ClockUnsynchronised, ConsoleClosed, DiskFull,
+		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
+		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
+		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SSHDNotListening, SSHDPort,
+		SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionOpenSSH, VersionSudo, VersionSystemd:
+		return Unfit, ""
+
+	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,
+		HostUnknown, NotFollowing, PolicyDelayed, RecordNotBelieved:
+		return Connection, ""
+	}
+	return OtherWay, "" // an unknown id raises an alarm and locks nobody out
+}
