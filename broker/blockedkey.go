@@ -10,15 +10,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// BlockedKey is a key that brokers and hosts refuse, whatever the policy says.
-type BlockedKey struct {
-	Key statement.Key    `json:"key"`
-	Of  statement.Person `json:"of"`
-	By  statement.Person `json:"by"`
-	At  statement.Time   `json:"at"`
-	Why string           `json:"why"`
-}
-
 // BlockOrder places a block or a lift among the others of its key. The revision counts first: a signer chooses the
 // time, but a former operator can name no revision after the one that removed them.
 type BlockOrder struct {
@@ -41,18 +32,6 @@ func Unblockable(doc *policy.Document) []statement.Key {
 		keys = slices.AppendSeq(keys, maps.Values(doc.Breakglass.Custodians))
 	}
 	return keys
-}
-
-// CheckBlockable refuses a key that is not the person's. A key that has left the policy can be blocked, because hosts
-// may still list it.
-func CheckBlockable(c policy.Chain, of statement.Person, key statement.Key) error {
-	if slices.Contains(Unblockable(c.Current()), key) {
-		return Refuse(Denied, "block-custodian", key.Fingerprint())
-	}
-	if owner, _ := c.LastOwner(key); owner != of {
-		return Refuse(Missing, "block-foreign-key", key.Fingerprint(), of)
-	}
-	return nil
 }
 
 // CheckBlockOnHost verifies that a statement blocks a key, or lifts its block, and returns it with its signer's key.
@@ -104,7 +83,7 @@ func checkBlocker(c policy.Chain, b statement.Block, o statement.Opened) (err er
 	return err
 }
 
-// checkHeldOnce is CheckBlockable for an old block: the key may have passed to another name since.
+// checkHeldOnce refuses a key that was never the person's. It may have passed to another name since the block.
 func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error {
 	if slices.Contains(Unblockable(c.Current()), key) {
 		return Refuse(Denied, "block-custodian", key.Fingerprint())

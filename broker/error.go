@@ -76,17 +76,3 @@ func KindOf(err error) Kind {
 	}
 	return ""
 }
-
-// These errors stop a broker: if it went on, its state would differ from that of the others.
-var (
-	ErrUnknownVersion = errors.New("written by a newer pim-brokerd")
-	ErrDiverged       = errors.New("state differs from the leader's")
-)
-
-// ErrNotLeader says that another broker of the cluster leads, and that nothing was done here.
-var ErrNotLeader = errors.New("another broker leads")
-
-// MustStop reports whether a broker that meets err must apply no further command and stop.
-func MustStop(err error) bool {
-	return errors.Is(err, ErrUnknownVersion) || errors.Is(err, ErrDiverged)
-}

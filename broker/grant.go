@@ -130,15 +130,3 @@ func (g Grant) LiveOn(h Host, now statement.Time) error {
 	}
 	return nil
 }
-
-// RequestState is the state of a request. All but StatePending are final.
-type RequestState string
-
-// The request states.
-const (
-	StatePending   RequestState = "pending"
-	StateApproved  RequestState = "approved"
-	StateDenied    RequestState = "denied"
-	StateWithdrawn RequestState = "withdrawn"
-	StateExpired   RequestState = "expired"
-)

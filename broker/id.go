@@ -60,13 +60,6 @@ func ParseGrantID(s string) (GrantID, error) {
 	return stem.Grant(), nil
 }
 
-// ParseStart reads the start of a request's or a grant's id as somebody types it ("r-7k2", "g-7k2" or "7k2") and
-// returns the start of the stem.
-func ParseStart(typed string) (start string, ok bool) {
-	start = strings.TrimPrefix(strings.TrimPrefix(typed, requestPrefix), grantPrefix)
-	return start, start != "" && len(start) <= stemLength && strings.Trim(start, stemAlphabet) == ""
-}
-
 func cutID(s, prefix string) (Stem, error) {
 	stem, ok := strings.CutPrefix(s, prefix)
 	if !ok {

@@ -68,19 +68,3 @@ func CheckRemoval(c policy.Chain, p statement.Proof) (statement.Removal, error) 
 	}
 	return body, nil
 }
-
-// CheckBrokerAdded verifies the statement by which an operator adds a broker. The log says whether it was filed, and
-// whether the disk was removed since.
-func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, error) {
-	body, o, err := OpenStatement[statement.Cluster](c, p)
-	if err != nil {
-		return statement.Cluster{}, err
-	}
-	if err := CheckSigner(c.Current(), o); err != nil {
-		return statement.Cluster{}, err
-	}
-	if body.Action != statement.AddBroker || !c.Current().Operator(body.Person) {
-		return statement.Cluster{}, Refuse(Denied, "broker-add-not-operator", body.Person)
-	}
-	return body, nil
-}

@@ -10,11 +10,15 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
 // MaxLine is the longest certificate line in bytes that Parse reads: rsa of 8192 bits for key and CA fits twice.
 const MaxLine = 12 << 10
+
+// PermitPTY is the extension that every certificate has.
+const PermitPTY = "permit-pty"
 
 // Want is what a certificate must have. Its zero value fits no certificate.
 type Want struct {
@@ -96,8 +100,8 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 
 // checkContents checks everything but the signature and the clock.
 func (w Want) checkContents(cert *ssh.Certificate) error {
-	if err := checkPrincipal(w.Principal); err != nil {
-		return fmt.Errorf("certificate: %w", err)
+	if _, err := broker.ParsePrincipal(w.Principal); err != nil {
+		return fmt.Errorf("certificate: principal: %w", err)
 	}
 	if cert.CertType != ssh.UserCert {
 		return fmt.Errorf("certificate: type %d: want a user certificate", cert.CertType)
@@ -116,7 +120,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return errors.New("certificate: carries critical options")
 	}
 	for name, value := range cert.Extensions {
-		if name != permitPTY && !slices.Contains(w.Extensions, name) || value != "" {
+		if name != PermitPTY && !slices.Contains(w.Extensions, name) || value != "" {
 			return errors.New("certificate: carries extensions beyond permit-pty and what the role permits")
 		}
 	}

@@ -2,7 +2,6 @@ package certs_test
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/base64"
 	"os"
 	"os/exec"
@@ -117,9 +116,10 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 
 func TestSHA1SignatureByAnRSACAIsRefused(t *testing.T) {
 	rsa := signtest.RSA(3072)
-	old := brokenCA{rsa, func(d []byte) (*ssh.Signature, error) {
-		return rsa.SignWithAlgorithm(rand.Reader, d, ssh.KeyAlgoRSA)
-	}}
+	old, err := ssh.NewSignerWithAlgorithms(rsa, []string{ssh.KeyAlgoRSA})
+	if err != nil {
+		t.Fatal(err)
+	}
 	w := want()
 	w.CAs = []statement.Key{signtest.Public(rsa)}
 	good := signCertificate(t, rsa, func(*ssh.Certificate) {})
@@ -256,35 +256,77 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestSSHFindsHostsInKnownHosts has ssh-keygen -F look up names: it must find the keys under each of the host's names
-// and under no other.
-func TestSSHFindsHostsInKnownHosts(t *testing.T) {
-	keys := []statement.Key{signtest.Public(signtest.ECDSA("db1")), signtest.Public(signtest.Ed25519("db1"))}
-	text := certs.KnownHosts([]string{"db1", "10.0.0.1", "fd00::1", "[db1.example.org]:2222", "[late]:22"}, keys)
-	path := filepath.Join(t.TempDir(), "known_hosts")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+// TestCheckOfCertificatesBySSHKeygen checks certificates that ssh-keygen -s made. Those with our options pass, those
+// with its defaults do not.
+func TestCheckOfCertificatesBySSHKeygen(t *testing.T) {
+	base := []string{"-I", "x", "-n", principal, "-V", "20261123080000Z:20261123090000Z", "-z", "7"}
+	exact := append([]string{"-O", "clear", "-O", "permit-pty"}, base...)
+	with := func(more ...string) []string { return append(append([]string{}, exact...), more...) }
+	for name, c := range map[string]struct {
+		args []string
+		want string // "" accepts
+	}{
+		"our options":                  {exact, ""},
+		"no pty":                       {append([]string{"-O", "clear"}, base...), ""},
+		"a host certificate":           {with("-h"), "want a user certificate"},
+		"permits by default":           {base, "extensions"},
+		"agent forwarding":             {with("-O", "permit-agent-forwarding"), "extensions"},
+		"an extension of its own":      {with("-O", "extension:sudo@pim"), "extensions"},
+		"no touch required":            {with("-O", "no-touch-required"), "extensions"},
+		"a forced command":             {with("-O", "force-command=/bin/sh"), "critical options"},
+		"a source address":             {with("-O", "source-address=0.0.0.0/0"), "critical options"},
+		"an option of its own":         {with("-O", "critical:x=y"), "critical options"},
+		"two principals":               {with("-n", principal+",root"), "principals"},
+		"principal root":               {with("-n", "root"), "principals"},
+		"principal alice":              {with("-n", "alice"), "principals"},
+		"principal breakglass":         {with("-n", "breakglass"), "principals"},
+		"another grant's principal":    {with("-n", another), "principals"},
+		"a longer window":              {with("-V", "20261123080000Z:20261123090001Z"), "window"},
+		"an earlier window":            {with("-V", "20261123075959Z:20261123090000Z"), "window"},
+		"valid for ever":               {with("-V", "always:forever"), "window"},
+		"a shorter window, still open": {with("-V", "20261123080000Z:20261123083001Z"), ""},
+		"a shorter window, now over":   {with("-V", "20261123080000Z:20261123083000Z"), "expired"},
+		"a later window, not yet open": {with("-V", "20261123083001Z:20261123090000Z"), "not valid before"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cert, err := certs.Parse(keygenSigns(t, c.args))
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = certs.Check(cert, want(), from+1800)
+			if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
+	}
+	cert, err := certs.Parse(keygenSigns(t, append([]string{"-O", "clear", "-I", "x"}, base[4:]...)))
+	if err != nil {
 		t.Fatal(err)
 	}
-	for name, found := range map[string]bool{"db1": true, "10.0.0.1": true, "fd00::1": true,
-		"[db1.example.org]:2222": true, "late": true,
-		"db2": false, "db1.example.org": false, "10.0.0.2": false} {
-		out, err := exec.Command("ssh-keygen", "-f", path, "-F", name).Output()
-		if got := strings.Count(string(out), " ssh-ed25519 ") +
-			strings.Count(string(out), " ecdsa-sha2-nistp256 "); (err == nil) != found || found && got != 2 {
-			t.Errorf("%s: %v, %s", name, err, out)
-		}
+	if err := certs.Check(cert, want(), from); err == nil || !strings.Contains(err.Error(), "principals") {
+		t.Errorf("no principals at all: %v", err)
 	}
-	for name, bad := range map[string][]string{
-		"no names": nil, "a star": {"*"}, "a mark": {"db?"}, "a negation": {"!db1"}, "a marker": {"@cert-authority"},
-		"a list": {"a,b"},
-		"a hash": {"|1|x"}, "a blank": {"a b"}, "a newline": {"a\nb"}, "a comment": {"#x"}, "an option": {"-x"},
-		"nothing": {""},
-	} {
-		if got := certs.KnownHosts(bad, keys); got != "" {
-			t.Errorf("%s: %q", name, got)
-		}
+}
+
+func keygenSigns(t *testing.T, args []string) []byte {
+	t.Helper()
+	dir := t.TempDir()
+	caPath, keyPath := filepath.Join(dir, "ca"), filepath.Join(dir, "key.pub")
+	if err := os.WriteFile(caPath, ca.PEM(), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	if got := certs.KnownHosts([]string{"db1"}, []statement.Key{"ssh-ed25519 x\n* ssh-rsa y", ""}); got != "" {
-		t.Errorf("keys that are none: %q", got)
+	if err := os.WriteFile(keyPath, ssh.MarshalAuthorizedKey(laptop.PublicKey()), 0o600); err != nil {
+		t.Fatal(err)
 	}
+	sign := exec.Command("ssh-keygen", append(append([]string{"-q", "-s", caPath}, args...), keyPath)...)
+	if out, err := sign.CombinedOutput(); err != nil {
+		t.Fatalf("ssh-keygen -s: %v: %s", err, out)
+	}
+	line, err := os.ReadFile(filepath.Join(dir, "key-cert.pub"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// ssh-keygen adds the key's comment, which is no part of the certificate.
+	fields := strings.Fields(string(line))
+	return []byte(fields[0] + " " + fields[1])
 }

@@ -2,6 +2,7 @@ package certs_test
 
 import (
 	"crypto/rand"
+	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -23,11 +24,6 @@ var (
 	ca     = signtest.Ed25519("ca")
 )
 
-func spec() certs.Spec {
-	return certs.Spec{Principal: principal, Key: signtest.Public(laptop), From: from, Until: until, Serial: 42,
-		KeyID: "g-7k2m4:alice"}
-}
-
 func want() certs.Want {
 	return certs.Want{Principal: principal, Keys: []statement.Key{signtest.Public(laptop)}, From: from, Until: until,
 		CAs: []statement.Key{signtest.Public(ca)}}
@@ -36,13 +32,16 @@ func want() certs.Want {
 // signCertificate signs a good certificate after an edit, as an attacker with the CA key could.
 func signCertificate(t testing.TB, by ssh.Signer, edit func(*ssh.Certificate)) *ssh.Certificate {
 	t.Helper()
-	cert, err := certs.Draft(spec())
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := &ssh.Certificate{Key: laptop.PublicKey(), Serial: 42, CertType: ssh.UserCert, KeyId: "g-7k2m4:alice",
+		ValidPrincipals: []string{principal}, ValidAfter: uint64(from), ValidBefore: uint64(until),
+		Permissions: ssh.Permissions{Extensions: map[string]string{certs.PermitPTY: ""}}}
 	edit(cert)
 	if err := cert.SignCert(rand.Reader, by); err != nil {
 		t.Fatal(err)
 	}
 	return cert
+}
+
+func raw(public ssh.PublicKey) statement.Key {
+	return statement.Key(strings.TrimSuffix(string(ssh.MarshalAuthorizedKey(public)), "\n"))
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -54,7 +53,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 	}
 	if folded.Digest() != snapshot.Digest() {
 		err := fmt.Errorf("the events up to %d do not give the leader's snapshot: %w", folded.Index(),
-			broker.ErrDiverged)
+			fsm.ErrDiverged)
 		m.fail(err)
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest"
@@ -38,7 +39,7 @@ func TestALeaderAheadOfMostClocksIsRefused(t *testing.T) {
 				}
 				r.WaitFor("another leader", func() bool { return r.Leader() != leader })
 				r.WaitFor("a write", func() bool { return broker.KindOf(r.Propose(r.Leader())) == broker.Missing })
-				if _, now := epochAt(r, r.Leader()); now > brokertest.Now().Add(broker.MaxSkew) {
+				if _, now := epochAt(r, r.Leader()); now > brokertest.Now().Add(event.MaxSkew) {
 					t.Errorf("the log's time is %s, and it is %s", now, brokertest.Now())
 				}
 				r.CheckAgreement()

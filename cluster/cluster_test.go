@@ -30,7 +30,7 @@ func TestEveryBrokerShowsWhatWasAcknowledged(t *testing.T) {
 
 func TestFollowerRefusesToPropose(t *testing.T) {
 	clustertest.WithCluster(t, 3, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
-		if err := r.Propose(r.Followers()[0]); !errors.Is(err, broker.ErrNotLeader) ||
+		if err := r.Propose(r.Followers()[0]); !errors.Is(err, fsm.ErrNotLeader) ||
 			broker.KindOf(err) != broker.Unavailable {
 			t.Errorf("got %v, want not leader", err)
 		}

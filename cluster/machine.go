@@ -75,7 +75,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	}
 	outcome, err := m.apply(entry.Data)
 	var refused *broker.Error
-	if err != nil && (broker.MustStop(err) || !errors.As(err, &refused)) {
+	if err != nil && (fsm.MustStop(err) || !errors.As(err, &refused)) {
 		m.fail(fmt.Errorf("raft entry %d: %w", entry.Index, err))
 		return applied{err: m.stopped()}
 	}
@@ -99,7 +99,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 	}
 	m.checkClock(command.At)
 	decided, refusal := fsm.Decide(m.state, command)
-	if refusal != nil && broker.MustStop(refusal) {
+	if refusal != nil && fsm.MustStop(refusal) {
 		return fsm.Outcome{}, refusal
 	}
 	if len(decided.Events) == 0 {
@@ -109,7 +109,7 @@ func (m *machine) apply(data []byte) (fsm.Outcome, error) {
 	for i, e := range decided.Events {
 		if e.Head().Index != m.state.Index()+uint64(i) {
 			return fsm.Outcome{}, fmt.Errorf("event %d where %d is next: %w", e.Head().Index, m.state.Index()+
-				uint64(i), broker.ErrDiverged)
+				uint64(i), fsm.ErrDiverged)
 		}
 		if leaves[i], err = event.Encode(e); err != nil {
 			return fsm.Outcome{}, err
@@ -137,7 +137,7 @@ func (m *machine) notifyGrown() {
 // checkClock logs, at most once a minute, that a leader stamps times well ahead of this broker's clock.
 func (m *machine) checkClock(at statement.Time) {
 	now := m.now()
-	if at <= now.Add(broker.MaxSkew) || now < m.clockLogged.Add(60) && now >= m.clockLogged {
+	if at <= now.Add(event.MaxSkew) || now < m.clockLogged.Add(60) && now >= m.clockLogged {
 		return
 	}
 	m.clockLogged = now

@@ -74,7 +74,7 @@ func TestAWatchingBrokerServesAndNeverVotes(t *testing.T) {
 				t.Fatal("it shows less than what was acknowledged")
 			}
 		}
-		if err := r.Propose("b4"); !errors.Is(err, broker.ErrNotLeader) {
+		if err := r.Propose("b4"); !errors.Is(err, fsm.ErrNotLeader) {
 			t.Errorf("it decided: %v", err)
 		}
 		r.Stop("b1")

@@ -102,7 +102,7 @@ func TestCommandTimesNeverGoBack(t *testing.T) {
 	real := statement.TimeOf(time.Now())
 	l.clock = real + 30
 	l.propose(l.refusal())
-	l.clock = real.Add(30 - broker.MaxSkew)
+	l.clock = real.Add(30 - event.MaxSkew)
 	l.propose(l.refusal())
 	events, _, err := l.node.Events(1, 2)
 	if err != nil || len(events) != 2 {
@@ -123,13 +123,13 @@ func TestUnknownCommandsStopTheNode(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"an unknown command version": []byte(`{"v":2}`),
 		"an unknown rules version": fmt.Appendf(nil, `{"v":1,"at":"2026-11-23T08:00:00Z","kind":"Tick","rules":%d}`,
-			broker.Rules+1),
+			event.Rules+1),
 		"an unknown command kind": fmt.Appendf(nil, `{"v":1,"at":"2026-11-23T08:00:00Z","kind":"Grant","rules":%d}`,
-			broker.Rules),
+			event.Rules),
 		"bytes that are no command": []byte(`}`),
 		"another state's digest": fmt.Appendf(nil,
 			`{"v":1,"at":"2026-11-23T08:00:00Z","kind":"Tick","rules":%d,"state":{"index":1,`+
-				`"digest":"0000000000000000000000000000000000000000000000000000000000000000"}}`, broker.Rules),
+				`"digest":"0000000000000000000000000000000000000000000000000000000000000000"}}`, event.Rules),
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newSingleNode(t)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -18,7 +19,7 @@ const handOverEvery = 5 * time.Second
 
 // Propose lets the cluster decide a command and returns the answer. The node stamps the time itself. Refusals are
 // *broker.Error. Unavailable means that the outcome is unknown: propose the same again, which is harmless. A node that
-// does not lead returns broker.ErrNotLeader and has done nothing.
+// does not lead returns fsm.ErrNotLeader and has done nothing.
 //
 // A command that would change nothing (a repeated statement, or one of an unknown signer) is answered from committed
 // state and never becomes a raft entry. So only members of the deployment can fill the log.
@@ -34,7 +35,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	var idle applied
 	var ahead statement.Time
 	preview := func(state *fsm.State) {
-		if state.Now() > n.now().Add(broker.MaxSkew) && command.Kind != fsm.BeginEpoch {
+		if state.Now() > n.now().Add(event.MaxSkew) && command.Kind != fsm.BeginEpoch {
 			// BeginEpoch is let through: it sets the log's time right
 			ahead = state.Now()
 			return

@@ -41,11 +41,11 @@ func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error 
 	return n.showState(ctx, err, fn)
 }
 
-// ReadLinearizableAsLeader is ReadLinearizable on the leader. Any other broker returns broker.ErrNotLeader at once.
+// ReadLinearizableAsLeader is ReadLinearizable on the leader. Any other broker returns fsm.ErrNotLeader at once.
 func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	if leader := n.Leader(); leader != n.name {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "this broker does not lead", Hint: "try again in a moment",
-			Err: broker.ErrNotLeader}
+			Err: fsm.ErrNotLeader}
 	}
 	defer n.announceCommit() // the caller may be a follower that waits for it
 	return n.showState(ctx, n.confirmLeading(ctx), fn)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -75,7 +74,7 @@ func TestSalvageReadsRaftsLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command.Rules = broker.Rules // which a new deployment begins under
+	command.Rules = event.Rules // which a new deployment begins under
 	data, err := fsm.EncodeCommand(command)
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +102,7 @@ func TestSalvageReadsRaftsLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if proof, _ := event.ProofIn(e); proof.Hash() != late.Hash() {
+	if proof, _ := event.ProofOf(e); proof.Hash() != late.Hash() {
 		t.Errorf("the late event is %T", e)
 	}
 }

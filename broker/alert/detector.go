@@ -76,7 +76,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	if reported, is := e.(*event.HostReported); is {
 		d.observeReport(reported, row)
 	}
-	d.observeCodes(event.ProposerChecksIn(e), statement.Person(row.Actor))
+	d.observeCodes(event.ChecksOf(e), statement.Person(row.Actor))
 	d.observeDeployment(e, row)
 	return row
 }

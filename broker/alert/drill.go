@@ -3,7 +3,6 @@ package alert
 import (
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -41,7 +40,7 @@ func (a *drill) take(entry statement.Report, now statement.Time) bool {
 		entered = append(entered, statement.Person(custodian.Name))
 	}
 	slices.Sort(entered)
-	if a.Left == 0 || now > a.At.Add(drillLife) || entry.At.Add(broker.MaxSkew) < a.At ||
+	if a.Left == 0 || now > a.At.Add(drillLife) || entry.At.Add(event.MaxSkew) < a.At ||
 		!slices.Equal(entered, a.Custodians) {
 		return false
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -89,7 +89,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	}
 }
 
-var skewItem = "clock_skew: clock: " + strings.Replace(broker.SkewText, "%+d", "%d", 1)
+var skewItem = "clock_skew: clock: " + strings.Replace(hoststate.SkewText, "%+d", "%d", 1)
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
 // that is behind is known by the host's own finding.

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 )
 
 const (
@@ -47,7 +48,7 @@ func (d *Detector) findSilentHosts() {
 	}
 	if slices.Sort(silent); len(silent) > 0 {
 		d.raise(policy.HostSilent, Alert{Next: "pim-ssh host list"}, "%d of %d hosts reported nothing for %s: %s",
-			len(silent), len(d.Hosts), summary.Span(limit), summary.Some(silent, ", "))
+			len(silent), len(d.Hosts), text.Duration(limit), summary.Some(silent, ", "))
 	}
 }
 
@@ -65,7 +66,7 @@ func (d *Detector) findUnusedRoles() {
 		}
 		if slices.Sort(idle); len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh eligibility list " + string(role)},
-				"%s was not used for %s by %d of %d eligible people: %s", role, summary.Span(limit), len(idle),
+				"%s was not used for %s by %d of %d eligible people: %s", role, text.Duration(limit), len(idle),
 				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "))
 		}
 	}
@@ -86,7 +87,7 @@ func (d *Detector) awaitReview(id string, about Alert) {
 			entries++
 		}
 	}
-	if entries < broker.MaxEntries {
+	if entries < maxEntriesOfHost {
 		d.Unreviewed[id] = &unreviewed{about.Person, about.Role, about.Host, d.Now, d.Now}
 	}
 }
@@ -115,3 +116,6 @@ func (d *Detector) dropOld() {
 		return d.Requests[due.Grant.Stem().Request()] == nil
 	})
 }
+
+// maxEntriesOfHost is how many unreviewed entries of one host are remembered: as many as the state machine keeps apart.
+const maxEntriesOfHost = 100

@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 )
 
 // Request is what the rules know of a request and its grant.
@@ -126,7 +127,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 		return
 	}
 	d.occurred(rule, r.alert(id), "a grant opened that nobody approved: %s has %s on %s for %s", g.Person, g.Role,
-		summary.Some(g.Hosts, ", "), summary.Span(g.Until.Sub(g.From)))
+		summary.Some(g.Hosts, ", "), text.Duration(g.Until.Sub(g.From)))
 }
 
 // learn adds a grant to its person's baseline. What was unusual counts only if another person approved it: a stolen

@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -123,7 +124,7 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 		}
 		request.Header = headers
 	}
-	request.Header.Set(HeaderRules, strconv.Itoa(broker.Rules))
+	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
 	if !c.blocks.IsZero() {
 		request.Header.Set(HeaderBlocks, c.blocks.String())
 	}

@@ -10,13 +10,14 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 )
 
 // A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
-// The body never ends. Each line is a broker.HostState, or empty when the state is the same as before.
+// The body never ends. Each line is a hoststate.State, or empty when the state is the same as before.
 const (
 	SilentAfter  = 7 * time.Second // without a line for so long, a host's state no longer counts
 	MaxStateLine = watch.MaxStateLine
@@ -32,8 +33,8 @@ type HostStates struct {
 type HostStateView struct {
 	Host statement.HostName `json:"host"`
 	// No broker has a state that still counts. State is the last known one, and its first condition says so.
-	Silent bool             `json:"silent,omitzero"`
-	State  broker.HostState `json:"state"`
+	Silent bool            `json:"silent,omitzero"`
+	State  hoststate.State `json:"state"`
 }
 
 // PeerHostStates answers GET /v1/peer/host-states: the states that hosts sent to one broker.
@@ -45,7 +46,7 @@ type PeerHostStates struct {
 type HeardState struct {
 	Host      statement.HostName `json:"host"`
 	AgeMillis int64              `json:"age_ms"` // since the host last confirmed it
-	State     broker.HostState   `json:"state"`
+	State     hoststate.State    `json:"state"`
 }
 
 // HostRefusal is a host that would refuse a grant, and why.
@@ -93,10 +94,10 @@ func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []stat
 }
 
 // ParseHostState reads one line that a host sent. It ignores unknown members: the host may be a later build.
-func ParseHostState(line []byte) (broker.HostState, error) {
-	var state broker.HostState
+func ParseHostState(line []byte) (hoststate.State, error) {
+	var state hoststate.State
 	if err := json.Unmarshal(line, &state); err != nil {
-		return broker.HostState{}, err
+		return hoststate.State{}, err
 	}
 	return state, state.Check()
 }

@@ -18,8 +18,8 @@ import (
 // MaxCheckpoint is the largest signed checkpoint in bytes that Open reads.
 const MaxCheckpoint = 4 << 10
 
-// maxSize is the largest size that a record may claim: far more than there will be, and without overflow in any index.
-const maxSize = 1 << 40
+// MaxSize is the largest size that a record may claim: far more than there will be, and without overflow in any index.
+const MaxSize = 1 << 40
 
 // Checkpoint is what a broker signs: the head of the tree over the first Size entries of a deployment's record.
 type Checkpoint struct {
@@ -151,7 +151,7 @@ func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	}
 	c := Checkpoint{Deployment: deployment}
 	var err error
-	if c.Size, err = strconv.ParseUint(lines[1], 10, 64); err != nil || c.Size > maxSize {
+	if c.Size, err = strconv.ParseUint(lines[1], 10, 64); err != nil || c.Size > MaxSize {
 		return Checkpoint{}, fmt.Errorf("size %.40q: want a number of entries", lines[1])
 	}
 	root, errRoot := base64.StdEncoding.DecodeString(lines[2])

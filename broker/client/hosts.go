@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -124,7 +125,7 @@ func (h Host) AnswersTo(asked string) bool { return anyNamed(h.Names(), asked) }
 func anyNamed(names []string, asked string) bool {
 	whole, bare := spellings(asked)
 	return slices.ContainsFunc(names, func(name string) bool {
-		name = statement.NormalAddress(name)
+		name = hostaddr.Normalize(name)
 		return name == whole || name == bare
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -137,7 +138,7 @@ func limitsBy(known map[statement.HostName]Host, knewHosts bool) unpinnedLimits 
 
 // spellings returns a name or address as it is compared, with and without its port.
 func spellings(name string) (whole, bare string) {
-	whole = statement.NormalAddress(name)
+	whole = hostaddr.Normalize(name)
 	return whole, withoutPort(whole)
 }
 

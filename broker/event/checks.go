@@ -8,9 +8,9 @@ type StartCheck struct {
 	Checks broker.ProposerChecks `json:"judged"`
 }
 
-// ProposerChecksIn returns the checks that an event records, of the statement in it or of the Tick that made it. An
+// ChecksOf returns the checks that an event records, of the statement in it or of the Tick that made it. An
 // auditor who decides the event again has to trust them.
-func ProposerChecksIn(e Event) broker.ProposerChecks {
+func ChecksOf(e Event) broker.ProposerChecks {
 	switch e := e.(type) {
 	case *RequestFiled:
 		return e.Checks
@@ -28,9 +28,9 @@ func ProposerChecksIn(e Event) broker.ProposerChecks {
 	return broker.ProposerChecks{}
 }
 
-// StartChecksIn returns the check of a scheduled start that an event records; nothing for any other event.
-func StartChecksIn(e Event) []StartCheck {
-	judged := ProposerChecksIn(e)
+// StartChecksOf returns the check of a scheduled start that an event records; nothing for any other event.
+func StartChecksOf(e Event) []StartCheck {
+	judged := ChecksOf(e)
 	if judged == (broker.ProposerChecks{}) {
 		return nil
 	}

@@ -34,11 +34,11 @@ func Decode(data []byte) (Event, error) {
 		return nil, fmt.Errorf("event: %w", err)
 	}
 	if head.V != Version {
-		return nil, fmt.Errorf("event version %d: %w", head.V, broker.ErrUnknownVersion)
+		return nil, fmt.Errorf("event version %d: %w", head.V, ErrUnknownVersion)
 	}
 	empty, known := eventTypes[head.Kind]
 	if !known {
-		return nil, fmt.Errorf("event kind %.40q: %w", head.Kind, broker.ErrUnknownVersion)
+		return nil, fmt.Errorf("event kind %.40q: %w", head.Kind, ErrUnknownVersion)
 	}
 	e := empty()
 	err := statement.DecodeStrict(data, e)
@@ -58,13 +58,13 @@ func Decode(data []byte) (Event, error) {
 	return e, nil
 }
 
-// Read is DecodeEvent without its checks, for a leaf that is known to be the one that brokers wrote.
-func Read(leaf []byte) (Event, error) {
+// DecodeUnchecked is DecodeEvent without its checks, for a leaf that is known to be the one that brokers wrote.
+func DecodeUnchecked(leaf []byte) (Event, error) {
 	_, rest, _ := bytes.Cut(leaf, []byte(`"kind":"`))
 	kind, _, _ := bytes.Cut(rest, []byte(`"`))
 	empty, known := eventTypes[broker.EventKind(kind)]
 	if !known {
-		return nil, fmt.Errorf("event kind %.40q: %w", kind, broker.ErrUnknownVersion)
+		return nil, fmt.Errorf("event kind %.40q: %w", kind, ErrUnknownVersion)
 	}
 	e := empty()
 	return e, json.Unmarshal(leaf, e)
@@ -138,17 +138,17 @@ func checkRulesIn(e Event) error {
 			return fmt.Errorf("event %d begins a deployment under rules %d, founded on policy revision %d", e.Index,
 				e.Rules, e.Founding)
 		}
-		rules, least = e.Rules, broker.OldestRules
+		rules, least = e.Rules, OldestRules
 	case *RulesRaised:
-		rules, least = e.Rules, broker.OldestRules+1
+		rules, least = e.Rules, OldestRules+1
 	case *EpochBegun:
-		rules, least = e.Rules, broker.OldestRules
+		rules, least = e.Rules, OldestRules
 	default:
 		return nil
 	}
 	switch {
-	case rules > broker.Rules:
-		return fmt.Errorf("rules %d: %w", rules, broker.ErrUnknownVersion)
+	case rules > Rules:
+		return fmt.Errorf("rules %d: %w", rules, ErrUnknownVersion)
 	case rules < least:
 		return fmt.Errorf("puts rules %d in force", rules)
 	}
@@ -157,7 +157,7 @@ func checkRulesIn(e Event) error {
 
 // checkStatementKind checks that the proof in an event is of the kind of statement that belongs there.
 func checkStatementKind(e Event) error {
-	p, carries := ProofIn(e)
+	p, carries := ProofOf(e)
 	if !carries {
 		return nil
 	}
@@ -173,9 +173,9 @@ func checkStatementKind(e Event) error {
 	return nil
 }
 
-// ProofIn returns the statement that an event records. Events without one follow from the event before them, or from
+// ProofOf returns the statement that an event records. Events without one follow from the event before them, or from
 // time alone (RequestExpired, GrantLapsed).
-func ProofIn(e Event) (statement.Proof, bool) {
+func ProofOf(e Event) (statement.Proof, bool) {
 	switch e := e.(type) {
 	case *RequestFiled:
 		return e.Proof, true

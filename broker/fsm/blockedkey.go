@@ -53,7 +53,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 		if t.rules < 6 && !t.chain.Current().HoldsKey(b.Of, key) {
 			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 		}
-		if err := broker.CheckBlockable(t.chain, b.Of, key); err != nil {
+		if err := CheckBlockable(t.chain, b.Of, key); err != nil {
 			return err
 		}
 	}

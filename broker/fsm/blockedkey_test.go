@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -64,7 +65,7 @@ func TestFormerKeysCanBeBlocked(t *testing.T) {
 }
 
 func TestBlockedKeysSignNothing(t *testing.T) {
-	dep := newDeploymentUnder(t, broker.Rules)
+	dep := newDeploymentUnder(t, event.Rules)
 	granted := dep.openGrant()
 	pending := dep.signRequest("alice", "root", "db1")
 	dep.accept(pending)

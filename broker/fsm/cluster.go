@@ -78,7 +78,7 @@ func (s Membership) String() string {
 // not begun will be under the newest.
 func (s *State) Rules() int {
 	if s.index == 0 {
-		return broker.Rules
+		return event.Rules
 	}
 	return s.cluster.Rules
 }
@@ -127,7 +127,7 @@ func (c Command) WithRulesOf(s *State) Command {
 	switch {
 	case s.index == 0:
 		c.Founding = max(1, c.Founding)
-	case c.Kind == RaiseRules && c.Rules < broker.Rules:
+	case c.Kind == RaiseRules && c.Rules < event.Rules:
 		if b := bodyOf[statement.Cluster](c.Proof); b.Rules == c.Rules+1 && s.chain.Current().Operator(b.Person) {
 			c.Rules++
 		}
@@ -140,9 +140,9 @@ func (c Command) WithRulesOf(s *State) Command {
 func (s *State) checkRules(c Command) error {
 	inForce := s.Rules()
 	switch {
-	case c.Rules > broker.Rules:
-		return fmt.Errorf("rules %d: %w", c.Rules, broker.ErrUnknownVersion)
-	case s.index == 0 && c.Rules >= broker.OldestRules, c.Rules == inForce,
+	case c.Rules > event.Rules:
+		return fmt.Errorf("rules %d: %w", c.Rules, event.ErrUnknownVersion)
+	case s.index == 0 && c.Rules >= event.OldestRules, c.Rules == inForce,
 		c.Kind == RaiseRules && c.Rules == inForce+1:
 		return nil
 	default:
@@ -340,12 +340,12 @@ func (s *State) removeUnlisted(before map[statement.BrokerName]policy.Broker, e 
 
 // validate checks that a decoded value is in its only valid form, under rules that this code knows.
 func (c cluster) validate(index uint64) error {
-	if c.Rules > broker.Rules {
-		return fmt.Errorf("state under rules %d: %w", c.Rules, broker.ErrUnknownVersion)
+	if c.Rules > event.Rules {
+		return fmt.Errorf("state under rules %d: %w", c.Rules, event.ErrUnknownVersion)
 	}
 	ordered := isSorted(c.Members, func(a, b Member) int { return compareMember(a, b.Name) }) &&
 		isSorted(c.Removed, compareRemovals)
-	begun := c.Rules >= broker.OldestRules && c.Founding > 0
+	begun := c.Rules >= event.OldestRules && c.Founding > 0
 	if begun != (index > 0) || !begun && !reflect.ValueOf(c).IsZero() || !ordered || !c.Epoch.matchesProof() {
 		return errors.New("state: the cluster is not in canonical form")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -52,7 +53,7 @@ func TestRefusedClusterStatements(t *testing.T) {
 			return dep.signBrokerRemoved("mallory", "b1", "")
 		}, "operator"},
 		"an auditor who raises the rules": {broker.Denied, func(dep *deployment) statement.Proof {
-			return dep.signRulesRaise("frank", broker.Rules+1)
+			return dep.signRulesRaise("frank", event.Rules+1)
 		}, "operator"},
 		"an operator who is not one any more": {broker.Denied, func(dep *deployment) statement.Proof {
 			p := dep.signBrokerAdded("dave", "b2", disk("x"), false)
@@ -118,11 +119,11 @@ func TestRefusedClusterStatements(t *testing.T) {
 			return dep.signBrokerRemoved("dave", "b1", "")
 		}, "status"},
 		"rules that are in force": {broker.Conflict, func(dep *deployment) statement.Proof {
-			return dep.signRulesRaise("dave", broker.Rules)
+			return dep.signRulesRaise("dave", event.Rules)
 		}, "status"},
 		"rules far ahead": {broker.Invalid, func(dep *deployment) statement.Proof {
-			return dep.signRulesRaise("dave", broker.Rules+2)
-		}, fmt.Sprintf("rules %d", broker.Rules+1)},
+			return dep.signRulesRaise("dave", event.Rules+2)
+		}, fmt.Sprintf("rules %d", event.Rules+1)},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +273,7 @@ func TestAChangedClusterInASnapshotIsRefused(t *testing.T) {
 	}
 	names := string(data[bytes.Index(data, []byte(`"members":[`)):])
 	second := names[strings.Index(names, `},{`)+2 : strings.Index(names, `]`)]
-	inForce := fmt.Sprintf(`"rules":%d`, broker.Rules)
+	inForce := fmt.Sprintf(`"rules":%d`, event.Rules)
 	cases := map[string][2]string{
 		"rules of a later build":    {inForce, `"rules":99`},
 		"rules that nothing began":  {inForce, `"rules":3`},
@@ -292,7 +293,7 @@ func TestAChangedClusterInASnapshotIsRefused(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if _, err := DecodeState(bytes.Replace(data, []byte(inForce), []byte(`"rules":99`), 1)); !broker.MustStop(err) {
+	if _, err := DecodeState(bytes.Replace(data, []byte(inForce), []byte(`"rules":99`), 1)); !MustStop(err) {
 		t.Errorf("rules of a later build do not stop the broker: %v", err)
 	}
 	plain, err := EncodeState(newDeployment(t).state)

@@ -161,7 +161,7 @@ func DecodeCommand(data []byte) (Command, error) {
 		return Command{}, fmt.Errorf("command: %w", err)
 	}
 	if head.V != CommandVersion {
-		return Command{}, fmt.Errorf("command version %d: %w", head.V, broker.ErrUnknownVersion)
+		return Command{}, fmt.Errorf("command version %d: %w", head.V, event.ErrUnknownVersion)
 	}
 	return Command{}, fmt.Errorf("command: %w", strictErr)
 }

@@ -155,16 +155,16 @@ func TestWhatStopsABroker(t *testing.T) {
 		c    Command
 		want error
 	}{
-		"a command of a later version": {Command{V: 2, Kind: Tick, Rules: broker.Rules},
-			broker.ErrUnknownVersion},
-		"a command under other rules": {Command{V: CommandVersion, Kind: Tick, Rules: broker.Rules + 1},
-			broker.ErrUnknownVersion},
+		"a command of a later version": {Command{V: 2, Kind: Tick, Rules: event.Rules},
+			event.ErrUnknownVersion},
+		"a command under other rules": {Command{V: CommandVersion, Kind: Tick, Rules: event.Rules + 1},
+			event.ErrUnknownVersion},
 		"a command of an unknown kind": {Command{V: CommandVersion, Kind: "OpenEverything",
-			Rules: broker.Rules}, broker.ErrUnknownVersion},
+			Rules: event.Rules}, event.ErrUnknownVersion},
 		"another digest at the same index": {dep.tickCommand(dep.now,
-			&StateAt{Index: index, Digest: statement.HashOf(nil)}), broker.ErrDiverged},
+			&StateAt{Index: index, Digest: statement.HashOf(nil)}), ErrDiverged},
 		"a leader that is ahead of its own log": {dep.tickCommand(dep.now, &StateAt{Index: index + 1, Digest: digest}),
-			broker.ErrDiverged},
+			ErrDiverged},
 		"the same digest at the same index": {dep.tickCommand(dep.now, &StateAt{Index: index, Digest: digest}),
 			nil},
 		"a digest of an earlier index": {dep.tickCommand(dep.now,
@@ -172,7 +172,7 @@ func TestWhatStopsABroker(t *testing.T) {
 	}
 	for name, c := range cases {
 		d, err := dep.apply(c.c)
-		if !errors.Is(err, c.want) || broker.MustStop(err) != (c.want != nil) || len(d.Events) != 0 {
+		if !errors.Is(err, c.want) || MustStop(err) != (c.want != nil) || len(d.Events) != 0 {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

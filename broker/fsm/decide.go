@@ -44,7 +44,7 @@ func Preview(s *State, c Command) (Decided, error) {
 
 func decide(s *State, c Command, recheck func(t *transition, by statement.Hash)) (Decided, error) {
 	if c.V != CommandVersion {
-		return Decided{}, fmt.Errorf("command version %d: %w", c.V, broker.ErrUnknownVersion)
+		return Decided{}, fmt.Errorf("command version %d: %w", c.V, event.ErrUnknownVersion)
 	}
 	if err := s.checkRules(c); err != nil {
 		return Decided{}, err
@@ -70,7 +70,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	case Tick:
 		out, err = t.tick(c.State)
 	default:
-		err = fmt.Errorf("command kind %.40q: %w", c.Kind, broker.ErrUnknownVersion)
+		err = fmt.Errorf("command kind %.40q: %w", c.Kind, event.ErrUnknownVersion)
 	}
 	return Decided{Events: t.events, Outcome: out}, err
 }
@@ -267,7 +267,7 @@ func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err er
 func (t *transition) tick(leader *StateAt) (Outcome, error) {
 	if leader != nil && (leader.Index > t.state.index ||
 		leader.Index == t.state.index && leader.Digest != t.state.Digest()) {
-		return Outcome{}, fmt.Errorf("at index %d: %w", leader.Index, broker.ErrDiverged)
+		return Outcome{}, fmt.Errorf("at index %d: %w", leader.Index, ErrDiverged)
 	}
 	if t.state.announcedIsDue(t.now) { // only this: another Tick records what time has ended under the new policy
 		return t.adoptPolicy(Command{Proof: t.state.announced.Proof})

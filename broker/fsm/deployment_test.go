@@ -127,7 +127,7 @@ func signPolicy(t tester, doc policy.Document, people ...string) statement.Proof
 // newDeployment adopts the first policy and enrols db1, db2 and web1.
 func newDeployment(t tester) *deployment {
 	t.Helper()
-	return newDeploymentUnder(t, broker.Rules)
+	return newDeploymentUnder(t, event.Rules)
 }
 
 // newDeploymentUnder is newDeployment in a deployment that began under other rules.

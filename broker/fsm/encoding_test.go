@@ -44,16 +44,16 @@ func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
 func TestUnknownVersionsAndKindsStopTheBroker(t *testing.T) {
 	for _, leaf := range []string{`{"v":2,"index":0,"at":"","kind":"RequestExpired","request":""}`,
 		`{"v":1,"index":0,"at":"","kind":"GrantProlonged"}`, `{}`} {
-		if _, err := event.Decode([]byte(leaf)); !errors.Is(err, broker.ErrUnknownVersion) ||
-			!broker.MustStop(err) {
+		if _, err := event.Decode([]byte(leaf)); !errors.Is(err, event.ErrUnknownVersion) ||
+			!MustStop(err) {
 			t.Errorf("event %s: %v", leaf, err)
 		}
 	}
-	if _, err := DecodeCommand([]byte(`{"v":2}`)); !broker.MustStop(err) {
+	if _, err := DecodeCommand([]byte(`{"v":2}`)); !MustStop(err) {
 		t.Errorf("command: %v", err)
 	}
 	if _, err := DecodeCommand([]byte(`{"v":1,"at":"","kind":"Tick","rules":1,"x":1}`)); err == nil ||
-		broker.MustStop(err) {
+		MustStop(err) {
 		t.Errorf("a command with an unknown member: %v", err)
 	}
 }

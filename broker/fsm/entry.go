@@ -13,7 +13,7 @@ import (
 
 // entry is an entry into a host with the hash of its encoding.
 type entry struct {
-	broker.Entry
+	Entry
 	sum statement.Hash
 }
 
@@ -28,12 +28,12 @@ func longestEntry(doc *policy.Document) statement.Seconds {
 }
 
 // Entries returns the entries that wait for a review, in the order reported.
-func (s *State) Entries() []broker.Entry {
-	all := make([]broker.Entry, 0, len(s.entries))
+func (s *State) Entries() []Entry {
+	all := make([]Entry, 0, len(s.entries))
 	for _, e := range s.entries {
 		all = append(all, e.Entry)
 	}
-	slices.SortFunc(all, func(a, b broker.Entry) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.Index, b.Index) })
 	return all
 }
 
@@ -60,7 +60,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 	switch {
 	case !open || !doc.Auditor(b.Person) && !doc.Operator(b.Person):
 		return broker.Refuse(broker.Missing, "entry-missing")
-	case !broker.MayReviewEntry(doc, e.Entry, b.Person):
+	case !MayReviewEntry(doc, e.Entry, b.Person):
 		return broker.Refuse(broker.Denied, "review-own")
 	case e.Left == 0 && t.now < e.At.Add(longestEntry(doc)):
 		return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
@@ -72,7 +72,7 @@ func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
 // addEntry keeps an entry until somebody has reviewed it. A report of a gap in the host's files counts as an entry that
 // is over.
 func (s *State) addEntry(e *event.HostReported, report statement.Report) {
-	added := broker.Entry{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
+	added := Entry{Host: e.Host, Session: report.Session, Report: e.Proof.Hash(), Index: e.Index,
 		At: min(report.At, e.At)}
 	for _, custodian := range report.Custodians() {
 		added.Custodians = append(added.Custodians, custodian.Name)
@@ -80,7 +80,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 	if report.Account == "" {
 		added.Left = e.Index
 	}
-	var last broker.Entry
+	var last Entry
 	ofHost := 0
 	for _, other := range s.entries {
 		if other.Host != e.Host {
@@ -90,7 +90,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 			last = other.Entry
 		}
 	}
-	if ofHost >= broker.MaxEntries {
+	if ofHost >= MaxEntries {
 		added = last
 		added.More++
 	}
@@ -100,7 +100,7 @@ func (s *State) addEntry(e *event.HostReported, report statement.Report) {
 // endEntry notes that an entry is over. If two machines had the same name, the end is of the later one's entry.
 func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 	found := false
-	var last broker.Entry
+	var last Entry
 	for _, other := range s.entries {
 		if other.Host == e.Host && other.Session == report.Session && (!found || last.Index < other.Index) {
 			found, last = true, other.Entry
@@ -113,7 +113,7 @@ func (s *State) endEntry(e *event.HostReported, report statement.Report) {
 }
 
 // putEntry records an entry.
-func (s *State) putEntry(e broker.Entry) { s.entries[e.Report] = entry{e, digestOf(e)} }
+func (s *State) putEntry(e Entry) { s.entries[e.Report] = entry{e, digestOf(e)} }
 
 func (s *State) entrySums() []statement.Hash {
 	var sums []statement.Hash

@@ -156,14 +156,14 @@ func TestEntriesOutliveTheirHost(t *testing.T) {
 // A compromised host can report a thousand entries. A broker keeps a limited number and counts the rest.
 func TestThreatOneHostsEntriesStayBounded(t *testing.T) {
 	dep := newFourBrokers(t)
-	for i := range broker.MaxEntries + 7 {
+	for i := range MaxEntries + 7 {
 		dep.accept(dep.signReport("db1", entryReport(fmt.Sprintf("e-%d", i+1), "c1", "c2")))
 	}
 	dep.accept(dep.signReport("db2", entryReport("e-1", "c1", "c2")))
 	open := dep.state.Entries()
-	if len(open) != broker.MaxEntries+1 || open[broker.MaxEntries-1].More != 7 ||
-		open[broker.MaxEntries].Host != "db2" ||
-		open[broker.MaxEntries].More != 0 {
+	if len(open) != MaxEntries+1 || open[MaxEntries-1].More != 7 ||
+		open[MaxEntries].Host != "db2" ||
+		open[MaxEntries].More != 0 {
 		t.Errorf("%d entries, the last %+v", len(open), open[len(open)-2:])
 	}
 }
@@ -173,14 +173,14 @@ func TestASnapshotHasTheEntries(t *testing.T) {
 	addEntries(t, dep)
 	restored := dep.fromSnapshot()
 	want := dep.state.Entries()
-	if diff := cmp.Diff(want, restored.Entries(), cmpopts.IgnoreUnexported(broker.Entry{})); diff != "" ||
+	if diff := cmp.Diff(want, restored.Entries(), cmpopts.IgnoreUnexported(Entry{})); diff != "" ||
 		restored.Digest() != dep.state.Digest() || len(want) != 3 {
 		t.Errorf("%d entries: %s", len(want), diff)
 	}
 	before := dep.state.Digest()
 	dep.accept(dep.signReport("web1", statement.Report{What: statement.HostLeft, Service: "login", Account: "root",
 		Session: "e-1"}))
-	at := slices.IndexFunc(dep.state.Entries(), func(e broker.Entry) bool { return e.Host == "web1" })
+	at := slices.IndexFunc(dep.state.Entries(), func(e Entry) bool { return e.Host == "web1" })
 	if dep.state.Digest() == before || dep.state.Entries()[at].Left == 0 {
 		t.Error("the end of an entry changes nothing")
 	}

@@ -20,7 +20,7 @@ func Evolve(s *State, e event.Event) {
 		s.now = head.At
 	}
 	s.apply(e)
-	if p, carries := event.ProofIn(e); carries {
+	if p, carries := event.ProofOf(e); carries {
 		s.recordOutcome(p.Hash(), e)
 	}
 	if s.now > s.sweepAt {

@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "write testdata anew: only when the enco
 // everyEvent makes every kind of event happen, in a deployment that release 0.1.0 began and whose operator raises the
 // rules.
 func everyEvent(t *testing.T) *deployment {
-	dep := newDeploymentUnder(t, broker.OldestRules)
+	dep := newDeploymentUnder(t, event.OldestRules)
 	dep.refuse(broker.Missing, dep.signRequest("mallory", "db-admin", "db1"))
 	dep.accept(dep.signRulesRaise("dave", 5))
 	addEveryEvent(t, dep)
@@ -466,7 +466,7 @@ func TestAChangedSnapshotIsRefused(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if _, err := DecodeState(bytes.Replace(data, []byte(`{"v":1,`), []byte(`{"v":2,`), 1)); !broker.MustStop(err) {
+	if _, err := DecodeState(bytes.Replace(data, []byte(`{"v":1,`), []byte(`{"v":2,`), 1)); !MustStop(err) {
 		t.Errorf("a later version does not stop the broker: %v", err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -27,7 +26,7 @@ const (
 	mostAsks       = 10_000
 )
 
-func (a Ask) open(now statement.Time) bool { return now < a.At.Add(broker.AskCodeLife) }
+func (a Ask) open(now statement.Time) bool { return now < a.At.Add(statement.AskCodeLife) }
 
 // Ask returns the open ask that a code stands for. Callers show it only to the person whose account asked.
 func (s *State) Ask(code statement.AskCode, now statement.Time) (Ask, bool) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -28,8 +27,8 @@ func TestAnAskCodeLastsTenMinutes(t *testing.T) {
 		open  bool
 	}{
 		"at once":                {"k7m29qxt", 0, true},
-		"in its last second":     {"k7m29qxt", broker.AskCodeLife - 1, true},
-		"after that":             {"k7m29qxt", broker.AskCodeLife, false},
+		"in its last second":     {"k7m29qxt", statement.AskCodeLife - 1, true},
+		"after that":             {"k7m29qxt", statement.AskCodeLife, false},
 		"another was never made": {"k7m29qxv", 0, false},
 	} {
 		if got, open := dep.state.Ask(c.code, dep.now.Add(c.after)); open != c.open || open && got != want {
@@ -40,7 +39,7 @@ func TestAnAskCodeLastsTenMinutes(t *testing.T) {
 	if got, open := again.Ask("k7m29qxt", dep.now); !open || got != want || again.Digest() != dep.state.Digest() {
 		t.Errorf("a snapshot says %+v %v", got, open)
 	}
-	dep.now = dep.now.Add(broker.AskCodeLife)
+	dep.now = dep.now.Add(statement.AskCodeLife)
 	dep.accept(dep.signReport("db1", askReport("00000000", "alice")))
 	if all := dep.state.Asks(); len(all) != 1 || all[0].Code != "00000000" {
 		t.Errorf("held: %+v", all)
@@ -87,7 +86,7 @@ func TestBrokersHaveALimitOfOpenAskCodes(t *testing.T) {
 func TestALateReportOpensNoAskCode(t *testing.T) {
 	dep := newFourBrokers(t)
 	p := dep.signReport("db1", askReport("k7m29qxt", "alice"))
-	dep.now = dep.now.Add(broker.AskCodeLife)
+	dep.now = dep.now.Add(statement.AskCodeLife)
 	dep.accept(p)
 	if len(dep.state.Asks()) != 0 {
 		t.Errorf("%+v", dep.state.Asks())

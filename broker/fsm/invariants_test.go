@@ -42,9 +42,9 @@ func TestInvariantsInRandomHistories(t *testing.T) {
 		}
 		all, newest = all+w.steps[0], newest+w.steps[1]
 	})
-	t.Logf("%d steps, %d of them under rules %d", all, newest, broker.Rules)
+	t.Logf("%d steps, %d of them under rules %d", all, newest, event.Rules)
 	if 2*newest < all {
-		t.Errorf("only %d of %d steps were decided under rules %d, which people have", newest, all, broker.Rules)
+		t.Errorf("only %d of %d steps were decided under rules %d, which people have", newest, all, event.Rules)
 	}
 }
 

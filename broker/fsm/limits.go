@@ -104,7 +104,7 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	entries := map[statement.HostName]int{}
 	for _, e := range s.entries {
 		entries[e.Host]++
-		note("entries", entries[e.Host], broker.MaxEntries)
+		note("entries", entries[e.Host], MaxEntries)
 	}
 	asks, ofHost := 0, map[statement.HostName]int{}
 	for _, a := range s.asks {

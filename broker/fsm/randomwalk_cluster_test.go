@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -114,7 +113,7 @@ func (w *randomWalk) changeCluster(*rapid.T) {
 			}
 		}
 	default:
-		c.Rules = pick(w, "rules", broker.Rules-1, broker.Rules, broker.Rules+1, broker.Rules+2)
+		c.Rules = pick(w, "rules", event.Rules-1, event.Rules, event.Rules+1, event.Rules+2)
 	}
 	p := w.sign(c, key(signer))
 	w.fileClusterChange(c, p, authentic, func() (bool, bool) {
@@ -127,7 +126,7 @@ func (w *randomWalk) changeCluster(*rapid.T) {
 			taken := w.model.cluster.remove(identity, name)
 			return taken, taken
 		default:
-			taken := c.Rules == w.model.cluster.rules+1 && c.Rules <= broker.Rules
+			taken := c.Rules == w.model.cluster.rules+1 && c.Rules <= event.Rules
 			if taken {
 				w.model.cluster.rules = c.Rules
 			}
@@ -139,7 +138,7 @@ func (w *randomWalk) changeCluster(*rapid.T) {
 // fileClusterChange files a cluster statement. One that changes nothing leaves no event.
 func (w *randomWalk) fileClusterChange(b statement.Cluster, p statement.Proof, authentic bool,
 	take func() (taken, changed bool)) {
-	raise := b.Action == statement.SetRulesVersion && b.Rules == w.model.cluster.rules+1 && b.Rules <= broker.Rules &&
+	raise := b.Action == statement.SetRulesVersion && b.Rules == w.model.cluster.rules+1 && b.Rules <= event.Rules &&
 		b.Person == "dave"
 	kind := ChangeCluster
 	if b.Action == statement.SetRulesVersion {

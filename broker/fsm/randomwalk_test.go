@@ -89,7 +89,7 @@ func newRandomWalk(rt *rapid.T) *randomWalk {
 		model: &model{now: int64(startTime), requests: map[int]oracle.Request{}, decided: map[int]bool{},
 			policies: oracle.Policies{oracle.Lab()}},
 	}
-	w.model.cluster = &modelCluster{rules: broker.Rules, listed: []string{"b1"}, members: map[string]bool{"b1": true},
+	w.model.cluster = &modelCluster{rules: event.Rules, listed: []string{"b1"}, members: map[string]bool{"b1": true},
 		removed: map[string]bool{}, holders: map[string]string{}}
 	if rapid.Bool().Draw(rt, "four brokers") {
 		w.deployment = resumeFromEvents(rt, fourBrokerEvents())
@@ -472,7 +472,7 @@ func (w *randomWalk) run(steps map[string]func(*rapid.T), promises map[string]fu
 	for range rapid.IntRange(10, 50).Draw(w.rt, "steps") {
 		w.timeBefore, w.repeated = w.state.Now(), false
 		steps[pick(w, "step", names...)](w.rt)
-		if w.steps[0]++; w.state.Rules() == broker.Rules {
+		if w.steps[0]++; w.state.Rules() == event.Rules {
 			w.steps[1]++
 		}
 		if err := hold(); err != nil {

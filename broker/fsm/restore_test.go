@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -78,7 +79,7 @@ func TestARestoreEndsAllRequestsAndGrants(t *testing.T) {
 		}
 	}
 	if e := dep.state.Epoch(); e.Number != 1 || e.Begun != dep.now || e.Person != "dave" ||
-		e.Index != d.Events[0].Head().Index || dep.state.Rules() != broker.Rules {
+		e.Index != d.Events[0].Head().Index || dep.state.Rules() != event.Rules {
 		t.Errorf("epoch %+v under rules %d", e, dep.state.Rules())
 	}
 	dep.accept(dep.signEnd("erin", statement.Return, func() statement.Proof { // and life goes on
@@ -132,7 +133,7 @@ func TestRefusedRestores(t *testing.T) {
 		}
 	}
 	good := dep.command(dep.signRestore("dave", nil))
-	for _, rules := range []int{1, broker.Rules - 1} {
+	for _, rules := range []int{1, event.Rules - 1} {
 		bent := good
 		bent.Rules = rules
 		if d, err := Decide(dep.state, bent); err == nil || len(d.Events) > 0 {

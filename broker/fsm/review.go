@@ -51,7 +51,7 @@ func (s *State) openReviews(person statement.Person, ofAlerts bool) (open int) {
 // reviewGrant decides whether a person may review an emergency grant.
 func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 	r, open := t.state.reviews[broker.GrantID(b.Grant)]
-	if !open || !broker.MayReview(t.chain.Current(), r, b.Person) && b.Person != r.Person {
+	if !open || !MayReview(t.chain.Current(), r, b.Person) && b.Person != r.Person {
 		return broker.Refuse(broker.Missing, "review-missing", b.Grant)
 	}
 	if b.Person == r.Person {
@@ -64,7 +64,7 @@ func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 // askRenewal decides whether a person may ask the stewards for a later end of an eligibility.
 func (t *transition) askRenewal(b statement.Renewal, p statement.Proof) error {
 	doc := t.chain.Current()
-	ends := broker.EligibleUntil(doc, b.Person, b.Role)
+	ends := EligibleUntil(doc, b.Person, b.Role)
 	switch {
 	case !doc.Eligible(b.Person, b.Role):
 		return broker.Refuse(broker.Missing, "not-eligible", b.Person, b.Role)
@@ -81,7 +81,7 @@ func (t *transition) askRenewal(b statement.Renewal, p statement.Proof) error {
 func (s *State) dropAnsweredRenewals() {
 	doc := s.chain.Current()
 	for key, r := range s.renewals {
-		ends := broker.EligibleUntil(doc, r.Person, r.Role)
+		ends := EligibleUntil(doc, r.Person, r.Role)
 		if ends == 0 || ends >= r.Until || !doc.Eligible(r.Person, r.Role) {
 			delete(s.renewals, key)
 		}

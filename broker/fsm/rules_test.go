@@ -14,19 +14,19 @@ import (
 
 func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
 	ask := func(dep *deployment) statement.Proof { return dep.signRequest("alice", "web-deploy", "web1") }
-	next := func(dep *deployment) statement.Proof { return dep.signRulesRaise("dave", broker.Rules+1) }
+	next := func(dep *deployment) statement.Proof { return dep.signRulesRaise("dave", event.Rules+1) }
 	cases := map[string]struct {
 		make  func(dep *deployment) statement.Proof
 		rules int
 		stops bool
 		kind  broker.Kind // "": taken, unless it stops
 	}{
-		"those in force":                       {ask, broker.Rules, false, ""},
-		"older ones":                           {ask, broker.Rules - 1, false, broker.Unavailable},
+		"those in force":                       {ask, event.Rules, false, ""},
+		"older ones":                           {ask, event.Rules - 1, false, broker.Unavailable},
 		"none":                                 {ask, 0, false, broker.Unavailable},
-		"rules this build does not know":       {ask, broker.Rules + 1, true, ""},
-		"a raise to rules this build does not": {next, broker.Rules + 1, true, ""},
-		"a raise by a leader that does not know them": {next, broker.Rules, false, broker.Conflict},
+		"rules this build does not know":       {ask, event.Rules + 1, true, ""},
+		"a raise to rules this build does not": {next, event.Rules + 1, true, ""},
+		"a raise by a leader that does not know them": {next, event.Rules, false, broker.Conflict},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
 			command.Rules = c.rules
 			before := dep.state.Digest()
 			d, err := dep.apply(command)
-			if broker.MustStop(err) != c.stops || c.stops != errors.Is(err, broker.ErrUnknownVersion) || !c.stops &&
+			if MustStop(err) != c.stops || c.stops != errors.Is(err, event.ErrUnknownVersion) || !c.stops &&
 				broker.KindOf(err) != c.kind {
 				t.Errorf("got %v", err)
 			}
@@ -50,8 +50,8 @@ func TestACommandUnderOtherRulesIsNotDecided(t *testing.T) {
 func TestANewDeploymentBeginsUnderTheNewestRules(t *testing.T) {
 	dep := newDeployment(t)
 	leaf := encodeEvents(t, dep.events)[0]
-	begun := fmt.Appendf(nil, `"rules":%d,"founding":1,`, broker.Rules)
-	if !bytes.Contains(leaf, begun) || dep.state.Rules() != broker.Rules {
+	begun := fmt.Appendf(nil, `"rules":%d,"founding":1,`, event.Rules)
+	if !bytes.Contains(leaf, begun) || dep.state.Rules() != event.Rules {
 		t.Errorf("rules %d: %s", dep.state.Rules(), leaf)
 	}
 	for name, c := range map[string]struct {
@@ -60,11 +60,11 @@ func TestANewDeploymentBeginsUnderTheNewestRules(t *testing.T) {
 	}{
 		"rules that no release had": {`"rules":3,"founding":1,`, false},
 		"no rules":                  {`"founding":1,`, false},
-		"no founders":               {fmt.Sprintf(`"rules":%d,`, broker.Rules), false},
-		"rules of a later build":    {fmt.Sprintf(`"rules":%d,"founding":1,`, broker.Rules+1), true},
+		"no founders":               {fmt.Sprintf(`"rules":%d,`, event.Rules), false},
+		"rules of a later build":    {fmt.Sprintf(`"rules":%d,"founding":1,`, event.Rules+1), true},
 	} {
 		if _, err := event.Decode(bytes.Replace(leaf, begun, []byte(c.spelled), 1)); err == nil ||
-			broker.MustStop(err) != c.stops {
+			MustStop(err) != c.stops {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

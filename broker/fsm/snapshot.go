@@ -11,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -38,7 +39,7 @@ type snapshot struct {
 	Asks     []Ask             `json:"asks,omitempty"`
 
 	Announced *Announced          `json:"announced,omitzero"`
-	Entries   []broker.Entry      `json:"entries,omitempty"`
+	Entries   []Entry             `json:"entries,omitempty"`
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 }
 
@@ -117,7 +118,7 @@ func DecodeState(data []byte) (*State, error) {
 		return nil, fmt.Errorf("state: %w", err)
 	}
 	if head.V != StateVersion {
-		return nil, fmt.Errorf("state version %d: %w", head.V, broker.ErrUnknownVersion)
+		return nil, fmt.Errorf("state version %d: %w", head.V, event.ErrUnknownVersion)
 	}
 	var form snapshot
 	if err := statement.DecodeStrict(data, &form); err != nil {

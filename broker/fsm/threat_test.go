@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -178,7 +179,7 @@ func TestThreatASignatureMadeForAnotherPurpose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, err := dep.apply(Command{V: CommandVersion, At: dep.now, Kind: FileDecision, Rules: broker.Rules,
+		d, err := dep.apply(Command{V: CommandVersion, At: dep.now, Kind: FileDecision, Rules: event.Rules,
 			Proof: other})
 		if broker.KindOf(err) != broker.Invalid || len(d.Events) != 0 {
 			t.Errorf("%s: %v", kind, err)

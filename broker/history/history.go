@@ -64,7 +64,7 @@ func (h *History) readBatch() (n int, err error) {
 		leaves, _, err = h.log.Events(d.Events, batchSize)
 		for _, leaf := range leaves {
 			var e event.Event
-			if e, err = event.Read(leaf); err != nil {
+			if e, err = event.DecodeUnchecked(leaf); err != nil {
 				break
 			}
 			row := d.Observe(e)

@@ -83,7 +83,7 @@ func (h *History) Event(index uint64) (event.Event, error) {
 	if len(leaves) == 0 {
 		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
 	}
-	return event.Read(leaves[0])
+	return event.DecodeUnchecked(leaves[0])
 }
 
 // FirstAt returns the index of the first event at or after a time, among those that were read.

@@ -68,7 +68,7 @@ func (m message) title() string {
 		about := cmp.Or(string(m.Person), hosts, string(m.Role))
 		return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
 	case topic == requests:
-		return fmt.Sprintf("%s on %s for %s", m.Sentence(), hosts, summary.Span(m.Duration))
+		return fmt.Sprintf("%s on %s for %s", m.Sentence(), hosts, text.Duration(m.Duration))
 	case topic == outcomes && m.to != m.Person:
 		return fmt.Sprintf("already handled: %s on %s for %s is %s", m.Role, hosts, m.Person, results[m.Kind])
 	case topic != "":

@@ -39,7 +39,7 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 		return nil
 	}
 	for _, review := range a.state.Reviews() {
-		if review.Grant == id && broker.MayReview(a.doc, review, a.person) {
+		if review.Grant == id && fsm.MayReview(a.doc, review, a.person) {
 			return nil
 		}
 	}

@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
-	"pim-ssh/certs"
+	"pim-ssh/certs/signer"
 )
 
 // grant answers with one grant. Its holder also gets, while it is waiting or active, a certificate for each key whose
 // CertificateIssued is committed. They are signed after the state is released, because the CA may be a slow device.
 func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
-	var issue []certs.Spec
+	var issue []signer.Spec
 	answer, err := s.read(func(a personRead) (any, error) {
 		found, err := a.find("grant", a.state.FindGrant, true)
 		if err != nil {
@@ -45,7 +45,7 @@ func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantVie
 		return nil
 	}
 	var view api.GrantView
-	var issue []certs.Spec
+	var issue []signer.Spec
 	err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) {
 		a := personRead{doc: state.Chain().Current(), now: s.now()}
 		r, held := state.Request(outcome.Request)
@@ -55,7 +55,7 @@ func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantVie
 		view, issue = a.grantView(r), certificateSpecs(r)
 		if len(r.Dossier.Certificates) > 0 {
 			issue = slices.DeleteFunc(issue[len(issue)-1:],
-				func(c certs.Spec) bool { return c.Serial != outcome.Index })
+				func(c signer.Spec) bool { return c.Serial != outcome.Index })
 		}
 	})
 	if err != nil || len(issue) == 0 {
@@ -65,9 +65,9 @@ func (s *Server) granted(ctx context.Context, outcome fsm.Outcome) *api.GrantVie
 	return signed
 }
 
-func (s *Server) withCertificates(view api.GrantView, issue []certs.Spec) (*api.GrantView, error) {
+func (s *Server) withCertificates(view api.GrantView, issue []signer.Spec) (*api.GrantView, error) {
 	for _, spec := range issue {
-		line, err := certs.Sign(s.random, spec, s.ca)
+		line, err := signer.Sign(s.random, spec, s.ca)
 		if err != nil {
 			return nil, broker.Refusef(broker.Unavailable, "ask an operator to look at this broker's CA key",
 				"no certificate: %w", err)
@@ -89,10 +89,10 @@ func (s *Server) checkCA(a personRead) error {
 }
 
 // certificateSpecs are the certificates that a grant's committed events allow.
-func certificateSpecs(r fsm.Request) []certs.Spec {
-	all := make([]certs.Spec, 0, len(r.Issued))
+func certificateSpecs(r fsm.Request) []signer.Spec {
+	all := make([]signer.Spec, 0, len(r.Issued))
 	for _, issued := range r.Issued {
-		all = append(all, certs.Spec{
+		all = append(all, signer.Spec{
 			Principal: r.Grant.Stem.Principal(), Key: issued.Key, From: r.Grant.From, Until: r.Grant.Until,
 			Serial: issued.Serial, Extensions: r.Grant.Extensions(),
 			KeyID: string(r.Grant.Person) + ":" + string(r.Grant.ID),

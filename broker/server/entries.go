@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
 )
 
 // entriesOnPage is how many entries one answer holds: each has two reports of at most statement.MaxPayload.
@@ -15,7 +16,7 @@ const entriesOnPage = 50
 // entries answers GET /v1/entries: who entered hosts without a grant. The state has only the indexes of the reports in
 // the log. The log is read after the state is released.
 func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
-	var open []broker.Entry
+	var open []fsm.Entry
 	if _, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
 			return nil, broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
@@ -28,7 +29,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 				return nil, broker.Refusef(broker.Invalid, "", "after=%.20q: want the index of an event", typed)
 			}
 		}
-		open = slices.DeleteFunc(a.state.Entries(), func(e broker.Entry) bool { return e.Index <= after })
+		open = slices.DeleteFunc(a.state.Entries(), func(e fsm.Entry) bool { return e.Index <= after })
 		return nil, nil
 	})(w, r); err != nil {
 		return nil, err

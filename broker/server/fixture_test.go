@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -107,7 +108,7 @@ type soleMember struct{ *cluster.Node }
 
 // Self is b1's status.
 func (a soleMember) Self() api.PeerStatus {
-	output := api.PeerStatus{Name: "b1", Disk: a.Disk(), Rules: broker.Rules, Version: "test", Now: brokertest.Now()}
+	output := api.PeerStatus{Name: "b1", Disk: a.Disk(), Rules: event.Rules, Version: "test", Now: brokertest.Now()}
 	_ = a.ReadStale(func(state *fsm.State) { output.Events = state.Index() })
 	return output
 }

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 )
 
@@ -28,7 +29,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 		}
 		if r.Header.Get(api.HeaderPassed) != "" {
 			return false, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker does not lead: %w",
-				broker.ErrNotLeader)
+				fsm.ErrNotLeader)
 		}
 		answer, err := s.forwardTo(r, leader, body)
 		if errors.Is(err, errLeaderReplaced) {

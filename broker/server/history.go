@@ -108,7 +108,7 @@ func (s *Server) eligibility(_ http.ResponseWriter, r *http.Request) (any, error
 		if err != nil {
 			return nil, err
 		}
-		answer.Answers[e.Answer], _ = event.ProofIn(ev)
+		answer.Answers[e.Answer], _ = event.ProofOf(ev)
 	}
 	return answer, nil
 }

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -113,7 +114,7 @@ func TestBeatHasTheRulesInForce(t *testing.T) {
 		frame, err := stream.Next()
 		s.must(err)
 		if frame.Beat != 0 {
-			if frame.Rules != broker.Rules {
+			if frame.Rules != event.Rules {
 				t.Errorf("rules %d", frame.Rules)
 			}
 			return

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -33,7 +34,7 @@ type hostStates struct {
 }
 
 type heardState struct {
-	state broker.HostState
+	state hoststate.State
 	at    time.Time
 	since time.Time // when the stream began that brought it
 }
@@ -80,10 +81,10 @@ func (h *hostStates) of(hosts []statement.HostName, now time.Time) []api.HeardSt
 	return found
 }
 
-func withRefusalsOnly(state broker.HostState) broker.HostState {
-	refusals := slices.DeleteFunc(slices.Clone(state.Conditions),
-		func(c broker.HostCondition) bool { return len(c.Refuses) == 0 })
-	state.Conditions, state.More = refusals, state.More+len(state.Conditions)-len(refusals)
+func withRefusalsOnly(state hoststate.State) hoststate.State {
+	refusals := slices.DeleteFunc(slices.Clone(state.Findings),
+		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
+	state.Findings, state.More = refusals, state.More+len(state.Findings)-len(refusals)
 	return state
 }
 
@@ -135,13 +136,13 @@ func (s *Server) readStates(ctx context.Context, host statement.HostName, lines 
 }
 
 // parseState reads a state. One that cannot be read does not end the stream, which carries revocations.
-func (s *Server) parseState(line []byte) broker.HostState {
+func (s *Server) parseState(line []byte) hoststate.State {
 	state, err := api.ParseHostState(line)
 	if err == nil {
 		return state
 	}
 	s.malformed.Add(1)
-	return broker.HostState{Conditions: []broker.HostCondition{broker.RefusesEverything("state_unread",
+	return hoststate.State{Findings: []hoststate.Finding{hoststate.RefusesEverything("state_unread",
 		fmt.Sprintf("brokers cannot read what this host says about itself: %.100q", err), "pim-hostd doctor")}}
 }
 

@@ -11,11 +11,12 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
-func readyState(conditions ...broker.HostCondition) broker.HostState {
-	return broker.HostState{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: 5, Conditions: conditions}
+func readyState(conditions ...hoststate.Finding) hoststate.State {
+	return hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: 5, Findings: conditions}
 }
 
 // sendStates opens a host's stream, and returns it with what feeds it.
@@ -29,14 +30,14 @@ func (s *testBroker) sendStates(host statement.HostName) (*api.StateFeed, *api.S
 }
 
 // publish sends a state until an operator sees it with this first condition; "" is none.
-func (s *testBroker) publish(host statement.HostName, feed *api.StateFeed, state broker.HostState, id string) {
+func (s *testBroker) publish(host statement.HostName, feed *api.StateFeed, state hoststate.State, id string) {
 	s.t.Helper()
 	dave := s.clientOf("dave")
 	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
 		feed.Publish(state)
 		views, err := dave.HostStates(s.t.Context(), host)
 		s.must(err)
-		if len(views) == 1 && append(views[0].State.Conditions, broker.HostCondition{})[0].ID == id {
+		if len(views) == 1 && append(views[0].State.Findings, hoststate.Finding{})[0].ID == id {
 			return
 		}
 		if time.Now().After(end) {
@@ -50,15 +51,15 @@ func TestTheNewestStateArrivesAndStaysOutOfTheRecord(t *testing.T) {
 	feed, stream := s.sendStates("db1")
 	before := s.events()
 	for range 1000 {
-		feed.Publish(readyState(broker.RefusesEverything("earlier", "it was so", "wait")))
+		feed.Publish(readyState(hoststate.RefusesEverything("earlier", "it was so", "wait")))
 		feed.Publish(readyState())
 	}
-	s.publish("db1", feed, readyState(broker.RefusesEverything("last", "it is so", "mend it")), "last")
+	s.publish("db1", feed, readyState(hoststate.RefusesEverything("last", "it is so", "mend it")), "last")
 	if s.events() != before {
 		t.Errorf("the record grew from %d to %d events", before, s.events())
 	}
 	// A state that brokers cannot take does not count as ready, and does not end the stream.
-	s.publish("db1", feed, readyState(broker.HostCondition{ID: "x", What: "\x1b[2J"}), "state_unread")
+	s.publish("db1", feed, readyState(hoststate.Finding{ID: "x", What: "\x1b[2J"}), "state_unread")
 	s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	if frames := s.frames(stream, 2); frames[1].Dossier == nil {
 		t.Errorf("%+v", frames)
@@ -85,7 +86,7 @@ func TestAHostThatSendsNothingIsSilent(t *testing.T) {
 func TestLateLinesOfAnEarlierStreamDoNotCount(t *testing.T) {
 	var states hostStates
 	now := time.Now()
-	states.put("db1", heardState{readyState(broker.SilentHost("newer")), now, now})
+	states.put("db1", heardState{readyState(hoststate.Silent("newer")), now, now})
 	states.put("db1", heardState{readyState(), now.Add(time.Second), now.Add(-time.Minute)})
 	if got := states.of(nil, now); got[0].State.Granting() {
 		t.Errorf("%+v", got)
@@ -115,8 +116,8 @@ func TestAHostWithoutAState(t *testing.T) {
 		}
 	}
 	old := reported("0.2.0").Readiness
-	if !old.State(4).Granting() || old.State(5).Granting() {
-		t.Errorf("0.2.0 under policies of version 4 and 5: %+v, %+v", old.State(4), old.State(5))
+	if !hoststate.FromReport(*old, 4).Granting() || hoststate.FromReport(*old, 5).Granting() {
+		t.Errorf("0.2.0 under policies of version 4 and 5: %+v, %+v", hoststate.FromReport(*old, 4), hoststate.FromReport(*old, 5))
 	}
 }
 
@@ -124,12 +125,12 @@ func TestARequestLearnsWhyItsHostWouldRefuse(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	id := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob").Stem().Request()
 	feed, _ := s.sendStates("db1")
-	refusing := func(id string, role statement.RoleName, wayPast bool) broker.HostCondition {
-		return broker.HostCondition{ID: id, What: "the cause", Next: "the cure", Refuses: []string{"logins"},
+	refusing := func(id string, role statement.RoleName, wayPast bool) hoststate.Finding {
+		return hoststate.Finding{ID: id, What: "the cause", Next: "the cure", Refuses: []string{"logins"},
 			Roles: []statement.RoleName{role}, WayPast: wayPast}
 	}
 	for _, c := range []struct {
-		condition broker.HostCondition
+		condition hoststate.Finding
 		want      []api.HostRefusal
 	}{
 		{refusing("of its role", "db-admin", false), []api.HostRefusal{{Host: "db1", What: "the cause",
@@ -172,10 +173,10 @@ func FuzzParseHostState(f *testing.F) {
 	f.Add([]byte(`{"mode":"observing","conditions":[{"what":"\u001b[2J"}]}`))
 	f.Fuzz(func(t *testing.T, line []byte) {
 		state := new(Server).parseState(line)
-		if len(state.Conditions) > broker.MaxConditions {
-			t.Errorf("%d conditions", len(state.Conditions))
+		if len(state.Findings) > hoststate.MaxFindings {
+			t.Errorf("%d conditions", len(state.Findings))
 		}
-		for _, c := range state.Conditions {
+		for _, c := range state.Findings {
 			if strings.ContainsAny(c.ID+c.Where+c.What+c.Next+state.Version, "\x1b\n") {
 				t.Errorf("%+v", c)
 			}

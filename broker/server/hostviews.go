@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -44,13 +45,13 @@ func (g *gathered) heardWithin(host statement.HostName, limit time.Duration) boo
 // a broker that answered.
 func (g *gathered) isComplete(hosts []fsm.EnrolledHost) bool {
 	return !slices.ContainsFunc(hosts, func(h fsm.EnrolledHost) bool {
-		return !sendsNoState(h) && !g.heardWithin(h.Name, broker.StateEvery+time.Second)
+		return !sendsNoState(h) && !g.heardWithin(h.Name, hoststate.Every+time.Second)
 	})
 }
 
 // sendsNoState reports whether a host's last report was by a release that sends no state.
 func sendsNoState(h fsm.EnrolledHost) bool {
-	return h.Readiness != nil && broker.PolicyVersionOfRelease(h.Readiness.Version) != 0
+	return h.Readiness != nil && hoststate.PolicyVersionOfRelease(h.Readiness.Version) != 0
 }
 
 type peerStates struct {
@@ -111,13 +112,13 @@ func (g *gathered) view(h fsm.EnrolledHost) (api.HostStateView, bool) {
 	}
 	state, why := heard.State, fmt.Sprintf("no broker has heard from it for %d s", heard.AgeMillis/1000)
 	if !has {
-		state = broker.HostState{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
+		state = hoststate.State{Mode: h.Readiness.Mode, Version: h.Readiness.Version, More: h.Readiness.Items}
 		why = "it is connected to no broker"
 	}
 	if len(g.unanswered) > 0 {
 		why += " (no answer from " + strings.Join(g.unanswered, ", ") + ")"
 	}
-	state.Conditions = append([]broker.HostCondition{broker.SilentHost(why)}, state.Conditions...)
+	state.Findings = append([]hoststate.Finding{hoststate.Silent(why)}, state.Findings...)
 	return api.HostStateView{Host: h.Name, Silent: true, State: state}, true
 }
 
@@ -185,7 +186,7 @@ func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 	for _, h := range hosts {
 		view, known := g.view(h)
 		if !known && h.Readiness != nil {
-			view.State = h.Readiness.State(doc.V)
+			view.State = hoststate.FromReport(*h.Readiness, doc.V)
 		}
 		addUnready(&answer, h.Name, view.State, role, knownRules(r) >= 6)
 	}
@@ -194,21 +195,21 @@ func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 
 // addUnready adds a host to the answer, unless it is ready. Who asks for a role does not learn how a host can be
 // entered without one.
-func addUnready(answer *api.Unready, host statement.HostName, state broker.HostState, role statement.RoleName,
+func addUnready(answer *api.Unready, host statement.HostName, state hoststate.State, role statement.RoleName,
 	withCauses bool) {
-	i := slices.IndexFunc(state.Conditions, func(c broker.HostCondition) bool { return c.RefusesRole(role) })
+	i := slices.IndexFunc(state.Findings, func(c hoststate.Finding) bool { return c.RefusesRole(role) })
 	switch {
 	case state.Mode == statement.Observing:
 		answer.Observing = append(answer.Observing, host)
 	case i >= 0 && withCauses:
-		c := state.Conditions[i]
+		c := state.Findings[i]
 		if c.WayPast {
 			c.What, c.Next = "", ""
 		}
 		answer.Refusing = append(answer.Refusing, api.HostRefusal{Host: host,
 			What: cmp.Or(c.What, "it withholds this role because of a finding"),
 			Next: cmp.Or(c.Next, "pim-hostd doctor")})
-	case len(state.Conditions)+state.More > 0:
+	case len(state.Findings)+state.More > 0:
 		answer.Findings = append(answer.Findings, host)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -57,8 +58,8 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	if !known || view.Silent && len(heard.unanswered) > 0 {
 		return api.HostRefusal{}
 	}
-	view.State.Conditions = slices.DeleteFunc(slices.Clone(view.State.Conditions),
-		func(c broker.HostCondition) bool { return !slices.Contains(c.Refuses, "logins") })
+	view.State.Findings = slices.DeleteFunc(slices.Clone(view.State.Findings),
+		func(c hoststate.Finding) bool { return !slices.Contains(c.Refuses, "logins") })
 	var unready api.Unready
 	if addUnready(&unready, host.Name, view.State, role, true); len(unready.Refusing) == 0 {
 		return api.HostRefusal{}

@@ -6,6 +6,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -55,7 +56,7 @@ func TestLoginLearnsWhyItsHostWouldRefuse(t *testing.T) {
 		"another role":              {"logins", "web-deploy", false, ""},
 		"a way past is kept secret": {"logins", "db-admin", true, "it withholds this role because of a finding"},
 	} {
-		s.publish("db1", feed, readyState(broker.HostCondition{ID: sentence, What: "the cause",
+		s.publish("db1", feed, readyState(hoststate.Finding{ID: sentence, What: "the cause",
 			Refuses: []string{c.refuses}, Roles: []statement.RoleName{c.role}, WayPast: c.wayPast}), sentence)
 		got, err := s.clientOf("").Login(t.Context(), view.Dossier.Request.Hash(), "db1")
 		if err != nil || got.Refusal.What != c.want {

@@ -27,7 +27,7 @@ func (d *unsureLeader) Leader(context.Context) (policy.Broker, bool, error) {
 // ReadLinearizableAsLeader fails once lost is set.
 func (d *unsureLeader) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	if d.lost.Load() {
-		return broker.Refusef(broker.Unavailable, "", "this broker does not lead: %w", broker.ErrNotLeader)
+		return broker.Refusef(broker.Unavailable, "", "this broker does not lead: %w", fsm.ErrNotLeader)
 	}
 	return d.s.cluster.ReadLinearizable(ctx, fn)
 }

@@ -18,6 +18,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -167,7 +168,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	}
 	r.loaded = true
 	if err == nil {
-		err = audit.CheckEnd(r.files(), r.head)
+		err = tiles.CheckEnd(r.files(), r.head)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
@@ -188,12 +189,12 @@ func (r *Publisher) clear() error {
 // growTo writes the files of the first size events.
 func (r *Publisher) growTo(size uint64) error {
 	for r.head.Size < size {
-		first := audit.First(r.head.Size)
+		first := tiles.First(r.head.Size)
 		events, _, err := r.Events.Events(first, int(min(size-first, publishBatch)))
 		if err != nil {
 			return err
 		}
-		head, files, err := audit.Grow(r.head, r.files(), events)
+		head, files, err := tiles.Grow(r.head, r.files(), events)
 		if err != nil {
 			return err
 		}
@@ -252,7 +253,7 @@ func (r *Publisher) signForWitnesses(checkpoint audit.Checkpoint) error {
 }
 
 // files reads the record's own files.
-func (r *Publisher) files() audit.Source { return audit.FromFS(os.DirFS(r.Dir)) }
+func (r *Publisher) files() audit.Source { return tiles.FromFS(os.DirFS(r.Dir)) }
 
 // Read returns a file of the record for others: the newest checkpoint, or a tile under it. It never returns an altered
 // file.
@@ -264,7 +265,7 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 	case path == audit.PathCheckpoint:
 		return newest.Text, nil
 	}
-	if err := audit.CheckSize(newest.Size, path); err != nil {
+	if err := tiles.CheckSize(newest.Size, path); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
 	}
 	if data, known := r.partialTiles.Load(path); known {
@@ -272,12 +273,12 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 	}
 	data, err := r.files()(path)
 	if err == nil {
-		err = audit.CheckFile(r.files(), newest.LogHead, path, data)
+		err = tiles.CheckFile(r.files(), newest.LogHead, path, data)
 	}
 	if err != nil {
 		return nil, r.markDamaged(err)
 	}
-	if entries, _ := audit.CheckPath(path); !entries && strings.Contains(path, ".p/") {
+	if entries, _ := tiles.CheckPath(path); !entries && strings.Contains(path, ".p/") {
 		r.partialTiles.Store(path, data)
 	}
 	return data, nil
@@ -307,8 +308,8 @@ func (r *Publisher) write(name string, data []byte) error {
 
 // removePartials removes the partial tiles of a smaller record: wider ones have replaced them.
 func (r *Publisher) removePartials(before statement.LogHead) error {
-	current := audit.Partials(r.head.Size)
-	for _, name := range audit.Partials(before.Size) {
+	current := tiles.Partials(r.head.Size)
+	for _, name := range tiles.Partials(before.Size) {
 		if slices.Contains(current, name) {
 			continue
 		}
@@ -323,7 +324,7 @@ func (r *Publisher) removePartials(before statement.LogHead) error {
 
 // removeLeftovers removes files that a crash left behind.
 func (r *Publisher) removeLeftovers() error {
-	current := audit.Partials(r.head.Size)
+	current := tiles.Partials(r.head.Size)
 	return filepath.WalkDir(filepath.Join(r.Dir, tileDir), func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -146,7 +147,7 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 			t.Fatalf("step %d: %d of %d events: %v", step, signed.Size, len(log.leaves), err)
 		}
 		seen = append(seen, signed)
-		if _, err := verifyRecord(t, d, audit.FromFS(os.DirFS(dir))); err != nil {
+		if _, err := verifyRecord(t, d, tiles.FromFS(os.DirFS(dir))); err != nil {
 			t.Errorf("step %d: a copy of the directory: %v", step, err)
 		}
 	}
@@ -211,12 +212,12 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 		name := flipByte(t, record.Dir, i, func(name string) {
 			text, err := os.ReadFile(filepath.Join(record.Dir, audit.PathCheckpoint))
 			must(t, err)
-			source := audit.FromFS(os.DirFS(record.Dir))
+			source := tiles.FromFS(os.DirFS(record.Dir))
 			signed, err := audit.Open(text, d.Chain.Deployment(), d.Chain.Current().LogKeys())
 			if err == nil {
-				_, err = audit.Read(source, signed.LogHead, func(uint64, []byte) {})
+				_, err = tiles.Read(source, signed.LogHead, func(uint64, []byte) {})
 			}
-			var wrong *audit.Fault
+			var wrong *tiles.Fault
 			if err == nil || errors.As(err, &wrong) != (name != audit.PathCheckpoint) || wrong != nil &&
 				wrong.Where != name {
 				t.Errorf("flip %d in %s: %v", i, name, err)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/mod/sumdb/note"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -21,7 +21,7 @@ import (
 func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := newTestLog(t, d)
-	begun := &event.EpochBegun{Epoch: 2, Rules: broker.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
+	begun := &event.EpochBegun{Epoch: 2, Rules: event.Rules, Person: "dave", Proof: d.Chain.Proofs()[0]}
 	event.Stamp(begun, log.state.Index(), brokertest.Now())
 	leaf, err := event.Encode(begun)
 	must(t, err)
@@ -35,7 +35,7 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	must(t, err)
 	verifier, err := note.NewVerifier(key)
 	must(t, err)
-	source := audit.FromFS(os.DirFS(record.Dir + "/epoch-2"))
+	source := tiles.FromFS(os.DirFS(record.Dir + "/epoch-2"))
 	for range 2 {
 		log.addRefusals(d, 1)
 		must(t, record.Publish())
@@ -46,6 +46,6 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 		if !strings.HasPrefix(opened.Text, fmt.Sprintf("%s\n%d\n", origin, len(log.leaves))) {
 			t.Errorf("of %d events:\n%s", len(log.leaves), text)
 		}
-		must(t, audit.CheckEnd(source, record.head))
+		must(t, tiles.CheckEnd(source, record.head))
 	}
 }

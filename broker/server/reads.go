@@ -196,7 +196,7 @@ func (a personRead) addLimits(view *api.RoleView, role policy.Role) {
 		role.Networks, role.Hook != nil
 	view.Budget = a.budget(a.person, view.Role)
 	view.Groups, view.RootEquivalent = role.Groups, role.RootEquivalent
-	view.EligibleUntil = broker.EligibleUntil(a.doc, a.person, view.Role)
+	view.EligibleUntil = fsm.EligibleUntil(a.doc, a.person, view.Role)
 }
 
 // hosts lists the enrolled hosts and the removals of former ones. A host was last seen at its last report in the log,

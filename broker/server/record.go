@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 )
 
@@ -19,7 +20,7 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	entries := false
 	if path != audit.PathCheckpoint {
 		var err error
-		if entries, err = audit.CheckPath(path); err != nil {
+		if entries, err = tiles.CheckPath(path); err != nil {
 			return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "%w", err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 )
 
@@ -104,7 +105,7 @@ func TestStreamReusesTheConnectionOfARead(t *testing.T) {
 		return s.listener.connections.open
 	}
 	before, host := open(), s.hostClient("db1")
-	for _, path := range []string{audit.PathCheckpoint, audit.Partials(s.newestHead().Size)[0], "tile/0/007"} {
+	for _, path := range []string{audit.PathCheckpoint, tiles.Partials(s.newestHead().Size)[0], "tile/0/007"} {
 		// does not exist
 		if _, err := host.RecordOnce(t.Context())(path); err != nil && broker.KindOf(err) != broker.Missing &&
 			broker.KindOf(err) != broker.Denied {

@@ -119,7 +119,7 @@ func (s *Server) request(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func reviews(a personRead) (any, error) {
 	open := slices.DeleteFunc(a.state.Reviews(), func(r broker.Review) bool {
-		return !a.doc.Auditor(a.person) && !broker.MayReview(a.doc, r, a.person)
+		return !a.doc.Auditor(a.person) && !fsm.MayReview(a.doc, r, a.person)
 	})
 	return api.Reviews{Reviews: open}, nil
 }

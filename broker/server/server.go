@@ -46,7 +46,7 @@ type Peer interface {
 	// Leader returns the leader's entry in the policy; own reports that it is this broker. Without a leader it waits a
 	// moment for one, then fails with Unavailable.
 	Leader(ctx context.Context) (leader policy.Broker, own bool, err error)
-	// ReadLinearizableAsLeader is Cluster.ReadLinearizable on the leader, and broker.ErrNotLeader on any other broker.
+	// ReadLinearizableAsLeader is Cluster.ReadLinearizable on the leader, and fsm.ErrNotLeader on any other broker.
 	ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)) error
 }
 

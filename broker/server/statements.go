@@ -88,7 +88,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			return filed{}, err
 		}
 	}
-	key, body, err := signer(proof, command)
+	key, body, err := firstSigner(proof, command)
 	if err != nil {
 		s.malformed.Add(1)
 		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
@@ -148,7 +148,7 @@ func checkReviewable(state *fsm.State, body statement.Body, signer statement.Per
 	}
 	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
 	if !held || r.Grant == nil || !live(*r.Grant, now) ||
-		!broker.MayReview(state.Chain().Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role}, signer) {
+		!fsm.MayReview(state.Chain().Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role}, signer) {
 		return nil
 	}
 	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,
@@ -182,8 +182,8 @@ func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof)
 	})
 }
 
-// signer returns the key of a proof's first signature, which holds, and the statement that it signed; nil for a policy.
-func signer(proof statement.Proof, command fsm.Command) (statement.Key, statement.Body, error) {
+// firstSigner returns the key of a proof's first signature, which holds, and its statement; nil for a policy.
+func firstSigner(proof statement.Proof, command fsm.Command) (statement.Key, statement.Body, error) {
 	if command.Kind == fsm.AdoptPolicy {
 		signers, err := statement.OpenPayload(statement.KindPolicy, proof)
 		if err != nil {

@@ -130,7 +130,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 		sweep.Once(t.Context())
 		e, err := event.Decode(log.leaves[len(log.leaves)-1])
 		must(t, err)
-		if judged := event.ProposerChecksIn(e); e.Head().Kind != want || judged.Hours != within ||
+		if judged := event.ChecksOf(e); e.Head().Kind != want || judged.Hours != within ||
 			judged.Local != clock.Format("Mon 15:04") {
 			t.Errorf("%t: %s %+v: %s", within, e.Head().Kind, judged, log.leaves[len(log.leaves)-1])
 		}

@@ -11,6 +11,9 @@ import (
 // asked.
 type AskCode string
 
+// AskCodeLife is how many seconds the code of `pim-ssh sudo` is valid.
+const AskCodeLife Seconds = 10 * 60
+
 // CommandRequest is a request, made on a host, to run a command under a role. The report has the account, the command
 // and the reason.
 type CommandRequest struct {

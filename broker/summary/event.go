@@ -41,7 +41,7 @@ type Event struct {
 func Of(ev event.Event) Event {
 	head, text := ev.Head(), Describe(ev)
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
-		Severity: policy.Info, Actor: text.Who, Source: event.ProposerChecksIn(ev).Source, What: text.What}
+		Severity: policy.Info, Actor: text.Who, Source: event.ChecksOf(ev).Source, What: text.What}
 	if text.Stem != "" {
 		row.Request = text.Stem.Request()
 	}
@@ -148,15 +148,4 @@ func Some[T ~string](names []T, separator string) string {
 		return Join(names, separator)
 	}
 	return Join(names[:shown], separator) + " and " + strconv.Itoa(len(names)-shown) + " more"
-}
-
-// Span writes a duration as 45s, 1h30m or 2d4h.
-func Span(d statement.Seconds) string {
-	text := ""
-	for i, unit := range []statement.Seconds{statement.Day, 3600, 60, 1} {
-		if d >= unit {
-			text, d = text+strconv.Itoa(int(d/unit))+"dhms"[i:i+1], d%unit
-		}
-	}
-	return cmp.Or(text, "0s")
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 )
 
 // MaxStateLine is the largest state of a host in bytes, newline included.
@@ -18,13 +18,13 @@ const MaxStateLine = 128 << 10
 // StateFeed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
 type StateFeed struct {
 	mu      sync.Mutex // guards all fields
-	state   broker.HostState
+	state   hoststate.State
 	at      time.Time     // when it was published
 	changed chan struct{} // closed by the next Publish; nil: nobody waits
 }
 
-// Publish replaces the state. Each call sends a line: a host calls it every broker.StateEvery.
-func (f *StateFeed) Publish(state broker.HostState) {
+// Publish replaces the state. Each call sends a line: a host calls it every hoststate.Every.
+func (f *StateFeed) Publish(state hoststate.State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state, f.at = state, time.Now()
@@ -35,13 +35,13 @@ func (f *StateFeed) Publish(state broker.HostState) {
 }
 
 // newest returns the state, whether it is new enough to be sent, and a channel that the next Publish closes.
-func (f *StateFeed) newest() (broker.HostState, bool, <-chan struct{}) {
+func (f *StateFeed) newest() (hoststate.State, bool, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.changed == nil {
 		f.changed = make(chan struct{})
 	}
-	return f.state, time.Since(f.at) < 2*broker.StateEvery, f.changed
+	return f.state, time.Since(f.at) < 2*hoststate.Every, f.changed
 }
 
 // WriteLines writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -156,7 +157,7 @@ func (r *Run) checkBrokers() []string {
 			wrong = append(wrong, err.Error())
 			continue
 		}
-		if proof, carries := event.ProofIn(e); !carries || proof.Hash() != op.Proof {
+		if proof, carries := event.ProofOf(e); !carries || proof.Hash() != op.Proof {
 			wrong = append(wrong, fmt.Sprintf("lost: event %d is a %s: %s", op.Answer.index, e.Head().Kind, op))
 		}
 	}
@@ -262,7 +263,7 @@ func (r *Run) checkAudit() []string {
 			continue // the same record
 		}
 		files := fstest.MapFS{}
-		head, grown, err := audit.Grow(statement.LogHead{}, audit.FromFS(files), e.leaves)
+		head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), e.leaves)
 		if err != nil {
 			wrong = append(wrong, fmt.Sprintf("%s: %v", e.name, err))
 			continue
@@ -275,7 +276,7 @@ func (r *Run) checkAudit() []string {
 			wrong = append(wrong, fmt.Sprintf("%s: %v", e.name, err))
 			continue
 		}
-		record := replay.Record{Source: audit.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
+		record := replay.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
 		if _, err := replay.Verify(record, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s: %v", e.name, err))
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/oracle"
 	"pim-ssh/broker/statement"
 )
@@ -251,7 +252,7 @@ func (w *modelState) decide(op *Op, now int64) (oracle.Request, []oracle.Kind) {
 	if body, asks := op.Body.(statement.Request); asks {
 		ask := oracle.TermsOf(body)
 		ask.Revision = 1 // all say the same of roles
-		return rules.File(ask, slices.Collect(maps.Values(w.requests)), now, broker.Rules)
+		return rules.File(ask, slices.Collect(maps.Values(w.requests)), now, event.Rules)
 	}
 	r, filed := w.requests[op.About]
 	if !filed {

@@ -8,7 +8,7 @@ import (
 	"testing/fstest"
 	"time"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
 	"pim-ssh/cluster/storage"
@@ -89,7 +89,7 @@ func (r *Run) backup(d *dice) [][]byte {
 
 // restoreStatement is an operator's word that a record goes on.
 func (r *Run) restoreStatement(kept [][]byte) (statement.Proof, error) {
-	head, _, err := audit.Grow(statement.LogHead{}, audit.FromFS(fstest.MapFS{}), kept)
+	head, _, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(fstest.MapFS{}), kept)
 	if err != nil {
 		return statement.Proof{}, err
 	}

@@ -230,7 +230,7 @@ func (c *Cluster) File(at statement.BrokerName) {
 	c.Deployment.T.Helper()
 	c.WaitFor("an event at "+string(at), func() bool {
 		err := c.Propose(at)
-		if kind := broker.KindOf(err); errors.Is(err, broker.ErrNotLeader) || kind != broker.Missing &&
+		if kind := broker.KindOf(err); errors.Is(err, fsm.ErrNotLeader) || kind != broker.Missing &&
 			kind != broker.Unavailable {
 			c.Deployment.T.Fatalf("at %s: %v", at, err)
 		}

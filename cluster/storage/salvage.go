@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
@@ -172,7 +171,7 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 		return err
 	}
 	decided, err := fsm.Decide(state, command)
-	if err != nil && broker.MustStop(err) {
+	if err != nil && fsm.MustStop(err) {
 		return err
 	}
 	for _, e := range decided.Events {

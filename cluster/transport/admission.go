@@ -180,7 +180,7 @@ func (d *Admission) showsAddition(seat Seat, g Hello) bool {
 	}
 	chain := d.Chain()
 	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		addition, err := broker.CheckBrokerAdded(chain.Until(revision), *g.Added)
+		addition, err := fsm.CheckBrokerAdded(chain.Until(revision), *g.Added)
 		if err == nil {
 			return addition.Broker == seat.Name && addition.Disk == seat.Disk
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/hashicorp/raft"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -59,7 +59,7 @@ func (c *Clocks) check(id raft.ServerID, sent any) (ahead statement.Time, err er
 		return 0, nil
 	}
 	for _, entry := range entries.Entries {
-		if at := timeOf(entry); entry.Index > entries.LeaderCommitIndex && at > c.now().Add(broker.MaxSkew) {
+		if at := timeOf(entry); entry.Index > entries.LeaderCommitIndex && at > c.now().Add(event.MaxSkew) {
 			if c.asking {
 				return 0, errAhead
 			}
@@ -84,7 +84,7 @@ func timeOf(entry *raft.Log) statement.Time {
 // compare asks the members that vote whether a stamped time has come. It then refuses the leader for a while, or trusts
 // it.
 func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement.Time) {
-	most := c.most(ctx, func(now statement.Time) bool { return at > now.Add(broker.MaxSkew) })
+	most := c.most(ctx, func(now statement.Time) bool { return at > now.Add(event.MaxSkew) })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.asking = false
@@ -101,7 +101,7 @@ func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement
 func (c *Clocks) Differ(ctx context.Context) bool {
 	own := c.now()
 	return c.most(ctx, func(now statement.Time) bool {
-		return now > own.Add(broker.MaxSkew) || own > now.Add(broker.MaxSkew)
+		return now > own.Add(event.MaxSkew) || own > now.Add(event.MaxSkew)
 	})
 }
 

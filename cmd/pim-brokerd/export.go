@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster/storage"
@@ -98,7 +99,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 // signRecord verifies what was found and signs it as this broker's record. It refuses to sign a record that contradicts
 // an earlier checkpoint.
 func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
-	tree := &audit.Tree{}
+	tree := &tiles.Tree{}
 	for leaf, err := range found.Events() {
 		if err != nil {
 			return audit.Signed{}, err

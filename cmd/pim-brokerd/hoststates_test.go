@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -28,10 +28,10 @@ func everyBrokerKnowsAHostsState(t *testing.T, r *testCluster) {
 				if r.brokers[name].cmd == nil {
 					return true
 				}
-				feed.Publish(broker.HostState{Mode: statement.Enforcing,
-					Conditions: []broker.HostCondition{broker.RefusesEverything(id, "it is so", "mend it")}})
+				feed.Publish(hoststate.State{Mode: statement.Enforcing,
+					Findings: []hoststate.Finding{hoststate.RefusesEverything(id, "it is so", "mend it")}})
 				views, err := dave.HostStates(t.Context(), "")
-				return err == nil && len(views) == 1 && views[0].State.Conditions[0].ID == id
+				return err == nil && len(views) == 1 && views[0].State.Findings[0].ID == id
 			})
 		}
 	}

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
@@ -14,7 +14,7 @@ var version, commit = "dev", ""
 // Self returns this broker's status for another broker.
 func (m *member) Self() api.PeerStatus {
 	node := m.node.Load()
-	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: broker.Rules, Version: version, Now: clock()}
+	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: event.Rules, Version: version, Now: clock()}
 	status := node.Status()
 	said.Events, said.DiskLow = status.Events, status.Low
 	for name, refusal := range node.Refusals() {

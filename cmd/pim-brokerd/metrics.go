@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
@@ -126,7 +127,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 		return
 	}
 	var granting float64
-	refusing := map[string]float64{broker.SilentID: 0}
+	refusing := map[string]float64{hoststate.SilentID: 0}
 	for _, host := range srv.HostStates(context.Background(), doc, hosts) {
 		if cause, refuses := host.State.Refusal(); refuses {
 			refusing[o.causes.Of(cause.ID)]++

@@ -152,7 +152,7 @@ func (m *member) Leader(ctx context.Context) (policy.Broker, bool, error) {
 		case <-retry.C:
 		case <-ctx.Done():
 			return policy.Broker{}, false, broker.Refusef(broker.Unavailable, "try again in a moment",
-				"no broker leads: %w", errors.Join(broker.ErrNotLeader, ctx.Err()))
+				"no broker leads: %w", errors.Join(fsm.ErrNotLeader, ctx.Err()))
 		}
 	}
 }

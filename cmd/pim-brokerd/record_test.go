@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 )
 
@@ -16,7 +17,7 @@ func (p *process) checkRecord(before ...audit.Signed) audit.Signed {
 	p.t.Helper()
 	var newest audit.Signed
 	for _, source := range []audit.Source{p.as("frank").Record(p.t.Context()),
-		audit.FromFS(os.DirFS(filepath.Join(p.dir, "broker", "record")))} {
+		tiles.FromFS(os.DirFS(filepath.Join(p.dir, "broker", "record")))} {
 		signed, err := checkpoint(p, source)
 		if err != nil {
 			p.t.Fatal(err)

@@ -15,9 +15,9 @@ import (
 	"filippo.io/age/agessh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
@@ -120,7 +120,7 @@ func checkRestore(file *os.File, key age.Identity) (statement.Proof, statement.R
 		return proof, none, nil, err
 	}
 	log := replay.NewReplay(endOfTime)
-	tree := &audit.Tree{}
+	tree := &tiles.Tree{}
 	for leaf, err := range entries {
 		if err != nil {
 			return proof, none, nil, err
@@ -147,7 +147,7 @@ func checkRestore(file *os.File, key age.Identity) (statement.Proof, statement.R
 // checkedEntries passes entries on, and returns an error at their end if they do not match the head.
 func checkedEntries(entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		tree := &audit.Tree{}
+		tree := &tiles.Tree{}
 		for leaf, err := range entries {
 			if err == nil {
 				tree.Add(leaf)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
@@ -21,7 +21,7 @@ func agentMetrics(a *agent.Agent, config metrics.Config) metrics.Server {
 
 // scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
 // host itself has halted, and not while brokers are away.
-func scrapeState(s metrics.Scrape, halt error, findings []finding.Finding, state broker.HostState) {
+func scrapeState(s metrics.Scrape, halt error, findings []finding.Finding, state hoststate.State) {
 	s.Flag("pim_host_granting", "Grants may start here.", halt == nil)
 	_, refuses := state.Refusal()
 	s.Flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)
@@ -33,7 +33,7 @@ func scrapeState(s metrics.Scrape, halt error, findings []finding.Finding, state
 	}
 	s.Add("pim_host_findings", "Ways past the grants that nobody has accepted.", ways)
 	byID := map[string]float64{}
-	for _, c := range state.Conditions {
+	for _, c := range state.Findings {
 		byID[c.ID]++
 	}
 	for id, n := range byID {

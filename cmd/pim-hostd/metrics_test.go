@@ -7,14 +7,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/pam/finding"
 )
 
 func TestOnlyAHaltCountsAsNotGranting(t *testing.T) {
 	findings := []finding.Finding{{Kind: "other_way"}, {Kind: "other_way", Accepted: true}, {Kind: finding.Unfit}}
-	cutOff := broker.HostState{Conditions: []broker.HostCondition{broker.RefusesEverything("contact_stale", "", "")}}
+	cutOff := hoststate.State{Findings: []hoststate.Finding{hoststate.RefusesEverything("contact_stale", "", "")}}
 	for halt, granting := range map[error]float64{nil: 1, errors.New("the policy has forked"): 0} {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(metrics.Func(func(s metrics.Scrape) { scrapeState(s, halt, findings, cutOff) }))

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -36,7 +37,7 @@ type record struct {
 }
 
 // newRecord has the policy, the hosts, and a request of alice's that bob approved.
-func (s *deployment) newRecord() *record { return s.newRecordUnder(broker.Rules) }
+func (s *deployment) newRecord() *record { return s.newRecordUnder(event.Rules) }
 
 // newRecordUnder returns the record of a deployment that began under these rules.
 func (s *deployment) newRecordUnder(rules int) *record {
@@ -103,12 +104,12 @@ func (b *record) append(decided fsm.Decided, err error) {
 func (b *record) publish(dir string, key ssh.Signer) {
 	b.t.Helper()
 	b.must(os.RemoveAll(dir))
-	head, files, err := audit.Grow(statement.LogHead{}, audit.FromFS(os.DirFS(dir)), b.leaves)
+	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(os.DirFS(dir)), b.leaves)
 	b.must(err)
 	text, err := audit.Sign(audit.Checkpoint{Deployment: b.chain.Deployment(), LogHead: head, State: b.state.Digest()},
 		key)
 	b.must(err)
-	for _, f := range append(files, audit.File{Path: audit.PathCheckpoint, Data: text}) {
+	for _, f := range append(files, tiles.File{Path: audit.PathCheckpoint, Data: text}) {
 		b.must(cli.WriteFile(filepath.Join(dir, f.Path), f.Data, 0o600))
 	}
 }
@@ -194,7 +195,7 @@ func startThreeBrokers(t *testing.T) *threeBrokers {
 func (three *threeBrokers) routes(name string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := strings.TrimPrefix(r.URL.Path, "/v1/")
-		switch data, err := audit.FromFS(os.DirFS(three.dirs[name]))(path); {
+		switch data, err := tiles.FromFS(os.DirFS(three.dirs[name]))(path); {
 		case path == "policy":
 			answer(w, api.Policies{Policies: three.chain.Proofs()}, 200)
 		case three.down[name]:
@@ -311,7 +312,7 @@ func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
 // A record of rules 4 has one text that no person signed: why a statement was refused.
 func TestAuditEscapesTheTextOfRecords(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
-	frank, dir, b := s.user("frank"), filepath.Join(t.TempDir(), "copy"), s.newRecordUnder(broker.OldestRules)
+	frank, dir, b := s.user("frank"), filepath.Join(t.TempDir(), "copy"), s.newRecordUnder(event.OldestRules)
 	refused := s.request("mallory", func(*statement.Request) {})
 	b.file(refused)
 	last := len(b.leaves) - 1

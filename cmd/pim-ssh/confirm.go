@@ -123,7 +123,7 @@ func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	case report.Account != own:
 		return hostRequest{}, cli.Denied(hint, "%s is of the account %s on %s, and yours is %s", code.Display(),
 			report.Account, report.Host, own)
-	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(broker.AskCodeLife+broker.MaxAhead):
+	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
 		return hostRequest{}, broker.Refusef(broker.Expired, "type it on the host again: pim-ssh sudo COMMAND",
 			"%s was good for ten minutes from %s",
 			code.Display(), report.At)

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -138,7 +139,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 	default:
 		e.Next = []string{next}
 	}
-	if ends := broker.EligibleUntil(q.doc, who, name); ends != 0 && who == c.Person() {
+	if ends := fsm.EligibleUntil(q.doc, who, name); ends != 0 && who == c.Person() {
 		e.Next = append(e.Next, fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -219,7 +220,7 @@ func reviewItems(ctx context.Context, c *cli.Connection, brokers *api.Client) ([
 	now, doc := c.Clock(), c.Policy()
 	var items []inboxItem
 	for _, review := range reviews {
-		if broker.MayReview(doc, review, c.Person()) {
+		if fsm.MayReview(doc, review, c.Person()) {
 			items = append(items, reviewItem(ctx, c, review))
 		}
 	}

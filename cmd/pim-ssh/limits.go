@@ -6,9 +6,9 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -76,7 +76,7 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 
 // eligibleUntil returns when the last of the person's eligibilities for a role ends; zero when one has no end.
 func eligibleUntil(c *cli.Connection, role statement.RoleName) statement.Time {
-	return broker.EligibleUntil(c.Policy(), c.Person(), role)
+	return fsm.EligibleUntil(c.Policy(), c.Person(), role)
 }
 
 // warnOfEligibilityEnd warns where the person's eligibility for a role ends soon.

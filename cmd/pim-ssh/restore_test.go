@@ -11,10 +11,10 @@ import (
 	"filippo.io/age/agessh"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -54,7 +54,7 @@ func (b *record) backup(dir string, head []byte) (file, identity string) {
 // checkpoint returns what the broker signs of the record.
 func (b *record) checkpoint() []byte {
 	b.t.Helper()
-	tree := &audit.Tree{}
+	tree := &tiles.Tree{}
 	for _, leaf := range b.leaves {
 		tree.Add(leaf)
 	}
@@ -142,7 +142,7 @@ func TestRestoreUsesTheNewestPinnedPolicy(t *testing.T) {
 // After the backup the rules were raised, and a revision was signed that needs them.
 func TestRestoreRaisesTheRulesThatThePolicyNeeds(t *testing.T) {
 	s := newDeployment(t, "127.0.0.1:1")
-	b := s.newRecordUnder(broker.OldestRules)
+	b := s.newRecordUnder(event.OldestRules)
 	next, err := s.chain.Advance(s.revise(s.chain, func(doc *policy.Document) {
 		doc.V, doc.Console = policy.Version, policy.ConsoleRefuses
 	}))

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -119,7 +120,7 @@ func openReviews(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 	open, err := brokers.Reviews(ctx)
 	var found []client.Request
 	for _, one := range open {
-		if r, err := c.Find(ctx, string(one.Grant)); err == nil && broker.MayReview(c.Policy(), one, c.Person()) {
+		if r, err := c.Find(ctx, string(one.Grant)); err == nil && fsm.MayReview(c.Policy(), one, c.Person()) {
 			found = append(found, r)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -101,8 +101,8 @@ func (s *script) refusing(ts *testscript.TestScript, _ bool, args []string) {
 	_, err = brokers.WatchAsHost(ctx, nil, feed)
 	ts.Check(err)
 	go waitFor(func() bool {
-		feed.Publish(broker.HostState{Mode: statement.Enforcing,
-			Conditions: []broker.HostCondition{broker.RefusesEverything("test", args[1], "pim-hostd doctor")}})
+		feed.Publish(hoststate.State{Mode: statement.Enforcing,
+			Findings: []hoststate.Finding{hoststate.RefusesEverything("test", args[1], "pim-hostd doctor")}})
 		return ctx.Err() != nil
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -90,7 +91,7 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 	}
 
 	// A state is not signed. It may be newer than the report, so what it lacks is only a warning.
-	o.states = []api.HostStateView{{Host: "db1", State: broker.HostState{Mode: statement.Enforcing}}}
+	o.states = []api.HostStateView{{Host: "db1", State: hoststate.State{Mode: statement.Enforcing}}}
 	out, stderr, code = frank.run("host", "show", "db1")
 	if code != 0 || !strings.Contains(stderr, "UsePAM") || !strings.Contains(stderr, "it was observing") {
 		t.Errorf("a state that says ready: exit %d\n%s%s", code, out, stderr)
@@ -98,8 +99,8 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 
 	// Brokers keep no state of a host that has long been silent, and only count its findings.
 	o.states[0].Silent = true
-	o.states[0].State = broker.HostState{Mode: statement.Observing, More: 1,
-		Conditions: []broker.HostCondition{broker.SilentHost("it is connected to no broker")}}
+	o.states[0].State = hoststate.State{Mode: statement.Observing, More: 1,
+		Findings: []hoststate.Finding{hoststate.Silent("it is connected to no broker")}}
 	out, stderr, code = frank.run("host", "show", "db1")
 	if code != 0 || !strings.Contains(out, "UsePAM") || strings.Contains(out, "1 more") ||
 		strings.Contains(stderr, "signed") {

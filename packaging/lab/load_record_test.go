@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -17,7 +18,7 @@ import (
 // newestCheckpoint is the newest checkpoint on a broker's disk.
 func (c *load) newestCheckpoint(t testing.TB, b string) (audit.Source, audit.Signed) {
 	t.Helper()
-	source := audit.FromFS(os.DirFS(filepath.Join(c.Tree(t, b), recordDir)))
+	source := tiles.FromFS(os.DirFS(filepath.Join(c.Tree(t, b), recordDir)))
 	text, err := source(audit.PathCheckpoint)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +88,7 @@ func (c *load) checkRecord(t *testing.T, b string) {
 	source, signed := c.newestCheckpoint(t, b)
 	took := map[statement.Hash][]uint64{}
 	opened := map[string]uint64{}
-	_, err := audit.Read(source, signed.LogHead, func(index uint64, entry []byte) {
+	_, err := tiles.Read(source, signed.LogHead, func(index uint64, entry []byte) {
 		var e struct {
 			Kind  string
 			Proof *statement.Proof

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/packaging/lab/labtest"
 )
 
@@ -121,12 +121,12 @@ type readyLine struct {
 	Ready, Granting bool
 	Checking        bool
 	Count           int `json:"finding_count"`
-	Refusals        []broker.HostCondition
+	Refusals        []hoststate.Finding
 }
 
 // works reports whether the line promises a part of a grant of the probe role.
 func (l readyLine) works(part string) bool {
-	return l.Mode == "enforcing" && !slices.ContainsFunc(l.Refusals, func(c broker.HostCondition) bool {
+	return l.Mode == "enforcing" && !slices.ContainsFunc(l.Refusals, func(c hoststate.Finding) bool {
 		return c.RefusesRole("probe") && slices.Contains(c.Refuses, part)
 	})
 }
@@ -139,7 +139,7 @@ func (l readyLine) shows(b breakage) bool {
 	case "":
 		return l.Count > 0 && !l.Ready
 	}
-	return !l.Granting && !l.Ready && slices.ContainsFunc(l.Refusals, func(c broker.HostCondition) bool {
+	return !l.Granting && !l.Ready && slices.ContainsFunc(l.Refusals, func(c hoststate.Finding) bool {
 		return c.ID == b.cause && c.What != "" && c.Next != ""
 	})
 }

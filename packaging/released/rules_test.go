@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 )
 
 // raiseRules has an operator raise the rules to the newest. A broker of the released version does not run under them:
@@ -27,7 +27,7 @@ func (l *usedDeployment) raiseRules(old, today build) {
 	refused("start it, or: pim-ssh cluster remove b3")
 	l.serve(today, "b3")
 	l.awaitAnswer(today, "b3")
-	for rules := l.release.rules + 1; rules <= broker.Rules; rules++ {
+	for rules := l.release.rules + 1; rules <= event.Rules; rules++ {
 		dave.mustRun(today, 0, "cluster", "rules", strconv.Itoa(rules), "--yes")
 	}
 	l.verifyRecords(today)
@@ -36,7 +36,7 @@ func (l *usedDeployment) raiseRules(old, today build) {
 	defer cancel()
 	text, err := old.program(ctx, "pim-brokerd", "run", "--config", l.brokers["b3"].config).CombinedOutput()
 	if err == nil || !strings.Contains(string(text), "written by a newer pim-brokerd") {
-		l.t.Errorf("%s goes on under rules %d: %v\n%s", l.release.version, broker.Rules, err, text)
+		l.t.Errorf("%s goes on under rules %d: %v\n%s", l.release.version, event.Rules, err, text)
 	}
 	l.serve(today, "b3")
 	l.awaitAnswer(today, "b3")

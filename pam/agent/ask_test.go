@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/wire"
@@ -28,7 +29,7 @@ func newHostWithBroker(t *testing.T, edit func(*policy.Document)) (*serving, *sc
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	s := m.serveWithBroker(b)
 	waitFor(t, "the stream", func() bool { return b.watches() > 0 })
-	b.sendFrame(api.Frame{Index: at(1), Beat: brokertest.Now(), Rules: broker.Rules})
+	b.sendFrame(api.Frame{Index: at(1), Beat: brokertest.Now(), Rules: event.Rules})
 	waitFor(t, "a beat", func() bool { return s.Ledger.Facts().Contact.Wall != 0 })
 	return s, b, d
 }

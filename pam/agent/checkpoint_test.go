@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -41,7 +42,7 @@ func newTestRecord(t testing.TB, size, changed int) testRecord {
 		entries[changed] = []byte("not what happened")
 	}
 	r := testRecord{files: fstest.MapFS{}}
-	head, files, err := audit.Grow(statement.LogHead{}, audit.FromFS(r.files), entries)
+	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(r.files), entries)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func newTestRecord(t testing.TB, size, changed int) testRecord {
 	return r
 }
 
-func (r testRecord) source() audit.Source { return audit.FromFS(r.files) }
+func (r testRecord) source() audit.Source { return tiles.FromFS(r.files) }
 
 // signed returns the record's checkpoint, signed with this key.
 func (r testRecord) signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {

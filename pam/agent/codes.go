@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
@@ -55,7 +54,7 @@ func (c *codes) codeFor(w request) (statement.AskCode, time.Duration, error) {
 	if _, err := io.ReadFull(c.a.Random, random[:]); err != nil {
 		return "", 0, errors.New("this host has no randomness for a code")
 	}
-	life := broker.AskCodeLife.Std()
+	life := statement.AskCodeLife.Std()
 	made := openCode{statement.NewAskCode(random), now + life}
 	c.open[w] = made
 	c.madeAt[w.uid] = append(c.madeAt[w.uid], now)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -52,15 +53,15 @@ func (a *Agent) publishState(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-a.StateChanged:
-		case <-a.Clock.After(broker.StateEvery):
+		case <-a.Clock.After(hoststate.Every):
 		}
 	}
 }
 
 // HostState returns what this host tells brokers about itself now.
-func (a *Agent) HostState() broker.HostState { return a.stateOf(a.assess()) }
+func (a *Agent) HostState() hoststate.State { return a.stateOf(a.assess()) }
 
-// assessment is a host's state before it is cut to the size of a broker.HostState.
+// assessment is a host's state before it is cut to the size of a hoststate.State.
 type assessment struct {
 	mode       statement.Mode
 	checking   bool // the doctor has not looked in this mode yet
@@ -126,7 +127,7 @@ func skewFinding(skew statement.Seconds) []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: "clock_skew", Where: "clock", Kind: finding.Unfit,
-		What: fmt.Sprintf(broker.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
+		What: fmt.Sprintf(hoststate.SkewText, skew), Next: "set the clock that is wrong: timedatectl, on both"}}
 }
 
 func (a *Agent) fullDiskFinding() []finding.Finding {
@@ -192,20 +193,20 @@ func (a *Agent) unwrittenFinding() []finding.Finding {
 }
 
 // stateOf cuts an assessment to the size that brokers take.
-func (a *Agent) stateOf(now assessment) broker.HostState {
-	state := broker.HostState{Mode: now.mode, Version: a.Version, PolicyVersion: policy.Version,
-		Checking: now.checking || now.untried, More: max(0, len(now.conditions)-broker.MaxConditions)}
-	short := func(s string) string { return text.Shorten(text.Printable(s), broker.MaxConditionText) }
+func (a *Agent) stateOf(now assessment) hoststate.State {
+	state := hoststate.State{Mode: now.mode, Version: a.Version, PolicyVersion: policy.Version,
+		Checking: now.checking || now.untried, More: max(0, len(now.conditions)-hoststate.MaxFindings)}
+	short := func(s string) string { return text.Shorten(text.Printable(s), hoststate.MaxFindingText) }
 	for _, c := range now.conditions[:len(now.conditions)-state.More] {
-		sent := broker.HostCondition{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
-			AllRoles: c.AllRoles || len(c.Roles) > broker.MaxConditionRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
+		sent := hoststate.Finding{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
+			AllRoles: c.AllRoles || len(c.Roles) > hoststate.MaxFindingRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
 		for _, part := range c.Parts {
 			sent.Refuses = append(sent.Refuses, string(part))
 		}
 		if !sent.AllRoles {
 			sent.Roles = c.Roles
 		}
-		state.Conditions = append(state.Conditions, sent)
+		state.Findings = append(state.Findings, sent)
 	}
 	return state
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/finding"
@@ -87,7 +87,7 @@ func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.F
 			first = now
 		}
 		since[string(c.ID)] = first
-		if c.Kind != finding.Connection && (state.byDoctor(c) || now-first >= broker.StateEvery/2) {
+		if c.Kind != finding.Connection && (state.byDoctor(c) || now-first >= hoststate.Every/2) {
 			found = append(found, c.Finding)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
@@ -19,7 +20,7 @@ import (
 )
 
 func hasCondition(a *Agent, id string) bool {
-	return slices.ContainsFunc(a.HostState().Conditions, func(c broker.HostCondition) bool { return c.ID == id })
+	return slices.ContainsFunc(a.HostState().Findings, func(c hoststate.Finding) bool { return c.ID == id })
 }
 
 func (b *scriptedBroker) sendBeat(m *machine, index uint64) {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
@@ -100,7 +100,7 @@ func TestBadNewsIsReportedWhenTheRationIsUsedUp(t *testing.T) {
 	for i := range 60 {
 		h.setFindings(wayPast[:i%2])
 		count += len(h.reports())
-		if got := len(h.HostState().Conditions); got != i%2 {
+		if got := len(h.HostState().Findings); got != i%2 {
 			t.Fatalf("change %d: the state has %d conditions", i, got)
 		}
 	}
@@ -162,7 +162,7 @@ func TestTheDoctorLooksAgain(t *testing.T) {
 			h.wantNoReport()
 			change(h)
 			h.wantReport(h.mode())
-			if state := h.HostState(); state.Checking || len(state.Conditions) != 0 {
+			if state := h.HostState(); state.Checking || len(state.Findings) != 0 {
 				t.Errorf("%+v", state)
 			}
 		})
@@ -216,7 +216,7 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 			state := a.HostState()
 			_, sudo := a.sudoGrantsNow(aliceUID, "alice")
 			for part, r := range map[string]verdict{"logins": a.judgeLoginNow("postgres"), "sudo": sudo} {
-				refuses := slices.ContainsFunc(state.Conditions, func(c broker.HostCondition) bool {
+				refuses := slices.ContainsFunc(state.Findings, func(c hoststate.Finding) bool {
 					return c.RefusesRole("db-admin") && slices.Contains(c.Refuses, part)
 				})
 				if refuses == r.allow {
@@ -274,8 +274,8 @@ func TestAnyFindingsFitAState(t *testing.T) {
 	many[199].Withholds = "logins"
 	a.Ledger.Findings = ledger.NewFindings(many)
 	state := a.HostState()
-	if err := state.Check(); err != nil || len(state.Conditions)+state.More != 200 || state.Granting() {
-		t.Errorf("%d conditions and %d more, granting %v: %v", len(state.Conditions), state.More, state.Granting(), err)
+	if err := state.Check(); err != nil || len(state.Findings)+state.More != 200 || state.Granting() {
+		t.Errorf("%d conditions and %d more, granting %v: %v", len(state.Findings), state.More, state.Granting(), err)
 	}
 }
 

@@ -29,8 +29,8 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 		state, got := h.HostState(), "ready"
 		if state.Checking {
 			got = "checking"
-		} else if len(state.Conditions) > 0 {
-			got = state.Conditions[0].ID
+		} else if len(state.Findings) > 0 {
+			got = state.Findings[0].ID
 		}
 		if got != want || trials != wantTrials {
 			t.Fatalf("%s after %d trials, want %s after %d: %+v", got, trials, want, wantTrials, state)

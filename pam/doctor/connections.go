@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
@@ -75,7 +75,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
 		found = append(found, newFinding("clock_skew", "clock",
-			fmt.Sprintf(broker.SkewText, status.Skew),
+			fmt.Sprintf(hoststate.SkewText, status.Skew),
 			"set the clock that is wrong: timedatectl, on both"))
 	}
 	if now.Sub(status.Heard) > maxSilence {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/pam/enforce"
 )
 
@@ -56,7 +56,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 // reaches reports whether an address of a token leads to a socket that listens. A name, or an IP address that is not
 // this machine's own, may lead to any of its networks.
 func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool {
-	host, port := statement.SplitAddress(address)
+	host, port := hostaddr.Split(address)
 	ip, _ := netip.ParseAddr(host) // a name gives the zero address
 	return slices.ContainsFunc(listening, func(at netip.AddrPort) bool {
 		switch {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
@@ -73,8 +74,8 @@ func (g *growing) activate(after statement.Seconds) time.Duration {
 // record writes the record to disk.
 func (g *growing) record() Record {
 	dir := g.T.TempDir()
-	source := audit.FromFS(os.DirFS(dir))
-	head, files, err := audit.Grow(statement.LogHead{}, source, g.leaves)
+	source := tiles.FromFS(os.DirFS(dir))
+	head, files, err := tiles.Grow(statement.LogHead{}, source, g.leaves)
 	g.must(err)
 	for _, f := range files {
 		path := filepath.Join(dir, f.Path)

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -23,17 +24,17 @@ type Entries struct {
 type Sound struct {
 	Verified
 	Signed audit.Signed
-	Tree   *audit.Tree
+	Tree   *tiles.Tree
 	State  *fsm.State
 }
 
 // VerifyEntries is Verify without tiles: it makes the tree from the entries. The checkpoint may be signed by the log
 // key of any broker in any revision of the policy, by the record's own chain or the pinned one, whichever is longer;
 // both must be the same chain. An error of the entries themselves is returned unchanged, every fault as an
-// *audit.Fault.
+// *tiles.Fault.
 func VerifyEntries(e Entries) (Sound, error) {
-	run := &verification{replay: NewReplay(e.Now), result: Verified{Failed: audit.NoIndex}}
-	tree := &audit.Tree{}
+	run := &verification{replay: NewReplay(e.Now), result: Verified{Failed: tiles.NoIndex}}
+	tree := &tiles.Tree{}
 	for entry, err := range e.All {
 		if err != nil {
 			return Sound{}, err
@@ -47,11 +48,11 @@ func VerifyEntries(e Entries) (Sound, error) {
 	run.end()
 	state := run.replay.State()
 	signed, wrong := openCheckpoint(e, state.Chain())
-	for _, check := range []func() *audit.Fault{
-		func() *audit.Fault { return checkHead(tree, signed) },
-		func() *audit.Fault { return run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}) },
-		func() *audit.Fault { return run.checkBefore(tree, withinSize(e.Before, tree.Size())) },
-		func() *audit.Fault { return run.checkClaims(tree) },
+	for _, check := range []func() *tiles.Fault{
+		func() *tiles.Fault { return checkHead(tree, signed) },
+		func() *tiles.Fault { return run.checkEnd(Record{Signed: signed, Pinned: e.Pinned}) },
+		func() *tiles.Fault { return run.checkBefore(tree, withinSize(e.Before, tree.Size())) },
+		func() *tiles.Fault { return run.checkClaims(tree) },
 	} {
 		if wrong != nil {
 			break
@@ -65,14 +66,14 @@ func VerifyEntries(e Entries) (Sound, error) {
 }
 
 // openCheckpoint tries the keys of every revision, the newest first.
-func openCheckpoint(e Entries, own policy.Chain) (audit.Signed, *audit.Fault) {
+func openCheckpoint(e Entries, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	longer := own
 	if e.Pinned.Ref().Revision > own.Ref().Revision {
 		longer = e.Pinned
 	}
 	if own.Ref().Revision == 0 || longer.Place(own.Ref()) == policy.Foreign ||
 		longer.Deployment() != e.Pinned.Deployment() {
-		return audit.Signed{}, &audit.Fault{Index: audit.NoIndex, Why: "it is of another deployment, or of none"}
+		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "it is of another deployment, or of none"}
 	}
 	var first error
 	for revision := longer.Ref().Revision; revision > 0; revision-- {
@@ -85,17 +86,17 @@ func openCheckpoint(e Entries, own policy.Chain) (audit.Signed, *audit.Fault) {
 			first = err
 		}
 	}
-	return audit.Signed{}, &audit.Fault{Where: audit.PathCheckpoint, Index: audit.NoIndex, Why: first.Error(),
+	return audit.Signed{}, &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: first.Error(),
 		Err: first}
 }
 
 // checkHead compares the entries with the signed head.
-func checkHead(tree *audit.Tree, signed audit.Signed) *audit.Fault {
+func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 	own, _ := tree.Head(tree.Size())
 	if own == signed.LogHead {
 		return nil
 	}
-	return &audit.Fault{Where: audit.PathCheckpoint, Index: audit.NoIndex, Err: audit.ErrForged,
+	return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForged,
 		Why: "it does not sign these entries: some were removed, added or altered"}
 }
 

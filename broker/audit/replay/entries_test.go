@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -96,7 +96,7 @@ func TestAlteredBackupIsRefused(t *testing.T) {
 		}, "forked or rewritten"},
 	} {
 		found, err := VerifyEntries(try.edit())
-		var wrong *audit.Fault
+		var wrong *tiles.Fault
 		if !errors.As(err, &wrong) || !strings.Contains(err.Error(), try.says) {
 			t.Errorf("%s: %d events and %v, want %q", does, found.Events, err, try.says)
 		}

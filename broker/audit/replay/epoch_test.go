@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -17,7 +17,7 @@ import (
 func (o *ownedBroker) restore(epoch uint64, despite string) {
 	o.t.Helper()
 	state := o.state()
-	tree := &audit.Tree{}
+	tree := &tiles.Tree{}
 	for _, leaf := range o.leaves {
 		tree.Add(leaf)
 	}

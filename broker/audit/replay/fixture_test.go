@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -56,7 +57,7 @@ func (o *ownedBroker) state() *fsm.State {
 func (o *ownedBroker) record() Record {
 	o.t.Helper()
 	files := fstest.MapFS{}
-	head, grown, err := audit.Grow(statement.LogHead{}, audit.FromFS(files), o.leaves)
+	head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), o.leaves)
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func (o *ownedBroker) record() Record {
 		files[f.Path] = &fstest.MapFile{Data: f.Data}
 	}
 	state := o.state()
-	return Record{Source: audit.FromFS(files), Signed: o.sign(head, state.Digest()), Pinned: state.Chain(), Now: later}
+	return Record{Source: tiles.FromFS(files), Signed: o.sign(head, state.Digest()), Pinned: state.Chain(), Now: later}
 }
 
 // sign signs a head as b1.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 )
 
 func TestRecordWithClusterChangesIsSound(t *testing.T) {
@@ -69,7 +69,7 @@ func TestForgedClusterChangesAreNamed(t *testing.T) {
 			o := &ownedBroker{t: t, leaves: recorded(t)}
 			index := c.how(o)
 			found, err := Verify(o.record(), nil)
-			var wrong *audit.Fault
+			var wrong *tiles.Fault
 			if !errors.As(err, &wrong) {
 				t.Fatalf("not noticed: %+v %v", found.Counts, err)
 			}

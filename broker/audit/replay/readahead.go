@@ -50,7 +50,7 @@ func decodeAll(batch []decoded) []decoded {
 			continue
 		}
 		batch[i].event, _ = event.Decode(d.leaf) // the replay names an error in its place
-		if proof, carries := event.ProofIn(batch[i].event); carries {
+		if proof, carries := event.ProofOf(batch[i].event); carries {
 			_, _ = statement.Open(proof)
 		}
 	}

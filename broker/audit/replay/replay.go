@@ -142,7 +142,7 @@ func (r *Replay) decide(e event.Event) error {
 	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}
-	proof, carries := event.ProofIn(e)
+	proof, carries := event.ProofOf(e)
 	if carries {
 		var err error
 		if command, err = fsm.CommandFor(proof, head.At); err != nil {
@@ -167,7 +167,7 @@ func (r *Replay) decide(e event.Event) error {
 // raises the rules is decided by the new ones, unless it is refused.
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
-	command.Checks, command.Starts = event.ProposerChecksIn(e), event.StartChecksIn(e)
+	command.Checks, command.Starts = event.ChecksOf(e), event.StartChecksOf(e)
 	switch event := e.(type) {
 	case *event.PolicyAdopted:
 		if event.Index == 0 {
@@ -212,7 +212,7 @@ func checkSame(want, have event.Event, leaf []byte) error {
 
 func (r *Replay) count(e event.Event) {
 	r.counts.Events++
-	if _, carries := event.ProofIn(e); carries {
+	if _, carries := event.ProofOf(e); carries {
 		r.counts.Statements++
 	}
 	switch e.(type) {

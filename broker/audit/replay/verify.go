@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -47,7 +48,7 @@ type Verified struct {
 	Complaints []Complaint    `json:"told"` // complaints of hosts about a broker's record
 	Epochs     []Restored     `json:"epochs"`
 	Epoch      uint64         `json:"-"` // the newest
-	Failed     uint64         `json:"-"` // the first event that is not sound; audit.NoIndex when all are
+	Failed     uint64         `json:"-"` // the first event that is not sound; tiles.NoIndex when all are
 
 	sound *verification // nil after a fault
 	head  statement.LogHead
@@ -80,21 +81,21 @@ type verification struct {
 	replay *Replay
 	claims []claim
 	result Verified
-	failed *audit.Fault
+	failed *tiles.Fault
 	each   func(Event)
 }
 
-// Verify reads a whole record and returns the first fault, as an *audit.Fault. It checks entries, tiles and checkpoint
+// Verify reads a whole record and returns the first fault, as an *tiles.Fault. It checks entries, tiles and checkpoint
 // first, then that each event follows from the signed statements, then the signed state, then what others signed or
 // were shown. each may be nil; it gets every event that decodes, in order, before the record is verified as a whole.
 func Verify(r Record, each func(Event)) (Verified, error) {
-	run := &verification{replay: NewReplay(r.Now), each: each, result: Verified{Failed: audit.NoIndex}}
+	run := &verification{replay: NewReplay(r.Now), each: each, result: Verified{Failed: tiles.NoIndex}}
 	ahead := readAhead{take: run.take}
 	take := ahead.add
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
 		run, take = r.Earlier.sound, func(uint64, []byte) {}
 	}
-	tree, err := audit.Read(r.Source, r.Signed.LogHead, take)
+	tree, err := tiles.Read(r.Source, r.Signed.LogHead, take)
 	ahead.advance(0)
 	run.end()
 	if err != nil {
@@ -103,11 +104,11 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	if run.failed != nil {
 		return run.result, run.failed
 	}
-	for _, check := range []func() *audit.Fault{
-		func() *audit.Fault { return run.checkEnd(r) },
-		func() *audit.Fault { return checkOthers(tree, r.Others) },
-		func() *audit.Fault { return run.checkBefore(tree, r.Before) },
-		func() *audit.Fault { return run.checkClaims(tree) },
+	for _, check := range []func() *tiles.Fault{
+		func() *tiles.Fault { return run.checkEnd(r) },
+		func() *tiles.Fault { return checkOthers(tree, r.Others) },
+		func() *tiles.Fault { return run.checkBefore(tree, r.Before) },
+		func() *tiles.Fault { return run.checkClaims(tree) },
 	} {
 		if wrong := check(); wrong != nil {
 			return run.result, wrong
@@ -135,7 +136,7 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 	}
 	e, err := run.replay.takeDecoded(leaf, e)
 	if err != nil {
-		run.failed = &audit.Fault{Index: index, Why: err.Error(), Err: err}
+		run.failed = &tiles.Fault{Index: index, Why: err.Error(), Err: err}
 		run.result.Failed = index
 	}
 	if e == nil {
@@ -187,23 +188,23 @@ func (run *verification) addReport(index uint64, e *event.HostReported, wrong er
 }
 
 // checkEnd checks the final state against the checkpoint and the auditor's policy chain.
-func (run *verification) checkEnd(r Record) *audit.Fault {
+func (run *verification) checkEnd(r Record) *tiles.Fault {
 	state := run.replay.State()
 	if err := run.replay.Done(); err != nil {
-		return &audit.Fault{Index: state.Index(), Why: err.Error(), Err: err}
+		return &tiles.Fault{Index: state.Index(), Why: err.Error(), Err: err}
 	}
 	if index, err := run.replay.FutureEvent(); err != nil {
 		run.result.Failed = index
-		return &audit.Fault{Index: index, Why: err.Error(), Err: err}
+		return &tiles.Fault{Index: index, Why: err.Error(), Err: err}
 	}
 	if r.Signed.Size > 0 && state.Digest() != r.Signed.State {
-		return &audit.Fault{Where: audit.PathCheckpoint, Index: audit.NoIndex,
+		return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex,
 			Why: fmt.Sprintf("broker %s signed state %s, but the events fold to %s: it did not follow its own log",
 				r.Signed.Broker, r.Signed.State, state.Digest())}
 	}
 	own, pinned := state.Chain().Ref(), r.Pinned.Ref()
 	if r.Signed.Size > 0 && r.Pinned.Place(own) == policy.Foreign || state.Chain().Place(pinned) == policy.Foreign {
-		return &audit.Fault{Index: audit.NoIndex,
+		return &tiles.Fault{Index: tiles.NoIndex,
 			Why: fmt.Sprintf("the policy in this record (revision %d) is not the one you pinned (revision %d)",
 				own.Revision, pinned.Revision)}
 	}
@@ -211,16 +212,16 @@ func (run *verification) checkEnd(r Record) *audit.Fault {
 }
 
 // checkOthers checks that the tree agrees with other checkpoints.
-func checkOthers(tree *audit.Tree, others []audit.Signed) *audit.Fault {
+func checkOthers(tree *tiles.Tree, others []audit.Signed) *tiles.Fault {
 	for _, other := range others {
 		own, reaches := tree.Head(other.Size)
 		switch {
 		case !reaches:
-			return &audit.Fault{Where: audit.PathCheckpoint, Index: tree.Size(), Err: audit.ErrShrunk,
+			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tree.Size(), Err: audit.ErrShrunk,
 				Why: fmt.Sprintf("the record ends here, but broker %s signed one of %d events: it was truncated",
 					other.Broker, other.Size)}
 		case other.Size > 0 && own.Root != other.Root:
-			return &audit.Fault{Where: audit.PathCheckpoint, Index: audit.NoIndex, Err: audit.ErrForked,
+			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForked,
 				Why: fmt.Sprintf("among its first %d events one is not what it was: broker %s signed root %s, and they have root %s: the log was forked or rewritten",
 					other.Size, other.Broker, other.Root, own.Root)}
 		}
@@ -229,10 +230,10 @@ func checkOthers(tree *audit.Tree, others []audit.Signed) *audit.Fault {
 }
 
 // checkBefore checks that the tree agrees with the checkpoints of earlier audits.
-func (run *verification) checkBefore(tree *audit.Tree, before []Seen) *audit.Fault {
+func (run *verification) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fault {
 	for _, seen := range before {
 		if wrong := checkOthers(tree, []audit.Signed{seen.Signed}); wrong != nil &&
-			!run.excused(seen.Epoch, seen.LogHead, audit.NoIndex) {
+			!run.excused(seen.Epoch, seen.LogHead, tiles.NoIndex) {
 			return wrong
 		}
 	}
@@ -240,13 +241,13 @@ func (run *verification) checkBefore(tree *audit.Tree, before []Seen) *audit.Fau
 }
 
 // checkClaims checks that the tree agrees with the heads that hosts were shown.
-func (run *verification) checkClaims(tree *audit.Tree) *audit.Fault {
+func (run *verification) checkClaims(tree *tiles.Tree) *tiles.Fault {
 	for _, c := range run.claims {
 		own, reaches := tree.Head(c.head.Size)
 		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || run.excused(c.epoch, c.head, c.index) {
 			continue
 		}
-		return &audit.Fault{Index: c.index, Err: audit.ErrForked,
+		return &tiles.Fault{Index: c.index, Err: audit.ErrForked,
 			Why: fmt.Sprintf("host %s was shown a log of %d events with root %s, and this is another: a broker showed it a different log, or the host lies",
 				c.host, c.head.Size, c.head.Root)}
 	}

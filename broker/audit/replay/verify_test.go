@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -123,7 +124,7 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			o := &ownedBroker{t: t, leaves: recorded(t)}
 			index := c.how(o)
 			found, err := Verify(o.record(), nil)
-			var wrong *audit.Fault
+			var wrong *tiles.Fault
 			if !errors.As(err, &wrong) {
 				t.Fatalf("not noticed: %+v %v", found.Counts, err)
 			}

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -47,7 +47,7 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 }
 
 func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
-	log := eventLog{result: replay.Verified{Failed: audit.NoIndex}}
+	log := eventLog{result: replay.Verified{Failed: tiles.NoIndex}}
 	s, err := f.open(ctx, env, dir)
 	if err != nil {
 		return log, err
@@ -221,7 +221,7 @@ func (l eventLog) newEventJSON(e replay.Event, text summary.Description) eventJS
 	verdict, holds := signatures(e, l.result.Failed)
 	head := e.Head()
 	// else the tree itself is wrong, and no event is known to be in it
-	holds = holds && (l.err == nil || l.result.Failed != audit.NoIndex)
+	holds = holds && (l.err == nil || l.result.Failed != tiles.NoIndex)
 	return eventJSON{e.Index, head.At, head.Kind, text.Who, text.What, summary.Reason(e.Event), holds, verdict}
 }
 

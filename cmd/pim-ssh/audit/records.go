@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -73,7 +74,7 @@ func openCopy(env *cli.Env, dir string) (*cli.Connection, []Record, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r := Record{Name: dir, Source: audit.FromFS(os.DirFS(dir))}
+	r := Record{Name: dir, Source: tiles.FromFS(os.DirFS(dir))}
 	err = r.readCheckpoint(c.Chain(), "")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, cli.Missing("name a copy of a broker's /var/lib/pim-ssh/broker/record",

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -24,7 +24,7 @@ type Selection struct {
 	Since, Until statement.Time // Until is not included; zero: no limit
 	Person       statement.Person
 
-	Record audit.Reader
+	Record tiles.Reader
 	// eventsOf is the brokers' index of Person. Without it, all events of the time are read.
 	eventsOf func(from uint64) ([]uint64, error)
 }
@@ -42,7 +42,7 @@ func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Co
 	if r.Err != nil {
 		return nil, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
-	s.Record = audit.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.Record = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
 	if s.Person != "" && !wasListed(c.Chain(), s.Person) {
 		return nil, cli.Missing("pim-ssh policy show", "no revision of the policy has a person %s", s.Person)
 	}
@@ -127,7 +127,7 @@ func (s *Selection) event(index uint64) (event.Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	return event.Read(leaf)
+	return event.DecodeUnchecked(leaf)
 }
 
 // selectionFlags are the flags that select events.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/statement"
@@ -31,7 +31,7 @@ func newCompanyRecord(t testing.TB, days int) *companyRecord {
 	leaves := new(brokertest.Leaves).Follow(brokertest.NewCompany(t, 1, firstDay, days).Log)
 	r := &companyRecord{files: map[string][]byte{}, history: history.New(leaves, func(summary.Event) {})}
 	all, _, _ := leaves.Events(0, math.MaxInt)
-	head, files, err := audit.Grow(r.head, r.read, all)
+	head, files, err := tiles.Grow(r.head, r.read, all)
 	if err = cmp.Or(err, r.history.CatchUp(t.Context())); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func (r *companyRecord) read(path string) ([]byte, error) {
 
 func (r *companyRecord) selection(person statement.Person, from, until statement.Seconds) *Selection {
 	s := &Selection{Person: person, Since: firstDay.Add(from), Until: firstDay.Add(until),
-		Record: audit.Reader{Source: r.read, Head: r.head}}
+		Record: tiles.Reader{Source: r.read, Head: r.head}}
 	if r.bundles = 0; person != "" {
 		s.eventsOf = func(from uint64) ([]uint64, error) { return r.history.EventsOf(person, from, 7), nil }
 	}

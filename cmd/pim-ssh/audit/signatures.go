@@ -11,7 +11,7 @@ import (
 // signatures says who signed an event's statement, and whether the signatures hold. failed is the first event of the
 // record that is not sound.
 func signatures(e replay.Event, failed uint64) (text string, holds bool) {
-	proof, signed := event.ProofIn(e.Event)
+	proof, signed := event.ProofOf(e.Event)
 	switch {
 	case e.Index == failed:
 		return "NOT SOUND", false

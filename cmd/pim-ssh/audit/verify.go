@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -118,10 +119,10 @@ func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []re
 		return v, nil
 	}
 	v.Why = err.Error()
-	var wrong *audit.Fault
+	var wrong *tiles.Fault
 	if errors.As(err, &wrong) {
 		v.Where, v.Why = wrong.Where, wrong.Why
-		if wrong.Index != audit.NoIndex {
+		if wrong.Index != tiles.NoIndex {
 			v.Event = &wrong.Index
 		}
 	}

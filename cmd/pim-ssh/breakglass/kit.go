@@ -18,9 +18,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/certs"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
@@ -193,7 +193,7 @@ func writeAddresses(env *cli.Env, known addresses) error {
 func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known addresses) []string {
 	var found []string
 	for _, dial := range host.Token.Addresses {
-		name, port := statement.SplitAddress(dial)
+		name, port := hostaddr.Split(dial)
 		if net.ParseIP(name) != nil {
 			found = append(found, dial)
 			continue
@@ -245,7 +245,7 @@ func (k kit) sshConfig() string {
 	fmt.Fprintf(&b, "# Break-glass, policy revision %d, %s. page.txt says how to use it, from this directory.\n",
 		k.revision, k.made)
 	for _, host := range k.hosts {
-		address, port := statement.SplitAddress(host.addresses[0])
+		address, port := hostaddr.Split(host.addresses[0])
 		fmt.Fprintf(&b, "Host %s\n    HostName %s\n    HostKeyAlias %[1]s\n", host.name, address)
 		if port != "" {
 			fmt.Fprintf(&b, "    Port %s\n", port)
@@ -271,7 +271,7 @@ func (k kit) sshConfig() string {
 func (k kit) knownHosts() string {
 	var b strings.Builder
 	for _, host := range k.hosts {
-		b.WriteString(certs.KnownHosts(append([]string{string(host.name)}, host.addresses...), host.keys))
+		b.WriteString(hostaddr.KnownHosts(append([]string{string(host.name)}, host.addresses...), host.keys))
 	}
 	return b.String()
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
-	"pim-ssh/certs"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -68,7 +68,7 @@ func (h kitHost) isIn(lines string) bool {
 		list, key, _ := strings.Cut(strings.TrimSpace(line), " ")
 		names, keys = strings.Split(list, ","), append(keys, statement.Key(key))
 	}
-	own, _, _ := strings.Cut(certs.KnownHosts(append([]string{string(h.name)}, h.addresses...), h.keys), " ")
+	own, _, _ := strings.Cut(hostaddr.KnownHosts(append([]string{string(h.name)}, h.addresses...), h.keys), " ")
 	return sameSet(keys, h.keys) && (h.addresses == nil || sameSet(names, strings.Split(own, ",")))
 }
 

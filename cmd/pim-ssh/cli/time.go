@@ -2,41 +2,25 @@ package cli
 
 import (
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 )
 
 const durationHint = "write it like 1h, 90m, 1h30m or 2d"
 
-var durationPart = regexp.MustCompile(`^([0-9]{1,6})(d|h|m|s)`)
-
-// ParseDuration reads "1h", "1h30m", "2d": whole numbers with ever smaller units, 1s to 366d in all.
-func ParseDuration(text string) (statement.Seconds, error) {
-	unit := map[string]statement.Seconds{"d": statement.Day, "h": 3600, "m": 60, "s": 1}
-	var sum statement.Seconds
-	last := statement.Seconds(366 * statement.Day)
-	for rest := text; rest != ""; {
-		part := durationPart.FindStringSubmatch(rest)
-		if part == nil || unit[part[2]] >= last {
-			return 0, Usage(durationHint, "%q is not a duration", text)
-		}
-		n, err := strconv.Atoi(part[1])
-		if err != nil {
-			return 0, Usage(durationHint, "%q is not a duration", text)
-		}
-		last = unit[part[2]]
-		sum += statement.Seconds(n) * last
-		rest = rest[len(part[0]):]
+// ParseDuration reads "1h", "1h30m" or "2d": 1s to 366d in all.
+func ParseDuration(typed string) (statement.Seconds, error) {
+	d, ok := text.ParseDuration(typed)
+	switch {
+	case !ok:
+		return 0, Usage(durationHint, "%q is not a duration", typed)
+	case d <= 0 || d > 366*statement.Day:
+		return 0, Usage(durationHint, "%q is not a duration between 1s and 366d", typed)
 	}
-	if sum <= 0 || sum > 366*statement.Day {
-		return 0, Usage(durationHint, "%q is not a duration between 1s and 366d", text)
-	}
-	return sum, nil
+	return d, nil
 }
 
 // ParseTime reads an instant: RFC 3339, "+2h" from now, or "15:04" in local time, the next one to come.
@@ -69,7 +53,7 @@ func LastContact(at, now statement.Time) string {
 }
 
 // Duration writes a duration as people do: 1h, 1h30m, 45s, 2d.
-func Duration(d statement.Seconds) string { return summary.Span(d) }
+func Duration(d statement.Seconds) string { return text.Duration(d) }
 
 // RoughDuration is Duration, cut to the two largest units.
 func RoughDuration(d statement.Seconds) string {
@@ -82,18 +66,8 @@ func RoughDuration(d statement.Seconds) string {
 	return Duration(d)
 }
 
-// DurationInOneUnit writes a duration in the largest unit that divides it: policy.yaml takes no other form.
-func DurationInOneUnit(d statement.Seconds) string {
-	switch {
-	case d%statement.Day == 0:
-		return fmt.Sprintf("%dd", d/statement.Day)
-	case d%3600 == 0:
-		return fmt.Sprintf("%dh", d/3600)
-	case d%60 == 0:
-		return fmt.Sprintf("%dm", d/60)
-	}
-	return fmt.Sprintf("%ds", d)
-}
+// DurationInOneUnit writes a duration as policy.yaml has it.
+func DurationInOneUnit(d statement.Seconds) string { return text.DurationInOneUnit(d) }
 
 // Time writes an instant in UTC with its distance from now.
 func Time(t, now statement.Time) string {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -262,7 +262,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	newest := broker.Rules
+	newest := event.Rules
 	for _, b := range shown.Brokers {
 		if b.Membership != api.MembershipListed && b.Membership != api.MembershipRemoved {
 			newest = min(newest, b.Rules)
@@ -277,7 +277,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	}
 	env.Term.Result("%d", shown.Rules)
 	for _, b := range shown.Brokers {
-		if b.Reachable && b.Rules < broker.Rules {
+		if b.Reachable && b.Rules < event.Rules {
 			env.Term.Info("%s supports rules up to %d: upgrade it to go further", b.Name, b.Rules)
 		}
 	}

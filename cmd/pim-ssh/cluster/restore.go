@@ -20,9 +20,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
-	brokeraudit "pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -276,7 +277,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 	if err != nil {
 		return err
 	}
-	tree := &brokeraudit.Tree{}
+	tree := &tiles.Tree{}
 	err = writeEncrypted(r.flags.file, backup.Restore, text, to, func(out *backup.Writer) error {
 		add := func(leaf []byte, err error) error {
 			tree.Add(leaf)
@@ -314,7 +315,7 @@ func (r *restoration) print(body statement.Restore) error {
 	r.Term.Info("then do again what was done after %s:", cli.Time(r.record.Last, r.Clock()))
 	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
 	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its own has expired")
-	if rules := r.record.State.Rules(); rules < broker.Rules {
+	if rules := r.record.State.Rules(); rules < event.Rules {
 		r.Term.Info("  the backup is under rules %d; if they were raised since: pim-ssh cluster rules", rules)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -99,7 +100,7 @@ func notes(b api.BrokerView) []string {
 	if b.DiskLow {
 		all = append(all, "disk almost full")
 	}
-	if b.ClockAhead > broker.MaxSkew || b.ClockAhead < -broker.MaxSkew {
+	if b.ClockAhead > event.MaxSkew || b.ClockAhead < -event.MaxSkew {
 		all = append(all, "check its clock")
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.RefusedBy)) {

@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -15,7 +16,7 @@ import (
 // Find returns the host that ssh means by a name or an address. A name counts before an address. Of several hosts with
 // one address it returns the newest, because an address passes from a dead machine to a new one.
 func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, error) {
-	normal := statement.NormalAddress(asked)
+	normal := hostaddr.Normalize(asked)
 	if host, named := hosts[statement.HostName(normal)]; named {
 		return host, nil
 	}
@@ -24,7 +25,7 @@ func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, 
 	})
 	hasAddress := func(host client.Host) bool {
 		return slices.ContainsFunc(host.Token.Addresses,
-			func(address string) bool { return statement.NormalAddress(address) == normal })
+			func(address string) bool { return hostaddr.Normalize(address) == normal })
 	}
 	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port
 	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
@@ -41,7 +42,7 @@ func Address(of client.Host) (host, port string) {
 	if slices.Contains(of.Token.Addresses, string(of.Token.Name)) {
 		return string(of.Token.Name), ""
 	}
-	return statement.SplitAddress(of.Token.Addresses[0])
+	return hostaddr.Split(of.Token.Addresses[0])
 }
 
 // addressBook has the hosts that are known by each address.
@@ -49,7 +50,7 @@ type addressBook map[string][]statement.HostName
 
 func (b addressBook) add(name statement.HostName, addresses []string) {
 	for _, address := range addresses {
-		if address = statement.NormalAddress(address); !slices.Contains(b[address], name) {
+		if address = hostaddr.Normalize(address); !slices.Contains(b[address], name) {
 			b[address] = append(b[address], name)
 		}
 	}

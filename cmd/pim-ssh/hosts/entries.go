@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -214,7 +215,7 @@ func (e Entry) MayReview(doc *policy.Document, person statement.Person) bool {
 	for _, custodian := range e.entered.Custodians() {
 		names = append(names, custodian.Name)
 	}
-	return broker.MayReviewEntry(doc, broker.Entry{Custodians: names}, person)
+	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: names}, person)
 }
 
 // entriesAt returns the ids of the entries to one host.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -48,7 +48,7 @@ func whyNotRefusing(h Host) string {
 		return "has not said whether it enforces"
 	case h.Mode != statement.Enforcing:
 		return "only observes"
-	case broker.PolicyVersionOfRelease(h.Version) != 0:
+	case hoststate.PolicyVersionOfRelease(h.Version) != 0:
 		return "runs pim-hostd " + h.Version + ", which knows no blocks"
 	case !h.Fresh:
 		return "has no contact with the brokers"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -40,10 +40,10 @@ type Host struct {
 	Granting *bool `json:"granting,omitempty"`
 	Checking bool  `json:"checking,omitzero"` // its doctor has not looked in this mode yet
 	// why it would refuse a grant, with the cure
-	Refusals   []broker.HostCondition `json:"refusals,omitempty"`
-	ReportedAt statement.Time         `json:"reported_at,omitzero"`
-	Count      int                    `json:"finding_count,omitzero"`
-	Findings   []string               `json:"findings,omitempty"` // of `host show` alone
+	Refusals   []hoststate.Finding `json:"refusals,omitempty"`
+	ReportedAt statement.Time      `json:"reported_at,omitzero"`
+	Count      int                 `json:"finding_count,omitzero"`
+	Findings   []string            `json:"findings,omitempty"` // of `host show` alone
 	// by break-glass or at the console, that nobody has reviewed
 	Entries []string `json:"entries,omitempty"`
 

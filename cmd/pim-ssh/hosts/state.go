@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -46,21 +47,21 @@ func (h *Host) setLive(view api.HostStateView) {
 
 // setReported takes the last report of a host. It counts only while brokers see the host.
 func (h *Host) setReported(last broker.Readiness, policyVersion int) {
-	state := last.State(policyVersion)
+	state := hoststate.FromReport(last, policyVersion)
 	h.ReportedAt = last.At
-	count := len(state.Conditions) + state.More
+	count := len(state.Findings) + state.More
 	if !h.Fresh {
-		state.Conditions = append(state.Conditions, broker.SilentHost("no broker has seen it for over a minute"))
+		state.Findings = append(state.Findings, hoststate.Silent("no broker has seen it for over a minute"))
 	}
 	h.setState(state)
 	h.Count = count
 }
 
-func (h *Host) setState(state broker.HostState) {
+func (h *Host) setState(state hoststate.State) {
 	h.Mode, h.Version, h.PolicyVersion, h.Checking = state.Mode, state.Version, state.PolicyVersion, state.Checking
-	h.Count = len(state.Conditions) + state.More
-	h.Refusals = slices.DeleteFunc(slices.Clone(state.Conditions),
-		func(c broker.HostCondition) bool { return len(c.Refuses) == 0 })
+	h.Count = len(state.Findings) + state.More
+	h.Refusals = slices.DeleteFunc(slices.Clone(state.Findings),
+		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking), new(state.Granting())
 }
 
@@ -84,7 +85,7 @@ func ReadReadiness(ctx context.Context, c *cli.Connection, host *Host) error {
 	if report.What != "" {
 		host.setReported(broker.Readiness{LastReport: broker.LastReport{At: report.At, Items: len(report.Items)},
 			Mode: report.Mode, Version: report.Version}, c.Policy().V)
-		host.setFindings(broker.HostState{Mode: report.Mode, Conditions: host.Refusals, More: len(report.Items)},
+		host.setFindings(hoststate.State{Mode: report.Mode, Findings: host.Refusals, More: len(report.Items)},
 			report)
 	}
 	return nil
@@ -109,10 +110,10 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 
 // setFindings writes a state's conditions as the items of a report are written. The report names those that the state
 // only counts. What else it has is onlySigned: it was cured since, or a broker hides it.
-func (h *Host) setFindings(state broker.HostState, report statement.Report) {
+func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings, h.cures = nil, nil
 	others := slices.Clone(report.Items)
-	for _, c := range state.Conditions {
+	for _, c := range state.Findings {
 		place := c.ID + ": " + c.Where + ": "
 		h.Findings = append(h.Findings, place+strings.TrimPrefix(c.What, c.Where+": "))
 		h.cures = append(h.cures, c.Next)
@@ -191,7 +192,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	}
 	for _, h := range firsts[:min(len(firsts), maxRefusals)] {
 		cause := h.Refusals[0]
-		if cause.ID == broker.SilentID {
+		if cause.ID == hoststate.SilentID {
 			c.Term.Warn("%s is silent: %s; try there: %s", h.Name, cause.What, cause.Next)
 			c.Term.Warn("  it may hear of no new grant and no revocation; if its agent runs, the grants that it knows work for as long as their role's offline allows")
 		} else {
@@ -208,7 +209,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 }
 
 // refusedText says what does not start because of a condition.
-func refusedText(c broker.HostCondition) string {
+func refusedText(c hoststate.Finding) string {
 	what := strings.Join(c.Refuses, " and ")
 	if len(c.Refuses) > 2 {
 		what = "everything"

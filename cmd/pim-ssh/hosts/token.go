@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -150,7 +151,7 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 	}
 	var addresses []string
 	for _, typed := range flags.addresses {
-		address, err := statement.ParseNewAddress(typed)
+		address, err := hostaddr.Parse(typed)
 		if err != nil {
 			return statement.HostToken{}, cli.Usage("--address db1.example.org, or --address 10.0.0.5:2222", "%v", err)
 		}

@@ -60,7 +60,7 @@ func (m *month) render(to io.Writer, head statement.LogHead) error {
 	p.addRoles()
 	p.addUnused()
 	t, err := template.New("").Funcs(template.FuncMap{
-		"span": summary.Span, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
+		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
 		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
 		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
 		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -93,7 +93,7 @@ func matchCriteria(program string, windows bool, addresses []string) (string, er
 func hostList(addresses []string) string {
 	var patterns []string
 	for _, address := range addresses {
-		host, _ := statement.SplitAddress(address)
+		host, _ := hostaddr.Split(address)
 		if !plainHost.MatchString(host) {
 			continue
 		}

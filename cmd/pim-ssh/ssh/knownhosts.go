@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
-	"pim-ssh/certs"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -46,7 +46,7 @@ func printKnownHosts(env *cli.Env, asked string) error {
 	}
 	for _, host := range hosts {
 		if host.AnswersTo(asked) {
-			env.Term.Bytes([]byte(certs.KnownHosts([]string{strings.ToLower(asked)}, host.Keys)))
+			env.Term.Bytes([]byte(hostaddr.KnownHosts([]string{strings.ToLower(asked)}, host.Keys)))
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -66,7 +67,7 @@ func (d destination) find(known map[statement.HostName]client.Host) (client.Host
 	}
 	maps.DeleteFunc(known, func(_ statement.HostName, host client.Host) bool {
 		return !slices.ContainsFunc(host.Token.Addresses, func(address string) bool {
-			_, port := statement.SplitAddress(address)
+			_, port := hostaddr.Split(address)
 			return cmp.Or(port, defaultPort) == d.port
 		})
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -44,7 +45,7 @@ func Command(env *cli.Env) *cobra.Command {
 
 func login(ctx context.Context, env *cli.Env, destination string, rest []string) error {
 	account, asked := splitLogin(destination)
-	account, asked = cmp.Or(account, accountIn(rest)), statement.CanonicalAddress(asked)
+	account, asked = cmp.Or(account, accountIn(rest)), hostaddr.Canonical(asked)
 	repairShell(env)
 	a, err := newAttempt(env, sshProcess{os.Getpid(), append([]string{destination}, rest...)}, true)
 	if err != nil {

@@ -1,4 +1,4 @@
-package statement
+package hostaddr
 
 import "testing"
 
@@ -16,7 +16,7 @@ var typedAddresses = map[string]string{
 
 func TestNewAddressesAreThoseThatSSHDials(t *testing.T) {
 	for typed, want := range typedAddresses {
-		if got, err := ParseNewAddress(typed); got != want || (err != nil) != (want == "") {
+		if got, err := Parse(typed); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: got %q, %v; want %q", typed, got, err, want)
 		}
 	}
@@ -27,8 +27,8 @@ func FuzzParseNewAddress(f *testing.F) {
 		f.Add(typed)
 	}
 	f.Fuzz(func(t *testing.T, typed string) {
-		address, err := ParseNewAddress(typed)
-		if again, _ := ParseNewAddress(address); err == nil && again != address {
+		address, err := Parse(typed)
+		if again, _ := Parse(address); err == nil && again != address {
 			t.Errorf("%q becomes %q, and then %q", typed, address, again)
 		}
 	})

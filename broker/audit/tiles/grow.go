@@ -1,11 +1,11 @@
-package audit
+package tiles
 
 import (
-	"errors"
 	"fmt"
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
@@ -16,18 +16,18 @@ type File struct {
 }
 
 // First returns the index of the first entry that Grow needs for a record of this size: a bundle is written whole.
-func First(size uint64) uint64 { return size - size%Width }
+func First(size uint64) uint64 { return size - size%audit.Width }
 
 // Grow appends entries to a record. The first of them has index First(old.Size). It returns the files to write, all of
 // them before any checkpoint over them is shown, and the new head. The old record is read through the source and
 // checked against the old head; entries that differ from what it holds are refused.
-func Grow(old statement.LogHead, source Source, entries [][]byte) (statement.LogHead, []File, error) {
+func Grow(old statement.LogHead, source audit.Source, entries [][]byte) (statement.LogHead, []File, error) {
 	first := First(old.Size)
 	size := first + uint64(len(entries))
-	if size < old.Size || size > maxSize {
+	if size < old.Size || size > audit.MaxSize {
 		return old, nil, fmt.Errorf("a record of %d entries cannot become one of %d", old.Size, size)
 	}
-	g := grownTree{old: authenticated(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
+	g := grownTree{old: audit.ProvenHashes(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
 	if err := g.checkKnown(first, entries[:old.Size-first]); err != nil {
 		return old, nil, err
 	}
@@ -94,7 +94,7 @@ func (g grownTree) checkKnown(first uint64, entries [][]byte) error {
 	held, err := g.ReadHashes(indexes)
 	for i, hash := range held {
 		if hash != tlog.RecordHash(entries[i]) {
-			return fmt.Errorf("entry %d is not what the record holds: %w", first+uint64(i), ErrForked)
+			return fmt.Errorf("entry %d is not what the record holds: %w", first+uint64(i), audit.ErrForked)
 		}
 	}
 	return err
@@ -102,12 +102,12 @@ func (g grownTree) checkKnown(first uint64, entries [][]byte) error {
 
 func (g grownTree) files(from, to int64) ([]File, error) {
 	var files []File
-	for _, tile := range tlog.NewTiles(height, from, to) {
+	for _, tile := range tlog.NewTiles(audit.TileHeight, from, to) {
 		data, err := tlog.ReadTileData(tile, g)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, File{path(tile), data})
+		files = append(files, File{audit.TilePath(tile), data})
 	}
 	return files, nil
 }
@@ -115,8 +115,8 @@ func (g grownTree) files(from, to int64) ([]File, error) {
 // bundles encodes entries in bundles. The first entry begins a bundle.
 func bundles(first uint64, entries [][]byte) []File {
 	var files []File
-	for n := first / Width; len(entries) > 0; n++ {
-		some := entries[:min(len(entries), Width)]
+	for n := first / audit.Width; len(entries) > 0; n++ {
+		some := entries[:min(len(entries), audit.Width)]
 		entries = entries[len(some):]
 		size := 0
 		for _, entry := range some {
@@ -126,23 +126,7 @@ func bundles(first uint64, entries [][]byte) []File {
 		for _, entry := range some {
 			data = appendEntry(data, entry)
 		}
-		files = append(files, File{path(bundle(n, uint64(len(some)))), data})
+		files = append(files, File{audit.TilePath(bundle(n, uint64(len(some)))), data})
 	}
 	return files
-}
-
-// authenticated reads hashes that the tiles prove to be in the head's tree.
-func authenticated(head statement.LogHead, source Source) tlog.HashReader {
-	if head.Size == 0 {
-		return tlog.HashReaderFunc(func([]int64) ([]tlog.Hash, error) { return nil, errors.New("the tree is empty") })
-	}
-	reader := &tiles{source: source}
-	inner := tlog.TileHashReader(tlog.Tree{N: int64(head.Size), Hash: tlog.Hash(head.Root)}, reader)
-	return tlog.HashReaderFunc(func(indexes []int64) ([]tlog.Hash, error) {
-		hashes, err := inner.ReadHashes(indexes)
-		if err != nil && reader.failed == nil {
-			return nil, fmt.Errorf("%w: %w", ErrForged, err)
-		}
-		return hashes, err
-	})
 }

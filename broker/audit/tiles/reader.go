@@ -1,11 +1,14 @@
-package audit
+package tiles
 
-import "pim-ssh/broker/statement"
+import (
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/statement"
+)
 
 // Reader reads single entries of a record, and proves that each is under a head. Its cost does not depend on the
 // record's size. It keeps the last bundle.
 type Reader struct {
-	Source Source
+	Source audit.Source
 	Head   statement.LogHead
 
 	first   uint64
@@ -16,8 +19,8 @@ type Reader struct {
 // Entry returns the entry at an index below the head's size.
 func (r *Reader) Entry(index uint64) ([]byte, error) {
 	if first := First(index); r.entries == nil || first != r.first {
-		width := min(r.Head.Size-first, Width)
-		name := path(bundle(first/Width, width))
+		width := min(r.Head.Size-first, audit.Width)
+		name := audit.TilePath(bundle(first/audit.Width, width))
 		data, err := r.Source(name)
 		if err == nil {
 			err = CheckFile(r.tile, r.Head, name, data)
@@ -33,7 +36,7 @@ func (r *Reader) Entry(index uint64) ([]byte, error) {
 
 // tile caches the tiles near the root, which every proof needs.
 func (r *Reader) tile(name string) (data []byte, err error) {
-	if r.tiles == nil || len(r.tiles) > Width {
+	if r.tiles == nil || len(r.tiles) > audit.Width {
 		r.tiles = map[string][]byte{}
 	}
 	if data = r.tiles[name]; data == nil {

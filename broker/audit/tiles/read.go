@@ -1,4 +1,4 @@
-package audit
+package tiles
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
@@ -37,10 +38,10 @@ func (w *Fault) Unwrap() error { return w.Err }
 
 // Read reads every entry under a head and passes each to take, in order. Then it checks entries, tiles and head against
 // each other, and returns the first *Fault. Take sees the entries before they are checked.
-func Read(source Source, head statement.LogHead, take func(index uint64, entry []byte)) (*Tree, error) {
+func Read(source audit.Source, head statement.LogHead, take func(index uint64, entry []byte)) (*Tree, error) {
 	tree := &Tree{}
-	for first := uint64(0); first < head.Size; first += Width {
-		entries, err := readBundle(source, first/Width, min(head.Size-first, Width))
+	for first := uint64(0); first < head.Size; first += audit.Width {
+		entries, err := readBundle(source, first/audit.Width, min(head.Size-first, audit.Width))
 		for _, entry := range entries {
 			take(tree.size, entry)
 			tree.Add(entry)
@@ -59,40 +60,40 @@ func Read(source Source, head statement.LogHead, take func(index uint64, entry [
 	return tree, findFault(tree, stored, head)
 }
 
-func readBundle(source Source, n, width uint64) ([][]byte, error) {
-	name := path(bundle(n, width))
+func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
+	name := audit.TilePath(bundle(n, width))
 	data, err := source(name)
 	if err != nil {
-		return nil, &Fault{name, n * Width, "cannot be read: " + err.Error(), err}
+		return nil, &Fault{name, n * audit.Width, "cannot be read: " + err.Error(), err}
 	}
 	entries, err := readEntries(data, width)
 	if err != nil {
-		return entries, &Fault{name, n*Width + uint64(len(entries)), "the bundle is damaged: " + err.Error(), nil}
+		return entries, &Fault{name, n*audit.Width + uint64(len(entries)), "the bundle is damaged: " + err.Error(), nil}
 	}
 	return entries, nil
 }
 
 // levelTiles are the tiles of one level in a tree.
 func levelTiles(size uint64, level int) []tlog.Tile {
-	hashes := size >> (height * level)
+	hashes := size >> (audit.TileHeight * level)
 	var all []tlog.Tile
-	for n := uint64(0); n*Width < hashes; n++ {
-		all = append(all, tlog.Tile{H: height, L: level, N: int64(n), W: int(min(hashes-n*Width, Width))})
+	for n := uint64(0); n*audit.Width < hashes; n++ {
+		all = append(all, tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(min(hashes-n*audit.Width, audit.Width))})
 	}
 	return all
 }
 
 // readTiles reads the hashes of one level from its tiles.
-func readTiles(source Source, size uint64, level int) ([]tlog.Hash, error) {
+func readTiles(source audit.Source, size uint64, level int) ([]tlog.Hash, error) {
 	var all []tlog.Hash
 	for _, tile := range levelTiles(size, level) {
-		data, err := source(path(tile))
-		covers := uint64(tile.N) * Width << (height * level)
+		data, err := source(audit.TilePath(tile))
+		covers := uint64(tile.N) * audit.Width << (audit.TileHeight * level)
 		if err != nil {
-			return nil, &Fault{path(tile), covers, "cannot be read: " + err.Error(), err}
+			return nil, &Fault{audit.TilePath(tile), covers, "cannot be read: " + err.Error(), err}
 		}
 		if len(data) != tile.W*tlog.HashSize {
-			return nil, &Fault{path(tile), covers, fmt.Sprintf("%d bytes, want %d", len(data), tile.W*tlog.HashSize),
+			return nil, &Fault{audit.TilePath(tile), covers, fmt.Sprintf("%d bytes, want %d", len(data), tile.W*tlog.HashSize),
 				nil}
 		}
 		for ; len(data) > 0; data = data[tlog.HashSize:] {
@@ -115,32 +116,32 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 		}
 		index := uint64(i)
 		if signed == head {
-			return &Fault{path(bundle(index/Width, min(head.Size-First(index), Width))), index,
+			return &Fault{audit.TilePath(bundle(index/audit.Width, min(head.Size-First(index), audit.Width))), index,
 				"it was changed after it was signed", nil}
 		}
-		return &Fault{path(levelTiles(head.Size, 0)[index/Width]), index,
+		return &Fault{audit.TilePath(levelTiles(head.Size, 0)[index/audit.Width]), index,
 			"neither the entry nor its tile is what was signed", nil}
 	}
 	own, _ := tree.Head(head.Size)
-	return &Fault{PathCheckpoint, NoIndex, fmt.Sprintf("it signs root %s over %d entries, whose root is %s", head.Root,
+	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("it signs root %s over %d entries, whose root is %s", head.Root,
 		head.Size, own.Root), nil}
 }
 
 // checkTiles checks every tile against entries that have the signed root.
-func checkTiles(source Source, tree *Tree) error {
-	for level := 0; tree.size>>(height*level) > 0; level++ {
+func checkTiles(source audit.Source, tree *Tree) error {
+	for level := 0; tree.size>>(audit.TileHeight*level) > 0; level++ {
 		for _, tile := range levelTiles(tree.size, level) {
 			want, err := tlog.ReadTileData(tile, tree)
 			if err != nil {
 				return err
 			}
-			have, err := source(path(tile))
+			have, err := source(audit.TilePath(tile))
 			if err != nil {
-				return &Fault{path(tile), uint64(tile.N) * Width << (height * level), "cannot be read: " + err.Error(),
+				return &Fault{audit.TilePath(tile), uint64(tile.N) * audit.Width << (audit.TileHeight * level), "cannot be read: " + err.Error(),
 					err}
 			}
 			if !bytes.Equal(have, want) {
-				return &Fault{path(tile), firstCovered(tile, have, want),
+				return &Fault{audit.TilePath(tile), firstCovered(tile, have, want),
 					"the tile was changed: it no longer leads to the signed root", nil}
 			}
 		}
@@ -154,5 +155,5 @@ func firstCovered(tile tlog.Tile, have, want []byte) uint64 {
 	for at < len(have) && at < len(want) && have[at] == want[at] {
 		at++
 	}
-	return (uint64(tile.N)*Width + uint64(at/tlog.HashSize)) << (height * tile.L)
+	return (uint64(tile.N)*audit.Width + uint64(at/tlog.HashSize)) << (audit.TileHeight * tile.L)
 }

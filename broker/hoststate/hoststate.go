@@ -1,4 +1,4 @@
-package broker
+package hoststate
 
 import (
 	"errors"
@@ -7,23 +7,24 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
 
-// HostState is what a host says about itself at one moment. The newest state replaces all earlier ones. It is in no
+// State is what a host says about itself at one moment. The newest state replaces all earlier ones. It is in no
 // record and decides no access: it only tells people whether a grant would work there.
-type HostState struct {
+type State struct {
 	Mode          statement.Mode `json:"mode"`
 	Version       string         `json:"version"`           // of pim-hostd
 	PolicyVersion int            `json:"policy_version"`    // the newest version of policy documents that it can read
 	Checking      bool           `json:"checking,omitzero"` // its doctor has not looked in this mode yet: conditions may follow
 	// what is wrong; those that refuse something come first
-	Conditions []HostCondition `json:"conditions,omitempty"`
-	More       int             `json:"more,omitzero"` // how many conditions were left out
+	Findings []Finding `json:"conditions,omitempty"`
+	More     int       `json:"more,omitzero"` // how many conditions were left out
 }
 
-// HostCondition is one thing that is wrong on a host, with its cure. If Refuses is empty, grants work in spite of it.
-type HostCondition struct {
+// Finding is one thing that is wrong on a host, with its cure. If Refuses is empty, grants work in spite of it.
+type Finding struct {
 	ID    string `json:"id"` // as `pim-hostd doctor` prints it
 	Where string `json:"where"`
 	What  string `json:"what"`
@@ -37,40 +38,40 @@ type HostCondition struct {
 }
 
 // RefusesEverything returns a condition under which no new grant works on a host.
-func RefusesEverything(id, what, next string) HostCondition {
-	return HostCondition{ID: id, Where: "agent", What: what, Next: next, Refuses: []string{"groups", "logins", "sudo"},
+func RefusesEverything(id, what, next string) Finding {
+	return Finding{ID: id, Where: "agent", What: what, Next: next, Refuses: []string{"groups", "logins", "sudo"},
 		AllRoles: true}
 }
 
 // SilentID is the id of SilentHost.
 const SilentID = "silent"
 
-// SilentHost returns the condition of a host that brokers do not hear from. It may not learn of a new grant.
-func SilentHost(why string) HostCondition {
+// Silent returns the condition of a host that brokers do not hear from. It may not learn of a new grant.
+func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
 		"pim-hostd doctor; if no grant gives you root, enter by break-glass or at the console")
 }
 
-// State returns what a report says of a host that sends no state. The policy in force has the given version.
-func (r Readiness) State(policyVersion int) HostState {
-	state := HostState{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
+// FromReport returns what a report says of a host that sends no state. The policy in force has the given version.
+func FromReport(r broker.Readiness, policyVersion int) State {
+	state := State{Mode: r.Mode, Version: r.Version, PolicyVersion: PolicyVersionOfRelease(r.Version),
 		More: r.Items}
 	if state.PolicyVersion != 0 && state.PolicyVersion < policyVersion {
-		state.Conditions = []HostCondition{RefusesEverything("policy_refused",
+		state.Findings = []Finding{RefusesEverything("policy_refused",
 			fmt.Sprintf("pim-hostd %s cannot read the policy in force, which has version %d", r.Version,
 				policyVersion), "upgrade the package pim-ssh-host")}
 	}
 	return state
 }
 
-// StateEvery is how often a host sends its state.
-const StateEvery = 2 * time.Second
+// Every is how often a host sends its state.
+const Every = 2 * time.Second
 
 // Limits of a HostState.
 const (
-	MaxConditions     = 16
-	MaxConditionRoles = 16
-	MaxConditionText  = 300 // bytes of each text
+	MaxFindings     = 16
+	MaxFindingRoles = 16
+	MaxFindingText  = 300 // bytes of each text
 )
 
 // PolicyVersionOfRelease returns the newest policy version that pim-hostd 0.1.0 or 0.2.0 reads, and 0 for later
@@ -87,54 +88,57 @@ func PolicyVersionOfRelease(version string) int {
 }
 
 // RefusesRole reports whether the condition keeps something from starting under a role.
-func (c HostCondition) RefusesRole(role statement.RoleName) bool {
+func (c Finding) RefusesRole(role statement.RoleName) bool {
 	return len(c.Refuses) > 0 && (c.AllRoles || slices.Contains(c.Roles, role))
 }
 
 // Refusal returns the first condition that keeps something from starting, and whether there is one.
-func (s HostState) Refusal() (HostCondition, bool) {
-	for _, c := range s.Conditions {
+func (s State) Refusal() (Finding, bool) {
+	for _, c := range s.Findings {
 		if len(c.Refuses) > 0 {
 			return c, true
 		}
 	}
-	return HostCondition{}, false
+	return Finding{}, false
 }
 
 // Granting reports whether the host would start a grant now, of every role that reaches it.
-func (s HostState) Granting() bool {
+func (s State) Granting() bool {
 	_, refuses := s.Refusal()
 	return s.Mode == statement.Enforcing && !refuses
 }
 
 // Check refuses a state that is too large or has text that is not safe to show.
-func (s HostState) Check() error {
+func (s State) Check() error {
 	switch {
 	case s.Mode != statement.Observing && s.Mode != statement.Enforcing:
 		return fmt.Errorf("mode %.20q: want observing or enforcing", s.Mode)
-	case len(s.Conditions) > MaxConditions || s.More < 0:
-		return fmt.Errorf("%d conditions and %d more: want at most %d, and a count", len(s.Conditions), s.More,
-			MaxConditions)
+	case len(s.Findings) > MaxFindings || s.More < 0:
+		return fmt.Errorf("%d conditions and %d more: want at most %d, and a count", len(s.Findings), s.More,
+			MaxFindings)
 	}
-	errs := []error{statement.CheckText(s.Version, MaxConditionText)}
-	for _, c := range s.Conditions {
+	errs := []error{statement.CheckText(s.Version, MaxFindingText)}
+	for _, c := range s.Findings {
 		errs = append(errs, c.check())
 	}
 	return errors.Join(errs...)
 }
 
-func (c HostCondition) check() error {
-	if len(c.Roles) > MaxConditionRoles || len(c.Refuses) > MaxConditionRoles {
-		return fmt.Errorf("condition %.40q names more than %d roles or parts", c.ID, MaxConditionRoles)
+func (c Finding) check() error {
+	if len(c.Roles) > MaxFindingRoles || len(c.Refuses) > MaxFindingRoles {
+		return fmt.Errorf("condition %.40q names more than %d roles or parts", c.ID, MaxFindingRoles)
 	}
 	texts := append([]string{c.ID, c.Where, c.What, c.Next}, c.Refuses...)
 	for _, role := range c.Roles {
 		texts = append(texts, string(role))
 	}
 	for _, text := range texts {
-		if err := statement.CheckText(text, MaxConditionText); err != nil {
+		if err := statement.CheckText(text, MaxFindingText); err != nil {
 			return fmt.Errorf("condition %.40q: %w", c.ID, err)
 		}
 	}
 	return nil
 }
+
+// SkewText is the text of a host's finding clock_skew. Brokers read the seconds from it, so it must not change.
+const SkewText = "this clock is %+d s from the clock of the last broker that answered"

@@ -1,6 +1,10 @@
-package broker
+package event
 
-import "pim-ssh/broker/statement"
+import (
+	"errors"
+
+	"pim-ssh/broker/statement"
+)
 
 // Rules is the newest version of the rules that this code knows. The version in force is replicated (State.Rules), so
 // that brokers of two builds decide alike until an operator raises it. What a version decides is frozen: a later build
@@ -16,3 +20,7 @@ const OldestRules = 4
 // MaxSkew is how many seconds a command's time may be ahead of a broker's own clock. Beyond that, the broker raises an
 // alarm and puts its own time on no command.
 const MaxSkew statement.Seconds = 5
+
+// ErrUnknownVersion is the error for an event, a command or a snapshot that only a later release can read. It stops a
+// broker: if it went on, its state would differ from that of the others.
+var ErrUnknownVersion = errors.New("written by a newer pim-brokerd")

@@ -1,4 +1,4 @@
-package audit
+package tiles
 
 import (
 	"crypto/sha256"

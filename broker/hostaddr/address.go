@@ -1,4 +1,4 @@
-package statement
+package hostaddr
 
 import (
 	"fmt"
@@ -6,11 +6,13 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"pim-ssh/broker/statement"
 )
 
-// SplitAddress reads an address of a token: a name or an IP address, alone, as host:port or as [host]:port. The port is
+// Split reads an address of a token: a name or an IP address, alone, as host:port or as [host]:port. The port is
 // "" for 22.
-func SplitAddress(address string) (host, port string) {
+func Split(address string) (host, port string) {
 	host = address
 	if inner, bracketed := strings.CutPrefix(address, "["); bracketed {
 		host, port, _ = strings.Cut(inner, "]")
@@ -24,18 +26,18 @@ func SplitAddress(address string) (host, port string) {
 	return host, port
 }
 
-// CanonicalAddress writes an address as ssh looks it up in known_hosts: [host]:port, and for port 22 the host alone.
-func CanonicalAddress(address string) string {
-	host, port := SplitAddress(address)
+// Canonical writes an address as ssh looks it up in known_hosts: [host]:port, and for port 22 the host alone.
+func Canonical(address string) string {
+	host, port := Split(address)
 	if port == "" {
 		return host
 	}
 	return "[" + host + "]:" + port
 }
 
-// NormalAddress is equal for all spellings of one name or address: case, a final dot and port 22 do not count.
-func NormalAddress(address string) string {
-	address = strings.ToLower(CanonicalAddress(address))
+// Normalize is equal for all spellings of one name or address: case, a final dot and port 22 do not count.
+func Normalize(address string) string {
+	address = strings.ToLower(Canonical(address))
 	return strings.Replace(strings.TrimSuffix(address, "."), ".]", "]", 1)
 }
 
@@ -46,10 +48,10 @@ var (
 	dnsName = regexp.MustCompile(`^([a-z0-9][a-z0-9-]*\.)*([0-9][a-z0-9-]*)?[a-z][a-z0-9-]*\.?$`)
 )
 
-// ParseNewAddress returns the canonical form of an address that a person typed, if ssh can dial it. It is stricter than
+// Parse returns the canonical form of an address that a person typed, if ssh can dial it. It is stricter than
 // ParseAddress, which has to go on accepting every token that was ever signed.
-func ParseNewAddress(typed string) (string, error) {
-	host, port := SplitAddress(typed)
+func Parse(typed string) (string, error) {
+	host, port := Split(typed)
 	_, noIP := netip.ParseAddr(host)
 	if !addressForm.MatchString(typed) || noIP != nil && !dnsName.MatchString(host) {
 		return "", fmt.Errorf("%.80q: want a lower-case name or an IP address, alone or as host:port or [host]:port",
@@ -58,5 +60,5 @@ func ParseNewAddress(typed string) (string, error) {
 	if _, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || port[0] == '0') {
 		return "", fmt.Errorf("%.80q: want a port from 1 to 65535", typed)
 	}
-	return ParseAddress(CanonicalAddress(typed))
+	return statement.ParseAddress(Canonical(typed))
 }

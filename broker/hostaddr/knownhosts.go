@@ -1,4 +1,4 @@
-package certs
+package hostaddr
 
 import (
 	"strings"
@@ -18,7 +18,7 @@ func KnownHosts(names []string, keys []statement.Key) string {
 		if host, ok := strings.CutSuffix(name, "]:22"); ok {
 			name = strings.TrimPrefix(host, "[") // ssh looks port 22 up without its port
 		}
-		if name != "" && len(name) <= 255 && name[0] != '-' && only(name, hostSet) {
+		if name != "" && len(name) <= 255 && name[0] != '-' && strings.Trim(name, hostSet) == "" {
 			safe = append(safe, name)
 		}
 	}

@@ -1,4 +1,4 @@
-package certs
+package signer
 
 import (
 	"errors"
@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
 )
 
 // Spec is the content of a certificate. The broker computes all of it from signed statements; clients choose nothing.
@@ -24,16 +26,12 @@ type Spec struct {
 }
 
 const (
-	prefix     = "pim-g-"
-	stemLength = 26
-	stemSet    = "abcdefghijklmnopqrstuvwxyz234567"
-	keyIDSet   = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@="
-	permitPTY  = "permit-pty"
-	maxKeyID   = 128
+	keyIDSet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@="
+	maxKeyID = 128
 )
 
-// Draft returns the unsigned certificate of a spec, after checking it like any other certificate.
-func Draft(s Spec) (*ssh.Certificate, error) {
+// draft returns the unsigned certificate of a spec, or why the CA must not sign it.
+func draft(s Spec) (*ssh.Certificate, error) {
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("certificate: %w", err)
 	}
@@ -45,13 +43,10 @@ func Draft(s Spec) (*ssh.Certificate, error) {
 		ValidPrincipals: []string{s.Principal},
 		ValidAfter:      uint64(s.From),
 		ValidBefore:     uint64(s.Until),
-		Permissions:     ssh.Permissions{Extensions: map[string]string{permitPTY: ""}},
+		Permissions:     ssh.Permissions{Extensions: map[string]string{certs.PermitPTY: ""}},
 	}
 	for _, name := range s.Extensions {
 		cert.Extensions[name] = ""
-	}
-	if err := s.want(nil).checkContents(cert); err != nil {
-		return nil, err
 	}
 	return cert, nil
 }
@@ -66,7 +61,7 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate: ca: %w", err)
 	}
-	cert, err := Draft(s)
+	cert, err := draft(s)
 	if err != nil {
 		return nil, err
 	}
@@ -74,19 +69,19 @@ func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 		return nil, fmt.Errorf("certificate: signing: %w", err)
 	}
 	line := ssh.MarshalAuthorizedKey(cert)
-	again, err := Parse(line)
+	again, err := certs.Parse(line)
 	if err != nil {
 		return nil, err
 	}
-	if err := Check(again, s.want([]statement.Key{by}), s.From); err != nil {
+	if err := certs.Check(again, s.want(by), s.From); err != nil {
 		return nil, err
 	}
 	return line, nil
 }
 
 func (s Spec) check() error {
-	if err := checkPrincipal(s.Principal); err != nil {
-		return err
+	if _, err := broker.ParsePrincipal(s.Principal); err != nil {
+		return fmt.Errorf("principal: %w", err)
 	}
 	if _, err := statement.ParseKey(string(s.Key)); err != nil {
 		return err
@@ -98,32 +93,13 @@ func (s Spec) check() error {
 		return fmt.Errorf("from %s until %s is longer than a year", s.From, s.Until)
 	case s.Serial == 0:
 		return errors.New("no serial: its issue was not logged")
-	case s.KeyID == "" || len(s.KeyID) > maxKeyID || !only(s.KeyID, keyIDSet):
+	case s.KeyID == "" || len(s.KeyID) > maxKeyID || strings.Trim(s.KeyID, keyIDSet) != "":
 		return fmt.Errorf("key id %.40q: want 1 to %d letters, digits and . _ - : @ =", s.KeyID, maxKeyID)
 	}
 	return nil
 }
 
-func (s Spec) want(cas []statement.Key) Want {
-	return Want{Principal: s.Principal, Keys: []statement.Key{s.Key}, From: s.From, Until: s.Until, CAs: cas,
-		Extensions: s.Extensions}
-}
-
-// checkPrincipal checks that a principal matches ^pim-g-[a-z2-7]{26}$, which no login name can.
-func checkPrincipal(p string) error {
-	stem, ok := strings.CutPrefix(p, prefix)
-	if !ok || len(stem) != stemLength || !only(stem, stemSet) {
-		return fmt.Errorf("principal %.60q: want %s and %d of a-z 2-7", p, prefix, stemLength)
-	}
-	return nil
-}
-
-// only reports whether every byte of s is one of set.
-func only(s, set string) bool {
-	for i := range len(s) {
-		if strings.IndexByte(set, s[i]) < 0 {
-			return false
-		}
-	}
-	return true
+func (s Spec) want(ca statement.Key) certs.Want {
+	return certs.Want{Principal: s.Principal, Keys: []statement.Key{s.Key}, From: s.From, Until: s.Until,
+		CAs: []statement.Key{ca}, Extensions: s.Extensions}
 }

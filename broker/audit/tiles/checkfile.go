@@ -1,4 +1,4 @@
-package audit
+package tiles
 
 import (
 	"bytes"
@@ -6,13 +6,14 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
 // CheckFile checks one file of a record, a tile or a bundle of entries, against a head. It reads only the few tiles
 // between the file and the root, however large the record is. A file with other content is a *Fault or ErrForged; one
 // beyond the head is an error too.
-func CheckFile(source Source, head statement.LogHead, name string, data []byte) error {
+func CheckFile(source audit.Source, head statement.LogHead, name string, data []byte) error {
 	if err := CheckSize(head.Size, name); err != nil {
 		return err
 	}
@@ -20,12 +21,12 @@ func CheckFile(source Source, head statement.LogHead, name string, data []byte) 
 	if err != nil {
 		return err
 	}
-	first := uint64(tile.N) * Width
+	first := uint64(tile.N) * audit.Width
 	indexes := make([]int64, tile.W)
 	for i := range indexes {
-		indexes[i] = tlog.StoredHashIndex(height*max(tile.L, 0), int64(first)+int64(i))
+		indexes[i] = tlog.StoredHashIndex(audit.TileHeight*max(tile.L, 0), int64(first)+int64(i))
 	}
-	hashes, err := authenticated(head, source).ReadHashes(indexes)
+	hashes, err := audit.ProvenHashes(head, source).ReadHashes(indexes)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -49,7 +50,7 @@ func CheckSize(size uint64, name string) error {
 	if err != nil {
 		return err
 	}
-	if n := uint64(tile.N); n > maxSize || n*Width+uint64(tile.W) > size>>(height*max(tile.L, 0)) {
+	if n := uint64(tile.N); n > audit.MaxSize || n*audit.Width+uint64(tile.W) > size>>(audit.TileHeight*max(tile.L, 0)) {
 		return fmt.Errorf("%s: the record ends at %d", name, size)
 	}
 	return nil
@@ -69,16 +70,16 @@ func checkEntries(name string, data []byte, first uint64, leaves []tlog.Hash) er
 }
 
 // CheckEnd checks the files to which a record appends: the last bundle, and the tiles above it.
-func CheckEnd(source Source, head statement.LogHead) error {
+func CheckEnd(source audit.Source, head statement.LogHead) error {
 	if head.Size == 0 {
 		return nil
 	}
-	last := (head.Size - 1) / Width
-	names := []string{path(bundle(last, head.Size-last*Width))}
-	for level := 0; head.Size>>(height*level) > 0; level++ {
-		hashes := head.Size >> (height * level)
-		n := (hashes - 1) / Width
-		names = append(names, path(tlog.Tile{H: height, L: level, N: int64(n), W: int(hashes - n*Width)}))
+	last := (head.Size - 1) / audit.Width
+	names := []string{audit.TilePath(bundle(last, head.Size-last*audit.Width))}
+	for level := 0; head.Size>>(audit.TileHeight*level) > 0; level++ {
+		hashes := head.Size >> (audit.TileHeight * level)
+		n := (hashes - 1) / audit.Width
+		names = append(names, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(hashes - n*audit.Width)}))
 	}
 	for _, name := range names {
 		data, err := source(name)

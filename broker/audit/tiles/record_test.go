@@ -1,4 +1,4 @@
-package audit
+package tiles
 
 import (
 	"errors"
@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 )
 
 // record is a record in memory.
@@ -21,7 +21,7 @@ type record struct {
 
 func newRecord(t *testing.T) *record { return &record{t: t, files: fstest.MapFS{}} }
 
-func (r *record) source() Source { return FromFS(r.files) }
+func (r *record) source() audit.Source { return FromFS(r.files) }
 
 // grow extends the record to all these entries.
 func (r *record) grow(all [][]byte) {
@@ -103,25 +103,25 @@ func TestExtends(t *testing.T) {
 	sizes := []int{1, 50, 256, 257, 600, 1000}
 	for i, older := range sizes {
 		for _, newer := range sizes[i:] {
-			if err := Extends(h.source(), honest[older], honest[newer]); err != nil {
+			if err := audit.Extends(h.source(), honest[older], honest[newer]); err != nil {
 				t.Errorf("%d → %d: %v", older, newer, err)
 			}
-			if err := Extends(o.source(), honest[older], owned[newer]); older > 77 && !errors.Is(err, ErrForked) {
+			if err := audit.Extends(o.source(), honest[older], owned[newer]); older > 77 && !errors.Is(err, audit.ErrForked) {
 				t.Errorf("rewritten after %d, shown at %d: %v", older, newer, err)
 			}
 		}
 	}
-	if err := Extends(h.source(), honest[600], honest[50]); !errors.Is(err, ErrShrunk) {
+	if err := audit.Extends(h.source(), honest[600], honest[50]); !errors.Is(err, audit.ErrShrunk) {
 		t.Errorf("shrunk: %v", err)
 	}
-	if err := Extends(h.source(), honest[50], owned[1000]); !errors.Is(err, ErrForged) {
+	if err := audit.Extends(h.source(), honest[50], owned[1000]); !errors.Is(err, audit.ErrForged) {
 		t.Errorf("tiles of another tree: %v", err)
 	}
 	delete(h.files, "tile/0/000")
-	if err := Extends(h.source(), honest[50], honest[1000]); err == nil || errors.Is(err, ErrForged) {
+	if err := audit.Extends(h.source(), honest[50], honest[1000]); err == nil || errors.Is(err, audit.ErrForged) {
 		t.Errorf("a tile that is not there: %v", err)
 	}
-	if err := Extends(h.source(), statement.LogHead{}, honest[50]); err != nil {
+	if err := audit.Extends(h.source(), statement.LogHead{}, honest[50]); err != nil {
 		t.Errorf("from nothing: %v", err)
 	}
 }
@@ -132,14 +132,14 @@ func TestGrowRefusesOtherEntries(t *testing.T) {
 	r.grow(entries[:50])
 	changed := slices.Clone(entries)
 	changed[7] = []byte("other")
-	if _, _, err := Grow(r.head, r.source(), changed); !errors.Is(err, ErrForked) {
+	if _, _, err := Grow(r.head, r.source(), changed); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("other entries: %v", err)
 	}
 	if _, _, err := Grow(r.head, r.source(), entries[:20]); err == nil {
 		t.Error("fewer entries")
 	}
 	r.files["tile/0/000.p/50"].Data[3] ^= 1
-	if _, _, err := Grow(r.head, r.source(), entries); !errors.Is(err, ErrForged) {
+	if _, _, err := Grow(r.head, r.source(), entries); !errors.Is(err, audit.ErrForged) {
 		t.Errorf("a damaged tile: %v", err)
 	}
 }
@@ -184,9 +184,7 @@ func TestMissingOrTruncatedFileIsNamed(t *testing.T) {
 	}
 	_, err := Read(r.source(), statement.LogHead{Size: 600, Root: statement.HashOf(nil)}, func(uint64, []byte) {})
 	var wrong *Fault
-	if !errors.As(err, &wrong) || wrong.Where != PathCheckpoint || wrong.Index != NoIndex {
+	if !errors.As(err, &wrong) || wrong.Where != audit.PathCheckpoint || wrong.Index != NoIndex {
 		t.Errorf("another root: %v", err)
 	}
 }
-
-func logKey(name string) statement.Key { return signtest.Public(signtest.Ed25519(name)) }

@@ -1,0 +1,142 @@
+package tiles
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
+)
+
+// parsePath is the inverse of path, and accepts no other spelling.
+func parsePath(text string) (tlog.Tile, error) {
+	rest, _ := strings.CutPrefix(text, "tile/")
+	if entries, are := strings.CutPrefix(rest, "entries/"); are {
+		rest = "data/" + entries
+	}
+	t, err := tlog.ParseTilePath("tile/" + strconv.Itoa(audit.TileHeight) + "/" + rest)
+	if err != nil || audit.TilePath(t) != text {
+		return tlog.Tile{}, fmt.Errorf("%.80q is no tile's path", text)
+	}
+	return t, nil
+}
+
+// CheckPath checks a tile's path, and reports whether it names a bundle of entries.
+func CheckPath(text string) (entries bool, err error) {
+	t, err := parsePath(text)
+	return t.L < 0, err
+}
+
+func bundle(n, width uint64) tlog.Tile {
+	return tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)}
+}
+
+// FromFS is the Source of a directory with a record or a copy of one.
+func FromFS(files fs.FS) audit.Source {
+	return func(name string) ([]byte, error) {
+		data, err := fs.ReadFile(files, name)
+		if name == audit.PathCheckpoint || !errors.Is(err, fs.ErrNotExist) {
+			return data, err
+		}
+		t, err := parsePath(name)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
+		}
+		return cutFromWider(files, t)
+	}
+}
+
+// cutFromWider reads a partial tile that has since been replaced by a wider one.
+func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
+	asked := t.W
+	full := t
+	full.W = audit.Width
+	if data, err := fs.ReadFile(files, audit.TilePath(full)); err == nil {
+		return cut(t, data)
+	}
+	listed, err := fs.ReadDir(files, audit.TilePath(full)+".p")
+	if err != nil {
+		return nil, err
+	}
+	for _, entry := range listed {
+		if width, err := strconv.Atoi(entry.Name()); err == nil && width > asked && width < audit.Width {
+			t.W = width
+			data, err := fs.ReadFile(files, audit.TilePath(t))
+			if err != nil {
+				return nil, err
+			}
+			t.W = asked
+			return cut(t, data)
+		}
+	}
+	return nil, fmt.Errorf("%s: %w", audit.TilePath(t), fs.ErrNotExist)
+}
+
+// cut returns the first t.W hashes or entries of a wider tile.
+func cut(t tlog.Tile, data []byte) ([]byte, error) {
+	if t.L >= 0 {
+		return data[:min(len(data), t.W*tlog.HashSize)], nil
+	}
+	rest := data
+	for range t.W {
+		var err error
+		if _, rest, err = nextEntry(rest); err != nil {
+			return nil, fmt.Errorf("%s: %w", audit.TilePath(t), err)
+		}
+	}
+	return data[:len(data)-len(rest)], nil
+}
+
+const lengthBytes = 4
+
+// appendEntry appends an entry behind its length.
+func appendEntry(to, entry []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(to, uint32(len(entry))), entry...)
+}
+
+func nextEntry(data []byte) (entry, rest []byte, err error) {
+	if len(data) < lengthBytes {
+		return nil, nil, errors.New("the length of an entry is cut off")
+	}
+	length := uint64(binary.BigEndian.Uint32(data))
+	if data = data[lengthBytes:]; length > uint64(len(data)) {
+		return nil, nil, fmt.Errorf("an entry of %d bytes is cut off after %d", length, len(data))
+	}
+	return data[:length], data[length:], nil
+}
+
+// readEntries returns the entries of one bundle. With an error it also returns the entries before the damage.
+func readEntries(data []byte, width uint64) ([][]byte, error) {
+	var entries [][]byte
+	for uint64(len(entries)) < width {
+		entry, rest, err := nextEntry(data)
+		if err != nil {
+			return entries, err
+		}
+		entries, data = append(entries, entry), rest
+	}
+	if len(data) > 0 {
+		return entries[:width-1], fmt.Errorf("%d bytes follow the last entry", len(data))
+	}
+	return entries, nil
+}
+
+// Partials returns the paths of the partial tiles and bundle in a record of this size: all others are full.
+func Partials(size uint64) []string {
+	var all []string
+	if width := size % audit.Width; width > 0 {
+		all = append(all, audit.TilePath(bundle(size/audit.Width, width)))
+	}
+	for level := 0; size>>(audit.TileHeight*level) > 0; level++ {
+		hashes := size >> (audit.TileHeight * level)
+		if width := hashes % audit.Width; width > 0 {
+			all = append(all, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(hashes / audit.Width), W: int(width)}))
+		}
+	}
+	return all
+}

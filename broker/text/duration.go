@@ -1,0 +1,63 @@
+package text
+
+import (
+	"cmp"
+	"regexp"
+	"strconv"
+
+	"pim-ssh/broker/statement"
+)
+
+// units are those of durations, the largest first.
+var units = []struct {
+	letter string
+	length statement.Seconds
+}{{"d", statement.Day}, {"h", 3600}, {"m", 60}, {"s", 1}}
+
+// Duration writes a duration as 45s, 1h30m or 2d4h.
+func Duration(d statement.Seconds) string {
+	written := ""
+	for _, unit := range units {
+		if d >= unit.length {
+			written += strconv.FormatInt(int64(d/unit.length), 10) + unit.letter
+			d %= unit.length
+		}
+	}
+	return cmp.Or(written, "0s")
+}
+
+// DurationInOneUnit writes a duration as policy.yaml has it, in the largest unit that divides it: 90s, 90m, 4h.
+func DurationInOneUnit(d statement.Seconds) string {
+	for _, unit := range units {
+		if d != 0 && d%unit.length == 0 {
+			return strconv.FormatInt(int64(d/unit.length), 10) + unit.letter
+		}
+	}
+	return "0s"
+}
+
+var (
+	durationForm = regexp.MustCompile(`^(?:(\d{1,7})d)?(?:(\d{1,7})h)?(?:(\d{1,7})m)?(?:(\d{1,7})s)?$`)
+	oneUnitForm  = regexp.MustCompile(`^[1-9]\d*[dhms]$`)
+)
+
+// ParseDuration reads whole numbers with ever smaller units: 90m, 1h30m, 2d. The caller checks the range.
+func ParseDuration(written string) (d statement.Seconds, ok bool) {
+	counts := durationForm.FindStringSubmatch(written)
+	if counts == nil || written == "" {
+		return 0, false
+	}
+	for i, unit := range units {
+		count, _ := strconv.Atoi(counts[i+1]) // 0 for a unit that is left out
+		d += statement.Seconds(count) * unit.length
+	}
+	return d, true
+}
+
+// ParseDurationInOneUnit is ParseDuration for policy.yaml, which takes one number above zero with its unit.
+func ParseDurationInOneUnit(written string) (d statement.Seconds, ok bool) {
+	if !oneUnitForm.MatchString(written) {
+		return 0, false
+	}
+	return ParseDuration(written)
+}
