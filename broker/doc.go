@@ -1,12 +1,10 @@
-// Package broker is what brokers, hosts, clients and auditors share: grants with the statements that prove them
-// (Dossier), the rules that prove them (Prove, Judge), the events of the record, and the reasons of refusals.
+// Package broker decides whether signed statements prove a grant (Prove), and says why not (Error, Code). It also
+// verifies the other statements that a host must not take a broker's word for: blocks of keys, removals and restores.
 //
-// It never reads a clock, a disk, the network or randomness, never signs anything, and never trusts a broker: ids and
-// windows follow from signed bytes alone, so every broker, every host and every auditor come to the same result.
+// It assumes that the policy.Chain it is given was verified, and that the caller's host and time are true. It trusts
+// nothing else: ids and windows follow from signed bytes alone, so every broker, host and auditor comes to the same
+// result. It reads no clock, disk, network or randomness, and signs nothing.
 //
-// It uses package policy (who may do what) and package statement (what people sign). Package fsm decides requests with
-// it. The tests of fsm also test the rules here, because they need real dossiers.
-//
-// Read judge.go first, then quorum.go (approvals) and eligibility.go (what a role demands of a request). The texts of
-// refusals are in refusaltexts.go.
+// Read prove.go first, then quorum.go (approvals), eligibility.go (what a role demands of a request) and grant.go (host
+// and clock). No grant rests on released.go, needs.go or the texts in refusalcodes.go.
 package broker

@@ -2,72 +2,12 @@ package broker
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-// Need is a part of the quorum that is still missing: Count more distinct people of From.
-type Need struct {
-	Count int                `json:"count"`
-	From  []statement.Person `json:"from"` // who may approve now: sorted, without the requester and those who approved
-}
-
-// String returns the need in words, such as "1 of bob, carol, gwen".
-func (n Need) String() string {
-	if len(n.From) == 0 {
-		return fmt.Sprintf("%d more, but nobody is left who may approve", n.Count)
-	}
-	names := make([]string, len(n.From))
-	for i, person := range n.From {
-		names[i] = string(person)
-	}
-	return fmt.Sprintf("%d of %s", n.Count, strings.Join(names, ", "))
-}
-
-// Needs returns the approvals that a dossier still lacks at now, for display. It returns nothing when the quorum is
-// complete, and nothing when the dossier breaks a rule, was denied or has ended, because then no approval helps. Only
-// Prove says whether it is a grant.
-func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
-	checked, err := CheckDossier(c, d)
-	if err != nil || checked.Missing() == 0 {
-		return nil
-	}
-	return checked.Needs(now)
-}
-
-// Needs returns the parts of the quorum that are still open.
-func (t Tally) Needs(now statement.Time) []Need {
-	people, age := t.approversAt(now), now.Sub(t.asked)
-	filled := policy.Fill(t.parts, people, t.approvesPart(now))
-	var needs []Need
-	for i, part := range t.parts {
-		if part.Count <= filled[i] {
-			continue
-		}
-		left := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-			return p == t.asker || slices.Contains(people, p) || !t.doc.Approves(p, t.role, part, age)
-		})
-		needs = append(needs, Need{Count: part.Count - filled[i], From: left})
-	}
-	return needs
-}
-
-// ExtraNeeds returns the approvals that a hook demands beside the quorum and that are still missing.
-func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
-	people := t.approversAt(now)
-	left := more - max(0, len(people)-policy.Slots(t.parts))
-	if left <= 0 {
-		return nil
-	}
-	from := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-		return slices.Contains(people, p) || !t.doc.Decides(p, t.role, now.Sub(t.asked)) || p == t.asker
-	})
-	return []Need{{Count: left, From: from}}
-}
 
 // CheckApprover refuses a person who may not decide a request under this policy at this moment.
 func CheckApprover(doc *policy.Document, r statement.Request, person statement.Person, at statement.Time) error {

@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -27,7 +29,7 @@ type codedReason struct {
 }
 
 // String returns the text of the reason in this release.
-func (r Reason) String() string { return refusalTexts.text(r) }
+func (r Reason) String() string { return r.wording().Text }
 
 // IsZero reports whether there is no reason.
 func (r Reason) IsZero() bool { return r.Code == "" && r.Text == "" }
@@ -56,33 +58,35 @@ func (r *Reason) UnmarshalJSONFrom(from *jsontext.Decoder) error {
 	return nil
 }
 
-// texts maps each code to its text and to the next command to type.
-type texts map[Code]struct{ text, hint string }
-
-// text returns the text of a reason. A code of a later build is unknown here: it is shown with its arguments.
-func (t texts) text(r Reason) string {
-	known, is := t[r.Code]
-	text := r.Text
-	switch {
-	case is:
-		text = r.fill(known.text)
-	case r.Code != "":
-		text = strings.Join(append([]string{string(r.Code)}, r.Args...), " ")
-	}
-	if r.Cause == nil {
-		return text
-	}
-	return strings.TrimPrefix(text+": "+t.text(*r.Cause), ": ")
+// Wording is what people read of a reason.
+type Wording struct {
+	Text string
+	Hint string // the next command to type
 }
 
-// hint returns the next command to type.
-func (t texts) hint(r Reason) string { return r.fill(t[r.Code].hint) }
+func (r Reason) wording() Wording { return r.WordedBy(math.MaxInt, nil) }
+
+// WordedBy returns the reason as a version of the rules words it; frozen has its texts and hints that are not today's.
+// A code that these rules do not have, such as one of a later release, is shown with its arguments.
+func (r Reason) WordedBy(rules int, frozen map[Code]Wording) Wording {
+	w := Wording{Text: r.Text}
+	if today, known := codes[r.Code]; known && today.since <= rules {
+		then := frozen[r.Code]
+		w = Wording{r.fill(cmp.Or(then.Text, today.text)), r.fill(cmp.Or(then.Hint, today.hint))}
+	} else if r.Code != "" {
+		w.Text = strings.Join(append([]string{string(r.Code)}, r.Args...), " ")
+	}
+	if r.Cause != nil {
+		w.Text = strings.TrimPrefix(w.Text+": "+r.Cause.WordedBy(rules, frozen).Text, ": ")
+	}
+	return w
+}
 
 // fill puts the arguments in their places, {name} or {name:quoted}. The record has them unquoted: which characters Go
 // escapes changes with its version, and two brokers may be built with two versions.
 func (r Reason) fill(text string) string {
 	var places []string
-	for i, name := range strings.Fields(codes[r.Code]) {
+	for i, name := range strings.Fields(codes[r.Code].args) {
 		if i < len(r.Args) {
 			places = append(places, "{"+name+"}", r.Args[i], "{"+name+":quoted}", strconv.Quote(r.Args[i]))
 		}
@@ -102,7 +106,8 @@ func Refuse(kind Kind, code Code, args ...any) *Error {
 		}
 		e.Reason.Args = append(e.Reason.Args, fmt.Sprint(arg))
 	}
-	e.Msg, e.Hint = e.Reason.String(), refusalTexts.hint(e.Reason)
+	w := e.Reason.wording()
+	e.Msg, e.Hint = w.Text, w.Hint
 	return e
 }
 
@@ -115,42 +120,10 @@ func ReasonOf(err error) Reason {
 	return Reason{Text: err.Error()}
 }
 
-// RecordedReason returns an error's reason as the record has it under a version of the rules: rules 4 write texts,
-// later ones only codes.
-func RecordedReason(err error, rules int) Reason {
-	why := ReasonOf(err)
-	if rules > 4 {
-		return why.codeOnly()
-	}
-	return Reason{Text: refusalTexts4.text(why)}
-}
-
-// RecordedHint returns the hint that stands in the record beside an error's reason. Only rules 4 write one.
-func RecordedHint(err error, rules int) *string {
-	if rules > 4 {
-		return nil
-	}
-	hint := refusalTexts4.hint(ReasonOf(err))
-	return &hint
-}
-
-// codeOnly drops texts that have no code.
-func (r Reason) codeOnly() Reason {
-	if r.Code == "" {
-		return Reason{Code: "other"}
-	}
-	if r.Cause != nil && r.Cause.Code == "" {
-		r.Cause = nil
-	} else if r.Cause != nil {
-		cause := r.Cause.codeOnly()
-		r.Cause = &cause
-	}
-	return r
-}
-
 // Refusal returns the refusal that a recorded reason stands for. Rules 4 recorded the hint too.
 func (r Reason) Refusal(kind Kind, hint *string) *Error {
-	e := &Error{Kind: kind, Msg: r.String(), Hint: refusalTexts.hint(r), Reason: r}
+	w := r.wording()
+	e := &Error{Kind: kind, Msg: w.Text, Hint: w.Hint, Reason: r}
 	if hint != nil {
 		e.Hint = *hint
 	}

@@ -15,39 +15,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
-	"github.com/google/go-cmp/cmp"
 )
 
 var update = flag.Bool("update", false, "add new codes to testdata/codes")
-
-// A text may change in any release: the record has codes, or the frozen texts of rules 4.
-func TestAChangedTextChangesNothingInTheRecord(t *testing.T) {
-	unready := Refuse(Denied, "approvals-missing-ignored", 1, Refuse(Denied, "decision-repeated", "bob"))
-	record := func() string {
-		data, err := json.Marshal([]Reason{RecordedReason(unready, 4), RecordedReason(unready, 5)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(data) + *RecordedHint(unready, 4)
-	}
-	before, unchanged := record(), refusalTexts
-	defer func() { refusalTexts = unchanged }()
-	refusalTexts = maps.Clone(unchanged)
-	for code, words := range unchanged {
-		words.text, words.hint = "changed: "+words.text, "changed: "+words.hint
-		refusalTexts[code] = words
-	}
-	if after := record(); after != before {
-		t.Errorf("%s became %s", before, after)
-	}
-	shown := RecordedReason(unready, 5).Refusal(Denied, nil)
-	if shown.Msg != "changed: 1 more approvals needed; one does not count: changed: bob approved more than once" ||
-		shown.Hint != "changed: pim-ssh status" {
-		t.Errorf("people read %q, %q", shown.Msg, shown.Hint)
-	}
-}
 
 // Codes and their arguments stand in records. testdata/codes has every one that ever existed; -update adds new ones.
 func TestCodesAreFrozen(t *testing.T) {
@@ -62,13 +32,13 @@ func TestCodesAreFrozen(t *testing.T) {
 		frozen[Code(code)] = strings.TrimSpace(names)
 	}
 	for code, names := range frozen {
-		if now, there := codes[code]; !there || now != names {
-			t.Errorf("%s takes %q, and is in records with %q", code, now, names)
+		if now, there := codes[code]; !there || now.args != names {
+			t.Errorf("%s takes %q, and is in records with %q", code, now.args, names)
 		}
 	}
 	var lines strings.Builder
 	for _, code := range slices.Sorted(maps.Keys(codes)) {
-		fmt.Fprintln(&lines, strings.TrimSpace(string(code)+": "+codes[code]))
+		fmt.Fprintln(&lines, strings.TrimSpace(string(code)+": "+codes[code].args))
 		if _, known := frozen[code]; !known && !*update {
 			t.Errorf("%s is new: go test ./broker -run TestCodesAreFrozen -update", code)
 		}
@@ -80,40 +50,21 @@ func TestCodesAreFrozen(t *testing.T) {
 	}
 }
 
-// The texts of rules 4 are those that release 0.1.0 wrote.
-func TestTheTextsOfRules4AreFrozen(t *testing.T) {
-	var lines strings.Builder
-	for _, code := range slices.Sorted(maps.Keys(refusalTexts4)) {
-		fmt.Fprintf(&lines, "%s\n\t%s\n\t%s\n", code, refusalTexts4[code].text, refusalTexts4[code].hint)
-	}
-	want, err := os.ReadFile("testdata/rules4_texts")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), lines.String()); diff != "" {
-		t.Error(diff)
+func TestTextsNameOnlyTheArgumentsOfTheirCode(t *testing.T) {
+	place := regexp.MustCompile(`\{(\w*)(:quoted)?\}`)
+	for code, entry := range codes {
+		for _, found := range place.FindAllStringSubmatch(entry.text+entry.hint, -1) {
+			if !slices.Contains(strings.Fields(entry.args), found[1]) {
+				t.Errorf("%s has no argument %s", code, found[0])
+			}
+		}
 	}
 }
 
-func TestEveryCodeHasATextWithItsArguments(t *testing.T) {
-	place := regexp.MustCompile(`\{[^}]*\}`)
-	for name, b := range map[string]texts{"refusaltexts.go": refusalTexts, "refusaltexts_rules4.go": refusalTexts4} {
-		for code, words := range b {
-			names, known := codes[code]
-			if !known {
-				t.Errorf("%s: %s is no code", name, code)
-			}
-			for _, found := range place.FindAllString(words.text+words.hint, -1) {
-				if !slices.Contains(strings.Fields(names), strings.TrimSuffix(strings.Trim(found, "{}"), ":quoted")) {
-					t.Errorf("%s: %s has no argument %s", name, code, found)
-				}
-			}
-		}
-	}
-	for code := range codes {
-		if _, said := refusalTexts[code]; !said {
-			t.Errorf("%s has no text", code)
-		}
+func TestACodeOfALaterReleaseIsShownWithItsArguments(t *testing.T) {
+	later := Reason{Code: "moon-wrong", Args: []string{"full", "new"}, Cause: &Reason{Code: "code-wrong"}}
+	if got := later.String(); got != "moon-wrong full new: the code is wrong" {
+		t.Error(got)
 	}
 }
 
@@ -170,7 +121,8 @@ func checkArguments(t *testing.T, set *token.FileSet, call *ast.CallExpr) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names, known := codes[Code(code)]
+	entry, known := codes[Code(code)]
+	names := entry.args
 	if given := len(call.Args) - 2; !known || given != len(strings.Fields(names)) &&
 		given != len(strings.Fields(names))+1 {
 		t.Errorf("%s: %s takes %q, and is given %d", set.Position(call.Pos()), code, names, given)

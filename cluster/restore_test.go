@@ -63,7 +63,7 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 		"nothing is in it": {Restoring(l.deployment, 1, nil), Listed(nil), 0, "b1", "no policy"},
 		"it is signed by mallory": {Restoring(l.deployment, size, func(r *statement.Restore) {
 			r.Person = "mallory"
-		}), Listed(leaves), 0, "b1", "no operator"},
+		}), Listed(leaves), 0, "b1", "not an operator"},
 		"it is another deployment's": {Restoring(other, size, nil), Listed(leaves), 0, "b1", "another deployment"},
 		"it was signed yesterday": {Restoring(l.deployment, size, nil), Listed(leaves), brokertest.Now() + 86400,
 			"b1", "valid until"},

@@ -9,7 +9,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -116,7 +115,7 @@ func BenchmarkProve(b *testing.B) {
 	p := dep.signRequest("alice", "root", "db1")
 	d := dep.dossier(p, dep.signApproval("bob", p), dep.signApproval("carol", p))
 	for b.Loop() {
-		if _, err := broker.Judge(dep.chain, d, db1, dep.now); err != nil {
+		if _, err := checkOnHost(dep.chain, d, db1, dep.now); err != nil {
 			b.Fatal(err)
 		}
 	}

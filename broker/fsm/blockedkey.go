@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -53,7 +54,7 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 		if t.rules < 6 && !t.chain.Current().HoldsKey(b.Of, key) {
 			return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), b.Of)
 		}
-		if err := CheckBlockable(t.chain, b.Of, key); err != nil {
+		if err := checkBlockable(t.chain, b.Of, key); err != nil {
 			return err
 		}
 	}
@@ -130,4 +131,16 @@ func (s *State) applyBlock(p statement.Proof) {
 			s.blocked[key] = broker.BlockedKey{Key: key, Of: b.Of, By: b.Person, At: s.now, Why: b.Why}
 		}
 	}
+}
+
+// checkBlockable refuses a key that is not the person's. A key that has left the policy can be blocked, because hosts
+// may still list it.
+func checkBlockable(c policy.Chain, of statement.Person, key statement.Key) error {
+	if slices.Contains(broker.Unblockable(c.Current()), key) {
+		return broker.Refuse(broker.Denied, "block-custodian", key.Fingerprint())
+	}
+	if owner, _ := c.LastOwner(key); owner != of {
+		return broker.Refuse(broker.Missing, "block-foreign-key", key.Fingerprint(), of)
+	}
+	return nil
 }

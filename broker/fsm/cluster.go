@@ -360,3 +360,19 @@ func isSorted[T any](list []T, compare func(a, b T) int) bool {
 	}
 	return true
 }
+
+// CheckBrokerAdded verifies the statement by which an operator adds a broker. The log says whether it was filed, and
+// whether the disk was removed since.
+func CheckBrokerAdded(c policy.Chain, p statement.Proof) (statement.Cluster, error) {
+	body, o, err := broker.OpenStatement[statement.Cluster](c, p)
+	if err != nil {
+		return statement.Cluster{}, err
+	}
+	if err := broker.CheckSigner(c.Current(), o); err != nil {
+		return statement.Cluster{}, err
+	}
+	if body.Action != statement.AddBroker || !c.Current().Operator(body.Person) {
+		return statement.Cluster{}, broker.Refuse(broker.Denied, "broker-add-not-operator", body.Person)
+	}
+	return body, nil
+}

@@ -115,8 +115,8 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 		dep.now += 600
 		d := verdict(dep, false)
 		wantKinds(t, d.Events, "GrantRevoked")
-		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is only available at its "+
-			"hours, and it is Mon 09:10 in Europe/Berlin" {
+		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is outside its allowed "+
+			"hours: it is Mon 09:10 in Europe/Berlin" {
 			t.Errorf("why %q", why)
 		}
 		if dep.requestOf(p).Grant.Phase(dep.now) != broker.PhaseRevoked {
@@ -216,7 +216,7 @@ func TestAnActivePersonCertifiesAKeyWithoutASecurityKey(t *testing.T) {
 	if keys := dep.requestOf(p).Grant.Keys; len(keys) != 2 {
 		t.Errorf("keys %v", keys)
 	}
-	if _, err := broker.Judge(dep.chain, dep.requestOf(p).Dossier, hostNamed("db1"), dep.now); err != nil {
+	if _, err := checkOnHost(dep.chain, dep.requestOf(p).Dossier, hostNamed("db1"), dep.now); err != nil {
 		t.Errorf("a host says %v", err)
 	}
 }

@@ -254,7 +254,7 @@ func (t *transition) checkPolicyInForce(b statement.Body) error {
 func (t *transition) recordRefusal(o statement.Opened, p statement.Proof, err error) {
 	h := o.Body.Header()
 	event := &event.StatementRefused{Hash: o.Hash, Statement: h.Kind, Person: h.Person, Host: h.Host,
-		Why: t.reasonFor(err), Hint: broker.RecordedHint(err, t.rules), Checks: t.checks, Proof: p}
+		Why: t.reasonFor(err), Hint: t.hintFor(err), Checks: t.checks, Proof: p}
 	var refusal *broker.Error
 	if errors.As(err, &refusal) {
 		event.Error = refusal.Kind
@@ -321,10 +321,10 @@ func (t *transition) checkStart(r *Request) error {
 	if err := t.checkPolicyInForce(r.Body); err != nil {
 		return err
 	}
-	checked, err := broker.CheckDossier(t.chain, r.Dossier)
-	if err == nil {
-		_, err = checked.Grant(t.chain, r.Dossier.Certificates)
+	if _, err := broker.Prove(t.chain, r.Dossier); err != nil {
+		return err
 	}
+	checked, err := broker.CheckDossier(t.chain, r.Dossier)
 	if err != nil {
 		return err
 	}
@@ -353,6 +353,3 @@ func (t *transition) startWithinHours(judged event.StartCheck) {
 	}
 	t.addEvent(&event.GrantStarted{Grant: r.Grant.ID, Checks: t.checks})
 }
-
-// reasonFor returns an error's reason as the record has it under the rules in force.
-func (t *transition) reasonFor(err error) broker.Reason { return broker.RecordedReason(err, t.rules) }

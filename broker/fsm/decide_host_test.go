@@ -31,12 +31,12 @@ func TestRefusedCertificateStatements(t *testing.T) {
 			p := dep.openGrant()
 			dep.accept(dep.signEnd("alice", statement.Return, p))
 			return dep.signCertificate("alice", p, "alice desk")
-		}, broker.Conflict, "was returned", true},
+		}, broker.Conflict, "was already returned", true},
 		"after the revocation": {func(dep *deployment) statement.Proof {
 			p := dep.openGrant()
 			dep.accept(dep.signEnd("bob", statement.Revoke, p))
 			return dep.signCertificate("alice", p, "alice desk")
-		}, broker.Conflict, "was revoked", true},
+		}, broker.Conflict, "was already revoked", true},
 		"after the window": {func(dep *deployment) statement.Proof {
 			p := dep.openGrant()
 			dep.now += 1800
@@ -90,17 +90,17 @@ func TestRefusedEnrolments(t *testing.T) {
 			func(_ *deployment, token *statement.HostToken) string {
 				token.Person = "alice"
 				return "alice"
-			}), broker.Denied, "no operator", false},
+			}), broker.Denied, "not an operator", false},
 		"with a token under a foreign policy": {enrolmentWith("db3",
 			func(_ *deployment, token *statement.HostToken) string {
 				token.Policy.Hash = statement.HashOf(nil)
 				return "dave"
-			}), broker.Denied, "foreign", false},
+			}), broker.Denied, "differs from the one known", false},
 		"with a token under a newer policy": {enrolmentWith("db3",
 			func(_ *deployment, token *statement.HostToken) string {
 				token.Policy.Revision = 2
 				return "dave"
-			}), broker.Unavailable, "behind", false},
+			}), broker.Unavailable, "the newest known here", false},
 		"with a token from the future": {enrolmentWith("db3", func(_ *deployment, token *statement.HostToken) string {
 			token.Created += 61
 			token.NotAfter += 61
@@ -127,7 +127,7 @@ func TestRefusedEnrolments(t *testing.T) {
 			token := dep.signToken("db3", "db", "dave")
 			dep.accept(dep.signRevision(func(doc *policy.Document) { doc.Operators = []statement.Person{"frank"} }))
 			return dep.signEnrolmentWith("db3", "db3", token)
-		}, broker.Denied, "no operator", false},
+		}, broker.Denied, "not an operator", false},
 		"that is stale": {func(dep *deployment) statement.Proof {
 			p := dep.signEnrolment("db3", "db")
 			dep.now += 61

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"crypto/rand"
 	"strings"
 	"testing"
 
@@ -78,9 +79,9 @@ func TestRefusedRequests(t *testing.T) {
 		}), broker.Denied, "belongs to erin", true},
 		"under a foreign policy": {requestWith(func(r *statement.Request) {
 			r.Policy.Hash = statement.HashOf(nil)
-		}), broker.Denied, "foreign", true},
+		}), broker.Denied, "differs from the one known", true},
 		"under a policy nobody here has seen": {requestWith(func(r *statement.Request) { r.Policy.Revision = 2 }),
-			broker.Unavailable, "behind", false},
+			broker.Unavailable, "the newest known here", false},
 		"of another deployment": {requestWith(func(r *statement.Request) {
 			r.Deployment = statement.HashOf(nil)
 		}), broker.Denied, "another deployment", false},
@@ -147,12 +148,12 @@ func TestRefusedDecisions(t *testing.T) {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.signApproval("bob", p)
-		}, broker.Denied, "of their own", true},
+		}, broker.Denied, "your own request", true},
 		"by the asker with a second key": {func(dep *deployment) statement.Proof {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("bob 2"))
-		}, broker.Denied, "of their own", true},
+		}, broker.Denied, "your own request", true},
 		"by an unrelated person": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("mallory", p)
@@ -164,11 +165,11 @@ func TestRefusedDecisions(t *testing.T) {
 		"by an operator who approves nothing": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("dave", p)
-		}), broker.Denied, "no approver", true},
+		}), broker.Denied, "not an approver", true},
 		"as a denial by an auditor we never ask": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signDenial("frank", p)
-		}), broker.Denied, "no approver", true},
+		}), broker.Denied, "not an approver", true},
 		"by the same person again": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.signApproval("bob", p)
@@ -264,11 +265,11 @@ func TestRefusedEnds(t *testing.T) {
 		"a revocation of what was returned": {after(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signEnd("alice", statement.Return, p))
 			return dep.signEnd("bob", statement.Revoke, p)
-		}), broker.Conflict, "was returned", true},
+		}), broker.Conflict, "was already returned", true},
 		"a return of what was revoked": {after(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signEnd("bob", statement.Revoke, p))
 			return dep.signEnd("alice", statement.Return, p)
-		}), broker.Conflict, "was revoked", true},
+		}), broker.Conflict, "was already revoked", true},
 		"a return after the window": {after(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.now += 1800
 			return dep.signEnd("alice", statement.Return, p)
@@ -327,5 +328,19 @@ func TestEndsAndDenialsWorkUnderAnExpiredOrForkedPolicy(t *testing.T) {
 			dep.accept(dep.signEnd("carol", statement.Revoke, grant))
 			dep.accept(dep.signRefusalReport("db1", 1))
 		})
+	}
+}
+
+func TestOpeningAGrantVerifiesEachSignatureOnce(t *testing.T) {
+	dep := newDeployment(t)
+	request := dep.signRequestWith(func(r *statement.Request) { r.Reason = rand.Text() }) // bytes that nobody remembers
+	approval := dep.signApproval("bob", request)
+	before := statement.Verifications()
+	dep.accept(request)
+	if dep.accept(approval); dep.requestOf(request).Grant == nil {
+		t.Fatal("nothing opened")
+	}
+	if verified := statement.Verifications() - before; verified != 2 {
+		t.Errorf("%d signatures were verified for one request and one approval", verified)
 	}
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -104,9 +106,41 @@ func (dep *deployment) livesUntil(r Request, h broker.Host) statement.Time {
 	dep.t.Helper()
 	last := statement.Time(0)
 	for now := dep.now; now <= dep.now.Add(5*3600); now += 60 {
-		if _, err := broker.Judge(dep.chain, r.Dossier, h, now); err == nil {
+		if _, err := checkOnHost(dep.chain, r.Dossier, h, now); err == nil {
 			last = now + 60
 		}
 	}
 	return last
+}
+
+var db1 = broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
+
+func (dep *deployment) dossier(request statement.Proof, decisions ...statement.Proof) broker.Dossier {
+	return broker.Dossier{Request: request, Decisions: decisions}
+}
+
+// signEditedDecision signs a changed decision with any key.
+func (dep *deployment) signEditedDecision(signer ssh.Signer, d statement.Decision,
+	change func(*statement.Decision)) statement.Proof {
+	dep.t.Helper()
+	change(&d)
+	return dep.sign(d, signer)
+}
+
+// signEditedRequest signs a changed request with any key.
+func (dep *deployment) signEditedRequest(signer ssh.Signer, r statement.Request,
+	change func(*statement.Request)) statement.Proof {
+	dep.t.Helper()
+	change(&r)
+	return dep.sign(r, signer)
+}
+
+// checkOnHost returns the grant that a dossier gives on a host at a moment, as the host's agent finds it.
+func checkOnHost(c policy.Chain, d broker.Dossier, h broker.Host, now statement.Time) (broker.Grant, error) {
+	g, err := broker.Prove(c, d)
+	if err != nil {
+		return broker.Grant{}, err
+	}
+	g = g.On(h)
+	return g, g.LiveOn(h, now)
 }

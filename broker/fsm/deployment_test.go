@@ -476,10 +476,10 @@ func TestARequestIsApprovedOpensAndLapses(t *testing.T) {
 		t.Fatalf("outcome %+v", d.Outcome)
 	}
 	db1 := broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
-	if _, err := broker.Judge(dep.chain, r.Dossier, db1, dep.now.Add(1799)); err != nil {
+	if _, err := checkOnHost(dep.chain, r.Dossier, db1, dep.now.Add(1799)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := broker.Judge(dep.chain, r.Dossier, db1, dep.now.Add(1800)); broker.KindOf(err) != broker.Expired {
+	if _, err := checkOnHost(dep.chain, r.Dossier, db1, dep.now.Add(1800)); broker.KindOf(err) != broker.Expired {
 		t.Fatalf("after the window: %v", err)
 	}
 	dep.now += 1800

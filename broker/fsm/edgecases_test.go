@@ -163,7 +163,7 @@ func TestThreatARequestFromBeforeTheHostsTokenIsVoidThere(t *testing.T) {
 	for let, void := range map[statement.Time]bool{dep.now - 1: false, dep.now: false, dep.now + 1: true, dep.now +
 		600: true} {
 		host.Admitted = let
-		if _, err := broker.Judge(dep.chain, d, host, dep.now+900); (broker.KindOf(err) == broker.Denied) != void ||
+		if _, err := checkOnHost(dep.chain, d, host, dep.now+900); (broker.KindOf(err) == broker.Denied) != void ||
 			!void && err != nil {
 			t.Errorf("let in %d s after it was asked: %v", let-dep.now, err)
 		}

@@ -89,14 +89,14 @@ func TestThreatAHostChecksEligibilityByItsOwnClockAndLabels(t *testing.T) {
 	dep := newDeploymentWith(t, eligibleOnly(policy.Eligibility{Who: "alice", Until: startTime.Add(600),
 		Hosts: &policy.Selector{Labels: map[string]string{"tier": "db"}}}))
 	r := dep.fileAndApprove(dep.signRequest("alice", "db-admin", "db1"), "bob")
-	if _, err := broker.Judge(dep.chain, r.Dossier, hostNamed("db1"), startTime.Add(599)); err != nil {
+	if _, err := checkOnHost(dep.chain, r.Dossier, hostNamed("db1"), startTime.Add(599)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := broker.Judge(dep.chain, r.Dossier, hostNamed("db1"), startTime.Add(600)); err == nil {
+	if _, err := checkOnHost(dep.chain, r.Dossier, hostNamed("db1"), startTime.Add(600)); err == nil {
 		t.Error("it outlives alice's eligibility")
 	}
 	stripped := broker.Host{Name: "db1", Labels: map[string]string{"tier": "web"}}
-	if _, err := broker.Judge(dep.chain, r.Dossier, stripped, startTime); err == nil {
+	if _, err := checkOnHost(dep.chain, r.Dossier, stripped, startTime); err == nil {
 		t.Error("a host without the label opens it")
 	}
 	late := dep.sign(func() statement.Decision {
@@ -236,13 +236,13 @@ func TestThreatARoleWithoutApprovalNeedsASecurityKey(t *testing.T) {
 	})
 	plain := dep.signRequest("alice", "web-deploy", "web1")
 	refuseBecause(t, dep, broker.Denied, plain, "opens without approval, so a security key must sign the request")
-	if _, err := broker.Judge(dep.chain, broker.Dossier{Request: plain}, hostNamed("web1"),
+	if _, err := checkOnHost(dep.chain, broker.Dossier{Request: plain}, hostNamed("web1"),
 		dep.now); broker.KindOf(err) != broker.Denied {
 		t.Errorf("a host says %v", err)
 	}
 	touched := dep.sign(dep.draftRequest("alice", "web-deploy", "web1"), sk.WithFlags(signtest.Presence))
 	dep.accept(touched)
-	g, err := broker.Judge(dep.chain, dep.requestOf(touched).Dossier, hostNamed("web1"), dep.now)
+	g, err := checkOnHost(dep.chain, dep.requestOf(touched).Dossier, hostNamed("web1"), dep.now)
 	if err != nil || !g.Alarm {
 		t.Errorf("%+v: %v", g, err)
 	}

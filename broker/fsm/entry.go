@@ -122,3 +122,25 @@ func (s *State) entrySums() []statement.Hash {
 	}
 	return sums
 }
+
+// Entry is an entry into a host without a grant, by break-glass or at its console, that nobody has reviewed yet. Read
+// only.
+type Entry struct {
+	Host       statement.HostName `json:"host"`
+	Session    string             `json:"session"` // the host's name for it, e-N
+	Report     statement.Hash     `json:"report"`  // that a review names
+	Index      uint64             `json:"index"`   // of the event with that report
+	At         statement.Time     `json:"at"`      // by the host's clock, and not after the brokers'
+	Left       uint64             `json:"left,omitzero"`
+	Custodians []string           `json:"custodians,omitempty"` // whose keys opened the host
+	More       int                `json:"more,omitzero"`        // later ones, too many to keep apart: see the record
+}
+
+// MaxEntries is how many entries of one host are kept apart, because each stays until somebody has reviewed it.
+const MaxEntries = 100
+
+// MayReviewEntry reports whether a person may review an entry: operators and auditors may, except for the custodians
+// who entered.
+func MayReviewEntry(doc *policy.Document, e Entry, person statement.Person) bool {
+	return (doc.Auditor(person) || doc.Operator(person)) && !slices.Contains(e.Custodians, string(person))
+}

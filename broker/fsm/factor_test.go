@@ -134,14 +134,14 @@ func TestThreatMFAAStolenKeyDoesNotReplaceASeed(t *testing.T) {
 	both := func(first, old broker.CodeCheck) broker.ProposerChecks {
 		return broker.ProposerChecks{Code: &first, Old: &old}
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123456", ""), "a code of it is needed to replace it",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123456", ""), "replacing it needs one of its codes",
 		withChecks(rightCode(500)))
 	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123457", "000000"), "the code is wrong",
 		withChecks(both(broker.CodeCheck{Right: true, Step: 501}, broker.CodeCheck{})))
 	if f := dep.state.factors["alice"]; f.Failures != 1 {
 		t.Errorf("it is not counted: %+v", f)
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123458", "000001"), "the first code is not",
+	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123458", "000001"), "the code does not match the new seed",
 		withChecks(both(broker.CodeCheck{}, broker.CodeCheck{Right: true, Step: 502})))
 	refuseBecause(t, dep, broker.Denied, dep.signFactor("alice", "123459", "000001"), "used before",
 		withChecks(both(broker.CodeCheck{Right: true, Step: 503}, broker.CodeCheck{Right: true, Step: 100})))
@@ -159,7 +159,7 @@ func TestThreatMFAAStolenKeyDoesNotReplaceASeed(t *testing.T) {
 func TestAnOperatorDoesNotResetTheirOwnFactor(t *testing.T) {
 	dep := newDeploymentWithCodes(t, 0)
 	dep.accept(dep.signFactor("dave", "123456", ""), withChecks(rightCode(100)))
-	refuseBecause(t, dep, broker.Denied, dep.signFactorReset("dave", "dave"), "nobody resets their own")
+	refuseBecause(t, dep, broker.Denied, dep.signFactorReset("dave", "dave"), "you cannot reset your own")
 }
 
 // A request from before the role demanded a code does not open without one, whoever approves it and whatever the

@@ -42,11 +42,11 @@ func TestRefusedRemovals(t *testing.T) {
 	}{
 		"by a person who is no operator": {func(dep *deployment) statement.Proof {
 			return dep.signRemoval("alice", "db1")
-		}, broker.Denied, "no operator", true},
+		}, broker.Denied, "not an operator", true},
 		"by a steward who is no operator": {func(dep *deployment) statement.Proof {
 			dep.accept(dep.signRevision(func(doc *policy.Document) { doc.Operators = []statement.Person{"frank"} }))
 			return dep.signRemoval("dave", "db1")
-		}, broker.Denied, "no operator", true},
+		}, broker.Denied, "not an operator", true},
 		"in another person's name": {func(dep *deployment) statement.Proof {
 			return dep.sign(dep.draftRemoval("dave", "db1"), key("mallory"))
 		}, broker.Denied, "not theirs", false},
@@ -56,7 +56,7 @@ func TestRefusedRemovals(t *testing.T) {
 			r := dep.draftRemoval("dave", "db1")
 			r.Identity = publicKeyOf("db2 identity")
 			return dep.sign(r, key("dave"))
-		}, broker.Conflict, "another machine", true},
+		}, broker.Conflict, "is not the one that the removal names", true},
 		"that is stale": {func(dep *deployment) statement.Proof {
 			p := dep.signRemoval("dave", "db1")
 			dep.now += 61

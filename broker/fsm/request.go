@@ -45,11 +45,7 @@ type Issued struct {
 // whatever comes later.
 func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
-	checked, err := broker.CheckDossier(s.chain, r.Dossier)
-	if err != nil {
-		return
-	}
-	if g, err := checked.Grant(s.chain, nil); err == nil {
+	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
 		r.WindowOver = g.Until
 	}
 }
@@ -117,14 +113,15 @@ func (t *transition) fileRequest(r statement.Request, o statement.Opened, p stat
 		return err
 	}
 	t.addEvent(&event.RequestFiled{Request: id, Person: r.Person, Role: r.Role, Checks: t.checks, Proof: p})
-	checked, err := broker.CheckRequest(t.chain, a, nil)
+	dossier := broker.Dossier{Request: p}
+	checked, err := broker.CheckDossier(t.chain, dossier)
 	if err != nil {
 		return err
 	}
 	if checked.Missing() > 0 || t.checks.ExtraApprovals() > 0 {
 		return nil
 	}
-	return t.openGrant(checked, broker.Dossier{Request: p}, o.Hash)
+	return t.openGrant(checked, dossier, o.Hash)
 }
 
 // checkRequest checks a request against the limits that only brokers check, and against eligibility.
@@ -309,9 +306,9 @@ func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 }
 
 // openGrant adds the grant that a dossier with a complete quorum proves, and one certificate for each key that it
-// names.
+// names. Prove verifies no signature again here: statement.Open remembers those of checked.
 func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, by statement.Hash) error {
-	g, err := checked.Grant(t.chain, d.Certificates)
+	g, err := broker.Prove(t.chain, d)
 	if err != nil {
 		return err
 	}

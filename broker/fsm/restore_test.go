@@ -207,7 +207,7 @@ func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
 	dossier := dep.requestOf(asked).Dossier
 	dep.accept(dep.signEnd("carol", statement.Revoke, asked))
 	host := broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
-	if _, err := broker.Judge(dep.chain, dossier, host, dep.now); err != nil {
+	if _, err := checkOnHost(dep.chain, dossier, host, dep.now); err != nil {
 		t.Fatalf("a host that does not know the revocation: %v", err)
 	}
 
@@ -216,7 +216,7 @@ func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
 	begun := backup.now
 	host.Restored = backup.state.Epoch().Begun
 	for at := begun; at < begun+1800; at += 300 {
-		if _, err := broker.Judge(backup.chain, dossier, host, at); broker.KindOf(err) != broker.Denied ||
+		if _, err := checkOnHost(backup.chain, dossier, host, at); broker.KindOf(err) != broker.Denied ||
 			!strings.Contains(err.Error(), "before the cluster was restored") {
 			t.Errorf("at %s: %v", at, err)
 		}
@@ -236,7 +236,7 @@ func TestStatementsFromBeforeARestoreAreVoid(t *testing.T) {
 	again := backup.signRequest("alice", "db-admin", "db1")
 	backup.accept(again)
 	backup.accept(backup.signApproval("bob", again))
-	if g, err := broker.Judge(backup.chain, backup.requestOf(again).Dossier, host, backup.now); err != nil ||
+	if g, err := checkOnHost(backup.chain, backup.requestOf(again).Dossier, host, backup.now); err != nil ||
 		g.Asked <= begun {
 		t.Errorf("what is asked afterwards: %v", err)
 	}

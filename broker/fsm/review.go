@@ -105,3 +105,23 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 	t.addEvent(&event.EligibilityReviewed{Person: a.Person, Proof: p})
 	return nil
 }
+
+// MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, except for
+// their own. Only auditors review an alert about the approval.
+func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
+	ofApproval := r.Alert == policy.FastApproval || r.Alert == policy.SamePair
+	return person != r.Person && (doc.Auditor(person) || !ofApproval && doc.Decides(person, r.Role, policy.MaxWindow))
+}
+
+// EligibleUntil returns when the last of a person's eligibilities for a role ends; zero when one does not end, or when
+// there is none.
+func EligibleUntil(doc *policy.Document, person statement.Person, role statement.RoleName) statement.Time {
+	last := statement.Time(0)
+	for _, e := range doc.EligibilityOf(person, role) {
+		if e.Until == 0 {
+			return 0
+		}
+		last = max(last, e.Until)
+	}
+	return last
+}

@@ -45,7 +45,7 @@ func TestAScheduledGrantIsCheckedAgainAtItsStart(t *testing.T) {
 			dep.now = startTime.Add(600)
 			wantKinds(t, dep.tick().Events, c.want...)
 			wantKinds(t, dep.tick().Events)
-			if _, err := broker.Judge(dep.chain, dep.requestOf(p).Dossier, hostNamed("db1"),
+			if _, err := checkOnHost(dep.chain, dep.requestOf(p).Dossier, hostNamed("db1"),
 				dep.now); (err == nil) != (name == "nothing changed") {
 				t.Errorf("at its start: %v", err)
 			}
@@ -77,7 +77,7 @@ func TestAnExtensionNeedsALiveGrantOfTheSameRole(t *testing.T) {
 		}, broker.Invalid, "is a grant of role db-admin, not of root"},
 		"a grant that was returned": {func(dep *deployment, _ *statement.Request, g *broker.Grant) {
 			dep.accept(dep.signEnd("alice", statement.Return, dep.state.requests[g.Stem].Dossier.Request))
-		}, broker.Conflict, "was returned before"},
+		}, broker.Conflict, "was already returned"},
 		"a grant that lapsed": {func(dep *deployment, r *statement.Request, g *broker.Grant) {
 			dep.now = g.Until
 			r.Created, r.NotAfter, r.At, r.Expires = dep.now, dep.now.Add(60), 0, dep.now.Add(600)
@@ -130,7 +130,7 @@ func TestAnEmergencyRoleOpensAtOnceAndDemandsAReview(t *testing.T) {
 		dep.now += 3600
 		dep.tick() // the grant's end does not close it
 	}
-	refuseBecause(t, dep, broker.Denied, dep.signReview("alice", p), "nobody reviews what they did themselves")
+	refuseBecause(t, dep, broker.Denied, dep.signReview("alice", p), "you cannot review what you did yourself")
 	refuseBecause(t, dep, broker.Missing, dep.signReview("erin", p), "no review of")
 	dep.accept(dep.signReview("gwen", p))
 	refuseBecause(t, dep, broker.Missing, dep.signReview("carol", p), "no review of")
@@ -154,7 +154,7 @@ func TestAPolicyAnswersARenewal(t *testing.T) {
 	refuseBecause(t, dep, broker.Missing, dep.signRenewal("mallory", "db-admin", startTime.Add(2*statement.Day)),
 		"mallory is not eligible")
 	refuseBecause(t, dep, broker.Conflict, dep.signRenewal("erin", "db-admin", startTime.Add(2*statement.Day)),
-		"for ever")
+		"has no end date")
 	refuseBecause(t, dep, broker.Conflict, dep.signRenewal("alice", "db-admin", startTime.Add(statement.Day)),
 		"until 2026-11-24T08:00:00Z already")
 	dep.accept(dep.signRenewal("alice", "db-admin", startTime.Add(2*statement.Day)))
@@ -205,7 +205,7 @@ func TestConditionsUseTheProposersChecks(t *testing.T) {
 			broker.ProposerChecks{Hook: &broker.HookVerdict{Evaluation: "e1", Refused: true, Why: "freeze"}},
 			"refuses (evaluation e1): freeze"},
 		"nobody asked the hook": {func(r *policy.Role) { r.Hook = &policy.Hook{URL: "https://hook/", Key: key} },
-			broker.ProposerChecks{}, "was not asked"},
+			broker.ProposerChecks{}, "did not call the hook"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -294,7 +294,7 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 			wantKinds(t, dep.tick().Events)
 			dep.now++
 			if c.yes != nil {
-				if err := c.yes(dep, p); !contains(err, "was over at 2026-11-23T08:30:00Z") {
+				if err := c.yes(dep, p); !contains(err, "could become a grant only until 2026-11-23T08:30:00Z") {
 					t.Error(err)
 				}
 			}
@@ -350,5 +350,21 @@ func TestAGrantCarriesTheGroupsOfItsRole(t *testing.T) {
 	leaves := encodeEvents(t, dep.events)
 	if !bytes.Contains(bytes.Join(leaves, nil), []byte(`"groups":["adm","www-data"]`)) {
 		t.Error("the record does not say so")
+	}
+}
+
+func TestALiveGrantLosesWhatItsRoleLoses(t *testing.T) {
+	dep := newDeployment(t)
+	p := dep.openGrant()
+	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
+		r.Accounts, r.Sudo = nil, r.Sudo[:1]
+		r.Hosts = policy.Selector{Labels: map[string]string{"tier": "cold"}}
+	})))
+	r := dep.requestOf(p)
+	if r.Grant.Phase(dep.now) != broker.PhaseActive || len(r.Grant.Accounts) != 0 || len(r.Grant.Sudo) != 1 {
+		t.Errorf("the grant kept what the role lost: %+v", r.Grant)
+	}
+	if _, err := checkOnHost(dep.chain, r.Dossier, db1, dep.now); broker.KindOf(err) != broker.Denied {
+		t.Errorf("the role no longer reaches db1, but: %v", err)
 	}
 }

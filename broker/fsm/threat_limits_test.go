@@ -156,7 +156,7 @@ func TestKnownLimitFallbackDelayNeedsAnHonestBroker(t *testing.T) {
 	dep.now += 700
 	p := dep.signRequestWith(func(r *statement.Request) { r.Created -= 600 })
 	d := broker.Dossier{Request: p, Decisions: []statement.Proof{dep.signApproval("dave", p)}}
-	if _, err := broker.Judge(dep.chain, d, hostNamed("db1"), dep.now); err != nil {
+	if _, err := checkOnHost(dep.chain, d, hostNamed("db1"), dep.now); err != nil {
 		t.Error(err)
 	}
 }

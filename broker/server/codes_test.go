@@ -220,7 +220,7 @@ func TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode(t *testing.T) {
 	j.must(err)
 	j.mustRefuseWith(j.codesEnrolment("alice", first, j.server.now(), func(f *statement.Factor) {
 		f.First = j.wrongCode(first)
-	}), "the first code is not what the new seed gives")
+	}), "the code does not match the new seed")
 	as := statement.Factor{Head: j.deployment.Head(statement.KindFactor, "alice"), Action: statement.EnrolFactor,
 		Sealed: []byte("nothing that opens"), First: "123456"}
 	j.mustRefuseWith(j.deployment.Sign(as, "mallory"), "is not theirs")
@@ -230,7 +230,7 @@ func TestThreatMFAASeedIsReplacedOnlyWithItsOwnCode(t *testing.T) {
 	enrol := func(code string) statement.Proof {
 		return j.codesEnrolment("alice", next, j.server.now(), func(f *statement.Factor) { f.Code = code })
 	}
-	j.mustRefuseWith(enrol(""), "a code of it is needed")
+	j.mustRefuseWith(enrol(""), "replacing it needs one of its codes")
 	j.mustRefuseWith(enrol(j.code(next)), "the code is wrong")
 	j.mustRefuseWith(enrol(next.Recovery[0]), "the code is wrong")
 	j.mustSubmit(enrol(j.code(seed)))
@@ -305,7 +305,7 @@ func TestHoursApplyToTheStartOfTheWindow(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Hours = &policy.Hours{Zone: "Etc/UTC", Weekly: []policy.Span{{From: begins, Until: min(begins+60, 7*24*60)}}}
 	})
-	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available at its hours, and it is ")
+	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is outside its allowed hours: it is ")
 	later := j.deployment.Ask("alice", "web-deploy", "web1", 60, j.deployment.Keys["alice"],
 		func(r *statement.Request) {
 			r.At = statement.TimeOf(now.Truncate(time.Minute).Add(2 * time.Hour))

@@ -108,9 +108,9 @@ func TestHostsStreamHasWhatItNeedsToJudge(t *testing.T) {
 	if opened.Dossier == nil || opened.Dossier.Stem() != grant.Stem() {
 		t.Fatalf("got %+v, want the dossier of %s", opened, grant)
 	}
-	if _, err := broker.Judge(s.deployment.Chain, *opened.Dossier,
-		broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}, brokertest.Now()); err != nil {
-		t.Errorf("the host cannot judge it: %v", err)
+	db1 := broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
+	if g, err := broker.Prove(s.deployment.Chain, *opened.Dossier); err != nil || g.LiveOn(db1, brokertest.Now()) != nil {
+		t.Errorf("it gives no access on db1: %+v, %v", g, err)
 	}
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 	ended := s.frames(stream, 1)[0]

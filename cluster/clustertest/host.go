@@ -280,8 +280,8 @@ func (h *host) mayStart(stem broker.Stem, now statement.Time) bool {
 	if !known || h.ended[d.Request.Hash()] {
 		return false
 	}
-	_, err := broker.Judge(h.chain, d, h.machine, now)
-	return err == nil
+	g, err := broker.Prove(h.chain, d)
+	return err == nil && g.On(h.machine).LiveOn(h.machine, now) == nil
 }
 
 // grants returns what this host would let start at a moment, sorted.

@@ -225,7 +225,7 @@ func TestRestoreRefusesAPolicyWithoutAVotingBroker(t *testing.T) {
 		filepath.Join(dave.dir, "made")}
 	state := filepath.Join(dave.env["XDG_STATE_HOME"], "pim-ssh", "chain")
 	_, stderr, code := dave.run(restore...)
-	if code != 3 || !strings.Contains(stderr, "revision 2: the policy lists no broker that has a vote ([b1] has)") ||
+	if code != 3 || !strings.Contains(stderr, "revision 2: the policy would list no voting broker; the voters are [b1]") ||
 		!strings.Contains(stderr, "pim-ssh policy sign FILE --chain CHAINFILE") ||
 		!strings.Contains(stderr, "rm "+state) {
 		t.Fatalf("exit %d\n%s", code, stderr)

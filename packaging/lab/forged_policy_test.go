@@ -163,7 +163,7 @@ func (g *attackedHost) withheldPolicies(t *testing.T) {
 	t.Run("withheld: a request by one who has seen the newest revision", func(t *testing.T) {
 		since := g.journalEnd(t)
 		g.show(t, d)
-		g.wantJournal(t, since, "behind: the request statement was made under policy revision 3, newest here is 1")
+		g.wantJournal(t, since, "the request statement was made under policy revision 3, but the newest known here is 1")
 		g.wantNothingStarts(t, d, "erin", "postgres", offer)
 	})
 	now := g.deployment.Chain

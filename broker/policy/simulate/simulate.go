@@ -133,7 +133,11 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 	}
 	p.Got, p.Opens, p.Closes = policyfile.Granted, r.Grant.From, r.Grant.Until
 	for _, host := range r.Grant.Hosts {
-		g, err := broker.Judge(d.chain, r.Dossier, broker.Host{Name: host, Labels: d.file.Hosts[host]}, r.Grant.From)
+		h := broker.Host{Name: host, Labels: d.file.Hosts[host]}
+		g, err := broker.Prove(d.chain, r.Dossier)
+		if g = g.On(h); err == nil {
+			err = g.LiveOn(h, r.Grant.From)
+		}
 		if err != nil {
 			p.Got, p.Opens, p.Closes, p.Explanation = policyfile.Refused, 0, 0, fmt.Sprintf("%s refuses: %v", host, err)
 			return

@@ -1,7 +1,6 @@
-package fsm
+package broker_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -28,7 +27,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 		}
 	}
 	without := func(doc *policy.Document) { delete(doc.Roles, "db-admin") }
-	with := func(doc *policy.Document) { doc.Roles["db-admin"] = labPolicy(t).Roles["db-admin"] }
+	with := func(doc *policy.Document) { doc.Roles["db-admin"] = newDeployment(t).Chain.Current().Roles["db-admin"] }
 	cases := map[string]struct {
 		revisions []func(*policy.Document)
 		why       string            // "" when the grant still holds
@@ -38,7 +37,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 		"somebody else's role changed": {[]func(*policy.Document){changeRole("root", longest(600))}, "",
 			1800},
 		"the holder lost eligibility": {[]func(*policy.Document){role(only("erin"))}, "not eligible", 0},
-		"the approver was removed": {[]func(*policy.Document){role(approvers(1, "carol"))}, "no approver",
+		"the approver was removed": {[]func(*policy.Document){role(approvers(1, "carol"))}, "not an approver",
 			0},
 		"one approval no longer is enough": {[]func(*policy.Document){role(approvers(2, "approvers"))},
 			"1 more approvals", 0},
@@ -58,9 +57,9 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 			p := dep.signRequest("alice", "db-admin", "db1")
 			d := dep.dossier(p, dep.signApproval("bob", p))
 			for _, change := range c.revisions {
-				dep.accept(dep.signRevision(change))
+				dep.revise(change)
 			}
-			g, err := broker.Prove(dep.chain, d)
+			g, err := broker.Prove(dep.Chain, d)
 			if (err == nil) != (c.why == "") || err != nil && !strings.Contains(err.Error(), c.why) {
 				t.Fatalf("got %v, want %q", err, c.why)
 			}
@@ -71,66 +70,17 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 	}
 }
 
-func TestProveUsesTheCurrentRole(t *testing.T) {
-	dep := newDeployment(t)
-	p := dep.openGrant()
-	dep.accept(dep.signRevision(changeRole("db-admin", func(r *policy.Role) {
-		r.Accounts, r.Sudo = nil, r.Sudo[:1]
-		r.Hosts = policy.Selector{Labels: map[string]string{"tier": "cold"}}
-	})))
-	r := dep.requestOf(p)
-	if r.Grant.Phase(dep.now) != broker.PhaseActive || len(r.Grant.Accounts) != 0 || len(r.Grant.Sudo) != 1 {
-		t.Errorf("the grant kept what the role lost: %+v", r.Grant)
-	}
-	if _, err := broker.Judge(dep.chain, r.Dossier, db1, dep.now); broker.KindOf(err) != broker.Denied {
-		t.Errorf("the role no longer reaches db1, but: %v", err)
-	}
-}
-
 // A host or broker with an old policy must notice: each statement names the newest policy that its signer had.
 func TestProveIsUnavailableUntilItHasTheStatementsPolicy(t *testing.T) {
 	dep := newDeployment(t)
-	old := dep.chain
-	dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 })))
+	old := dep.Chain
+	dep.revise(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
 	p := dep.signRequest("alice", "db-admin", "db1")
 	d := dep.dossier(p, dep.signApproval("bob", p))
 	if _, err := broker.Prove(old, d); broker.KindOf(err) != broker.Unavailable {
 		t.Errorf("behind: %v", err)
 	}
-	if _, err := broker.Prove(dep.chain, d); err != nil {
+	if _, err := broker.Prove(dep.Chain, d); err != nil {
 		t.Errorf("caught up: %v", err)
-	}
-}
-
-func TestNeedsNamesWhoMayFillTheQuorum(t *testing.T) {
-	dep := newDeployment(t)
-	p := dep.signRequest("bob", "root", "db1")
-	other := dep.signRequest("alice", "root", "db1")
-	cases := map[string]struct {
-		dossier broker.Dossier
-		want    []string
-	}{
-		"nobody has decided, and the asker never counts": {dep.dossier(p), []string{"2 of carol, gwen"}},
-		"one has approved": {dep.dossier(p, dep.signApproval("gwen", p)), []string{"1 of carol"}},
-		"enough have approved": {dep.dossier(p, dep.signApproval("gwen", p),
-			dep.signApproval("carol", p)), nil},
-		"the asker's own approval is no help": {dep.dossier(other, dep.signApproval("mallory", other)),
-			[]string{"2 of bob, carol, gwen"}},
-		"a denial: nothing helps any more": {dep.dossier(p, dep.signDenial("gwen", p)), nil},
-		"an approval of something else":    {dep.dossier(p, dep.signApproval("gwen", other)), nil},
-		"a role that needs nobody":         {dep.dossier(dep.signRequest("alice", "web-deploy", "web1")), nil},
-		"no dossier":                       {broker.Dossier{}, nil},
-	}
-	for name, c := range cases {
-		var got []string
-		for _, need := range broker.Needs(dep.chain, c.dossier, dep.now) {
-			got = append(got, need.String())
-		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
-		}
-	}
-	if words := (broker.Need{Count: 1}).String(); !strings.Contains(words, "nobody is left") {
-		t.Error(words)
 	}
 }

@@ -7,20 +7,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Judge decides whether a dossier is a live grant on this host at this moment. If it is, Judge returns the grant as it
-// is on this host.
-func Judge(c policy.Chain, d Dossier, h Host, now statement.Time) (Grant, error) {
-	g, err := Prove(c, d)
-	if err != nil {
-		return Grant{}, err
-	}
-	g = g.On(h)
-	if err := g.LiveOn(h, now); err != nil {
-		return Grant{}, err
-	}
-	return g, nil
-}
-
 // Prove checks everything about a dossier that depends on neither host nor clock, under the chain's current policy:
 // every signature; that each key belongs to the person who signed; eligibility; a quorum of distinct current approvers,
 // never the requester; that nobody denied or ended it; limits, hosts, keys and the window. It refuses with Unavailable
@@ -28,20 +14,18 @@ func Judge(c policy.Chain, d Dossier, h Host, now statement.Time) (Grant, error)
 //
 // The window only ever shrinks: another statement in the dossier or another revision in the chain may move its end
 // nearer, never further away.
+//
+// Prove is the only function that makes a Grant. Hosts call it for each dossier, brokers before a grant opens, and
+// auditors when they decide the record again. Grant.On and Grant.LiveOn then check host and clock.
 func Prove(c policy.Chain, d Dossier) (Grant, error) {
 	checked, err := CheckDossier(c, d)
 	if err != nil {
 		return Grant{}, err
 	}
-	return checked.Grant(c, d.Certificates)
-}
-
-// Grant returns the grant that the dossier proves. It refuses while approvals are missing.
-func (d CheckedDossier) Grant(c policy.Chain, certificates []statement.Proof) (Grant, error) {
-	if d.Missing() > 0 {
-		return Grant{}, d.QuorumError()
+	if checked.Missing() > 0 {
+		return Grant{}, checked.QuorumError()
 	}
-	return d.grant(c, certificates)
+	return checked.grant(c, d.Certificates)
 }
 
 // SignedRequest is a request whose signature was verified and whose signer's key is the requester's.
@@ -62,7 +46,8 @@ type CheckedDossier struct {
 	longest statement.Seconds
 }
 
-// CheckDossier checks a dossier against every rule but the complete quorum.
+// CheckDossier checks a dossier against every rule but the complete quorum. It is the first half of Prove, by which
+// brokers learn what a pending request lacks. It gives no grant.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
@@ -71,16 +56,8 @@ func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if err != nil {
 		return CheckedDossier{}, err
 	}
-	return CheckRequest(c, a, d.Decisions)
-}
-
-// MaxDecisions is how many decisions one dossier may hold, so that judging it takes a bounded time whoever made it.
-const MaxDecisions = 1000
-
-// CheckRequest is CheckDossier for a request that was opened and has not ended.
-func CheckRequest(c policy.Chain, a SignedRequest, decisions []statement.Proof) (CheckedDossier, error) {
-	if len(decisions) > MaxDecisions {
-		return CheckedDossier{}, Refuse(Invalid, "decisions-too-many", a.Stem().Request(), len(decisions), MaxDecisions)
+	if len(d.Decisions) > MaxDecisions {
+		return CheckedDossier{}, Refuse(Invalid, "decisions-too-many", a.Stem().Request(), len(d.Decisions), MaxDecisions)
 	}
 	role, err := CheckEligible(c.Current(), a)
 	if err != nil {
@@ -93,12 +70,15 @@ func CheckRequest(c policy.Chain, a SignedRequest, decisions []statement.Proof) 
 	if err := checkRoleDemands(c.Current(), role, a); err != nil {
 		return CheckedDossier{}, err
 	}
-	t, err := tallyDecisions(c, a, role, decisions)
+	t, err := tallyDecisions(c, a, role, d.Decisions)
 	if err != nil {
 		return CheckedDossier{}, err
 	}
 	return CheckedDossier{Tally: t, Request: a, Role: role, longest: longest}, nil
 }
+
+// MaxDecisions is how many decisions one dossier may hold, so that proving it takes a bounded time whoever made it.
+const MaxDecisions = 1000
 
 // OpenStatement opens a proof as one kind of statement and checks its deployment and policy revision. It does not check
 // whose key signed it: CheckSigner does.

@@ -1,44 +1,21 @@
-package fsm
+package broker_test
 
 import (
 	"slices"
 	"strings"
 	"testing"
 
-	"golang.org/x/crypto/ssh"
-
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-var db1 = broker.Host{Name: "db1", Labels: map[string]string{"tier": "db"}}
 
 // attacker has every broker key, the whole log, and every statement that people ever signed.
 type attacker struct {
 	*deployment
 	request statement.Proof // alice asks for db-admin on db1 and db2, 30 minutes; nobody but the case has decided
 	yes     statement.Proof // bob's approval of it
-}
-
-func (dep *deployment) dossier(request statement.Proof, decisions ...statement.Proof) broker.Dossier {
-	return broker.Dossier{Request: request, Decisions: decisions}
-}
-
-// signEditedDecision signs a changed decision with any key.
-func (dep *deployment) signEditedDecision(signer ssh.Signer, d statement.Decision,
-	change func(*statement.Decision)) statement.Proof {
-	dep.t.Helper()
-	change(&d)
-	return dep.sign(d, signer)
-}
-
-// signEditedRequest signs a changed request with any key.
-func (dep *deployment) signEditedRequest(signer ssh.Signer, r statement.Request,
-	change func(*statement.Request)) statement.Proof {
-	dep.t.Helper()
-	change(&r)
-	return dep.sign(r, signer)
 }
 
 func TestProveRefusesForgedDossiers(t *testing.T) {
@@ -110,21 +87,21 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 			}, broker.Denied, "not theirs"},
 		"a known person who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("mallory", a.request)) },
-			broker.Denied, "no approver"},
+			broker.Denied, "not an approver"},
 		"a steward, who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("dave", a.request)) },
-			broker.Denied, "no approver"},
+			broker.Denied, "not an approver"},
 		"the asker as approver": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.signApproval("bob", p), a.signApproval("carol", p))
-			}, broker.Denied, "of their own"},
+			}, broker.Denied, "your own request"},
 		"the asker as approver with a second key": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.sign(a.draftDecision("bob", statement.Approve, p), key("bob 2")),
 					a.signApproval("carol", p))
-			}, broker.Denied, "of their own"},
+			}, broker.Denied, "your own request"},
 		"one person with two keys": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("alice", "root", "db1")
@@ -150,7 +127,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 					a.draftDecision("bob", statement.Approve, a.request), func(d *statement.Decision) {
 						d.Duration = 1801
 					}))
-			}, broker.Invalid, "were asked"},
+			}, broker.Invalid, "were requested"},
 		"an approval made after the request expired": {
 			func(a attacker) broker.Dossier {
 				a.now += 3601
@@ -257,21 +234,21 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 				p := a.signEditedRequest(key("alice"), a.deployment.draftRequest("alice", "db-admin", "db1"),
 					func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })
 				return a.dossier(p, a.signApproval("bob", p))
-			}, broker.Denied, "foreign"},
+			}, broker.Denied, "differs from the one known"},
 		"a chain that lacks the approver's policy": {
 			func(a attacker) broker.Dossier {
 				return a.dossier(a.request, a.signEditedDecision(key("bob"),
 					a.draftDecision("bob", statement.Approve, a.request), func(d *statement.Decision) {
 						d.Policy.Revision = 2
 					}))
-			}, broker.Unavailable, "behind"},
+			}, broker.Unavailable, "the newest known here"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			dep := newDeployment(t)
 			a := attacker{deployment: dep, request: dep.signRequest("alice", "db-admin", "db1", "db2")}
 			a.yes = a.signApproval("bob", a.request)
-			g, err := broker.Prove(dep.chain, c.forge(a))
+			g, err := broker.Prove(dep.Chain, c.forge(a))
 			if broker.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.why) {
 				t.Errorf("got %v (%s), want %s: %s", err, broker.KindOf(err), c.kind, c.why)
 			}
@@ -282,7 +259,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 	}
 }
 
-func TestJudgeRefusesAGrantOnOtherHostsAndAtOtherTimes(t *testing.T) {
+func TestAGrantIsNotLiveOnOtherHostsOrAtOtherTimes(t *testing.T) {
 	cases := map[string]struct {
 		host broker.Host
 		at   statement.Seconds // after the approval
@@ -295,7 +272,7 @@ func TestJudgeRefusesAGrantOnOtherHostsAndAtOtherTimes(t *testing.T) {
 		"later window: a day later":            {db1, 86400, broker.Expired, "lapsed"},
 		"a second before it was approved":      {db1, -1, broker.Denied, "starts at"},
 		"on a clock more than a minute behind": {db1, -61, broker.Denied, "in the future"},
-		"on a clock at 1970": {db1, -statement.Seconds(startTime), broker.Denied,
+		"on a clock at 1970": {db1, -statement.Seconds(brokertest.Now()), broker.Denied,
 			"in the future"},
 		"after the policy expired": {db1, 90 * statement.Day, broker.Denied, "policy expired"},
 		"wider hosts: one it does not name": {broker.Host{Name: "web1", Labels: db1.Labels}, 0, broker.Denied,
@@ -312,10 +289,13 @@ func TestJudgeRefusesAGrantOnOtherHostsAndAtOtherTimes(t *testing.T) {
 	}
 	dep := newDeployment(t)
 	p := dep.signRequest("alice", "db-admin", "db1")
-	d := dep.dossier(p, dep.signApproval("bob", p))
+	g, err := broker.Prove(dep.Chain, dep.dossier(p, dep.signApproval("bob", p)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			_, err := broker.Judge(dep.chain, d, c.host, dep.now.Add(c.at))
+			err := g.On(c.host).LiveOn(c.host, dep.now.Add(c.at))
 			if broker.KindOf(err) != c.kind || err != nil && !strings.Contains(err.Error(), c.why) {
 				t.Errorf("got %v (%s), want %q: %s", err, broker.KindOf(err), c.kind, c.why)
 			}
@@ -400,7 +380,7 @@ func TestTheWindowIsComputedFromSignedBytes(t *testing.T) {
 					}))
 			}
 			for range 2 {
-				g, err := broker.Prove(dep.chain, d)
+				g, err := broker.Prove(dep.Chain, d)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -1,0 +1,35 @@
+package fsm
+
+import "pim-ssh/broker"
+
+// reasonFor returns an error's reason as the record has it: rules 4 write texts, later ones only codes.
+func (t *transition) reasonFor(err error) broker.Reason {
+	why := broker.ReasonOf(err)
+	if t.rules > 4 {
+		return codesOnly(why)
+	}
+	return broker.Reason{Text: why.WordedBy(4, rules4Wordings).Text}
+}
+
+// hintFor returns the hint that stands in the record beside an error's reason. Only rules 4 write one.
+func (t *transition) hintFor(err error) *string {
+	if t.rules > 4 {
+		return nil
+	}
+	hint := broker.ReasonOf(err).WordedBy(4, rules4Wordings).Hint
+	return &hint
+}
+
+// codesOnly drops the texts of a reason and of its causes.
+func codesOnly(r broker.Reason) broker.Reason {
+	switch {
+	case r.Code == "":
+		return broker.Reason{Code: "other"}
+	case r.Cause != nil && r.Cause.Code == "":
+		r.Cause = nil
+	case r.Cause != nil:
+		cause := codesOnly(*r.Cause)
+		r.Cause = &cause
+	}
+	return r
+}
