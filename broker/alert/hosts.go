@@ -2,9 +2,7 @@ package alert
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hoststate"
@@ -89,15 +87,15 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	}
 }
 
-var skewItem = "clock_skew: clock: " + strings.Replace(hoststate.SkewText, "%+d", "%d", 1)
-
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
 // that is behind is known by the host's own finding.
 func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skew := max(0, report.Created.Sub(d.Now))
 	if report.What == statement.HostReady {
 		for _, item := range report.Items {
-			_, _ = fmt.Sscanf(item, skewItem, &skew) // other items do not match
+			if seconds, found := hoststate.SkewIn(item); found {
+				skew = statement.Seconds(seconds)
+			}
 		}
 	}
 	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)

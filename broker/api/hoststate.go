@@ -13,14 +13,13 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
 // The body never ends. Each line is a hoststate.State, or empty when the state is the same as before.
 const (
 	SilentAfter  = 7 * time.Second // without a line for so long, a host's state no longer counts
-	MaxStateLine = watch.MaxStateLine
+	MaxStateLine = hoststate.MaxLine
 )
 
 // HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that are known by their reports alone:
@@ -104,7 +103,7 @@ func ParseHostState(line []byte) (hoststate.State, error) {
 
 // WatchAsHost is Watch, and sends the host's states to the same broker while the stream is open. A broker before 0.3.0
 // takes no states, and gets a plain Watch.
-func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *watch.StateFeed) (*Stream, error) {
+func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *hoststate.Feed) (*Stream, error) {
 	var stream *Stream
 	err := c.eachBroker(func(address string) (err error) {
 		stream, err = c.openStream(ctx, after, func(ctx context.Context) (*http.Response, error) {
@@ -122,7 +121,7 @@ func (c *Client) WatchAsHost(ctx context.Context, after *uint64, states *watch.S
 
 // sendStates begins a request whose body is a host's states, and returns when the answer begins. The body ends with
 // ctx, or when the transport closes it.
-func (c *Client) sendStates(ctx context.Context, address, path string, states *watch.StateFeed) (*http.Response, error) {
+func (c *Client) sendStates(ctx context.Context, address, path string, states *hoststate.Feed) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	body, out := io.Pipe()
 	request, err := c.newRequest(ctx, address, http.MethodPost, path, body)

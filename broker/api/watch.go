@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/watch"
 )
 
@@ -21,7 +22,7 @@ type (
 	BlocksFrame  = watch.BlocksFrame
 	KeyStatement = watch.KeyStatement
 	BadFrame     = watch.BadFrame
-	StateFeed    = watch.StateFeed
+	StateFeed    = hoststate.Feed
 )
 
 // The limits of a stream, under the names that released programs use.

@@ -17,13 +17,13 @@ type State struct {
 	Mode          statement.Mode `json:"mode"`
 	Version       string         `json:"version"`           // of pim-hostd
 	PolicyVersion int            `json:"policy_version"`    // the newest version of policy documents that it can read
-	Checking      bool           `json:"checking,omitzero"` // its doctor has not looked in this mode yet: conditions may follow
+	Checking      bool           `json:"checking,omitzero"` // its doctor has not looked in this mode yet: findings may follow
 	// what is wrong; those that refuse something come first
 	Findings []Finding `json:"conditions,omitempty"`
-	More     int       `json:"more,omitzero"` // how many conditions were left out
+	More     int       `json:"more,omitzero"` // how many findings were left out
 }
 
-// Finding is one thing that is wrong on a host, with its cure. If Refuses is empty, grants work in spite of it.
+// Finding is one thing that is wrong on a host, with the next step. If Refuses is empty, grants work in spite of it.
 type Finding struct {
 	ID    string `json:"id"` // as `pim-hostd doctor` prints it
 	Where string `json:"where"`
@@ -32,21 +32,21 @@ type Finding struct {
 
 	Refuses  []string             `json:"refuses,omitempty"`  // of "groups", "logins" and "sudo": what does not start
 	Roles    []statement.RoleName `json:"roles,omitempty"`    // under which roles, unless AllRoles
-	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxConditionRoles
+	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxFindingRoles
 
 	WayPast bool `json:"way_past,omitzero"` // it says how to get privileges without a grant: not for everybody
 }
 
-// RefusesEverything returns a condition under which no new grant works on a host.
+// RefusesEverything returns a finding under which no new grant works on a host.
 func RefusesEverything(id, what, next string) Finding {
 	return Finding{ID: id, Where: "agent", What: what, Next: next, Refuses: []string{"groups", "logins", "sudo"},
 		AllRoles: true}
 }
 
-// SilentID is the id of SilentHost.
+// SilentID is the id of Silent.
 const SilentID = "silent"
 
-// Silent returns the condition of a host that brokers do not hear from. It may not learn of a new grant.
+// Silent returns the finding of a host that brokers do not hear from. It may not learn of a new grant.
 func Silent(why string) Finding {
 	return RefusesEverything(SilentID, why,
 		"pim-hostd doctor; if no grant gives you root, enter by break-glass or at the console")
@@ -67,7 +67,7 @@ func FromReport(r broker.Readiness, policyVersion int) State {
 // Every is how often a host sends its state.
 const Every = 2 * time.Second
 
-// Limits of a HostState.
+// Limits of a State.
 const (
 	MaxFindings     = 16
 	MaxFindingRoles = 16
@@ -75,7 +75,7 @@ const (
 )
 
 // PolicyVersionOfRelease returns the newest policy version that pim-hostd 0.1.0 or 0.2.0 reads, and 0 for later
-// versions: those send a HostState, which says it.
+// versions: those send a State, which says it.
 func PolicyVersionOfRelease(version string) int {
 	switch {
 	case strings.HasPrefix(version, "0.1."):
@@ -87,16 +87,16 @@ func PolicyVersionOfRelease(version string) int {
 	}
 }
 
-// RefusesRole reports whether the condition keeps something from starting under a role.
-func (c Finding) RefusesRole(role statement.RoleName) bool {
-	return len(c.Refuses) > 0 && (c.AllRoles || slices.Contains(c.Roles, role))
+// RefusesRole reports whether the finding keeps something from starting under a role.
+func (f Finding) RefusesRole(role statement.RoleName) bool {
+	return len(f.Refuses) > 0 && (f.AllRoles || slices.Contains(f.Roles, role))
 }
 
-// Refusal returns the first condition that keeps something from starting, and whether there is one.
+// Refusal returns the first finding that keeps something from starting, and whether there is one.
 func (s State) Refusal() (Finding, bool) {
-	for _, c := range s.Findings {
-		if len(c.Refuses) > 0 {
-			return c, true
+	for _, f := range s.Findings {
+		if len(f.Refuses) > 0 {
+			return f, true
 		}
 	}
 	return Finding{}, false
@@ -114,31 +114,28 @@ func (s State) Check() error {
 	case s.Mode != statement.Observing && s.Mode != statement.Enforcing:
 		return fmt.Errorf("mode %.20q: want observing or enforcing", s.Mode)
 	case len(s.Findings) > MaxFindings || s.More < 0:
-		return fmt.Errorf("%d conditions and %d more: want at most %d, and a count", len(s.Findings), s.More,
+		return fmt.Errorf("%d findings and %d more: want at most %d, and a count", len(s.Findings), s.More,
 			MaxFindings)
 	}
 	errs := []error{statement.CheckText(s.Version, MaxFindingText)}
-	for _, c := range s.Findings {
-		errs = append(errs, c.check())
+	for _, f := range s.Findings {
+		errs = append(errs, f.check())
 	}
 	return errors.Join(errs...)
 }
 
-func (c Finding) check() error {
-	if len(c.Roles) > MaxFindingRoles || len(c.Refuses) > MaxFindingRoles {
-		return fmt.Errorf("condition %.40q names more than %d roles or parts", c.ID, MaxFindingRoles)
+func (f Finding) check() error {
+	if len(f.Roles) > MaxFindingRoles || len(f.Refuses) > MaxFindingRoles {
+		return fmt.Errorf("finding %.40q names more than %d roles or parts", f.ID, MaxFindingRoles)
 	}
-	texts := append([]string{c.ID, c.Where, c.What, c.Next}, c.Refuses...)
-	for _, role := range c.Roles {
+	texts := append([]string{f.ID, f.Where, f.What, f.Next}, f.Refuses...)
+	for _, role := range f.Roles {
 		texts = append(texts, string(role))
 	}
 	for _, text := range texts {
 		if err := statement.CheckText(text, MaxFindingText); err != nil {
-			return fmt.Errorf("condition %.40q: %w", c.ID, err)
+			return fmt.Errorf("finding %.40q: %w", f.ID, err)
 		}
 	}
 	return nil
 }
-
-// SkewText is the text of a host's finding clock_skew. Brokers read the seconds from it, so it must not change.
-const SkewText = "this clock is %+d s from the clock of the last broker that answered"

@@ -15,6 +15,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
@@ -47,8 +48,8 @@ type Config struct {
 type Follower struct {
 	Config
 	Blocks   *BlockList
-	Warnings Warnings        // what the agent finds wrong while it runs; they are part of this host's state
-	States   watch.StateFeed // the host's state, which each stream sends to its broker
+	Warnings Warnings       // what the agent finds wrong while it runs; they are part of this host's state
+	States   hoststate.Feed // the host's state, which each stream sends to its broker
 
 	connection      connection
 	skipped         skipped

@@ -9,9 +9,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/watch"
 )
 
 // Uplink reaches brokers.
@@ -56,7 +56,7 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 }
 
 // Watch opens the host's stream.
-func (c *Client) Watch(ctx context.Context, after *uint64, states *watch.StateFeed) (*Stream, error) {
+func (c *Client) Watch(ctx context.Context, after *uint64, states *hoststate.Feed) (*Stream, error) {
 	return c.WatchAsHost(ctx, after, states)
 }
 

@@ -1,4 +1,4 @@
-package watch
+package hoststate
 
 import (
 	"bytes"
@@ -8,23 +8,21 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
-
-	"pim-ssh/broker/hoststate"
 )
 
-// MaxStateLine is the largest state of a host in bytes, newline included.
-const MaxStateLine = 128 << 10
+// MaxLine is the largest state of a host in bytes, newline included.
+const MaxLine = 128 << 10
 
-// StateFeed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
-type StateFeed struct {
+// Feed passes a host's newest state to its stream. The zero value has none yet. It is safe for concurrent use.
+type Feed struct {
 	mu      sync.Mutex // guards all fields
-	state   hoststate.State
+	state   State
 	at      time.Time     // when it was published
 	changed chan struct{} // closed by the next Publish; nil: nobody waits
 }
 
 // Publish replaces the state. Each call sends a line: a host calls it every hoststate.Every.
-func (f *StateFeed) Publish(state hoststate.State) {
+func (f *Feed) Publish(state State) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state, f.at = state, time.Now()
@@ -35,17 +33,17 @@ func (f *StateFeed) Publish(state hoststate.State) {
 }
 
 // newest returns the state, whether it is new enough to be sent, and a channel that the next Publish closes.
-func (f *StateFeed) newest() (hoststate.State, bool, <-chan struct{}) {
+func (f *Feed) newest() (State, bool, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.changed == nil {
 		f.changed = make(chan struct{})
 	}
-	return f.state, time.Since(f.at) < 2*hoststate.Every, f.changed
+	return f.state, time.Since(f.at) < 2*Every, f.changed
 }
 
 // WriteLines writes a line for each state, until ctx ends. A state that a newer one has replaced meanwhile is left out.
-func (f *StateFeed) WriteLines(ctx context.Context, out io.Writer) error {
+func (f *Feed) WriteLines(ctx context.Context, out io.Writer) error {
 	var last []byte
 	for {
 		state, isNew, changed := f.newest()
