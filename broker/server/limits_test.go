@@ -42,13 +42,13 @@ func TestKeysThatFileNothingAreForgotten(t *testing.T) {
 	for _, step := range []struct {
 		key   statement.Key
 		after statement.Seconds
-	}{{"a removed host's", 0}, {"a busy one", sweepEvery}, {"another", sweepEvery + 1}} {
+	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
 		if err := p.take(step.key, now.Add(step.after), rateBurst); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(p.left) != 2 || p.take("a busy one", now.Add(sweepEvery+1), rateBurst) == nil {
-		t.Errorf("%v", p.left)
+	if len(p.buckets) != 2 || p.take("a busy one", now.Add(rateSweep+1), rateBurst) == nil {
+		t.Errorf("%v", p.buckets)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 
+	"golang.org/x/time/rate"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 )
@@ -15,68 +17,62 @@ const (
 	rateRefill = 10   // statements a second
 	rateKeys   = 8192 // unknown keys that are remembered; when there are more, all of them start again
 	rateBytes  = 4096 // a payload counts as one statement more for each so many bytes
-	sweepEvery = 3600 // seconds after which keys with a whole allowance are forgotten
+	rateSweep  = 3600 // seconds after which keys with a whole allowance are forgotten
 )
 
 // weight is how many statements one counts as: hosts must not fill the brokers' disks with large reports. A policy
 // counts as the largest other statement does, because few people can sign one.
-func weight(payload []byte) int64 {
-	return 1 + int64(min(len(payload), statement.MaxPayload))/rateBytes
+func weight(payload []byte) int {
+	return 1 + min(len(payload), statement.MaxPayload)/rateBytes
 }
 
 // rateLimiter limits how fast each key may file statements.
 type rateLimiter struct {
-	mu      sync.Mutex
 	keepAll bool // forget none that has used something: there are only as many as people and hosts have
-	left    map[statement.Key]allowance
+
+	mu      sync.Mutex // guards the map, its buckets and sweptAt
+	buckets map[statement.Key]*bucket
 	sweptAt statement.Time
 }
 
-// allowance is how many statements a key may still file, as of a time.
-type allowance struct {
-	left int64
-	at   statement.Time
+// bucket has the statements that one key may still file. Its time never goes back: a rate.Limiter that is given an
+// earlier time and then a later one refills twice for the seconds between them (golang/go#65508).
+type bucket struct {
+	tokens *rate.Limiter
+	at     statement.Time
 }
 
-// refilled returns the allowance at a later time.
-func (a allowance) refilled(now statement.Time) allowance {
-	if now <= a.at {
-		return a
-	}
-	return allowance{min(rateBurst, a.left+int64(now-a.at)*rateRefill), now}
-}
+func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max(b.at, now).Std()) }
 
 // take counts a statement of this weight against the key, or refuses.
-func (p *rateLimiter) take(key statement.Key, now statement.Time, weight int64) error {
+func (p *rateLimiter) take(key statement.Key, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left == nil || !p.keepAll && len(p.left) >= rateKeys {
-		p.left = map[statement.Key]allowance{}
+	if p.buckets == nil || !p.keepAll && len(p.buckets) >= rateKeys {
+		p.buckets = map[statement.Key]*bucket{}
 	}
-	if now.Sub(p.sweptAt) > sweepEvery {
+	if now.Sub(p.sweptAt) > rateSweep {
 		p.sweptAt = now
-		maps.DeleteFunc(p.left, func(_ statement.Key, a allowance) bool { return a.refilled(now).left == rateBurst })
+		maps.DeleteFunc(p.buckets, func(_ statement.Key, b *bucket) bool { return b.left(now) >= rateBurst })
 	}
-	has, known := p.left[key]
-	if !known {
-		has = allowance{rateBurst, now}
+	b := p.buckets[key]
+	if b == nil {
+		b = &bucket{tokens: rate.NewLimiter(rateRefill, rateBurst)}
+		p.buckets[key] = b
 	}
-	if has = has.refilled(now); has.left < weight {
-		return broker.Refusef(broker.Unavailable, "wait a minute", "the key %s has filed too much at once",
+	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {
+		return broker.Refusef(broker.Unavailable, "wait a minute", "the key %s is over its rate limit for statements",
 			key.Fingerprint())
 	}
-	has.left -= weight
-	p.left[key] = has
 	return nil
 }
 
-// refund undoes take.
-func (p *rateLimiter) refund(key statement.Key, weight int64) {
+// refund undoes take. Reservation.Cancel would not do: it gives back less once the key has filed something later.
+func (p *rateLimiter) refund(key statement.Key, weight int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if has, known := p.left[key]; known {
-		has.left = min(rateBurst, has.left+weight)
-		p.left[key] = has
+	if b := p.buckets[key]; b != nil {
+		b.tokens.AllowN(b.at.Std(), -weight)
 	}
 }
 
@@ -84,8 +80,8 @@ func (p *rateLimiter) refund(key statement.Key, weight int64) {
 func (p *rateLimiter) mostUsed(now statement.Time) (used float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, has := range p.left {
-		used = max(used, 1-float64(has.refilled(now).left)/rateBurst)
+	for _, b := range p.buckets {
+		used = max(used, 1-b.left(now)/rateBurst)
 	}
 	return used
 }

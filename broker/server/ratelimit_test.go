@@ -37,25 +37,50 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 	for i := range 3 * rateKeys {
 		p.take(statement.Key(fmt.Sprint(i)), now, 1)
 	}
-	if len(p.left) > rateKeys {
-		t.Errorf("%d keys are remembered", len(p.left))
+	if len(p.buckets) > rateKeys {
+		t.Errorf("%d keys are remembered", len(p.buckets))
 	}
 
 	ask := s.deployment.Ask("alice", "web-deploy", "web1", 60, brokertest.Key(t), nil)
 	s.mustSubmit(ask)
-	left := s.server.knownKeys.left[alice].left
+	left := s.server.knownKeys.buckets[alice].left(brokertest.Now())
 	for range 20 {
 		s.mustSubmit(ask)
 	}
-	if got := s.server.knownKeys.left[alice].left; got < left {
-		t.Errorf("repetitions took %d of alice's share", left-got)
+	if got := s.server.knownKeys.buckets[alice].left(brokertest.Now()); got < left {
+		t.Errorf("repetitions took %v of alice's share", left-got)
 	}
 
-	s.server.knownKeys.left = map[statement.Key]allowance{mallory: {0, brokertest.Now() + 60}}
+	s.must(s.server.knownKeys.take(mallory, brokertest.Now()+3600, rateBurst))
 	before := s.events()
 	s.mustRefuse(s.deployment.Ask("mallory", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	if s.events() != before {
 		t.Error("it was filed")
+	}
+}
+
+func TestClockThatGoesBackAndForthRefillsNothing(t *testing.T) {
+	var p rateLimiter
+	now, filed := brokertest.Now(), 0
+	for i := range statement.Time(2 * rateBurst) {
+		if p.take("a key", now-i%2*60, 1) == nil {
+			filed++
+		}
+	}
+	if filed != rateBurst {
+		t.Errorf("%d statements, want %d", filed, rateBurst)
+	}
+}
+
+func TestRefundsGiveNoMoreThanTheBurst(t *testing.T) {
+	var p rateLimiter
+	now := brokertest.Now()
+	must(t, p.take("a key", now, 100))
+	must(t, p.take("a key", now+60, 1))
+	p.refund("a key", 100)
+	must(t, p.take("a key", now+60, rateBurst))
+	if p.take("a key", now+60, 1) == nil {
+		t.Error("it files more than the burst at once")
 	}
 }
 
@@ -82,9 +107,9 @@ func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 func TestThreatUnknownKeysResetNoLimit(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
-	s.server.knownKeys.left = map[statement.Key]allowance{mallory: {0, brokertest.Now() + 60}}
+	s.must(s.server.knownKeys.take(mallory, brokertest.Now()+3600, rateBurst))
 	for i := range rateKeys {
-		s.server.knownKeys.left[statement.Key(fmt.Sprint(i))] = allowance{1, brokertest.Now()}
+		s.must(s.server.knownKeys.take(statement.Key(fmt.Sprint(i)), brokertest.Now(), 1))
 	}
 	forged, err := statement.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "mallory"),
 		Grant: "g-aaaaaaaaaaaaaaaaaaaaaaaaaa", How: statement.Revoke}, brokertest.Key(t))

@@ -22,6 +22,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/server"
@@ -135,11 +136,12 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	return withAdvice(errors.Join(m.run(ctx, node, ready), node.Close()))
 }
 
-// run starts every part, and stops them all when one ends. At a stop signal it first lets another broker lead, while it
+// run starts every part, and stops them all when one fails. At a stop signal it first lets another broker lead, while it
 // still answers.
-func (m *member) run(told context.Context, node *cluster.Node, ready func() error) error {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(told))
-	defer cancel()
+func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func() error) error {
+	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
+	defer stop()
+	parts, ctx := errgroup.WithContext(running)
 	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
@@ -147,35 +149,20 @@ func (m *member) run(told context.Context, node *cluster.Node, ready func() erro
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
-	parts := []func() error{
-		func() error { return m.front.Run(ctx) },
-		func() error { return srv.Serve(ctx, m.front.HTTP()) },
-		func() error { sweep.Run(ctx); return nil },
-		func() error { srv.ResealSeeds(ctx); return nil },
-		func() error { record.Run(ctx); return nil },
-		func() error { oversight.history.Run(ctx); return nil },
-		func() error { oversight.writeJournal(ctx); return nil },
-		func() error { oversight.notifier.Run(ctx); return nil },
-		func() error { oversight.metrics(m.config.Metrics, srv, decisions).Run(ctx); return nil },
-		func() error { return m.announce(ctx, node, ready) },
-		func() error { m.reportStatus(ctx, node); return nil },
-		func() error { return waitForFailure(ctx, node) },
-		func() error { defer cancel(); return m.handOverAtStop(told, ctx, node) },
+	parts.Go(func() error { return m.front.Run(ctx) })
+	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })
+	parts.Go(func() error { return m.announce(ctx, node, ready) })
+	parts.Go(func() error { return waitForFailure(ctx, node) })
+	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
+	for _, run := range []func(context.Context){ // these log their errors and go on
+		sweep.Run, srv.ResealSeeds, record.Run, oversight.history.Run, oversight.writeJournal, oversight.notifier.Run,
+		oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus,
+	} {
+		parts.Go(func() error { run(ctx); return nil })
 	}
-	ended := make(chan error)
-	for _, part := range parts {
-		go func() { ended <- part() }()
-	}
-	var all []error
-	for range parts {
-		err := <-ended
-		if err != nil {
-			cancel()
-		}
-		all = append(all, err)
-	}
-	m.log.Info("stopped", "rubbish", srv.Malformed())
-	return errors.Join(all...)
+	err := parts.Wait()
+	m.log.Info("stopped", "malformed_requests", srv.Malformed())
+	return err
 }
 
 // waitForFailure returns when the node has failed, or at the end of ctx.
@@ -190,9 +177,9 @@ func waitForFailure(ctx context.Context, node *cluster.Node) error {
 
 // handOverAtStop waits for the stop signal and hands leadership over. If no broker takes it, this one stops all the
 // same.
-func (m *member) handOverAtStop(told, ctx context.Context, node *cluster.Node) error {
+func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.Node) error {
 	select {
-	case <-told.Done():
+	case <-stopSignal.Done():
 	case <-ctx.Done():
 		return nil
 	}
@@ -242,7 +229,8 @@ func (m *member) waitingHint(node *cluster.Node) string {
 }
 
 // reportStatus shows in `systemctl status` who leads, as far as this broker knows.
-func (m *member) reportStatus(ctx context.Context, node *cluster.Node) {
+func (m *member) reportStatus(ctx context.Context) {
+	node := m.node.Load()
 	look := time.NewTicker(statusEvery)
 	defer look.Stop()
 	said := ""
