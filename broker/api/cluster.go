@@ -23,7 +23,10 @@ type PeerStatus struct {
 	Now       statement.Time                  `json:"now"`            // its clock
 	RefusedBy map[statement.BrokerName]string `json:"told,omitempty"` // why other brokers refuse to answer it
 
-	CA statement.Key `json:"ca,omitzero"` // with which it signs certificates; brokers before 0.3.0 do not say
+	// The keys that it runs with. Brokers before 0.3.0 do not say.
+	Identity statement.Key `json:"identity,omitzero"`
+	CA       statement.Key `json:"ca,omitzero"`
+	Log      statement.Key `json:"log,omitzero"`
 
 	Policies []statement.Proof `json:"policies,omitempty"` // those that it knows after the requested revision, in order
 }
@@ -60,7 +63,7 @@ type BrokerView struct {
 	Disk       statement.Disk                  `json:"disk,omitzero"`
 	Founding   bool                            `json:"founding"`
 	Reachable  bool                            `json:"reachable"`
-	Why        string                          `json:"why,omitzero"` // why it does not answer, or cannot sign
+	Why        string                          `json:"why,omitzero"` // why it does not answer, or which of its keys the policy lacks
 	Behind     uint64                          `json:"behind"`       // events
 	Rules      int                             `json:"rules"`
 	Version    string                          `json:"version"`

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -124,6 +125,19 @@ func TestUnlistedCASignsNothing(t *testing.T) {
 	shown, err := s.clientOf("dave").Cluster(t.Context())
 	if err != nil || !strings.Contains(shown.Brokers[0].Why, "systemctl restart pim-brokerd") {
 		t.Errorf("cluster status: %+v, %v", shown, err)
+	}
+}
+
+// A client with an older policy still reaches such a broker.
+func TestStatusNamesAnUnlistedIdentityKey(t *testing.T) {
+	doc := brokertest.New(t, nil).Chain.Current()
+	status := api.PeerStatus{Name: "b1"}
+	if why := unlistedKeys(doc, status); why != "" {
+		t.Errorf("a broker of 0.2.0, which names no keys: %s", why)
+	}
+	status.Identity = doc.Brokers["b1"].Log
+	if why := unlistedKeys(doc, status); !strings.Contains(why, "its identity key") {
+		t.Errorf("got %q", why)
 	}
 }
 

@@ -190,9 +190,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 		if answer.older {
 			continue
 		}
-		if answer.CA != "" && !slices.Contains(all.chain.Current().CAKeys(), answer.CA) {
-			view.Why = "it issues no certificates, because the policy does not list the CA key that it runs with; if it has a new key, on it: systemctl restart pim-brokerd; else a steward lists its key"
-		}
+		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {
 			view.Behind = all.events - answer.Events
@@ -201,6 +199,25 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 			view.Disk = answer.Disk
 		}
 	}
+}
+
+// unlistedKeys says which keys a broker runs with that the policy does not list, and what to do; "" if there are none.
+func unlistedKeys(doc *policy.Document, status api.PeerStatus) string {
+	listed := doc.Brokers[status.Name]
+	var found []string
+	if status.Identity != "" && status.Identity != listed.Identity {
+		found = append(found, "the policy does not list its identity key, so people, hosts and brokers refuse it")
+	}
+	if status.CA != "" && !slices.Contains(doc.CAKeys(), status.CA) { // hosts accept any broker's
+		found = append(found, "the policy does not list its CA key, so it issues no certificates")
+	}
+	if status.Log != "" && status.Log != listed.Log {
+		found = append(found, "the policy does not list its log key, so its checkpoints of the record do not verify")
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return strings.Join(found, "; ") + "; if the policy has its new key, run on it: systemctl restart pim-brokerd; otherwise a steward signs the lines that pim-brokerd init prints"
 }
 
 // peerAnswer is a broker's answer about itself, or why there is none.

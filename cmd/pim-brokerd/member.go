@@ -15,6 +15,8 @@ var version, commit = "dev", ""
 func (m *member) Self() api.PeerStatus {
 	node := m.node.Load()
 	said := api.PeerStatus{Name: m.name, Disk: node.Disk(), Rules: event.Rules, Version: version, Now: clock()}
+	said.Identity = m.secrets.identity
+	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey()) // a broker does not start with a key of another type
 	status := node.Status()
 	said.Events, said.DiskLow = status.Events, status.Low
 	for name, refusal := range node.Refusals() {

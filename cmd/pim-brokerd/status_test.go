@@ -1,9 +1,13 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster/transport"
 )
 
@@ -26,4 +30,34 @@ func TestStatusIsOneLine(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, said, c.want)
 		}
 	}
+}
+
+// statusNamesUnlistedKeys has stewards list another CA key for b2 and another log key for b3, and then the right ones.
+func statusNamesUnlistedKeys(t *testing.T, r *testCluster) {
+	check := func(edit func(*policy.Document), want map[statement.BrokerName]string) {
+		t.Helper()
+		proof := r.deployment.SignPolicy(r.deployment.NextPolicy(edit), "dave")
+		_, err := r.submit(r.as("dave"), proof)
+		r.must(err)
+		r.deployment.AdoptPolicy(proof)
+		for _, at := range r.names {
+			client := r.at(at, "dave")
+			r.waitFor("the status at "+string(at)+" names exactly the unlisted keys", func() bool {
+				shown, err := client.Cluster(t.Context())
+				for _, b := range shown.Brokers {
+					if !b.Reachable || !strings.Contains(b.Why, want[b.Name]) || want[b.Name] == "" && b.Why != "" {
+						return false
+					}
+				}
+				return err == nil
+			})
+		}
+	}
+	right := r.deployment.Chain.Current().Brokers
+	check(func(doc *policy.Document) {
+		b2, b3 := doc.Brokers["b2"], doc.Brokers["b3"]
+		b2.CA, b3.Log = signtest.Public(brokertest.Key(t)), signtest.Public(brokertest.Key(t))
+		doc.Brokers["b2"], doc.Brokers["b3"] = b2, b3
+	}, map[statement.BrokerName]string{"b2": "its CA key", "b3": "its log key"})
+	check(func(doc *policy.Document) { doc.Brokers = right }, nil)
 }

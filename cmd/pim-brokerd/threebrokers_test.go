@@ -25,6 +25,7 @@ func TestThreeBrokersAnswerAsOne(t *testing.T) {
 		step{"a frozen leader is passed over and answers nothing old", frozenLeaderIsReplaced},
 		step{"without a majority nothing is answered", nothingIsAnsweredWithoutMajority},
 		step{"nobody takes a broker's place", brokersRefuseAnUnlistedServer},
+		step{"the status names keys that the policy does not list", statusNamesUnlistedKeys},
 		step{"every broker may get a new key at once", allBrokersGetNewKeys},
 		step{"an unlisted broker is out", unlistedBrokerIsRefused},
 	)
