@@ -33,8 +33,8 @@ func (n *Node) readAdded() error {
 	return nil
 }
 
-// keepAdded looks up the statement that added this broker, once there is one, and stores it.
-func (n *Node) keepAdded() error {
+// saveAdded looks up the statement that added this broker, once there is one, and stores it.
+func (n *Node) saveAdded() error {
 	if !n.joined() || n.admission.Added.Load() != nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (n *Node) keepAdded() error {
 	}
 	word, is := e.(*event.BrokerAdded)
 	if !is {
-		return fmt.Errorf("event %d added nobody", index)
+		return fmt.Errorf("event %d is not BrokerAdded", index)
 	}
 	data, err := json.Marshal(word.Proof, json.Deterministic(true))
 	if err != nil {

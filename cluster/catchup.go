@@ -20,7 +20,7 @@ const (
 )
 
 // ErrNoSums is returned by a broker whose build has no sums of its events.
-var ErrNoSums = errors.New("it makes no sums of its events")
+var ErrNoSums = errors.New("the broker is too old to send checksums of events")
 
 // fetch gets committed events from index on, at least one and none from to on. They continue a log with the sum before.
 type fetch func(index, to uint64, before statement.Hash) ([][]byte, error)
@@ -33,7 +33,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return nil
 	}
 	if m.fetch == nil {
-		return fmt.Errorf("the snapshot reaches event %d, %s only %d: %w", snapshot.Index(), storage.EventsFile,
+		return fmt.Errorf("the snapshot has %d events, but %s has only %d: %w", snapshot.Index(), storage.EventsFile,
 			m.log.Len(), storage.ErrDamaged)
 	}
 	m.mu.RLock()
@@ -52,7 +52,7 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		}
 	}
 	if folded.Digest() != snapshot.Digest() {
-		err := fmt.Errorf("the events up to %d do not give the leader's snapshot: %w", folded.Index(),
+		err := fmt.Errorf("replaying the events up to %d does not give the leader's snapshot: %w", folded.Index(),
 			fsm.ErrDiverged)
 		m.fail(err)
 		return err
@@ -102,7 +102,7 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 		return n.fetchFrom(leader, index, to)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("their sum, from %s: %w", leader, err)
+		return nil, fmt.Errorf("cannot get their checksum from %s: %w", leader, err)
 	}
 	var all []error
 	for _, from := range n.sources(leader) {
@@ -114,7 +114,7 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 			if sum == want {
 				return events, nil
 			}
-			err = errors.New("they are not those of the broker that leads")
+			err = errors.New("the events do not match the leader's checksum")
 			n.log.Error("ANOTHER BROKER'S EVENTS WERE ALTERED: it is not asked again", "broker", from, "from", index,
 				"leader", leader)
 		}
@@ -140,14 +140,14 @@ func (n *Node) fetchFrom(from statement.BrokerName, index, to uint64) ([][]byte,
 	for uint64(len(events)) < to-index {
 		select {
 		case <-n.closing:
-			return nil, errors.New("this broker is closing")
+			return nil, errors.New("this broker is stopping")
 		default:
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 		some, err := n.peers.Events(ctx, from, index+uint64(len(events)))
 		cancel()
 		if err == nil && len(some) == 0 {
-			err = fmt.Errorf("there are none from %d on", index+uint64(len(events)))
+			err = fmt.Errorf("the broker has no events from %d on", index+uint64(len(events)))
 		}
 		if err != nil {
 			return nil, err

@@ -11,7 +11,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
 	"pim-ssh/cluster/clustertest"
-	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
 )
 
@@ -181,7 +180,7 @@ func TestUnfinishedSnapshotIsNotUsedAtStart(t *testing.T) {
 		away := leftBehind(r)
 		sent.set(r.Members()...)
 		r.Start(away)
-		r.WaitFor("some attempts", func() bool { return sent.times() > 3*2*storage.KeptSnapshots })
+		r.WaitFor("some attempts", func() bool { return sent.times() > 12 }) // six times as many as a disk keeps
 		r.Stop(away)
 		sent.set()
 		r.Start(away)

@@ -57,7 +57,7 @@ func TestAPartitionedBrokerShowsNothing(t *testing.T) {
 			}); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("%s, alone: %v", alone, err)
 			}
-			if took := time.Since(start); took > cluster.ViewTimeout+time.Second {
+			if took := time.Since(start); took > cluster.ReadTimeout+time.Second {
 				t.Errorf("it took %s to say so", took)
 			}
 			if err := r.Propose(alone); broker.KindOf(err) != broker.Unavailable {

@@ -9,17 +9,20 @@ import (
 
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
 )
 
 // What the tests of whole clusters see and do inside a node. They are of package cluster_test, because clustertest
 // imports this one.
 
-// ViewTimeout is how long a broker looks for a leader before it says that it shows nothing.
-const ViewTimeout = viewTimeout
+// ReadTimeout is how long a broker looks for a leader before it says that it shows nothing.
+const ReadTimeout = readTimeout
 
-// ErrForeign is said to a broker of another deployment.
-var ErrForeign = transport.ErrOtherFounding
+// StorageOptions is what is needed to make the disk that the node opens.
+func (c Config) StorageOptions() storage.Options {
+	return storage.Options{Name: c.Name, Dir: c.Dir, Now: c.Now, Log: c.Log}
+}
 
 // Raft is the node's raft.
 func (n *Node) Raft() *raft.Raft { return n.raft }

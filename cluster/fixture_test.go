@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 )
 
 // singleNode is a cluster of one on a disk in a temporary directory.
@@ -38,7 +37,7 @@ func newSingleNode(t *testing.T) *singleNode {
 }
 
 func (l *singleNode) config() Config {
-	return Config{Name: "b1", Dir: l.dir, Network: transport.Alone(), Log: l.t.Output(), Seams: l.seams,
+	return Config{Name: "b1", Dir: l.dir, Log: l.t.Output(), Seams: l.seams,
 		Now: func() statement.Time { return cmp.Or(l.clock, statement.TimeOf(time.Now())) }}
 }
 

@@ -17,7 +17,6 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 )
 
 type agedBroker struct {
@@ -39,7 +38,7 @@ func aged(t testing.TB, events uint64) agedBroker {
 	must(err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	world := brokertest.New(t, nil)
-	config := Config{Name: "b1", Dir: dir, Network: transport.Alone(), Log: io.Discard, Now: brokertest.Now}
+	config := Config{Name: "b1", Dir: dir, Log: io.Discard, Now: brokertest.Now}
 	must(storage.Bootstrap(config.StorageOptions(), world.Chain.Proofs()))
 	node := opened(t, config)
 	propose := func(p statement.Proof) {

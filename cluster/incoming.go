@@ -65,7 +65,7 @@ func (s *incomingSink) Close() error {
 func (s *incomingSink) fetchEvents() error {
 	if applied := s.node.raft.AppliedIndex(); s.index < applied {
 		// raft would go back to it, and ask for entries that it has thrown away since
-		return fmt.Errorf("a snapshot that was sent comes late: it ends at entry %d, and %d is applied", s.index,
+		return fmt.Errorf("the leader's snapshot is out of date: it ends at raft index %d, and %d is already applied", s.index,
 			applied)
 	}
 	state, err := fsm.DecodeState(s.state.Bytes())
@@ -73,7 +73,7 @@ func (s *incomingSink) fetchEvents() error {
 		err = s.node.machine.catchUp(state)
 	}
 	if err != nil {
-		return fmt.Errorf("a snapshot that was sent: %w", err)
+		return fmt.Errorf("cannot install the leader's snapshot: %w", err)
 	}
 	return nil
 }

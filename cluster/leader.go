@@ -32,9 +32,7 @@ func (n *Node) watchLeadership() {
 				n.startLeading()
 			}
 		case <-n.handOverSoon:
-			if err := n.HandOver(); err != nil {
-				n.log.Warn("this broker goes on leading", "error", err)
-			}
+			n.tryHandOver()
 		case <-look.C:
 			n.savePolicies()
 			n.spaceSnapshots(usual)
@@ -43,7 +41,7 @@ func (n *Node) watchLeadership() {
 				n.transport.ReleaseCandidate(is.term)
 			}
 			was = is
-			ctx, cancel := context.WithTimeout(context.Background(), viewTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 			next := membersEvery
 			if n.raft.State() == raft.Leader && !n.handOverForClock(ctx) && n.reconcileMembers(ctx) {
 				next = stepEvery
@@ -62,7 +60,7 @@ func (n *Node) spaceSnapshots(config raft.ReloadableConfig) {
 		config.SnapshotThreshold *= uint64(1 + 2*state.Size()/snapshotAfter)
 	})
 	if err := n.raft.ReloadConfig(config); err != nil {
-		n.log.Error("snapshots are not spaced", "error", err)
+		n.log.Error("cannot change raft's snapshot threshold", "error", err)
 	}
 }
 
@@ -96,10 +94,10 @@ func (n *Node) savePolicies() {
 	var events uint64
 	err := n.machine.read(func(state *fsm.State) { adopted, events = state.Chain(), state.Index() })
 	if err == nil {
-		err = errors.Join(n.policies.save(adopted, events), n.keepAdded())
+		err = errors.Join(n.policies.save(adopted, events), n.saveAdded())
 	}
 	if err != nil && n.admission.MayLog("policies", n.name) {
-		n.log.Error("what the next start has to know is not kept", "error", err)
+		n.log.Error("cannot save policies and membership to raft.db", "error", err)
 	}
 }
 
@@ -112,8 +110,8 @@ func (n *Node) handOverForClock(ctx context.Context) bool {
 	if !n.ClockDiffers(ctx) {
 		return false
 	}
-	n.log.Error("CLOCK: this broker's clock differs from most brokers': another one is to lead", "clock", n.now(),
-		"error", n.HandOver())
+	n.log.Error("CLOCK: this broker's clock differs from most brokers' clocks; handing over leadership", "clock", n.now())
+	n.tryHandOver()
 	return true
 }
 
@@ -124,7 +122,7 @@ func (n *Node) startLeading() {
 	defer retry.Stop()
 	for n.raft.State() == raft.Leader {
 		term := n.raft.CurrentTerm()
-		ctx, cancel := context.WithTimeout(context.Background(), viewTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 		err := n.fileFounding(ctx)
 		cancel()
 		switch {
@@ -206,12 +204,19 @@ func (n *Node) HandOver() error {
 	}
 	to, found := n.successor()
 	if !found {
-		return errors.New("handing leadership over: no other broker answers and has caught up")
+		return errors.New("cannot transfer leadership: no other broker is reachable and up to date")
 	}
 	if err := n.transferLeadership(to).Error(); err != nil {
-		return fmt.Errorf("handing leadership over: %w", err)
+		return fmt.Errorf("cannot transfer leadership: %w", err)
 	}
 	return nil
+}
+
+// tryHandOver is HandOver for callers that go on leading if it fails.
+func (n *Node) tryHandOver() {
+	if err := n.HandOver(); err != nil {
+		n.log.Warn("this broker is still the leader", "error", err)
+	}
 }
 
 // transferLeadership asks raft to let another broker lead, once in a term. The second time this broker resigns instead.
@@ -222,7 +227,7 @@ func (n *Node) transferLeadership(to transport.Seat) raft.Future {
 	if n.transferTerm.Swap(term) != term {
 		return n.raft.LeadershipTransferToServer(to.ID(), raft.ServerAddress(to.Name))
 	}
-	n.log.Warn("no other broker took leadership over, so this one resigns", "term", term)
+	n.log.Warn("leadership transfer failed; stepping down", "term", term)
 	n.transport.Resign(term)
 	return resigned{}
 }

@@ -32,7 +32,7 @@ type machine struct {
 	appending       sync.Mutex // events.db has one writer at a time
 	folded, awaited signal     // for storeEvents: there are events; somebody waits for them
 
-	mu          sync.RWMutex
+	mu          sync.RWMutex // guards the fields below
 	state       *fsm.State
 	stored      uint64        // how many of its events are in events.db
 	unstored    [][]byte      // the next batch
@@ -141,7 +141,7 @@ func (m *machine) checkClock(at statement.Time) {
 		return
 	}
 	m.clockLogged = now
-	m.said.Error("CLOCK: the leader stamps a time ahead of this broker's clock: one of the two is wrong, or the leader is in wrong hands",
+	m.said.Error("CLOCK: the leader's timestamps are ahead of this broker's clock; check both clocks, and if they are right, the leader may be compromised",
 		"stamped", at, "clock", now)
 }
 

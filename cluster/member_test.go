@@ -296,7 +296,7 @@ func TestBrokerOfAnotherDeploymentIsRefused(t *testing.T) {
 		disk := r.Join("b4")
 		r.Deployment = own
 		r.ChangeMember(statement.AddBroker, "b4", disk, false)
-		r.WaitFor("the others refuse it", func() bool { return r.Logged(r.Leader(), cluster.ErrForeign.Error()) })
+		r.WaitFor("the others refuse it", func() bool { return r.Logged(r.Leader(), "bootstrapped from another chain file") })
 		r.WaitFor("it is let in by raft alone", func() bool { return len(r.Node(r.Leader()).Seats()) == 4 })
 		r.File(r.Leader())
 		if events := r.Node("b4").Status().Events; events != 0 {

@@ -84,7 +84,8 @@ func (n *Node) reconcileMembers(ctx context.Context) bool {
 func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) bool {
 	for _, seat := range leave {
 		if seat.ID() == n.id {
-			n.log.Warn("this broker is to leave the cluster: another one is to lead", "error", n.HandOver())
+			n.log.Warn("this broker was removed from the cluster; handing over leadership")
+			n.tryHandOver()
 			return false
 		}
 		left := votersWithout(seats, seat)
@@ -94,7 +95,7 @@ func (n *Node) removeOne(ctx context.Context, leave, seats []transport.Seat) boo
 			continue
 		}
 		err := n.raft.RemoveServer(seat.ID(), 0, enqueueTimeout).Error()
-		n.log.Warn("a broker has left the cluster", "broker", seat.Name, "disk", seat.Disk, "error", err)
+		n.logChange(seat, err, "a broker has left the cluster", "cannot remove a broker from the cluster")
 		return true
 	}
 	return false
@@ -105,17 +106,26 @@ func votersWithout(seats []transport.Seat, but transport.Seat) []transport.Seat 
 	return slices.DeleteFunc(slices.Clone(seats), func(s transport.Seat) bool { return s == but || !s.Votes })
 }
 
+// logChange logs that raft's configuration was changed, or that it was not. The leader tries a failed change again.
+func (n *Node) logChange(seat transport.Seat, err error, done, failed string) {
+	if err != nil {
+		n.log.Error(failed, "broker", seat.Name, "disk", seat.Disk, "error", err)
+		return
+	}
+	n.log.Warn(done, "broker", seat.Name, "disk", seat.Disk)
+}
+
 // logVoteKept logs, at most once a minute, why a broker keeps its vote or does not get it yet.
 func (n *Node) logVoteKept(seat transport.Seat, what string, votes, answer int) {
 	if n.admission.MayLog("vote", seat.Name) {
-		n.log.Error(what, "broker", seat.Name, "disk", seat.Disk, "votes", votes, "answer", answer)
+		n.log.Error(what, "broker", seat.Name, "disk", seat.Disk, "voters", votes, "reachable", answer)
 	}
 }
 
 // addMember adds a member without a vote.
 func (n *Node) addMember(seat transport.Seat) bool {
 	err := n.raft.AddNonvoter(seat.ID(), raft.ServerAddress(seat.Name), 0, enqueueTimeout).Error()
-	n.log.Warn("a broker has come into the cluster", "broker", seat.Name, "disk", seat.Disk, "error", err)
+	n.logChange(seat, err, "a broker has come into the cluster", "cannot add a broker to the cluster")
 	return true
 }
 
@@ -142,7 +152,7 @@ func (n *Node) giveVote(ctx context.Context, rise, seats []transport.Seat) bool 
 			continue
 		}
 		err := n.raft.AddVoter(seat.ID(), raft.ServerAddress(seat.Name), 0, enqueueTimeout).Error()
-		n.log.Warn("a broker has its vote", "broker", seat.Name, "disk", seat.Disk, "error", err)
+		n.logChange(seat, err, "a broker has its vote", "cannot give a broker its vote")
 		return true
 	}
 	return true
@@ -182,7 +192,7 @@ func (n *Node) askStatus(ctx context.Context, name statement.BrokerName) (transp
 		return n.Status(), nil
 	}
 	if n.peers == nil {
-		return transport.Status{}, errors.New("this broker is alone")
+		return transport.Status{}, errors.New("this broker has no peers")
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

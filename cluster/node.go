@@ -29,11 +29,6 @@ type Config struct {
 	Seams Seams // for test support alone
 }
 
-// StorageOptions is what is needed to make the disk that the node opens.
-func (c Config) StorageOptions() storage.Options {
-	return storage.Options{Name: c.Name, Dir: c.Dir, Now: c.Now, Log: c.Log}
-}
-
 // Node is one member of the cluster. It is safe for concurrent use.
 type Node struct {
 	name         statement.BrokerName
@@ -62,11 +57,11 @@ type Node struct {
 	expected     atomic.Uint64 // the raft entry that this node last tried to commit
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
-	// What keep alone uses, while this node leads.
+	// What watchLeadership alone uses, while this node leads.
 	foundedTerm uint64                    // the term in which the founding was made sure of
 	caughtUp    map[transport.Seat]uint64 // raft's last index when a member first answered that it has caught up
 
-	mu    sync.Mutex
+	mu    sync.Mutex     // guards the fields below
 	stamp statement.Time // the latest time this node stamped
 	// the term in which this node has applied everything before its own leadership; 0: none
 	barrierTerm      uint64

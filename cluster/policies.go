@@ -27,9 +27,9 @@ const policiesScan = 4096
 type knownPolicies struct {
 	store raft.StableStore // with checksums
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards chain
 	chain   policy.Chain
-	scanned uint64 // what the log's events before this adopted is in chain
+	scanned uint64 // chain has the policies of all events before this; only the start and watchLeadership use it
 }
 
 // storedPolicies is how they stand in raft.db.

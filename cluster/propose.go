@@ -48,7 +48,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 	var err error
 	// A commit confirms the leader. A refusal takes the same path as a success: else a caller could guess codes and
 	// hang up, and only the right one would count.
-	if !n.readAsLeader(preview) || !changes || n.Low() {
+	if !n.readIfLeading(preview) || !changes || n.Low() {
 		err = look(ctx, preview)
 	}
 	if err == nil && ahead != 0 {
@@ -113,11 +113,11 @@ func (n *Node) handOverForTime(ahead statement.Time) error {
 	defer n.mu.Unlock()
 	if time.Now().After(n.noHandOverBefore) {
 		n.noHandOverBefore = time.Now().Add(handOverEvery)
-		n.log.Error("CLOCK: the log's time is ahead of this broker's clock; it stamps nothing until that is settled",
+		n.log.Error("CLOCK: the last event's time is ahead of this broker's clock; refusing writes until the clock has reached it",
 			"log", ahead, "clock", n.now())
 		n.handOverSoon.set()
 	}
-	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the log's time %s is ahead of this broker's clock",
+	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the last event's time %s is ahead of this broker's clock",
 		ahead),
 		Hint: "ask an operator to check the brokers' clocks"}
 }
@@ -140,6 +140,6 @@ func unavailable(err error) error {
 }
 
 func unknown(err error) error {
-	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("whether it was filed is not known: %v", err),
-		Hint: "send the same statement again: it counts once", Err: err}
+	return &broker.Error{Kind: broker.Unavailable, Msg: fmt.Sprintf("the statement may or may not have been recorded: %v", err),
+		Hint: "try again: a statement that is sent twice counts once", Err: err}
 }

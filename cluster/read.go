@@ -17,22 +17,22 @@ import (
 
 // How long a read waits for the cluster: long enough for a new leader to be elected.
 const (
-	viewTimeout = 3 * time.Second
+	readTimeout = 3 * time.Second
 	askTimeout  = 1 * time.Second // one question to one leader
 	askEvery    = 25 * time.Millisecond
 )
 
 var (
 	errNoLeader = errors.New("no broker leads")
-	errNothing  = errors.New("the first policy, or the restore, is not filed yet")
+	errNothing  = errors.New("the first policy or the restore is not committed yet")
 )
 
-// ReadLinearizable lets fn look at a state that holds everything acknowledged before ReadLinearizable was called, whoever leads: a leader makes
-// sure that it still does, any other broker asks the leader how far the log has come and waits until it has come as
-// far. It fails with Unavailable when that takes longer than viewTimeout: a broker cut off from the majority shows
-// nothing. fn must neither keep the state nor take long.
+// ReadLinearizable calls fn with a state that holds everything acknowledged before the call, whoever leads: a leader
+// makes sure that it still does, any other broker asks the leader how far the log has come and waits until it has come
+// as far. It fails with Unavailable when that takes longer than readTimeout: a broker cut off from the majority shows
+// nothing. In all reads, fn must neither keep the state nor take long.
 func (n *Node) ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error {
-	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	index, err := n.leaderIndex.wait(ctx)
 	if err == nil {
@@ -51,17 +51,17 @@ func (n *Node) ReadLinearizableAsLeader(ctx context.Context, fn func(*fsm.State)
 	return n.showState(ctx, n.confirmLeading(ctx), fn)
 }
 
-// ReadUnconfirmed is ReadLinearizable for the checks before and after a proposal, which the commit confirms. On the leader it asks no
-// majority, and does not wait for the disk.
+// ReadUnconfirmed is ReadLinearizable for the checks before and after a proposal, which the commit confirms. On the
+// leader it asks no majority, and does not wait for the disk.
 func (n *Node) ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error {
-	if n.readAsLeader(fn) {
+	if n.readIfLeading(fn) {
 		return nil
 	}
 	return n.ReadLinearizable(ctx, fn)
 }
 
-// readAsLeader calls fn if this node takes itself for the leader, and has applied all that earlier leaders committed.
-func (n *Node) readAsLeader(fn func(*fsm.State)) (called bool) {
+// readIfLeading calls fn if this node takes itself for the leader, and has applied all that earlier leaders committed.
+func (n *Node) readIfLeading(fn func(*fsm.State)) (called bool) {
 	n.mu.Lock()
 	caughtUp := n.barrierTerm == n.raft.CurrentTerm()
 	n.mu.Unlock()
@@ -98,8 +98,9 @@ func (n *Node) showState(ctx context.Context, err error, fn func(*fsm.State)) er
 	return nil
 }
 
-// ReadStale calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is. Only
-// the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a record.
+// ReadStale calls fn with what this node has applied, whoever leads: committed, but perhaps not everything that is.
+// Only the record is made from it. Before a restore is filed the state is empty, so that the copy is not signed as a
+// record.
 func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	return n.machine.show(context.Background(), func(state *fsm.State) {
 		if state.Epoch().Number < n.founding.Epoch {
@@ -109,8 +110,8 @@ func (n *Node) ReadStale(fn func(*fsm.State)) error {
 	})
 }
 
-// ReadStaleUnsynced calls fn with what this node has applied, for metrics. Unlike ReadStale it does not wait for the disk, and it
-// shows a restored state before the restore is filed.
+// ReadStaleUnsynced calls fn with what this node has applied, for metrics. Unlike ReadStale it does not wait for the
+// disk, and it shows a restored state before the restore is filed.
 func (n *Node) ReadStaleUnsynced(fn func(*fsm.State)) error { return n.machine.read(fn) }
 
 // Chain returns the policies that this node knows, whoever leads. They serve to find and check other brokers, and never
@@ -271,9 +272,9 @@ func (n *Node) waitApplied(ctx context.Context, since, committed uint64) error {
 type sharedQuestions struct {
 	ask func(context.Context) (uint64, error)
 
-	mu    sync.Mutex
-	next  *question // not yet asked; nil: nobody waits
-	asked bool      // a goroutine is asking, and will ask for next
+	mu    sync.Mutex // guards next and asked
+	next  *question  // not yet asked; nil: nobody waits
+	asked bool       // a goroutine is asking, and will ask for next
 }
 
 // question is one question and its answer.
@@ -313,7 +314,7 @@ func (r *sharedQuestions) run() {
 		if this == nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), viewTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 		this.index, this.err = r.ask(ctx)
 		cancel()
 		close(this.done)

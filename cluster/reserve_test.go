@@ -45,7 +45,7 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 				t.Errorf("it answered %v afterwards", err)
 			}
 			node.raft.Apply([]byte("x"), 0)
-			if tried != 1 || !errors.Is(node.Err(), storage.ErrFailed) {
+			if tried != 1 || !errors.Is(node.Err(), syscall.EIO) {
 				t.Errorf("tried %d times; %v", tried, node.Err())
 			}
 			l.close()

@@ -113,8 +113,8 @@ func TestBrokerOfAnOlderEpochIsRefused(t *testing.T) {
 				"pim-brokerd quarantine, then pim-brokerd restore FILE")
 		})
 		r.WaitFor("the others say so too", func() bool {
-			return r.Logged("b1", "it goes by a record from before a restore") ||
-				r.Logged("b2", "it goes by a record from before a restore")
+			return r.Logged("b1", "its data is from before a restore") ||
+				r.Logged("b2", "its data is from before a restore")
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()

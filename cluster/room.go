@@ -21,7 +21,7 @@ const roomEvery = 2 * time.Second
 
 // room is what the leader knows about free space on the brokers' disks.
 type room struct {
-	mu               sync.Mutex
+	mu               sync.Mutex             // guards the fields below
 	full             []statement.BrokerName // voters whose disk is almost full, this one among them; sorted
 	withRoom         []transport.Seat       // voters that have answered that theirs is not
 	votes            int
@@ -51,13 +51,17 @@ func (n *Node) watchRoom() {
 
 func (n *Node) updateRoom(ctx context.Context) {
 	if err := n.reserve.Fill(); err != nil {
-		n.log.Error("no room could be kept for ending access", "error", err)
+		n.log.Error("cannot reserve disk space for revocations", "error", err)
 	}
 	low := n.Low()
 	n.room.mu.Lock()
 	if low != n.room.warned {
 		n.room.warned = low
-		n.log.Error("DISK ALMOST FULL: what could lead to access is recorded only while a majority of the brokers has room", "full", low, "dir", n.machine.disk.Dir)
+		if low {
+			n.log.Error("DISK ALMOST FULL: requests and approvals are recorded only while a majority of the brokers has free space; revocations still are", "dir", n.machine.disk.Dir)
+		} else {
+			n.log.Info("the disk has free space again", "dir", n.machine.disk.Dir)
+		}
 	}
 	n.room.mu.Unlock()
 	if n.raft.State() == raft.Leader {
@@ -131,7 +135,7 @@ func (n *Node) checkRoom(need fsm.DiskRoom) error {
 	}
 	return &broker.Error{Kind: broker.Unavailable,
 		Msg:  fmt.Sprintf("the disk is almost full on %s: only what ends access is recorded", names(lows)),
-		Hint: "free space there"}
+		Hint: "free disk space on those brokers"}
 }
 
 // handOverForRoom lets a broker lead whose disk has room. The caller holds the room's lock.
@@ -141,7 +145,7 @@ func (n *Node) handOverForRoom() {
 	}
 	n.room.noHandOverBefore = time.Now().Add(handOverEvery)
 	to := n.room.withRoom[0]
-	n.log.Warn("this broker's disk is almost full: one that has room is to lead", "broker", to.Name)
+	n.log.Warn("this broker's disk is almost full; handing over leadership", "broker", to.Name)
 	n.transferLeadership(to) // settles by itself
 }
 

@@ -135,7 +135,7 @@ func TestSalvageWithoutRaftsLog(t *testing.T) {
 func TestSalvageRefusesABusyOrDamagedDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newSingleNode(t)
-		if _, err := storage.Salvage(l.dir); err == nil || !strings.Contains(err.Error(), "held by another process") {
+		if _, err := storage.Salvage(l.dir); err == nil || !strings.Contains(err.Error(), "locked by another process") {
 			t.Errorf("while the broker runs: %v", err)
 		}
 		l.propose(l.refusal())

@@ -12,7 +12,8 @@ import (
 )
 
 // Events go to events.db in batches, behind the fold: raft's log has their commands on a majority of the disks already.
-// Reads, streams and answers wait for the batch. ReadUnconfirmed does not, nor does the answer to a request that opens nothing.
+// Reads, streams and answers wait for the batch. ReadUnconfirmed does not, nor does the answer to a request that opens
+// nothing.
 const (
 	storeDelay  = 25 * time.Millisecond // how long a batch grows while nobody waits for it
 	maxUnstored = 4096                  // beyond this, Apply waits

@@ -78,8 +78,8 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
-	"cluster/clustertest/crashimage", "cluster/clustertest/network", "pam/killtest", "pam/pamtest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "cluster/clustertest/bareraft"}
+	"cluster/clustertest/network", "pam/killtest", "pam/pamtest", "packaging/lab",
+	"packaging/lab/labtest", "packaging/lab/forger"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

@@ -4,5 +4,8 @@
 // Every broker follows its own log, behind the decisions. Its file only shortens the next start: one that is missing or
 // damaged is made again.
 //
+// The rules are in package alert, which clients import for its types. They are apart because this package links the
+// state machine.
+//
 // Read history.go first, then run.go.
 package history

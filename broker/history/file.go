@@ -21,8 +21,8 @@ type saved struct {
 	Derived derived
 }
 
-// Save writes the history to a file.
-func (h *History) Save(path string) error {
+// save writes the history to a file.
+func (h *History) save(path string) error {
 	h.mu.RLock()
 	sum, sumErr := h.log.Sum(h.derived.Detector.Events)
 	data, err := json.Marshal(saved{fileVersion, sum, h.derived})
@@ -47,7 +47,7 @@ func (h *History) Load(path string) error {
 		return fmt.Errorf("%s is damaged, or of another version", path)
 	}
 	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
-		return fmt.Errorf("%s follows from other events, as after a restore", path)
+		return fmt.Errorf("%s was built from other events; this is normal after a restore", path)
 	}
 	if err := file.Derived.Detector.Resume(); err != nil {
 		return err

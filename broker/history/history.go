@@ -25,7 +25,7 @@ type History struct {
 	log  Log
 	tell func(summary.Event)
 
-	mu      sync.RWMutex // held for writing while one batch is read
+	mu      sync.RWMutex // guards derived; held for writing while one batch is read
 	derived derived
 }
 

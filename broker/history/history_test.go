@@ -37,7 +37,7 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 		leaves.Follow(&brokertest.Log{Events: c.Events[:n]})
 		must(t, stepwise.CatchUp(t.Context()))
 		stepwise.derived.Detector.Advance(c.Events[n].Head().At.Add(-settled))
-		must(t, stepwise.Save(file))
+		must(t, stepwise.save(file))
 		stepwise = New(&leaves, ignore)
 		must(t, stepwise.Load(file))
 	}

@@ -59,8 +59,8 @@ func (r Runner) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		if end := r.End(); end != saved && !r.Cluster.Low() {
-			if err := r.Save(r.File); err != nil {
-				r.Log.Warn("the history is not saved: the next start reads more events", "error", err)
+			if err := r.save(r.File); err != nil {
+				r.Log.Warn("cannot save the history file; the next start will be slower", "error", err)
 			}
 			saved = end
 		}
@@ -83,7 +83,8 @@ func (r Runner) act(ctx context.Context) {
 func (r Runner) advance(ctx context.Context) {
 	to, due := r.Now().Add(-settled), false
 	r.WithDetector(func(d *alert.Detector) { due = d.Events > 0 && to.Sub(d.Checked).Std() >= time.Hour })
-	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}) == nil && r.CatchUp(ctx) == nil {
+	if due && !r.Cluster.ClockDiffers(ctx) && r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}) == nil &&
+		r.CatchUp(ctx) == nil {
 		r.change(func(d *alert.Detector) []summary.Event { d.Advance(to); return nil })
 	}
 }

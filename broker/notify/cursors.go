@@ -19,7 +19,7 @@ import (
 
 // cursors has the cursor of each address.
 type cursors struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // guards byName
 	byName  api.Deliveries
 	written []byte // only save uses it
 }

@@ -58,11 +58,11 @@ func New(c Config) *Notifier {
 	add := func(name string, prepare func(credentials) (route, error)) {
 		r, err := prepare(credentials(c.Credentials))
 		if name == "" || slices.Contains(names, name) {
-			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("it needs a name of its own")
+			name, err = fmt.Sprintf("address %d", len(names)+1), errors.New("name is missing or used twice")
 		}
 		if names = append(names, name); err != nil {
 			n.invalid[name] = err
-			c.Log.Error("NOTIFY: broker.yaml has a mistake, and nothing is sent there", "address", name, "error", err)
+			c.Log.Error("NOTIFY: this address in broker.yaml is invalid and gets no messages", "address", name, "error", err)
 			return
 		}
 		n.routes[name] = r
@@ -74,7 +74,7 @@ func New(c Config) *Notifier {
 		add(f.Name, f.route)
 	}
 	if err := n.cursors.load(c.File, names, c.Now()); err != nil {
-		c.Log.Error("NOTIFY: the cursors are lost, unless another broker has them", "error", err)
+		c.Log.Error("NOTIFY: cannot read deliveries.json; unsent messages are lost unless another broker has its copy", "error", err)
 	}
 	return n
 }
@@ -104,7 +104,8 @@ func (n *Notifier) Deliveries() api.Deliveries {
 func (n *Notifier) Run(ctx context.Context) {
 	for len(n.cursors.copy()) > 0 && ctx.Err() == nil {
 		var epoch fsm.Epoch
-		leads := n.Cluster.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { epoch = s.Epoch() }) == nil && n.History.CatchUp(ctx) == nil
+		leads := n.Cluster.ReadLinearizableAsLeader(ctx, func(s *fsm.State) { epoch = s.Epoch() }) == nil &&
+			n.History.CatchUp(ctx) == nil
 		for _, theirs := range n.Cluster.OthersDeliveries(ctx) {
 			n.cursors.merge(theirs, n.History.End())
 		}
@@ -134,7 +135,7 @@ func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 
 func (n *Notifier) save() {
 	if err := n.cursors.save(n.File); err != nil {
-		n.Log.Warn("NOTIFY: the cursors are not saved: messages may come again", "error", err)
+		n.Log.Warn("NOTIFY: cannot save deliveries.json; messages may be sent twice after a restart", "error", err)
 	}
 }
 

@@ -146,7 +146,7 @@ func (q *queue) attempt(ctx context.Context, to statement.Person) {
 
 func errorText(err error) string {
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		return "the receiver's certificate is not trusted: name its authority's file with ca"
+		return "the receiver's certificate is not trusted: set ca to the file of its CA certificate"
 	}
 	return text.Shorten(text.Printable(err.Error()), 300)
 }
@@ -154,7 +154,7 @@ func errorText(err error) string {
 func (q *queue) retryLater(to statement.Person, err error) {
 	pause := min(max(2*q.retries[to].pause, firstPause), longestPause)
 	q.retries[to] = retry{pause, time.Now().Add(pause)}
-	q.Log.Warn("NOTIFY: not delivered yet", "address", q.name, "error", errorText(err), "again_in", pause)
+	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", pause)
 	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
 }
 
@@ -167,7 +167,7 @@ func (q *queue) finish(batch []message, err error) {
 			tested = m.Index
 		}
 		if err != nil {
-			q.Log.Error("NOTIFY: given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
+			q.Log.Error("NOTIFY: delivery failed; message given up", "address", q.name, "id", m.ID, "to", m.to, "error", errorText(err))
 			lost = append(lost, api.GivenUp{ID: m.ID, Index: m.Index, At: m.At, To: m.to, Error: errorText(err)})
 		}
 	}

@@ -51,7 +51,7 @@ func newService(address string) (*service, error) {
 		return nil, errors.New("usehtml and parsemode would turn people's text into markup: remove them")
 	}
 	if mark := otherMark.FindString(strings.ReplaceAll(address, personMark, "")); mark != "" {
-		return nil, fmt.Errorf("%s means nothing in a URL: want %s", mark, personMark)
+		return nil, fmt.Errorf("unknown placeholder %s in the URL: want %s", mark, personMark)
 	}
 	if scheme == "smtp" && len(mailFields.FindAllString(address, -1)) < 2 {
 		return nil, errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS")

@@ -103,7 +103,7 @@ func newAccessTable(t *testing.T) *accessTable {
 	})
 	s.enrol("db9", "db")
 	s.mustSubmit(s.removalOf("db9"))
-	s.must(s.record.Publish())
+	s.must(s.record.publish())
 
 	stranger := brokertest.New(t, nil)
 	foreign := s.reader("alice")

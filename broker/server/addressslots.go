@@ -9,7 +9,7 @@ import (
 // addressSlots gives each address half of a set of slots, so that a flood from one address leaves the other half to
 // everybody else. The zero value has no callers.
 type addressSlots struct {
-	mu sync.Mutex
+	mu sync.Mutex // guards by
 	by map[netip.Addr]*addressShare
 }
 

@@ -31,7 +31,7 @@ func (s *Server) openRead(r *http.Request) (signedRead, error) {
 		return signedRead{}, err
 	}
 	if opened == nil {
-		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "this read needs a %s header", api.HeaderProof)
+		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "this request needs a %s header", api.HeaderProof)
 	}
 	read, isRead := opened.Body.(statement.Read)
 	if !isRead {
@@ -63,7 +63,7 @@ func (s *Server) proofIn(r *http.Request, header string) (*statement.Opened, err
 
 func openHeader(values []string) (*statement.Opened, error) {
 	if len(values) > 1 || base64.StdEncoding.DecodedLen(len(values[0])) > api.MaxHeaderProof+2 {
-		return nil, broker.Refusef(broker.Invalid, "", "one header of at most %d bytes", api.MaxHeaderProof)
+		return nil, broker.Refusef(broker.Invalid, "", "want one header of at most %d bytes", api.MaxHeaderProof)
 	}
 	data, err := base64.StdEncoding.Strict().DecodeString(values[0])
 	if err != nil {
@@ -115,7 +115,7 @@ func (e signedRead) checkSession(chain policy.Chain, signer statement.Key, now s
 		return broker.Refusef(broker.Denied, hintSign, "the session was not signed by a key that %s holds",
 			session.Person)
 	case session.Created > now.Add(broker.MaxAhead) || now >= session.Until || now > session.NotAfter:
-		return broker.Refusef(broker.Expired, hintSign, "the session lasted until %s", session.Until)
+		return broker.Refusef(broker.Expired, hintSign, "the read session expired at %s", session.Until)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func checkFresh(chain policy.Chain, read statement.Opened, now statement.Time) e
 	}
 	if head.Created > now.Add(broker.MaxAhead) || now > head.Created.Add(api.ReadLife) || now > head.NotAfter {
 		return broker.Refusef(broker.Expired, "check the clock of this machine",
-			"the read was signed at %s; it is %s here", head.Created, now)
+			"the request was signed at %s, but the broker's clock shows %s", head.Created, now)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func checkDeployment(chain policy.Chain, head statement.Head) error {
 		return broker.Refusef(broker.Unavailable, "try again in a moment",
 			"this broker has not seen policy revision %d yet", head.Policy.Revision)
 	default:
-		return broker.Refusef(broker.Denied, "pim-ssh policy log", "policy revision %d is another one here",
+		return broker.Refusef(broker.Denied, "pim-ssh policy log", "this broker has a different policy revision %d",
 			head.Policy.Revision)
 	}
 }

@@ -62,7 +62,7 @@ func (s *Server) followBlocks() {
 		var again <-chan time.Time
 		switch {
 		case err != nil:
-			s.log.Error("hosts get no new blocks of keys: the log cannot be read", "index", next, "error", err)
+			s.log.Error("cannot read the events, so hosts get no new key blocks", "index", next, "error", err)
 			leaves, grown, again = nil, nil, time.After(api.BeatEvery*time.Second)
 		case len(leaves) > 0:
 			again = time.After(0)

@@ -69,8 +69,8 @@ func (s *Server) withCertificates(view api.GrantView, issue []signer.Spec) (*api
 	for _, spec := range issue {
 		line, err := signer.Sign(s.random, spec, s.ca)
 		if err != nil {
-			return nil, broker.Refusef(broker.Unavailable, "ask an operator to look at this broker's CA key",
-				"no certificate: %w", err)
+			return nil, broker.Refusef(broker.Unavailable, "ask an operator to check this broker's CA key",
+				"cannot sign the certificate: %w", err)
 		}
 		view.Certificates = append(view.Certificates,
 			api.CertificateView{Key: spec.Key, Serial: spec.Serial,

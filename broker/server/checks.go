@@ -19,7 +19,7 @@ type neededChecks struct {
 	person    statement.Person
 	role      policy.Role
 	at        statement.Time // when the role's hours must hold: now, or when the requested window begins
-	hook      Evaluation
+	hook      hookQuestion
 	code      string // to check against the sealed seed; "" for none
 	sealed    []byte
 	isRequest bool              // its source is recorded, for the alert new_network
@@ -38,7 +38,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	if !doc.HoldsKey(person, key) {
 		return nil
 	}
-	q := &neededChecks{person: person, at: s.now(), hook: Evaluation{Statement: proof, Person: person}}
+	q := &neededChecks{person: person, at: s.now(), hook: hookQuestion{Statement: proof, Person: person}}
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
@@ -99,7 +99,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 		var err error
 		if of, err = checkCode(q.sealed, s.identity, q.person, q.code, s.now()); err != nil {
 			return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "pim-ssh totp status says what to do",
-				"the broker that leads cannot check %s's codes: %w", q.person, err)
+				"the leader cannot check %s's codes: %w", q.person, err)
 		}
 	}
 	if q.enrolment == nil {
@@ -114,7 +114,7 @@ func (s *Server) runChecks(q *neededChecks, source netip.Addr) (broker.ProposerC
 	first, err := checkCode(q.enrolment.Sealed, s.identity, q.person, q.enrolment.First, s.now())
 	if err != nil {
 		return broker.ProposerChecks{}, broker.Refusef(broker.Denied, "pim-ssh totp enrol, with the newest policy",
-			"the new seed must be for every broker of the policy: %w", err)
+			"the new seed must be encrypted to every broker of the policy: %w", err)
 	}
 	j.Code, j.Old = first, of
 	return j, nil
@@ -135,12 +135,12 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 		return nil, err
 	}
 	q.hook.Source = command.Checks.Source
-	verdict, err := s.hooks.Ask(ctx, *q.role.Hook, q.hook)
+	verdict, err := s.hooks.ask(ctx, *q.role.Hook, q.hook)
 	if verdict == nil {
 		return nil, err
 	}
 	if err != nil {
-		s.log.Warn("HOOK: no valid answer, which counts as a refusal", "role", q.hook.Role, "person", q.person,
+		s.log.Warn("HOOK: the role's hook gave no valid answer, so the statement is refused", "role", q.hook.Role, "person", q.person,
 			"evaluation", verdict.Evaluation, "error", err)
 	}
 	return verdict, nil

@@ -256,7 +256,7 @@ func (s *Server) askPeer(ctx context.Context, chain policy.Chain, self api.PeerS
 	case !listed:
 		return peerAnswer{err: fmt.Errorf("the policy lists no broker %s", name)}
 	case s.peers == nil:
-		return peerAnswer{err: errors.New("this broker is alone")}
+		return peerAnswer{err: errors.New("this broker has no peers")}
 	}
 	status, err := s.peers.Status(ctx, name, to, chain.Ref().Revision)
 	if broker.KindOf(err) == broker.Missing { // it has no such route

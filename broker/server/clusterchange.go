@@ -19,7 +19,7 @@ func (s *Server) checkClusterChange(ctx context.Context, command fsm.Command) er
 	}
 	var e event.Event
 	var chain policy.Chain
-	err := s.viewAsLeader(ctx, func(state *fsm.State) {
+	err := s.readAsLeader(ctx, func(state *fsm.State) {
 		chain = state.Chain()
 		command := command.WithRulesOf(state)
 		command.At = s.now()
@@ -54,7 +54,7 @@ func (s *Server) checkRulesKnown(ctx context.Context, chain policy.Chain, seats 
 		switch {
 		case answer.err != nil:
 			return broker.Refusef(broker.Conflict, "start it, or: pim-ssh cluster remove "+string(name),
-				"%s does not answer, so nobody knows whether it knows rules %d: %w", name, rules, answer.err)
+				"%s does not answer, so its support for rules %d cannot be checked: %w", name, rules, answer.err)
 		case answer.Rules < rules:
 			return broker.Refusef(broker.Conflict, "upgrade pim-brokerd on "+string(name)+" first",
 				"%s runs pim-brokerd %.40s, which does not know rules %d", name, answer.Version, rules)
@@ -82,7 +82,7 @@ func (s *Server) checkMajorityRemains(ctx context.Context, chain policy.Chain, s
 		return nil
 	}
 	slices.Sort(silent)
-	hint := "add another one first: pim-ssh cluster add"
+	hint := "add another broker first: pim-ssh cluster add"
 	if len(silent) > 0 {
 		hint = "start " + string(silent[0]) + " first, or remove that one"
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 // errOthersSeed says that a seed belongs to another person: with a copy of it somebody could test that person's codes.
-var errOthersSeed = errors.New("the seed is somebody else's")
+var errOthersSeed = errors.New("the seed belongs to another person")
 
-// checkCode checks a code against a person's sealed seed, which this broker's identity key opens. A seed that it does not
-// open is an error, not a wrong code.
+// checkCode checks a code against a person's sealed seed, which this broker's identity key opens. A seed that it does
+// not open is an error, not a wrong code.
 func checkCode(sealed []byte, identity ed25519.PrivateKey, person statement.Person, code string,
 	at statement.Time) (*broker.CodeCheck, error) {
 	seed, err := totp.Unseal(sealed, identity)

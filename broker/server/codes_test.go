@@ -261,11 +261,11 @@ func TestSeedThatTheLeaderCannotOpenIsNoWrongCode(t *testing.T) {
 	before := j.events()
 	for range fsm.MaxFailures + 1 {
 		says(j.requestWithCode("alice", j.code(seed)),
-			"the broker that leads cannot check alice's codes: the seed was not sealed to this broker")
+			"the leader cannot check alice's codes: the seed was not sealed to this broker")
 	}
 	fresh, err := totp.Generate(rand.Reader, "erin")
 	j.must(err)
-	says(j.codesEnrolment("erin", fresh, j.server.now(), nil), "the new seed must be for every broker of the policy")
+	says(j.codesEnrolment("erin", fresh, j.server.now(), nil), "the new seed must be encrypted to every broker of the policy")
 	if after := j.events(); after != before {
 		t.Errorf("%d events of codes that were never checked", after-before)
 	}

@@ -15,7 +15,7 @@ import (
 type connections struct {
 	total, perAddress int
 
-	mu   sync.Mutex
+	mu   sync.Mutex // guards the fields below, and the list elements and removed of each connection
 	open int
 	idle *list.List // of *connection, the most recently used last
 	from map[string]*addressConnections
@@ -185,7 +185,7 @@ func keepConnection(ctx context.Context) (letGo func()) {
 // unusedConnections are connections that have not sent a request yet. http.Server.Shutdown waits five seconds for them,
 // and clients keep spare ones that never send any.
 type unusedConnections struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // guards open and closed
 	open   map[net.Conn]struct{}
 	closed bool
 }

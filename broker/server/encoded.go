@@ -12,7 +12,7 @@ import (
 
 // encodedPolicies caches encoded policies, which are large and may be sent to ten thousand slow readers at once.
 type encodedPolicies struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards texts
 	texts map[string][]byte
 }
 

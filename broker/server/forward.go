@@ -28,7 +28,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			return false, err
 		}
 		if r.Header.Get(api.HeaderPassed) != "" {
-			return false, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker does not lead: %w",
+			return false, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot forward a request twice: %w",
 				fsm.ErrNotLeader)
 		}
 		answer, err := s.forwardTo(r, leader, body)
@@ -36,8 +36,8 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, body []byte) (b
 			continue
 		}
 		if err != nil {
-			return false, broker.Refusef(broker.Unavailable, "send the same statement again: it counts once",
-				"the broker that leads did not answer: %w", err)
+			return false, broker.Refusef(broker.Unavailable, "try again: a statement that is sent twice counts once",
+				"the leader did not answer: %w", err)
 		}
 		w.Header().Set(api.HeaderLeader, leader.Address)
 		s.logFailure(r, answer.Write(w))

@@ -19,12 +19,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// HeaderSignature carries the signature of a hook's answer: base64 of an SSHSIG blob over the body's exact bytes, in
-// the namespace hook@pim-ssh.
-const HeaderSignature = "PIM-Hook-Signature"
+// headerHookSignature carries the signature of a hook's answer: base64 of an SSHSIG blob over the body's exact bytes,
+// in the namespace hook@pim-ssh.
+const headerHookSignature = "PIM-Hook-Signature"
 
-// KindHook is the namespace of hooks' signatures, which keeps them apart from all others.
-const KindHook statement.Kind = "hook"
+// kindHook is the namespace of hooks' signatures, which keeps them apart from all others.
+const kindHook statement.Kind = "hook"
 
 // Limits of a call to a hook.
 const (
@@ -33,8 +33,8 @@ const (
 	maxWhy        = 200      // bytes
 )
 
-// Evaluation is the question to a hook, as JSON in the body of a POST.
-type Evaluation struct {
+// hookQuestion is the question to a hook, as JSON in the body of a POST.
+type hookQuestion struct {
 	V          int                  `json:"v"`
 	Evaluation string               `json:"evaluation"` // 32 random hex digits, which the answer must repeat
 	Statement  statement.Proof      `json:"statement"`  // the request or decision, as its author signed it
@@ -45,22 +45,22 @@ type Evaluation struct {
 	Source     string               `json:"source"` // the address that the statement came from
 }
 
-// HookWord is the verdict in a hook's answer.
-type HookWord string
+// hookVerdict is the verdict in a hook's answer.
+type hookVerdict string
 
 // All verdicts. The zero value is none of them.
 const (
-	Allow  HookWord = "allow"
-	Refuse HookWord = "refuse"
-	Demand HookWord = "demand" // so many approvals beside the role's own
+	hookAllow  hookVerdict = "allow"
+	hookRefuse hookVerdict = "refuse"
+	hookDemand hookVerdict = "demand" // so many approvals beside the role's own
 )
 
-// HookAnswer is the body of a hook's answer, signed. Unknown members are refused.
-type HookAnswer struct {
-	Evaluation string   `json:"evaluation"`
-	Verdict    HookWord `json:"verdict"`
-	Approvals  int      `json:"approvals,omitzero"` // with demand: 1 to broker.MaxMore
-	Why        string   `json:"why,omitzero"`
+// hookAnswer is the body of a hook's answer, signed. Unknown members are refused.
+type hookAnswer struct {
+	Evaluation string      `json:"evaluation"`
+	Verdict    hookVerdict `json:"verdict"`
+	Approvals  int         `json:"approvals,omitzero"` // with demand: 1 to broker.MaxMore
+	Why        string      `json:"why,omitzero"`
 }
 
 // hookCaller calls the hooks of roles, a limited number at once. It is safe for concurrent use.
@@ -85,10 +85,10 @@ func newHookCaller(random io.Reader) *hookCaller {
 	}
 }
 
-// Ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
+// ask asks a role's hook. Anything but a well-formed answer to this question in time, signed by the hook's key, is a
 // refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
 // nil.
-func (h *hookCaller) Ask(ctx context.Context, hook policy.Hook, about Evaluation) (*broker.HookVerdict, error) {
+func (h *hookCaller) ask(ctx context.Context, hook policy.Hook, about hookQuestion) (*broker.HookVerdict, error) {
 	release, err := h.slots.take(about.Person, hook.URL)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (h *hookCaller) Ask(ctx context.Context, hook policy.Hook, about Evaluation
 	case err != nil:
 		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: true, Why: "it did not answer"}, err
 	default:
-		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: answer.Verdict == Refuse,
+		return &broker.HookVerdict{Evaluation: about.Evaluation, Refused: answer.Verdict == hookRefuse,
 			More: answer.Approvals, Why: answer.Why}, nil
 	}
 }
@@ -117,35 +117,35 @@ type answerFault string
 
 func (s answerFault) Error() string { return string(s) }
 
-func (h *hookCaller) answer(ctx context.Context, hook policy.Hook, about Evaluation) (HookAnswer, error) {
+func (h *hookCaller) answer(ctx context.Context, hook policy.Hook, about hookQuestion) (hookAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	body, err := json.Marshal(about, json.Deterministic(true))
 	if err != nil {
-		return HookAnswer{}, fmt.Errorf("evaluation: %w", err)
+		return hookAnswer{}, fmt.Errorf("evaluation: %w", err)
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, hook.URL, bytes.NewReader(body))
 	if err != nil {
-		return HookAnswer{}, fmt.Errorf("evaluation: %w", err)
+		return hookAnswer{}, fmt.Errorf("evaluation: %w", err)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := h.client.Do(request)
 	if err != nil {
-		return HookAnswer{}, err
+		return hookAnswer{}, err
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return HookAnswer{}, answerFault(fmt.Sprintf("it answered %d", response.StatusCode))
+		return hookAnswer{}, answerFault(fmt.Sprintf("it answered %d", response.StatusCode))
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxHookAnswer+1))
 	if err != nil {
-		return HookAnswer{}, err
+		return hookAnswer{}, err
 	}
 	if len(data) > maxHookAnswer {
-		return HookAnswer{}, answerFault(fmt.Sprintf("its answer is larger than %d bytes", maxHookAnswer))
+		return hookAnswer{}, answerFault(fmt.Sprintf("its answer is larger than %d bytes", maxHookAnswer))
 	}
-	if err := signedBy(hook.Key, data, response.Header.Values(HeaderSignature)); err != nil {
-		return HookAnswer{}, err
+	if err := signedBy(hook.Key, data, response.Header.Values(headerHookSignature)); err != nil {
+		return hookAnswer{}, err
 	}
 	return decodeHookAnswer(data, about.Evaluation)
 }
@@ -159,7 +159,7 @@ func signedBy(key statement.Key, data []byte, signatures []string) error {
 	if err != nil {
 		return answerFault("its answer's signature is not in base64")
 	}
-	signers, err := statement.OpenPayload(KindHook, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
+	signers, err := statement.OpenPayload(kindHook, statement.Proof{Payload: data, Signatures: [][]byte{blob}})
 	if err != nil || len(signers) != 1 {
 		return errors.Join(answerFault("its answer's signature does not hold"), err)
 	}
@@ -169,26 +169,26 @@ func signedBy(key statement.Key, data []byte, signatures []string) error {
 	return nil
 }
 
-func decodeHookAnswer(data []byte, evaluation string) (HookAnswer, error) {
-	var answer HookAnswer
+func decodeHookAnswer(data []byte, evaluation string) (hookAnswer, error) {
+	var answer hookAnswer
 	if err := statement.DecodeStrict(data, &answer); err != nil {
-		return HookAnswer{}, errors.Join(answerFault("its answer is not understood"), err)
+		return hookAnswer{}, errors.Join(answerFault("its answer is not understood"), err)
 	}
 	if err := statement.CheckText(answer.Why, maxWhy); err != nil {
-		return HookAnswer{}, errors.Join(answerFault("its reason is no plain text of at most 200 bytes"), err)
+		return hookAnswer{}, errors.Join(answerFault("its reason is no plain text of at most 200 bytes"), err)
 	}
 	if answer.Evaluation != evaluation {
-		return HookAnswer{}, answerFault("its answer is to another evaluation")
+		return hookAnswer{}, answerFault("its answer is to another evaluation")
 	}
 	fits := false
 	switch answer.Verdict {
-	case Allow, Refuse:
+	case hookAllow, hookRefuse:
 		fits = answer.Approvals == 0
-	case Demand:
+	case hookDemand:
 		fits = answer.Approvals >= 1 && answer.Approvals <= broker.MaxMore
 	}
 	if !fits {
-		return HookAnswer{}, answerFault("its verdict is none that a hook may give")
+		return hookAnswer{}, answerFault("its verdict is none that a hook may give")
 	}
 	return answer, nil
 }

@@ -27,13 +27,13 @@ type hookServer struct {
 	t      *testing.T
 	key    ssh.Signer
 	server *httptest.Server
-	asked  atomic.Pointer[Evaluation]
+	asked  atomic.Pointer[hookQuestion]
 }
 
-func newHookServer(t *testing.T, answers func(s *hookServer, w http.ResponseWriter, asked Evaluation)) *hookServer {
+func newHookServer(t *testing.T, answers func(s *hookServer, w http.ResponseWriter, asked hookQuestion)) *hookServer {
 	s := &hookServer{t: t, key: brokertest.Key(t)}
 	s.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var asked Evaluation
+		var asked hookQuestion
 		if err := json.UnmarshalRead(r.Body, &asked); err != nil || r.Method != http.MethodPost {
 			t.Errorf("asked by %s: %v", r.Method, err)
 		}
@@ -55,20 +55,20 @@ func (s *hookServer) sign(w http.ResponseWriter, kind statement.Kind, key ssh.Si
 		s.t.Error(err)
 		return
 	}
-	w.Header().Add(HeaderSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
+	w.Header().Add(headerHookSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
 	fmt.Fprint(w, body)
 }
 
 // hookAnswers is a signed answer with these JSON members after the evaluation.
-func hookAnswers(words string) func(*hookServer, http.ResponseWriter, Evaluation) {
-	return func(s *hookServer, w http.ResponseWriter, asked Evaluation) {
-		s.sign(w, KindHook, s.key, fmt.Sprintf(`{"evaluation":%q,%s}`, asked.Evaluation, words))
+func hookAnswers(words string) func(*hookServer, http.ResponseWriter, hookQuestion) {
+	return func(s *hookServer, w http.ResponseWriter, asked hookQuestion) {
+		s.sign(w, kindHook, s.key, fmt.Sprintf(`{"evaluation":%q,%s}`, asked.Evaluation, words))
 	}
 }
 
-func evaluation(t *testing.T) Evaluation {
+func evaluation(t *testing.T) hookQuestion {
 	deployment := brokertest.New(t, nil)
-	return Evaluation{Statement: deployment.Ask("alice", "db-admin", "db1", 60, deployment.Keys["alice"], nil),
+	return hookQuestion{Statement: deployment.Ask("alice", "db-admin", "db1", 60, deployment.Keys["alice"], nil),
 		Person: "alice", Role: "db-admin",
 		Hosts: []statement.HostName{"db1"}, Source: "192.0.2.7"}
 }
@@ -86,7 +86,7 @@ func TestHookVerdicts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, asked := newHookServer(t, hookAnswers(try.words)), evaluation(t)
-			got, err := newHookCaller(rand.Reader).Ask(t.Context(), s.hook(), asked)
+			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), asked)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -107,57 +107,57 @@ func TestThreatHookEveryWrongAnswerRefuses(t *testing.T) {
 	allow := func(evaluation string) string { return fmt.Sprintf(`{"evaluation":%q,"verdict":"allow"}`, evaluation) }
 	elsewhere := newHookServer(t, hookAnswers(`"verdict":"allow"`))
 	for name, try := range map[string]struct {
-		answers func(*hookServer, http.ResponseWriter, Evaluation)
+		answers func(*hookServer, http.ResponseWriter, hookQuestion)
 		why     string
 	}{
-		"unsigned": {func(s *hookServer, w http.ResponseWriter, e Evaluation) { fmt.Fprint(w, allow(e.Evaluation)) },
+		"unsigned": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) { fmt.Fprint(w, allow(e.Evaluation)) },
 			"not signed"},
-		"signed twice": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			w.Header().Add(HeaderSignature, "AAAA")
-			s.sign(w, KindHook, s.key, allow(e.Evaluation))
+		"signed twice": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			w.Header().Add(headerHookSignature, "AAAA")
+			s.sign(w, kindHook, s.key, allow(e.Evaluation))
 		}, "not signed"},
-		"signed with nothing": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			w.Header().Set(HeaderSignature, "")
+		"signed with nothing": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			w.Header().Set(headerHookSignature, "")
 			fmt.Fprint(w, allow(e.Evaluation))
 		}, "does not hold"},
-		"signed with no base64": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			w.Header().Set(HeaderSignature, "!")
+		"signed with no base64": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			w.Header().Set(headerHookSignature, "!")
 			fmt.Fprint(w, allow(e.Evaluation))
 		}, "base64"},
-		"by another key": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			s.sign(w, KindHook, brokertest.Key(t), allow(e.Evaluation))
+		"by another key": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			s.sign(w, kindHook, brokertest.Key(t), allow(e.Evaluation))
 		}, "another key"},
-		"for another purpose": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
+		"for another purpose": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
 			s.sign(w, statement.KindDecision, s.key, allow(e.Evaluation))
 		}, "does not hold"},
-		"over other bytes": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			s.sign(w, KindHook, s.key, allow(e.Evaluation)[:40])
+		"over other bytes": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			s.sign(w, kindHook, s.key, allow(e.Evaluation)[:40])
 			fmt.Fprint(w, allow(e.Evaluation)[40:]+" ")
 		}, "does not hold"},
-		"to another evaluation": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			s.sign(w, KindHook, s.key, allow(strings.Repeat("0", 32)))
+		"to another evaluation": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			s.sign(w, kindHook, s.key, allow(strings.Repeat("0", 32)))
 		}, "another evaluation"},
-		"huge": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			s.sign(w, KindHook, s.key, allow(e.Evaluation)+strings.Repeat(" ", maxHookAnswer))
+		"huge": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			s.sign(w, kindHook, s.key, allow(e.Evaluation)+strings.Repeat(" ", maxHookAnswer))
 		}, "larger than"},
-		"huge headers": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
+		"huge headers": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
 			w.Header().Set("X-Filler", strings.Repeat("x", 8*maxHookAnswer))
-			s.sign(w, KindHook, s.key, allow(e.Evaluation))
+			s.sign(w, kindHook, s.key, allow(e.Evaluation))
 		}, "did not answer"},
-		"elsewhere": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
+		"elsewhere": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
 			w.Header().Set("Location", elsewhere.server.URL)
 			w.WriteHeader(http.StatusTemporaryRedirect)
 		}, "answered 307"},
-		"not found": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
+		"not found": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
 			w.WriteHeader(http.StatusNotFound)
-			s.sign(w, KindHook, s.key, allow(e.Evaluation))
+			s.sign(w, kindHook, s.key, allow(e.Evaluation))
 		}, "answered 404"},
-		"broken off": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
+		"broken off": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
 			w.Header().Set("Content-Length", "100")
 			fmt.Fprint(w, "{")
 		}, "did not answer"},
-		"no JSON": {func(s *hookServer, w http.ResponseWriter, e Evaluation) {
-			s.sign(w, KindHook, s.key, "ok")
+		"no JSON": {func(s *hookServer, w http.ResponseWriter, e hookQuestion) {
+			s.sign(w, kindHook, s.key, "ok")
 		}, "not understood"},
 		"an unknown member":       {hookAnswers(`"verdict":"allow","grant":true`), "not understood"},
 		"two verdicts":            {hookAnswers(`"verdict":"refuse","verdict":"allow"`), "not understood"},
@@ -173,7 +173,7 @@ func TestThreatHookEveryWrongAnswerRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newHookServer(t, try.answers)
-			got, err := newHookCaller(rand.Reader).Ask(t.Context(), s.hook(), evaluation(t))
+			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
 			if err == nil || got == nil || !got.Refused || got.More != 0 || !strings.Contains(got.Why, try.why) ||
 				len(got.Evaluation) != 32 {
 				t.Errorf("got %+v, %v: want a refusal that says %q", got, err, try.why)
@@ -196,9 +196,9 @@ func TestThreatHookSilenceRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			over := make(chan struct{})
-			s := newHookServer(t, func(_ *hookServer, w http.ResponseWriter, _ Evaluation) { begin(w); <-over })
+			s := newHookServer(t, func(_ *hookServer, w http.ResponseWriter, _ hookQuestion) { begin(w); <-over })
 			t.Cleanup(func() { close(over) })
-			got, err := newHookCaller(rand.Reader).Ask(t.Context(), s.hook(), evaluation(t))
+			got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
 			if err == nil || !got.Refused || got.Why != "it did not answer" {
 				t.Errorf("got %+v, %v", got, err)
 			}
@@ -207,7 +207,7 @@ func TestThreatHookSilenceRefuses(t *testing.T) {
 	t.Run("nobody there", func(t *testing.T) {
 		s := newHookServer(t, hookAnswers(`"verdict":"allow"`))
 		s.server.Close()
-		got, err := newHookCaller(rand.Reader).Ask(t.Context(), s.hook(), evaluation(t))
+		got, err := newHookCaller(rand.Reader).ask(t.Context(), s.hook(), evaluation(t))
 		if err == nil || !got.Refused || got.Why != "it did not answer" {
 			t.Errorf("got %+v, %v", got, err)
 		}
@@ -218,18 +218,18 @@ func TestThreatHookSilenceRefuses(t *testing.T) {
 func TestHooksAtOnceAreLimited(t *testing.T) {
 	asked := make(chan struct{}, hooksPerPerson)
 	over := make(chan struct{})
-	s := newHookServer(t, func(*hookServer, http.ResponseWriter, Evaluation) { asked <- struct{}{}; <-over })
+	s := newHookServer(t, func(*hookServer, http.ResponseWriter, hookQuestion) { asked <- struct{}{}; <-over })
 	hooks := newHookCaller(rand.Reader)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, hooksPerPerson)
 	question := evaluation(t)
 	for range hooksPerPerson {
-		go func() { _, err := hooks.Ask(ctx, s.hook(), question); ended <- err }()
+		go func() { _, err := hooks.ask(ctx, s.hook(), question); ended <- err }()
 	}
 	for range hooksPerPerson {
 		<-asked
 	}
-	got, err := hooks.Ask(ctx, s.hook(), question)
+	got, err := hooks.ask(ctx, s.hook(), question)
 	if got != nil || broker.KindOf(err) != broker.Unavailable || len(ended) > 0 {
 		t.Errorf("one more gets %+v, %v, after %d others", got, err, len(ended))
 	}

@@ -24,7 +24,7 @@ type hookedBroker struct {
 	*limitedBroker
 	answer atomic.Pointer[string] // the answer's JSON after the evaluation
 	asked  atomic.Int32
-	last   atomic.Pointer[Evaluation]
+	last   atomic.Pointer[hookQuestion]
 }
 
 func newHookedBroker(t *testing.T) *hookedBroker {
@@ -32,17 +32,17 @@ func newHookedBroker(t *testing.T) *hookedBroker {
 	key := brokertest.Key(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.asked.Add(1)
-		var asked Evaluation
+		var asked hookQuestion
 		if err := json.UnmarshalRead(r.Body, &asked); err != nil {
 			t.Error(err)
 		}
 		h.last.Store(&asked)
 		body := fmt.Sprintf(`{"evaluation":%q,%s}`, asked.Evaluation, *h.answer.Load())
-		proof, err := statement.SignPayload(KindHook, []byte(body), key)
+		proof, err := statement.SignPayload(kindHook, []byte(body), key)
 		if err != nil {
 			t.Error(err)
 		}
-		w.Header().Set(HeaderSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
+		w.Header().Set(headerHookSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
 		fmt.Fprint(w, body)
 	}))
 	t.Cleanup(server.Close)

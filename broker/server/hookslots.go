@@ -17,7 +17,7 @@ const (
 
 // slots counts the calls of hooks that are under way. The zero value has none.
 type slots struct {
-	mu       sync.Mutex
+	mu       sync.Mutex // guards total, byPerson and byURL
 	total    int
 	byPerson map[statement.Person]int
 	byURL    map[string]int
@@ -29,7 +29,7 @@ func (s *slots) take(person statement.Person, url string) (release func(), err e
 	defer s.mu.Unlock()
 	if s.total >= hooksAtOnce || s.byPerson[person] >= hooksPerPerson || s.byURL[url] >= hooksPerURL {
 		return nil, broker.Refusef(broker.Unavailable, "try again in a moment",
-			"too many hooks are being asked at once")
+			"too many hook calls at once")
 	}
 	if s.byPerson == nil {
 		s.byPerson, s.byURL = map[statement.Person]int{}, map[string]int{}
@@ -52,8 +52,8 @@ func countDown[K comparable](counts map[K]int, key K) {
 	}
 }
 
-// Used returns how much of the limit of calls is used, in all or by the busiest hook, from 0 to 1.
-func (h *hookCaller) Used() float64 {
+// used returns how much of the limit of calls is used, in all or by the busiest hook, from 0 to 1.
+func (h *hookCaller) used() float64 {
 	h.slots.mu.Lock()
 	defer h.slots.mu.Unlock()
 	used := float64(h.slots.total) / hooksAtOnce

@@ -25,8 +25,8 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	if n := fill(func(int) statement.Person { return "alice" }, anyURL); n != hooksPerPerson {
 		t.Errorf("one person has %d slots", n)
 	}
-	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.Used() != 1 {
-		t.Errorf("one hook has %d slots, and %v is used", n, h.Used())
+	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.used() != 1 {
+		t.Errorf("one hook has %d slots, and %v is used", n, h.used())
 	}
 	if fill(anybody, anyURL); len(releases) != hooksAtOnce {
 		t.Errorf("%d slots in all", len(releases))
@@ -34,7 +34,7 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	for _, release := range releases {
 		release()
 	}
-	if h.Used() != 0 || len(h.slots.byPerson)+len(h.slots.byURL) != 0 {
+	if h.used() != 0 || len(h.slots.byPerson)+len(h.slots.byURL) != 0 {
 		t.Errorf("%v and %v stay", h.slots.byPerson, h.slots.byURL)
 	}
 }

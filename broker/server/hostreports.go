@@ -88,7 +88,7 @@ func (s *Server) report(index uint64) (*statement.Proof, error) {
 	}
 	reported, is := e.(*event.HostReported)
 	if !is {
-		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is no report", index)
+		return nil, broker.Refusef(broker.Unavailable, "pim-ssh audit verify", "event %d is not a host's report", index)
 	}
 	return &reported.Proof, nil
 }

@@ -28,7 +28,7 @@ const (
 
 // hostStates has the newest state that each host sent to this broker: one entry for each enrolled host at most.
 type hostStates struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // guards by and sweptAt
 	by      map[statement.HostName]heardState
 	sweptAt time.Time
 }
@@ -92,7 +92,7 @@ func withRefusalsOnly(state hoststate.State) hoststate.State {
 func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) {
 	key, shown := hostKey(r)
 	if !shown {
-		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller showed no host's key")
+		return nil, broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "the caller presented no host key as its TLS certificate")
 	}
 	control := http.NewResponseController(w)
 	if err := control.EnableFullDuplex(); err != nil {
@@ -143,7 +143,7 @@ func (s *Server) parseState(line []byte) hoststate.State {
 	}
 	s.malformed.Add(1)
 	return hoststate.State{Findings: []hoststate.Finding{hoststate.RefusesEverything("state_unread",
-		fmt.Sprintf("brokers cannot read what this host says about itself: %.100q", err), "pim-hostd doctor")}}
+		fmt.Sprintf("brokers cannot parse this host's state: %.100q", err), "pim-hostd doctor")}}
 }
 
 // peerHostStates tells another broker the states that hosts sent to this one. It works without a leader.

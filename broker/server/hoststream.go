@@ -50,7 +50,7 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 
 // lastSeen is when this broker last served each host's stream.
 type lastSeen struct {
-	mu sync.Mutex
+	mu sync.Mutex // guards at
 	at map[statement.HostName]statement.Time
 }
 

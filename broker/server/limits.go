@@ -11,7 +11,7 @@ func (s *Server) LimitsUsed() map[string]float64 {
 		"statements":       float64(len(s.filing)) / maxFiling,
 		"large_statements": float64(len(s.large)) / maxLarge,
 		"statement_rate":   max(s.knownKeys.mostUsed(s.now()), s.endKeys.mostUsed(s.now())),
-		"hooks":            s.hooks.Used(),
+		"hooks":            s.hooks.used(),
 	}
 }
 

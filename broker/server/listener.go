@@ -57,11 +57,11 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 	select {
 	case l.handshakes <- struct{}{}:
 	case <-wait.C:
-		return nil, errors.New("too many callers at once")
+		return nil, errors.New("too many TLS handshakes at once")
 	}
 	conn.releaseSlot = sync.OnceFunc(func() { <-l.handshakes })
 	if hungUp(conn.Conn) { // it gave up while it waited, and has probably dialled again
-		return nil, errors.New("the caller has hung up")
+		return nil, errors.New("the client closed the connection")
 	}
 	return nil, nil
 }

@@ -14,7 +14,7 @@ import (
 // peerIndex tells another broker how many events there are.
 func (s *Server) peerIndex(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var answer api.PeerIndex
-	err := s.viewForPeer(r, func(state *fsm.State) { answer.Events = state.Index() })
+	err := s.readForPeer(r, func(state *fsm.State) { answer.Events = state.Index() })
 	return answer, err
 }
 
@@ -58,21 +58,21 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 // checkPeer refuses callers that have not proved the key of a broker in the newest policy that this broker knows.
 func (s *Server) checkPeer(r *http.Request) error {
 	if key, shown := hostKey(r); !shown || !listsBroker(s.member.Chain().Current(), key) {
-		return broker.Refusef(broker.Denied, "", "this is between brokers")
+		return broker.Refusef(broker.Denied, "", "only a broker of the policy may call this route")
 	}
 	return nil
 }
 
-// viewForPeer calls fn with the state for a caller that has proved the key of a broker in the current policy. Only the
+// readForPeer calls fn with the state for a caller that has proved the key of a broker in the current policy. Only the
 // leader answers: two brokers that both asked on would ask each other for ever.
-func (s *Server) viewForPeer(r *http.Request, fn func(*fsm.State)) error {
-	denied := broker.Refusef(broker.Denied, "", "this is between brokers")
+func (s *Server) readForPeer(r *http.Request, fn func(*fsm.State)) error {
+	denied := broker.Refusef(broker.Denied, "", "only a broker of the policy may call this route")
 	key, shown := hostKey(r)
 	if !shown {
 		return denied
 	}
 	refused := error(denied)
-	err := s.viewAsLeader(r.Context(), func(state *fsm.State) {
+	err := s.readAsLeader(r.Context(), func(state *fsm.State) {
 		if listsBroker(state.Chain().Current(), key) {
 			refused = nil
 			fn(state)
@@ -84,7 +84,7 @@ func (s *Server) viewForPeer(r *http.Request, fn func(*fsm.State)) error {
 	return refused
 }
 
-func (s *Server) viewAsLeader(ctx context.Context, fn func(*fsm.State)) error {
+func (s *Server) readAsLeader(ctx context.Context, fn func(*fsm.State)) error {
 	if s.peer == nil {
 		return s.cluster.ReadLinearizable(ctx, fn)
 	}

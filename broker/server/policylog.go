@@ -14,8 +14,8 @@ const policyLogReach = 1 << 16
 // policyLog caches the policies that a range of the log adopted or found forked: when ten thousand hosts were
 // disconnected for the same hour, the log of that hour is read once.
 type policyLog struct {
-	mu       sync.Mutex
-	from, to uint64 // the range that was read
+	mu       sync.Mutex // guards from, to and found
+	from, to uint64     // the range that was read
 	found    []loggedPolicy
 }
 
@@ -69,7 +69,7 @@ func readPolicies(read func(index uint64, limit int) ([][]byte, <-chan struct{},
 		}
 		if len(leaves) == 0 {
 			return nil, broker.Refusef(broker.Unavailable, "try again in a moment",
-				"this broker's log does not reach event %d yet", from)
+				"this broker has no event %d yet", from)
 		}
 		for i, leaf := range leaves {
 			proof, is, err := policyIn(leaf)

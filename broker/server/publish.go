@@ -67,7 +67,7 @@ func (r *Publisher) Run(ctx context.Context) {
 		_, grown, err := r.Events.Events(r.head.Size, 1)
 		if err == nil {
 			begun := time.Now()
-			err = r.Publish()
+			err = r.publish()
 			pause = min(max(pause, 50*time.Since(begun)), publishBusy)
 		}
 		if err != nil {
@@ -91,8 +91,8 @@ func (r *Publisher) Run(ctx context.Context) {
 	}
 }
 
-// Publish appends to the record what this broker has applied, and signs a checkpoint.
-func (r *Publisher) Publish() error {
+// publish appends to the record what this broker has applied, and signs a checkpoint.
+func (r *Publisher) publish() error {
 	var checkpoint audit.Checkpoint
 	err := r.Events.ReadStale(func(state *fsm.State) {
 		checkpoint.Size, checkpoint.Deployment, checkpoint.State = state.Index(), state.Chain().Deployment(),
@@ -122,7 +122,7 @@ func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
 	if err != nil && before.Size > 0 {
-		r.Log.Warn("the record's files are damaged and made anew from the events", "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
 	}
 	return err
@@ -133,7 +133,7 @@ func (r *Publisher) grow(size uint64) error {
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
-		err = fmt.Errorf("this broker signed %d events, and its event log does not hold them: %w", signed.Size,
+		err = fmt.Errorf("this broker signed a checkpoint of %d events, but events.db has fewer: %w", signed.Size,
 			audit.ErrShrunk)
 	}
 	if err != nil || r.head == signed {
@@ -174,7 +174,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
 		return r.clear()
 	case err != nil:
-		r.Log.Warn("the record on disk is damaged and made anew from the events", "dir", r.Dir, "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "dir", r.Dir, "error", err)
 		return r.clear()
 	}
 	return r.removeLeftovers()
@@ -218,7 +218,7 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 		before = newest.LogHead
 	}
 	if err := audit.Extends(r.files(), before, r.head); err != nil {
-		return fmt.Errorf("this broker signed another log before, and signs no second one: %w", err)
+		return fmt.Errorf("refusing to sign a checkpoint that contradicts an earlier one: %w", err)
 	}
 	checkpoint.LogHead = r.head
 	text, err := audit.Sign(checkpoint, r.Key)
@@ -287,7 +287,7 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 // markDamaged has all files written again, and refuses the one that was read.
 func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
-		r.Log.Warn("the record on disk is damaged and made anew from the events", "dir", r.Dir, "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "dir", r.Dir, "error", err)
 	}
 	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is being repaired: %w",
 		err)

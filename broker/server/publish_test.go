@@ -135,12 +135,12 @@ func TestRecordFollowsTheLogAfterRestartsAndDamage(t *testing.T) {
 		if harm := damage[step]; harm != nil {
 			harm()
 		}
-		must(t, record.Publish())
+		must(t, record.publish())
 		if step == 4 { // a file of long ago is looked at when somebody asks for it
 			if _, err := record.Read("tile/0/000"); broker.KindOf(err) != broker.Unavailable {
 				t.Errorf("rubbish is handed out: %v", err)
 			}
-			must(t, record.Publish())
+			must(t, record.publish())
 		}
 		signed, err := verifyRecord(t, d, record.Read, seen...)
 		if err != nil || signed.Size != uint64(len(log.leaves)) {
@@ -174,20 +174,20 @@ func TestBrokerSignsNoContradictingLog(t *testing.T) {
 	other.addRefusals(d, 40)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: honest,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Publish())
+	must(t, record.publish())
 	before, err := record.Read(audit.PathCheckpoint)
 	must(t, err)
 	record.Events = other
-	if err := record.Publish(); !errors.Is(err, audit.ErrForked) {
+	if err := record.publish(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log: %v", err)
 	}
 	again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: other, Log: record.Log}
-	if err := again.Publish(); !errors.Is(err, audit.ErrForked) {
+	if err := again.publish(); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("another log, after a restart: %v", err)
 	}
 	short := newTestLog(t, d)
 	back := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: short, Log: record.Log}
-	if err := back.Publish(); !errors.Is(err, audit.ErrShrunk) {
+	if err := back.publish(); !errors.Is(err, audit.ErrShrunk) {
 		t.Errorf("an older log, put back: %v", err)
 	}
 	after, err := again.Read(audit.PathCheckpoint)
@@ -203,7 +203,7 @@ func TestEachOfAThousandFlippedBytesIsNamed(t *testing.T) {
 	log := newTestLog(t, d)
 	log.addRefusals(d, 280)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Publish())
+	must(t, record.publish())
 	named, flips := map[string]int{}, 1000
 	if testing.Short() {
 		flips = 200
@@ -236,7 +236,7 @@ func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
 	d := brokertest.New(t, nil)
 	log := newTestLog(t, d)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	must(t, record.Publish())
+	must(t, record.publish())
 	path := fmt.Sprintf("tile/0/000.p/%d", len(log.leaves))
 	want, err := record.Read(path)
 	must(t, err)
@@ -245,7 +245,7 @@ func TestPartialTileIsReadOncePerCheckpoint(t *testing.T) {
 		t.Errorf("with its file altered: %x, %v", got, err)
 	}
 	log.addRefusals(d, 1)
-	must(t, record.Publish())
+	must(t, record.publish())
 	if _, kept := record.partialTiles.Load(path); kept {
 		t.Error("the tile of the last checkpoint is still in memory")
 	}

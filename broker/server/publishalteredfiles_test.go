@@ -19,7 +19,7 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 	log := newTestLog(t, d)
 	log.addRefusals(d, 300)
 	record := &Publisher{Dir: t.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.DiscardHandler)}
-	must(t, record.Publish())
+	must(t, record.publish())
 	want := map[string][]byte{}
 	for _, name := range files(t, record.Dir) {
 		data, err := record.Read(name)
@@ -47,13 +47,13 @@ func TestAlteredFilesAreNotServed(t *testing.T) {
 			if altered == audit.PathCheckpoint {
 				return // the one in memory is handed out, and the next one written over it
 			}
-			must(t, record.Publish())
+			must(t, record.publish())
 			if data, err := os.ReadFile(filepath.Join(record.Dir, altered)); err != nil ||
 				!bytes.Equal(data, want[altered]) {
 				t.Errorf("flip %d in %s was not repaired: %v", i, altered, err)
 			}
 		})
-		must(t, record.Publish())
+		must(t, record.publish())
 	}
 	if refused < flips/3 {
 		t.Errorf("only %d reads of %d flips were refused", refused, flips)

@@ -37,12 +37,12 @@ func loadTime(b *testing.B, entries int) time.Duration {
 		fsm.Evolve(log.state, &next)
 	}
 	record := &Publisher{Dir: b.TempDir(), Key: d.LogKey, Events: log, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
-	must(b, record.Publish())
+	must(b, record.publish())
 	best := time.Hour
 	for range 200 {
 		again := &Publisher{Dir: record.Dir, Key: d.LogKey, Events: log, Log: record.Log}
 		start := time.Now()
-		must(b, again.Publish())
+		must(b, again.publish())
 		best = min(best, time.Since(start))
 	}
 	return best

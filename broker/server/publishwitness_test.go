@@ -38,7 +38,7 @@ func TestRestoredRecordHasANewOriginForWitnesses(t *testing.T) {
 	source := tiles.FromFS(os.DirFS(record.Dir + "/epoch-2"))
 	for range 2 {
 		log.addRefusals(d, 1)
-		must(t, record.Publish())
+		must(t, record.publish())
 		text, err := source(audit.PathCheckpoint)
 		must(t, err)
 		opened, err := note.Open(text, note.VerifierList(verifier))

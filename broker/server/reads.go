@@ -32,7 +32,7 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 			return nil, err
 		}
 		var body any
-		err = s.view(r.Context(), func(state *fsm.State) error {
+		err = s.readState(r.Context(), func(state *fsm.State) error {
 			now := s.now()
 			person, err := shown.reader(state, now, now)
 			if err == nil {
@@ -124,7 +124,7 @@ func number(r *http.Request, name string) (uint64, bool, error) {
 	}
 	n, err := strconv.ParseUint(query.Get(name), 10, 64)
 	if err != nil || strconv.FormatUint(n, 10) != query.Get(name) {
-		return 0, false, broker.Refusef(broker.Invalid, "", "%s: want a plain number", name)
+		return 0, false, broker.Refusef(broker.Invalid, "", "%s: want a decimal number without a sign or leading zeros", name)
 	}
 	return n, true, nil
 }

@@ -68,14 +68,14 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 			ends = append(ends, s.endOf("dave", grant("erin", some), statement.Revoke))
 		}
 	}
-	s.must(s.record.Publish())
+	s.must(s.record.publish())
 	order := simulation{Address: s.address, Policy: s.deployment.Chain.Current(),
 		Deployment: s.deployment.Chain.Deployment()}
 	if h.missed > 0 {
 		after := s.events() - 1
 		order.After, order.Seen = &after, s.newestHead()
 		s.addUnrelatedEvents(h.missed)
-		s.must(s.record.Publish())
+		s.must(s.record.publish())
 	}
 	fleets := s.startHosts(order, names, h.processes)
 	c := reconnectAll(fleets)
@@ -248,7 +248,7 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
 	s := newTestBroker(b, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3000 })
 	names := s.enrolAll(1000)
-	s.must(s.record.Publish())
+	s.must(s.record.publish())
 	const events = 320
 	cost := func() time.Duration {
 		used := cpuTime()

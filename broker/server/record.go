@@ -47,7 +47,7 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	key, shown := hostKey(r)
 	if shown && r.Header.Get(api.HeaderProof) == "" {
-		return s.view(r.Context(), func(state *fsm.State) error {
+		return s.readState(r.Context(), func(state *fsm.State) error {
 			if _, enrolled := state.HostOf(key); !enrolled || entries {
 				return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE",
 					"no host with the key %s may read this", key.Fingerprint())
@@ -59,7 +59,7 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	if err != nil {
 		return err
 	}
-	return s.view(r.Context(), func(state *fsm.State) error {
+	return s.readState(r.Context(), func(state *fsm.State) error {
 		now := s.now()
 		person, err := evidence.reader(state, now, now)
 		if doc := state.Chain().Current(); err == nil && !doc.Auditor(person) && !doc.Operator(person) {

@@ -61,7 +61,7 @@ func (s *Server) ResealSeeds(ctx context.Context) {
 			pause = resealRetryEvery
 		}
 		if left > 0 && left != logged {
-			s.log.Warn("CODES: not every broker can check people's codes", "people", left, "error", err, "hint",
+			s.log.Warn("CODES: some TOTP seeds are not encrypted to every broker", "people", left, "error", err, "hint",
 				"see CHANGING BROKERS in pim-brokerd(8)")
 		}
 		logged = left
@@ -73,7 +73,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 	var doc *policy.Document
 	var rules int
 	stale := map[statement.Person][]byte{}
-	if err := s.viewAsLeader(ctx, func(state *fsm.State) {
+	if err := s.readAsLeader(ctx, func(state *fsm.State) {
 		doc, rules = state.Chain().Current(), state.Rules()
 		brokers := recipientsOf(doc)
 		for person, sealed := range state.SealedSeeds() {
@@ -85,7 +85,7 @@ func (s *Server) resealOnce(ctx context.Context) (left int, why error) {
 		return 0, nil // another broker leads, or nothing is to do
 	}
 	if rules < event.ResealRules {
-		return len(stale), errors.New("seeds follow the brokers from rules 6 on: pim-ssh cluster rules")
+		return len(stale), errors.New("re-encrypting seeds needs rules 6; run: pim-ssh cluster rules 6")
 	}
 	answering := maps.Clone(doc.Brokers)
 	for people := range slices.Chunk(slices.Sorted(maps.Keys(stale)), event.MaxResealed) {
@@ -140,7 +140,7 @@ func (s *Server) askToReseal(ctx context.Context, doc *policy.Document,
 			return seed, nil
 		}
 	}
-	return event.ResealedSeed{}, errors.New("no broker that answers has a key that opens the seed of " + string(of))
+	return event.ResealedSeed{}, errors.New("no reachable broker can decrypt the seed of " + string(of))
 }
 
 // peerSeed seals a seed again for the leader. The caller chooses neither the seed nor the recipients: both come from
@@ -160,7 +160,7 @@ func (s *Server) peerSeed(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	seed, err := s.reseal(doc, person, sealed)
 	if err != nil {
-		return nil, broker.Refusef(broker.Missing, "", "this broker opens no seed of that person: %w", err)
+		return nil, broker.Refusef(broker.Missing, "", "this broker cannot decrypt that person's seed: %w", err)
 	}
 	return seed, nil
 }

@@ -55,11 +55,11 @@ func (g checkedRoute) check(r *http.Request) error {
 func (g checkedRoute) checkQuery(raw string) error {
 	values, err := url.ParseQuery(raw)
 	if err != nil || strings.ContainsAny(raw, "%+") {
-		return broker.Refusef(broker.Invalid, "", "the query is not plain")
+		return broker.Refusef(broker.Invalid, "", "the query is malformed or has escapes")
 	}
 	for name, given := range values {
 		if !slices.Contains(g.route.Query, name) || len(given) != 1 {
-			return broker.Refusef(broker.Invalid, "", "%s takes no such query", g.route.Path)
+			return broker.Refusef(broker.Invalid, "", "%s has an unknown or repeated query parameter", g.route.Path)
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func (g checkedRoute) checkQuery(raw string) error {
 // logFailure logs causes that the answer does not contain.
 func (s *Server) logFailure(r *http.Request, err error) {
 	if err != nil && (broker.KindOf(err) == "" || broker.KindOf(err) == broker.Unavailable) {
-		s.log.Warn("request not answered", "method", r.Method, "path", r.URL.Path, "error", err)
+		s.log.Warn("request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 	}
 }
 

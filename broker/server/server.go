@@ -29,10 +29,11 @@ type Cluster interface {
 	// Propose has the cluster decide a command, to which it adds its own time. A refusal is a *broker.Error. After
 	// Unavailable the outcome is unknown, and proposing the same command again is harmless.
 	Propose(ctx context.Context, command fsm.Command) (fsm.Outcome, error)
-	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with Unavailable. fn must
-	// not keep the state.
+	// ReadLinearizable calls fn with a state that has everything acknowledged before the call, or fails with
+	// Unavailable. fn must not keep the state.
 	ReadLinearizable(ctx context.Context, fn func(*fsm.State)) error
-	// ReadUnconfirmed is ReadLinearizable without the proof that this broker still leads. What it shows needs a commit to confirm it.
+	// ReadUnconfirmed is ReadLinearizable without the proof that this broker still leads. What it shows needs a commit
+	// to confirm it.
 	ReadUnconfirmed(ctx context.Context, fn func(*fsm.State)) error
 	// Events returns at most limit committed events from index on, as their leaf bytes, and a channel that is closed
 	// when more are committed.
@@ -195,8 +196,8 @@ func (s *Server) handlers() map[api.RouteName]handler {
 	}
 }
 
-// view calls ask with the state, and returns its error or why there is no state to see.
-func (s *Server) view(ctx context.Context, ask func(*fsm.State) error) error {
+// readState calls ask with the state, and returns its error or why there is no state to see.
+func (s *Server) readState(ctx context.Context, ask func(*fsm.State) error) error {
 	var refused error
 	err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) { refused = ask(state) })
 	return cmp.Or(err, refused)
@@ -251,7 +252,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if err := server.Shutdown(wait); err != nil {
-		s.log.Warn("stopping with open requests", "error", err)
+		s.log.Warn("requests did not finish in time; closing their connections", "error", err)
 		return server.Close()
 	}
 	return nil

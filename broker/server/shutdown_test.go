@@ -17,8 +17,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 )
 
 // pipeListener is a listener in memory, for tests in virtual time.
@@ -113,9 +111,8 @@ func TestShutdownEndsRequestsThatWaitForALeader(t *testing.T) {
 			b2.Address = "b2:1"
 			doc.Brokers["b2"] = b2
 		})
-		config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: brokertest.Now, Log: io.Discard,
-			Network: transport.Alone()}
-		if err := storage.Bootstrap(config.StorageOptions(), deployment.Chain.Proofs()); err != nil {
+		config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: brokertest.Now, Log: io.Discard}
+		if err := bootstrap(config, deployment.Chain.Proofs()); err != nil {
 			t.Fatal(err)
 		}
 		node, err := cluster.Open(config)

@@ -52,7 +52,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	}
 	if command.Kind == fsm.BeginEpoch {
 		return nil, broker.Refusef(broker.Denied, "pim-brokerd restore FILE, on each broker",
-			"a restore begins with the brokers' disks, and is not filed")
+			"a restore cannot be sent to a running broker")
 	}
 	if passed, err := s.forward(w, r, body); passed || err != nil {
 		return nil, err
@@ -172,13 +172,13 @@ func policyKeys(chain policy.Chain) []statement.Key {
 // checkSignatureCount refuses a large policy with more signatures than there are keys to sign it, before any is
 // verified.
 func (s *Server) checkSignatureCount(ctx context.Context, proof statement.Proof) error {
-	return s.view(ctx, func(state *fsm.State) error {
+	return s.readState(ctx, func(state *fsm.State) error {
 		if len(proof.Signatures) <= len(policyKeys(state.Chain())) {
 			return nil
 		}
 		s.malformed.Add(1)
 		return broker.Refusef(broker.Denied, "pim-ssh policy sign",
-			"it has more signatures than stewards and custodians have keys")
+			"the policy has more signatures than stewards and custodians have keys")
 	})
 }
 
@@ -222,7 +222,7 @@ func readRest(w http.ResponseWriter, r *http.Request, first []byte) ([]byte, err
 func readUpTo(body io.Reader, most int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(body, most))
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "", "the body was not read: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "", "cannot read the request body: %w", err)
 	}
 	return data, nil
 }

@@ -25,11 +25,11 @@ const (
 )
 
 // errGone ends the stream of a reader that disconnected or was too slow; it resumes from where it was.
-var errGone = errors.New("the reader is gone")
+var errGone = errors.New("the stream's reader disconnected")
 
 // streamCounts counts open streams by their readers' names.
 type streamCounts struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards total and by
 	total int
 	by    map[string]int
 }
@@ -62,7 +62,7 @@ func (w *streamCounts) remove(name string) {
 // eventCache caches the newest decoded events, because all streams read the same ones at about the same time. Nobody
 // may change a decoded event.
 type eventCache struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards slots
 	slots [1024]struct {
 		index uint64
 		event event.Event
@@ -183,7 +183,7 @@ type stream struct {
 // returns nothing is sent, so the caller can answer with its error.
 func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
 	far := uint64(0) // how many events there are, when the reader missed too many of them
-	err = st.server.view(ctx, func(state *fsm.State) error {
+	err = st.server.readState(ctx, func(state *fsm.State) error {
 		if err := st.reader.checkAccess(state); err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	if err != nil {
 		return nil, err
 	}
-	err = st.server.view(ctx, func(state *fsm.State) error {
+	err = st.server.readState(ctx, func(state *fsm.State) error {
 		if err := st.reader.checkAccess(state); err != nil {
 			return err
 		}
@@ -316,7 +316,7 @@ func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bo
 // framesFor turns events into frames for the reader, if it may still read.
 func (st *stream) framesFor(ctx context.Context, events []event.Event, now *stateView) (frames []api.Frame,
 	err error) {
-	err = st.server.view(ctx, func(state *fsm.State) error {
+	err = st.server.readState(ctx, func(state *fsm.State) error {
 		now.events = state.Index()
 		err := st.reader.checkAccess(state)
 		if err == nil {

@@ -33,14 +33,14 @@ type Sweep struct {
 	compared uint64 // index at the last comparison
 }
 
-// Run calls Once at every interval until ctx ends.
+// Run calls once at every interval until ctx ends.
 func (s *Sweep) Run(ctx context.Context) {
 	look := time.NewTicker(s.Every)
 	defer look.Stop()
 	for {
 		select {
 		case <-look.C:
-			s.Once(ctx)
+			s.once(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -53,8 +53,8 @@ func (s *Sweep) checkHours(start fsm.Start) (j broker.ProposerChecks) {
 	return j
 }
 
-// Once proposes a Tick when there is something to record, or enough events to compare states.
-func (s *Sweep) Once(ctx context.Context) {
+// once proposes a Tick when there is something to record, or enough events to compare states.
+func (s *Sweep) once(ctx context.Context) {
 	var tick *fsm.Command
 	err := s.Cluster.ReadLinearizableAsLeader(ctx, func(state *fsm.State) {
 		if state.Due(s.Now()) || state.Index() >= s.compared+compareAfter {
@@ -70,6 +70,6 @@ func (s *Sweep) Once(ctx context.Context) {
 		return // another broker leads, or nothing is due
 	}
 	if _, err := s.Cluster.Propose(ctx, *tick); err != nil {
-		s.Log.Warn("the sweep was not recorded and will be tried again", "error", err)
+		s.Log.Warn("cannot record expired grants and requests; retrying", "error", err)
 	}
 }

@@ -18,8 +18,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/storage"
-	"pim-ssh/cluster/transport"
 )
 
 // TestSweepRecordsOnlyWhatHasEnded moves the clock past a request's expiry on a real cluster of one.
@@ -27,14 +25,14 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	now := brokertest.Now()
 	clock := func() statement.Time { return now }
-	config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: clock, Log: io.Discard, Network: transport.Alone()}
+	config := cluster.Config{Name: "b1", Dir: t.TempDir(), Now: clock, Log: io.Discard}
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(storage.Bootstrap(config.StorageOptions(), d.Chain.Proofs()))
+	must(bootstrap(config, d.Chain.Proofs()))
 	node, err := cluster.Open(config)
 	must(err)
 	defer node.Close()
@@ -57,14 +55,14 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 	}
 	before := index()
 	for range 3 {
-		sweep.Once(t.Context())
+		sweep.once(t.Context())
 	}
 	if index() != before {
 		t.Errorf("with nothing due the sweep recorded %d events", index()-before)
 	}
 	now += 101
 	for range 3 {
-		sweep.Once(t.Context())
+		sweep.once(t.Context())
 	}
 	if index() != before+1 {
 		t.Fatalf("the sweep recorded %d events, want one", index()-before)
@@ -127,7 +125,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 		}), broker.ProposerChecks{Hours: true})
 		sweep := &Sweep{Cluster: testCluster{log}, Now: func() statement.Time { return start + 10 },
 			Log: slog.New(slog.DiscardHandler)}
-		sweep.Once(t.Context())
+		sweep.once(t.Context())
 		e, err := event.Decode(log.leaves[len(log.leaves)-1])
 		must(t, err)
 		if judged := event.ChecksOf(e); e.Head().Kind != want || judged.Hours != within ||

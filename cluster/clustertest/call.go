@@ -187,7 +187,7 @@ type frameWriter struct {
 	life  *process
 	ctx   context.Context
 	lines chan []byte
-	mu    sync.Mutex
+	mu    sync.Mutex // guards head
 	head  http.Header
 }
 

@@ -42,8 +42,8 @@ type Run struct {
 	operating  sync.Mutex // held while operators change who is a member, or a disk is as good as lost
 	procedures sync.WaitGroup
 
-	mu      sync.Mutex
-	*epoch  // the one that is written; nobody else is at work when the next begins
+	mu      sync.Mutex // guards the fields below
+	*epoch             // the one that is written; nobody else is at work when the next begins
 	epochs  []*epoch
 	failure string // why it did not come to its end
 }

@@ -26,7 +26,6 @@ import (
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/clustertest/crashimage"
 	"pim-ssh/cluster/clustertest/network"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
@@ -66,7 +65,7 @@ type Cluster struct {
 	log        *journal
 	invariants *invariants
 
-	mu          sync.Mutex
+	mu          sync.Mutex        // guards the fields below
 	clockShift  statement.Seconds // how far everybody's right time is ahead of the bubble's
 	latestClock statement.Time    // the latest that any broker's has shown
 	dirs        int
@@ -79,7 +78,7 @@ type Broker struct {
 	Name    statement.BrokerName
 	seed    uint64
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards the fields below
 	dir        string
 	running    *process       // nil: no process
 	idleNow    bool           // it has no disk, or one that no cluster hears
@@ -362,7 +361,7 @@ func (l *process) kill(silent bool, image func(dir string)) {
 	b.cluster.Network.Disconnect(b.Name, silent)
 	l.disconnect()
 	next := b.cluster.newDir(b.Name)
-	crashimage.CopyDir(l.dir, next)
+	copyLiveDir(l.dir, next)
 	l.dropUnsynced(next)
 	if image != nil {
 		image(next)

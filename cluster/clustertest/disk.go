@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/clustertest/crashimage"
 	"pim-ssh/cluster/clustertest/network"
 )
 
@@ -154,15 +153,15 @@ func (l *process) writeTorn(at cluster.Point, silent bool, do func() error) erro
 	if at == cluster.PointSnapshot {
 		return l.writeTornSnapshot(silent, do)
 	}
-	had, errHad := crashimage.ReadFile(filepath.Join(l.dir, file))
+	had, errHad := readLiveFile(filepath.Join(l.dir, file))
 	err := do()
 	l.kill(silent, func(dir string) {
-		has, errHas := crashimage.ReadFile(filepath.Join(dir, file))
+		has, errHas := readLiveFile(filepath.Join(dir, file))
 		if errHad != nil || errHas != nil {
 			panic(errors.Join(errHad, errHas))
 		}
 		l.mu.Lock()
-		torn := crashimage.Torn(l.random, had, has)
+		torn := tornWrite(l.random, had, has)
 		l.mu.Unlock()
 		if err := os.WriteFile(filepath.Join(dir, file), torn, 0o600); err != nil {
 			panic(err)
@@ -185,7 +184,7 @@ func (l *process) writeTornSnapshot(silent bool, do func() error) error {
 
 // saveUnsynced keeps raft.db as it is before a write that is not synced.
 func (l *process) saveUnsynced() {
-	data, err := crashimage.ReadFile(filepath.Join(l.dir, raftFile))
+	data, err := readLiveFile(filepath.Join(l.dir, raftFile))
 	if err != nil {
 		return
 	}

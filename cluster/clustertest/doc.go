@@ -1,4 +1,4 @@
-// Package clustertest is a cluster of brokers in one process, to be broken: real raft, real bbolt, the real edge and
+// Package clustertest is a cluster of brokers in one process, to be broken: real raft, real bbolt, the real server and
 // the real watch stream, on a network, disks and clocks that fail as a seed says; people and hosts who use it
 // meanwhile; and the judge of what came of it.
 //

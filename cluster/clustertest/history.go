@@ -90,7 +90,7 @@ type stateRead struct {
 
 // History is every operation and every read state, in the order in which they happened.
 type History struct {
-	mu           sync.Mutex
+	mu           sync.Mutex // guards the fields below
 	tick         int64
 	ops          []*Op
 	reads        []stateRead

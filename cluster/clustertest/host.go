@@ -30,7 +30,7 @@ type host struct {
 	dice      *dice // of whom it listens to
 	loginDice *dice // of who logs in
 
-	mu       sync.Mutex
+	mu       sync.Mutex // guards the fields below
 	chain    policy.Chain
 	dossiers map[broker.Stem]broker.Dossier
 	ended    map[statement.Hash]bool // tombstones

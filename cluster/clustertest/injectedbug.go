@@ -7,7 +7,6 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/cluster"
-	"pim-ssh/cluster/transport"
 )
 
 // InjectedBug is a bug added on purpose, to show that the checks report it.
@@ -93,7 +92,8 @@ func (f *fastTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 }
 
 func (f *fastTransport) pass(rpc raft.RPC, handleHeartbeat func(raft.RPC)) {
-	if request, is := rpc.Command.(*raft.AppendEntriesRequest); is && transport.IsHeartbeat(request) {
+	if request, is := rpc.Command.(*raft.AppendEntriesRequest); is &&
+		request.PrevLogEntry == 0 && len(request.Entries) == 0 && request.LeaderCommitIndex == 0 {
 		handleHeartbeat(rpc)
 		return
 	}

@@ -15,7 +15,7 @@ import (
 type invariants struct {
 	fail func(format string, args ...any)
 
-	mu      sync.Mutex
+	mu      sync.Mutex        // guards the fields below
 	terms   map[string]uint64 // the highest that was stored, by disk
 	leaders map[uint64]statement.BrokerName
 	entries map[position]content

@@ -12,7 +12,7 @@ import (
 
 // journal keeps what brokers say, and what was done to them.
 type journal struct {
-	mu  sync.Mutex
+	mu  sync.Mutex // guards all
 	all bytes.Buffer
 }
 

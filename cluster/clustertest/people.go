@@ -42,7 +42,7 @@ func (a signedRequest) stem() broker.Stem { return broker.StemOf(a.proof.Hash())
 
 // board is where people see what has been asked for, whether or not a broker has heard of it.
 type board struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards all and filed
 	all   []signedRequest
 	filed []filed // statements that were sent, for whoever repeats them
 }

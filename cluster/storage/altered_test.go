@@ -219,7 +219,7 @@ func readsOrRefuses(dir string, want [][]byte) error {
 func TestEachAlteredByteBesideTheDatabasesIsNoticed(t *testing.T) {
 	dir := workedDisk(t)
 	names, err := snapshotNames(filepath.Join(dir, SnapshotsDir))
-	if err != nil || len(names) != KeptSnapshots {
+	if err != nil || len(names) != keptSnapshots {
 		t.Fatalf("%v, %v", names, err)
 	}
 	all := []string{filepath.Join(dir, idFile),

@@ -36,7 +36,7 @@ type Founding struct {
 
 func newFounding(proofs []statement.Proof) (Founding, error) {
 	if len(proofs) == 0 {
-		return Founding{}, errors.New("no policy to begin with")
+		return Founding{}, errors.New("the chain file has no policy")
 	}
 	chain, err := policy.Genesis(proofs[0])
 	for _, proof := range proofs[1:] {

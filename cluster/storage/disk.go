@@ -125,7 +125,7 @@ func ReadID(dir string) (string, error) {
 		return "", fmt.Errorf("%s was found damaged: %.400q: %w", dir, strings.TrimSpace(string(why)), ErrDamaged)
 	}
 	if len(found) < len(parts) {
-		return "", fmt.Errorf("%s holds only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
+		return "", fmt.Errorf("%s is incomplete and has only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
 	}
 	mark, err := os.ReadFile(filepath.Join(dir, idFile))
 	if err != nil {

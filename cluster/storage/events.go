@@ -89,7 +89,7 @@ func (l *EventLog) load() error {
 		})
 	})
 	if err == nil && sums != events {
-		err = fmt.Errorf("%d events and %d sums: %w", events, sums, ErrDamaged)
+		err = fmt.Errorf("it has %d events but %d checksums: %w", events, sums, ErrDamaged)
 	}
 	l.size.Store(events)
 	if err == nil {
@@ -155,7 +155,7 @@ func length(b *bbolt.Bucket) uint64 {
 func (l *EventLog) Append(index uint64, events [][]byte) error {
 	have := l.Len()
 	if index > have {
-		return fmt.Errorf("event %d after %d events: %w", index, have, ErrDamaged)
+		return fmt.Errorf("cannot append event %d after only %d events: %w", index, have, ErrDamaged)
 	}
 	known := min(have-index, uint64(len(events)))
 	if err := l.checkSame(index, events[:known]); err != nil {
@@ -189,7 +189,7 @@ func (l *EventLog) checkSame(index uint64, events [][]byte) error {
 	}
 	for i, event := range events {
 		if !bytes.Equal(held[i], event) {
-			return fmt.Errorf("event %d is not what the log held before: %w", index+uint64(i), ErrDamaged)
+			return fmt.Errorf("event %d differs from the stored one: %w", index+uint64(i), ErrDamaged)
 		}
 	}
 	return nil
@@ -242,7 +242,7 @@ func (l *EventLog) Sum(events uint64) (statement.Hash, error) {
 	}
 	found, err := l.read(bucketSums, events-1, 1)
 	if err == nil && (len(found) == 0 || len(found[0]) != len(nothing)) {
-		err = fmt.Errorf("the sum of %d events is missing: %w", events, ErrDamaged)
+		err = fmt.Errorf("the checksum of the first %d events is missing: %w", events, ErrDamaged)
 	}
 	if err != nil {
 		return nothing, err

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrFailed: a write failed, and not for lack of room.
-var ErrFailed = errors.New("the disk failed")
+// errFailed: a write failed, and not for lack of room.
+var errFailed = errors.New("the disk failed")
 
 // FailStop ends a broker whose disk has failed. After a failed write or sync any part of the data may be lost, and the
 // kernel reports success when it is asked again. So nothing is written after the first failure, unless only space was
@@ -27,10 +27,10 @@ func (f *FailStop) Do(what string, write func() error) error {
 		return *why
 	}
 	err := write()
-	if err == nil || isFull(err) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrFailed) {
+	if err == nil || isFull(err) || errors.Is(err, ErrDamaged) || errors.Is(err, errFailed) {
 		return err
 	}
-	err = fmt.Errorf("writing %s: %w: %w", what, ErrFailed, err)
+	err = fmt.Errorf("writing %s: %w: %w", what, errFailed, err)
 	if f.Fail != nil && f.cause.CompareAndSwap(nil, &err) { // a disk that is being made is in nobody's use
 		markDamaged(f.Dir, err)
 		f.Fail(err)
@@ -46,7 +46,7 @@ func (f *FailStop) end(why error) {
 }
 
 // errLogCut is why a broker ends whose raft expects more entries than the disk holds.
-var errLogCut = errors.New("raft's log was cut, and there was no room for what comes in its place: start again once there is room")
+var errLogCut = errors.New("the disk became full while raft replaced the end of its log: free disk space and start pim-brokerd again")
 
 // failStopLog is raft's log on a disk that may fail. Raft cuts what another leader contradicts and then writes what
 // that one sends; when the second fails it goes on as if nothing had been cut, promises entries that it has not, and

@@ -73,9 +73,9 @@ func checkHeaders(path string) error {
 	}
 	switch {
 	case even.write%2 != 0 || odd.write%2 != 1 || even.write+1 != odd.write && odd.write+1 != even.write:
-		return fmt.Errorf("the headers are of writes %d and %d: %w", even.write, odd.write, ErrDamaged)
+		return fmt.Errorf("the two headers have transaction ids %d and %d, which are not consecutive: %w", even.write, odd.write, ErrDamaged)
 	case uint64(info.Size()) < newest.pages*size:
-		return fmt.Errorf("%d bytes of %d: %w", info.Size(), newest.pages*size, ErrDamaged)
+		return fmt.Errorf("the file is truncated to %d of %d bytes: %w", info.Size(), newest.pages*size, ErrDamaged)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func checkHeaders(path string) error {
 func openToRead(path string) (*bbolt.DB, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout}) // reads the headers alone
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("%s is held by another process: %w", path, err)
+		return nil, fmt.Errorf("%s is locked by another process: %w", path, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", path, ErrDamaged, err)

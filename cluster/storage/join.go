@@ -17,7 +17,7 @@ import (
 var joinedKey = []byte("pim-joined")
 
 // ErrHeld means that a running broker uses the directory.
-var ErrHeld = errors.New("a running broker holds this disk")
+var ErrHeld = errors.New("a running broker has locked this file")
 
 // Join makes the disk of a broker that is to join an existing cluster, and returns the id with which an operator adds
 // it. The chain is any of the deployment's that lists the broker. Join connects to no other broker. A directory that
@@ -65,7 +65,7 @@ func JoinedDisk(store *raftboltdb.BoltStore, mark string) (statement.Disk, error
 	case err != nil:
 		return "", err
 	case string(joined) != mark:
-		return "", fmt.Errorf("%s joined with another disk: %w", RaftFile, ErrDamaged)
+		return "", fmt.Errorf("%s joined the cluster under another disk id: %w", RaftFile, ErrDamaged)
 	}
 	return statement.Disk(mark), nil
 }

@@ -122,7 +122,7 @@ func (s CheckedLog) Check() error {
 			return err
 		}
 		if entry.Index != index {
-			return fmt.Errorf("raft entry %d stands in the place of %d: %w", entry.Index, index, ErrDamaged)
+			return fmt.Errorf("raft entry %d is stored under index %d: %w", entry.Index, index, ErrDamaged)
 		}
 		if before != nil && !bytes.Equal(before, entry.Extensions[:sumLength]) {
 			return fmt.Errorf("raft entry %d does not follow the one before it: %w", index, ErrDamaged)

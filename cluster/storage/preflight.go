@@ -67,7 +67,7 @@ func readValues(path string) (map[string][]byte, error) {
 		return db.View(func(tx *bbolt.Tx) error {
 			named, entries := tx.Bucket([]byte("conf")), tx.Bucket([]byte("logs"))
 			if named == nil || entries == nil {
-				return fmt.Errorf("a part is missing: %w", ErrDamaged)
+				return fmt.Errorf("a bucket of the database is missing: %w", ErrDamaged)
 			}
 			return named.ForEach(func(name, value []byte) error {
 				values[string(name)] = bytes.Clone(value)

@@ -11,7 +11,7 @@ const (
 // recentEvents keeps the newest events in memory after they were read and checked. Ten thousand streams read each new
 // event at about the same time. Readers share the bytes and must not change them.
 type recentEvents struct {
-	mu    sync.RWMutex
+	mu    sync.RWMutex // guards bytes and slots
 	bytes int
 	slots [recentMax]struct {
 		index uint64

@@ -27,7 +27,7 @@ const (
 type Reserve struct {
 	dir string
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards the fields below
 	files      []*os.File // raft.db and events.db
 	ends       []uint64   // up to where each has blocks
 	left       uint64     // of the reserve, where it is least
@@ -111,7 +111,7 @@ func allocate(file *os.File, used, before uint64) (uint64, error) {
 		case err == nil, errors.Is(err, unix.EOPNOTSUPP):
 			return end, nil
 		case !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) && !errors.Is(err, unix.EINTR):
-			return before, fmt.Errorf("reserving room: %w", err)
+			return before, fmt.Errorf("cannot reserve disk space: %w", err)
 		}
 	}
 	return before, nil

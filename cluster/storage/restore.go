@@ -101,7 +101,7 @@ func writeEvents(log *EventLog, events iter.Seq2[[]byte, error]) (*fsm.State, er
 		}
 		event, err := event.Decode(leaf)
 		if err != nil || event.Head().Index != state.Index() {
-			return nil, errors.Join(err, fmt.Errorf("it is no event %d", state.Index()))
+			return nil, errors.Join(err, fmt.Errorf("the restore file has no valid event %d", state.Index()))
 		}
 		fsm.Evolve(state, event)
 		if batch = append(batch, leaf); len(batch) < restoreBatch {
@@ -121,7 +121,7 @@ func dryRunRestore(state *fsm.State, proof statement.Proof, now statement.Time) 
 		return err
 	}
 	if command.Kind != fsm.BeginEpoch {
-		return fmt.Errorf("a %s command restores nothing", command.Kind)
+		return fmt.Errorf("want a restore, got a %s command", command.Kind)
 	}
 	_, err = fsm.Decide(state, command.WithRulesOf(state))
 	return err

@@ -116,7 +116,7 @@ func (s *Salvaged) fold() (*fsm.State, error) {
 		}
 		event, err := event.Decode(leaf)
 		if err == nil && event.Head().Index != state.Index() {
-			err = fmt.Errorf("it says that it is event %d", event.Head().Index)
+			err = fmt.Errorf("it has index %d", event.Head().Index)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: event %d: %w: %w", EventsFile, state.Index(), ErrDamaged, err)
@@ -182,7 +182,7 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 		if state.Index() >= s.State.Index() {
 			s.fromRaftLog = append(s.fromRaftLog, leaf)
 		} else if held, err := s.log.read(bucketEvents, state.Index(), 1); err != nil || !bytes.Equal(held[0], leaf) {
-			return errors.Join(err, fmt.Errorf("event %d is another one in %s: %w", state.Index(), EventsFile,
+			return errors.Join(err, fmt.Errorf("event %d differs from the one in %s: %w", state.Index(), EventsFile,
 				ErrDamaged))
 		}
 		fsm.Evolve(state, e)

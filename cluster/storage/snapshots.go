@@ -32,8 +32,8 @@ const (
 // crash and after most failed writes, so that a full disk would stay full.
 const unfinishedSuffix = ".tmp"
 
-// KeptSnapshots is how many snapshots a disk holds.
-const KeptSnapshots = 2
+// keptSnapshots is how many snapshots a disk holds.
+const keptSnapshots = 2
 
 // snapshotInfo is what raft wrote of one snapshot beside its state.
 type snapshotInfo struct {
@@ -65,7 +65,7 @@ func preflightSnapshots(dir string, events uint64) error {
 		state, err = fsm.DecodeState(data)
 	}
 	if err == nil && state.Index() > events {
-		err = fmt.Errorf("it reaches event %d, %s only %d", state.Index(), EventsFile, events)
+		err = fmt.Errorf("it has %d events, but %s has only %d", state.Index(), EventsFile, events)
 	}
 	if err != nil {
 		return fmt.Errorf("snapshot %s: %w: %w", newest.ID, ErrDamaged, err)
@@ -121,7 +121,7 @@ func readSnapshotInfo(dir string) (snapshotInfo, error) {
 		return snapshotInfo{}, err
 	}
 	if !strings.HasPrefix(k.ID, fmt.Sprintf("%d-%d-", k.Term, k.Index)) || k.ID != filepath.Base(dir) {
-		return snapshotInfo{}, fmt.Errorf("%s is another snapshot's", snapshotMeta)
+		return snapshotInfo{}, fmt.Errorf("%s belongs to another snapshot", snapshotMeta)
 	}
 	return k, nil
 }
@@ -140,7 +140,7 @@ type CheckedSnapshots struct {
 
 // OpenSnapshots opens raft's snapshots in a broker's directory.
 func OpenSnapshots(dir string, disk *FailStop, log io.Writer) (CheckedSnapshots, error) {
-	files, err := raft.NewFileSnapshotStore(dir, KeptSnapshots, log)
+	files, err := raft.NewFileSnapshotStore(dir, keptSnapshots, log)
 	s := CheckedSnapshots{files, filepath.Join(dir, SnapshotsDir), disk}
 	if err != nil {
 		return s, fmt.Errorf("snapshots: %w", err)
@@ -223,6 +223,6 @@ func (s checkedSink) Cancel() error {
 // written.
 func (s CheckedSnapshots) replacedByNewer(id string) bool {
 	names, err := snapshotNames(s.dir)
-	return err == nil && len(names) >= KeptSnapshots &&
+	return err == nil && len(names) >= keptSnapshots &&
 		slices.IndexFunc(names, func(name string) bool { return compareSnapshots(name, id) <= 0 }) < 0
 }

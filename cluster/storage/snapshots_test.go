@@ -13,8 +13,8 @@ import (
 // TestSnapshotReplacedByNewerOnesIsNoDamage completes a slow snapshot after newer ones, one of which came from the
 // leader: raft takes it away at once, which says nothing against the disk. One that is gone without that does.
 func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
-	for name, newer := range map[string]int{"as many as are kept": KeptSnapshots,
-		"one too few, and it vanishes": KeptSnapshots - 1} {
+	for name, newer := range map[string]int{"as many as are kept": keptSnapshots,
+		"one too few, and it vanishes": keptSnapshots - 1} {
 		t.Run(name, func(t *testing.T) {
 			var failed error
 			dir := t.TempDir()
@@ -39,10 +39,10 @@ func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if newer < KeptSnapshots {
+			if newer < keptSnapshots {
 				slow = vanishing{slow, filepath.Join(dir, SnapshotsDir, slow.ID()), kept}
 			}
-			if err := slow.Close(); (err == nil) != (newer == KeptSnapshots) || !errors.Is(failed, err) {
+			if err := slow.Close(); (err == nil) != (newer == keptSnapshots) || !errors.Is(failed, err) {
 				t.Errorf("%v; the broker stops for %v", err, failed)
 			}
 		})

@@ -63,7 +63,7 @@ func (s CheckedValues) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != numberLength {
-		return 0, fmt.Errorf("%s: %d bytes are no number: %w", key, len(value), ErrDamaged)
+		return 0, fmt.Errorf("%s: a value of %d bytes is not a number: %w", key, len(value), ErrDamaged)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
@@ -114,7 +114,7 @@ func checkValues(values map[string][]byte) error {
 			return fmt.Errorf("%s: %s was altered: %w", RaftFile, name, ErrDamaged)
 		case own:
 		case !slices.Contains(raftValues, name):
-			return fmt.Errorf("%s: %q is no value of raft's: %w", RaftFile, name, ErrDamaged)
+			return fmt.Errorf("%s: unknown key %q: %w", RaftFile, name, ErrDamaged)
 		default:
 			if _, err := verified([]byte(name), value); err != nil {
 				return fmt.Errorf("%s: %w", RaftFile, err)

@@ -25,11 +25,11 @@ const logEvery = time.Minute
 
 // Why this broker refuses another one that holds a broker's key.
 var (
-	errOtherName     = errors.New("it uses the name of a broker whose key it does not hold")
+	errOtherName     = errors.New("its name or disk id does not match its identity key")
 	errCopied        = errors.New("its disk is a copy of this broker's")
-	ErrOtherFounding = errors.New("it was bootstrapped from another chain file, or only one of the two was restored; where the old record is: pim-brokerd quarantine, then pim-brokerd restore FILE")
-	errOldEpoch      = errors.New("it goes by a record from before a restore, or by that of another restore")
-	errOtherDisk     = errors.New("it came back with another disk, and has forgotten what it stored and promised")
+	errOtherFounding = errors.New("it was bootstrapped from another chain file, or only one of the two was restored; on the broker with the old data: pim-brokerd quarantine, then pim-brokerd restore FILE")
+	errOldEpoch      = errors.New("its data is from before a restore, or from another restore")
+	errOtherDisk     = errors.New("it came back with another disk, which lacks its earlier log and votes")
 )
 
 // howToRejoin is what to type on a broker that is to come back with an empty disk.
@@ -49,7 +49,7 @@ type Admission struct {
 	Added      atomic.Pointer[statement.Proof] // by which an operator added this broker, if it joined and knows
 	Chain      func() policy.Chain             // as far as this broker knows
 
-	mu         sync.Mutex
+	mu         sync.Mutex                       // guards lastLogged and heard
 	lastLogged map[string]time.Time             // by kind of message and broker
 	heard      map[statement.BrokerName]Refusal // refusals by other brokers
 }
@@ -82,7 +82,7 @@ func (d *Admission) Seats() []Seat { return SeatsOf(d.Raft.Load()) }
 
 // errNoVote is why a broker that joined does not vote before it knows that it was added: nobody here knows what its
 // earlier disk stored and voted for.
-var errNoVote = errors.New("this broker has joined, and does not know yet that it was added")
+var errNoVote = errors.New("this broker does not vote until it has been added to the cluster")
 
 // mayVote reports whether this broker may vote. Others may still count a broker as a voter after its disk was replaced
 // by an empty one. Its vote could then elect a leader that lacks what the lost disk had acknowledged.
@@ -163,7 +163,7 @@ func (d *Admission) checkMembership(seat Seat, g Hello) (why error) {
 		case membership == fsm.Removed:
 			why = removedError(state.RemovedDisk(seat.Name, seat.Disk))
 		case seat.Disk == "" && len(seats) > 0:
-			why = fmt.Errorf("%s is no member any more: on it, %s", seat.Name, howToRejoin)
+			why = fmt.Errorf("%s is no longer a member: on it, %s", seat.Name, howToRejoin)
 		case seat.Disk == "", membership == fsm.Voter, membership == fsm.Watching, added:
 		default:
 			why = d.notAddedError(seat, membership)
@@ -193,7 +193,7 @@ func removedError(r fsm.RemovedDisk, _ bool) error {
 	if by == "" {
 		by = "a policy"
 	}
-	return fmt.Errorf("%s was removed by %s at %s and does not come back with this disk: on it, %s", r.Name, by, r.At,
+	return fmt.Errorf("%s was removed by %s at %s and cannot rejoin with this disk: on it, %s", r.Name, by, r.At,
 		howToRejoin)
 }
 
@@ -203,7 +203,7 @@ func (d *Admission) notAddedError(seat Seat, membership fsm.Membership) error {
 	if membership == fsm.OtherDisk || slices.ContainsFunc(d.Seats(), func(s Seat) bool { return s.Name == seat.Name }) {
 		first = fmt.Sprintf("pim-ssh cluster remove %s, then ", seat.Name)
 	}
-	return fmt.Errorf("%s is no member with this disk: an operator types %spim-ssh cluster add %s --disk %s", seat.Name,
+	return fmt.Errorf("%s is not a member with this disk: an operator types %spim-ssh cluster add %s --disk %s", seat.Name,
 		first, seat.Name, seat.Disk)
 }
 
@@ -216,7 +216,7 @@ func (d *Admission) rememberDisk(name statement.BrokerName, disk statement.Disk)
 	case before == "":
 		return d.knownDisks.Add(name, disk)
 	case before != disk:
-		return fmt.Errorf("%w: give it the disk it had, or on it, %s; an operator types pim-ssh cluster remove %s",
+		return fmt.Errorf("%w: put its old disk back, or on it, %s; an operator types pim-ssh cluster remove %s",
 			errOtherDisk, howToRejoin, name)
 	}
 	return nil
@@ -320,7 +320,7 @@ func (d *Admission) Refusals() map[statement.BrokerName]Refusal {
 // otherFoundingError is the refusal of a broker of another founding.
 func otherFoundingError(f storage.Founding) error {
 	if f.Restore == nil {
-		return ErrOtherFounding
+		return errOtherFounding
 	}
 	return fmt.Errorf("%w, and this one began epoch %d; on the other: pim-brokerd quarantine, then pim-brokerd restore FILE", errOldEpoch, f.Epoch)
 }

@@ -8,7 +8,7 @@ import (
 
 // Answers numbers the AppendEntries requests of this broker, and knows the newest that each other broker answered.
 type Answers struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // guards sent and newest
 	sent   uint64
 	newest map[raft.ServerID]answered
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // errAhead is why a leader is refused.
-var errAhead = errors.New("it stamps a time that has not come by most brokers' clocks")
+var errAhead = errors.New("the leader's timestamps are ahead of most brokers' clocks")
 
 // Clocks compares the times that a leader stamps with the clocks of the members that vote. A time ahead of most of them
 // is not stored, so it is never committed, and the leader is refused until another one leads. A broker whose own clock
@@ -33,7 +33,7 @@ type Clocks struct {
 	ask   func(context.Context, statement.BrokerName) (Status, error)
 	log   *slog.Logger
 
-	mu           sync.Mutex
+	mu           sync.Mutex // guards asking, refusedUntil and trustedUntil
 	asking       bool
 	refusedUntil map[raft.ServerID]time.Time // leaders whose clock is ahead
 	trustedUntil map[raft.ServerID]time.Time // leaders that most clocks agreed with
@@ -90,7 +90,7 @@ func (c *Clocks) compare(ctx context.Context, leader raft.ServerID, at statement
 	c.asking = false
 	if most {
 		c.refusedUntil[leader] = time.Now().Add(refuseFor)
-		c.log.Error("CLOCK: the leader stamps a time ahead of most brokers' clocks: another one is to lead", "leader",
+		c.log.Error("CLOCK: the leader's timestamps are ahead of most brokers' clocks; ignoring it so that another broker is elected", "leader",
 			leader, "stamped", at, "clock", c.now())
 		return
 	}

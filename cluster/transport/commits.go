@@ -8,8 +8,8 @@ import (
 
 // commits knows how far each follower's log is the leader's, and what it was told is committed.
 type commits struct {
-	mu           sync.Mutex
-	term, commit uint64 // to announce
+	mu           sync.Mutex // guards term, commit and followers
+	term, commit uint64     // to announce
 	followers    map[raft.ServerID]*follower
 	sending      sync.WaitGroup
 }

@@ -13,7 +13,7 @@ func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // raises its term before it votes. The main loop gets the heartbeat afterwards, as if the network had delayed it.
 func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 	request, is := rpc.Command.(*raft.AppendEntriesRequest)
-	if !is || !IsHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {
+	if !is || !isHeartbeat(request) || request.Term != t.admission.Raft.Load().CurrentTerm() {
 		return false
 	}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
@@ -25,8 +25,8 @@ func (t *Transport) answerHeartbeat(rpc raft.RPC) bool {
 	return true
 }
 
-// IsHeartbeat reports whether a request says nothing but that its sender leads.
-func IsHeartbeat(request *raft.AppendEntriesRequest) bool {
+// isHeartbeat reports whether a request says nothing but that its sender leads.
+func isHeartbeat(request *raft.AppendEntriesRequest) bool {
 	return request.PrevLogEntry == 0 && len(request.Entries) == 0 && request.LeaderCommitIndex == 0
 }
 

@@ -91,7 +91,7 @@ func (g *Hello) readStatement(r io.Reader, what string) error {
 		g.Restore = &proof
 		return nil
 	default:
-		return errors.New("its statement is another one")
+		return errors.New("its statement does not match its hello")
 	}
 }
 

@@ -45,7 +45,7 @@ func TestHandshakeMustMatchTheKey(t *testing.T) {
 		{"b2 under an id of another disk", "b2", Hello{Disk: disk2, ID: "b2/" + disk4}, errOtherName},
 		{"b2 with a copy of b1's disk", "b2", Hello{Disk: disk1, ID: "b2"}, errCopied},
 		{"b2 of another founding", "b2", Hello{Disk: disk2, ID: "b2", Origin: statement.HashOf([]byte("other"))},
-			ErrOtherFounding},
+			errOtherFounding},
 		{"b2 with what is no disk", "b2", Hello{Disk: statement.Disk(strings.Repeat("\n", diskIDLength)), ID: "b2"},
 			errNoHello},
 		{"b2 with its one disk again", "b2", Hello{Disk: disk2, ID: "b2"}, nil},

@@ -34,14 +34,14 @@ type Transport struct {
 	stop       context.CancelFunc
 	running    sync.WaitGroup
 
-	mu       sync.Mutex
+	mu       sync.Mutex            // guards open and snapshot
 	open     map[net.Conn]struct{} // nil once closed
 	snapshot uint64                // the last raft entry in this broker's newest snapshot
 }
 
 // New makes a transport that accepts nothing before Start.
 func New(network Network, admission *Admission, clocks *Clocks, log io.Writer) *Transport {
-	t := &Transport{outbound: NewOutbound(network, admission), admission: admission, clocks: clocks, log: log,
+	t := &Transport{outbound: NewOutbound(network.withDefaults(), admission), admission: admission, clocks: clocks, log: log,
 		incoming: make(chan raft.RPC), heartbeats: make(chan *raft.AppendEntriesRequest, 1),
 		open: map[net.Conn]struct{}{}}
 	t.NetworkTransport = raft.NewNetworkTransport(t.outbound, poolSize, messageTimeout, log)
@@ -193,7 +193,7 @@ func (r snapshotReader) Read(p []byte) (int, error) {
 func (t *Transport) admit(id raft.ServerID, rpc raft.RPC, from net.Conn) bool {
 	ahead, err := t.clocks.check(id, rpc.Command)
 	if !namesItsSender(id, rpc.Command) {
-		err = fmt.Errorf("it sends a %T in another's name", rpc.Command)
+		err = fmt.Errorf("it sent a %T in another broker's name", rpc.Command)
 		t.admission.logRefused(SeatOf(id).Name, err)
 	} else if err == nil && asksForVote(rpc.Command) && !t.admission.mayVote() {
 		err = errNoVote

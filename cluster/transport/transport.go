@@ -19,7 +19,7 @@ const (
 
 // Network is how brokers reach each other, by name: where a broker is and which key it must hold is for signed policy
 // to say. Both sides of every connection have proved the key of a broker before cluster sees it: package api's TLS does
-// that for Listener and for Dial.
+// that for Listener and for Dial. The zero value is the network of a cluster of one.
 type Network struct {
 	Listener net.Listener // connections that agreed on pim-raft/1; Accept fails only once it is closed
 	Dial     func(ctx context.Context, name statement.BrokerName) (net.Conn, error)
@@ -94,13 +94,17 @@ func (*Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// Alone is the network of a cluster of one: it reaches no other broker.
-func Alone() Network {
-	errAlone := errors.New("this broker is alone")
-	return Network{Listener: newIdleListener(), Dial: func(context.Context, statement.BrokerName) (net.Conn, error) {
-		return nil, errAlone
-	},
-		Identify: func(net.Conn) (statement.BrokerName, error) { return "", errAlone }}
+// withDefaults fills what a cluster of one leaves out: it accepts and reaches no other broker.
+func (n Network) withDefaults() Network {
+	if n.Listener == nil {
+		n.Listener = newIdleListener()
+	}
+	if n.Dial == nil {
+		n.Dial = func(context.Context, statement.BrokerName) (net.Conn, error) {
+			return nil, errors.New("this broker has no peers")
+		}
+	}
+	return n
 }
 
 // idleListener accepts nothing until it is closed.

@@ -14,7 +14,6 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
-	"pim-ssh/cluster/clustertest/bareraft"
 )
 
 // load is three brokers with many people.
@@ -88,7 +87,7 @@ func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) err
 
 // BenchmarkActivation takes turns with raft alone, five times. The grants of earlier rounds stay open.
 func BenchmarkActivation(b *testing.B) {
-	commit, l := bareraft.Start(b), newLoad(b)
+	commit, l := startBareRaft(b), newLoad(b)
 	metric := l.serveMetrics()
 	activate := func(client int) error { return l.activate(l.clients[client]) }
 	follower := l.at(l.follower(), "")

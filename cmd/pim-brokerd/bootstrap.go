@@ -60,7 +60,7 @@ func bootstrap(c config, proofs []statement.Proof, chain policy.Chain) error {
 	}
 	err = storage.Bootstrap(storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}, proofs)
 	if errors.Is(err, storage.ErrUsed) {
-		return fmt.Errorf("%w: this broker has a deployment; start it with: systemctl start pim-brokerd", err)
+		return fmt.Errorf("%w: this broker already has a deployment; start it with: systemctl start pim-brokerd", err)
 	}
 	return err
 }

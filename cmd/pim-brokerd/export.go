@@ -46,11 +46,11 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 	}
 	if found.RaftError != nil {
 		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: raft's own log was not read, and what only it held is not in the file: %v\n", found.RaftError)
+			"pim-brokerd: cannot read raft.db, so the backup lacks events that were only there: %v\n", found.RaftError)
 	}
 	if found.FromRaftLog > 0 {
 		fmt.Fprintf(os.Stderr,
-			"pim-brokerd: the last %d events stood in raft's log alone; the leader may have acknowledged them\n",
+			"pim-brokerd: the last %d events were only in raft.db; the backup has them, because the leader may have acknowledged them\n",
 			found.FromRaftLog)
 	}
 	fmt.Fprintf(stdout,
@@ -63,7 +63,7 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage.Salvaged, error) {
 	found, err := storage.Salvage(c.Dir)
 	if err != nil {
-		return audit.Signed{}, nil, fmt.Errorf("%w; systemctl stop pim-brokerd, if it runs", err)
+		return audit.Signed{}, nil, fmt.Errorf("%w; if the broker is running, first: systemctl stop pim-brokerd", err)
 	}
 	defer found.Close()
 	log, err := signer.Open(c.Log)
@@ -120,7 +120,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	whole, err := replay.VerifyEntries(replay.Entries{All: found.Events(), Checkpoint: text, Before: before,
 		Pinned: chain, Now: endOfTime})
 	if err != nil {
-		return audit.Signed{}, fmt.Errorf("what the disk holds is no record that can be restored: %w", err)
+		return audit.Signed{}, fmt.Errorf("the events on this disk do not verify, so they cannot be restored: %w", err)
 	}
 	for _, signed := range before {
 		if signed.Size > whole.Signed.Size {
@@ -150,7 +150,7 @@ func signedBefore(dir string, deployment statement.Hash, log ssh.Signer) ([]repl
 	}
 	signed, err := audit.Open(text, deployment, map[statement.BrokerName]statement.Key{"": own})
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "pim-brokerd: the record's own checkpoint is damaged and not compared: %v\n", err)
+		fmt.Fprintf(os.Stderr, "pim-brokerd: the last checkpoint is damaged, so the backup is not compared with it: %v\n", err)
 		return nil, nil
 	}
 	return []replay.Seen{{Signed: signed}}, nil

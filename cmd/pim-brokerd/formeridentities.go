@@ -14,7 +14,7 @@ func (m *member) formerIdentities() (keys []ed25519.PrivateKey) {
 	for _, name := range names {
 		key, _, err := readIdentity(filepath.Join(m.config.Dir, name))
 		if err != nil {
-			m.log.Error("CODES: a former identity key is not used", "file", name, "error", err)
+			m.log.Error("CODES: cannot read a former identity key; ignoring it", "file", name, "error", err)
 			continue
 		}
 		keys = append(keys, key)

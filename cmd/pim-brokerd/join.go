@@ -47,7 +47,7 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 func join(c config, name statement.BrokerName, proofs []statement.Proof, chain policy.Chain) (statement.Disk, error) {
 	listed, known := chain.Current().Brokers[name]
 	if !known {
-		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and take the file that pim-ssh policy sign -o chain writes", name)
+		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and use the file that pim-ssh policy sign -o chain writes", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)
@@ -59,7 +59,7 @@ func join(c config, name statement.BrokerName, proofs []statement.Proof, chain p
 	if disk, again := storage.Joined(c.Dir); again == nil {
 		return disk, nil
 	}
-	return "", fmt.Errorf("%w: if this broker is to begin with an empty disk, type: pim-brokerd quarantine", err)
+	return "", fmt.Errorf("%w: to discard this broker's data and join again, type: pim-brokerd quarantine", err)
 }
 
 // quarantineCommand moves this broker's disk aside.
@@ -70,7 +70,7 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 	}
 	to, err := storage.Quarantine(*dir, filepath.Join(*dir, quarantineDir), clock())
 	if errors.Is(err, storage.ErrEmpty) {
-		return fmt.Errorf("%s holds no disk: nothing to move", *dir)
+		return fmt.Errorf("%s has no broker data: nothing to move", *dir)
 	}
 	if errors.Is(err, storage.ErrHeld) {
 		return fmt.Errorf("%w; first: systemctl stop pim-brokerd", err)
@@ -79,6 +79,6 @@ func quarantineCommand(words *flag.FlagSet, args []string) error {
 		return err
 	}
 	fmt.Fprintf(stdout,
-		"the disk lies in %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
+		"moved the data to %s, and nothing was deleted; next: pim-brokerd join CHAINFILE, or pim-brokerd restore FILE\n", to)
 	return nil
 }

@@ -407,7 +407,7 @@ func joinAndQuarantineMessages(t *testing.T, r *testCluster) {
 			"the policy lists another identity key"},
 		"join where bootstrap was typed": {1, []string{"join", r.chain, "--dir", r.brokers["b1"].dir},
 			"type: pim-brokerd quarantine"},
-		"quarantine of nothing":  {1, []string{"quarantine", "--dir", fresh}, "holds no disk"},
+		"quarantine of nothing":  {1, []string{"quarantine", "--dir", fresh}, "has no broker data"},
 		"quarantine with a word": {2, []string{"quarantine", "now"}, "usage:"},
 	} {
 		t.Run(name, func(t *testing.T) {

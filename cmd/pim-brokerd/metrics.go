@@ -135,7 +135,7 @@ func (o *oversight) scrapeHosts(s metrics.Scrape, srv *server.Server) {
 			granting++
 		}
 	}
-	s.Add("pim_broker_hosts_granting", "Hosts that would start a grant now, by their own word.", granting)
+	s.Add("pim_broker_hosts_granting", "Hosts that report that they would start a grant now.", granting)
 	for id, n := range refusing {
 		s.Add("pim_broker_hosts_refusing", "Hosts that would refuse a grant now, by the first cause.", n, "id", id)
 	}

@@ -37,7 +37,7 @@ func newOversight(m *member, credentials string) *oversight {
 	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
 		Cluster: node, Now: clock, Log: m.log}
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.log.Warn("the history is made anew from the events", "error", err)
+		m.log.Warn("cannot use the history file; rebuilding it from events.db", "error", err)
 	}
 	o.notifier = notify.New(notify.Config{Addresses: m.config.Notify, Feeds: m.config.Feed, Credentials: credentials,
 		File: filepath.Join(m.config.Dir, cursorsFile), History: o.history.History, Cluster: m, Now: clock, Log: m.log})
@@ -71,7 +71,7 @@ func (o *oversight) writeJournal(ctx context.Context) {
 			o.logRow(row)
 		}
 		if len(o.lines) == 0 && o.dropped.Load() > 0 {
-			o.log.Warn("the journal was too slow, and lacks events", "events", o.dropped.Swap(0), "hint",
+			o.log.Warn("the journal was too slow; some events were not logged", "events", o.dropped.Swap(0), "hint",
 				"pim-ssh alerts; pim-ssh audit list")
 		}
 	}

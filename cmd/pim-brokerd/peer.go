@@ -69,7 +69,7 @@ func (m *member) identify(conn net.Conn) (statement.BrokerName, error) {
 				return name, nil
 			default:
 				return name,
-					fmt.Errorf("policy %d lists no broker %s with this key: pim-brokerd init prints what a steward signs", newest, name)
+					fmt.Errorf("policy %d lists no broker %s with this key: a steward must sign the lines that pim-brokerd init prints", newest, name)
 			}
 		}
 	}

@@ -45,13 +45,13 @@ func checkReader(ctx context.Context, patience time.Duration, name string, args 
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case limited.Err() != nil:
-		return fmt.Errorf("reading the disk hangs, for %s: %w", patience, storage.ErrDamaged)
+		return fmt.Errorf("the disk check did not finish within %s: %w", patience, storage.ErrDamaged)
 	case err == nil || errors.As(err, &ended) && ended.ExitCode() == 1:
 		return nil
 	case ended != nil:
-		return fmt.Errorf("reading the disk kills its reader (%s): %w", ended, storage.ErrDamaged)
+		return fmt.Errorf("the disk check crashed (%s): %w", ended, storage.ErrDamaged)
 	default:
-		return fmt.Errorf("reading the disk first: %w", err)
+		return fmt.Errorf("cannot run the disk check: %w", err)
 	}
 }
 
@@ -60,5 +60,5 @@ func withAdvice(err error) error {
 	if !errors.Is(err, storage.ErrDamaged) {
 		return err
 	}
-	return fmt.Errorf("%w; where others run, they have what it held: type pim-brokerd quarantine, then pim-brokerd join CHAINFILE; if it is the only one, type pim-brokerd export FILE --to KEY, or take the last backup, then pim-ssh cluster restore FILE --identity KEYFILE --why TEXT", err)
+	return fmt.Errorf("%w; if other brokers run, type pim-brokerd quarantine, then pim-brokerd join CHAINFILE; if this is the only broker, type pim-brokerd export FILE --to KEY, or take the last backup, then pim-ssh cluster restore FILE --identity KEYFILE --why TEXT", err)
 }

@@ -103,7 +103,7 @@ func openRestoreFile(file *os.File, key age.Identity) (statement.Proof, iter.Seq
 	head, entries, err := backup.Open(file, backup.Restore, key)
 	if errors.Is(err, backup.ErrKey) {
 		return statement.Proof{}, nil,
-			errors.New("it is not for this broker: its policy lists another identity key, or none")
+			errors.New("this broker cannot decrypt the file: the file's policy does not list this broker's identity key")
 	}
 	if err != nil {
 		return statement.Proof{}, nil, err

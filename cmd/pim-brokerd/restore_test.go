@@ -200,7 +200,7 @@ func restoreAfterTwoLostMachines(t *testing.T, r *testCluster) {
 		t.Errorf("it says %s", said)
 	}
 	if said := runProgram(t, 1, "restore", dave.file("epoch"), "--dir", r.brokers["b1"].dir); !strings.Contains(said,
-		"quarantine") && !strings.Contains(said, "not for this broker") {
+		"quarantine") && !strings.Contains(said, "this broker cannot decrypt the file") {
 		t.Errorf("b1: %s", said)
 	}
 	r.restoreAll(dave.file("epoch"), "b2")

@@ -78,7 +78,7 @@ type secrets struct {
 
 func readSecrets(c config) (secrets, error) {
 	if info, err := os.Stat(c.Dir); err != nil || info.Mode().Perm()&0o077 != 0 {
-		return secrets{}, errors.Join(err, fmt.Errorf("%s must be its owner's alone; type: chmod 700 %s", c.Dir, c.Dir))
+		return secrets{}, errors.Join(err, fmt.Errorf("%s must be a directory that only its owner can access; type: chmod 700 %s", c.Dir, c.Dir))
 	}
 	private, identity, err := readIdentity(filepath.Join(c.Dir, identityFile))
 	if err != nil {
@@ -136,8 +136,8 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	return withAdvice(errors.Join(m.run(ctx, node, ready), node.Close()))
 }
 
-// run starts every part, and stops them all when one fails. At a stop signal it first lets another broker lead, while it
-// still answers.
+// run starts every part, and stops them all when one fails. At a stop signal it first lets another broker lead, while
+// it still answers.
 func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func() error) error {
 	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
 	defer stop()
@@ -184,8 +184,8 @@ func (m *member) handOverAtStop(stopSignal, ctx context.Context, node *cluster.N
 		return nil
 	}
 	_, err := daemon.SdNotify(false, daemon.SdNotifyStopping)
-	if gone := node.HandOver(); gone != nil {
-		m.log.Warn("nobody else leads now", "error", gone)
+	if err := node.HandOver(); err != nil {
+		m.log.Warn("stopping as the leader; the other brokers will hold an election", "error", err)
 	}
 	return err
 }
@@ -208,8 +208,8 @@ func (m *member) announce(ctx context.Context, node *cluster.Node, ready func() 
 	ca, _ := statement.KeyOf(m.secrets.ca.PublicKey())
 	log, _ := statement.KeyOf(m.secrets.log.PublicKey())
 	if listed.Identity != m.secrets.identity || listed.CA != ca || listed.Log != log {
-		m.log.Error("the policy lists other keys for this broker: nobody will believe it", "broker", m.name, "hint",
-			"pim-brokerd init prints its lines")
+		m.log.Error("the policy lists other keys for this broker", "broker", m.name, "hint",
+			"a steward must sign a policy with the lines that pim-brokerd init prints")
 	}
 	if err != nil {
 		m.log.Warn("serving, but no majority of the brokers is there yet", "broker", m.name, "error", err,
@@ -225,7 +225,7 @@ func (m *member) waitingHint(node *cluster.Node) string {
 	for name, refusal := range node.Refusals() {
 		return fmt.Sprintf("%s says: %s", name, refusal.Why)
 	}
-	return "start the others; each needs: pim-brokerd bootstrap, or restore, with the same file"
+	return "start the other brokers; each needs pim-brokerd bootstrap, or restore, with the same file"
 }
 
 // reportStatus shows in `systemctl status` who leads, as far as this broker knows.

@@ -9,7 +9,6 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	hooks "pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -19,23 +18,23 @@ import (
 func (s *script) hook(ts *testscript.TestScript, _ bool, _ []string) {
 	key := signtest.Ed25519("hook")
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var asked hooks.Evaluation
+		var asked struct {
+			Evaluation string           `json:"evaluation"`
+			Request    *statement.Proof `json:"request"`
+		}
 		if err := json.UnmarshalRead(r.Body, &asked); err != nil {
 			s.t.Error(err)
 		}
-		answer := hooks.HookAnswer{Evaluation: asked.Evaluation, Verdict: hooks.Allow}
+		verdict := `"allow"`
 		if asked.Request == nil {
-			answer.Verdict, answer.Approvals = hooks.Demand, 1
+			verdict = `"demand","approvals":1`
 		}
-		body, err := json.Marshal(answer)
+		body := fmt.Appendf(nil, `{"evaluation":%q,"verdict":%s}`, asked.Evaluation, verdict)
+		proof, err := statement.SignPayload("hook", body, key)
 		if err != nil {
 			s.t.Error(err)
 		}
-		proof, err := statement.SignPayload(hooks.KindHook, body, key)
-		if err != nil {
-			s.t.Error(err)
-		}
-		w.Header().Set(hooks.HeaderSignature, base64.StdEncoding.EncodeToString(proof.Signatures[0]))
+		w.Header().Set("PIM-Hook-Signature", base64.StdEncoding.EncodeToString(proof.Signatures[0]))
 		w.Write(body)
 	}))
 	s.stops = append(s.stops, server.Close)

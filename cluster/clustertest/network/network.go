@@ -41,7 +41,7 @@ type LinkState struct {
 // Network is the network between brokers: in memory, on the bubble's clock, each way broken by itself. What is lost on
 // a TCP connection comes late and in order, so writes overtake each other only between connections.
 type Network struct {
-	mu        sync.Mutex
+	mu        sync.Mutex // guards the fields below
 	random    *rand.Rand
 	links     map[Link]LinkState
 	frozen    map[statement.BrokerName]bool
@@ -276,7 +276,7 @@ type chunk struct {
 // stream is one direction of a connection.
 type stream struct {
 	Link
-	mu     sync.Mutex
+	mu     sync.Mutex // guards the fields below
 	queue  []chunk
 	size   int
 	last   time.Time // nothing overtakes
@@ -306,7 +306,7 @@ type Endpoint struct {
 	network *Network
 	in, out *stream
 
-	mu          sync.Mutex
+	mu          sync.Mutex // guards readBefore and writeBefore
 	readBefore  time.Time
 	writeBefore time.Time
 }

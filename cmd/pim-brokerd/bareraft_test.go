@@ -1,6 +1,4 @@
-// Package bareraft is the floor of the benchmarks: three nodes of raft on the brokers' store, with nothing of ours.
-// It commits empty entries over plain TCP on loopback and decides nothing. Test code only.
-package bareraft
+package main
 
 import (
 	"fmt"
@@ -12,8 +10,9 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// Start starts the nodes in this process, with TCP on loopback. It returns a function that commits an empty entry.
-func Start(t testing.TB) (commit func() error) {
+// startBareRaft starts the floor of the benchmarks: three nodes of raft on the brokers' store, with nothing of ours, in
+// this process and with TCP on loopback. It returns a function that commits an empty entry.
+func startBareRaft(t testing.TB) (commit func() error) {
 	must := func(err error) {
 		if err != nil {
 			t.Fatal(err)

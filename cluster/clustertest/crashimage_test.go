@@ -1,4 +1,4 @@
-package crashimage
+package clustertest
 
 import (
 	"bytes"
@@ -19,14 +19,14 @@ func TestTornWriteLeavesTheStateBefore(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	different := 0
 	for range 200 {
-		torn := Torn(random, had, has)
+		torn := tornWrite(random, had, has)
 		if !bytes.Equal(torn[:len(had)], had) {
 			different++
 		}
 		if err := os.WriteFile(path, torn, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n := count(t, path); n != 40 {
+		if n := countKeys(t, path); n != 40 {
 			t.Fatalf("%d keys, want the 40 of before", n)
 		}
 	}
@@ -40,7 +40,7 @@ func twoStates(t *testing.T, path string) (had, has []byte) {
 	t.Helper()
 	for n := range 41 {
 		if had = has; n > 0 {
-			had = read(t, path)
+			had = mustRead(t, path)
 		}
 		db, err := bbolt.Open(path, 0o600, nil)
 		if err != nil {
@@ -60,10 +60,10 @@ func twoStates(t *testing.T, path string) (had, has []byte) {
 			t.Fatal(err)
 		}
 	}
-	return had, read(t, path)
+	return had, mustRead(t, path)
 }
 
-func read(t *testing.T, path string) []byte {
+func mustRead(t *testing.T, path string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -73,7 +73,7 @@ func read(t *testing.T, path string) []byte {
 }
 
 // count returns how many keys there are, after checking every page.
-func count(t *testing.T, path string) (n int) {
+func countKeys(t *testing.T, path string) (n int) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {

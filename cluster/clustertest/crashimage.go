@@ -1,8 +1,4 @@
-// Package crashimage makes what a broker's disk holds after a crash: a copy of a directory as it is at one moment, and
-// a database with a write that reached the disk in part.
-//
-// It decides which pages a crash may leave, and nothing else. Test code only. Read crashimage.go.
-package crashimage
+package clustertest
 
 import (
 	"bytes"
@@ -15,12 +11,15 @@ import (
 	"path/filepath"
 )
 
+// What a broker's disk holds after a crash: a copy of a directory as it is at one moment, and a database with a write
+// that reached the disk in part.
+
 // headerPages are the first pages of a bbolt file. One of them is written last, after everything else is synced.
 const headerPages = 2
 
-// Torn mixes a bbolt file before and after one write, as a crash may leave it. If more than one was written meanwhile,
-// it is the file after them.
-func Torn(random *rand.Rand, had, has []byte) []byte {
+// tornWrite mixes a bbolt file before and after one write, as a crash may leave it. If more than one was written
+// meanwhile, it is the file after them.
+func tornWrite(random *rand.Rand, had, has []byte) []byte {
 	if transaction(has) != transaction(had)+1 {
 		return has
 	}
@@ -45,8 +44,8 @@ func transaction(data []byte) uint64 {
 	return max(binary.LittleEndian.Uint64(data[64:]), binary.LittleEndian.Uint64(data[page+64:]))
 }
 
-// CopyDir copies a directory as it is at one moment: until two readings agree.
-func CopyDir(from, to string) {
+// copyLiveDir copies a directory as it is at one moment: until two readings agree.
+func copyLiveDir(from, to string) {
 	last, err := readTree(from)
 	for {
 		again, errAgain := readTree(from)
@@ -57,14 +56,14 @@ func CopyDir(from, to string) {
 	}
 	for path, data := range last {
 		there := filepath.Join(to, path)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(there), 0o700), write(there, data)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(there), 0o700), writeWithDirs(there, data)); err != nil {
 			panic(err)
 		}
 	}
 }
 
 // write makes a file, or a directory for nil.
-func write(path string, data []byte) error {
+func writeWithDirs(path string, data []byte) error {
 	if data == nil {
 		return os.MkdirAll(path, 0o700)
 	}
@@ -90,8 +89,8 @@ func readTree(root string) (map[string][]byte, error) {
 	return found, err
 }
 
-// ReadFile reads a file as it is at one moment.
-func ReadFile(path string) ([]byte, error) {
+// readLiveFile reads a file as it is at one moment.
+func readLiveFile(path string) ([]byte, error) {
 	last, err := os.ReadFile(path)
 	for {
 		again, errAgain := os.ReadFile(path)
