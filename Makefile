@@ -23,7 +23,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd package archives lint test test-more unit lab-test stress repeat demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more unit lab-test stress repeat demo fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
@@ -31,8 +31,8 @@ help: ## this list
 deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd build/pam_pim.so build/pim-principals ## everything we install, into build/
-pim-ssh pim-brokerd: # neither needs C
+build: pim-ssh pim-brokerd pim-hostd pim-uplink build/pam_pim.so build/pim-principals ## everything we install, into build/
+pim-ssh pim-brokerd pim-uplink: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o build/ ./cmd/$@
 pim-hostd:
 	@CGO_ENABLED=1 $(GO_BUILD) -o build/ ./cmd/$@

@@ -1,8 +1,8 @@
 #!/bin/bash
-# licences.sh PROGRAM: prints our licence, and that of every module linked into the program.
+# licences.sh PROGRAM …: prints our licence, and that of every module linked into the programs.
 set -euo pipefail
 cat packaging/copyright
-modules=$(go version -m "$1" | awk '$1 == "dep" { print $2 }')
+modules=$(go version -m "$@" | awk '$1 == "dep" { print $2 }' | LC_ALL=C sort -u)
 # shellcheck disable=SC2086
 go list -m -f '{{.Path}} {{.Version}} {{.Dir}}' $modules | while read -r module release dir; do
   printf '\n---- %s %s\n' "$module" "$release"

@@ -2,8 +2,8 @@ package api
 
 import (
 	"context"
+	"crypto"
 	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"errors"
@@ -45,12 +45,12 @@ const maxAnswer = 64 << 20
 
 // Config is which brokers to call, and as whom.
 type Config struct {
-	Policy   *policy.Document   // addresses and pinned identity keys of its brokers
-	Address  string             // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
-	Reader   *Reader            // signs a person's reads; nil can only read what anyone may
-	Identity ed25519.PrivateKey // a host's TLS key; nil for people
-	Skip     int                // begin with a later broker, because a host rejected the ones before
-	Blocks   statement.Hash     // of a host: see HeaderBlocks
+	Policy   *policy.Document // addresses and pinned identity keys of its brokers
+	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
+	Reader   *Reader          // signs a person's reads; nil can only read what anyone may
+	Identity crypto.Signer    // a host's ed25519 key for TLS; nil for people
+	Skip     int              // begin with a later broker, because a host rejected the ones before
+	Blocks   statement.Hash   // of a host: see HeaderBlocks
 
 	// Dial makes the connections below TLS; nil dials from here.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -87,11 +87,11 @@ func NewClient(config Config) (*Client, error) {
 	}
 	var own *tls.Certificate
 	if config.Identity != nil {
-		certificate, err := SelfSigned(rand.Reader, config.Identity)
+		shown, err := hostCertificate(config.Identity)
 		if err != nil {
 			return nil, err
 		}
-		own = &certificate
+		own = &shown
 	}
 	dial, answer := dialTimeout, answerTimeout
 	if len(addresses) > 1 {
@@ -121,7 +121,7 @@ func NewClient(config Config) (*Client, error) {
 }
 
 // firstBroker spreads hosts over the brokers by their keys; people begin with the first.
-func firstBroker(identity ed25519.PrivateKey, brokers int) int32 {
+func firstBroker(identity crypto.Signer, brokers int) int32 {
 	if identity == nil {
 		return 0
 	}

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"crypto"
 	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -26,15 +28,29 @@ const (
 // SelfSigned wraps an ed25519 identity key in a certificate for TLS. The other side trusts only the key, which it has
 // pinned from the policy or the enrolment, so the certificate never expires and its name means nothing.
 func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate, error) {
+	return certificate(random, identity, identity)
+}
+
+// hostCertificate is SelfSigned for a key that signs only handshakes. A throw-away key signs the certificate: brokers
+// of every release read only the public key in it, which the handshake proves.
+func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
+	_, issuer, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return certificate(rand.Reader, identity, issuer)
+}
+
+func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certificate, error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: "pim-ssh"},
 		NotBefore:    time.Unix(0, 0).UTC(),
 		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280: no expiry
 	}
-	der, err := x509.CreateCertificate(random, template, template, identity.Public(), identity)
+	der, err := x509.CreateCertificate(random, template, template, identity.Public(), issuer)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("self-signed certificate: %w", err)
+		return tls.Certificate{}, fmt.Errorf("cannot make a TLS certificate: %w", err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: identity}, nil
 }

@@ -6,10 +6,19 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+
+	"pim-ssh/broker"
 )
 
 // HintUnknownHost is the hint with which brokers of every release refuse the stream of a key that no host has.
 const HintUnknownHost = "pim-hostd enrol TOKENFILE"
+
+// IsUnknownHost reports whether a broker refused a stream because no host has the caller's key. Released brokers say so
+// only by their hint, so it is part of their format.
+func IsUnknownHost(err error) bool {
+	refusal, is := errors.AsType[*broker.Error](err)
+	return is && refusal.Kind == broker.Denied && refusal.Hint == HintUnknownHost
+}
 
 // IsWrongBroker reports whether an error says that a broker showed a key that the caller's policy does not list.
 func IsWrongBroker(err error) bool { return errors.Is(err, errWrongBroker) }

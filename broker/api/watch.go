@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/watch"
 )
 
@@ -22,7 +21,6 @@ type (
 	BlocksFrame  = watch.BlocksFrame
 	KeyStatement = watch.KeyStatement
 	BadFrame     = watch.BadFrame
-	StateFeed    = hoststate.Feed
 )
 
 // The limits of a stream, under the names that released programs use.

@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -276,7 +277,7 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		stream, err := c.client.Watch(ctx, nil)
 		return countFrames(c, stream, err)
 	case api.RouteHostWatch:
-		stream, err := c.client.WatchAsHost(ctx, nil, new(api.StateFeed))
+		stream, err := c.client.WatchAsHost(ctx, nil, new(hoststate.Feed))
 		return countFrames(c, stream, err)
 	case api.RouteHostStates:
 		_, err := c.client.HostStates(ctx, "")

@@ -20,9 +20,9 @@ func readyState(conditions ...hoststate.Finding) hoststate.State {
 }
 
 // sendStates opens a host's stream, and returns it with what feeds it.
-func (s *testBroker) sendStates(host statement.HostName) (*api.StateFeed, *api.Stream) {
+func (s *testBroker) sendStates(host statement.HostName) (*hoststate.Feed, *api.Stream) {
 	s.t.Helper()
-	feed := new(api.StateFeed)
+	feed := new(hoststate.Feed)
 	stream, err := s.hostClient(host).WatchAsHost(s.t.Context(), nil, feed)
 	s.must(err)
 	s.t.Cleanup(stream.Close)
@@ -30,7 +30,7 @@ func (s *testBroker) sendStates(host statement.HostName) (*api.StateFeed, *api.S
 }
 
 // publish sends a state until an operator sees it with this first condition; "" is none.
-func (s *testBroker) publish(host statement.HostName, feed *api.StateFeed, state hoststate.State, id string) {
+func (s *testBroker) publish(host statement.HostName, feed *hoststate.Feed, state hoststate.State, id string) {
 	s.t.Helper()
 	dave := s.clientOf("dave")
 	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {

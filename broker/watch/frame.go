@@ -1,5 +1,4 @@
-// Package watch is what travels on a watch stream: the frames that a broker sends, and the states that a host sends
-// back.
+// Package watch is the frames that a broker sends on a watch stream, and their parser.
 //
 // It is trusted code, because root decodes frames with it. It assumes nothing about its input, and proves nothing: a
 // frame that parses is still only what a broker or the uplink says.

@@ -3,11 +3,14 @@ package metrics
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// Config is the key metrics of broker.yaml and host.yaml.
+// Config is the key metrics of broker.yaml.
 type Config struct {
 	Listen string `yaml:"listen"` // "": nothing is served
 	Cert   string `yaml:"cert"`
@@ -42,19 +45,37 @@ func (s Server) Run(ctx context.Context) {
 		return
 	}
 	if err := s.serve(ctx); ctx.Err() == nil {
-		s.Log.Error("metrics are not served", "listen", s.Listen, "error", err)
+		s.Log.Error("cannot serve metrics", "listen", s.Listen, "error", err)
 	}
 }
 
 func (s Server) serve(ctx context.Context) error {
-	listener, err := net.Listen("tcp", s.Listen)
+	var certificate *tls.Certificate
+	if s.Cert != "" {
+		pair, err := tls.LoadX509KeyPair(s.Cert, cmp.Or(s.Key, s.Cert))
+		if err != nil {
+			return err
+		}
+		certificate = &pair
+	}
+	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "pim"})
+	return Serve(ctx, s.Listen, certificate, Handler(s.Ready, append(slices.Clip(s.Collectors), process)...), s.Log)
+}
+
+// Serve answers at an address until ctx ends, and returns why it stopped. Without a certificate the address must be a
+// loopback one.
+func Serve(ctx context.Context, listen string, certificate *tls.Certificate, handler http.Handler, log *slog.Logger) error {
+	listener, err := net.Listen("tcp", listen)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: use a port above 1023, or see METRICS in pim-ssh-alerts(7)", err)
+	}
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
 	var open atomic.Int32
-	server := &http.Server{Handler: s.handler(), ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10,
-		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+	server := &http.Server{Handler: handler, ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10,
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				open.Add(-1)
@@ -63,8 +84,9 @@ func (s Server) serve(ctx context.Context) error {
 			}
 		}}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
-	if s.Cert != "" {
-		return server.ServeTLS(listener, s.Cert, cmp.Or(s.Key, s.Cert))
+	if certificate != nil {
+		server.TLSConfig = &tls.Config{Certificates: []tls.Certificate{*certificate}}
+		return server.ServeTLS(listener, "", "")
 	}
 	if !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return errors.New("an address beyond loopback needs TLS: add cert and key, or listen at 127.0.0.1")
@@ -72,15 +94,15 @@ func (s Server) serve(ctx context.Context) error {
 	return server.Serve(listener)
 }
 
-func (s Server) handler() http.Handler {
+// Handler answers /metrics, /healthz and /readyz.
+func Handler(ready func(context.Context) error, values ...prometheus.Collector) http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(s.Collectors...)
-	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "pim"}))
+	registry.MustRegister(values...)
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if s.Ready(r.Context()) != nil {
+		if ready(r.Context()) != nil {
 			http.Error(w, "not ready", http.StatusServiceUnavailable)
 			return
 		}

@@ -11,7 +11,7 @@ import (
 // everyBrokerKnowsAHostsState has web1 send its state to one broker. All brokers show it, also after an election. When
 // the host's broker dies the host is silent, until it sends its state to another.
 func everyBrokerKnowsAHostsState(t *testing.T, r *testCluster) {
-	var feed api.StateFeed
+	var feed hoststate.Feed
 	connect := func(to statement.BrokerName) {
 		client, err := api.NewClient(api.Config{Policy: r.deployment.Chain.Current(), Identity: r.host,
 			Address: r.brokers[to].address})

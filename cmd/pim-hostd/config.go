@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/cmd/metrics"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 )
@@ -19,7 +18,7 @@ type config struct {
 	Exempt  []enforce.Exempt
 	Accept  []string // accepted findings of doctor, as "ID WHERE"
 	Broker  string   // host:port to dial instead of the policy's addresses; the broker's key must still match
-	Metrics metrics.Config
+	Metrics metricsConfig
 }
 
 // configYAML has the keys of the file.
@@ -29,9 +28,9 @@ type configYAML struct {
 		As       string   `yaml:"as"` // default: root
 		Commands []string `yaml:"commands"`
 	} `yaml:"exempt"`
-	Accept  []string       `yaml:"accept"`
-	Broker  string         `yaml:"broker"`
-	Metrics metrics.Config `yaml:"metrics"`
+	Accept  []string      `yaml:"accept"`
+	Broker  string        `yaml:"broker"`
+	Metrics metricsConfig `yaml:"metrics"`
 }
 
 // configKeys are the valid keys.

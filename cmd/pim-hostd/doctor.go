@@ -110,7 +110,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 // hostState returns the state of this machine, enrolled or not.
 func hostState() doctor.HostState {
 	config, why := currentConfig(configFile, lastConfig)
-	p := doctor.HostState{Exempt: config.Exempt, Accept: config.Accept, Settings: why, Broker: config.Broker,
+	p := doctor.HostState{Exempt: config.Exempt, Accept: config.Accept, Settings: why, Broker: config.Broker, Uplink: uplink,
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,

@@ -1,47 +1,111 @@
 package main
 
 import (
+	"cmp"
 	"context"
-
-	"github.com/prometheus/client_golang/prometheus"
+	"log/slog"
+	"os"
+	"time"
 
 	"pim-ssh/broker/hoststate"
-	"pim-ssh/cmd/metrics"
+	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
 )
 
-// agentMetrics is ready while grants may start on this host.
-func agentMetrics(a *agent.Agent, config metrics.Config) metrics.Server {
-	return metrics.Server{Config: config, Log: a.Log,
-		Collectors: []prometheus.Collector{metrics.Func(func(s metrics.Scrape) { scrapeAgent(s, a) })},
-		Ready:      func(context.Context) error { return a.Snapshot().Halt }}
+// metricsConfig is the key metrics of host.yaml.
+type metricsConfig struct {
+	Listen string `yaml:"listen"` // "": nothing is served
+	Cert   string `yaml:"cert"`
+	Key    string `yaml:"key"`
+}
+
+// serveMetrics has the uplink serve the agent's metrics until ctx ends. It only logs an error, and tries again: the
+// agent's work goes on without metrics.
+func serveMetrics(ctx context.Context, a *agent.Agent, config metricsConfig, log *slog.Logger) {
+	if config.Listen == "" {
+		return
+	}
+	for logged := ""; ; {
+		at, err := config.endpoint()
+		if err == nil {
+			err = uplink.ServeMetrics(ctx, at, func() link.Metrics { return scrapeAgent(a) })
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if why := err.Error(); why != logged {
+			log.Error("cannot serve metrics", "listen", config.Listen, "error", err)
+			logged = why
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(2 * time.Second):
+		}
+	}
+}
+
+// endpoint reads the certificate and its key for the uplink, whose account may not.
+func (c metricsConfig) endpoint() (at link.Endpoint, err error) {
+	at.Listen = c.Listen
+	if c.Cert == "" {
+		return at, nil
+	}
+	if at.Cert, err = os.ReadFile(c.Cert); err == nil {
+		at.Key, err = os.ReadFile(cmp.Or(c.Key, c.Cert))
+	}
+	return at, err
+}
+
+// samples takes the values of one scrape.
+type samples []link.Sample
+
+// add adds one value. label is nothing, or a name and its value.
+func (s *samples) add(name, help string, value float64, label ...string) {
+	*s = append(*s, link.Sample{Name: name, Help: help, Value: value, Label: label})
+}
+
+// flag adds 1 for true and 0 for false.
+func (s *samples) flag(name, help string, is bool) { s.add(name, help, map[bool]float64{true: 1}[is]) }
+
+// addLimits adds how much of each limit is used, and of the disk that holds the spool.
+func (s *samples) addLimits(name string, used map[string]float64) {
+	for limit, share := range used {
+		s.add(name, program.LimitHelp, share, "limit", limit)
+	}
+	if share, known := program.DiskUsed(spoolDir); known {
+		s.add(name, program.LimitHelp, share, "limit", "disk")
+	}
 }
 
 // scrapeState adds what is wrong on this host. A critical rule rings for pim_host_granting, so it is 0 only while the
 // host itself has halted, and not while brokers are away.
-func scrapeState(s metrics.Scrape, halt error, findings []finding.Finding, state hoststate.State) {
-	s.Flag("pim_host_granting", "Grants may start here.", halt == nil)
+func scrapeState(s *samples, halt error, findings []finding.Finding, state hoststate.State) {
+	s.flag("pim_host_granting", "Grants may start here.", halt == nil)
 	_, refuses := state.Refusal()
-	s.Flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)
+	s.flag("pim_host_granting_all_roles", "A new grant of every role would start here now.", !refuses)
 	var ways float64
 	for _, f := range findings {
 		if f.IsWayPast() {
 			ways++
 		}
 	}
-	s.Add("pim_host_findings", "Ways past the grants that nobody has accepted.", ways)
+	s.add("pim_host_findings", "Ways past the grants that nobody has accepted.", ways)
 	byID := map[string]float64{}
 	for _, c := range state.Findings {
 		byID[c.ID]++
 	}
 	for id, n := range byID {
-		s.Add("pim_host_conditions", "What is wrong here, by the ids of pim-hostd doctor.", n, "id", id)
+		s.add("pim_host_conditions", "What is wrong here, by the ids of pim-hostd doctor.", n, "id", id)
 	}
 }
 
-func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
+// scrapeAgent is ready while grants may start on this host.
+func scrapeAgent(a *agent.Agent) link.Metrics {
+	s := new(samples)
 	now := a.Snapshot()
 	var open float64
 	for _, v := range a.Ledger.Grants() {
@@ -56,15 +120,17 @@ func scrapeAgent(s metrics.Scrape, a *agent.Agent) {
 	a.Spool.Lock()
 	waiting := a.Reports.Count
 	a.Spool.Unlock()
-	s.Add("pim_host_build_info", "The version.", 1, "version", version)
-	s.Flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
+	s.add("pim_host_build_info", "The version.", 1, "version", version)
+	s.flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
 	scrapeState(s, now.Halt, now.Findings.All, a.HostState())
-	s.Add("pim_host_grants_open", "Open windows.", open)
-	s.Add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
-	s.Add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
-	s.Add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(skew))
-	s.Add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(waiting))
-	s.Limits("pim_host_limit_used_ratio", a.LimitsUsed(), a.Spool.Path())
-	s.Add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(a.Reports.Sessions.Load()))
-	s.Add("pim_host_refusals_total", "Refusals of the agent.", float64(a.Reports.Refusals.Load()))
+	s.add("pim_host_grants_open", "Open windows.", open)
+	s.add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
+	s.add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
+	s.add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(skew))
+	s.add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(waiting))
+	s.addLimits("pim_host_limit_used_ratio", a.LimitsUsed())
+	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(a.Reports.Sessions.Load()))
+	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(a.Reports.Refusals.Load()))
+	s.addProcess()
+	return link.Metrics{Ready: now.Halt == nil, Samples: *s}
 }

@@ -20,7 +20,8 @@ func runInUnit(ctx context.Context, unit string, limit time.Duration, properties
 	ctx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()
 	args := []string{"--unit=" + unit, "--quiet", "--collect", "--service-type=oneshot",
-		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s"}
+		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s",
+		"--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any"} // as the agent's unit
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",
 		"StandardError": runDir + "/" + unit + ".err"}
 	for stream, file := range files {

@@ -26,6 +26,7 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
@@ -48,6 +49,8 @@ const (
 )
 
 var random = rand.Reader
+
+var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
 var entryFiles = report.EntryFiles{Spool: enforce.Entries, Spare: runDir + "/entries", Recordings: enforce.Recordings,
 	Cgroups: cgroupRoot}
@@ -89,7 +92,7 @@ func run(ctx context.Context) error {
 	defer a.Close()
 	name.Store(string(a.Host().Name))
 	config, _ := currentConfig(configFile, lastConfig) // doctor names a mistake
-	go agentMetrics(a, config.Metrics).Run(ctx)
+	go serveMetrics(ctx, a, config.Metrics, log)
 	sockets, err := listen(log)
 	if err != nil {
 		return err
@@ -156,7 +159,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 			Records: enforce.MemberRecords},
 		Tools: tools, Hierarchies: trees,
 		OwnProcs: ownProcs, Lookup: users.Lookup, Helper: helper,
-		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker,
+		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker, Uplink: uplink,
 		Entries: entryFiles, RefusedCustodians: new(refusedLogins).read,
 		Version: version, ApplyPolicy: reapply, Look: scanInUnit, Watch: watch(), Beat: func() {
 			notify(log, daemon.SdNotifyWatchdog)

@@ -97,7 +97,7 @@ func (s *script) refusing(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	ctx, stop := context.WithCancel(context.Background())
 	s.stops = append(s.stops, stop)
-	feed := new(api.StateFeed)
+	feed := new(hoststate.Feed)
 	_, err = brokers.WatchAsHost(ctx, nil, feed)
 	ts.Check(err)
 	go waitFor(func() bool {

@@ -32,7 +32,7 @@ main() {
 inputs() {
   {
     echo "$VERSION $ARCH $SOURCE_DATE_EPOCH"
-    find build/pam_pim.so build/pim-{brokerd,hostd,principals,ssh} pam/module/enter.sh CHANGELOG.md packaging -path packaging/lab -prune -o -type f -print0 |
+    find build/pam_pim.so build/pim-{brokerd,hostd,principals,ssh,uplink} pam/module/enter.sh CHANGELOG.md packaging -path packaging/lab -prune -o -type f -print0 |
       LC_ALL=C sort -z | xargs -0 sha256sum
   } | sha256sum
 }
@@ -65,13 +65,14 @@ install_files() { # PACKAGE: what its list says, programs without symbols
 install_documents() { # PACKAGE: licences, changelog, and the manuals of its programs
   local doc=$STAGE/$1/usr/share/doc/$1 page name section owner
   mkdir -p "$doc"
-  packaging/licences.sh "build/$(program_of "$1")" >"$doc/copyright"
+  # shellcheck disable=SC2046
+  packaging/licences.sh $(programs_of "$1") >"$doc/copyright"
   gzip -9n <CHANGELOG.md >"$doc/changelog.gz"
   for page in packaging/man/*; do
     name=${page##*/} section=${page##*.}
     case $name in
       pim-brokerd.* | broker.yaml.*) owner=pim-ssh-broker ;;
-      pim-hostd.* | host.yaml.*) owner=pim-ssh-host ;;
+      pim-hostd.* | pim-uplink.* | host.yaml.*) owner=pim-ssh-host ;;
       *) owner=pim-ssh ;;
     esac
     [ "$owner" = "$1" ] || continue
@@ -80,11 +81,11 @@ install_documents() { # PACKAGE: licences, changelog, and the manuals of its pro
   done
 }
 
-program_of() { # PACKAGE
+programs_of() { # PACKAGE
   case $1 in
-    pim-ssh) echo pim-ssh ;;
-    pim-ssh-broker) echo pim-brokerd ;;
-    pim-ssh-host) echo pim-hostd ;;
+    pim-ssh) echo build/pim-ssh ;;
+    pim-ssh-broker) echo build/pim-brokerd ;;
+    pim-ssh-host) echo build/pim-hostd build/pim-uplink ;;
   esac
 }
 

@@ -104,7 +104,7 @@ func read(t testing.TB, file string) []byte {
 var programs = map[string][]string{
 	"pim-ssh":        {"/usr/bin/pim-ssh"},
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
-	"pim-ssh-host":   {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals"},
+	"pim-ssh-host":   {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals", "/usr/lib/pim-ssh/pim-uplink"},
 }
 
 // others are further files that each package must have.
@@ -116,6 +116,7 @@ var others = map[string][]string{
 	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service",
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
 	"pim-ssh-host": {"/usr/lib/systemd/system/pim-hostd.service", "/usr/lib/systemd/system/pim-hostd.socket",
+		"/usr/lib/systemd/system/pim-uplink.service", "/usr/lib/systemd/system/pim-uplink.socket",
 		"/usr/lib/sysusers.d/pim-ssh-host.conf",
 		"/usr/lib/tmpfiles.d/pim-ssh-host.conf", "/usr/share/pam-configs/pim-ssh",
 		"/usr/share/pam-configs/systemd+pim-ssh",

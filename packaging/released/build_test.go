@@ -28,7 +28,7 @@ var releases = []release{
 
 const top = "../.."
 
-// build is a directory with the three programs of one version.
+// build is a directory with the programs of one version.
 type build string
 
 // program is pim-ssh, pim-brokerd or pim-hostd of that version.
@@ -93,13 +93,16 @@ func cache(t *testing.T, name string) string {
 	return kept
 }
 
-// compile builds the three programs as make does, without debug information. Only pim-hostd needs C.
+// compile builds the programs as make does, without debug information. Only pim-hostd needs C.
 func compile(t *testing.T, source, into string) {
 	t.Helper()
 	into, err := filepath.Abs(into)
 	must(t, err)
-	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"},
-		{"1", "./cmd/pim-hostd"}} {
+	withoutC := "./cmd/pim-ssh ./cmd/pim-brokerd"
+	if source == top {
+		withoutC += " ./cmd/pim-uplink"
+	}
+	for _, one := range []struct{ cgo, packages string }{{"0", withoutC}, {"1", "./cmd/pim-hostd"}} {
 		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o",
 			into + "/"}, strings.Fields(one.packages)...)...)
 		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED="+one.cgo)

@@ -1,6 +1,7 @@
 package released
 
 import (
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ type machine struct {
 	name    string
 	dir     string
 	systemd *systemd
+	uplink  process
 	process
 }
 
@@ -64,6 +66,7 @@ func newMachine(t *testing.T, name string) *machine {
 		m.path("etc/ssh/ssh_host_ed25519_key")).Run())
 	m.systemd = newSystemd(t, m.path("run/systemd/private"))
 	m.killAfterTest(t, name)
+	m.uplink.killAfterTest(t, name+"'s uplink")
 	return m
 }
 
@@ -104,6 +107,29 @@ func (m *machine) hostd(b build, words ...string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), "PIM_HOST="+m.dir, "LC_ALL=C")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS}
 	return cmd
+}
+
+// runAgent starts the agent of a build. If that has an uplink, it starts it first, with its socket as systemd passes it.
+func (m *machine) runAgent(b build) {
+	m.t.Helper()
+	m.uplink.kill()
+	program := filepath.Join(string(b), "pim-uplink")
+	if _, err := os.Stat(program); err == nil {
+		at := &net.UnixAddr{Name: m.path("run/pim-ssh/uplink.sock")}
+		must(m.t, os.MkdirAll(filepath.Dir(at.Name), 0o755))
+		must(m.t, os.RemoveAll(at.Name))
+		listener, err := net.ListenUnix("unix", at)
+		must(m.t, err)
+		listener.SetUnlinkOnClose(false)
+		defer listener.Close()
+		socket, err := listener.File()
+		must(m.t, err)
+		defer socket.Close()
+		cmd := exec.Command("sh", "-c", `LISTEN_PID=$$ LISTEN_FDS=1 exec "$0"`, program)
+		cmd.ExtraFiles = []*os.File{socket}
+		m.uplink.start(m.t, cmd)
+	}
+	m.start(m.t, m.hostd(b, "run"))
 }
 
 // mustRun runs a command that must succeed, and returns its output.

@@ -113,7 +113,7 @@ func (l *usedDeployment) upgradeHosts(b build) {
 			m.systemd.reboot()
 		}
 		m.log.reset()
-		m.start(l.t, m.hostd(b, "run"))
+		m.runAgent(b)
 	}
 	l.awaitOpen("db1", "open")
 	l.awaitOpen("db1", "coded")
@@ -129,7 +129,7 @@ func (l *usedDeployment) upgradeHosts(b build) {
 	m := l.machines["db1"]
 	m.stop(l.t)
 	m.write("etc/pim-ssh/host.yaml", "")
-	m.start(l.t, m.hostd(b, "run"))
+	m.runAgent(b)
 	for name, m := range l.machines {
 		if now := m.names("lib/pim-ssh/host/aside"); !slices.Equal(now, refused[name]) {
 			l.t.Errorf("%s rejected files of its own disk: it set %v aside\n%s", name, now, &m.log)

@@ -68,7 +68,7 @@ func (l *usedDeployment) enrolMachine(b build, name string) {
 	l.machines[name] = m
 	write(l.t, m.path("token"), read(l.t, l.people["dave"].file(name+".token")))
 	m.mustRun(b, "enrol", m.path("token"))
-	m.start(l.t, m.hostd(b, "run"))
+	m.runAgent(b)
 	l.awaitLog(name, "msg=enrolled host="+name)
 }
 

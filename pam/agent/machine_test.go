@@ -26,6 +26,7 @@ import (
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/uplink/uplinktest"
 )
 
 // machine is a host for tests: a real spool, real cgroups, real sudo parsers, and clocks that a test may set. Only PID
@@ -85,7 +86,7 @@ func (m *machine) config() Config {
 		Names:    m.nameService(),
 		OwnProcs: m.ownProcs(), Lookup: lookupUID, Helper: helperUID,
 		Exempt: func() []statement.Account { return []statement.Account{"backup"} },
-		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), HostKeys: hostKeysForTests,
+		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), HostKeys: hostKeysForTests, Uplink: uplinktest.Start(m.t),
 	}
 }
 

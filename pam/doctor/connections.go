@@ -3,19 +3,22 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
 )
@@ -36,6 +39,18 @@ func atBoot(ctx context.Context, unit string) string {
 	}
 	state, _ := properties["UnitFileState"].(string)
 	return cmp.Or(state, "not installed")
+}
+
+// checkConnections checks the agent, its uplink and the brokers. It leaves out an uplink that is down if the agent has
+// said so, or is down itself: the uplink stops with the agent.
+func checkConnections(ctx context.Context, p HostState) []Finding {
+	found := checkAgent(ctx, p)
+	explained := slices.ContainsFunc(found, func(f Finding) bool {
+		return f.ID == finding.AgentSilent || f.ID == finding.UplinkDown
+	})
+	return append(found, slices.DeleteFunc(checkBrokers(ctx, p), func(f Finding) bool {
+		return explained && f.ID == finding.UplinkDown
+	})...)
 }
 
 // checkAgent asks the agent for its state, over the socket that sudo and sshd use, and checks that it starts at boot.
@@ -111,42 +126,41 @@ func askAgent(socket string) (agent.Status, error) {
 	return agent.ParseStatus(answer.Text)
 }
 
-// checkBrokers connects to each broker, and accepts only its own key, as the agent does.
+// checkBrokers connects to each broker as the agent does: through the uplink, and accepting only the broker's own key.
 func checkBrokers(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
 	all := p.Chain.Current().Brokers
-	order := slices.Sorted(maps.Keys(all))
-	results := make(chan *Finding, len(order))
-	for _, name := range order {
-		go func() { results <- checkBroker(ctx, p, name, all[name]) }()
+	names := slices.Sorted(maps.Keys(all))
+	errs := make([]error, len(names))
+	var checks sync.WaitGroup
+	for i, name := range names {
+		checks.Go(func() { errs[i] = checkBroker(ctx, p, name, all[name]) })
 	}
+	checks.Wait()
 	var found []Finding
-	for range order {
-		if f := <-results; f != nil {
-			found = append(found, *f)
+	for i, name := range names {
+		switch err, address := errs[i], all[name].Address; {
+		case errors.Is(err, link.ErrDown):
+			return []Finding{finding.New(finding.UplinkDown, "agent",
+				err.Error()+"; grants and revocations do not arrive", link.DownHint)}
+		case err != nil:
+			found = append(found, finding.New(finding.BrokerUnreachable, string(name),
+				fmt.Sprintf("broker %s at %s: %v", name, address, err),
+				"from here: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; there: systemctl status pim-brokerd"))
 		}
 	}
-	slices.SortFunc(found, func(a, b Finding) int { return strings.Compare(a.Where, b.Where) })
 	return found
 }
 
-func checkBroker(ctx context.Context, p HostState, name statement.BrokerName, b policy.Broker) *Finding {
+func checkBroker(ctx context.Context, p HostState, name statement.BrokerName, b policy.Broker) error {
+	client, err := p.Uplink.Open(ctx, link.Route{Brokers: map[statement.BrokerName]policy.Broker{name: b}, Address: p.Broker}, nil)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout)
 	defer cancel()
-	config := api.Config{Policy: &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{name: b}},
-		Address: p.Broker}
-	client, err := api.NewClient(config)
-	if err == nil {
-		defer client.Close()
-		err = client.Health(ctx)
-	}
-	if err == nil {
-		return nil
-	}
-	f := newFinding("broker_unreachable", string(name),
-		oneLine("broker "+string(name)+" at "+b.Address+": "+withCause(err)), "from here: nc -vz "+
-			strings.ReplaceAll(b.Address, ":", " ")+"; there: systemctl status pim-brokerd")
-	return &f
+	return client.Health(ctx)
 }

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 )
@@ -52,6 +52,8 @@ type HostState struct {
 	Broker   string   // address to dial instead of the policy's; may be empty
 	Settings error    // why host.yaml cannot be read, so that the last copy counts; else nil
 
+	Uplink link.Uplink // brokers are reached through it
+
 	Addresses []string // by which people's ssh knows this host
 
 	Entries report.EntryFiles // they include drills
@@ -84,7 +86,7 @@ type Report struct {
 func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
-		checkAgent, checkBrokers, CheckLogins,
+		checkConnections, CheckLogins,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole} {
 		r.Findings = append(r.Findings, check(ctx, p)...)
 	}
@@ -193,13 +195,4 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 		return []Finding{newFinding("policy_expires_soon", "policy", what, "ask a steward: pim-ssh policy sign")}
 	}
 	return nil
-}
-
-// withCause returns the text of an error with its cause.
-func withCause(err error) string {
-	var withCause *broker.Error
-	if errors.As(err, &withCause) && withCause.Err != nil {
-		return fmt.Sprintf("%v: %v", err, withCause.Err)
-	}
-	return err.Error()
 }

@@ -94,6 +94,7 @@ const (
 	SudoersRuleBehindDeny ID = "sudoers_rule_behind_deny"
 	SudoersSources        ID = "sudoers_sources"
 	Unreadable            ID = "unread"
+	UplinkDown            ID = "uplink_down"
 	UserManager           ID = "user_manager"
 	UserServices          ID = "user_services"
 	UserDBGroup           ID = "userdb_group"

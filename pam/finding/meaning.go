@@ -103,7 +103,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,
-		HostUnknown, NotFollowing, PolicyDelayed, RecordNotBelieved:
+		HostUnknown, NotFollowing, PolicyDelayed, RecordNotBelieved, UplinkDown:
 		return Connection, ""
 	}
 	return OtherWay, "" // an unknown id raises an alarm and locks nobody out

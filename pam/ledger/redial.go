@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
 )
 
 // Pauses between attempts to reach a broker. They vary at random, so that ten thousand hosts do not connect at once.
@@ -196,6 +197,8 @@ func (f *Follower) Disconnected() []finding.Finding {
 		return nil
 	case quiet:
 		found.What = "its stream from a broker brings nothing"
+	case errors.Is(failure, link.ErrDown):
+		found.ID, found.What, found.Next = finding.UplinkDown, failure.Error(), link.DownHint
 	case isRefusedEnrolment(failure):
 		found.ID, found.What = idRefused, "brokers refuse this machine's enrolment: "+refusal.Msg
 		found.Next = enrolAgain

@@ -1,70 +1,135 @@
-// Package link is the root agent's way to brokers. It decides nothing and verifies nothing: its callers check every
-// signature in what it returns. Read client.go first.
 package link
 
 import (
 	"context"
 	"crypto/ed25519"
-	"errors"
+	"time"
 
-	"pim-ssh/broker"
-	"pim-ssh/broker/api"
-	"pim-ssh/broker/hoststate"
-	"pim-ssh/broker/policy"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
-// Uplink reaches brokers.
-type Uplink struct{}
-
-// Route says which brokers to call.
-type Route struct {
-	Brokers map[statement.BrokerName]policy.Broker
-	Address string         // dial only this host:port instead; the keys stay pinned
-	Skip    int            // begin with a later broker, because the host rejected the ones before
-	Blocks  statement.Hash // of the keys that the host refuses
+// Client calls the brokers of one route, one after the other until one answers. It is safe for concurrent use. Nothing
+// that it returns is verified. The error of a call that failed is a *broker.Error.
+type Client struct {
+	uplink  Uplink
+	session string
+	brokers int
+	opened  *conn         // the session lasts as long as it does
+	signed  chan struct{} // closed when signHandshakes has returned
 }
 
-// Client calls the brokers of one route.
-type Client struct{ *api.Client }
-
-// Stream reads one watch stream.
-type Stream = api.Stream
-
-// Open makes a client that calls brokers as the host with that identity.
-func (Uplink) Open(_ context.Context, r Route, identity ed25519.PrivateKey) (*Client, error) {
-	c, err := api.NewClient(api.Config{Policy: &policy.Document{Brokers: r.Brokers}, Address: r.Address, Skip: r.Skip,
-		Blocks: r.Blocks, Identity: identity})
-	return &Client{c}, err
+// Open begins a session, in which the uplink reuses its connections to brokers. It lasts until Close or the end of ctx.
+// The uplink shows brokers the identity, which may be nil, but gets only its public half.
+func (u Uplink) Open(ctx context.Context, route Route, identity ed25519.PrivateKey) (*Client, error) {
+	call := Call{Op: OpOpen, Route: route}
+	if identity != nil {
+		call.Identity = identity.Public().(ed25519.PublicKey)
+	}
+	opened, err := u.dial(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{uplink: u, brokers: len(route.Brokers), opened: opened, signed: make(chan struct{})}
+	if err := decodeDone(opened, maxShort, localTimeout, &c.session); err != nil {
+		opened.close()
+		return nil, err
+	}
+	go func() {
+		defer close(c.signed)
+		if identity != nil {
+			signHandshakes(opened, identity)
+		}
+	}()
+	return c, nil
 }
 
-// Submit files one statement, and returns its index in the record.
+// Close ends the session, with its calls and streams.
+func (c *Client) Close() {
+	c.opened.close()
+	<-c.signed
+}
+
+// Submit files one signed statement, and returns its index in the record. Filing it again is harmless: do that after an
+// unavailable error, whose outcome is unknown.
 func (c *Client) Submit(ctx context.Context, p statement.Proof) (uint64, error) {
-	answer, err := c.Client.Submit(ctx, p)
-	return answer.Index, err
+	return callFor[uint64](ctx, c, Call{Op: OpSubmit, Statement: p}, maxShort)
 }
 
-// Policies returns the unverified policy revisions after one.
+// Policies returns the policy revisions after one, in order.
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
-	shown, err := c.Client.Policies(ctx, after)
-	return shown.Policies, err
+	return callFor[[]statement.Proof](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }
 
-// UnverifiedPolicies is Policies of whoever answers at each broker's address.
+// UnverifiedPolicies is Policies of whoever answers at each broker's address, with any key. It is for a host whose
+// policy is so old that it knows no broker's key.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func([]statement.Proof)) {
-	c.Client.UnverifiedPolicies(ctx, after, func(shown api.Policies) { take(shown.Policies) })
+	conn, err := c.dial(ctx, Call{Op: OpUnverifiedPolicies, After: &after})
+	if err != nil {
+		return
+	}
+	defer conn.close()
+	for range c.brokers {
+		var proofs []statement.Proof
+		body, err := conn.expect(KindItem, maxPolicies, c.eachBrokerTimeout())
+		if err != nil || statement.DecodeStrict(body, &proofs) != nil {
+			return
+		}
+		take(proofs)
+	}
 }
 
-// Watch opens the host's stream.
-func (c *Client) Watch(ctx context.Context, after *uint64, states *hoststate.Feed) (*Stream, error) {
-	return c.WatchAsHost(ctx, after, states)
+// ClaimIdentity asks all brokers whether a stream of this host is open, and has them end it. It fails if none answers.
+func (c *Client) ClaimIdentity(ctx context.Context) (inUse bool, err error) {
+	return callFor[bool](ctx, c, Call{Op: OpClaimIdentity}, maxShort)
 }
 
-// IsWrongBroker reports whether a broker showed a key that the route does not list.
-func IsWrongBroker(err error) bool { return api.IsWrongBroker(err) }
+// Record reads checkpoints and hashes of a broker's record.
+func (c *Client) Record(ctx context.Context) audit.Source { return c.record(ctx, OpRecord) }
 
-// IsUnknownHost reports whether a broker refused a stream because no host has this identity.
-func IsUnknownHost(err error) bool {
-	var refusal *broker.Error
-	return errors.As(err, &refusal) && refusal.Kind == broker.Denied && refusal.Hint == api.HintUnknownHost
+// RecordOnce is Record, but asks no broker twice.
+func (c *Client) RecordOnce(ctx context.Context) audit.Source { return c.record(ctx, OpRecordOnce) }
+
+func (c *Client) record(ctx context.Context, op Op) audit.Source {
+	return func(path string) ([]byte, error) { return callFor[[]byte](ctx, c, Call{Op: op, Path: path}, maxTile) }
+}
+
+// Health returns nil if a broker is ready.
+func (c *Client) Health(ctx context.Context) error {
+	_, err := callFor[struct{}](ctx, c, Call{Op: OpHealth}, maxShort)
+	return err
+}
+
+// eachBrokerTimeout is for a call in which the uplink may wait for each broker in turn.
+func (c *Client) eachBrokerTimeout() time.Duration {
+	return time.Duration(max(1, c.brokers)) * callTimeout
+}
+
+func (c *Client) dial(ctx context.Context, call Call) (*conn, error) {
+	call.Session = c.session
+	return c.uplink.dial(ctx, call)
+}
+
+// callFor makes a call that has one result of at most limit bytes.
+func callFor[Result any](ctx context.Context, c *Client, call Call, limit int) (result Result, err error) {
+	conn, err := c.dial(ctx, call)
+	if err != nil {
+		return result, err
+	}
+	defer conn.close()
+	err = decodeDone(conn, limit, callTimeout, &result)
+	return result, err
+}
+
+func decodeDone[Result any](c *conn, limit int, timeout time.Duration, into *Result) error {
+	body, err := c.expect(KindDone, limit, timeout)
+	if err != nil {
+		return err
+	}
+	var result Result
+	if err := statement.DecodeStrict(body, &result); err != nil {
+		return down(err)
+	}
+	*into = result
+	return nil
 }

@@ -1,0 +1,73 @@
+// Command pim-uplink is the network side of a host's agent: it talks to brokers and serves metrics, without privilege.
+// systemd starts it when pim-hostd connects to its socket. It has no settings and no files; see pim-uplink(8).
+//
+// pam/uplink has the calls to brokers, and metrics.go the endpoint.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/activation"
+	"github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/cmd/program"
+	"pim-ssh/pam/uplink"
+)
+
+// version and commit are set by the Makefile.
+var version, commit = "dev", ""
+
+func main() {
+	if len(os.Args) > 1 {
+		fmt.Fprintln(os.Stderr, "usage: pim-uplink takes no arguments; systemd starts it with pim-hostd; see pim-uplink(8)")
+		os.Exit(2)
+	}
+	if err := run(program.NewLog()); err != nil {
+		fmt.Fprintln(os.Stderr, "pim-uplink:", err)
+		os.Exit(1)
+	}
+}
+
+// run serves until SIGTERM or SIGINT.
+func run(log *slog.Logger) error {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	// Another process of this account must not take over the connections to root.
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return fmt.Errorf("cannot forbid ptrace: %w", err)
+	}
+	listeners, err := activation.Listeners()
+	if err != nil || len(listeners) != 1 || listeners[0] == nil {
+		return errors.Join(err, errors.New("systemd passed no socket; to start the uplink: systemctl restart pim-hostd"))
+	}
+	go feedWatchdog(ctx, log)
+	log.Info("serving", "version", version, "commit", program.Commit(commit))
+	server := uplink.Server{ServeMetrics: metricsServer{log}.serve}
+	return server.Serve(ctx, listeners[0])
+}
+
+// feedWatchdog tells systemd that this process runs, until ctx ends.
+func feedWatchdog(ctx context.Context, log *slog.Logger) {
+	limit, err := daemon.SdWatchdogEnabled(false)
+	if err != nil || limit == 0 {
+		return
+	}
+	for {
+		if _, err := daemon.SdNotify(false, daemon.SdNotifyWatchdog); err != nil {
+			log.Error("cannot notify systemd's watchdog", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(limit / 5):
+		}
+	}
+}

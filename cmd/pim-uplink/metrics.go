@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+
+	"pim-ssh/cmd/metrics"
+	"pim-ssh/pam/link"
+)
+
+// metricsServer serves the agent's metrics, and none of its own.
+type metricsServer struct{ log *slog.Logger }
+
+// serve asks the agent at each request. While the agent does not answer, each path answers 503.
+func (m metricsServer) serve(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error {
+	var certificate *tls.Certificate
+	if at.Cert != nil {
+		pair, err := tls.X509KeyPair(at.Cert, at.Key)
+		if err != nil {
+			return fmt.Errorf("cert and key of metrics in host.yaml: %w", err)
+		}
+		certificate = &pair
+	}
+	return metrics.Serve(ctx, at.Listen, certificate, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		now, err := scrape(r.Context())
+		if err != nil {
+			http.Error(w, "pim-hostd does not answer", http.StatusServiceUnavailable)
+			return
+		}
+		ready := func(context.Context) error {
+			if !now.Ready {
+				return errors.New("granting has stopped")
+			}
+			return nil
+		}
+		metrics.Handler(ready, metrics.Func(func(s metrics.Scrape) {
+			for _, sample := range now.Samples {
+				s.Add(sample.Name, sample.Help, sample.Value, sample.Label...)
+			}
+		})).ServeHTTP(w, r)
+	}), m.log)
+}

@@ -1,0 +1,20 @@
+package program
+
+import "golang.org/x/sys/unix"
+
+// LimitHelp describes a daemon's metric of its limits, of which the disk is one.
+const LimitHelp = "How much of a limit is used, from 0 to 1: by all together, or by the person or host that uses most."
+
+// DiskUsed returns how much of the disk with a directory is used, from 0 to 1: of its blocks or inodes, whichever is
+// more.
+func DiskUsed(dir string) (share float64, known bool) {
+	var disk unix.Statfs_t
+	if unix.Statfs(dir, &disk) != nil || disk.Blocks == 0 {
+		return 0, false
+	}
+	share = 1 - float64(disk.Bavail)/float64(disk.Bavail+disk.Blocks-disk.Bfree) // as df counts
+	if disk.Files > 0 {
+		share = max(share, 1-float64(disk.Ffree)/float64(disk.Files))
+	}
+	return share, true
+}

@@ -1,0 +1,90 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+)
+
+// How long root waits for the uplink.
+const (
+	localTimeout = 5 * time.Second  // for what needs no broker; systemd may have to start the uplink first
+	callTimeout  = 20 * time.Second // for a call to brokers; the uplink gives up after 15 s
+)
+
+// Uplink is where pim-uplink listens.
+type Uplink struct {
+	Socket string
+}
+
+// conn is the connection of one call.
+type conn struct {
+	socket net.Conn
+	close  func()
+	failed func(error) error // makes the caller's error of a failed read or write
+}
+
+// dial connects and sends a call. The connection is closed when ctx ends.
+func (u Uplink) dial(ctx context.Context, call Call) (*conn, error) {
+	failed := func(err error) error {
+		if ctx.Err() != nil {
+			return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + ctx.Err().Error(), Err: ctx.Err()}
+		}
+		return down(err)
+	}
+	call.Version = Version
+	body, err := json.Marshal(call)
+	if err != nil {
+		return nil, fmt.Errorf("cannot encode the call %s: %w", call.Op, err)
+	}
+	socket, err := (&net.Dialer{Timeout: localTimeout}).DialContext(ctx, "unix", u.Socket)
+	if err != nil {
+		return nil, failed(err)
+	}
+	stop := context.AfterFunc(ctx, func() { socket.Close() })
+	c := &conn{socket: socket, failed: failed, close: func() { stop(); socket.Close() }}
+	if err := c.write(KindCall, body); err != nil {
+		c.close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *conn) write(kind Kind, body []byte) error {
+	_ = c.socket.SetWriteDeadline(time.Now().Add(localTimeout)) // it fails only on a closed socket, as Write does
+	if err := Write(c.socket, kind, body); err != nil {
+		return c.failed(err)
+	}
+	return nil
+}
+
+// read returns the next message, or the error in it. The whole message must arrive within timeout; 0 is no limit.
+func (c *conn) read(limit int, timeout time.Duration) (Kind, []byte, error) {
+	var deadline time.Time
+	if timeout != 0 {
+		deadline = time.Now().Add(timeout)
+	}
+	_ = c.socket.SetReadDeadline(deadline) // it fails only on a closed socket, as Read does
+	kind, body, err := Read(c.socket, limit)
+	switch {
+	case err != nil:
+		return 0, nil, c.failed(err)
+	case kind == KindFailed && len(body) <= maxShort:
+		return 0, nil, parseFailure(body)
+	}
+	return kind, body, nil
+}
+
+// expect is read for a message of one kind.
+func (c *conn) expect(want Kind, limit int, timeout time.Duration) ([]byte, error) {
+	kind, body, err := c.read(limit, timeout)
+	if err == nil && kind != want {
+		return nil, down(fmt.Errorf("it sent a message of kind %q in place of %q", kind, want))
+	}
+	return body, err
+}

@@ -1,0 +1,85 @@
+package link
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"syscall"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// ErrDown is wrapped by each error whose cause is the uplink itself: it is not there, hangs, or breaks the protocol.
+var ErrDown = errors.New("pim-uplink does not work")
+
+// DownHint is the next step after ErrDown.
+const DownHint = "systemctl unmask pim-uplink.socket pim-uplink.service; systemctl restart pim-hostd; for the cause: journalctl -u pim-uplink"
+
+// Failure is why a call to brokers failed, as the uplink tells it.
+type Failure struct {
+	Kind    broker.Kind `json:"kind"`
+	Message string      `json:"message"`
+	Hint    string      `json:"hint,omitzero"`
+	Cause   string      `json:"cause,omitzero"`
+
+	WrongBroker bool `json:"wrong_broker,omitzero"` // a broker showed a key that the route does not list
+	UnknownHost bool `json:"unknown_host,omitzero"` // a broker refused a stream because no host has this identity
+}
+
+// MaxText is how many bytes of each text of a Failure count.
+const MaxText = 2048
+
+// cause is a Failure as the error that a *broker.Error wraps.
+type cause Failure
+
+func (c cause) Error() string { return c.Cause }
+
+// Is makes a missing file of the record what audit.Source promises.
+func (c cause) Is(target error) bool { return target == fs.ErrNotExist && c.Kind == broker.Missing }
+
+// IsWrongBroker reports whether a broker showed a key that the route does not list.
+func IsWrongBroker(err error) bool {
+	c, _ := errors.AsType[cause](err)
+	return c.WrongBroker
+}
+
+// IsUnknownHost reports whether a broker refused a stream because no host has this identity.
+func IsUnknownHost(err error) bool {
+	c, _ := errors.AsType[cause](err)
+	return c.UnknownHost
+}
+
+// parseFailure returns the error in the body of KindFailed.
+func parseFailure(body []byte) error {
+	var f Failure
+	if err := statement.DecodeStrict(body, &f); err != nil {
+		return down(err)
+	}
+	if f.Kind.HTTPStatus() == broker.Kind("").HTTPStatus() {
+		return down(fmt.Errorf("it sent an error of the unknown kind %.40q", f.Kind))
+	}
+	f.Cause = printable(f.Cause)
+	return &broker.Error{Kind: f.Kind, Msg: printable(f.Message), Hint: printable(f.Hint), Err: cause(f)}
+}
+
+// down is the error for a connection to the uplink that failed.
+func down(err error) error {
+	why := printable(err.Error()) // a decoder's error quotes its input
+	dialling, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		why = "it hangs"
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		why = "it closed the connection"
+	case dialling != nil && dialling.Op == "dial":
+		why = fmt.Sprintf("cannot connect to %s: %v", dialling.Addr, dialling.Err)
+	}
+	return &broker.Error{Kind: broker.Unavailable, Msg: ErrDown.Error() + ": " + why, Hint: DownHint, Err: ErrDown}
+}
+
+func printable(s string) string { return text.Shorten(text.Printable(s), MaxText) }

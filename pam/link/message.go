@@ -1,0 +1,102 @@
+package link
+
+import (
+	"crypto/ed25519"
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Version is that of the protocol. Both ends come in one package, and differ only in the middle of an upgrade.
+const Version = 1
+
+// Kind is the first byte of a message. Four bytes of length follow, big-endian, and then the body.
+type Kind byte
+
+// What root sends.
+const (
+	KindCall  Kind = 'C' // a Call; it begins each connection
+	KindReply Kind = 'R' // the answer to KindAsk
+)
+
+// What the uplink sends.
+const (
+	KindDone   Kind = 'D' // the call succeeded; the Op says what the body is
+	KindFailed Kind = 'F' // a Failure; it ends the connection
+	KindItem   Kind = 'I' // one of several results
+	KindAsk    Kind = 'A' // a question to root: for a signature after OpOpen, for metrics after OpMetrics
+)
+
+// Op is what root asks for.
+type Op string
+
+// The ops, each with what the uplink answers.
+const (
+	OpOpen               Op = "open"                // Done with a session, which lasts as long as this connection
+	OpSubmit             Op = "submit"              // Done with the statement's index in the record
+	OpPolicies           Op = "policies"            // Done with a list of proofs
+	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
+	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
+	OpRecord             Op = "record"              // Done with a file of the record
+	OpRecordOnce         Op = "record-once"         // the same, but no broker is asked twice
+	OpHealth             Op = "health"              // Done
+	OpWatch              Op = "watch"               // Done, then an Item for each frame; root sends lines with its state
+	OpMetrics            Op = "metrics"             // an Ask for each request; the port is open as long as this connection
+)
+
+// Call is the first message of a connection, in JSON.
+type Call struct {
+	Version int    `json:"version"`
+	Op      Op     `json:"op"`
+	Session string `json:"session,omitzero"` // from OpOpen
+
+	Route     Route             `json:"route,omitzero"`     // OpOpen
+	Identity  ed25519.PublicKey `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
+	Statement statement.Proof   `json:"statement,omitzero"` // OpSubmit
+	After     *uint64           `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
+	Path      string            `json:"path,omitzero"`      // OpRecord, OpRecordOnce
+	Endpoint  Endpoint          `json:"endpoint,omitzero"`  // OpMetrics
+}
+
+// Route says which brokers to call.
+type Route struct {
+	Brokers map[statement.BrokerName]policy.Broker `json:"brokers"`
+
+	Address string         `json:"address,omitzero"` // dial only this host:port instead; the keys stay pinned
+	Skip    int            `json:"skip,omitzero"`    // begin with a later broker: the host refused the ones before
+	Blocks  statement.Hash `json:"blocks,omitzero"`  // the digest of the keys that the host refuses
+}
+
+// The largest bodies, in bytes. A frame's is watch.MaxFrame.
+const (
+	maxShort    = 16 << 10 // a Failure, a session, an index, a hash
+	maxTile     = 64 << 10 // a checkpoint, or a tile of hashes; hosts read no events
+	maxPolicies = 64 << 20 // a chain of policies
+)
+
+// Write sends one message.
+func Write(w io.Writer, kind Kind, body []byte) error {
+	message := binary.BigEndian.AppendUint32([]byte{byte(kind)}, uint32(len(body)))
+	_, err := w.Write(append(message, body...))
+	return err
+}
+
+// Read reads one message with a body of at most limit bytes. It takes memory only for bytes that have arrived.
+func Read(r io.Reader, limit int) (Kind, []byte, error) {
+	var head [5]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return 0, nil, err
+	}
+	length := int64(binary.BigEndian.Uint32(head[1:]))
+	if length > int64(limit) {
+		return 0, nil, fmt.Errorf("a message of %d bytes is too large: the limit is %d", length, limit)
+	}
+	body, err := io.ReadAll(io.LimitReader(r, length))
+	if err == nil && int64(len(body)) < length {
+		err = io.ErrUnexpectedEOF
+	}
+	return Kind(head[0]), body, err
+}

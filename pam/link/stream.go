@@ -1,0 +1,71 @@
+package link
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"pim-ssh/broker/watch"
+)
+
+// frameTimeout is how long root waits for a frame. The uplink reports a silent broker before that.
+const frameTimeout = watch.DeadAfter + 2*time.Second
+
+// States is what a host tells its broker while a stream is open.
+type States interface {
+	// WriteLines writes a line for each state, until ctx ends or a write fails.
+	WriteLines(ctx context.Context, out io.Writer) error
+}
+
+// Stream reads one watch stream. It is not safe for concurrent use, except Close. Root alone knows the position, so
+// frames that were under way when the uplink died come again in the next stream.
+type Stream struct {
+	conn   *conn
+	cancel context.CancelFunc
+	sent   chan struct{} // closed when WriteLines has returned
+	after  *uint64
+}
+
+// Watch opens the stream of frames after the index *after, or from the beginning when after is nil.
+func (c *Client) Watch(ctx context.Context, after *uint64, states States) (*Stream, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	conn, err := c.dial(ctx, Call{Op: OpWatch, After: after})
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	s := &Stream{conn: conn, cancel: cancel, sent: make(chan struct{}), after: after}
+	_ = conn.socket.SetWriteDeadline(time.Time{}) // only that goroutine waits for an uplink that does not read
+	go func() {
+		defer close(s.sent)
+		_ = states.WriteLines(ctx, conn.socket) // Next reports a broken connection
+	}()
+	if _, err := conn.expect(KindDone, maxShort, c.eachBrokerTimeout()); err != nil {
+		s.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Next waits for the next frame. After an error that wraps a *watch.BadFrame the stream goes on.
+func (s *Stream) Next() (watch.Frame, error) {
+	line, err := s.conn.expect(KindItem, watch.MaxFrame, frameTimeout)
+	if err != nil {
+		return watch.Frame{}, err
+	}
+	frame, err := watch.Parse(line)
+	if frame.Index != nil {
+		s.after = frame.Index
+	}
+	return frame, err
+}
+
+// Position is the index for the next Watch; nil is the beginning.
+func (s *Stream) Position() *uint64 { return s.after }
+
+// Close ends the stream; a Next that waits returns an error.
+func (s *Stream) Close() {
+	s.cancel()
+	s.conn.close()
+	<-s.sent
+}

@@ -1,0 +1,97 @@
+package uplink
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/pam/link"
+)
+
+// askTimeout is how long root may take to answer. Prometheus waits 10 s by default.
+const askTimeout = 5 * time.Second
+
+var errAgentGone = errors.New("pim-hostd closed the connection")
+
+// asker puts questions to root over one connection.
+type asker struct {
+	conn net.Conn
+	// asked holds the one question that is open, as the channel for its reply. It stays there when its asker gives up,
+	// so that a late reply is never taken for that of a later question.
+	asked chan chan []byte
+	gone  chan struct{} // closed when root has hung up
+}
+
+// newAsker reads root's replies until the connection ends, and then calls hungUp.
+func newAsker(conn net.Conn, hungUp func()) *asker {
+	a := &asker{conn: conn, asked: make(chan chan []byte, 1), gone: make(chan struct{})}
+	go func() {
+		defer hungUp()
+		defer close(a.gone)
+		for {
+			kind, body, err := link.Read(conn, maxFromRoot)
+			if err != nil || kind != link.KindReply || len(a.asked) == 0 {
+				return
+			}
+			<-a.asked <- body
+		}
+	}()
+	return a
+}
+
+func (a *asker) ask(ctx context.Context, question []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	reply := make(chan []byte, 1)
+	for asked := a.asked; ; {
+		select {
+		case asked <- reply:
+			asked = nil
+			if err := link.Write(a.conn, link.KindAsk, question); err != nil {
+				return nil, errAgentGone
+			}
+		case body := <-reply:
+			return body, nil
+		case <-a.gone:
+			return nil, errAgentGone
+		case <-ctx.Done():
+			return nil, fmt.Errorf("pim-hostd does not answer: %w", ctx.Err())
+		}
+	}
+}
+
+// scrape asks for the agent's metrics.
+func (a *asker) scrape(ctx context.Context) (link.Metrics, error) {
+	var metrics link.Metrics
+	body, err := a.ask(ctx, nil)
+	if err == nil {
+		err = json.Unmarshal(body, &metrics)
+	}
+	return metrics, err
+}
+
+// identity is the host's key as TLS needs it. Its private half is root's.
+type identity struct {
+	public ed25519.PublicKey
+	root   *asker
+}
+
+// Public returns the public half.
+func (i identity) Public() crypto.PublicKey { return i.public }
+
+// Sign has root sign a handshake.
+func (i identity) Sign(_ io.Reader, message []byte, _ crypto.SignerOpts) ([]byte, error) {
+	hash, isHandshake := bytes.CutPrefix(message, []byte(link.HandshakePrefix))
+	if !isHandshake {
+		return nil, errors.New("pim-hostd signs only TLS 1.3 handshakes")
+	}
+	return i.root.ask(context.Background(), hash)
+}

@@ -1,0 +1,236 @@
+// Package uplink talks to brokers for a host's root agent, in a process without privilege.
+//
+// It has all of the host's TLS and HTTP, and no secret of the deployment: root signs each handshake for it. It saves
+// nothing, decides nothing and does not decode frames. Root verifies what it delivers, so it is not trusted code.
+//
+// pam/link has the protocol and root's end. Read server.go first.
+package uplink
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/link"
+)
+
+// maxFromRoot is the largest message of root in bytes. A call may hold a policy that brokers lack.
+const maxFromRoot = 16 << 20
+
+// Server answers root's calls. Only root can open its socket, so it limits neither connections nor calls.
+type Server struct {
+	// ServeMetrics serves an endpoint until ctx ends. scrape asks root for its values.
+	ServeMetrics func(ctx context.Context, at link.Endpoint, scrape func(context.Context) (link.Metrics, error)) error
+
+	mu       sync.Mutex // guards sessions
+	sessions map[string]*session
+}
+
+// session is the connections to brokers that root's calls share.
+type session struct {
+	brokers *api.Client
+	ended   <-chan struct{}
+}
+
+// Serve answers calls until ctx ends or the listener fails, and returns when all have ended.
+func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { listener.Close() })
+	for {
+		conn, err := listener.Accept()
+		if err != nil && ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		calls.Go(func() {
+			defer conn.Close()
+			defer context.AfterFunc(ctx, func() { conn.Close() })()
+			if err := s.answer(ctx, conn); err != nil && ctx.Err() == nil {
+				_ = send(conn, link.KindFailed, failureOf(err)) // root may have hung up
+			}
+		})
+	}
+}
+
+// answer serves one connection. Whatever it does for root ends when root hangs up.
+func (s *Server) answer(ctx context.Context, conn net.Conn) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	kind, body, err := link.Read(conn, maxFromRoot)
+	if err != nil {
+		return err
+	}
+	var call link.Call
+	if kind != link.KindCall || statement.DecodeStrict(body, &call) != nil || call.Version != link.Version {
+		return errors.New("pim-uplink and pim-hostd are of different versions: systemctl restart pim-hostd")
+	}
+	switch call.Op {
+	case link.OpOpen:
+		return s.open(ctx, conn, newAsker(conn, cancel), call)
+	case link.OpMetrics:
+		return s.ServeMetrics(ctx, call.Endpoint, newAsker(conn, cancel).scrape)
+	}
+	s.mu.Lock()
+	session := s.sessions[call.Session]
+	s.mu.Unlock()
+	if session == nil {
+		return errors.New("pim-uplink was restarted during the call")
+	}
+	go func() {
+		select {
+		case <-session.ended:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	states := new(hoststate.Feed)
+	go func() {
+		defer cancel()
+		readStates(conn, states)
+	}()
+	return relay(ctx, conn, session.brokers, call, states)
+}
+
+// open serves a session until ctx ends.
+func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link.Call) error {
+	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
+		Skip: call.Route.Skip, Blocks: call.Route.Blocks}
+	if call.Identity != nil {
+		config.Identity = identity{call.Identity, root}
+	}
+	brokers, err := api.NewClient(config)
+	if err != nil {
+		return err
+	}
+	defer brokers.Close()
+	name := rand.Text()
+	s.mu.Lock()
+	if s.sessions == nil {
+		s.sessions = map[string]*session{}
+	}
+	s.sessions[name] = &session{brokers, ctx.Done()}
+	s.mu.Unlock()
+	if err = send(conn, link.KindDone, name); err == nil {
+		<-ctx.Done()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, name)
+	return err
+}
+
+// relay makes one call to brokers, and sends root the result.
+func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.Call, states *hoststate.Feed) error {
+	var revision uint64
+	if call.After != nil {
+		revision = *call.After
+	}
+	switch call.Op {
+	case link.OpSubmit:
+		answer, err := brokers.Submit(ctx, call.Statement)
+		return done(root, answer.Index, err)
+	case link.OpPolicies:
+		shown, err := brokers.Policies(ctx, revision)
+		return done(root, shown.Policies, err)
+	case link.OpUnverifiedPolicies:
+		brokers.UnverifiedPolicies(ctx, revision, func(shown api.Policies) {
+			_ = send(root, link.KindItem, shown.Policies) // then done fails too
+		})
+		return done(root, struct{}{}, nil)
+	case link.OpClaimIdentity:
+		inUse, err := brokers.ClaimIdentity(ctx)
+		return done(root, inUse, err)
+	case link.OpRecord:
+		file, err := brokers.Record(ctx)(call.Path)
+		return done(root, file, err)
+	case link.OpRecordOnce:
+		file, err := brokers.RecordOnce(ctx)(call.Path)
+		return done(root, file, err)
+	case link.OpHealth:
+		return done(root, struct{}{}, brokers.Health(ctx))
+	case link.OpWatch:
+		stream, err := brokers.WatchAsHost(ctx, call.After, states)
+		if err != nil {
+			return err
+		}
+		defer stream.Close()
+		for err = done(root, struct{}{}, nil); err == nil; {
+			var line []byte
+			if line, err = stream.NextLine(); err == nil {
+				// Root skips a frame of this size, and goes on behind it.
+				err = link.Write(root, link.KindItem, line[:min(len(line), watch.MaxFrame)])
+			}
+		}
+		return err
+	default:
+		return fmt.Errorf("pim-uplink does not know the call %q", call.Op)
+	}
+}
+
+// readStates publishes the states that root sends, until root hangs up. Nothing is published in root's name, so brokers
+// hear nothing of an agent that hangs.
+func readStates(root io.Reader, states *hoststate.Feed) {
+	var state hoststate.State
+	for lines := bufio.NewReader(root); ; {
+		line, err := lines.ReadBytes('\n')
+		if err != nil {
+			return
+		}
+		if len(line) > 1 { // an empty line repeats the last state
+			state = hoststate.State{}
+			if json.Unmarshal(line, &state) != nil {
+				return
+			}
+		}
+		states.Publish(state)
+	}
+}
+
+// done sends the result of a call, unless it failed.
+func done[Result any](root io.Writer, result Result, err error) error {
+	if err != nil {
+		return err
+	}
+	return send(root, link.KindDone, result)
+}
+
+func send[Body any](root io.Writer, kind link.Kind, body Body) error {
+	encoded, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	return link.Write(root, kind, encoded)
+}
+
+// failureOf is an error as root gets it. One that is no broker's answer is unavailable, so that root tries again.
+func failureOf(err error) link.Failure {
+	short := func(s string) string { return text.Shorten(text.Printable(s), link.MaxText) }
+	f := link.Failure{Kind: broker.Unavailable, Message: short(err.Error()), WrongBroker: api.IsWrongBroker(err),
+		UnknownHost: api.IsUnknownHost(err)}
+	if refusal, is := errors.AsType[*broker.Error](err); is {
+		f.Kind, f.Hint = refusal.Kind, short(refusal.Hint)
+		if refusal.Err != nil {
+			f.Cause = short(refusal.Err.Error())
+		}
+	}
+	return f
+}
