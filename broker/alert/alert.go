@@ -52,7 +52,7 @@ func (d *Detector) After(id statement.AlertID) []Alert {
 
 // raise adds an alert, unless its rule is off.
 func (d *Detector) raise(rule policy.AlertRule, a Alert, format string, args ...any) {
-	if a.Severity = d.doc.Alert(rule).Severity; a.Severity == policy.Off {
+	if a.Severity = Setting(d.doc, rule).Severity; a.Severity == policy.Off {
 		return
 	}
 	d.Raised++
@@ -127,7 +127,7 @@ func (d *Detector) occurred(rule policy.AlertRule, a Alert, format string, args 
 	d.raise(rule, a, format, args...)
 }
 
-func (d *Detector) threshold(rule policy.AlertRule) int { return d.doc.Alert(rule).Threshold }
+func (d *Detector) threshold(rule policy.AlertRule) int { return Setting(d.doc, rule).Threshold }
 
 func (d *Detector) duration(rule policy.AlertRule) statement.Seconds {
 	return statement.Seconds(d.threshold(rule))

@@ -97,7 +97,7 @@ func TestRoundsOfAReview(t *testing.T) {
 // The manual states these figures.
 func TestFalseAlertsOfAThousandPeople(t *testing.T) {
 	start := statement.TimeOf(time.Date(2026, 10, 2, 0, 0, 0, 0, time.UTC))
-	d := New()
+	d := New(Difference)
 	var grants, warnings, infos [3]int
 	for _, e := range brokertest.NewCompany(t, 1, start, 90).Events {
 		if d.Observe(e).Kind == "GrantOpened" {

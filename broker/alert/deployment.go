@@ -63,7 +63,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		return // brokers adopt no such policy
 	}
 	if e.Index > 0 {
-		changes := policy.Difference(d.doc, next)
+		changes := d.difference(d.doc, next)
 		about := Alert{Next: "pim-ssh policy show"}
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
 		for _, signer := range signers {

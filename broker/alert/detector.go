@@ -31,18 +31,24 @@ type Detector struct {
 	Unreviewed map[string]*unreviewed // by the id of the grant or entry
 	Today      map[string]int         // see occurred
 
-	doc *policy.Document
+	doc        *policy.Document
+	difference DifferenceFunc
 }
 
+// DifferenceFunc is policyfile.Difference. Clients import this package, and must not need that package's YAML parser.
+type DifferenceFunc func(old, new *policy.Document) []string
+
 // New returns a Detector before the first event.
-func New() *Detector {
+func New(difference DifferenceFunc) *Detector {
 	return &Detector{Requests: map[broker.RequestID]*Request{}, People: map[statement.Person]*baseline{},
 		Roles: map[statement.RoleName]*roleUse{}, Hosts: map[statement.HostName]*host{},
-		Unreviewed: map[string]*unreviewed{}, Today: map[string]int{}, doc: &policy.Document{}}
+		Unreviewed: map[string]*unreviewed{}, Today: map[string]int{}, doc: &policy.Document{},
+		difference: difference}
 }
 
 // Resume makes a Detector ready that was read from JSON.
-func (d *Detector) Resume() (err error) {
+func (d *Detector) Resume(difference DifferenceFunc) (err error) {
+	d.difference = difference
 	d.doc, err = policy.Parse(d.Policy)
 	return err
 }

@@ -14,6 +14,9 @@ import (
 
 var monday = statement.TimeOf(time.Date(2026, 11, 16, 9, 0, 0, 0, time.UTC))
 
+// Difference is policyfile.Difference. That package imports this one, so difference_test.go sets it.
+var Difference DifferenceFunc
+
 const office = "10.1.1.7"
 
 // record is a log with the detector that follows it.
@@ -25,7 +28,7 @@ type record struct {
 
 func newRecord(t *testing.T, edit func(*policy.Document)) *record {
 	d := brokertest.New(t, edit)
-	return &record{d.NewLog(monday), d, New()}
+	return &record{d.NewLog(monday), d, New(Difference)}
 }
 
 func changeRole(name statement.RoleName, change func(*policy.Role)) func(*policy.Document) {

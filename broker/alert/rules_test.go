@@ -188,7 +188,7 @@ func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {
 			if got := r.alerts(rule); len(got) != 1 || !strings.Contains(got[0].Text, c.want) || got[0].Next == "" {
 				t.Errorf("want %q, got %+v", c.want, got)
 			}
-			usual := new(policy.Document).Alert(rule)
+			usual := Setting(new(policy.Document), rule)
 			entry := fmt.Sprintf(".It Cm %s Pq %s, %s\n", rule, usual.Severity, rule.ThresholdText(usual.Threshold))
 			if !strings.Contains(string(manual), entry) {
 				t.Errorf("the manual lacks %s", entry)

@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -49,7 +50,7 @@ func (h *History) Load(path string) error {
 	if sum, err := h.log.Sum(file.Derived.Detector.Events); err != nil || sum != file.Sum {
 		return fmt.Errorf("%s was built from other events; this is normal after a restore", path)
 	}
-	if err := file.Derived.Detector.Resume(); err != nil {
+	if err := file.Derived.Detector.Resume(policyfile.Difference); err != nil {
 		return err
 	}
 	h.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -45,7 +46,7 @@ const batchSize = 256
 
 // New returns the history of a log, of which it has read nothing yet. It calls tell for each event and alert.
 func New(log Log, tell func(summary.Event)) *History {
-	return &History{log: log, tell: tell, derived: derived{alert.New(), map[statement.Person]indexes{}}}
+	return &History{log: log, tell: tell, derived: derived{alert.New(policyfile.Difference), map[statement.Person]indexes{}}}
 }
 
 // CatchUp reads the events that are new. If ctx ends first, it returns Unavailable.

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -77,42 +76,28 @@ type AlertSetting struct {
 	Threshold int      `json:"threshold,omitzero"` // a count, or seconds
 }
 
-const secondsPerDay = int(statement.Day)
-
+// alertRules holds what decides whether a document is valid. Package alert has each rule's severity and threshold.
 var alertRules = map[AlertRule]struct {
-	severity  Severity
-	threshold int
-	seconds   bool // the threshold is a duration
-	ofGrant   bool // a role may act on it
+	seconds      bool // the threshold is a duration
+	ofGrant      bool // a role may act on it
+	offByDefault bool
 }{
-	NewNetwork:         {severity: Warning, threshold: 5, ofGrant: true},
-	UnusualHour:        {severity: Warning, threshold: 10, ofGrant: true},
-	FirstUse:           {severity: Off, threshold: 1, ofGrant: true},
-	ManyActivations:    {severity: Warning, threshold: 3, ofGrant: true},
-	SamePair:           {severity: Info, threshold: 20, ofGrant: true},
-	FastApproval:       {severity: Info, threshold: 5, seconds: true, ofGrant: true},
-	Denials:            {severity: Warning, threshold: 3},
-	FactorFailures:     {severity: Warning, threshold: 3},
-	UnusedRole:         {severity: Info, threshold: 90 * secondsPerDay, seconds: true},
-	EmergencyGrant:     {severity: Critical, threshold: 1},
-	UnapprovedGrant:    {severity: Warning, threshold: 1, ofGrant: true},
-	BreakglassEntry:    {severity: Critical, threshold: 1},
-	Residue:            {severity: Warning, threshold: 1, ofGrant: true},
-	StandingPrivilege:  {severity: Warning, threshold: 1},
-	HostSilent:         {severity: Warning, threshold: 26 * 3600, seconds: true},
-	HostObserving:      {severity: Critical, threshold: 1},
-	HostFinding:        {severity: Warning, threshold: 1},
-	ReportsMissing:     {severity: Warning, threshold: 1},
-	ClockSkew:          {severity: Warning, threshold: 30, seconds: true},
-	PolicyChange:       {severity: Warning, threshold: 1},
-	PolicyContested:    {severity: Critical, threshold: 1},
-	ClusterChange:      {severity: Warning, threshold: 1},
-	FactorChange:       {severity: Warning, threshold: 1},
-	KeyBlock:           {severity: Warning, threshold: 1},
-	RecordContradicted: {severity: Critical, threshold: 1},
-	DrillFailed:        {severity: Warning, threshold: 1},
-	ReviewOverdue:      {severity: Warning, threshold: secondsPerDay, seconds: true},
-	EligibilityDue:     {severity: Warning, threshold: 7 * secondsPerDay, seconds: true},
+	NewNetwork:      {ofGrant: true},
+	UnusualHour:     {ofGrant: true},
+	FirstUse:        {ofGrant: true, offByDefault: true},
+	ManyActivations: {ofGrant: true},
+	SamePair:        {ofGrant: true},
+	FastApproval:    {ofGrant: true, seconds: true},
+	UnapprovedGrant: {ofGrant: true},
+	Residue:         {ofGrant: true},
+	UnusedRole:      {seconds: true},
+	HostSilent:      {seconds: true},
+	ClockSkew:       {seconds: true},
+	ReviewOverdue:   {seconds: true},
+	EligibilityDue:  {seconds: true},
+	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
+	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
+	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
 }
 
 // AlertRules returns all rules, sorted.
@@ -129,12 +114,6 @@ func (r AlertRule) ThresholdText(threshold int) string {
 	return strconv.Itoa(threshold)
 }
 
-// Alert returns a rule's setting, with the defaults filled in.
-func (d *Document) Alert(rule AlertRule) AlertSetting {
-	set, usual := d.Alerts[rule], alertRules[rule]
-	return AlertSetting{cmp.Or(set.Severity, usual.severity), cmp.Or(set.Threshold, usual.threshold)}
-}
-
 // AlertAction is what an alert does to the grant that it is about.
 type AlertAction string
 
@@ -146,18 +125,18 @@ const (
 
 func (c *checker) checkAlerts() {
 	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
-		path, set := at("alerts", string(rule)), c.doc.Alert(rule)
+		path, set := at("alerts", string(rule)), c.doc.Alerts[rule]
 		if !c.checkAlertRule(path, rule) {
 			continue
 		}
-		if _, err := ParseSeverity(string(set.Severity)); err != nil {
+		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)
 		}
 		most := 1000
 		if rule.HasDuration() {
-			most = 366 * secondsPerDay
+			most = 366 * int(statement.Day)
 		}
-		if set.Threshold < 1 || set.Threshold > most {
+		if set.Threshold < 0 || set.Threshold > most {
 			c.report(path, "threshold must be %s to %s", rule.ThresholdText(1), rule.ThresholdText(most))
 		}
 	}
@@ -169,13 +148,14 @@ func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
 	}
 	_, known := alertRules[rule]
 	if !known {
-		c.report(path, "pim-ssh-alerts(7) has no rule %.40q%s", rule, suggestion(c, string(rule), alertRules))
+		c.report(path, "pim-ssh-alerts(7) has no rule %.40q", rule)
 	}
 	return known
 }
 
 func (c *checker) checkOnAlert(path []string, role Role) {
 	for _, rule := range slices.Sorted(maps.Keys(role.OnAlert)) {
+		severity := c.doc.Alerts[rule].Severity
 		switch path, action := below(path, "on_alert", string(rule)), role.OnAlert[rule]; {
 		case !c.checkAlertRule(path, rule):
 		case action != DemandReview && action != EndGrant:
@@ -184,27 +164,8 @@ func (c *checker) checkOnAlert(path []string, role Role) {
 			c.report(path, "a role cannot act on this rule: remove it")
 		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
 			c.report(path, "end would lock people out of this role: say review")
-		case c.doc.Alert(rule).Severity == Off:
+		case severity == Off || severity == "" && alertRules[rule].offByDefault:
 			c.report(path, "the rule is off: give it a severity under alerts")
 		}
-	}
-}
-
-func (c *changes) alerts() {
-	for _, rule := range keysOfBoth(c.old.Alerts, c.new.Alerts) {
-		text := func(d *Document) string {
-			return fmt.Sprintf("%s, with the threshold %s", d.Alert(rule).Severity,
-				rule.ThresholdText(d.Alert(rule).Threshold))
-		}
-		if c.old.Alerts[rule] != c.new.Alerts[rule] {
-			c.add("the alert %s is %s%s", rule, text(c.new), was(text(c.old)))
-		}
-	}
-}
-
-func (c *changes) onAlert(name statement.RoleName, before, after Role) {
-	for _, rule := range keysOfBoth(before.OnAlert, after.OnAlert) {
-		c.changedOrRemoved(name, "acts on the alert "+string(rule)+":", "no longer acts on the alert "+string(rule),
-			string(before.OnAlert[rule]), string(after.OnAlert[rule]))
 	}
 }

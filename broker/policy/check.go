@@ -170,9 +170,7 @@ func (c *checker) checkAccountName(path []string, account statement.Account) {
 func (d *Document) accountsOfRoles() map[statement.Account]statement.RoleName {
 	grantOnly := map[statement.Account]statement.RoleName{}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(d.Roles))) {
-		accounts := map[statement.Account]bool{}
-		d.Roles[name].addAccounts(accounts)
-		for account := range accounts {
+		for _, account := range d.Roles[name].GrantOnlyAccounts() {
 			grantOnly[account.Folded()] = name
 		}
 	}
@@ -224,28 +222,9 @@ func (c *checker) checkKnown(path []string, people []statement.Person) {
 	checkSet(c, path, people)
 	for _, person := range people {
 		if _, known := c.doc.People[person]; !known {
-			c.report(below(path, string(person)), "%q is not under people%s", person,
-				suggestion(c, string(person), c.doc.People))
+			c.report(below(path, string(person)), "%q is not under people", person)
 		}
 	}
-}
-
-// maxHints limits how many problems get a suggestion: to find the nearest of many names takes time.
-const maxHints = 50
-
-// suggestion returns ": did you mean …" for an unknown name, or "".
-func suggestion[K ~string, V any](c *checker, word string, among map[K]V) string {
-	if len(c.problems) >= maxHints {
-		return ""
-	}
-	var names []string
-	for name := range among {
-		names = append(names, string(name))
-	}
-	if name, found := Nearest(word, names); found {
-		return fmt.Sprintf(": did you mean %q?", name)
-	}
-	return ""
 }
 
 func at(path ...string) []string { return path }

@@ -116,7 +116,7 @@ func (c *checker) checkSecurityKeys(at []string, role Role, do string) {
 	for _, e := range role.Dated {
 		names = append(names, e.Who)
 	}
-	if len(names) > 0 && len(c.doc.findMembers(names, 1, c.doc.hasSecurityKey)) == 0 {
+	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
 		c.report(at, "needs a security key, and nobody who may %s has one: enrol sk- keys%s", do,
 			map[bool]string{true: ", or write plain_key: true"}[role.NeedsNoApproval()])
 	}

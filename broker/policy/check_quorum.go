@@ -52,7 +52,7 @@ func (c *checker) checkPart(at []string, part Part) bool {
 			part.Count)
 		return false
 	}
-	if people := c.doc.findMembers(part.From, part.Count, anybody); len(people) < part.Count {
+	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count {
 		c.report(below(at, "count"), "is %d, but from names only %d people: nobody could ever be approved", part.Count,
 			len(people))
 		return false
@@ -84,7 +84,7 @@ func (c *checker) checkFallback(path []string, role Role) bool {
 func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 	at, with, able := below(path, "approvals", "count"), "", anybody
 	if role.Factors.Approve == SecurityKey {
-		at, with, able = below(path, "second_factor"), " with security keys", c.doc.hasSecurityKey
+		at, with, able = below(path, "second_factor"), " with security keys", c.doc.HasSecurityKey
 	}
 	fits := func(person statement.Person, part Part) bool {
 		return able(person) && c.doc.includes(part.From, person)
@@ -112,7 +112,7 @@ func (c *checker) checkReachable(path []string, role Role, parts []Part) {
 func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []statement.Person {
 	var all []statement.Person
 	for _, part := range parts {
-		all = append(all, c.doc.findMembers(part.From, Slots(parts)+1, able)...)
+		all = append(all, c.doc.FindMembers(part.From, Slots(parts)+1, able)...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

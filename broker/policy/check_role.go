@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -182,8 +181,7 @@ func (c *checker) checkName(path []string, name Name) bool {
 	if isGroup || isPerson {
 		return true
 	}
-	hint := cmp.Or(suggestion(c, string(name), c.doc.Groups), suggestion(c, string(name), c.doc.People))
-	c.report(path, "%q is neither a group nor a person%s", name, hint)
+	c.report(path, "%q is neither a group nor a person", name)
 	return false
 }
 

@@ -156,34 +156,6 @@ type Offline struct {
 	Grace statement.Seconds `json:"grace"`
 }
 
-// Selector says which hosts a role reaches: any host, hosts by name, or hosts that carry every one of Labels. Exactly
-// one of the three is given; the zero value selects no host.
-type Selector struct {
-	Any    bool                 `json:"any"`
-	Names  []statement.HostName `json:"names"`
-	Labels map[string]string    `json:"labels"`
-}
-
-// Selects reports whether the selector covers a host with this name and these labels. A label the host does not
-// carry never matches, not even an empty value. Names and Labels together (which Check refuses) must both match.
-func (s Selector) Selects(name statement.HostName, labels map[string]string) bool {
-	if s.Any {
-		return true
-	}
-	if len(s.Names) == 0 && len(s.Labels) == 0 {
-		return false
-	}
-	if len(s.Names) > 0 && !slices.Contains(s.Names, name) {
-		return false
-	}
-	for key, want := range s.Labels {
-		if got, carried := labels[key]; !carried || got != want {
-			return false
-		}
-	}
-	return true
-}
-
 // RulesFor returns the oldest rules under which brokers adopt a version: version 4 came with rules 5, and version 5
 // with rules 6.
 func RulesFor(version int) int { return version + 1 }

@@ -32,7 +32,7 @@ func (e Eligibility) String() string {
 		text += " until " + e.Until.String()
 	}
 	if e.Hosts != nil {
-		text += " on " + cmp.Or(describeHosts(*e.Hosts), "no host")
+		text += " on " + cmp.Or(e.Hosts.Describe(), "no host")
 	}
 	return text
 }
@@ -106,5 +106,5 @@ func (s *Selector) text() string {
 	if s == nil {
 		return ""
 	}
-	return describeHosts(*s)
+	return s.Describe()
 }

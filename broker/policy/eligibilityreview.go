@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"fmt"
 	"slices"
 
 	"pim-ssh/broker/statement"
@@ -55,14 +54,6 @@ func (c *checker) checkEligibilityReview(path []string, name statement.RoleName,
 	case len(by) == 1 && c.doc.Eligible(by[0], name):
 		c.report(below(path, "by"), "%s is eligible, and needs another reviewer: add one", by[0])
 	}
-}
-
-func (r *EligibilityReview) text() string {
-	if r == nil {
-		return ""
-	}
-	return fmt.Sprintf("every %s by %s, within %s; silence means %s", duration(r.Every), list(r.By),
-		duration(r.Within), r.Silence())
 }
 
 // Silence returns what silence means, as policy.yaml has it.

@@ -3,6 +3,7 @@ package policy
 import (
 	"crypto/ed25519"
 	"crypto/sha256"
+	"reflect"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -104,4 +105,64 @@ func genesis(t testing.TB, doc Document, names ...string) Chain {
 		t.Fatal(err)
 	}
 	return c
+}
+
+const christmas statement.Time = 1798113600 // 2026-12-24T12:00:00Z
+
+var onlyDB1 = &Selector{Names: []statement.HostName{"db1"}}
+
+// withEveryField has roles that set every field of versions 2 to 5.
+func withEveryField() Document {
+	d := example()
+	d.V = 5
+	changeRole(&d, "root", func(r *Role) {
+		r.Dated = []Eligibility{{Who: "approvers", Until: christmas},
+			{Who: "erin", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
+		r.Active = []Eligibility{{Who: "mallory", From: 1_790_000_000, Until: christmas, Hosts: onlyDB1}}
+		r.Approvals.Count, r.And = 1, []Part{{1, []Name{"dave", "frank"}}}
+		r.Fallback = []Fallback{{3600, []Name{"erin"}}, {7200, []Name{"dave", "frank"}}}
+		r.Factors = Factors{Ask: TOTP, Approve: TOTP, Fresh: 900}
+		r.ReasonLeast, r.ApproverReason, r.Ticket, r.Budget = 20, true, "INC-[0-9]+", Budget{8 * hour, 7 * 24 * hour}
+		r.Hours = &Hours{Zone: "Europe/Berlin", Weekly: []Span{{480, 1080}, {1920, 2520}}}
+		r.Networks = []string{"10.0.0.0/8", "2001:db8::/32"}
+		r.Hook = &Hook{URL: "https://hook.example.org/", Key: key("hook")}
+		r.OnFinding, r.Permit = OnFindingWithhold, []Permission{PortForwarding}
+		r.OnAlert = map[AlertRule]AlertAction{NewNetwork: EndGrant}
+		r.Review = &EligibilityReview{90 * statement.Day, statement.Day, []Name{"bob", "dave"}, true}
+	})
+	d.Alerts = map[AlertRule]AlertSetting{Denials: {Critical, 2}}
+	changeRole(&d, "db-admin", func(r *Role) {
+		r.Emergency, r.PlainKey, r.SudoFrom = true, true, "postgres"
+		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true
+	})
+	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey = true })
+	return d
+}
+
+func changeRole(d *Document, name statement.RoleName, change func(*Role)) {
+	role := d.Roles[name]
+	change(&role)
+	d.Roles[name] = role
+}
+
+// TestFixtureHasEveryField fails if withEveryField lacks a field of Role, so that the tests below cover new fields.
+func TestFixtureHasEveryField(t *testing.T) {
+	d := withEveryField()
+	if err := d.Check(); err != nil {
+		t.Fatal(err)
+	}
+	fieldsSet := map[string]bool{}
+	for _, role := range d.Roles {
+		value := reflect.ValueOf(role)
+		for i := range value.NumField() {
+			if !value.Field(i).IsZero() {
+				fieldsSet[value.Type().Field(i).Name] = true
+			}
+		}
+	}
+	for i := range reflect.TypeFor[Role]().NumField() {
+		if name := reflect.TypeFor[Role]().Field(i).Name; !fieldsSet[name] {
+			t.Errorf("no role of the fixture says %s", name)
+		}
+	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzParse checks that every document that parses is canonical, passes Check and does not differ from itself.
+// FuzzParse checks that every document that parses is canonical and can be approved.
 func FuzzParse(f *testing.F) {
 	for _, doc := range []Document{example(), withThreeStewards()} {
 		payload, err := Draft(doc)
@@ -22,9 +22,6 @@ func FuzzParse(f *testing.F) {
 		again, err := Draft(*doc)
 		if err != nil || !bytes.Equal(again, payload) {
 			t.Fatalf("%v: a second spelling:\n%s\n%s", err, payload, again)
-		}
-		if lines := Difference(doc, doc); len(lines) != 0 {
-			t.Fatalf("differs from itself: %q", lines)
 		}
 		for name, role := range doc.Roles {
 			if !role.Approvals.None && len(doc.Approvers(name)) < role.Approvals.Count {

@@ -21,8 +21,8 @@ func (d *Document) Members(names []Name) []statement.Person {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// findMembers returns distinct people of the names for whom able is true, sorted, and at most so many.
-func (d *Document) findMembers(names []Name, most int, able func(statement.Person) bool) []statement.Person {
+// FindMembers returns distinct people of the names for whom able is true, sorted, and at most so many.
+func (d *Document) FindMembers(names []Name, most int, able func(statement.Person) bool) []statement.Person {
 	found := map[statement.Person]bool{}
 	for _, name := range names {
 		for _, person := range d.peopleNamed(name) {
@@ -37,8 +37,8 @@ func (d *Document) findMembers(names []Name, most int, able func(statement.Perso
 	return slices.Sorted(maps.Keys(found))
 }
 
-// hasSecurityKey reports whether the person has a security key.
-func (d *Document) hasSecurityKey(person statement.Person) bool {
+// HasSecurityKey reports whether the person has a security key.
+func (d *Document) HasSecurityKey(person statement.Person) bool {
 	return slices.ContainsFunc(d.People[person].Keys, statement.Key.SecurityKey)
 }
 
@@ -60,11 +60,11 @@ func (d *Document) Eligible(person statement.Person, role statement.RoleName) bo
 // nobody if the role needs no approval or does not exist. People never count for their own request, even if they are
 // approvers.
 func (d *Document) Approvers(role statement.RoleName) []statement.Person {
-	return d.Members(d.Roles[role].deciders())
+	return d.Members(d.Roles[role].ApproverNames())
 }
 
-// deciders returns the names of all approvers, fallbacks included.
-func (r Role) deciders() []Name {
+// ApproverNames returns the names of all approvers, fallbacks included.
+func (r Role) ApproverNames() []Name {
 	var names []Name
 	for _, part := range r.ReviewQuorum() {
 		names = append(names, part.From...)
@@ -144,18 +144,21 @@ func (d *Document) GrantOnlyAccounts(host statement.HostName, labels map[string]
 	found := map[statement.Account]bool{}
 	for _, role := range d.Roles {
 		if role.Hosts.Selects(host, labels) {
-			role.addAccounts(found)
+			for _, account := range role.GrantOnlyAccounts() {
+				found[account] = true
+			}
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
 }
 
-// addAccounts adds the role's accounts to found.
-func (r Role) addAccounts(found map[statement.Account]bool) {
-	for _, account := range r.Accounts {
-		found[account] = true
-	}
+// GrantOnlyAccounts returns the accounts that the role logs in as or runs commands as, sorted. On its hosts only a
+// grant opens them.
+func (r Role) GrantOnlyAccounts() []statement.Account {
+	accounts := slices.Clone(r.Accounts)
 	for _, rule := range r.Sudo {
-		found[rule.As] = true
+		accounts = append(accounts, rule.As)
 	}
+	slices.Sort(accounts)
+	return slices.Compact(accounts)
 }

@@ -57,22 +57,6 @@ func (d *Document) OperatorKey(key statement.Key) bool {
 	return slices.ContainsFunc(d.Operators, func(p statement.Person) bool { return d.HoldsKey(p, key) })
 }
 
-// UnpinnedKeys returns the keys that were an operator's, are none in the next revision, and have no pins since; sorted.
-func (c Chain) UnpinnedKeys(next *Document) []statement.Key {
-	keys := map[statement.Key]bool{}
-	for _, link := range c.links {
-		for key := range link.doc.Pins {
-			delete(keys, key)
-		}
-		for _, operator := range link.doc.Operators {
-			for _, key := range link.doc.People[operator].Keys {
-				keys[key] = true
-			}
-		}
-	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(keys)), next.OperatorKey)
-}
-
 func (c *checker) checkPins() {
 	if len(c.doc.Pins) > 0 && c.doc.V < 5 {
 		c.report(at("pins"), "need a document of version 5, not %d", c.doc.V)
@@ -87,16 +71,6 @@ func (c *checker) checkPins() {
 			if b, err := base64.RawURLEncoding.Strict().DecodeString(string(pin)); err != nil || len(b) != pinBytes {
 				c.report(path, "%.40q is not %d bytes in base64", pin, pinBytes)
 			}
-		}
-	}
-}
-
-// pins describes the new pins only: those of the old revision stay in force.
-func (c *changes) pins() {
-	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
-		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {
-			c.add("of what the former operator's key %s signed, only these count: %d enrolments and removals of hosts",
-				describeKey(key), len(c.new.Pins[key]))
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // Problem is one rule that the document breaks, or one warning. Path says where: field names, map keys, and for a
@@ -36,3 +38,20 @@ func (p Problems) Error() string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+func count(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+func list[T ~string](members []T) string {
+	words := make([]string, len(members))
+	for i, member := range members {
+		words[i] = string(member)
+	}
+	return strings.Join(words, ", ")
+}
+
+func duration(d statement.Seconds) string { return text.DurationInOneUnit(d) }

@@ -126,9 +126,6 @@ func rarely(t *rapid.T, what string) bool { return rapid.IntRange(0, 19).Draw(t,
 func TestRandomDocumentsSurviveDrafting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		doc := drawDocument(t)
-		if lines := Difference(&doc, &doc); len(lines) != 0 {
-			t.Fatalf("differs from itself: %v", lines)
-		}
 		payload, err := Draft(doc)
 		if err != nil {
 			var problems Problems
@@ -147,42 +144,6 @@ func TestRandomDocumentsSurviveDrafting(t *testing.T) {
 		redrafted, err := Draft(*again)
 		if err != nil || string(redrafted) != string(payload) {
 			t.Fatalf("%v: a second spelling:\n%s\n%s", err, payload, redrafted)
-		}
-		if lines := Difference(&doc, again); len(lines) != 0 {
-			t.Fatalf("differs after reading: %v", lines)
-		}
-	})
-}
-
-// TestRandomDifferencesAreReported checks that Difference is empty only for documents with the same bytes.
-func TestRandomDifferencesAreReported(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		old := drawDocument(t).Sorted()
-		new := old.Sorted()
-		other := drawDocument(t)
-		switch rapid.IntRange(0, 6).Draw(t, "what") {
-		case 0:
-			new.People = other.People
-		case 1:
-			new.Groups = other.Groups
-		case 2:
-			new.Stewards = other.Stewards
-		case 3:
-			new.Operators = other.Operators
-		case 4:
-			new.Auditors = other.Auditors
-		case 5:
-			new.Roles = other.Roles
-		case 6:
-			new.Console, new.Breakglass = other.Console, other.Breakglass
-		}
-		before, errOld := encode(&old)
-		after, errNew := encode(&new)
-		if errOld != nil || errNew != nil {
-			t.Fatal(errOld, errNew)
-		}
-		if lines := Difference(&old, &new); (len(lines) == 0) != (string(before) == string(after)) {
-			t.Fatalf("reported %q between\n%s\n%s", lines, before, after)
 		}
 	})
 }

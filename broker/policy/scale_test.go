@@ -76,23 +76,6 @@ func BenchmarkCheck(b *testing.B) {
 	}
 }
 
-func BenchmarkWarnings(b *testing.B) {
-	doc := largeDocument(100_000, 1_000)
-	for b.Loop() {
-		doc.Warnings(1_800_000_000)
-	}
-}
-
-func BenchmarkDifference(b *testing.B) {
-	old, changed := largeDocument(100_000, 1_000), largeDocument(100_000, 1_000)
-	changed.Groups["everybody"] = changed.Groups["everybody"][1:]
-	for b.Loop() {
-		if len(Difference(&old, &changed)) == 0 {
-			b.Fatal("nothing differs")
-		}
-	}
-}
-
 // BenchmarkLookUp measures the questions of one decision to a document with 100 000 people and 1 000 roles.
 func BenchmarkLookUp(b *testing.B) {
 	doc := largeDocument(100_000, 1_000)

@@ -54,19 +54,6 @@ func TestSudoFromIsChecked(t *testing.T) {
 	}
 }
 
-func TestSudoFromWarnsOfAnotherWayIntoTheAccount(t *testing.T) {
-	const warning = "db-admin gives deploy too"
-	d := withSudoFrom()
-	changeRole(&d, "db-admin", func(r *Role) { r.Accounts = []statement.Account{"deploy"} })
-	if got := fmt.Sprint(d.Warnings(0)); strings.Contains(got, warning) {
-		t.Errorf("on other hosts: %s", got)
-	}
-	changeRole(&d, "db-admin", func(r *Role) { r.Hosts = Selector{Any: true} })
-	if got := fmt.Sprint(d.Warnings(0)); !strings.Contains(got, warning) {
-		t.Errorf("on the same hosts: %s", got)
-	}
-}
-
 func TestVersionOfReadsOnlyTheBeginning(t *testing.T) {
 	for payload, want := range map[string]int{`{"v":5,"kind"`: 5, `{"v":17,`: 17, `{"kind":"policy","v":5}`: 0, "": 0} {
 		if got := VersionOf([]byte(payload)); got != want {

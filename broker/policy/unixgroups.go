@@ -88,36 +88,6 @@ func (c *checker) checkUnixGroups(path []string, role Role) {
 // givesUnixGroups reports whether the role uses a field of version 3.
 func (r Role) givesUnixGroups() bool { return len(r.Groups) > 0 || r.RootEquivalent }
 
-// warnUnixGroups warns of groups that are as good as root.
-func (c *checker) warnUnixGroups(path []string, role Role) {
-	for _, group := range role.Groups {
-		if how := RootEquivalent(group); how != "" {
-			c.report(below(path, "groups", string(group)),
-				"equals root: %s; the window ends the group, not what root left behind", how)
-		}
-	}
-}
-
-// unixGroups reports changes of the groups that a role gives.
-func (c *changes) unixGroups(name statement.RoleName, before, after Role) {
-	removed, added := removedAndAdded(before.Groups, after.Groups)
-	for _, group := range added {
-		c.add("%s now puts its holder into the group %s%s", name, group, rootNote(group))
-	}
-	for _, group := range removed {
-		c.add("%s no longer puts its holder into the group %s", name, group)
-	}
-	c.changedOrRemoved(name, "may give", "may give no group that equals root any more",
-		wordIf(before.RootEquivalent, "groups that equal root"), wordIf(after.RootEquivalent, "groups that equal root"))
-}
-
-func rootNote(group UnixGroup) string {
-	if RootEquivalent(group) == "" {
-		return ""
-	}
-	return ", which equals root"
-}
-
 // sortedGroups leaves nil as it is, so that a document without groups has one encoding.
 func sortedGroups(groups []UnixGroup) []UnixGroup {
 	if groups == nil {

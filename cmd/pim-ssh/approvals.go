@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -121,32 +120,6 @@ func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 		}
 	}
 	return 0
-}
-
-// roleApprovals says which approvals a role needs when the person asks for it.
-func roleApprovals(doc *policy.Document, name statement.RoleName, person statement.Person) []string {
-	role := doc.Roles[name]
-	if role.Approvals.None {
-		return []string{"no approval"}
-	}
-	var lines []string
-	for _, part := range role.ReviewQuorum() {
-		lines = append(lines, fmt.Sprintf("%d of %s", part.Count,
-			strings.Join(cli.Strings(without(doc.Members(part.From), person)), ", ")))
-	}
-	if len(lines) > 1 {
-		lines = append(lines, "these are different people")
-	}
-	for _, f := range role.Fallback {
-		people := without(doc.Members(f.From), person)
-		lines = append(lines, fmt.Sprintf("after %s also %s", cli.Duration(f.After),
-			strings.Join(cli.Strings(people), ", ")))
-	}
-	if role.Emergency {
-		lines[0] = "reviewed afterwards by " + lines[0]
-		return append([]string{"opens at once and raises every alarm"}, lines...)
-	}
-	return lines
 }
 
 func without(people []statement.Person, person statement.Person) []statement.Person {

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -21,14 +22,14 @@ import (
 
 // explanation is what `explain` prints: the rules, which of them stop the person, who may approve, and what to type.
 type explanation struct {
-	What        string           `json:"what"` // "db-admin@db1", an id, a host, or "refusal"
-	Person      statement.Person `json:"person"`
-	Lines       []string         `json:"says"`   // what it is, or how it ended
-	Problems    []string         `json:"stops"`  // empty when nothing does
-	Rules       []ruleText       `json:"rules"`  // of the role it is about; empty for a host
-	Needs       []broker.Need    `json:"needs"`  // approvals that are missing
-	OnlyBrokers []string         `json:"unseen"` // what only brokers check
-	Next        []string         `json:"next"`   // what to type
+	What        string            `json:"what"` // "db-admin@db1", an id, a host, or "refusal"
+	Person      statement.Person  `json:"person"`
+	Lines       []string          `json:"says"`   // what it is, or how it ended
+	Problems    []string          `json:"stops"`  // empty when nothing does
+	Rules       []policyfile.Rule `json:"rules"`  // of the role it is about; empty for a host
+	Needs       []broker.Need     `json:"needs"`  // approvals that are missing
+	OnlyBrokers []string          `json:"unseen"` // what only brokers check
+	Next        []string          `json:"next"`   // what to type
 }
 
 func explainCommand(env *cli.Env) *cobra.Command {
@@ -112,16 +113,18 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 	}
 	q := newRoleQuery(c, who, name, host, hosts)
 	if who == c.Person() {
-		q.budgetUsed, _ = budgetOf(ctx, c, name)
+		if budget, _ := budgetOf(ctx, c, name); budget != nil {
+			q.BudgetUsed = &budget.Used
+		}
 	}
-	e := explanation{What: what, Person: who, Lines: cli.RoleGives(q.role)}
-	e.addRules(q.rules())
+	e := explanation{What: what, Person: who, Lines: policyfile.Gives(q.Role())}
+	e.addRules(q.Rules())
 	for _, other := range where.Names[min(1, len(where.Names)):] {
 		beside := newRoleQuery(c, who, name, other, hosts)
-		e.Problems = append(e.Problems, cli.NonEmpty(beside.eligibility().Problem)...)
-		e.Problems = append(e.Problems, cli.NonEmpty(beside.hostSelector().Problem)...)
+		e.Problems = append(e.Problems, cli.NonEmpty(beside.Eligibility().Stops)...)
+		e.Problems = append(e.Problems, cli.NonEmpty(beside.Hosts().Stops)...)
 	}
-	role, asked := q.role, what
+	role, asked := q.Role(), what
 	if host == "" {
 		asked += "@HOST"
 	}
@@ -130,8 +133,8 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 		next += " --ticket T"
 	}
 	switch {
-	case len(e.Problems) > 0 && !q.doc.Eligible(who, name):
-		e.Next = []string{"ask a steward: " + strings.Join(cli.Strings(q.doc.Stewards.People), ", "), "pim-ssh roles"}
+	case len(e.Problems) > 0 && !q.Policy.Eligible(who, name):
+		e.Next = []string{"ask a steward: " + strings.Join(cli.Strings(q.Policy.Stewards.People), ", "), "pim-ssh roles"}
 	case len(e.Problems) > 0:
 		e.Next = []string{"pim-ssh roles"}
 	case who != c.Person():
@@ -139,21 +142,29 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 	default:
 		e.Next = []string{next}
 	}
-	if ends := fsm.EligibleUntil(q.doc, who, name); ends != 0 && who == c.Person() {
+	if ends := fsm.EligibleUntil(q.Policy, who, name); ends != 0 && who == c.Person() {
 		e.Next = append(e.Next, fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil
 }
 
+// newRoleQuery asks what a role means for a person on a host, or anywhere if host is "".
+func newRoleQuery(c *cli.Connection, who statement.Person, name statement.RoleName, host statement.HostName,
+	hosts map[statement.HostName]client.Host) policyfile.Query {
+	known, enrolled := hosts[host]
+	return policyfile.Query{Policy: c.Policy(), Name: name, Person: who, Host: host, Enrolled: enrolled,
+		Labels: known.Token.Labels, Now: c.Now(), FormatTime: cli.Time}
+}
+
 // addRules adds rules, what of them stops the person, and which of them only brokers check.
-func (e *explanation) addRules(rules []ruleText) {
+func (e *explanation) addRules(rules []policyfile.Rule) {
 	e.Rules = rules
 	for _, r := range rules {
-		if r.Problem != "" {
-			e.Problems = append(e.Problems, r.Problem)
+		if r.Stops != "" {
+			e.Problems = append(e.Problems, r.Stops)
 		}
-		if r.CheckedBy == onlyBrokers {
-			e.OnlyBrokers = append(e.OnlyBrokers, r.Rule)
+		if r.CheckedBy == policyfile.OnlyBrokers {
+			e.OnlyBrokers = append(e.OnlyBrokers, r.Key)
 		}
 	}
 }
@@ -168,7 +179,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 	now := c.Clock()
 	what := fmt.Sprintf("%s: %s on %s for %s", r.ID(), r.Role, cli.List(r.Hosts), r.Person)
 	e := explanation{What: what, Person: r.Person, Needs: r.Needs}
-	e.addRules(newRoleQuery(c, r.Person, r.Role, r.Hosts[0], hosts).rules())
+	e.addRules(newRoleQuery(c, r.Person, r.Role, r.Hosts[0], hosts).Rules())
 	switch state := r.State(now); {
 	case r.Grant != nil:
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), r.Grant.From,
@@ -265,12 +276,12 @@ func explainHost(c *cli.Connection, name statement.HostName, who statement.Perso
 			continue
 		}
 		q := newRoleQuery(c, who, statement.RoleName(role), name, hosts)
-		says := []string{strings.Join(cli.RoleGives(q.role), "; "), strings.Join(roleApprovals(doc, q.name, who), "; ")}
-		e.Rules = append(e.Rules, ruleText{Rule: role, Lines: says, CheckedBy: everybody,
-			Problem: q.eligibility().Problem})
-		if q.eligibility().Problem == "" {
+		says := []string{strings.Join(policyfile.Gives(q.Role()), "; "), strings.Join(q.Approvals().Lines, "; ")}
+		e.Rules = append(e.Rules, policyfile.Rule{Key: role, Lines: says, CheckedBy: policyfile.Everybody,
+			Stops: q.Eligibility().Stops})
+		if q.Eligibility().Stops == "" {
 			e.Next = append(e.Next, fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", role, name,
-				cli.Duration(q.role.Default)))
+				cli.Duration(q.Role().Default)))
 		}
 	}
 	return e
@@ -280,10 +291,10 @@ func (e explanation) card() term.Card {
 	fields := []term.Field{{Label: "is", Lines: e.Lines}, {Label: "stopped by", Lines: e.Problems}}
 	for _, r := range e.Rules {
 		text := slices.Clone(r.Lines)
-		if r.CheckedBy == onlyBrokers {
+		if r.CheckedBy == policyfile.OnlyBrokers {
 			text = append(text, "(only brokers check this)")
 		}
-		fields = append(fields, term.Field{Label: strings.ReplaceAll(r.Rule, "second_factor", "factor"), Lines: text})
+		fields = append(fields, term.Field{Label: strings.ReplaceAll(r.Key, "second_factor", "factor"), Lines: text})
 	}
 	for _, need := range e.Needs {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/text"
 )
 
@@ -24,7 +23,7 @@ func ParseSettings(path string, s []byte, keys []string, into any) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	p, meant := at.GetToken().Position, ""
-	if near, found := policy.Nearest(at.GetToken().Value, keys); found {
+	if near, found := text.Nearest(at.GetToken().Value, keys); found {
 		meant = fmt.Sprintf(": did you mean %q?", near)
 	}
 	return fmt.Errorf("%s:%d:%d: %s%s", path, p.Line, p.Column, at.GetMessage(), meant)

@@ -1,10 +1,11 @@
-// Package policyfile reads policy.yaml, the file that stewards write, into the document that they sign.
+// Package policyfile turns a policy into what people read and write, and back: policy.yaml, the changes between two
+// revisions, and the rules of a role in words.
 //
-// It refuses unknown and repeated keys, values of the wrong kind, and YAML that people may misread: anchors, aliases,
-// tags, merges, directives, several documents and text over several lines. It reports every problem as
+// Its reader refuses unknown and repeated keys, values of the wrong kind, and YAML that people may misread: anchors,
+// aliases, tags, merges, directives, several documents and text over several lines. It reports every problem as
 // file:line:column, with the nearest valid word, and also runs the policy's own rules (policy.Document.Check). It reads
-// scenario files the same way. It never signs, numbers or dates a revision. Judges never read YAML, only the signed
-// JSON.
+// scenario files the same way. It never signs, numbers or dates a revision, and hosts do not link it.
 //
-// Read read.go first, then fields.go and fields_conditions.go (the keys of the file), then scan.go (the refused YAML).
+// Read rolefields.go first: read*.go, write*.go, difference*.go and explain.go all follow that table. scan.go has the
+// refused YAML, and editor*.go change a file in place.
 package policyfile

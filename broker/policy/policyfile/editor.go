@@ -54,14 +54,7 @@ func (e *Editor) load(text string) {
 	}
 }
 
-// find returns the value under a path of keys, or nil.
-func (e *Editor) find(path ...string) ast.Node {
-	node := e.root
-	for _, key := range path {
-		node, _ = descend(node, key)
-	}
-	return node
-}
+func (e *Editor) find(path ...string) ast.Node { return nodeAt(e.root, path...) }
 
 // collection is a list or a mapping.
 type collection struct {

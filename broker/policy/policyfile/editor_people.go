@@ -72,8 +72,7 @@ func (e *Editor) listsOfPeople() []ast.Node {
 	}
 	for _, node := range ast.Filter(ast.MappingValueType, e.root) {
 		pair := node.(*ast.MappingValueNode)
-		if pair.Value.Type() == ast.SequenceType &&
-			slices.Contains([]string{"eligible", "active", "from", "by"}, pair.Key.GetToken().Value) {
+		if pair.Value.Type() == ast.SequenceType && namesPeople(pair.Key.GetToken().Value) {
 			lists = append(lists, pair.Value)
 		}
 	}

@@ -43,7 +43,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if lines := policy.Difference(&file.Document, doc); len(lines) != 1 || file.Lifetime < 1 {
+		if lines := Difference(&file.Document, doc); len(lines) != 1 || file.Lifetime < 1 {
 			t.Fatalf("has another meaning once drafted: %q", lines)
 		}
 	})

@@ -26,6 +26,14 @@ func locate(root ast.Node, path []string) place {
 	return found
 }
 
+// nodeAt returns the value at a path, or nil.
+func nodeAt(node ast.Node, path ...string) ast.Node {
+	for _, step := range path {
+		node, _ = descend(node, step)
+	}
+	return node
+}
+
 // descend takes one step of a path and returns the child with its place, or nil.
 func descend(node ast.Node, step string) (ast.Node, place) {
 	switch node := node.(type) {

@@ -23,7 +23,14 @@ func TestManualNamesEveryField(t *testing.T) {
 			t.Errorf("policy.yaml(5) says neither that %s is required nor what its default is", name)
 		}
 	}
-	sameNames(t, entries, fieldNames(t, "fields.go", "fields_conditions.go", "fields_breakglass.go"), 44)
+	// pim-ssh-alerts(7) has the keys inside alerts and review.
+	names := slices.DeleteFunc(fieldNames(t, "read_policy.go", "read_role.go"), func(name string) bool {
+		return slices.Contains([]string{"severity", "every", "within", "by", "silence"}, name)
+	})
+	for _, f := range roleFields {
+		names = append(names, f.key)
+	}
+	sameNames(t, entries, names, 44)
 }
 
 func TestManualNamesEveryFieldOfScenarios(t *testing.T) {
@@ -80,8 +87,13 @@ func TestManualMarksFieldsThatOnlyBrokersCheck(t *testing.T) {
 			marked = append(marked, name)
 		}
 	}
-	if diff := cmp.Diff([]string{"second_factor", "budget", "hours", "networks", "hook", "on_alert"},
-		marked); diff != "" {
+	var want []string
+	for _, f := range roleFields {
+		if f.onlyBrokers {
+			want = append(want, f.key)
+		}
+	}
+	if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(marked))); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // field is a key that a mapping may have, with the function that reads its value.
@@ -59,7 +59,7 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 
 // unknown reports an unknown key. It returns the key that was probably meant, which is then not reported as missing.
 func (r *reader) unknown(e entry, names []string) string {
-	name, found := policy.Nearest(e.key, names)
+	name, found := text.Nearest(e.key, names)
 	if found {
 		r.report(e.at, "unknown key %q: did you mean %q?", shorten(e.key), name)
 		return name
@@ -172,30 +172,17 @@ func (r *reader) number(n ast.Node, what string) int {
 	return value
 }
 
-var durationGrammar = regexp.MustCompile(`^([1-9][0-9]{0,6})([smhd])$`)
-
-var units = map[string]statement.Seconds{"s": 1, "m": 60, "h": 3600, "d": statement.Day}
-
 // duration reads "90s", "15m", "4h" or "90d".
 func (r *reader) duration(n ast.Node, what string) statement.Seconds {
 	written := ""
 	if scalar, is := n.(*ast.StringNode); is {
 		written = scalar.Value
 	}
-	length, fits := parseDuration(written)
+	length, fits := text.ParseDurationInOneUnit(written)
 	if !fits {
 		r.report(placeOf(n), "%s must be a number with a unit, such as 90s, 15m, 4h or 7d", what)
 	}
 	return length
-}
-
-func parseDuration(written string) (statement.Seconds, bool) {
-	parts := durationGrammar.FindStringSubmatch(written)
-	if parts == nil {
-		return 0, false
-	}
-	count, err := strconv.Atoi(parts[1])
-	return statement.Seconds(count) * units[parts[2]], err == nil
 }
 
 // kindOf names the kind of a value in messages.

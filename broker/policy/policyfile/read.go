@@ -14,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
@@ -79,14 +80,14 @@ func parse(name string, text []byte) (File, ast.Node, error) {
 	return file, root, nil
 }
 
-// ParseWarned is Parse, and also returns the policy's Warnings with their places in the file.
+// ParseWarned is Parse, and also returns the warnings of package lint with their places in the file.
 func ParseWarned(name string, text []byte, now statement.Time) (File, Errors, error) {
 	file, root, err := parse(name, text)
 	if err != nil {
 		return File{}, nil, err
 	}
 	var warnings Errors
-	for _, warning := range file.Document.Warnings(now) {
+	for _, warning := range lint.Warnings(&file.Document, now) {
 		p := locate(root, warning.Path)
 		warnings = append(warnings, Error{File: name, Line: p.line, Column: p.column, Msg: warning.Error()})
 	}
@@ -167,7 +168,9 @@ func (r *reader) checkRules(root ast.Node, doc *policy.Document) {
 		r.report(place{1, 1}, "%v", err)
 	}
 	for _, problem := range problems {
-		r.report(locate(root, problem.Path), "%s", problem.Error())
+		if len(r.problems) < maxProblems { // finding the nearest of many names takes time
+			r.report(locate(root, problem.Path), "%s%s", problem.Error(), suggest(doc, root, problem.Path))
+		}
 	}
 	if size := doc.Size(); len(r.problems) == 0 && size > statement.MaxPolicy {
 		r.report(place{1, 1},

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 
@@ -156,8 +155,8 @@ func TestPolicyThatIsTooLongToSignIsRefused(t *testing.T) {
 	}
 }
 
-// BenchmarkParse reads a policy of about the largest size that can be signed.
-func BenchmarkParse(b *testing.B) {
+// largestFile returns a policy of about the largest size that can be signed.
+func largestFile(b *testing.B) []byte {
 	text := strings.Builder{}
 	text.WriteString("version: 1\npeople:\n  alice: {keys: [\"" + aliceKey + "\"]}\n")
 	for i := range 5000 {
@@ -176,9 +175,26 @@ func BenchmarkParse(b *testing.B) {
 			i, i, i, i)
 		fmt.Fprintf(&text, "    approvals: {count: 1, from: [p%05d, p%05d]}\n    longest: 1h\n", i+1, i+2)
 	}
+	return []byte(text.String())
+}
+
+func BenchmarkParse(b *testing.B) {
+	text := largestFile(b)
 	for b.Loop() {
-		if _, _, err := ParseWarned("policy.yaml", []byte(text.String()), 1_800_000_000); err != nil {
+		if _, _, err := ParseWarned("policy.yaml", text, 1_800_000_000); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func BenchmarkDifference(b *testing.B) {
+	doc, err := Read("policy.yaml", largestFile(b))
+	if err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		if len(Difference(nil, &doc)) == 0 {
+			b.Fatal("nothing differs")
 		}
 	}
 }
@@ -209,25 +225,5 @@ func TestGoodFilesGiveTheirDocument(t *testing.T) {
 				t.Errorf("-want +got\n%s", diff)
 			}
 		})
-	}
-}
-
-// TestEveryFieldOfARoleCanBeWritten fails if a field of policy.Role has no key in policy.yaml, or
-// testdata/good/every_field.yaml lacks it.
-func TestEveryFieldOfARoleCanBeWritten(t *testing.T) {
-	doc, err := Read("every_field.yaml", content(t, "testdata/good/every_field.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	written := map[string]bool{}
-	for _, role := range doc.Roles {
-		for field, value := range reflect.ValueOf(role).Fields() {
-			written[field.Name] = written[field.Name] || !value.IsZero()
-		}
-	}
-	for field := range reflect.TypeFor[policy.Role]().Fields() {
-		if !written[field.Name] {
-			t.Errorf("every_field.yaml does not set policy.Role.%s", field.Name)
-		}
 	}
 }

@@ -242,7 +242,7 @@ func suggestKey[K ~string, V any](word string, among map[K]V) string {
 	for name := range among {
 		names = append(names, string(name))
 	}
-	return suggestion(word, names...)
+	return didYouMean(word, names)
 }
 
 func (s *scenarios) key(n ast.Node) KeyKind {
@@ -250,7 +250,7 @@ func (s *scenarios) key(n ast.Node) KeyKind {
 	word := KeyKind(written)
 	if is && word != PlainKey && word != TouchKey {
 		s.report(placeOf(n), "key must be plain or security-key, not %q%s", shorten(written),
-			suggestion(written, string(PlainKey), string(TouchKey)))
+			didYouMean(written, []string{string(PlainKey), string(TouchKey)}))
 	}
 	return word
 }
@@ -260,7 +260,7 @@ func (s *scenarios) ending(n ast.Node) Ending {
 	ending := Ending(written)
 	if words := []Ending{Granted, Pending, Refused}; is && !slices.Contains(words, ending) {
 		s.report(placeOf(n), "then must be granted, pending or refused, not %q%s", shorten(written),
-			suggestion(written, "granted", "pending", "refused"))
+			didYouMean(written, []string{"granted", "pending", "refused"}))
 	}
 	return ending
 }

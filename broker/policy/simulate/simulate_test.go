@@ -156,7 +156,7 @@ scenarios:
 func TestThreatSimulationDoesNotChangeThePolicy(t *testing.T) {
 	doc, again := example(t), example(t)
 	play(t, doc, string(read(t, "scenarios.yaml")))
-	if lines := policy.Difference(&again, &doc); len(lines) > 0 {
+	if lines := policyfile.Difference(&again, &doc); len(lines) > 0 {
 		t.Errorf("the policy was changed: %v", lines)
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/policy"
+	"pim-ssh/broker/text"
 )
 
 // Group makes a command that only has subcommands say which ones it has when an unknown one is typed.
@@ -98,7 +98,7 @@ func CommandWords(cmd *cobra.Command) string {
 
 // DidYouMean is ": did you mean X?" when one of the words is near what was typed, else nothing.
 func DidYouMean(typed string, words []string) string {
-	if near, found := policy.Nearest(typed, words); found {
+	if near, found := text.Nearest(typed, words); found {
 		return ": did you mean " + near + "?"
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -69,49 +70,10 @@ func Labels(labels map[string]string) string {
 }
 
 // Selector writes which hosts a role reaches.
-func Selector(s policy.Selector) string {
-	switch {
-	case s.Any:
-		return "any host"
-	case len(s.Names) > 0:
-		return List(s.Names)
-	}
-	return Labels(s.Labels)
-}
+func Selector(s policy.Selector) string { return policyfile.ShortSelector(s) }
 
 // RoleGives says what a role lets its holder do.
-func RoleGives(role policy.Role) []string {
-	var lines []string
-	for _, account := range role.Accounts {
-		lines = append(lines, "log in as "+string(account))
-	}
-	for _, permission := range role.Permit {
-		lines = append(lines, "ssh with "+string(permission))
-	}
-	for _, rule := range role.Sudo {
-		for _, command := range rule.Commands {
-			text := string(command)
-			if text == "ALL" {
-				text = "ALL commands"
-			}
-			lines = append(lines, fmt.Sprintf("sudo as %s: %s", rule.As, text))
-		}
-	}
-	if len(role.Sudo) > 0 && len(role.Accounts) > 0 {
-		lines = append(lines, "sudo works from "+role.SudoCaller())
-	}
-	for _, group := range role.Groups {
-		text := "be in group " + string(group)
-		if how := policy.RootEquivalent(group); how != "" {
-			text += ", which equals root: " + how
-		}
-		lines = append(lines, text)
-	}
-	if len(lines) == 0 {
-		return []string{"nothing"}
-	}
-	return lines
-}
+func RoleGives(role policy.Role) []string { return policyfile.Gives(role) }
 
 // RoleNames returns the names of all roles, sorted.
 func RoleNames(doc *policy.Document) []string {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -69,7 +70,7 @@ func diffFiles(ctx context.Context, env *cli.Env, old, path string) error {
 
 // printDifference prints what changes. A change is an error, as in diff, so that scripts notice it.
 func printDifference(env *cli.Env, from, to string, before, after *policy.Document) error {
-	changes := policy.Difference(before, after)
+	changes := policyfile.Difference(before, after)
 	if env.JSON() {
 		if err := env.Term.JSON(diffJSON{from, to, append([]string{}, changes...)}); err != nil {
 			return err
@@ -88,7 +89,7 @@ func printDifference(env *cli.Env, from, to string, before, after *policy.Docume
 }
 
 func printNewlyGrantOnly(env *cli.Env, before, after *policy.Document) {
-	for _, line := range policy.NewlyGrantOnly(before, after) {
+	for _, line := range policyfile.NewlyGrantOnly(before, after) {
 		env.Term.Info("%s", line)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -17,8 +18,8 @@ func warnOfUndoing(env *cli.Env, chain policy.Chain, next *policy.Document) {
 	newest := *chain.Current()
 	newest.Expires = earlier.Expires // every revision changes that
 	newest.Pins = nil                // they stay in force
-	stays := policy.Difference(earlier, next)
-	for _, change := range policy.Difference(earlier, &newest) {
+	stays := policyfile.Difference(earlier, next)
+	for _, change := range policyfile.Difference(earlier, &newest) {
 		if !slices.Contains(stays, change) {
 			env.Term.Warn("this replaces a change of revision %d: %s", chain.Ref().Revision, change)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -115,12 +116,12 @@ func (c *personChange) save(env *cli.Env, crlf bool) ([]string, error) {
 			mistakes[0].Line), "%s is not changed, because then %s", c.path, mistakes[0].Msg)
 	}
 	c.after = after
-	changes := policy.Difference(&c.before, &after)
+	changes := policyfile.Difference(&c.before, &after)
 	if len(changes) == 0 {
 		return nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
 	}
-	known := c.before.Warnings(env.Clock())
-	for _, warning := range after.Warnings(env.Clock()) {
+	known := lint.Warnings(&c.before, env.Clock())
+	for _, warning := range lint.Warnings(&after, env.Clock()) {
 		if !slices.ContainsFunc(known, func(old policy.Problem) bool { return old.Error() == warning.Error() }) {
 			env.Term.Warn("warning: %s", warning.Error())
 		}

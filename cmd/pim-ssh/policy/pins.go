@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -16,7 +17,7 @@ import (
 // keep stewards from removing an operator.
 func (j joined) pinHosts(ctx context.Context, env *cli.Env, chain policy.Chain, next *policy.Document,
 	asked bool) error {
-	keys := chain.UnpinnedKeys(next)
+	keys := lint.UnpinnedKeys(chain, next)
 	if len(keys) == 0 || !asked && !slices.ContainsFunc(keys, chain.Current().OperatorKey) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -47,7 +48,7 @@ func show(c *cli.Connection, number uint64, shape string) error {
 		return c.Term.JSON(jsontext.Value(c.Chain().Proofs()[number-1].Payload))
 	}
 	c.Term.Info("revision %d, expires %s", number, cli.Time(doc.Expires, c.Clock()))
-	c.Term.Bytes([]byte(yamlOf(doc)))
+	c.Term.Bytes([]byte(policyfile.Write(doc)))
 	return nil
 }
 
@@ -120,7 +121,7 @@ func newRevisionJSON(before, doc *policy.Document, proof statement.Proof) revisi
 		stewards = doc
 	}
 	entry := revisionJSON{Revision: doc.Revision, Hash: proof.Hash(), Expires: doc.Expires,
-		Changes: policy.Difference(before, doc)}
+		Changes: policyfile.Difference(before, doc)}
 	signers, _ := statement.OpenPayload(statement.KindPolicy, proof) // verified when the chain was walked
 	signed, _ := stewards.Signatures(doc, signers)
 	entry.Signers, entry.Custodians = signed.Stewards, signed.Custodians

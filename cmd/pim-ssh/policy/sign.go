@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -174,7 +175,7 @@ func (r revision) signedBy() *policy.Document {
 
 // change shows what the revision changes.
 func (r revision) change() term.Card {
-	lines := append(policy.Difference(r.before.Current(), r.doc), policy.NewlyGrantOnly(r.before.Current(), r.doc)...)
+	lines := append(policyfile.Difference(r.before.Current(), r.doc), policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
 	if len(lines) == 0 {
 		lines = []string{"nothing but number and expiry"}
 	}

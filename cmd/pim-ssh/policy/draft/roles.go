@@ -51,7 +51,8 @@ func (d *Draft) mapLogins(host inventory.Host) {
 		if !d.isService(a) || d.isPersonal(a.Name) {
 			continue
 		}
-		r := role{name: "login-" + a.Name, gives: []string{"accounts: " + list([]string{a.Name})}, root: a.UID == 0}
+		r := role{name: "login-" + a.Name, root: a.UID == 0,
+			gives: policyfile.RoleLines(policy.Role{Accounts: []statement.Account{statement.Account(a.Name)}})}
 		for _, line := range a.Keys {
 			if person := d.personWith(a, line); person != "" {
 				r.people, r.source = append(r.people, person), line.File
@@ -144,11 +145,12 @@ func (d *Draft) mapRule(host inventory.Host, rule inventory.SudoRule, source str
 		return
 	}
 	all := commands[0] == "ALL"
-	r := role{name: "sudo-" + rule.Who, gives: []string{"sudo:"}, source: source,
-		root: all && slices.Contains(d.runAs(rule), "root")}
+	var sudo []policy.SudoRule
 	for _, as := range d.runAs(rule) {
-		r.gives = append(r.gives, fmt.Sprintf("  - {as: %s, commands: %s}", policyfile.Word(as), list(commands)))
+		sudo = append(sudo, policy.SudoRule{As: statement.Account(as), Commands: typed[policy.Command](commands)})
 	}
+	r := role{name: "sudo-" + rule.Who, gives: policyfile.RoleLines(policy.Role{Sudo: sudo}), source: source,
+		root: all && slices.Contains(d.runAs(rule), "root")}
 	if group, is := strings.CutPrefix(rule.Who, "%"); is {
 		r.group = group
 	}
@@ -213,7 +215,7 @@ func (d *Draft) mapGroups(host inventory.Host) {
 			continue
 		}
 		r := role{name: "group-" + string(group), group: string(group), source: "/etc/group",
-			gives: []string{"groups: [" + string(group) + "]", "root_equivalent: true"}}
+			gives: policyfile.RoleLines(policy.Role{Groups: []policy.UnixGroup{group}, RootEquivalent: true})}
 		for _, a := range members(host, "%"+string(group)) {
 			if a.UID != 0 {
 				d.note(host.Host, "%s stays in group %s, which equals root, until: gpasswd -d %[1]s %[2]s",

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 )
 
@@ -95,16 +97,33 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 	return groups, roles
 }
 
+// yaml writes a role in the order in which a steward reads it: where, what, who, and the rest.
 func (r role) yaml(approvers string) string {
-	who := "eligible: " + list(r.people)
+	who := policyfile.RoleLines(policy.Role{Eligible: typed[policy.Name](r.people)})
 	if r.active {
-		who = "active: " + list(r.people) + "  # a service: its requests need no approval"
+		var service policy.Role
+		for _, name := range r.people {
+			service.Active = append(service.Active, policy.Eligibility{Who: policy.Name(name)})
+		}
+		who = policyfile.RoleLines(service)
+		who[0] += "  # a service: its requests need no approval"
 	}
 	return "\n  " + strings.Join(slices.Concat(
-		[]string{policyfile.Word(r.name) + ":  " + comment(r.source), "hosts: {names: " + list(set(r.hosts)) + "}"},
+		[]string{policyfile.Word(r.name) + ":  " + comment(r.source)},
+		policyfile.RoleLines(policy.Role{Hosts: policy.Selector{Names: typed[statement.HostName](set(r.hosts))}}),
 		r.gives,
-		[]string{who, "approvals: {count: 1, from: [" + approvers + "]}", "longest: 4h"},
+		who,
+		policyfile.RoleLines(policy.Role{Longest: 4 * 3600,
+			Approvals: policy.Approvals{Count: 1, From: []policy.Name{policy.Name(approvers)}}}),
 	), "\n    ") + "\n"
+}
+
+func typed[T ~string](words []string) []T {
+	all := make([]T, len(words))
+	for i, word := range words {
+		all[i] = T(word)
+	}
+	return all
 }
 
 // Settings returns the host.yaml of a host, or "" if it needs none.

@@ -30,4 +30,4 @@ roles:
     reason: {least: 0}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:21: least must be at least 1: leave reason out, every request has one
+# want: policy.yaml:30:21: least must be at least 1: leave reason out to accept any length

@@ -32,5 +32,5 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: stewards.threshold: is 1: whoever steals one key can change every rule; with 2 they need two people's keys
-# want: policy.yaml:20:11: breakglass.needed: is everybody: one lost key locks all of them out; name one more custodian
+# want: policy.yaml:9:14: stewards.threshold: is 1: one stolen key can change the whole policy; set it to 2 or more
+# want: policy.yaml:20:11: breakglass.needed: is all of the custodians: one lost key locks all of them out; name one more custodian

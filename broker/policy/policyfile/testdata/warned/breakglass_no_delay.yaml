@@ -34,5 +34,5 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: stewards.threshold: is 1: whoever steals one key can change every rule; with 2 they need two people's keys
-# want: policy.yaml:25:10: breakglass.delay: is short: custodians can replace the stewards before the stewards notice
+# want: policy.yaml:9:14: stewards.threshold: is 1: one stolen key can change the whole policy; set it to 2 or more
+# want: policy.yaml:25:10: breakglass.delay: is short: custodians can replace the stewards before the stewards notice; set it to 15m or more

@@ -32,5 +32,5 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:27:13: roles.db-admin.sudo.root.commands./usr/bin/vi /etc/hosts: is as good as ALL as root: vi can start a shell
-# want: policy.yaml:28:13: roles.db-admin.sudo.root.commands./usr/bin/systemctl edit postgresql: is as good as ALL as root: systemctl without a verb and an exact unit runs any unit, or edits one
+# want: policy.yaml:27:13: roles.db-admin.sudo.root.commands./usr/bin/vi /etc/hosts: allows any command as root: vi can start a shell
+# want: policy.yaml:28:13: roles.db-admin.sudo.root.commands./usr/bin/systemctl edit postgresql: allows any command as root: systemctl can run or edit any unit, unless the rule names a verb such as restart and an exact unit

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:9:14: stewards.threshold: is 1: whoever steals one key can change every rule; with 2 they need two people's keys
+# want: policy.yaml:9:14: stewards.threshold: is 1: one stolen key can change the whole policy; set it to 2 or more

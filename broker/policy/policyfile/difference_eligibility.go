@@ -1,4 +1,4 @@
-package policy
+package policyfile
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -15,9 +16,9 @@ func (c *changes) eligibility(role statement.RoleName) {
 	before, after := c.old.Roles[role], c.new.Roles[role]
 	c.rights(role, "can now ask for", "can no longer ask for", right{before.Eligible, before.Dated},
 		right{after.Eligible, after.Dated})
-	c.rights(role, "now has without approval", "no longer has without approval", right{nil, before.Active},
+	c.rights(role, "is now preapproved for", "is no longer preapproved for", right{nil, before.Active},
 		right{nil, after.Active})
-	removed, added := c.changedMembers(before.deciders(), after.deciders())
+	removed, added := c.changedMembers(before.ApproverNames(), after.ApproverNames())
 	for _, person := range added {
 		c.add("%s can now approve %s", person, role)
 	}
@@ -28,13 +29,13 @@ func (c *changes) eligibility(role statement.RoleName) {
 
 // right says who may do something: names without limits, and entries with dates or hosts.
 type right struct {
-	names   []Name
-	entries []Eligibility
+	names   []policy.Name
+	entries []policy.Eligibility
 }
 
 // rights reports how each person's right to a role changes: first the new rights, then the lost ones.
 func (c *changes) rights(role statement.RoleName, now, no string, before, after right) {
-	old, new := c.old.bounds(before.entries), c.new.bounds(after.entries)
+	old, new := bounds(c.old, before.entries), bounds(c.new, after.entries)
 	removed, added := c.changedMembers(before.names, after.names)
 	people := slices.Concat(removed, added, slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(new)))
 	slices.Sort(people)
@@ -55,7 +56,7 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 }
 
 // boundsOf returns the limits of a person's right. A right without limits is "" alone, as it covers all others.
-func (c *changes) boundsOf(d *Document, names []Name, bounds map[statement.Person][]string,
+func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[statement.Person][]string,
 	person statement.Person) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)
 	if own := bounds[person]; !free && !slices.Contains(own, "") {
@@ -65,10 +66,10 @@ func (c *changes) boundsOf(d *Document, names []Name, bounds map[statement.Perso
 }
 
 // bounds returns for each person of the entries the limits in words: " until 2026-12-24T12:00:00Z", or "".
-func (d *Document) bounds(entries []Eligibility) map[statement.Person][]string {
+func bounds(d *policy.Document, entries []policy.Eligibility) map[statement.Person][]string {
 	bounds := map[statement.Person][]string{}
 	for _, e := range entries {
-		for _, person := range d.Members([]Name{e.Who}) {
+		for _, person := range d.Members([]policy.Name{e.Who}) {
 			bounds[person] = append(bounds[person], strings.TrimPrefix(e.String(), string(e.Who)))
 		}
 	}
@@ -76,7 +77,7 @@ func (d *Document) bounds(entries []Eligibility) map[statement.Person][]string {
 }
 
 // members caches Document.Members, because many roles have the same names.
-func (c *changes) members(d *Document, names []Name) []statement.Person {
+func (c *changes) members(d *policy.Document, names []policy.Name) []statement.Person {
 	asked := memberKey{d, list(names)}
 	people, known := c.memberCache[asked]
 	if !known {
@@ -87,7 +88,7 @@ func (c *changes) members(d *Document, names []Name) []statement.Person {
 }
 
 // changedMembers returns the people whom only the old names include, and those whom only the new names include.
-func (c *changes) changedMembers(before, after []Name) (removed, added []statement.Person) {
+func (c *changes) changedMembers(before, after []policy.Name) (removed, added []statement.Person) {
 	asked := [2]string{list(before), list(after)}
 	if both, known := c.changedCache[asked]; known {
 		return both[0], both[1]
@@ -100,7 +101,7 @@ func (c *changes) changedMembers(before, after []Name) (removed, added []stateme
 
 // memberKey is the key of changes.memberCache.
 type memberKey struct {
-	doc   *Document
+	doc   *policy.Document
 	names string
 }
 
@@ -116,8 +117,8 @@ func wasBound(removed []string) string {
 	return was(strings.Join(words, " and "))
 }
 
-// eligible lists who may ask, as the role names them.
-func eligible(r Role) string {
+// describeEligible lists who may ask, as the role names them.
+func describeEligible(r policy.Role) string {
 	words := texts(r.Eligible)
 	for _, e := range r.Dated {
 		words = append(words, e.String())
@@ -126,12 +127,4 @@ func eligible(r Role) string {
 		words = append(words, e.String()+" without approval")
 	}
 	return strings.Join(words, ", ")
-}
-
-func texts[T ~string](list []T) []string {
-	words := make([]string, len(list))
-	for i, member := range list {
-		words[i] = string(member)
-	}
-	return words
 }

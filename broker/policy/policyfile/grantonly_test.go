@@ -1,25 +1,26 @@
-package policy
+package policyfile
 
 import (
 	"testing"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 func TestNewlyGrantOnly(t *testing.T) {
-	db := Selector{Labels: map[string]string{"tier": "db"}}
-	named := func(names ...statement.HostName) Selector { return Selector{Names: names} }
-	document := func(hosts Selector, as statement.Account) *Document {
-		return &Document{People: map[statement.Person]PersonEntry{"alice": {}},
-			Roles: map[statement.RoleName]Role{"ops": {Hosts: hosts, Sudo: []SudoRule{{As: as}}}}}
+	db := policy.Selector{Labels: map[string]string{"tier": "db"}}
+	named := func(names ...statement.HostName) policy.Selector { return policy.Selector{Names: names} }
+	document := func(hosts policy.Selector, as statement.Account) *policy.Document {
+		return &policy.Document{People: map[statement.Person]policy.PersonEntry{"alice": {}},
+			Roles: map[statement.RoleName]policy.Role{"ops": {Hosts: hosts, Sudo: []policy.SudoRule{{As: as}}}}}
 	}
 	for sentence, c := range map[string]struct {
-		old, new *Document
+		old, new *policy.Document
 		want     string
 	}{
 		"the first policy": {nil, document(db, "shop"), ""},
 		"no change":        {document(db, "shop"), document(db, "shop"), ""},
-		"fewer hosts":      {document(Selector{Any: true}, "shop"), document(db, "shop"), ""},
+		"fewer hosts":      {document(policy.Selector{Any: true}, "shop"), document(db, "shop"), ""},
 		"fewer names":      {document(named("a", "b"), "shop"), document(named("b"), "shop"), ""},
 		"another account": {document(db, "root"), document(db, "shop"),
 			"shop becomes grant-only on hosts with tier=db"},

@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,34 +13,109 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
-// conditions returns the keys of a role that came with versions 2 to 4 of documents.
-func (r *reader) conditions(role *policy.Role) []field {
-	return []field{
-		{"active", false, func(n ast.Node) { role.Active = r.active(n) }},
-		{"fallback", false, func(n ast.Node) {
-			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}",
-				r.fallback)
-		}},
-		{"reason", false, func(n ast.Node) { role.ReasonLeast = r.reason(n) }},
-		{"approver_reason", false, func(n ast.Node) { role.ApproverReason = r.boolean(n, "approver_reason") }},
-		{"ticket", false, func(n ast.Node) { role.Ticket = r.ticket(n) }},
-		{"budget", false, func(n ast.Node) { role.Budget = r.budget(n) }},
-		{"emergency", false, func(n ast.Node) { role.Emergency = r.boolean(n, "emergency") }},
-		{"plain_key", false, func(n ast.Node) { role.PlainKey = r.boolean(n, "plain_key") }},
-		{"hours", false, func(n ast.Node) { role.Hours = r.hours(n) }},
-		{"networks", false, func(n ast.Node) { role.Networks = r.networks(n) }},
-		{"hook", false, func(n ast.Node) { role.Hook = r.hook(n) }},
-		{"groups", false, func(n ast.Node) { role.Groups = r.unixGroups(n) }},
-		{"root_equivalent", false, func(n ast.Node) { role.RootEquivalent = r.boolean(n, "root_equivalent") }},
-		{"on_finding", false, func(n ast.Node) { role.OnFinding = r.onFinding(n) }},
-		{"on_alert", false, func(n ast.Node) { role.OnAlert = r.onAlert(n) }},
-		{"review", false, func(n ast.Node) { role.Review = r.eligibilityReview(n) }},
+func (r *reader) role(n ast.Node) policy.Role {
+	var role policy.Role
+	given := map[string]ast.Node{}
+	fields := make([]field, len(roleFields))
+	for i, f := range roleFields {
+		fields[i] = field{f.key, f.required, func(n ast.Node) { given[f.key] = n; f.read(r, n, &role) }}
 	}
+	r.object(n, "a role", notYetInRole, fields...)
+	for _, f := range roleFields {
+		if f.complete != nil {
+			f.complete(&role, given[f.key])
+		}
+	}
+	return role
 }
 
-// checkUnixGroups reads groups of hosts.
+// anyName accepts every word. Check finds out whether it is a group or a person.
+func anyName(written string) (policy.Name, error) { return policy.Name(written), nil }
+
+func (r *reader) selector(n ast.Node) policy.Selector {
+	var selector policy.Selector
+	if word, is := n.(*ast.StringNode); is {
+		if word.Value != "any" {
+			r.report(placeOf(n), "hosts must be any, {names: […]} or {labels: {…}}, not %q", shorten(word.Value))
+		}
+		selector.Any = word.Value == "any"
+		return selector
+	}
+	r.object(n, "hosts", nil,
+		field{"names", false, func(n ast.Node) { selector.Names = textList(r, n, "names", statement.ParseHostName) }},
+		field{"labels", false, func(n ast.Node) { selector.Labels = r.labels(n) }},
+	)
+	return selector
+}
+
+func (r *reader) labels(n ast.Node) map[string]string {
+	labels := map[string]string{}
+	r.eachEntry(n, "labels", func(e entry) { labels[e.key], _ = r.text(e.value, "label "+e.key) })
+	return labels
+}
+
+func (r *reader) sudo(n ast.Node) []policy.SudoRule {
+	sequence, is := n.(*ast.SequenceNode)
+	if !is {
+		r.report(placeOf(n), "sudo must be a list of {as: ACCOUNT, commands: […]}, not %s", kindOf(n))
+		return nil
+	}
+	rules := []policy.SudoRule{}
+	for _, item := range sequence.Values {
+		var rule policy.SudoRule
+		r.object(item, "a sudo rule", nil,
+			field{"as", true, func(n ast.Node) { parseInto(r, n, "as", &rule.As, statement.ParseAccount) }},
+			field{"commands", true, func(n ast.Node) {
+				rule.Commands = textList(r, n, "commands", policy.ParseCommand)
+			}},
+		)
+		rules = append(rules, rule)
+	}
+	return rules
+}
+
+func (r *reader) offline(n ast.Node) policy.Offline {
+	if word, is := n.(*ast.StringNode); is {
+		mode := policy.OfflineMode(word.Value)
+		if mode != policy.OfflineStrict && mode != policy.OfflineWindow {
+			r.report(placeOf(n), "offline must be strict, {grace: DURATION} or window, not %q", shorten(word.Value))
+		}
+		return policy.Offline{Mode: mode}
+	}
+	offline := policy.Offline{Mode: policy.OfflineGrace}
+	r.object(n, "offline", nil, field{"grace", true, func(n ast.Node) { offline.Grace = r.duration(n, "grace") }})
+	return offline
+}
+
+func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
+	actions := map[policy.AlertRule]policy.AlertAction{}
+	r.eachEntry(n, "on_alert", func(e entry) {
+		written, _ := r.text(e.value, e.key)
+		actions[policy.AlertRule(e.key)] = policy.AlertAction(written)
+	})
+	return actions
+}
+
+func (r *reader) eligibilityReview(n ast.Node) *policy.EligibilityReview {
+	review := &policy.EligibilityReview{}
+	r.object(n, "review", nil,
+		field{"every", true, func(n ast.Node) { review.Every = r.duration(n, "every") }},
+		field{"within", false, func(n ast.Node) { review.Within = r.duration(n, "within") }},
+		field{"by", true, func(n ast.Node) { review.By = textList(r, n, "by", anyName) }},
+		field{"silence", true, func(n ast.Node) {
+			written, is := r.text(n, "silence")
+			if review.SilenceRemoves = written == "remove"; is && written != review.Silence() {
+				r.report(placeOf(n), "silence must be keep or remove, not %q", shorten(written))
+			}
+		}},
+	)
+	review.Within = cmp.Or(review.Within, min(14*statement.Day, review.Every/2))
+	return review
+}
+
 func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 	list := textList(r, n, "groups", policy.ParseUnixGroup)
 	if _, is := n.(*ast.SequenceNode); is && len(list) == 0 && len(r.problems) == 0 {
@@ -52,7 +128,7 @@ func (r *reader) unixGroups(n ast.Node) []policy.UnixGroup {
 func (r *reader) onFinding(n ast.Node) policy.OnFinding {
 	written, is := r.text(n, "on_finding")
 	if is && policy.OnFinding(written) != policy.OnFindingWithhold {
-		r.report(placeOf(n), "on_finding must be withhold, not %q: leave it out for grants that go on",
+		r.report(placeOf(n), "on_finding must be withhold, not %q: without on_finding, grants continue",
 			shorten(written))
 	}
 	return policy.OnFinding(written)
@@ -69,7 +145,7 @@ func items[T any](r *reader, n ast.Node, what, shape string, one func(ast.Node) 
 		return nil
 	}
 	if len(sequence.Values) == 0 {
-		r.report(placeOf(n), "%s is empty: want at least one", what)
+		r.report(placeOf(n), "%s is empty: it needs at least one item", what)
 	}
 	var list []T
 	for _, item := range sequence.Values {
@@ -173,24 +249,9 @@ func (r *reader) fallback(n ast.Node) policy.Fallback {
 	return fallback
 }
 
-// secondFactor is the value of second_factor. If it is one word, its meaning depends on the rest of the role.
-type secondFactor struct {
-	factors policy.Factors
-	oneWord bool
-}
-
-// factorsFor returns the factors for a role. One word counts for asking, and for approving too if the role needs
-// approval.
-func (f secondFactor) factorsFor(role policy.Role) policy.Factors {
-	if f.oneWord && !role.NeedsNoApproval() {
-		f.factors.Approve = f.factors.Ask
-	}
-	return f.factors
-}
-
-func (r *reader) secondFactor(n ast.Node) secondFactor {
+func (r *reader) secondFactor(n ast.Node) policy.Factors {
 	if _, is := n.(*ast.MappingNode); !is {
-		return secondFactor{policy.Factors{Ask: r.factor(n, "second_factor")}, true}
+		return policy.Factors{Ask: r.factor(n, "second_factor")}
 	}
 	var factors policy.Factors
 	r.object(n, "second_factor", nil,
@@ -201,7 +262,14 @@ func (r *reader) secondFactor(n ast.Node) secondFactor {
 	if factors == (policy.Factors{}) && len(r.problems) == 0 {
 		r.report(placeOf(n), "second_factor asks for nothing: write none, or leave it out")
 	}
-	return secondFactor{factors, false}
+	return factors
+}
+
+// completeSecondFactor lets one word count for asking, and for approving too if the role needs approval.
+func completeSecondFactor(role *policy.Role, given ast.Node) {
+	if _, oneWord := given.(*ast.StringNode); oneWord && !role.NeedsNoApproval() {
+		role.Factors.Approve = role.Factors.Ask
+	}
 }
 
 // factorWords are the words for second factors.
@@ -213,23 +281,16 @@ func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
 	kind, known := factorWords[written]
 	if is && !known {
 		r.report(placeOf(n), "%s must be none, security-key or totp, not %q%s", what, shorten(written),
-			suggestion(written, "none", "security-key", "totp"))
+			didYouMean(written, []string{"none", "security-key", "totp"}))
 	}
 	return kind
-}
-
-func suggestion(written string, words ...string) string {
-	if near, found := policy.Nearest(written, words); found {
-		return ": did you mean " + strconv.Quote(near) + "?"
-	}
-	return ""
 }
 
 func (r *reader) reason(n ast.Node) int {
 	least := 0
 	r.object(n, "reason", nil, field{"least", true, func(n ast.Node) {
 		if least = r.number(n, "least"); least == 0 {
-			r.report(placeOf(n), "least must be at least 1: leave reason out, every request has one")
+			r.report(placeOf(n), "least must be at least 1: leave reason out to accept any length")
 		}
 	}})
 	return least
@@ -260,8 +321,8 @@ func (r *reader) budget(n ast.Node) policy.Budget {
 	time, per, _ := strings.Cut(written, " per ")
 	var b policy.Budget
 	var fits, also bool
-	if b.Time, fits = parseDuration(time); fits {
-		b.Per, also = parseDuration(per)
+	if b.Time, fits = text.ParseDurationInOneUnit(time); fits {
+		b.Per, also = text.ParseDurationInOneUnit(per)
 	}
 	if !also {
 		r.report(placeOf(n), "budget must be a duration per a longer one, such as 8h per 7d")
@@ -337,7 +398,7 @@ const (
 func parseSpans(written string) (spans []policy.Span, hint string) {
 	parts := spanGrammar.FindStringSubmatch(written)
 	if parts == nil {
-		return nil, `write such as "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
+		return nil, `write it like "mon-fri 08:00-18:00" or "sat 22:00-06:00"`
 	}
 	first, last := slices.Index(weekdays, parts[1]), slices.Index(weekdays, parts[2])
 	if parts[2] == "" {
@@ -349,7 +410,7 @@ func parseSpans(written string) (spans []policy.Span, hint string) {
 	from, fits := parseClock(parts[3])
 	until, also := parseClock(parts[4])
 	if !fits || !also || from == day || from == until {
-		return nil, "times are 00:00 to 24:00, and differ"
+		return nil, "start and end must differ, and be 00:00 to 24:00"
 	}
 	if until < from {
 		until += day

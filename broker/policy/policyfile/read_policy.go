@@ -1,9 +1,9 @@
-// To add a field to the policy, follow the steps in broker/policy/doc.go.
-
 package policyfile
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
@@ -18,13 +18,6 @@ var (
 	notYetInFile   = []string{"witnesses", "notify", "hooks", "reviews", "approval_hours"}
 	notYetInPerson = []string{"until", "totp", "email", "notify"}
 	notYetInRole   = []string{"reauthenticate", "extend", "ceiling", "until"}
-)
-
-// Defaults of optional keys of a role.
-const (
-	defaultPending = statement.Day
-	defaultWindow  = statement.Seconds(3600)
-	defaultGrace   = statement.Seconds(900)
 )
 
 func (r *reader) policy(root ast.Node) File {
@@ -160,85 +153,60 @@ func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 	return roles
 }
 
-func (r *reader) role(n ast.Node) policy.Role {
-	role := policy.Role{Pending: defaultPending,
-		Offline: policy.Offline{Mode: policy.OfflineGrace, Grace: defaultGrace}}
-	var factors secondFactor
-	r.object(n, "a role", notYetInRole, append([]field{
-		{"hosts", true, func(n ast.Node) { role.Hosts = r.selector(n) }},
-		{"accounts", false, func(n ast.Node) { role.Accounts = textList(r, n, "accounts", statement.ParseAccount) }},
-		{"sudo", false, func(n ast.Node) { role.Sudo = r.sudo(n) }},
-		{"sudo_from", false, func(n ast.Node) { parseInto(r, n, "sudo_from", &role.SudoFrom, statement.ParseAccount) }},
-		{"eligible", false, func(n ast.Node) { role.Eligible, role.Dated = r.eligible(n) }},
-		{"approvals", true, func(n ast.Node) { role.Approvals, role.And = r.approvals(n) }},
-		{"longest", true, func(n ast.Node) { role.Longest = r.duration(n, "longest") }},
-		{"default", false, func(n ast.Node) { role.Default = r.duration(n, "default") }},
-		{"pending", false, func(n ast.Node) { role.Pending = r.duration(n, "pending") }},
-		{"offline", false, func(n ast.Node) { role.Offline = r.offline(n) }},
-		{"permit", false, func(n ast.Node) { role.Permit = textList(r, n, "permit", policy.ParsePermission) }},
-		{"second_factor", false, func(n ast.Node) { factors = r.secondFactor(n) }},
-	}, r.conditions(&role)...)...)
-	role.Factors = factors.factorsFor(role)
-	if role.Default == 0 {
-		role.Default = min(defaultWindow, role.Longest)
+// console accepts only "refuse".
+func (r *reader) console(n ast.Node) policy.ConsoleMode {
+	written, is := r.text(n, "console")
+	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
+		r.report(placeOf(n), "console must be refuse, not %q: leave it out for a console that root's password opens",
+			shorten(written))
 	}
-	return role
+	return policy.ConsoleMode(written)
 }
 
-// anyName accepts every word. Check finds out whether it is a group or a person.
-func anyName(written string) (policy.Name, error) { return policy.Name(written), nil }
-
-func (r *reader) selector(n ast.Node) policy.Selector {
-	var selector policy.Selector
-	if word, is := n.(*ast.StringNode); is {
-		if word.Value != "any" {
-			r.report(placeOf(n), "hosts must be any, {names: […]} or {labels: {…}}, not %q", shorten(word.Value))
-		}
-		selector.Any = word.Value == "any"
-		return selector
-	}
-	r.object(n, "hosts", nil,
-		field{"names", false, func(n ast.Node) { selector.Names = textList(r, n, "names", statement.ParseHostName) }},
-		field{"labels", false, func(n ast.Node) { selector.Labels = r.labels(n) }},
+func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
+	b := &policy.Breakglass{Longest: policy.BreakglassLongest, Delay: policy.BreakglassDelay}
+	r.object(n, "breakglass", nil,
+		field{"needed", true, func(n ast.Node) { b.Needed = r.number(n, "needed") }},
+		field{"custodians", true, func(n ast.Node) { b.Custodians = r.custodians(n) }},
+		field{"longest", false, func(n ast.Node) { b.Longest = r.duration(n, "longest") }},
+		field{"delay", false, func(n ast.Node) { b.Delay = r.duration(n, "delay") }},
 	)
-	return selector
+	return b
 }
 
-func (r *reader) labels(n ast.Node) map[string]string {
-	labels := map[string]string{}
-	r.eachEntry(n, "labels", func(e entry) { labels[e.key], _ = r.text(e.value, "label "+e.key) })
-	return labels
+func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
+	custodians := map[policy.CustodianName]statement.Key{}
+	r.eachEntry(n, "custodians", func(e entry) {
+		name, err := policy.ParseCustodianName(e.key)
+		if err != nil {
+			r.report(e.at, "%v", err)
+			return
+		}
+		var key statement.Key
+		parseInto(r, e.value, "the key of custodian "+e.key, &key,
+			keyFrom("what pim-ssh breakglass keygen printed"))
+		custodians[name] = key
+	})
+	return custodians
 }
 
-func (r *reader) sudo(n ast.Node) []policy.SudoRule {
-	sequence, is := n.(*ast.SequenceNode)
-	if !is {
-		r.report(placeOf(n), "sudo must be a list of {as: ACCOUNT, commands: […]}, not %s", kindOf(n))
-		return nil
-	}
-	rules := []policy.SudoRule{}
-	for _, item := range sequence.Values {
-		var rule policy.SudoRule
-		r.object(item, "a sudo rule", nil,
-			field{"as", true, func(n ast.Node) { parseInto(r, n, "as", &rule.As, statement.ParseAccount) }},
-			field{"commands", true, func(n ast.Node) {
-				rule.Commands = textList(r, n, "commands", policy.ParseCommand)
+func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
+	settings := map[policy.AlertRule]policy.AlertSetting{}
+	r.eachEntry(n, "alerts", func(e entry) {
+		rule, set := policy.AlertRule(e.key), policy.AlertSetting{}
+		r.object(e.value, "an alert, such as {severity: off},", nil,
+			field{"severity", false, func(n ast.Node) {
+				parseInto(r, n, "severity", &set.Severity, policy.ParseSeverity)
+			}},
+			field{"threshold", false, func(n ast.Node) {
+				if rule.HasDuration() {
+					set.Threshold = int(r.duration(n, "threshold"))
+				} else if slices.Contains(policy.AlertRules(), rule) {
+					set.Threshold = cmp.Or(r.number(n, "threshold"), -1) // Check would take 0 for the default
+				}
 			}},
 		)
-		rules = append(rules, rule)
-	}
-	return rules
-}
-
-func (r *reader) offline(n ast.Node) policy.Offline {
-	if word, is := n.(*ast.StringNode); is {
-		mode := policy.OfflineMode(word.Value)
-		if mode != policy.OfflineStrict && mode != policy.OfflineWindow {
-			r.report(placeOf(n), "offline must be strict, {grace: DURATION} or window, not %q", shorten(word.Value))
-		}
-		return policy.Offline{Mode: mode}
-	}
-	offline := policy.Offline{Mode: policy.OfflineGrace}
-	r.object(n, "offline", nil, field{"grace", true, func(n ast.Node) { offline.Grace = r.duration(n, "grace") }})
-	return offline
+		settings[rule] = set
+	})
+	return settings
 }

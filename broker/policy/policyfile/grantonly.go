@@ -1,30 +1,20 @@
-package policy
+package policyfile
 
 import (
 	"maps"
 	"slices"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
-// GrantOnlyAccounts returns the accounts that the role logs in as or runs commands as, sorted. On its hosts only a
-// grant opens them.
-func (r Role) GrantOnlyAccounts() []statement.Account {
-	accounts := slices.Clone(r.Accounts)
-	for _, rule := range r.Sudo {
-		accounts = append(accounts, rule.As)
-	}
-	slices.Sort(accounts)
-	return slices.Compact(accounts)
-}
-
 // NewlyGrantOnly describes the accounts that a revision may make grant-only on a host, and what follows from that. It
 // knows no hosts, so it compares selectors. The first policy has no such lines, because no host enforces yet.
-func NewlyGrantOnly(old, new *Document) []string {
+func NewlyGrantOnly(old, new *policy.Document) []string {
 	if old == nil || len(old.People) == 0 {
 		return nil
 	}
-	before := map[statement.Account][]Selector{}
+	before := map[statement.Account][]policy.Selector{}
 	for _, role := range old.Roles {
 		for _, account := range role.GrantOnlyAccounts() {
 			before[account] = append(before[account], role.Hosts)
@@ -34,8 +24,8 @@ func NewlyGrantOnly(old, new *Document) []string {
 	for _, name := range slices.Sorted(maps.Keys(new.Roles)) {
 		role := new.Roles[name]
 		for _, account := range role.GrantOnlyAccounts() {
-			if !slices.ContainsFunc(before[account], role.Hosts.isWithin) {
-				lines = append(lines, string(account)+" becomes grant-only on "+describeHosts(role.Hosts))
+			if !slices.ContainsFunc(before[account], func(other policy.Selector) bool { return isWithin(role.Hosts, other) }) {
+				lines = append(lines, string(account)+" becomes grant-only on "+role.Hosts.Describe())
 				before[account] = append(before[account], role.Hosts)
 			}
 		}
@@ -44,11 +34,11 @@ func NewlyGrantOnly(old, new *Document) []string {
 		return nil
 	}
 	return append(lines, "keys and passwords no longer open a grant-only account",
-		"its user services go on; until root stops or accepts them (pim-hostd doctor), grants cannot use it")
+		"its systemd user services keep running, and grants cannot use it until root stops or accepts them: see pim-hostd doctor")
 }
 
-// isWithin reports whether another selector surely selects every host that this one does.
-func (s Selector) isWithin(other Selector) bool {
+// isWithin reports whether other surely selects every host that s does.
+func isWithin(s, other policy.Selector) bool {
 	if s.Any || other.Any {
 		return other.Any
 	}

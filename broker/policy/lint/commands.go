@@ -1,4 +1,4 @@
-package shellescape
+package lint
 
 import (
 	"path"
@@ -37,8 +37,8 @@ func byProgram(lists map[string]string) map[string]string {
 	return by
 }
 
-// Reason says how a command gives everything, or "" if none of the known reasons applies.
-func Reason(command string) string {
+// givesEverything says how a command gives everything, or "" if none of the known reasons applies.
+func givesEverything(command string) string {
 	words := strings.Split(command, " ")
 	program := path.Base(words[0])
 	switch program {
@@ -57,7 +57,7 @@ func Reason(command string) string {
 	return program + " " + why
 }
 
-// envGives is Reason for env: some variables, such as LD_PRELOAD, make any program do anything.
+// envGives is givesEverything for env: some variables, such as LD_PRELOAD, make any program do anything.
 func envGives(args []string) string {
 	for i, arg := range args {
 		name, _, assigns := strings.Cut(arg, "=")
@@ -65,9 +65,9 @@ func envGives(args []string) string {
 		case strings.HasPrefix(arg, "-"):
 			return "env " + runsOthers
 		case !assigns && strings.HasPrefix(arg, "/"):
-			return Reason(strings.Join(args[i:], " "))
+			return givesEverything(strings.Join(args[i:], " "))
 		case !assigns:
-			return "env searches " + arg + " in PATH"
+			return "env looks " + arg + " up in PATH"
 		case !slices.Contains([]string{"LANG", "LC_ALL", "TZ", "TERM"}, name):
 			return "env sets " + name + ", which may make the program do anything"
 		}
@@ -81,7 +81,7 @@ var systemctlVerbs = strings.Fields("start stop restart try-restart reload reloa
 // systemctlOptions do not change that.
 var systemctlOptions = strings.Fields("--no-pager --quiet --now --no-block --full --all")
 
-// systemctlGives is Reason for systemctl: a rule must name a harmless verb and exact units.
+// systemctlGives is givesEverything for systemctl: a rule must name a harmless verb and exact units.
 func systemctlGives(args []string) string {
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool {
 		return slices.Contains(systemctlOptions, arg)
@@ -91,7 +91,7 @@ func systemctlGives(args []string) string {
 		return ""
 	}
 	if len(args) < 2 || !slices.Contains(systemctlVerbs, args[0]) {
-		return "systemctl without a verb and an exact unit runs any unit, or edits one"
+		return "systemctl can run or edit any unit, unless the rule names a verb such as restart and an exact unit"
 	}
 	for _, unit := range args[1:] {
 		if strings.HasPrefix(unit, "-") || strings.Contains(unit, "/") {

@@ -1,27 +1,29 @@
-package policy
+package policyfile
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+	"strconv"
 
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
 // Difference describes the changes from old to new, one line for each, in a fixed order. The effect on people comes
 // first ("bob can no longer approve db-admin"), then the changed fields. Revision and previous are left out, because
 // they always change. A nil or zero document means "no policy yet".
-func Difference(old, new *Document) []string {
+func Difference(old, new *policy.Document) []string {
 	if old == nil {
-		old = &Document{}
+		old = &policy.Document{}
 	}
 	if new == nil {
-		new = &Document{}
+		new = &policy.Document{}
 	}
 	c := &changes{old: old, new: new, memberCache: map[memberKey][]statement.Person{},
-		changedCache: map[[2]string][2][]statement.Person{}}
+		changedCache: map[[2]string][2][]statement.Person{}, fields: fieldsInOrder(diffOrder)}
 	if old.Expires != new.Expires && new.Expires != 0 {
 		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
 	}
@@ -32,7 +34,7 @@ func Difference(old, new *Document) []string {
 	c.office("a steward", old.Stewards.People, new.Stewards.People)
 	if old.Stewards.Threshold != new.Stewards.Threshold {
 		c.add("%s must sign a revision%s", count(new.Stewards.Threshold, "steward"),
-			was(number(old.Stewards.Threshold)))
+			was(when(old.Stewards.Threshold != 0, strconv.Itoa(old.Stewards.Threshold))))
 	}
 	c.office("an operator", old.Operators, new.Operators)
 	c.pins()
@@ -51,8 +53,9 @@ func Difference(old, new *Document) []string {
 
 // changes collects the lines of one Difference.
 type changes struct {
-	old, new     *Document
+	old, new     *policy.Document
 	lines        []string
+	fields       []roleField
 	memberCache  map[memberKey][]statement.Person
 	changedCache map[[2]string][2][]statement.Person
 }
@@ -67,11 +70,11 @@ func (c *changes) people() {
 		after, stays := c.new.People[person]
 		switch {
 		case !known:
-			c.add("%s is new, with the account %s", person, after.Account)
+			c.add("%s is new, with the account %s%s", person, after.Account, loginNote(after.Account))
 		case !stays:
 			c.add("%s is gone, with the account %s", person, before.Account)
 		case before.Account != after.Account:
-			c.add("%s has the account %s%s", person, after.Account, was(string(before.Account)))
+			c.add("%s has the account %s%s%s", person, after.Account, loginNote(after.Account), was(string(before.Account)))
 		}
 		removed, added := removedAndAdded(before.Keys, after.Keys)
 		for _, key := range added {
@@ -83,7 +86,7 @@ func (c *changes) people() {
 	}
 }
 
-func (c *changes) group(group GroupName) {
+func (c *changes) group(group policy.GroupName) {
 	before, known := c.old.Groups[group]
 	after, stays := c.new.Groups[group]
 	if !known {
@@ -118,14 +121,14 @@ func (c *changes) broker(name statement.BrokerName) {
 		c.add("broker %s is new", name)
 	}
 	if !stays {
-		c.add("broker %s is gone, and its certificates with it", name)
+		c.add("broker %s is gone, and hosts no longer accept its certificates", name)
 		return
 	}
 	if before.Address != after.Address {
 		c.add("broker %s is at %s%s", name, after.Address, was(before.Address))
 	}
 	if before.Identity != after.Identity {
-		c.add("broker %s identifies with %s%s", name, describeKey(after.Identity), was(describeKey(before.Identity)))
+		c.add("broker %s has the identity key %s%s", name, describeKey(after.Identity), was(describeKey(before.Identity)))
 	}
 	if before.CA != after.CA {
 		c.add("broker %s signs certificates with %s%s", name, describeKey(after.CA), was(describeKey(before.CA)))
@@ -164,20 +167,6 @@ func was(before string) string {
 	return ", was " + before
 }
 
-func number(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprint(n)
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
 // describeKey returns fingerprint and type, as ssh-keygen -l prints them; "" for no key.
 func describeKey(key statement.Key) string {
 	if key == "" {
@@ -186,10 +175,95 @@ func describeKey(key statement.Key) string {
 	return key.Fingerprint() + " (" + key.Type() + ")"
 }
 
-func list[T ~string](members []T) string {
-	words := make([]string, len(members))
-	for i, member := range members {
-		words[i] = string(member)
+// console reports whether root's password opens the console.
+func (c *changes) console() {
+	switch before, after := c.old.Console, c.new.Console; {
+	case before == after:
+	case after == policy.ConsoleOpens:
+		c.add("root's password opens the console of every host that enforces, and raises every alarm")
+	case after == policy.ConsoleRefuses:
+		c.add("root's password no longer opens the console of any host that enforces")
+	default:
+		c.add("the console is %q", after)
 	}
-	return strings.Join(words, ", ")
+}
+
+// breakglass reports changes of who gets in when nothing else works.
+func (c *changes) breakglass() {
+	before, after := c.old.Breakglass, c.new.Breakglass
+	switch {
+	case before == nil && after == nil:
+		return
+	case after == nil:
+		c.add("break-glass is gone: custodians can no longer log in")
+		return
+	case before == nil:
+		c.add("break-glass is new: custodians can log in when nothing else works")
+		before = &policy.Breakglass{}
+	}
+	for _, name := range keysOfBoth(before.Custodians, after.Custodians) {
+		c.custodian(name, before.Custodians[name], after.Custodians[name])
+	}
+	if before.Needed != after.Needed || len(before.Custodians) != len(after.Custodians) {
+		c.add("break-glass needs %d of %s%s", after.Needed, count(len(after.Custodians), "custodian"),
+			was(custodianQuorum(before)))
+	}
+	if before.Longest != after.Longest {
+		c.add("a break-glass session lasts at most %s%s", duration(after.Longest), was(duration(before.Longest)))
+	}
+	if before.Delay != after.Delay {
+		c.add("a revision that custodians sign in place of the stewards counts after %s%s", duration(after.Delay),
+			was(duration(before.Delay)))
+	}
+}
+
+func (c *changes) custodian(name policy.CustodianName, before, after statement.Key) {
+	_, known := c.old.Custodians()[name]
+	_, stays := c.new.Custodians()[name]
+	switch {
+	case !stays:
+		c.add("%s is no longer a custodian, with the key %s", name, describeKey(before))
+	case !known:
+		c.add("%s becomes a custodian, with the key %s%s", name, describeKey(after), c.formerOwner(after))
+	case before != after:
+		c.add("custodian %s has the key %s%s%s", name, describeKey(after), was(describeKey(before)),
+			c.formerOwner(after))
+	}
+}
+
+// formerOwner names the person who used the key for daily work until now: such a key is or was on a machine that is
+// online.
+func (c *changes) formerOwner(key statement.Key) string {
+	if person, held := c.old.KeyOwner(key); held {
+		return fmt.Sprintf("; until now %s used it for daily work", person)
+	}
+	return ""
+}
+
+func custodianQuorum(b *policy.Breakglass) string {
+	if len(b.Custodians) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", b.Needed, len(b.Custodians))
+}
+
+// pins describes the new pins only: those of the old revision stay in force.
+func (c *changes) pins() {
+	for _, key := range slices.Sorted(maps.Keys(c.new.Pins)) {
+		if old, had := c.old.Pins[key]; !had || !slices.Equal(old, c.new.Pins[key]) {
+			c.add("the former operator's key %s is pinned: only %d listed enrolments and removals of hosts count", describeKey(key), len(c.new.Pins[key]))
+		}
+	}
+}
+
+func (c *changes) alerts() {
+	for _, rule := range keysOfBoth(c.old.Alerts, c.new.Alerts) {
+		describe := func(d *policy.Document) string {
+			set := alert.Setting(d, rule)
+			return fmt.Sprintf("%s, with the threshold %s", set.Severity, rule.ThresholdText(set.Threshold))
+		}
+		if c.old.Alerts[rule] != c.new.Alerts[rule] {
+			c.add("the alert %s is %s%s", rule, describe(c.new), was(describe(c.old)))
+		}
+	}
 }

@@ -1,0 +1,49 @@
+package alert
+
+import (
+	"cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const secondsPerDay = int(statement.Day)
+
+// defaults are the settings of a policy that says nothing about a rule. Which rules are off decides which policies are
+// valid, so package policy knows that too.
+var defaults = map[policy.AlertRule]policy.AlertSetting{
+	policy.NewNetwork:         {Severity: policy.Warning, Threshold: 5},
+	policy.UnusualHour:        {Severity: policy.Warning, Threshold: 10},
+	policy.FirstUse:           {Severity: policy.Off, Threshold: 1},
+	policy.ManyActivations:    {Severity: policy.Warning, Threshold: 3},
+	policy.SamePair:           {Severity: policy.Info, Threshold: 20},
+	policy.FastApproval:       {Severity: policy.Info, Threshold: 5},
+	policy.Denials:            {Severity: policy.Warning, Threshold: 3},
+	policy.FactorFailures:     {Severity: policy.Warning, Threshold: 3},
+	policy.UnusedRole:         {Severity: policy.Info, Threshold: 90 * secondsPerDay},
+	policy.EmergencyGrant:     {Severity: policy.Critical, Threshold: 1},
+	policy.UnapprovedGrant:    {Severity: policy.Warning, Threshold: 1},
+	policy.BreakglassEntry:    {Severity: policy.Critical, Threshold: 1},
+	policy.Residue:            {Severity: policy.Warning, Threshold: 1},
+	policy.StandingPrivilege:  {Severity: policy.Warning, Threshold: 1},
+	policy.HostSilent:         {Severity: policy.Warning, Threshold: 26 * 3600},
+	policy.HostObserving:      {Severity: policy.Critical, Threshold: 1},
+	policy.HostFinding:        {Severity: policy.Warning, Threshold: 1},
+	policy.ReportsMissing:     {Severity: policy.Warning, Threshold: 1},
+	policy.ClockSkew:          {Severity: policy.Warning, Threshold: 30},
+	policy.PolicyChange:       {Severity: policy.Warning, Threshold: 1},
+	policy.PolicyContested:    {Severity: policy.Critical, Threshold: 1},
+	policy.ClusterChange:      {Severity: policy.Warning, Threshold: 1},
+	policy.FactorChange:       {Severity: policy.Warning, Threshold: 1},
+	policy.KeyBlock:           {Severity: policy.Warning, Threshold: 1},
+	policy.RecordContradicted: {Severity: policy.Critical, Threshold: 1},
+	policy.DrillFailed:        {Severity: policy.Warning, Threshold: 1},
+	policy.ReviewOverdue:      {Severity: policy.Warning, Threshold: secondsPerDay},
+	policy.EligibilityDue:     {Severity: policy.Warning, Threshold: 7 * secondsPerDay},
+}
+
+// Setting returns what a policy says about a rule, with the defaults filled in.
+func Setting(doc *policy.Document, rule policy.AlertRule) policy.AlertSetting {
+	set, usual := doc.Alerts[rule], defaults[rule]
+	return policy.AlertSetting{Severity: cmp.Or(set.Severity, usual.Severity), Threshold: cmp.Or(set.Threshold, usual.Threshold)}
+}

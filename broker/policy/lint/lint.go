@@ -1,0 +1,211 @@
+// Package lint finds what a valid policy allows but is probably a mistake.
+//
+// It decides nothing: stewards may sign a policy with warnings, and no broker or host links this package. It reads no
+// file, so broker/client can import it without a YAML parser; package policyfile finds each warning's line. Read
+// lint.go first.
+package lint
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Warnings returns the Risks of a document that passes Check, and then the accounts that ssh cannot log in to.
+func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
+	l := &linter{doc: doc, warnings: Risks(doc, now)}
+	l.logins()
+	return l.warnings
+}
+
+// Risks lists what gives more than it seems to or depends on one person: a role that undoes another's rules, commands
+// that start a shell, quorums of one, eligibility that has ended. The document must pass Check.
+func Risks(doc *policy.Document, now statement.Time) policy.Problems {
+	l := &linter{doc: doc}
+	l.stewards()
+	l.breakglass()
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		path, role := []string{"roles", string(name)}, doc.Roles[name]
+		l.noApproval(path, role)
+		for _, group := range role.Groups {
+			if how := policy.RootEquivalent(group); how != "" {
+				l.warn(below(path, "groups", string(group)), "equals root: %s; what its holder changes as root outlasts the window", how)
+			}
+		}
+		if slices.Contains(role.Permit, policy.AgentForwarding) {
+			l.warn(below(path, "permit"), "root on a host can use a forwarded ssh-agent to ask and approve as the agent's owner")
+		}
+		l.fewApprovers(path, role)
+		l.securityKeys(path, role)
+		l.ended(path, role, now)
+		l.sudoFrom(below(path, "sudo_from"), role)
+		for _, rule := range role.Sudo {
+			l.commands(below(path, "sudo", string(rule.As), "commands"), rule)
+		}
+	}
+	l.weakerRoles()
+	return l.warnings
+}
+
+// linter collects the warnings of one document.
+type linter struct {
+	doc      *policy.Document
+	warnings policy.Problems
+}
+
+func (l *linter) warn(path []string, format string, args ...any) {
+	l.warnings = append(l.warnings, policy.Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
+}
+
+func below(path []string, more ...string) []string { return slices.Concat(path, more) }
+
+func list(people []statement.Person) string {
+	names := make([]string, len(people))
+	for i, person := range people {
+		names[i] = string(person)
+	}
+	return strings.Join(names, ", ")
+}
+
+// stewards warns if one steward can change the policy alone, or if one lost key prevents every change.
+func (l *linter) stewards() {
+	stewards := l.doc.Stewards
+	switch path := []string{"stewards", "threshold"}; {
+	case stewards.Threshold == 1:
+		l.warn(path, "is 1: one stolen key can change the whole policy; set it to 2 or more")
+	case stewards.Threshold == len(stewards.People):
+		l.warn(path, "is all of the stewards: if one leaves or loses their key, the others cannot change the policy; name one more steward")
+	}
+}
+
+// shortDelay is too short for stewards to notice a revision of the custodians.
+const shortDelay statement.Seconds = 15 * 60
+
+// breakglass warns if nobody, or only all custodians together, can get in when nothing else works.
+func (l *linter) breakglass() {
+	b, path := l.doc.Breakglass, []string{"breakglass"}
+	switch {
+	case b == nil && l.doc.Console == policy.ConsoleRefuses:
+		l.warn(path, "is missing, and console refuses root: if brokers or agents fail or the policy expires, nobody can become root on a host that enforces; name custodians")
+		return
+	case b == nil:
+		return // no policy of 0.1.0 has the section, and `policy check --strict` must not fail in existing scripts
+	case b.Needed == len(b.Custodians):
+		l.warn(below(path, "needed"), "is all of the custodians: one lost key locks all of them out; name one more custodian")
+	}
+	if b.Delay < shortDelay {
+		l.warn(below(path, "delay"), "is short: custodians can replace the stewards before the stewards notice; set it to 15m or more")
+	}
+}
+
+// noApproval warns of roles that open for one signature.
+func (l *linter) noApproval(path []string, role policy.Role) {
+	switch {
+	case role.PlainKey && role.Emergency:
+		l.warn(below(path, "plain_key"), "lets anybody with a copy of one person's key file open an emergency role")
+	case role.PlainKey:
+		l.warn(below(path, "plain_key"), "lets anybody with a copy of one person's key file open this role, without approval or touch")
+	}
+	for _, e := range role.Active {
+		l.warn(below(path, "active", e.String()), "needs neither approval nor second factor: pim-ssh standing lists it as standing access")
+	}
+}
+
+// fewApprovers warns of quorums that need one particular person.
+func (l *linter) fewApprovers(path []string, role policy.Role) {
+	if len(role.Fallback) > 0 {
+		return
+	}
+	parts := role.ReviewQuorum()
+	for _, part := range parts {
+		one := below(path, "approvals")
+		if len(parts) > 1 {
+			one = below(one, part.String())
+		}
+		people := l.doc.FindMembers(part.From, part.Count+1, func(statement.Person) bool { return true })
+		switch {
+		case len(people) == 1:
+			l.warn(below(one, "from"), "is %s alone: nobody can answer when %s is away; name a second person, or a fallback", people[0],
+				people[0])
+		case len(people) <= part.Count:
+			l.warn(below(one, "from"), "needs every one of %s: name more people, or a fallback", list(people))
+		}
+	}
+}
+
+// securityKeys warns of people who may ask or approve only with a security key and have none.
+func (l *linter) securityKeys(path []string, role policy.Role) {
+	askers := slices.Clone(role.Eligible)
+	for _, e := range role.Dated {
+		askers = append(askers, e.Who)
+	}
+	if role.Factors.Ask == policy.SecurityKey || role.NeedsTouch() {
+		l.withoutSecurityKey(below(path, "eligible"), askers, "ask")
+	}
+	if role.Factors.Approve == policy.SecurityKey {
+		l.withoutSecurityKey(below(path, "approvals"), role.ApproverNames(), "approve")
+	}
+}
+
+func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what string) {
+	const most = 3 // names in one warning
+	people := l.doc.FindMembers(names, most+1, func(person statement.Person) bool {
+		return !l.doc.HasSecurityKey(person)
+	})
+	switch {
+	case len(people) > most:
+		l.warn(path, "needs a security key: %s and others have none, and cannot %s", list(people[:most]), what)
+	case len(people) > 0:
+		l.warn(path, "needs a security key: %s cannot %s until the policy lists one for them", list(people), what)
+	}
+}
+
+// ended warns of eligibility that has ended, and of entries that another entry already covers.
+func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
+	over := 0
+	for i, e := range append(slices.Clone(role.Dated), role.Active...) {
+		one := below(path, "eligible", e.String())
+		if i >= len(role.Dated) {
+			one[len(path)] = "active"
+		}
+		if e.Until != 0 && e.Until <= now {
+			over++
+			l.warn(one, "has ended: remove it")
+		} else if i < len(role.Dated) && slices.Contains(role.Eligible, e.Who) {
+			l.warn(one, "changes nothing: %s is eligible without it", e.Who)
+		}
+	}
+	if over > 0 && len(role.Eligible) == 0 && over == len(role.Dated)+len(role.Active) {
+		l.warn(below(path, "eligible"), "has ended for everybody, so nobody can ask for this role: add somebody, or remove the role")
+	}
+}
+
+// commands warns of commands that give more than their name says.
+func (l *linter) commands(at []string, rule policy.SudoRule) {
+	for _, command := range rule.Commands {
+		if command == policy.All && rule.As == "root" {
+			l.warn(below(at, string(policy.All)), "makes its holder root, and what root changes outlasts the window")
+		}
+		if why := givesEverything(string(command)); why != "" {
+			l.warn(below(at, string(command)), "allows any command as %s: %s", rule.As, why)
+		}
+	}
+}
+
+// sudoFrom warns of a role that gives the shared account without its sudo rules. Its holder can change the account's
+// files, such as .bashrc, and so run commands in the shell of the next person who has the rules.
+func (l *linter) sudoFrom(path []string, role policy.Role) {
+	if role.SudoFrom == "" {
+		return
+	}
+	for _, name := range l.doc.RolesGiving(role.SudoFrom, role.Hosts) {
+		if l.doc.Roles[name].SudoFrom != role.SudoFrom {
+			l.warn(path, "%s gives %s too: its holders can get this role's sudo by changing the account's files, such as .bashrc", name, role.SudoFrom)
+			return
+		}
+	}
+}

@@ -1,0 +1,227 @@
+package lint
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"unicode"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const hour = statement.Seconds(3600)
+
+// withoutWarnings is the lab's policy, changed so that it causes no warnings.
+func withoutWarnings(t testing.TB) policy.Document {
+	payload, err := os.ReadFile("../policyfile/testdata/good/lab.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var d policy.Document
+	if err := statement.DecodeStrict(bytes.TrimSpace(payload), &d); err != nil {
+		t.Fatal(err)
+	}
+	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "frank"}}
+	d.Breakglass = &policy.Breakglass{Needed: 2, Delay: hour,
+		Custodians: map[policy.CustodianName]statement.Key{"c1": "", "c2": "", "c3": ""}}
+	changeRole(&d, "db-admin", func(r *policy.Role) { r.Sudo = r.Sudo[1:] })
+	changeRole(&d, "root", func(r *policy.Role) { r.Accounts, r.Sudo = []statement.Account{"ops"}, nil })
+	changeRole(&d, "web-deploy", func(r *policy.Role) { r.Approvals, r.PlainKey = d.Roles["db-admin"].Approvals, false })
+	return d
+}
+
+func changeRole(d *policy.Document, name statement.RoleName, change func(*policy.Role)) {
+	changingRole(name, change)(d)
+}
+
+func changingRole(name statement.RoleName, change func(*policy.Role)) func(*policy.Document) {
+	return func(d *policy.Document) {
+		role := d.Roles[name]
+		change(&role)
+		d.Roles[name] = role
+	}
+}
+
+const securityKey = "sk-ssh-ed25519@openssh.com " +
+	"AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIADZr+H6Gwd41OGWVAvpeanD9f+5wA5fodueLDgG85vGAAAABHNzaDo="
+
+func TestWarnings(t *testing.T) {
+	const now statement.Time = 1_797_000_000
+	for what, test := range map[string]struct {
+		change func(*policy.Document)
+		want   []string
+	}{
+		"nothing": {func(*policy.Document) {}, nil},
+		"one steward is enough": {func(d *policy.Document) { d.Stewards.Threshold = 1 },
+			[]string{"stewards.threshold: is 1"}},
+		"every steward is needed": {func(d *policy.Document) { d.Stewards.Threshold = 3 },
+			[]string{"stewards.threshold: is all of the stewards"}},
+		"no break-glass": {func(d *policy.Document) { d.Breakglass = nil }, nil},
+		"neither break-glass nor a console": {func(d *policy.Document) { d.Breakglass, d.Console = nil, policy.ConsoleRefuses },
+			[]string{"breakglass: is missing, and console refuses root: "}},
+		"every custodian is needed": {func(d *policy.Document) { d.Breakglass.Needed = 3 },
+			[]string{"breakglass.needed: is all of the custodians: one lost key locks all of them out"}},
+		"custodians who replace stewards at once": {func(d *policy.Document) { d.Breakglass.Delay = 60 },
+			[]string{"breakglass.delay: is short"}},
+		"no approval and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Approvals, r.PlainKey = policy.Approvals{None: true}, true
+		}),
+			[]string{"roles.web-deploy.plain_key: lets anybody with a copy"}},
+		"an emergency role and a plain key": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Emergency, r.PlainKey = true, true
+		}),
+			[]string{"roles.web-deploy.plain_key: lets anybody with a copy of one person's key file open an " +
+				"emergency role"}},
+		"one approver": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob"} }),
+			[]string{"roles.web-deploy.approvals.from: is bob alone"}},
+		"one approver in a group": {func(d *policy.Document) {
+			d.Groups["security"] = []statement.Person{"dave"}
+			changeRole(d, "web-deploy", func(r *policy.Role) { r.And = []policy.Part{{Count: 1, From: []policy.Name{"security"}}} })
+		}, []string{"roles.web-deploy.approvals.1 of security.from: is dave alone"}},
+		"one approver and a fallback": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Approvals.From, r.Fallback = []policy.Name{"bob"}, []policy.Fallback{{After: hour, From: []policy.Name{"carol"}}}
+		}), nil},
+		"every approver is needed": {changingRole("web-deploy", func(r *policy.Role) { r.Approvals.Count = 3 }),
+			[]string{"roles.web-deploy.approvals.from: needs every one of bob, carol, gwen"}},
+		"an active assignment": {changingRole("web-deploy", func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "gwen"}} }),
+			[]string{"roles.web-deploy.active.gwen: needs neither approval"}},
+		"eligibility that ended": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Dated = []policy.Eligibility{{Who: "gwen", Until: now}}
+		}),
+			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has ended"}},
+		"nobody is left": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Eligible, r.Dated = nil, []policy.Eligibility{{Who: "gwen", Until: now}}
+		}),
+			[]string{"roles.web-deploy.eligible.gwen until 2026-12-11T14:40:00Z: has ended",
+				"roles.web-deploy.eligible: has ended for everybody"}},
+		"a dated one beside one for ever": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Dated = []policy.Eligibility{{Who: "engineers", Until: now + 1}}
+		}),
+			[]string{"roles.web-deploy.eligible.engineers until 2026-12-11T14:40:01Z: changes nothing"}},
+		"all as root": {changingRole("web-deploy", func(r *policy.Role) { r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}} }),
+			[]string{"roles.web-deploy.sudo.root.commands.ALL: makes its holder root"}},
+		"all as another": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Sudo = []policy.SudoRule{{As: "deploy", Commands: []policy.Command{policy.All}}}
+		}), nil},
+		"sudo from an account that another role gives elsewhere": {func(d *policy.Document) {
+			changeRole(d, "web-deploy", func(r *policy.Role) { r.SudoFrom = "deploy" })
+			changeRole(d, "db-admin", func(r *policy.Role) { r.Accounts = []statement.Account{"deploy"} })
+		}, nil},
+		"sudo from an account that another role gives there": {func(d *policy.Document) {
+			changeRole(d, "web-deploy", func(r *policy.Role) { r.SudoFrom = "deploy" })
+			changeRole(d, "db-admin", func(r *policy.Role) {
+				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"deploy"}
+			})
+		}, []string{"roles.web-deploy.sudo_from: db-admin gives deploy too"}},
+		"an editor": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Sudo = []policy.SudoRule{{As: "deploy", Commands: []policy.Command{"/usr/bin/vi /etc/motd"}}}
+		}),
+			[]string{"roles.web-deploy.sudo.deploy.commands./usr/bin/vi /etc/motd: allows any command as deploy: vi " +
+				"can start a shell"}},
+		"the same for fewer approvals": {changingRole("web-deploy", func(r *policy.Role) {
+			r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
+		}),
+			[]string{"roles.web-deploy.approvals: needs 1 approval for logging in as ops, but root needs 2 approvals " +
+				"for that"}},
+		"the same without the second factor": {func(d *policy.Document) {
+			changeRole(d, "root", func(r *policy.Role) { r.Factors.Ask, r.Approvals.Count = policy.TOTP, 1 })
+			changeRole(d, "web-deploy", func(r *policy.Role) {
+				r.Hosts, r.Accounts = policy.Selector{Any: true}, []statement.Account{"ops"}
+			})
+		}, []string{"roles.web-deploy.approvals: needs 1 approval for logging in as ops, but root needs 1 approval " +
+			"and a totp code for that"}},
+		"the same for fewer approvals elsewhere": {func(d *policy.Document) {
+			changeRole(d, "root", func(r *policy.Role) { r.Hosts = policy.Selector{Labels: map[string]string{"tier": "db"}} })
+			changeRole(d, "web-deploy", func(r *policy.Role) { r.Accounts = []statement.Account{"ops"} })
+		}, nil},
+		"a login that covers a command for more approvals": {func(d *policy.Document) {
+			changeRole(d, "db-admin", func(r *policy.Role) { r.Accounts = []statement.Account{"root"} })
+			changeRole(d, "root", func(r *policy.Role) {
+				r.Sudo = []policy.SudoRule{{As: "root", Commands: []policy.Command{"/usr/bin/id"}}}
+			})
+		}, []string{"roles.db-admin.approvals: needs 1 approval for /usr/bin/id as root, but root needs 2"}},
+		"an emergency role gives the same": {func(d *policy.Document) {
+			changeRole(d, "web-deploy", func(r *policy.Role) {
+				r.Hosts, r.Accounts, r.Emergency, r.Factors = policy.Selector{Any: true}, []statement.Account{"ops"}, true,
+					policy.Factors{Ask: policy.SecurityKey}
+			})
+		}, []string{"roles.web-deploy.eligible: needs a security key: alice, erin cannot ask"}},
+		"people without the key that the role wants": {func(d *policy.Document) {
+			d.People["bob"] = policy.PersonEntry{Account: "bob", Keys: []statement.Key{securityKey}}
+			changeRole(d, "web-deploy", func(r *policy.Role) {
+				r.Eligible, r.Factors = []policy.Name{"bob", "engineers"}, policy.Factors{Ask: policy.SecurityKey, Approve: policy.SecurityKey}
+			})
+		}, []string{"roles.web-deploy.eligible: needs a security key: alice, erin cannot ask",
+			"roles.web-deploy.approvals: needs a security key: carol, gwen cannot approve"}},
+	} {
+		t.Run(what, func(t *testing.T) {
+			doc := withoutWarnings(t)
+			test.change(&doc)
+			got := Warnings(&doc, now)
+			if len(got) != len(test.want) {
+				t.Fatalf("got %d warnings, want %d:\n%v", len(got), len(test.want), got)
+			}
+			for i, want := range test.want {
+				if !strings.HasPrefix(got[i].Error(), want) {
+					t.Errorf("got  %s\nwant %s", got[i], want)
+				}
+			}
+		})
+	}
+}
+
+func TestCommandsThatGiveEverything(t *testing.T) {
+	for command, gives := range map[string]bool{
+		"/usr/bin/less /var/log/syslog": true, "/usr/bin/vim": true, "/usr/bin/find /srv -name x": true,
+		"/usr/bin/awk": true, "/usr/bin/python3.12 /opt/x.py": true,
+		"/bin/bash": true, "/usr/bin/gcc-14 x.c": true, "/usr/bin/tar cf /tmp/x /srv": true,
+		"/usr/bin/rsync -a a b": true, "/usr/bin/docker ps": true, "/usr/bin/tee /etc/motd": true,
+		"/usr/bin/cp a b": true, "/bin/dd": true, "/usr/bin/chmod a+w /etc/motd": true, "/usr/bin/chown a,b": true,
+		"/usr/bin/mount /srv": true, "/usr/bin/crontab -e": true,
+		"/usr/sbin/visudo": true, "/usr/bin/apt upgrade": true, "/usr/bin/man ls": true, "/usr/bin/ssh db1": true,
+		"/opt/odd/place/bash": true,
+		"/usr/bin/systemctl":  true, "/usr/bin/systemctl edit ssh": true,
+		"/usr/bin/systemctl link /tmp/x.service":  true,
+		"/usr/bin/systemctl start /tmp/x.service": true,
+		"/usr/bin/systemctl restart":              true, "/usr/bin/systemctl -H db1 restart x": true,
+		"/usr/bin/systemctl set-environment A=b": true,
+		"/usr/bin/systemctl restart postgresql":  false, "/usr/bin/systemctl --no-pager status postgresql": false,
+		"/usr/bin/systemctl daemon-reload": false,
+		"/usr/bin/env":                     true, "/usr/bin/env LANG=C /usr/bin/id": false,
+		"/usr/bin/env LD_PRELOAD=/tmp/x.so /usr/bin/id": true, "/usr/bin/env id": true,
+		"/usr/bin/env /usr/bin/env /bin/sh": true, "/usr/bin/env -i /usr/bin/id": true,
+		"ALL": false, "/usr/bin/id": false, "/usr/bin/pg_dump": false, "/usr/local/bin/deploy": false,
+		"/usr/bin/journalctl -u x": false,
+	} {
+		if why := givesEverything(command); (why != "") != gives {
+			t.Errorf("%s: %q", command, why)
+		}
+	}
+}
+
+// TestAccountsThatSSHRefusesAreWarnedOf asks the real ssh about each ASCII character that an account can have.
+func TestAccountsThatSSHRefusesAreWarnedOf(t *testing.T) {
+	refused := 0
+	for c := ' '; c <= '~'; c++ {
+		account, err := statement.ParseAccount("a" + string(c) + "b")
+		if err != nil || c != 'A' && (unicode.IsLetter(c) || unicode.IsDigit(c)) {
+			continue
+		}
+		out, err := exec.Command("ssh", "-F", os.DevNull, "-G", string(account)+"@web1").CombinedOutput()
+		if err != nil {
+			refused++
+		}
+		doc := withoutWarnings(t)
+		changeRole(&doc, "root", func(r *policy.Role) { r.Accounts = []statement.Account{account} })
+		doc.People["bob"] = policy.PersonEntry{Keys: doc.People["bob"].Keys, Account: "b" + account}
+		if warnings := Warnings(&doc, 0); len(warnings) != map[bool]int{true: 2}[err != nil] {
+			t.Errorf("%s: ssh says %v, %.60q; the warnings are %v", account, err, out, warnings)
+		}
+	}
+	if refused == 0 {
+		t.Error("this ssh refuses no account: it is older than the one that the warning is about")
+	}
+}

@@ -1,0 +1,231 @@
+package policyfile
+
+import (
+	"fmt"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// roleChange is one role in two revisions. A role that is new was the zero Role before.
+type roleChange struct {
+	*changes
+	name          statement.RoleName
+	before, after policy.Role
+	isNew         bool
+}
+
+func (c *changes) role(name statement.RoleName) {
+	before, known := c.old.Roles[name]
+	after, stays := c.new.Roles[name]
+	if !stays {
+		c.add("role %s is gone", name)
+		c.eligibility(name)
+		return
+	}
+	if !known {
+		c.add("role %s is new", name)
+	}
+	c.eligibility(name)
+	for _, f := range c.fields {
+		if f.diff != nil {
+			f.diff(roleChange{c, name, before, after, !known})
+		}
+	}
+}
+
+// value reports a change of what describe says about the role: in the words of format, or of gone if it says nothing
+// any more.
+func (c roleChange) value(format, gone string, describe func(policy.Role) string) {
+	switch before, after := describe(c.before), describe(c.after); {
+	case before == after:
+	case after == "":
+		c.add("%s %s%s", c.name, gone, was(before))
+	default:
+		c.add("%s %s%s", c.name, fmt.Sprintf(format, after), was(before))
+	}
+}
+
+// diffValue returns a row's diff for a field that one text describes.
+func diffValue(format, gone string, describe func(policy.Role) string) func(roleChange) {
+	return func(c roleChange) { c.value(format, gone, describe) }
+}
+
+// diffFlag returns a row's diff for a field that is on or off.
+func diffFlag(on, off string, isOn func(policy.Role) bool) func(roleChange) {
+	return func(c roleChange) {
+		switch before, after := isOn(c.before), isOn(c.after); {
+		case before == after:
+		case after:
+			c.add("%s %s", c.name, on)
+		default:
+			c.add("%s %s", c.name, off)
+		}
+	}
+}
+
+func (c roleChange) accounts() {
+	removed, added := removedAndAdded(c.before.Accounts, c.after.Accounts)
+	for _, account := range added {
+		c.add("%s now logs in as %s%s", c.name, account, loginNote(account))
+	}
+	for _, account := range removed {
+		c.add("%s no longer logs in as %s", c.name, account)
+	}
+}
+
+// loginNote puts the warning about an account in front of every steward who signs it.
+func loginNote(account statement.Account) string {
+	return when(lint.RefusedBySSH(account), " (ssh refuses this name on its command line: see pim-ssh policy check)")
+}
+
+func (c roleChange) sudo() {
+	old, new := commands(c.before.Sudo), commands(c.after.Sudo)
+	for _, account := range keysOfBoth(old, new) {
+		removed, added := removedAndAdded(old[account], new[account])
+		for _, command := range added {
+			c.add("%s now runs as %s: %s", c.name, account, command)
+		}
+		for _, command := range removed {
+			c.add("%s no longer runs as %s: %s", c.name, account, command)
+		}
+	}
+}
+
+func commands(rules []policy.SudoRule) map[statement.Account][]policy.Command {
+	by := map[statement.Account][]policy.Command{}
+	for _, rule := range rules {
+		by[rule.As] = append(by[rule.As], rule.Commands...)
+	}
+	return by
+}
+
+func (c roleChange) sudoFrom() {
+	if c.before.SudoFrom != c.after.SudoFrom {
+		c.add("%s now runs sudo from %s", c.name, sudoCaller(c.after))
+	}
+}
+
+// sudoCaller says from which account the role's sudo rules work.
+func sudoCaller(role policy.Role) string {
+	if role.SudoFrom == "" {
+		return "the holder's own account"
+	}
+	return "the account " + string(role.SudoFrom)
+}
+
+// eligible reports how the role names those who may ask. For a new role the lines about each person are enough.
+func (c roleChange) eligible() {
+	if !c.isNew {
+		c.value("may be asked for by %s", "may be asked for by nobody", describeEligible)
+	}
+}
+
+func (c roleChange) unixGroups() {
+	removed, added := removedAndAdded(c.before.Groups, c.after.Groups)
+	for _, group := range added {
+		c.add("%s now puts its holder into the group %s%s", c.name, group, when(policy.RootEquivalent(group) != "", ", which equals root"))
+	}
+	for _, group := range removed {
+		c.add("%s no longer puts its holder into the group %s", c.name, group)
+	}
+}
+
+func (c roleChange) secondFactor() {
+	c.value("asks requesters for %s", "asks requesters for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Ask) })
+	c.value("asks approvers for %s", "asks approvers for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Approve) })
+	c.value("accepts the same totp code for %s", "needs a new totp code every time", func(r policy.Role) string { return duration(r.Factors.Fresh) })
+}
+
+func describeFactor(kind policy.FactorKind) string {
+	switch kind {
+	case policy.NoFactor:
+		return ""
+	case policy.SecurityKey:
+		return "a security key with touch and verification"
+	case policy.TOTP:
+		return "a totp code"
+	}
+	return string(kind)
+}
+
+func (c roleChange) onAlert() {
+	for _, rule := range keysOfBoth(c.before.OnAlert, c.after.OnAlert) {
+		switch before, after := c.before.OnAlert[rule], c.after.OnAlert[rule]; {
+		case before == after:
+		case after == "":
+			c.add("%s no longer acts on the alert %s%s", c.name, rule, was(string(before)))
+		default:
+			c.add("%s acts on the alert %s: %s%s", c.name, rule, after, was(string(before)))
+		}
+	}
+}
+
+func describeOffline(r policy.Role) string {
+	switch o := r.Offline; {
+	case o == policy.Offline{}:
+		return ""
+	case o == policy.Offline{Mode: policy.OfflineStrict}:
+		return "no session"
+	case o == policy.Offline{Mode: policy.OfflineWindow}:
+		return "sessions until the window ends"
+	case o.Mode == policy.OfflineGrace:
+		return "sessions for " + duration(o.Grace)
+	}
+	return fmt.Sprintf("%s %s", r.Offline.Mode, duration(r.Offline.Grace))
+}
+
+// describeOpeningKeys says which keys open the role without approval.
+func describeOpeningKeys(r policy.Role) string {
+	switch {
+	case !r.NeedsNoApproval():
+		return ""
+	case r.NeedsTouch():
+		return "a touched security key only"
+	}
+	return "any key"
+}
+
+func describeFallback(r policy.Role) string {
+	var words []string
+	for _, f := range r.Fallback {
+		words = append(words, "after "+duration(f.After)+" also from "+list(f.From))
+	}
+	return list(words)
+}
+
+// describeQuorum lists the approvals that a request needs.
+func describeQuorum(r policy.Role) string {
+	a := r.Approvals
+	words := when(a.None, "no approval")
+	if a.Count != 0 || len(a.From) > 0 {
+		words = count(a.Count, "approval") + " from " + list(a.From) + when(a.None, " or none")
+	}
+	for _, part := range r.And {
+		words += " and " + count(part.Count, "approval") + " from " + list(part.From)
+	}
+	return words + when(r.Emergency && words != "", ", afterwards")
+}
+
+func describeHours(r policy.Role) string {
+	if r.Hours == nil {
+		return ""
+	}
+	return r.Hours.String()
+}
+
+func describeHook(r policy.Role) string {
+	if r.Hook == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s, which answers with the key %s", r.Hook.URL, describeKey(r.Hook.Key))
+}
+
+func describeReview(r policy.Role) string {
+	v := r.Review
+	if v == nil {
+		return ""
+	}
+	return fmt.Sprintf("every %s by %s, within %s; silence means %s", duration(v.Every), list(v.By), duration(v.Within), v.Silence())
+}

@@ -1,0 +1,310 @@
+package policyfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// Checker is who can check a rule.
+type Checker string
+
+// The closed set of checkers. A rule that only brokers check holds as long as the brokers are honest.
+const (
+	Everybody   Checker = "everybody" // brokers, hosts and auditors, from signed bytes
+	OnlyBrokers Checker = "brokers"
+)
+
+// Rule describes one rule of a role, as it concerns one person. `pim-ssh explain -o json` prints it.
+type Rule struct {
+	Key       string   `json:"rule"` // of policy.yaml
+	Lines     []string `json:"says"`
+	CheckedBy Checker  `json:"judged_by"`
+	Stops     string   `json:"stops"` // why the rule stops the person now; "" when it does not
+}
+
+// Query asks what a role means for a person now, on a host or anywhere.
+type Query struct {
+	Policy     *policy.Document
+	Name       statement.RoleName
+	Person     statement.Person
+	Host       statement.HostName // "": anywhere
+	Enrolled   bool               // whether Host is
+	Labels     map[string]string  // of Host
+	BudgetUsed *statement.Seconds // as brokers say; nil: unknown
+	Now        time.Time
+	FormatTime func(t, now statement.Time) string
+}
+
+// Role returns the role that the query is about.
+func (q Query) Role() policy.Role { return q.Policy.Roles[q.Name] }
+
+// Rules describes the rules that the policy sets for the role.
+func (q Query) Rules() []Rule {
+	var rules []Rule
+	for _, f := range fieldsInOrder(explainOrder) {
+		if f.explain == nil {
+			continue
+		}
+		rule := f.explain(q, q.Role())
+		if rule.CheckedBy == "" && f.onlyBrokers {
+			rule.CheckedBy = OnlyBrokers
+		}
+		rule.Key, rule.CheckedBy = f.key, cmp.Or(rule.CheckedBy, Everybody)
+		if len(rule.Lines) > 0 {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+// Gives says what a role lets its holder do.
+func Gives(role policy.Role) []string {
+	var lines []string
+	for _, f := range fieldsInOrder(givesOrder) {
+		if f.gives != nil {
+			lines = append(lines, f.gives(role)...)
+		}
+	}
+	if len(lines) == 0 {
+		return []string{"nothing"}
+	}
+	return lines
+}
+
+// says returns a rule with those of the lines that are not empty.
+func says(lines ...string) Rule {
+	return Rule{Lines: slices.DeleteFunc(lines, func(line string) bool { return line == "" })}
+}
+
+// each returns one line for each item.
+func each[T ~string](prefix string, items []T) []string {
+	lines := texts(items)
+	for i := range lines {
+		lines[i] = prefix + lines[i]
+	}
+	return lines
+}
+
+func givesSudo(role policy.Role) []string {
+	var lines []string
+	for _, rule := range role.Sudo {
+		for _, command := range rule.Commands {
+			lines = append(lines, fmt.Sprintf("sudo as %s: %s%s", rule.As, command, when(command == policy.All, " commands")))
+		}
+	}
+	return lines
+}
+
+func givesSudoFrom(role policy.Role) []string {
+	if len(role.Sudo) == 0 || len(role.Accounts) == 0 {
+		return nil
+	}
+	return []string{"sudo works from " + sudoCaller(role)}
+}
+
+func givesUnixGroups(role policy.Role) []string {
+	var lines []string
+	for _, group := range role.Groups {
+		how := policy.RootEquivalent(group)
+		lines = append(lines, "be in group "+string(group)+when(how != "", ", which equals root: "+how))
+	}
+	return lines
+}
+
+// Eligibility describes by which eligibilities the person may ask, and until when.
+func (q Query) Eligibility() Rule {
+	var r Rule
+	now, held := statement.TimeOf(q.Now), false
+	for _, e := range q.Policy.EligibilityOf(q.Person, q.Name) {
+		r.Lines = append(r.Lines, q.eligibilityText(e, now))
+		held = held || e.From <= now && (e.Until == 0 || now < e.Until) && (q.Host == "" || e.Covers(q.Host, q.Labels, now))
+	}
+	switch {
+	case len(r.Lines) == 0:
+		r.Lines = []string{fmt.Sprintf("%s is not: a steward changes that with a new revision of the policy", q.Person)}
+		r.Stops = fmt.Sprintf("%s is not eligible for %s", q.Person, q.Name)
+	case !held && q.Host != "":
+		r.Stops = fmt.Sprintf("%s is not eligible for %s on %s now", q.Person, q.Name, q.Host)
+	case !held:
+		r.Stops = fmt.Sprintf("%s is not eligible for %s now", q.Person, q.Name)
+	}
+	return r
+}
+
+// eligibilityText is one eligibility in words: "alice, without an end", "alice until …, on db1".
+func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string {
+	_, isGroup := q.Policy.Groups[policy.GroupName(e.Who)]
+	words := string(e.Who) + when(isGroup, " (a group)") + when(e.From > now, " from "+q.FormatTime(e.From, now))
+	if e.Until == 0 {
+		words += ", without an end"
+	} else {
+		words += " until " + q.FormatTime(e.Until, now)
+	}
+	if e.Hosts != nil {
+		words += ", on " + ShortSelector(*e.Hosts)
+	}
+	return words
+}
+
+// ShortSelector writes which hosts a selector reaches, for a table or a card: "any host", "db1,db2" or "tier=db".
+func ShortSelector(s policy.Selector) string {
+	if s.Any {
+		return "any host"
+	}
+	words := texts(s.Names)
+	for _, label := range slices.Sorted(maps.Keys(s.Labels)) {
+		words = append(words, label+"="+s.Labels[label])
+	}
+	return strings.Join(words, ",")
+}
+
+func (q Query) active(policy.Role) Rule {
+	applies := q.Host != "" && q.Policy.ActiveFor(q.Person, q.Name, []statement.HostName{q.Host}, statement.TimeOf(q.Now))
+	return says(when(applies, "the stewards approved it beforehand: no approval and no second factor is needed here"))
+}
+
+// Hosts describes which hosts the role reaches.
+func (q Query) Hosts() Rule {
+	r := says(ShortSelector(q.Role().Hosts))
+	switch {
+	case q.Host == "":
+	case !q.Enrolled:
+		r.Stops = fmt.Sprintf("no host %s is enrolled", q.Host)
+	case !q.Role().Hosts.Selects(q.Host, q.Labels):
+		r.Stops = fmt.Sprintf("%s does not reach %s", q.Name, q.Host)
+	}
+	return r
+}
+
+// Approvals describes which approvals the role needs when the person asks for it.
+func (q Query) Approvals() Rule {
+	role := q.Role()
+	if role.Approvals.None {
+		return says("no approval")
+	}
+	others := func(names []policy.Name) string {
+		return list(without(q.Policy.Members(names), []statement.Person{q.Person}))
+	}
+	var lines []string
+	for _, part := range role.ReviewQuorum() {
+		lines = append(lines, fmt.Sprintf("%d of %s", part.Count, others(part.From)))
+	}
+	if len(lines) > 1 {
+		lines = append(lines, "these are different people")
+	}
+	for _, f := range role.Fallback {
+		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), others(f.From)))
+	}
+	if role.Emergency {
+		lines[0] = "reviewed afterwards by " + lines[0]
+		lines = slices.Insert(lines, 0, "opens at once and raises every alarm")
+	}
+	return says(lines...)
+}
+
+// secondFactor describes what the role wants beside a signature. Hosts check a security key; only brokers check codes.
+func (q Query) secondFactor(role policy.Role) Rule {
+	f := role.Factors
+	r := Rule{CheckedBy: Everybody}
+	for _, side := range []struct {
+		does string
+		kind policy.FactorKind
+	}{{"asking", f.Ask}, {"approving", f.Approve}} {
+		switch side.kind {
+		case policy.NoFactor:
+		case policy.SecurityKey:
+			r.Lines = append(r.Lines, side.does+" wants a security key that verifies its holder")
+		case policy.TOTP:
+			r.Lines, r.CheckedBy = append(r.Lines, side.does+" wants a code of an authenticator app"), OnlyBrokers
+		}
+	}
+	if f.Fresh > 0 {
+		r.Lines = append(r.Lines, "one code serves for "+text.Duration(f.Fresh))
+	}
+	r.Stops = when(f.Ask == policy.SecurityKey, q.lacksSecurityKey())
+	return r
+}
+
+func (q Query) lacksSecurityKey() string {
+	return when(!q.Policy.HasSecurityKey(q.Person), "the policy lists no security key of "+string(q.Person))
+}
+
+// plainKey describes which key may open the role without an approval.
+func (q Query) plainKey(role policy.Role) Rule {
+	switch {
+	case role.Factors.Ask == policy.SecurityKey:
+		return Rule{}
+	case role.PlainKey:
+		return says("opens for any key of the person's: no touch is needed, and every alarm is raised")
+	case !role.NeedsTouch():
+		return Rule{}
+	}
+	r := says("opens without approval, so a security key must sign; every alarm is raised")
+	r.Stops = q.lacksSecurityKey()
+	return r
+}
+
+func (q Query) budget(role policy.Role) Rule {
+	if role.Budget == (policy.Budget{}) {
+		return Rule{}
+	}
+	r := says(text.Duration(role.Budget.Time) + " per " + text.Duration(role.Budget.Per))
+	if used := q.BudgetUsed; used != nil {
+		r.Lines[0] += fmt.Sprintf(", of which %s are used", text.Duration(*used))
+		r.Stops = when(*used >= role.Budget.Time, fmt.Sprintf("nothing is left for %s of the budget", q.Name))
+	}
+	return r
+}
+
+// hours serves to warn early; brokers decide.
+func (q Query) hours(role policy.Role) Rule {
+	if role.Hours == nil {
+		return Rule{}
+	}
+	r := says(role.Hours.String())
+	zone, err := time.LoadLocation(role.Hours.Zone)
+	if err != nil {
+		r.Lines = append(r.Lines, "this machine does not know the time zone "+role.Hours.Zone)
+	} else if there := q.Now.In(zone); !role.Hours.Holds(there) {
+		r.Stops = fmt.Sprintf("it is %s there, outside the hours of %s", there.Format("Mon 15:04"), q.Name)
+	}
+	return r
+}
+
+func (Query) hook(role policy.Role) Rule {
+	if role.Hook == nil {
+		return Rule{}
+	}
+	return says(role.Hook.URL + " is asked first: it may refuse, or demand more approvals")
+}
+
+func (Query) offline(role policy.Role) Rule {
+	switch role.Offline.Mode {
+	case policy.OfflineGrace:
+		return says("a host that is cut off goes on opening sessions for " + text.Duration(role.Offline.Grace))
+	case policy.OfflineWindow:
+		return says("a host that is cut off goes on opening sessions until the window ends")
+	default:
+		return says("a host that is cut off opens no session")
+	}
+}
+
+func (Query) onAlert(role policy.Role) Rule {
+	var r Rule
+	for _, rule := range slices.Sorted(maps.Keys(role.OnAlert)) {
+		if role.OnAlert[rule] == policy.EndGrant {
+			r.Lines = append(r.Lines, fmt.Sprintf("the alert %s ends the grant", rule))
+		} else {
+			r.Lines = append(r.Lines, fmt.Sprintf("after the alert %s somebody must review the grant", rule))
+		}
+	}
+	return r
+}

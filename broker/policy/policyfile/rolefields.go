@@ -1,0 +1,291 @@
+package policyfile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// roleField is all that people's tools know of one key of a role. What is signed and valid is in package policy, whose
+// comment says how to add a field.
+type roleField struct {
+	key         string // in policy.yaml and in policy.yaml(5)
+	required    bool
+	people      string // the key, this one or one inside it, whose list names groups and people
+	onlyBrokers bool   // hosts cannot check it
+
+	read     func(r *reader, value ast.Node, into *policy.Role)
+	complete func(role *policy.Role, given ast.Node) // sets defaults once all keys are read; given may be nil
+	write    func(style, policy.Role) string         // the value; "" leaves the key out
+	diff     func(roleChange)
+	gives    func(policy.Role) []string    // for a field that gives access: what the holder may do
+	explain  func(Query, policy.Role) Rule // for a field that limits access; a Rule without lines is left out
+}
+
+// Defaults of a role.
+const (
+	defaultPending = statement.Day
+	defaultWindow  = statement.Seconds(3600)
+)
+
+var defaultOffline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900}
+
+// roleFields has a row for each key of a role, in the order in which they are written. Add new ones at the end.
+var roleFields = []roleField{
+	{
+		key: "hosts", required: true,
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Hosts = r.selector(n) },
+		write: func(s style, r policy.Role) string { return s.selector(r.Hosts) },
+		diff: diffValue("reaches %s", "reaches no host",
+			func(r policy.Role) string { return r.Hosts.Describe() }),
+		explain: func(q Query, _ policy.Role) Rule { return q.Hosts() },
+	},
+	{
+		key: "accounts",
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			role.Accounts = textList(r, n, "accounts", statement.ParseAccount)
+		},
+		write: func(s style, r policy.Role) string { return flowList(s, r.Accounts) },
+		diff:  roleChange.accounts,
+		gives: func(r policy.Role) []string { return each("log in as ", r.Accounts) },
+	},
+	{
+		key:   "sudo",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Sudo = r.sudo(n) },
+		write: style.sudo,
+		diff:  roleChange.sudo,
+		gives: givesSudo,
+	},
+	{
+		key: "sudo_from",
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			parseInto(r, n, "sudo_from", &role.SudoFrom, statement.ParseAccount)
+		},
+		write: func(s style, r policy.Role) string { return when(r.SudoFrom != "", scalar(s, r.SudoFrom)) },
+		diff:  roleChange.sudoFrom,
+		gives: givesSudoFrom,
+	},
+	{
+		key: "eligible", people: "eligible",
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Eligible, role.Dated = r.eligible(n) },
+		write:   style.eligible,
+		diff:    roleChange.eligible,
+		explain: func(q Query, _ policy.Role) Rule { return q.Eligibility() },
+	},
+	{
+		key: "approvals", required: true, people: "from",
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Approvals, role.And = r.approvals(n) },
+		write:   style.approvals,
+		diff:    diffValue("needs %s", "names no approvers", describeQuorum),
+		explain: func(q Query, _ policy.Role) Rule { return q.Approvals() },
+	},
+	{
+		key: "longest", required: true,
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Longest = r.duration(n, "longest") },
+		write: func(_ style, r policy.Role) string { return duration(r.Longest) },
+		diff: diffValue("lasts at most %s", "has no longest window",
+			func(r policy.Role) string { return duration(r.Longest) }),
+		explain: func(_ Query, r policy.Role) Rule { return says(text.Duration(r.Longest)) },
+	},
+	{
+		key:      "default",
+		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Default = r.duration(n, "default") },
+		complete: func(r *policy.Role, _ ast.Node) { r.Default = cmp.Or(r.Default, min(defaultWindow, r.Longest)) },
+		write:    func(_ style, r policy.Role) string { return duration(r.Default) },
+		diff: diffValue("lasts by default %s", "has no default window",
+			func(r policy.Role) string { return duration(r.Default) }),
+		explain: func(_ Query, r policy.Role) Rule { return says(text.Duration(r.Default)) },
+	},
+	{
+		key:      "pending",
+		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Pending = r.duration(n, "pending") },
+		complete: func(r *policy.Role, _ ast.Node) { r.Pending = cmp.Or(r.Pending, defaultPending) },
+		write:    func(_ style, r policy.Role) string { return duration(r.Pending) },
+		diff: diffValue("lets a request wait at most %s", "lets no request wait",
+			func(r policy.Role) string { return duration(r.Pending) }),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says("an unanswered request expires after " + text.Duration(r.Pending))
+		},
+	},
+	{
+		key:      "offline",
+		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Offline = r.offline(n) },
+		complete: func(r *policy.Role, _ ast.Node) { r.Offline = cmp.Or(r.Offline, defaultOffline) },
+		write:    style.offline,
+		diff:     diffValue("lets a host without brokers start %s", "has no offline mode", describeOffline),
+		explain:  Query.offline,
+	},
+	{
+		key: "active", people: "active", // eligible's diff covers it
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Active = r.active(n) },
+		write:   style.active,
+		explain: Query.active,
+	},
+	{
+		key: "fallback", people: "from", // approvals explains it
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			role.Fallback = items(r, n, "fallback", "{after: 1h, from: [a, b]}", r.fallback)
+		},
+		write: style.fallback,
+		diff:  diffValue("takes approvals %s", "has no fallback approvers", describeFallback),
+	},
+	{
+		key: "second_factor", onlyBrokers: true, // of totp codes
+		read:     func(r *reader, n ast.Node, role *policy.Role) { role.Factors = r.secondFactor(n) },
+		complete: completeSecondFactor,
+		write:    style.secondFactor,
+		diff:     roleChange.secondFactor,
+		explain:  Query.secondFactor,
+	},
+	{
+		key:  "reason",
+		read: func(r *reader, n ast.Node, role *policy.Role) { role.ReasonLeast = r.reason(n) },
+		write: func(_ style, r policy.Role) string {
+			return when(r.ReasonLeast > 0, fmt.Sprintf("{least: %d}", r.ReasonLeast))
+		},
+		diff: diffValue("needs a reason of at least %s", "accepts a reason of any length",
+			func(r policy.Role) string { return when(r.ReasonLeast != 0, count(r.ReasonLeast, "character")) }),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says(when(r.ReasonLeast > 0, fmt.Sprintf("of %d characters or more", r.ReasonLeast)),
+				when(r.ApproverReason, "approvers give one too"))
+		},
+	},
+	{
+		key:   "approver_reason", // reason explains it
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ApproverReason = r.boolean(n, "approver_reason") },
+		write: func(_ style, r policy.Role) string { return when(r.ApproverReason, "true") },
+		diff: diffFlag("now needs a reason from each approver", "no longer needs a reason from approvers",
+			func(r policy.Role) bool { return r.ApproverReason }),
+	},
+	{
+		key:   "emergency", // approvals explains it
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Emergency = r.boolean(n, "emergency") },
+		write: func(_ style, r policy.Role) string { return when(r.Emergency, "true") },
+		diff: diffFlag("is now an emergency role: it opens at once, raises an alarm, and is reviewed afterwards", "is no longer an emergency role",
+			func(r policy.Role) bool { return r.Emergency }),
+	},
+	{
+		key:     "plain_key",
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.PlainKey = r.boolean(n, "plain_key") },
+		write:   func(_ style, r policy.Role) string { return when(r.PlainKey, "true") },
+		diff:    diffValue("opens without approval for %s", "no longer opens without approval", describeOpeningKeys),
+		explain: Query.plainKey,
+	},
+	{
+		key:   "ticket",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Ticket = r.ticket(n) },
+		write: func(s style, r policy.Role) string { return when(r.Ticket != "", scalar(s, r.Ticket)) },
+		diff: diffValue("needs a ticket that matches %s", "no longer needs a ticket",
+			func(r policy.Role) string { return r.Ticket }),
+		explain: func(_ Query, r policy.Role) Rule { return says(when(r.Ticket != "", "such as "+r.Ticket)) },
+	},
+	{
+		key: "budget", onlyBrokers: true,
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Budget = r.budget(n) },
+		write:   func(_ style, r policy.Role) string { return budgetText(r) },
+		diff:    diffValue("gives each person at most %s", "no longer has a budget", budgetText),
+		explain: Query.budget,
+	},
+	{
+		key: "hours", onlyBrokers: true,
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Hours = r.hours(n) },
+		write:   style.hours,
+		diff:    diffValue("is limited to the hours %s", "is no longer limited to hours", describeHours),
+		explain: Query.hours,
+	},
+	{
+		key: "networks", onlyBrokers: true,
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Networks = r.networks(n) },
+		write: func(s style, r policy.Role) string { return flowList(s, r.Networks) },
+		diff: diffValue("is limited to people in the networks %s", "is no longer limited to networks",
+			func(r policy.Role) string { return list(r.Networks) }),
+		explain: func(_ Query, r policy.Role) Rule { return says(list(r.Networks)) },
+	},
+	{
+		key:   "groups",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Groups = r.unixGroups(n) },
+		write: func(s style, r policy.Role) string { return flowList(s, r.Groups) },
+		diff:  roleChange.unixGroups,
+		gives: givesUnixGroups,
+	},
+	{
+		key:   "root_equivalent", // it only confirms what groups gives
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.RootEquivalent = r.boolean(n, "root_equivalent") },
+		write: func(_ style, r policy.Role) string { return when(r.RootEquivalent, "true") },
+		diff: diffFlag("may now give groups that equal root", "may no longer give groups that equal root",
+			func(r policy.Role) bool { return r.RootEquivalent }),
+	},
+	{
+		key: "permit",
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			role.Permit = textList(r, n, "permit", policy.ParsePermission)
+		},
+		write: func(s style, r policy.Role) string { return flowList(s, r.Permit) },
+		diff: diffValue("permits %s", "permits no forwarding",
+			func(r policy.Role) string { return list(r.Permit) }),
+		gives: func(r policy.Role) []string { return each("ssh with ", r.Permit) },
+	},
+	{
+		key:   "on_finding",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.OnFinding = r.onFinding(n) },
+		write: func(_ style, r policy.Role) string { return string(r.OnFinding) },
+		diff: diffValue("acts on a finding of another way to get privileges on a host: %s", "no longer acts on findings",
+			func(r policy.Role) string { return string(r.OnFinding) }),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says(when(r.OnFinding == policy.OnFindingWithhold, "a host that finds another way to get privileges ends the grant, and starts none until root fixes or accepts the finding"))
+		},
+	},
+	{
+		key: "on_alert", onlyBrokers: true,
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.OnAlert = r.onAlert(n) },
+		write:   style.onAlert,
+		diff:    roleChange.onAlert,
+		explain: Query.onAlert,
+	},
+	{
+		key: "review", people: "by",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.Review = r.eligibilityReview(n) },
+		write: style.review,
+		diff:  diffValue("has its eligibility reviewed %s", "no longer has its eligibility reviewed", describeReview),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says(when(r.Review != nil, "eligibility is reviewed "+describeReview(r)))
+		},
+	},
+	{
+		key: "hook", onlyBrokers: true,
+		read:    func(r *reader, n ast.Node, role *policy.Role) { role.Hook = r.hook(n) },
+		write:   style.hook,
+		diff:    diffValue("asks the hook %s", "no longer asks a hook", describeHook),
+		explain: Query.hook,
+	},
+}
+
+// The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.
+var (
+	diffOrder    = strings.Fields("hosts accounts sudo sudo_from groups root_equivalent approvals eligible longest default pending offline permit plain_key emergency fallback second_factor reason approver_reason ticket budget hours networks hook")
+	explainOrder = strings.Fields("eligible active hosts longest default pending approvals second_factor plain_key reason ticket budget hours networks hook offline")
+	givesOrder   = strings.Fields("accounts permit")
+)
+
+// fieldsInOrder returns all rows, those with the given keys first.
+func fieldsInOrder(keys []string) []roleField {
+	rank := func(f roleField) int {
+		if i := slices.Index(keys, f.key); i >= 0 {
+			return i
+		}
+		return len(keys)
+	}
+	return slices.SortedStableFunc(slices.Values(roleFields), func(a, b roleField) int { return rank(a) - rank(b) })
+}
+
+// namesPeople reports whether the list under a key of a role, at any depth, names groups and people.
+func namesPeople(key string) bool {
+	return key != "" && slices.ContainsFunc(roleFields, func(f roleField) bool { return f.people == key })
+}

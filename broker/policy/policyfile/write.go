@@ -1,0 +1,119 @@
+package policyfile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/policy"
+)
+
+// Write returns the policy.yaml that compiles to the document again, with every default written out.
+func Write(doc *policy.Document) string {
+	y := &yamlText{}
+	y.line(0, "version: 1")
+	y.line(0, "people:")
+	for _, name := range slices.Sorted(maps.Keys(doc.People)) {
+		entry := doc.People[name]
+		y.line(1, "%s: {keys: %s, account: %s}", scalar(signed, name), flowList(signed, entry.Keys), scalar(signed, entry.Account))
+	}
+	if len(doc.Groups) > 0 {
+		y.line(0, "groups:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Groups)) {
+		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, doc.Groups[name]))
+	}
+	y.line(0, "stewards: {threshold: %d, people: %s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People))
+	y.line(0, "operators: %s", flowList(signed, doc.Operators))
+	y.line(0, "auditors: %s", flowList(signed, doc.Auditors))
+	y.line(0, "brokers:")
+	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
+		b := doc.Brokers[name]
+		y.line(1, "%s: {address: %s, identity: %s, ca: %s, log: %s}", scalar(signed, name), scalar(signed, b.Address),
+			scalar(signed, b.Identity), scalar(signed, b.CA), scalar(signed, b.Log))
+	}
+	y.breakglass(doc)
+	y.alerts(doc)
+	if len(doc.Roles) > 0 {
+		y.line(0, "roles:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		y.line(1, "%s:", scalar(signed, name))
+		for _, line := range signed.role(doc.Roles[name]) {
+			y.line(2, "%s", line)
+		}
+	}
+	return y.String()
+}
+
+// breakglass writes the section about custodians.
+func (y *yamlText) breakglass(doc *policy.Document) {
+	if doc.Console != policy.ConsoleOpens {
+		y.line(0, "console: %s", doc.Console)
+	}
+	b := doc.Breakglass
+	if b == nil {
+		return
+	}
+	y.line(0, "breakglass:")
+	y.line(1, "needed: %d", b.Needed)
+	y.line(1, "custodians:")
+	for _, name := range slices.Sorted(maps.Keys(b.Custodians)) {
+		y.line(2, "%s: %s", scalar(signed, name), scalar(signed, b.Custodians[name]))
+	}
+	y.line(1, "longest: %s", duration(b.Longest))
+	y.line(1, "delay: %s", duration(b.Delay))
+}
+
+func (y *yamlText) alerts(doc *policy.Document) {
+	if len(doc.Alerts) > 0 {
+		y.line(0, "alerts:")
+	}
+	for _, rule := range slices.Sorted(maps.Keys(doc.Alerts)) {
+		var given []string
+		if severity := doc.Alerts[rule].Severity; severity != "" {
+			given = append(given, "severity: "+string(severity))
+		}
+		if threshold := doc.Alerts[rule].Threshold; threshold != 0 {
+			given = append(given, "threshold: "+rule.ThresholdText(threshold))
+		}
+		y.line(1, "%s: {%s}", rule, strings.Join(given, ", "))
+	}
+}
+
+// yamlText collects lines at a depth.
+type yamlText struct{ strings.Builder }
+
+func (y *yamlText) line(depth int, format string, args ...any) {
+	y.WriteString(strings.Repeat("  ", depth) + fmt.Sprintf(format, args...) + "\n")
+}
+
+// style is one of two ways to write the same YAML.
+type style int
+
+const (
+	signed style = iota // of a signed policy: every name in quotes
+	byHand              // of a file that people go on editing: as short as it can be
+)
+
+// scalar writes text so that on, no and 1 stay words.
+func scalar[T ~string](s style, word T) string {
+	if s == byHand {
+		return Word(word)
+	}
+	return strconv.Quote(string(word))
+}
+
+// flowList writes "[a, b]"; "" for an empty list.
+func flowList[T ~string](s style, items []T) string {
+	words := make([]string, len(items))
+	for i, item := range items {
+		words[i] = scalar(s, item)
+	}
+	return when(len(words) > 0, "["+list(words)+"]")
+}
+
+// block writes a value as indented lines below its key.
+func block(lines []string) string { return when(len(lines) > 0, "\n  "+strings.Join(lines, "\n  ")) }

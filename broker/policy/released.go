@@ -1,0 +1,33 @@
+package policy
+
+import "pim-ssh/broker/statement"
+
+// Programs written against broker/client of 0.2.0 may call the two methods below. No host needs them, so their bodies
+// are outside the trusted code, in packages that import this one. Importing broker/client connects them.
+
+// Released holds the bodies of the deprecated methods. Only broker/client sets it, and only those methods read it.
+var Released struct {
+	Warnings func(*Document, statement.Time) Problems
+	Alert    func(*Document, AlertRule) AlertSetting
+}
+
+// Warnings lists what is allowed but probably a mistake. In a program without broker/client its one warning says that
+// it checked nothing.
+//
+// Deprecated: use lint.Warnings.
+func (d *Document) Warnings(now statement.Time) Problems {
+	if Released.Warnings == nil {
+		return Problems{{Path: at("policy"), Msg: "was not checked for warnings: call lint.Warnings, or import pim-ssh/broker/client"}}
+	}
+	return Released.Warnings(d, now)
+}
+
+// Alert returns a rule's setting, with the defaults filled in. In a program without broker/client it panics.
+//
+// Deprecated: use alert.Setting.
+func (d *Document) Alert(rule AlertRule) AlertSetting {
+	if Released.Alert == nil {
+		panic("policy.Document.Alert has no defaults: call alert.Setting, or import pim-ssh/broker/client")
+	}
+	return Released.Alert(d, rule)
+}

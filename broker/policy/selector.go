@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// Selector says which hosts a role reaches: any host, hosts by name, or hosts that carry every one of Labels. Exactly
+// one of the three is given; the zero value selects no host.
+type Selector struct {
+	Any    bool                 `json:"any"`
+	Names  []statement.HostName `json:"names"`
+	Labels map[string]string    `json:"labels"`
+}
+
+// Selects reports whether the selector covers a host with this name and these labels. A label the host does not
+// carry never matches, not even an empty value. Names and Labels together (which Check refuses) must both match.
+func (s Selector) Selects(name statement.HostName, labels map[string]string) bool {
+	if s.Any {
+		return true
+	}
+	if len(s.Names) == 0 && len(s.Labels) == 0 {
+		return false
+	}
+	if len(s.Names) > 0 && !slices.Contains(s.Names, name) {
+		return false
+	}
+	for key, want := range s.Labels {
+		if got, carried := labels[key]; !carried || got != want {
+			return false
+		}
+	}
+	return true
+}
+
+// MayOverlap reports whether both may select the same host. It cannot compare names with labels, as a policy does not
+// have the labels of hosts, and then returns false.
+func (s Selector) MayOverlap(other Selector) bool {
+	switch {
+	case s.Any || other.Any:
+		return true
+	case len(s.Names) > 0 && len(other.Names) > 0:
+		return slices.ContainsFunc(s.Names, func(name statement.HostName) bool {
+			_, both := slices.BinarySearch(other.Names, name)
+			return both
+		})
+	case len(s.Labels) > 0 && len(other.Labels) > 0:
+		for key, value := range s.Labels {
+			if otherValue, has := other.Labels[key]; has && otherValue != value {
+				return false
+			}
+		}
+		return true
+	}
+	return false
+}
+
+// Describe returns "any host", "the hosts db1, db2" or "hosts with tier=db". Eligibilities are sorted by this text, so
+// signed bytes depend on it.
+func (s Selector) Describe() string {
+	var parts []string
+	if s.Any {
+		parts = append(parts, "any host")
+	}
+	if len(s.Names) > 0 {
+		parts = append(parts, "the hosts "+list(s.Names))
+	}
+	for _, label := range slices.Sorted(maps.Keys(s.Labels)) {
+		parts = append(parts, "hosts with "+label+"="+s.Labels[label])
+	}
+	return strings.Join(parts, " and ")
+}
