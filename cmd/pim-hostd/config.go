@@ -10,12 +10,12 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
 )
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
 type config struct {
-	Exempt  []enforce.Exempt
+	Exempt  []plan.Exempt
 	Accept  []string // accepted findings of doctor, as "ID WHERE"
 	Broker  string   // host:port to dial instead of the policy's addresses; the broker's key must still match
 	Metrics metricsConfig
@@ -78,7 +78,7 @@ func parseConfig(path string, data []byte) (config, error) {
 		if err != nil {
 			return config{}, fmt.Errorf("%s: exempt %s: as: %w", path, account, err)
 		}
-		exempt := enforce.Exempt{Account: account, As: as}
+		exempt := plan.Exempt{Account: account, As: as}
 		for _, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
 			if err != nil {

@@ -28,18 +28,18 @@ var errFindings = errors.New("findings")
 
 // doctorOptions are the options of `pim-hostd doctor`.
 type doctorOptions struct {
-	json   bool
-	holes  bool // only the ways past the grants, for the agent
-	rest   bool // everything else
-	logins bool // with holes: also what makes logins fail, which rest has too
-	trial  bool // only what enforce would refuse, for the agent
+	json        bool
+	enforcement bool // only the ways past the grants, for the agent
+	rest        bool // everything else
+	logins      bool // with enforcement: also what makes logins fail, which rest has too
+	trial       bool // only what enforce would refuse, for the agent
 }
 
 func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 	for len(args) > 0 {
 		switch {
 		case args[0] == "--holes":
-			e.holes, args = true, args[1:]
+			e.enforcement, args = true, args[1:]
 		case args[0] == "--logins":
 			e.logins, args = true, args[1:]
 		case args[0] == "--trial":
@@ -52,7 +52,7 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			return e, errUsage
 		}
 	}
-	if e.holes && e.rest || e.logins && !e.holes || e.trial && (e.holes || e.rest) {
+	if e.enforcement && e.rest || e.logins && !e.enforcement || e.trial && (e.enforcement || e.rest) {
 		return e, errUsage
 	}
 	return e, nil
@@ -65,9 +65,9 @@ func runDoctor(ctx context.Context, args []string) error {
 		return err
 	}
 	p := hostState()
-	if e.holes && p.Settings == nil {
+	if e.enforcement && p.Settings == nil {
 		if err := saveConfig(configFile, lastConfig); err != nil {
-			fmt.Fprintln(os.Stderr, "pim-hostd: host.yaml not copied for when it cannot be read:", err)
+			fmt.Fprintln(os.Stderr, "pim-hostd: cannot save the fallback copy of host.yaml:", err)
 		}
 	}
 	r, err := e.check(ctx, p)
@@ -93,7 +93,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	var r doctor.Report
 	err := withLock(ctx, func(ctx context.Context) error {
 		r = doctor.CheckEnforcement(ctx, p)
-		if !e.holes && p.Unread == nil && !enforce.Enforcing() {
+		if !e.enforcement && p.Unread == nil && !enforce.Enforcing() {
 			r.Findings = append(r.Findings, trialFindings(ctx)...)
 		}
 		return nil
@@ -101,7 +101,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	if err == nil && e.logins {
 		r.Findings = append(r.Findings, doctor.CheckLogins(ctx, p)...)
 	}
-	if err == nil && !e.holes && !e.trial {
+	if err == nil && !e.enforcement && !e.trial {
 		r.Findings = append(r.Findings, doctor.CheckHealth(ctx, p).Findings...)
 	}
 	return r, err
@@ -110,7 +110,8 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 // hostState returns the state of this machine, enrolled or not.
 func hostState() doctor.HostState {
 	config, why := currentConfig(configFile, lastConfig)
-	p := doctor.HostState{Exempt: config.Exempt, Accept: config.Accept, Settings: why, Broker: config.Broker, Uplink: uplink,
+	p := doctor.HostState{Platform: platform, Exempt: config.Exempt, Accept: config.Accept, Settings: why,
+		Broker: config.Broker, Uplink: uplink,
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
@@ -129,7 +130,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 			r.PolicyExpires)
 	}
 	if r.Drilled != 0 {
-		fmt.Fprintf(&b, "custodians last tried to enter at %s\n", r.Drilled)
+		fmt.Fprintf(&b, "the last break-glass drill was at %s\n", r.Drilled)
 	}
 	for _, f := range r.Findings {
 		if f.Accepted {
@@ -137,7 +138,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 			continue
 		}
 		fmt.Fprintf(&b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-		printAccept(&b, enforce.Kind(f.Kind), string(f.ID), f.Where)
+		printAccept(&b, f)
 	}
 	if len(r.Findings) == 0 {
 		b.WriteString("no finding\n")
@@ -151,9 +152,9 @@ func printReport(w io.Writer, r doctor.Report) error {
 const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
 
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
-func printAccept(w io.Writer, kind enforce.Kind, id, where string) {
-	if enforce.MayAccept(kind, id, where) {
-		fmt.Fprintf(w, "  or, if it is meant, in %s: accept: [%q]\n", configFileHint, id+" "+where)
+func printAccept(w io.Writer, f finding.Finding) {
+	if f.IsAcceptable() {
+		fmt.Fprintf(w, "  or, if it is meant, in %s: accept: [%q]\n", configFileHint, f.Name())
 	}
 }
 
@@ -167,7 +168,7 @@ const doctorLimit = enforceLimit + time.Minute
 // sees. systemd limits its time.
 func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.Finding, error) {
 	return func(ctx context.Context) ([]finding.Finding, error) {
-		program := append([]string{"/usr/sbin/pim-hostd", "doctor", "-o", "json"}, args...)
+		program := append([]string{platform.Programs.Hostd, "doctor", "-o", "json"}, args...)
 		out, err := runScanInUnit(ctx, unit, doctorLimit, urgent, program...)
 		var exit *exec.ExitError
 		if err != nil && !(errors.As(err, &exit) && exit.ExitCode() == 1 && len(out) > 0) {
@@ -175,7 +176,7 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 		}
 		var report doctor.Report
 		if err := json.Unmarshal(out, &report); err != nil {
-			return nil, fmt.Errorf("pim-hostd doctor says %.200q: %w", out, err)
+			return nil, fmt.Errorf("cannot parse the output of pim-hostd doctor, %.200q: %w", out, err)
 		}
 		return report.Findings, nil
 	}
@@ -183,7 +184,7 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 
 // watch returns the functions by which the agent notices that the host no longer enforces.
 func watch() agent.Watch {
-	var changes enforce.ChangeDetector
+	changes := doctor.ChangeDetector{Platform: platform}
 	return agent.Watch{
 		Fingerprint: changes.Fingerprint,
 		Findings:    doctorInUnit("pim-hostd-holes", "--holes", "--logins"),

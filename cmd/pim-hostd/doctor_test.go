@@ -10,8 +10,8 @@ import (
 
 func TestParseDoctorOptions(t *testing.T) {
 	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {},
-		"--holes -o json": {holes: true, json: true}, "--rest": {rest: true},
-		"--holes --logins": {holes: true, logins: true}, "--trial": {trial: true}} {
+		"--holes -o json": {enforcement: true, json: true}, "--rest": {rest: true},
+		"--holes --logins": {enforcement: true, logins: true}, "--trial": {trial: true}} {
 		if got, err := parseDoctorOptions(strings.Fields(line)); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", line, got, err)
 		}

@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
-	"os/exec"
-	"strings"
 	"syscall"
 
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/system"
 )
 
 // trialArguments make pim-hostd the process in which doctor tries enforce. People do not type them.
@@ -18,17 +16,14 @@ var trialArguments = []string{"enforce", "--trial-for-doctor"}
 func trialFindings(ctx context.Context) []doctor.Finding {
 	ctx, cancel := context.WithTimeout(ctx, enforceLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/proc/self/exe", trialArguments...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-	var complaint strings.Builder
-	cmd.Stderr = &complaint
+	runner := system.Runner{Attr: &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}}
 	var found []doctor.Finding
-	out, err := cmd.Output()
+	out, err := runner.Run(ctx, "/proc/self/exe", trialArguments...)
 	if err == nil {
 		err = json.Unmarshal(out, &found)
 	}
 	if err != nil {
-		return []doctor.Finding{doctor.Untried(fmt.Errorf("%w: %s", err, &complaint))}
+		return []doctor.Finding{doctor.Untried(err)}
 	}
 	return found
 }

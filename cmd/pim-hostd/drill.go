@@ -4,16 +4,16 @@ import (
 	"context"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/system"
 )
 
-// recordDrill records that custodians tested break-glass, and what failed. The agent reports it to the brokers.
+// recordDrill saves that custodians tested break-glass, and what failed. The agent reports it to the brokers.
 func recordDrill(ctx context.Context, failed []string) error {
 	for _, what := range failed {
 		if err := statement.CheckText(what, statement.MaxItem); err != nil || what == "" {
 			return errUsage
 		}
 	}
-	_, err := enforce.Run(ctx, nil, enforce.EnterProgram, append([]string{"drilled"}, failed...)...)
+	_, err := system.Run(ctx, nil, platform.EnterProgram(), append([]string{"drilled"}, failed...)...)
 	return err
 }

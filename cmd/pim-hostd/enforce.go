@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"pim-ssh/cmd/program"
+	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
 )
 
 // These commands change /etc, and print what they changed.
@@ -26,26 +28,23 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	if err != nil {
 		return err
 	}
-	plan := f.plan
-	plan.Unattended = os.Getenv(unattendedVariable) != ""
+	host := enforce.Host{Plan: f.plan, Unattended: os.Getenv(unattendedVariable) != ""}
 	if stopServices {
-		printUserServices(stdout, "stopping", plan)
-		plan.StopServices = true
+		printUserServices(stdout, "stopping", f.plan)
+		host.StopServices = true
 	}
-	left, err := enforce.Apply(ctx, plan)
-	for _, p := range left {
-		if !begins {
-			fmt.Fprintf(os.Stderr, "pim-hostd: found, but not repaired by pim-ssh: %s: %s\n  try: %s\n", p.ID, p.Msg,
-				p.Hint)
-		}
+	left, err := host.Apply(ctx, doctor.Findings)
+	for _, found := range left {
+		fmt.Fprintf(os.Stderr, "pim-hostd: found, but not repaired by pim-ssh: %s: %s\n  try: %s\n", found.ID, found.What,
+			found.Next)
 	}
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
-		accounts(plan))
-	for _, e := range plan.Exempt {
+		accounts(f.plan))
+	for _, e := range f.plan.Exempt {
 		fmt.Fprintf(stdout, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands))
 	}
 	if begins {
@@ -68,14 +67,14 @@ func planHere(config config) (hostPlan, error) {
 	if err != nil {
 		return hostPlan{}, err
 	}
-	plan := enforce.PlanFor(chain.Current(), host.Name, host.Labels, config.Exempt)
-	plan.Accept = config.Accept
-	return hostPlan{host.Name, plan, chain.Current()}, nil
+	p := plan.For(platform, chain.Current(), host.Name, host.Labels)
+	p.Exempt, p.Accept = config.Exempt, config.Accept
+	return hostPlan{host.Name, p, chain.Current()}, nil
 }
 
-func accounts(plan enforce.Plan) string {
+func accounts(p plan.Plan) string {
 	var names []string
-	for _, a := range plan.GrantOnly {
+	for _, a := range p.GrantOnly {
 		names = append(names, string(a))
 	}
 	if len(names) == 0 {
@@ -85,8 +84,8 @@ func accounts(plan enforce.Plan) string {
 }
 
 func observeHere(ctx context.Context) error {
-	back := enforce.IneffectiveRules(ctx)
-	if err := enforce.Observe(ctx); err != nil {
+	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	if err := enforce.Observe(ctx, platform); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "this host observes: it refuses nothing, and logs what it would refuse")
@@ -105,8 +104,8 @@ func observeHere(ctx context.Context) error {
 }
 
 func releaseHere(ctx context.Context) error {
-	back := enforce.IneffectiveRules(ctx)
-	if err := enforce.Release(ctx); err != nil {
+	back := doctor.IneffectiveRules(ctx, platform.Sudo)
+	if err := enforce.Release(ctx, platform); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "all changes in /etc are undone: logins and sudo work as before")

@@ -13,13 +13,14 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
 )
 
 // hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
 // it.
 type hostPlan struct {
 	host statement.HostName
-	plan enforce.Plan
+	plan plan.Plan
 	doc  *policy.Document
 }
 
@@ -28,7 +29,7 @@ const maxShown = 20
 
 // printFirstEnforce prints what changed, what is refused from now on, and how to get back in.
 func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
-	fmt.Fprintf(w, "changed: %s\n", strings.Join(f.plan.Changes(), ", "))
+	fmt.Fprintf(w, "changed: %s\n", strings.Join(enforce.Host{Plan: f.plan}.Changes(), ", "))
 	f.printRefused(w, "from now on", countSudoCommands(readJournal(ctx, "sudo")), countLogins(readJournal(ctx, "sshd")))
 	fmt.Fprintln(w, "\nto get back in:")
 	if b := f.plan.Breakglass; b != nil {
@@ -38,7 +39,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	if f.plan.Console != policy.ConsoleRefuses {
 		fmt.Fprintln(w, "  root's password at this machine's own console")
 	}
-	fmt.Fprintln(w, "  as root, to have all of it as it was: pim-hostd observe")
+	fmt.Fprintln(w, "  as root, to undo all of this: pim-hostd observe")
 	if f.plan.Breakglass == nil {
 		fmt.Fprintf(warn, "pim-hostd: the policy has no custodians: while brokers or the agent are dead, %s\n  try: pim-ssh breakglass keygen NAME, for each of them\n", f.lockedOut())
 	}
@@ -109,7 +110,7 @@ func (f hostPlan) belongsToPerson(account statement.Account) bool {
 }
 
 func (f hostPlan) isExempt(r sudoCommand) bool {
-	return slices.ContainsFunc(f.plan.Exempt, func(e enforce.Exempt) bool {
+	return slices.ContainsFunc(f.plan.Exempt, func(e plan.Exempt) bool {
 		return e.Account == r.by && e.As == r.as && slices.Contains(e.Commands, policy.Command(r.command))
 	})
 }
@@ -125,11 +126,8 @@ func byCount[K comparable](seen map[K]int) []K {
 }
 
 // printUserServices names the user services of grant-only accounts that host.yaml does not accept.
-func printUserServices(w io.Writer, verb string, plan enforce.Plan) {
-	for _, p := range plan.UserServices() {
-		if !p.Accepted {
-			what, _, _ := strings.Cut(p.Msg, "; ")
-			fmt.Fprintf(w, "%s: %s\n", verb, what)
-		}
+func printUserServices(w io.Writer, verb string, p plan.Plan) {
+	for _, line := range (enforce.Host{Plan: p}).ManagersInUse() {
+		fmt.Fprintf(w, "%s: %s\n", verb, line)
 	}
 }

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/system"
 )
 
 // readJournal returns a program's log of the last 30 days, at most 20 000 lines. It is empty if there is no journal.
 func readJournal(ctx context.Context, program string) string {
-	out, _ := enforce.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--since=-30d", "--lines=20000",
+	out, _ := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--since=-30d", "--lines=20000",
 		"--identifier="+program)
 	return string(out)
 }

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
 )
 
 const usage = `usage:
@@ -32,6 +33,9 @@ const usage = `usage:
   pim-hostd release           undo all changes to this host; removing the package does this
   pim-hostd version           print the version of pim-hostd
 `
+
+// platform is the system that this build is for.
+var platform = plan.Debian()
 
 // errUsage makes the exit code 2.
 var errUsage = errors.New("usage")
@@ -56,12 +60,12 @@ func main() {
 // printError prints an error and, if known, the next thing to type.
 func printError(err error) {
 	fmt.Fprintln(os.Stderr, "pim-hostd:", err)
-	var problem *enforce.Problem
-	if errors.As(err, &problem) && problem.Hint != "" {
-		fmt.Fprintln(os.Stderr, "  try:", problem.Hint)
-		printAccept(os.Stderr, problem.Kind, problem.ID, problem.Where)
+	var refusal *enforce.Error
+	if errors.As(err, &refusal) {
+		fmt.Fprintln(os.Stderr, "  try:", refusal.Next)
+		printAccept(os.Stderr, refusal.Finding)
 	} else if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
-		fmt.Fprintln(os.Stderr, "  try: the same as root (sudo)")
+		fmt.Fprintln(os.Stderr, "  try: run it as root")
 	}
 }
 

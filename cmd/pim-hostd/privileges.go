@@ -17,7 +17,9 @@ import (
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/inventory"
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/system"
 )
 
 // scanLimit limits the time of a scan for privileges, and scanProperties its load. A scan runs outside of the agent's
@@ -33,7 +35,7 @@ var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--propert
 // scanInUnit runs `pim-hostd surface` in a unit of its own and reads its output.
 func scanInUnit(ctx context.Context) (privileges.Look, error) {
 	var found privileges.Look
-	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, "/usr/sbin/pim-hostd", "surface")
+	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, platform.Programs.Hostd, "surface")
 	if err == nil {
 		err = json.Unmarshal(out, &found)
 	}
@@ -93,7 +95,7 @@ func printInventory(ctx context.Context) error {
 }
 
 func thisMachine() privileges.Machine {
-	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Run: enforce.Run}
+	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Run: system.Run}
 	m.Limits.Time = scanTime
 	m.Hostname, _ = os.Hostname() // it cannot fail on Linux
 	return m
@@ -109,7 +111,7 @@ func scan(ctx context.Context) (privileges.Look, error) {
 	for _, e := range config.Exempt {
 		d.Exempt = append(d.Exempt, string(e.Account))
 	}
-	grantOnly, err := grantOnlyHere(config)
+	grantOnly, err := grantOnlyHere()
 	if err != nil {
 		return privileges.Look{}, err
 	}
@@ -129,13 +131,13 @@ func scan(ctx context.Context) (privileges.Look, error) {
 }
 
 // grantOnlyHere returns the accounts that only a grant opens here: none if the machine was never enrolled.
-func grantOnlyHere(config config) ([]string, error) {
+func grantOnlyHere() ([]string, error) {
 	chain, host, err := enrolmentHere()
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	for _, a := range enforce.PlanFor(chain.Current(), host.Name, host.Labels, config.Exempt).GrantOnly {
+	for _, a := range plan.For(platform, chain.Current(), host.Name, host.Labels).GrantOnly {
 		names = append(names, string(a))
 	}
 	return names, nil

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/system"
 )
 
 // sshdCursor is the position in the journal up to which refused logins were read. It is lost when the machine stops.
@@ -30,7 +30,7 @@ const maxLines = "--lines=20000"
 
 // read returns the refused logins since the last call, even if the agent did not run meanwhile.
 func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
-	out, err := enforce.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--boot",
+	out, err := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--boot",
 		maxLines, "--cursor-file="+sshdCursor, "--identifier=sshd", "--identifier=sshd-session")
 	if err != nil {
 		return nil, err

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
+
+	"pim-ssh/pam/system"
 )
 
 // runInUnit runs a program in a systemd unit of its own, with extra properties, and returns its output. It waits at
@@ -31,16 +32,15 @@ func runInUnit(ctx context.Context, unit string, limit time.Duration, properties
 		defer os.Remove(file)
 		args = append(args, "--property="+stream+"=truncate:"+file)
 	}
-	cmd := exec.CommandContext(ctx, "/usr/bin/systemd-run", slices.Concat(args, properties, program)...)
-	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin"} // with NOTIFY_SOCKET it would report its own exit as the agent's
-	complaint, failed := cmd.CombinedOutput()
+	complaint, failed := system.Runner{Stderr: true}.Run(ctx, platform.Programs.SystemdRun,
+		slices.Concat(args, properties, program)...)
 	out, err := os.ReadFile(files["StandardOutput"])
 	errs, unread := os.ReadFile(files["StandardError"])
 	if err := errors.Join(err, unread); err != nil {
 		return nil, err
 	}
 	if failed != nil {
-		return out, fmt.Errorf("%s: %w: %s%s%s", strings.Join(program, " "), failed, complaint, errs, out)
+		return out, fmt.Errorf("%s: %w: %s%s%s", strings.Join(program, " "), errors.Unwrap(failed), complaint, errs, out)
 	}
 	return out, nil
 }
@@ -51,7 +51,7 @@ func runScanInUnit(ctx context.Context, unit string, limit time.Duration, proper
 	program ...string) ([]byte, error) {
 	if _, err := os.Lstat("/run/systemd/transient/" + unit + ".service"); err == nil {
 		// If this fails, systemd-run reports why.
-		_ = exec.CommandContext(ctx, "/usr/bin/systemctl", "stop", unit+".service").Run()
+		_, _ = system.Run(ctx, nil, platform.Programs.Systemctl, "stop", unit+".service")
 	}
 	return runInUnit(ctx, unit, limit, properties, program...)
 }

@@ -27,8 +27,10 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/link"
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
@@ -52,10 +54,10 @@ var random = rand.Reader
 
 var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 
-var entryFiles = report.EntryFiles{Spool: enforce.Entries, Spare: runDir + "/entries", Recordings: enforce.Recordings,
+var entryFiles = report.EntryFiles{Spool: plan.EntriesDir, Spare: runDir + "/entries", Recordings: plan.RecordingsDir,
 	Cgroups: cgroupRoot}
 
-var tools = sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers", Log: spoolDir + "/sudo.json"}
+var tools = sudoers.Tools{Visudo: platform.Sudo.Visudo, Cvtsudoers: platform.Sudo.Cvtsudoers, Log: spoolDir + "/sudo.json"}
 
 func openSpool(log *slog.Logger) (*spool.Spool, error) {
 	if err := os.MkdirAll(stateDir, 0o755); err != nil {
@@ -148,15 +150,15 @@ func wire(log *slog.Logger) (agent.Config, error) {
 	return agent.Config{
 		Spool: spool, RunDir: runDir, EnforcingDir: enforcingDir, MachineID: id,
 		BootID:   strings.TrimSpace(string(bootID)),
-		HostKeys: new(enforce.HostKeys).Read,
+		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read,
 		Clock:    clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After},
 		Random:   random, Log: log,
-		Units: system.Systemd{Hierarchies: trees, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Sleep: "/usr/bin/sleep",
-			Systemctl: "/usr/bin/systemctl",
-			Rm:        "/usr/bin/rm"},
-		Names: groups.NameService{Getent: "/usr/bin/getent", ID: "/usr/bin/id", Switch: "/etc/nsswitch.conf",
+		Units: system.Systemd{Hierarchies: trees, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Sleep: platform.Programs.Sleep,
+			Systemctl: platform.Programs.Systemctl,
+			Rm:        platform.Programs.Rm},
+		Names: groups.NameService{Getent: platform.Programs.Getent, ID: platform.Programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache:   "/run/nscd/socket",
-			Records: enforce.MemberRecords},
+			Records: enforce.UserDBDir},
 		Tools: tools, Hierarchies: trees,
 		OwnProcs: ownProcs, Lookup: users.Lookup, Helper: helper,
 		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker, Uplink: uplink,
@@ -232,6 +234,6 @@ func reapply(ctx context.Context) error {
 		return nil
 	}
 	_, err := runInUnit(ctx, "pim-hostd-enforce", enforceLimit, []string{"--setenv=" + unattendedVariable + "=1"},
-		"/usr/sbin/pim-hostd", "enforce")
+		platform.Programs.Hostd, "enforce")
 	return err
 }

@@ -67,7 +67,7 @@ var mistakes = []mistake{
 		plant: added("/etc/sudoers.d/50.x", "bob ALL=(ALL")},
 	{area: "sudo", sentence: "a sudoers file of a group that nobody has",
 		plant: added(sudoersOwn, "%%nobodys ALL=(ALL) ALL")},
-	{area: "sudo", sentence: "a sudoers file that sorts behind ours", says: "zzz-ansible is read after ours",
+	{area: "sudo", sentence: "a sudoers file that sorts behind ours", says: "zzz-ansible is read after zz-pim-ssh",
 		plant: added("/etc/sudoers.d/zzz-ansible", "Defaults insults")},
 	{area: "sudo", sentence: "a line behind includedir in sudoers", says: "/etc/sudoers: its last line is",
 		plant: appended("/etc/sudoers", "Defaults insults")},

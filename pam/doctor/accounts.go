@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/system"
 )
 
 // CheckLogins finds what makes logins fail despite a grant. Its findings withhold nothing.
@@ -19,30 +20,30 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	return append(checkAccounts(ctx, p), checkListening(ctx, p)...)
+	return finished(append(checkAccounts(ctx, p), checkListening(ctx, p)...))
 }
 
 // IsOfLogins reports whether CheckLogins makes such findings.
 func IsOfLogins(f Finding) bool {
-	return slices.Contains([]string{"account_unusable", "sshd_not_listening", "sshd_port"}, string(f.ID))
+	return f.ID == finding.AccountUnusable || f.ID == finding.SSHDNotListening || f.ID == finding.SSHDPort
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	accounts := p.loginAccounts()
-	bySSHD := p.plan().SSHDRefusals(ctx, accounts)
+	bySSHD := checker{p.host()}.sshdRefusals(ctx, accounts)
 	for _, account := range accounts {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
 		if why == "" {
-			why, next = bySSHD[account], "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload ssh"
+			why, next = bySSHD[account], "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload "+p.Platform.SSH.ShortName()
 		}
 		if why == "" {
 			why, next = p.pamRefusal(name)
 		}
 		if why != "" && ctx.Err() == nil {
-			found = append(found, newFinding("account_unusable", name, "no grant can log in as "+name+": "+why, next))
+			found = append(found, finding.New(finding.AccountUnusable, name, "no grant can log in as "+name+": "+why, next))
 		}
 	}
 	return found
@@ -72,7 +73,7 @@ type login struct {
 
 func readLogin(ctx context.Context, name string) login {
 	line := func(database string) string {
-		out, _ := enforce.Run(ctx, nil, "getent", database, name) // no output is the answer
+		out, _ := system.Run(ctx, nil, "getent", database, name) // no output is the answer
 		return strings.TrimSpace(string(out))
 	}
 	return login{name, line("passwd"), line("shadow")}
@@ -91,17 +92,17 @@ func (l login) days(field int) int {
 
 // refusal says why the login fails and what to do; "" if it does not.
 func (l login) refusal(today int) (why, next string) {
-	entry := privileges.ParsePasswd(l.passwd)
+	accounts := system.ParsePasswd(l.passwd)
 	changed, maxAge, expires := l.days(changedField), l.days(maxAgeField), l.days(expiresField)
 	switch {
-	case len(entry) == 0:
-		return "the account does not exist", "create it, or take this host out of the role"
-	case entry[0].Name != l.name:
-		return "this host spells it " + entry[0].Name, "write it so in policy.yaml"
-	case privileges.RefusesLogins(entry[0].Shell):
-		return "its shell is " + entry[0].Shell, "usermod --shell /bin/bash " + l.name
-	case entry[0].Shell != "" && !isProgram(entry[0].Shell): // no shell means /bin/sh
-		return "its shell " + entry[0].Shell + " is missing or cannot be run", "usermod --shell /bin/bash " + l.name
+	case len(accounts) == 0:
+		return "the account does not exist", "create it, or remove this host from the role"
+	case accounts[0].Name != l.name:
+		return "this host spells it " + accounts[0].Name, "use that spelling in policy.yaml"
+	case privileges.RefusesLogins(accounts[0].Shell):
+		return "its shell is " + accounts[0].Shell, "usermod --shell /bin/bash " + l.name
+	case accounts[0].Shell != "" && !isProgram(accounts[0].Shell): // no shell means /bin/sh
+		return "its shell " + accounts[0].Shell + " is missing or cannot be run", "usermod --shell /bin/bash " + l.name
 	case expires >= 0 && today >= expires:
 		return "the account has expired", "chage -E -1 " + l.name
 	case changed == 0 || changed > 0 && maxAge >= 0 && today > changed+maxAge:

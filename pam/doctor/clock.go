@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/finding"
 )
 
 // unsynchronised is STA_UNSYNC: no program synchronises the kernel's clock.
@@ -16,7 +18,7 @@ const unsynchronised = 0x40
 const containerFile = "/run/systemd/container"
 
 // checkClock asks the kernel whether its clock is synchronised. The agent knows how far it is from the brokers' clocks.
-func checkClock(context.Context, HostState) []Finding {
+func checkClock(_ context.Context, p HostState) []Finding {
 	if _, err := os.Stat(containerFile); !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -25,10 +27,10 @@ func checkClock(context.Context, HostState) []Finding {
 	if err == nil && state != unix.TIME_ERROR && t.Status&unsynchronised == 0 {
 		return nil
 	}
-	what := "nothing keeps this machine's clock right: a window begins and ends by it"
+	what := "this machine's clock is not synchronised, and windows begin and end by it"
 	if err != nil {
 		what = "adjtimex: " + err.Error()
 	}
-	return []Finding{newFinding("clock_unsynchronised", "clock", what,
-		"apt-get install systemd-timesyncd, or chrony; then: timedatectl")}
+	return []Finding{finding.New(finding.ClockUnsynchronised, "clock", what,
+		p.Platform.Packages.Install(p.Platform.Packages.TimeSync)+", or chrony; then: timedatectl")}
 }

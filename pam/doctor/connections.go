@@ -16,10 +16,10 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent"
-	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/units"
 	"pim-ssh/pam/wire"
 )
 
@@ -33,7 +33,7 @@ const (
 
 // atBoot returns what `systemctl is-enabled` prints for a unit.
 func atBoot(ctx context.Context, unit string) string {
-	properties, err := enforce.UnitProperties(ctx, unit)
+	properties, err := units.Properties(ctx, unit)
 	if err != nil {
 		return "not known: " + oneLine(err.Error())
 	}
@@ -59,42 +59,42 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	const enable = "systemctl enable --now pim-hostd.socket pim-hostd.service"
 	for _, unit := range []string{"pim-hostd.socket", "pim-hostd.service"} {
 		if state := atBoot(ctx, unit); state != "enabled" {
-			found = append(found, newFinding("agent_not_enabled", unit, unit+" does not start at boot: it is "+state,
+			found = append(found, finding.New(finding.AgentNotEnabled, unit, unit+" does not start at boot: it is "+state,
 				enable))
 		}
 	}
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
-		return append(found, newFinding("agent_silent", p.PAMSocket,
+		return append(found, finding.New(finding.AgentSilent, p.PAMSocket,
 			"the agent gives no answer, so nothing starts under a grant: "+oneLine(err.Error()), enable+
 				"; why: journalctl -u pim-hostd"))
 	}
 	if status.Removed {
-		return append(found, newFinding("host_removed", "agent", oneLine(status.Why), spool.RemovedHint))
+		return append(found, finding.New(finding.HostRemoved, "agent", oneLine(status.Why), spool.RemovedHint))
 	}
 	now := statement.TimeOf(p.Now())
 	if !status.Granting {
-		found = append(found, newFinding("granting_stopped", "agent", oneLine(status.Why),
+		found = append(found, finding.New(finding.GrantingStopped, "agent", oneLine(status.Why),
 			"journalctl -u pim-hostd -p err"))
 	}
 	if p.Unread == nil && status.Revision < p.Chain.Ref().Revision {
 		// an agent that is ahead got a revision after the spool was read
-		found = append(found, newFinding("agent_behind", "agent",
+		found = append(found, finding.New(finding.AgentBehind, "agent",
 			fmt.Sprintf("the agent judges by policy revision %d, the spool holds %d", status.Revision,
 				p.Chain.Ref().Revision), "systemctl reload pim-hostd"))
 	}
 	if status.CopyAt != "" {
-		found = append(found, newFinding("machine_copied", status.CopyAt,
+		found = append(found, finding.New(finding.MachineCopied, status.CopyAt,
 			"a copy of this machine runs at "+status.CopyAt+", with this host's keys",
 			"stop the copy, or enrol it by its own token: see THE LIFE OF A HOST in pim-hostd(8)"))
 	}
 	if status.Skew > maxClockSkew || status.Skew < -maxClockSkew {
-		found = append(found, newFinding("clock_skew", "clock",
+		found = append(found, finding.New(finding.ClockSkew, "clock",
 			fmt.Sprintf(hoststate.SkewText, status.Skew),
 			"set the clock that is wrong: timedatectl, on both"))
 	}
 	if now.Sub(status.Heard) > maxSilence {
-		found = append(found, newFinding("brokers_unheard", "agent", lastContact(now, status.Heard),
+		found = append(found, finding.New(finding.BrokersUnheard, "agent", lastContact(now, status.Heard),
 			"check the network; why: journalctl -u pim-hostd | grep 'not following'"))
 	}
 	return withAgentFindings(p, found)

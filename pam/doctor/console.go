@@ -7,16 +7,18 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
 )
 
 // CheckConsole checks that root's password opens the console, unless the policy or host.yaml does without it.
-func CheckConsole(ctx context.Context, plan enforce.Plan, now time.Time) []Finding {
-	if plan.Console == policy.ConsoleRefuses {
+func CheckConsole(ctx context.Context, p plan.Plan, now time.Time) []Finding {
+	if p.Console == policy.ConsoleRefuses {
 		return nil
 	}
 	why, next := readLogin(ctx, "root").consoleRefusal(dayOf(now))
-	f := newFinding("console_closed", "root", why+", so the console opens for nobody", next)
-	if why == "" || plan.Accepts(enforce.Unfit, string(f.ID), f.Where) {
+	f := finding.New(finding.ConsoleClosed, "root", why+", so nobody can log in as root at the console", next)
+	if why == "" || p.Accepts(f) {
 		return nil
 	}
 	return []Finding{f}
@@ -26,7 +28,7 @@ func checkConsole(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil || !enforce.Enforcing() {
 		return nil
 	}
-	return CheckConsole(ctx, p.plan(), p.Now())
+	return CheckConsole(ctx, p.host().Plan, p.Now())
 }
 
 // consoleRefusal says why root cannot log in by a password; "" if it can, or if shadow cannot be read. An expired

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/sudoers"
 )
@@ -20,34 +21,13 @@ import (
 // Finding is one thing that is wrong. Ids never change; What and Next are for people.
 type Finding = finding.Finding
 
-func newFinding(id finding.ID, where, what, next string) Finding {
-	return meaning(Finding{ID: id, Where: where, What: what, Next: next}, enforce.MeaningOf(string(id), ""))
-}
-
-// failsWithout has the parts of grants that need a file of ours.
-var failsWithout = map[string]finding.Parts{"pim-principals": finding.Parts(finding.Logins), "pam_pim.so": finding.EveryPart}
-
-func meaning(f Finding, m enforce.Meaning) Finding {
-	f.Kind, f.Withholds = finding.Kind(m.Kind), finding.Parts(m.Withholds)
-	switch f.ID { // under these, something fails that the agent allows
-	case "account_unusable":
-		f.Fails, f.Account = finding.Parts(finding.Logins), statement.Account(f.Where)
-	case "sshd_not_listening", "sshd_port":
-		f.Fails = finding.Parts(finding.Logins)
-	case "userdb_group", "userdb_missing":
-		f.Fails = finding.Parts(finding.Groups)
-	case "file_missing":
-		f.Fails = failsWithout[path.Base(f.Where)]
-	}
-	return f
-}
-
 // HostState is what the checks know about the host.
 type HostState struct {
+	Platform plan.Platform
 	Host     broker.Host
 	Chain    policy.Chain
 	Unread   error // why Host and Chain are unknown; nil on an enrolled host
-	Exempt   []enforce.Exempt
+	Exempt   []plan.Exempt
 	Accept   []string // names of findings that host.yaml accepts
 	Broker   string   // address to dial instead of the policy's; may be empty
 	Settings error    // why host.yaml cannot be read, so that the last copy counts; else nil
@@ -88,7 +68,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, CheckLogins,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole} {
-		r.Findings = append(r.Findings, check(ctx, p)...)
+		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	return r
 }
@@ -98,22 +78,22 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
 	if p.Settings != nil {
-		r.Findings = append(r.Findings, newFinding("settings_unread", "/etc/pim-ssh/host.yaml",
+		r.Findings = append(r.Findings, finding.New(finding.SettingsUnread, "/etc/pim-ssh/host.yaml",
 			oneLine(p.Settings.Error())+"; its last valid content still counts",
 			"repair that line; then: pim-hostd doctor"))
 	}
 	if p.Unread != nil {
-		r.Findings = append(r.Findings, newFinding("not_enrolled", p.Spool, oneLine(p.Unread.Error()),
+		r.Findings = append(r.Findings, finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
 			"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token"))
 		return r
 	}
 	if !enforce.Enforcing() {
 		return r
 	}
-	plan := p.plan()
-	r.Findings = append(r.Findings, findings(enforce.Findings(ctx, plan))...)
-	if len(plan.GrantOnly) > 0 { // one account is enough, because the module is the same for all
-		r.Findings = append(r.Findings, p.checkPAM("login", string(plan.GrantOnly[0]))...)
+	host := p.host()
+	r.Findings = append(r.Findings, finished(Findings(ctx, host))...)
+	if len(host.GrantOnly) > 0 { // one account is enough, because the module is the same for all
+		r.Findings = append(r.Findings, p.checkPAM("login", string(host.GrantOnly[0]))...)
 	}
 	return r
 }
@@ -123,9 +103,9 @@ func (p HostState) checkPAM(service, account string) []Finding {
 	if p.Account(service, account) != nil {
 		return nil
 	}
-	return []Finding{newFinding("pam_lets_pass", service+" "+account, "PAM lets "+account+
-		" log in without a grant, whatever its files say: pam_pim.so is not ours, or is not asked",
-		"apt-get install --reinstall pim-ssh-host; then: pim-hostd enforce")}
+	return []Finding{finding.New(finding.PAMLetsPass, service+" "+account,
+		"PAM lets "+account+" log in without a grant: pam_pim.so was replaced, or is not called",
+		p.Platform.Packages.Reinstall(p.Platform.Packages.Host)+"; then: pim-hostd enforce")}
 }
 
 // report returns a report without findings.
@@ -141,28 +121,36 @@ func (p HostState) report() Report {
 	return r
 }
 
-func checkAdvice(ctx context.Context, p HostState) []Finding {
-	if p.Unread != nil || !enforce.Enforcing() {
-		return nil
-	}
-	return findings(enforce.Advice(ctx, p.plan()))
+// host returns this machine with what it should enforce.
+func (p HostState) host() enforce.Host {
+	h := enforce.Host{Plan: plan.For(p.Platform, p.Chain.Current(), p.Host.Name, p.Host.Labels)}
+	h.Exempt, h.Accept = p.Exempt, p.Accept
+	return h
 }
 
-// plan returns what this host should enforce.
-func (p HostState) plan() enforce.Plan {
-	plan := enforce.PlanFor(p.Chain.Current(), p.Host.Name, p.Host.Labels, p.Exempt)
-	plan.Accept = p.Accept
-	return plan
-}
+// failsWithout has the parts of grants that need a file of ours.
+var failsWithout = map[string]finding.Parts{"pim-principals": finding.Parts(finding.Logins), "pam_pim.so": finding.EveryPart}
 
-func findings(problems []*enforce.Problem) []Finding {
-	var all []Finding
-	for _, p := range problems {
-		f := meaning(Finding{ID: finding.ID(p.ID), Where: oneLine(p.Where), What: oneLine(p.Msg), Next: oneLine(p.Hint)}, p.Meaning)
-		f.Accepted = p.Accepted
-		all = append(all, f)
+// finished makes each text one line, because it may quote another program. It also says which parts of grants fail
+// although the agent allows them.
+func finished(found []Finding) []Finding {
+	for i := range found {
+		f := &found[i]
+		f.Where, f.What, f.Next = oneLine(f.Where), oneLine(f.What), oneLine(f.Next)
+		switch f.ID {
+		case finding.AccountUnusable:
+			f.Fails, f.Account = finding.Parts(finding.Logins), statement.Account(f.Where)
+		case finding.SSHDNotListening, finding.SSHDPort:
+			f.Fails = finding.Parts(finding.Logins)
+		case finding.UserDBGroup, finding.UserDBMissing:
+			f.Fails = finding.Parts(finding.Groups)
+		case finding.FileMissing:
+			f.Fails = failsWithout[path.Base(f.Where)]
+		case finding.MachineCopied:
+			f.Kind = finding.Connection // the agent tells brokers itself, and must not get it back from doctor
+		}
 	}
-	return all
+	return found
 }
 
 func mode() string {
@@ -189,10 +177,10 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	what := fmt.Sprintf("policy revision %d expires at %s", p.Chain.Ref().Revision, expires)
 	switch {
 	case now >= expires:
-		return []Finding{newFinding("policy_expired", "policy", what+": nothing new starts",
+		return []Finding{finding.New(finding.PolicyExpired, "policy", fmt.Sprintf("policy revision %d expired at %s, so nothing new starts", p.Chain.Ref().Revision, expires),
 			"ask a steward: pim-ssh policy sign")}
 	case now.Add(near) >= expires:
-		return []Finding{newFinding("policy_expires_soon", "policy", what, "ask a steward: pim-ssh policy sign")}
+		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy", what, "ask a steward: pim-ssh policy sign")}
 	}
 	return nil
 }

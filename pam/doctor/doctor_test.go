@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
 )
 
 func TestVersionFloors(t *testing.T) {
@@ -19,7 +20,7 @@ func TestVersionFloors(t *testing.T) {
 		"6.1.0-37-amd64": true, "6.18.44-fc": true, "7.0": true, "5.10.0-35-amd64": false, "6": false,
 	} {
 		met := 0
-		for _, f := range minVersions {
+		for _, f := range minVersions(plan.Debian()) {
 			if f.satisfied(output) {
 				met++
 			}

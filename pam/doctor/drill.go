@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
 )
 
 // drillEvery is the maximum age of the last drill.
@@ -23,18 +24,18 @@ func checkDrills(_ context.Context, p HostState) []Finding {
 	last := p.Entries.LastDrill()
 	if len(last.Failed) > 0 {
 		what := fmt.Sprintf("the drill of %s failed: %s", last.At, oneLine(strings.Join(last.Failed, "; ")))
-		return []Finding{newFinding("breakglass_drill_failed", "drill", what, "repair that; then "+next)}
+		return []Finding{finding.New(finding.BreakglassDrillFailed, "drill", what, "repair that; then "+next)}
 	}
-	since, what := last.At, fmt.Sprintf("custodians last tried to enter at %s", last.At)
+	since, what := last.At, fmt.Sprintf("the last break-glass drill was at %s", last.At)
 	if since == 0 {
 		info, err := os.Stat(p.Since)
 		if err != nil {
 			return nil // not set up yet, which is a finding of its own
 		}
-		since, what = statement.TimeOf(info.ModTime()), "custodians never tried to enter"
+		since, what = statement.TimeOf(info.ModTime()), "custodians have never tested break-glass"
 	}
 	if statement.TimeOf(p.Now()) < since.Add(drillEvery) {
 		return nil
 	}
-	return []Finding{newFinding("breakglass_drill", "drill", what+": keys get lost, and nobody notices", next)}
+	return []Finding{finding.New(finding.BreakglassDrill, "drill", what+"; a drill is due every 90 days", next)}
 }

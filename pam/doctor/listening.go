@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"pim-ssh/broker/hostaddr"
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/sshd"
 )
 
 // listenWait is how long doctor waits for an sshd that does not listen, because it may be starting or reloading.
@@ -24,30 +25,30 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 	if len(p.loginAccounts()) == 0 && p.Chain.Current().Breakglass == nil {
 		return nil
 	}
-	at, err := enforce.SSHDAddresses(ctx)
+	at, err := sshd.Addresses(ctx, p.Platform.SSH)
 	for pause := listenWait / 16; err == nil && len(at) == 0 && pause < listenWait; pause *= 2 {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(pause):
 		}
-		at, err = enforce.SSHDAddresses(ctx)
+		at, err = sshd.Addresses(ctx, p.Platform.SSH)
 	}
 	own := ownAddresses()
 	switch {
 	case err != nil: // another finding says that /proc cannot be read
 		return nil
 	case len(at) == 0:
-		return []Finding{newFinding("sshd_not_listening", "sshd", "no sshd listens here, so nobody can log in",
-			"systemctl start ssh; why: journalctl -u ssh")}
+		return []Finding{finding.New(finding.SSHDNotListening, "sshd", "no sshd listens here, so nobody can log in",
+			fmt.Sprintf("systemctl start %s; why: journalctl -u %[1]s", p.Platform.SSH.ShortName()))}
 	case len(p.Addresses) == 0 || slices.ContainsFunc(p.Addresses, func(a string) bool { return reaches(a, at, own) }):
 		return nil
 	}
 	known := strings.Join(p.Addresses, ",")
-	f := newFinding("sshd_port", known, fmt.Sprintf("people's ssh knows this host as %s, at port 22 unless it names another, but sshd listens at %v", known, at),
-		"let sshd listen there too, or enrol this host anew: pim-ssh host token "+string(p.Host.Name)+
+	f := finding.New(finding.SSHDPort, known, fmt.Sprintf("this host is enrolled with the address %s (port 22 unless it names one), but sshd listens at %v", known, at),
+		"let sshd listen there too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+
 			" --address [HOST]:PORT")
-	if p.plan().Accepts(enforce.Unfit, string(f.ID), f.Where) {
+	if p.host().Accepts(f) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}
 	return []Finding{f}

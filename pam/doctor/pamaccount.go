@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
 )
 
 // sshd's own PAM stack cannot tell whether a login with a grant would pass, because our module refuses doctor, who has
@@ -50,11 +50,15 @@ func trialStack(lines []string) []pamRule {
 // pamRefusal names the rule of sshd's account phase that refuses an account from everywhere, and says what to do; "" if
 // there is none, or if doctor cannot tell.
 func (p HostState) pamRefusal(account string) (why, next string) {
-	lines, err := enforce.AccountPhase("sshd")
+	lines, err := readPhase(p.Platform.PAM, "sshd", "account", 0)
 	if err != nil {
 		return "", "" // another finding names the file
 	}
-	stack := trialStack(lines)
+	var texts []string
+	for _, line := range lines {
+		texts = append(texts, line.text)
+	}
+	stack := trialStack(texts)
 	from, known := pamOrigins(stack)
 	if !known || !p.refusesAll(stack, account, from) {
 		return "", ""
@@ -63,13 +67,13 @@ func (p HostState) pamRefusal(account string) (why, next string) {
 		without := slices.Clone(stack)
 		without[i].module, without[i].arguments = "pam_permit.so", ""
 		if rule.module != "pam_permit.so" && !p.refusesAll(without, account, from) {
-			return "PAM's " + strings.TrimSpace(rule.module+" "+rule.arguments) + " refuses it", rule.cure(account)
+			return "PAM's " + strings.TrimSpace(rule.module+" "+rule.arguments) + " refuses it", rule.hint(p.Platform.PAM, account)
 		}
 	}
-	return "PAM's account phase refuses it", "see the account lines of /etc/pam.d/sshd and common-account"
+	return "PAM's account phase refuses it", "see the account lines of /etc/pam.d/sshd and " + p.Platform.PAM.AccountStack
 }
 
-func (r pamRule) cure(account string) string {
+func (r pamRule) hint(pam plan.PAM, account string) string {
 	switch filepath.Base(r.module) {
 	case "pam_access.so":
 		return "write +:" + account + ":ALL, or people's networks, before the line that refuses it in " +
@@ -77,7 +81,7 @@ func (r pamRule) cure(account string) string {
 	case "pam_nologin.so":
 		return "rm -f /etc/nologin /run/nologin"
 	}
-	return "let " + account + " pass that line of /etc/pam.d/sshd or common-account; see: man " +
+	return "let " + account + " pass that line of /etc/pam.d/sshd or " + pam.AccountStack + "; see: man " +
 		strings.TrimSuffix(filepath.Base(r.module), ".so")
 }
 

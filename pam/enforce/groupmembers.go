@@ -7,6 +7,13 @@ import (
 	"pim-ssh/broker/atomicfile"
 )
 
+const (
+	// UserDBDir is where systemd's userdb reads the members of groups.
+	UserDBDir = "/run/userdb"
+	// membersDir says which accounts are in which groups by grant.
+	membersDir = "/run/pim-ssh/members"
+)
+
 // endGroupMemberships ends every membership in a Unix group that a grant gave. Processes that still have the group are
 // in units that end with their grants.
 func endGroupMemberships() error {
@@ -17,7 +24,7 @@ func endGroupMemberships() error {
 	var errs []error
 	for _, dir := range groups {
 		account, group := filepath.Base(filepath.Dir(dir)), filepath.Base(dir)
-		errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(MemberRecords, account+":"+group+".membership")))
+		errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(UserDBDir, account+":"+group+".membership")))
 	}
 	return errors.Join(errs...)
 }

@@ -5,32 +5,34 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"pim-ssh/pam/plan"
 )
 
-// insideLine comes before pam_systemd in PAM services that call it themselves, such as Debian's runuser-l. Without it
-// pam_systemd moves a process out of its grant's unit into a new session, which does not end with the window.
-const insideLine = "session\t[success=1 default=ignore]\tpam_pim.so inside\n"
-
-// ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out those of pam-auth-update and the
-// user manager.
-func ownStacks() ([]string, error) {
-	files, err := filepath.Glob("/etc/pam.d/*")
+// ownStacks returns the PAM files that may call pam_systemd themselves. It leaves out the generated ones and that
+// of the user manager.
+func (h Host) ownStacks() ([]string, error) {
+	files, err := filepath.Glob(plan.PAMDir + "/*")
 	if err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(files, func(path string) bool {
 		name := filepath.Base(path)
-		return strings.HasPrefix(name, "common-") || name == "systemd-user" || strings.Contains(name, ".")
+		generated := slices.ContainsFunc(h.Platform.PAM.Generated, func(pattern string) bool {
+			matches, _ := filepath.Match(pattern, name) // the patterns are valid
+			return matches
+		})
+		return generated || name == "systemd-user" || strings.Contains(name, ".")
 	}), nil
 }
 
 // addInsideLines puts our line before every pam_systemd line of these files.
-func addInsideLines() error {
-	return rewriteStacks(func(lines []string) []string {
+func (h Host) addInsideLines() error {
+	return h.rewriteStacks(func(lines []string) []string {
 		var out []string
 		for i, line := range lines {
-			if callsSystemd(line) && (i == 0 || lines[i-1] != insideLine) {
-				out = append(out, insideLine)
+			if plan.CallsSystemd(line) && (i == 0 || lines[i-1] != plan.InsideLine) {
+				out = append(out, plan.InsideLine)
 			}
 			out = append(out, line)
 		}
@@ -39,14 +41,14 @@ func addInsideLines() error {
 }
 
 // removeOurLines removes exactly our lines.
-func removeOurLines() error {
-	return rewriteStacks(func(lines []string) []string {
-		return slices.DeleteFunc(lines, func(line string) bool { return line == insideLine || isCustodianLine(line) })
+func (h Host) removeOurLines() error {
+	return h.rewriteStacks(func(lines []string) []string {
+		return slices.DeleteFunc(lines, func(line string) bool { return line == plan.InsideLine || isCustodianLine(line) })
 	})
 }
 
-func rewriteStacks(edit func([]string) []string) error {
-	files, err := ownStacks()
+func (h Host) rewriteStacks(edit func([]string) []string) error {
+	files, err := h.ownStacks()
 	if err != nil {
 		return err
 	}
@@ -65,11 +67,4 @@ func rewriteStacks(edit func([]string) []string) error {
 		}
 	}
 	return nil
-}
-
-func callsSystemd(line string) bool {
-	line, _, _ = strings.Cut(line, "#")
-	fields := strings.Fields(line)
-	return len(fields) > 2 && strings.EqualFold(strings.TrimPrefix(fields[0], "-"), "session") &&
-		slices.ContainsFunc(fields, func(word string) bool { return filepath.Base(word) == "pam_systemd.so" })
 }

@@ -6,19 +6,18 @@ import (
 	"strings"
 
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
 )
 
-const penaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
-
-// writePenalties keeps sshd from refusing everybody behind an address, custodians too, after a few logins without a
-// grant from there. sshd has no such setting for single accounts. A host's own setting stays.
-func writePenalties() error {
-	_, err := os.Stat("/usr/lib/openssh/sshd-session") // it came with the penalties, in OpenSSH 9.8
-	all, _ := directives(sshdConfig)                   // a finding names a configuration that cannot be read
-	if err != nil || slices.ContainsFunc(all, func(d directive) bool {
-		return strings.HasPrefix(d.keyword, "persourcepenalt") && d.file != penaltiesDropIn
+// writePenalties writes the drop-in if sshd has penalties, and the host has no setting of its own for them.
+func (h Host) writePenalties() error {
+	_, err := os.Stat(h.Platform.SSH.SessionProgram) // it came with the penalties, in OpenSSH 9.8
+	config, _ := sshd.ReadConfig(plan.SSHDConfig)    // doctor reports one that cannot be read
+	if err != nil || slices.ContainsFunc(config, func(d sshd.Directive) bool {
+		return strings.HasPrefix(d.Keyword, "persourcepenalt") && d.File != plan.PenaltiesDropIn
 	}) {
-		return atomicfile.RemoveNoSync(penaltiesDropIn)
+		return atomicfile.RemoveNoSync(plan.PenaltiesDropIn)
 	}
-	return WriteFile(penaltiesDropIn, generated+"PerSourcePenalties authfail:0s\n", 0o644)
+	return WriteFile(plan.PenaltiesDropIn, plan.Penalties, 0o644)
 }

@@ -13,6 +13,8 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/units"
 )
 
 // denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.
@@ -21,7 +23,10 @@ var denyFiles = []string{"/etc/cron.deny", atDeny}
 // atDeny is never created: without it and without at.allow only root may use at, and with it everybody else may too.
 const atDeny = "/etc/at.deny"
 
-// undo records what lockSchedulers changed in files of others, so that exactly this can be undone.
+// undoFile saves an undo.
+const undoFile = "/var/lib/pim-ssh/host/enforce.json"
+
+// undo is what lockSchedulers changed in files of others, so that exactly this can be undone.
 type undo struct {
 	Deny    map[string][]string `json:"deny"`    // file → lines added
 	Created []string            `json:"created"` // files that were not there
@@ -31,7 +36,7 @@ type undo struct {
 
 // lockSchedulers disables everything that starts processes outside a grant's unit: the user manager, lingering, cron
 // and at.
-func (p Plan) lockSchedulers(ctx context.Context, passwd string) error {
+func (h Host) lockSchedulers(ctx context.Context) error {
 	u, err := readUndo()
 	if err != nil {
 		return err
@@ -44,25 +49,25 @@ func (p Plan) lockSchedulers(ctx context.Context, passwd string) error {
 		delete(u.Deny, atDeny)
 	}
 	for _, file := range denyFiles {
-		if err := denyIn(file, p.withoutSchedulers(), &u); err != nil {
+		if err := denyIn(file, h.withoutSchedulers(), &u); err != nil {
 			return err
 		}
 	}
-	if err := p.unmaskAccepted(ctx, passwd, &u); err != nil {
+	if err := h.unmaskAccepted(ctx, &u); err != nil {
 		return err
 	}
-	if err := p.maskManagers(ctx, passwd, &u); err != nil {
+	if err := h.maskManagers(ctx, &u); err != nil {
 		return err
 	}
 	return writeUndo(u)
 }
 
 // withoutSchedulers returns the accounts that crontab and at must refuse.
-func (p Plan) withoutSchedulers() []statement.Account {
-	if p.Breakglass == nil {
-		return p.GrantOnly
+func (h Host) withoutSchedulers() []statement.Account {
+	if h.Breakglass == nil {
+		return h.GrantOnly
 	}
-	return append(slices.Clone(p.GrantOnly), policy.BreakglassAccount)
+	return append(slices.Clone(h.GrantOnly), policy.BreakglassAccount)
 }
 
 func denyIn(file string, grantOnly []statement.Account, u *undo) error {
@@ -70,8 +75,8 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 	if text, err := os.ReadFile(allow); err == nil {
 		for _, a := range grantOnly {
 			if a != "root" && slices.Contains(strings.Fields(string(text)), string(a)) {
-				return problem(allow+" lets "+string(a)+" schedule jobs that outlive a window", "take "+string(a)+
-					" out of "+allow)
+				return withHint(allow+" lets "+string(a)+" schedule jobs that outlive a window",
+					"remove "+string(a)+" from "+allow)
 			}
 		}
 	}
@@ -95,7 +100,7 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 			u.Deny[file] = append(u.Deny[file], string(a))
 		}
 	}
-	// Recorded before the file changes. After a crash in between, removing a line that is not there does no harm.
+	// Saved before the file changes. After a crash in between, removing a line that is not there does no harm.
 	if err := writeUndo(*u); err != nil {
 		return err
 	}
@@ -104,18 +109,17 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 }
 
 // unmaskAccepted gives their user managers back to accounts whose services host.yaml accepts.
-func (p Plan) unmaskAccepted(ctx context.Context, passwd string, u *undo) error {
-	uids := uidsByName(passwd)
-	for _, a := range p.GrantOnly {
-		account, unit := string(a), managerUnit(string(a), uids)
-		if !p.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
+func (h Host) unmaskAccepted(ctx context.Context, u *undo) error {
+	for _, a := range h.GrantOnly {
+		account, unit := string(a), h.managerUnit(string(a))
+		if !h.acceptsManager(account) || !slices.Contains(u.Masked, unit) {
 			continue
 		}
-		if _, err := run(ctx, "systemctl", "unmask", unit); err != nil {
-			return problem(err.Error(), "systemctl status "+unit)
+		if _, err := h.run(ctx, "systemctl", "unmask", unit); err != nil {
+			return withHint(err.Error(), "systemctl status "+unit)
 		}
 		if slices.Contains(u.Linger, account) {
-			if err := restoreLinger(ctx, account); err != nil {
+			if err := h.restoreLinger(ctx, account); err != nil {
 				return err
 			}
 		}
@@ -127,32 +131,31 @@ func (p Plan) unmaskAccepted(ctx context.Context, passwd string, u *undo) error 
 
 // maskManagers masks the user managers of grant-only accounts, except for keptManagers. logind would start
 // user@UID.service, whose processes are in no grant's unit.
-func (p Plan) maskManagers(ctx context.Context, passwd string, u *undo) error {
-	uids := uidsByName(passwd)
-	kept := p.keptManagers(uids)
-	var units []string
-	for _, a := range p.GrantOnly {
-		unit := managerUnit(string(a), uids)
+func (h Host) maskManagers(ctx context.Context, u *undo) error {
+	kept := h.keptManagers()
+	var names []string
+	for _, a := range h.GrantOnly {
+		unit := h.managerUnit(string(a))
 		if kept[unit] {
 			continue
 		}
 		before := slices.Contains(u.Masked, unit)
 		if !before { // lingering that a session set up under a grant is not restored later
-			if err := keepLinger(string(a), u); err != nil {
+			if err := saveLinger(string(a), u); err != nil {
 				return err
 			}
 		}
-		if err := atomicfile.RemoveNoSync(filepath.Join(lingerDir, string(a))); err != nil {
+		if err := atomicfile.RemoveNoSync(filepath.Join(units.LingerDir, string(a))); err != nil {
 			return err
 		}
-		if unit != "" && !(before && isMasked(unit)) && !slices.Contains(units, unit) {
-			units = append(units, unit)
+		if unit != "" && !(before && units.IsMasked(unit)) && !slices.Contains(names, unit) {
+			names = append(names, unit)
 		}
 	}
-	if len(units) == 0 {
+	if len(names) == 0 {
 		return nil
 	}
-	for _, unit := range units {
+	for _, unit := range names {
 		if !slices.Contains(u.Masked, unit) { // false if somebody unmasked it
 			u.Masked = append(u.Masked, unit)
 		}
@@ -160,26 +163,23 @@ func (p Plan) maskManagers(ctx context.Context, passwd string, u *undo) error {
 	if err := writeUndo(*u); err != nil {
 		return err
 	}
-	if _, err := run(ctx, "systemctl", append([]string{"mask"}, units...)...); err != nil {
+	if _, err := h.run(ctx, "systemctl", append([]string{"mask"}, names...)...); err != nil {
 		// one call, because systemd reloads every unit each time
-		return problem(err.Error(), "systemctl status "+strings.Join(units, " "))
+		return withHint(err.Error(), "systemctl status "+strings.Join(names, " "))
 	}
 	return nil
 }
 
-// lingerDir has an empty file for each account whose user manager starts at boot.
-const lingerDir = "/var/lib/systemd/linger"
-
-// keepLinger records that an account lingered before.
-func keepLinger(account string, u *undo) error {
-	if _, err := os.Lstat(filepath.Join(lingerDir, account)); errors.Is(err, fs.ErrNotExist) {
+// saveLinger saves that an account lingered before.
+func saveLinger(account string, u *undo) error {
+	if _, err := os.Lstat(filepath.Join(units.LingerDir, account)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	u.Linger = append(u.Linger, account)
 	return writeUndo(*u)
 }
 
-func unlockSchedulers(ctx context.Context) error {
+func (h Host) unlockSchedulers(ctx context.Context) error {
 	u, err := readUndo()
 	if err != nil {
 		return err
@@ -188,47 +188,46 @@ func unlockSchedulers(ctx context.Context) error {
 	for file, added := range u.Deny {
 		errs = append(errs, removeDenied(file, added, slices.Contains(u.Created, file)))
 	}
-	if err := endLinger(u); err != nil {
+	if err := h.endLinger(u); err != nil {
 		return err
 	}
 	if len(u.Masked) > 0 {
-		_, err := run(ctx, "systemctl", append([]string{"unmask"}, u.Masked...)...)
+		_, err := h.run(ctx, "systemctl", append([]string{"unmask"}, u.Masked...)...)
 		errs = append(errs, err)
 	}
 	for _, account := range u.Linger {
-		errs = append(errs, restoreLinger(ctx, account))
+		errs = append(errs, h.restoreLinger(ctx, account))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return atomicfile.RemoveNoSync(undoRecord)
+	return atomicfile.RemoveNoSync(undoFile)
 }
 
 // restoreLinger lets an account linger again, and starts the manager that enforce ended. Without logind it starts at
 // the next boot.
-func restoreLinger(ctx context.Context, account string) error {
-	err := WriteFile(filepath.Join(lingerDir, account), "", 0o644)
-	_, _ = run(ctx, "loginctl", "enable-linger", account)
-	_, _ = run(ctx, "systemctl", "start", "--no-block", managerUnit(account, nil)) // logind 257 does not
+func (h Host) restoreLinger(ctx context.Context, account string) error {
+	err := WriteFile(filepath.Join(units.LingerDir, account), "", 0o644)
+	_, _ = h.run(ctx, "loginctl", "enable-linger", account)
+	_, _ = h.run(ctx, "systemctl", "start", "--no-block", h.managerUnit(account)) // logind 257 does not
 	return err
 }
 
 // endLinger removes the lingering of accounts that began while their managers were masked. Otherwise they would start
 // at boot once unmasked.
-func endLinger(u undo) error {
-	text, err := os.ReadFile(passwdFile)
+func (h Host) endLinger(u undo) error {
+	h, err := h.WithAccounts()
 	if err != nil {
 		return err
 	}
-	lingering, err := os.ReadDir(lingerDir)
+	lingering, err := os.ReadDir(units.LingerDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	uids := uidsByName(string(text))
 	var errs []error
 	for _, e := range lingering {
-		if slices.Contains(u.Masked, managerUnit(e.Name(), uids)) {
-			errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(lingerDir, e.Name())))
+		if slices.Contains(u.Masked, h.managerUnit(e.Name())) {
+			errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(units.LingerDir, e.Name())))
 		}
 	}
 	return errors.Join(errs...)
@@ -256,7 +255,7 @@ func removeDenied(file string, added []string, created bool) error {
 
 func readUndo() (undo, error) {
 	u := undo{Deny: map[string][]string{}}
-	text, err := os.ReadFile(undoRecord)
+	text, err := os.ReadFile(undoFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return u, nil
 	}
@@ -264,7 +263,7 @@ func readUndo() (undo, error) {
 		return u, err
 	}
 	if err := statement.DecodeStrict(text, &u); err != nil {
-		return u, problem(undoRecord+": "+err.Error(), "restore it from a backup, or undo by hand: "+
+		return u, withHint(undoFile+": "+err.Error(), "restore it from a backup, or undo by hand: "+
 			strings.Join(denyFiles, ", "))
 	}
 	return u, nil
@@ -275,51 +274,50 @@ func writeUndo(u undo) error {
 	if err != nil {
 		return err
 	}
-	return WriteFile(undoRecord, string(text)+"\n", 0o600)
+	return WriteFile(undoFile, string(text)+"\n", 0o600)
 }
 
 // verifySchedulers checks what lockSchedulers disabled.
-func (p Plan) verifySchedulers(passwd string) []*Problem {
-	var found []*Problem
-	uids := uidsByName(passwd)
-	for _, a := range p.withoutSchedulers() {
+func (h Host) verifySchedulers() []finding.Finding {
+	var found []finding.Finding
+	for _, a := range h.withoutSchedulers() {
 		for _, file := range denyFiles {
 			found = append(found, verifyDenied(file, string(a))...)
 		}
 	}
-	kept := p.keptManagers(uids)
-	for _, a := range p.GrantOnly {
-		if unit := managerUnit(string(a), uids); !kept[unit] {
-			found = append(found, p.verifyManager(unit, string(a))...)
+	kept := h.keptManagers()
+	for _, a := range h.GrantOnly {
+		if unit := h.managerUnit(string(a)); !kept[unit] {
+			found = append(found, h.verifyManager(unit, string(a))...)
 		}
 	}
-	return append(found, p.UserServices()...)
+	return append(found, h.UserServices()...)
 }
 
-// verifyLinger finds grant-only accounts that linger while their user managers are masked. This is no way past the
+// VerifyLinger finds grant-only accounts that linger while their user managers are masked. This is no way past the
 // plan, as nothing starts by it. Anybody in a session of such an account can make it linger at any time.
-func (p Plan) verifyLinger() []*Problem {
-	var found []*Problem
-	kept := p.keptManagers(nil)
-	for _, a := range p.GrantOnly {
-		if _, err := os.Lstat(filepath.Join(lingerDir, string(a))); err == nil && !kept[managerUnit(string(a), nil)] {
-			found = append(found, finding("linger", string(a), string(a)+
-				" lingers: this has no effect while this host enforces", RunEnforce))
+func (h Host) VerifyLinger() []finding.Finding {
+	var found []finding.Finding
+	kept := h.keptManagers()
+	for _, a := range h.GrantOnly {
+		if _, err := os.Lstat(filepath.Join(units.LingerDir, string(a))); err == nil && !kept[h.managerUnit(string(a))] {
+			found = append(found, finding.New(finding.Linger, string(a), string(a)+
+				" has lingering enabled, which has no effect while this host enforces", RunEnforce))
 		}
 	}
 	return found
 }
 
 // verifyDenied checks that crontab and at refuse an account. They never refuse root.
-func verifyDenied(deny, account string) []*Problem {
+func verifyDenied(deny, account string) []finding.Finding {
 	if account == "root" {
 		return nil
 	}
 	allow := strings.TrimSuffix(deny, ".deny") + ".allow"
 	if text, err := os.ReadFile(allow); err == nil {
 		if slices.Contains(strings.Fields(string(text)), account) {
-			return []*Problem{finding("scheduler_allows", allow+" "+account, allow+" lets "+account+
-				" schedule jobs that outlive a window", "take "+account+" out of "+allow)}
+			return []finding.Finding{finding.New(finding.SchedulerAllows, allow+" "+account, allow+" lets "+account+
+				" schedule jobs that outlive a window", "remove "+account+" from "+allow)}
 		}
 		return nil
 	}
@@ -328,16 +326,8 @@ func verifyDenied(deny, account string) []*Problem {
 		return nil
 	}
 	if err != nil || !slices.Contains(strings.Fields(string(text)), account) {
-		return []*Problem{finding("scheduler_open", deny+" "+account, deny+" does not name "+account+
-			", who can schedule jobs that outlive a window", RunEnforce)}
+		return []finding.Finding{finding.New(finding.SchedulerOpen, deny+" "+account, deny+" does not name "+account+
+			", who could schedule jobs that outlive a window", RunEnforce)}
 	}
 	return nil
-}
-
-// isMasked checks the links that systemctl mask makes, with and without --runtime.
-func isMasked(unit string) bool {
-	return slices.ContainsFunc([]string{"/etc/systemd/system/", "/run/systemd/system/"}, func(dir string) bool {
-		target, err := os.Readlink(dir + unit)
-		return err == nil && target == os.DevNull
-	})
 }

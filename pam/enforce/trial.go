@@ -11,73 +11,74 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/finding"
 )
 
 // Trial returns everything that a first Apply would refuse, and changes nothing. It runs the steps and checks of Apply
-// on a copy of the machine's files, because only sshd, visudo and pam-auth-update know what they accept. The calling
-// process must have a mount namespace of its own, and is of no other use afterwards.
-func Trial(ctx context.Context, p Plan) ([]*Problem, error) {
-	text, err := os.ReadFile(passwdFile)
+// on a copy of the machine's files, because only sshd, visudo and PAM's tool know what they accept. The calling process
+// must have a mount namespace of its own, and is of no other use afterwards.
+func (h Host) Trial(ctx context.Context, check Check) ([]finding.Finding, error) {
+	h, err := h.WithAccounts()
 	if err != nil {
 		return nil, err
 	}
-	passwd := string(text)
-	p = p.withAliases(passwd).withoutTakenAccount(passwd)
-	errs := p.refusalsBeforeWriting(ctx)
+	errs := h.refusalsBeforeWriting(ctx)
 	if unix.Access("/etc", unix.W_OK) != nil {
-		errs = append(errs, problem("/etc cannot be written", "mount it for writing"))
+		errs = append(errs, withHint("/etc cannot be written", "mount it read-write"))
 	}
-	if err := mountCopies(); err != nil {
+	if err := h.mountCopies(); err != nil {
 		return nil, err
 	}
-	p, _ = p.withoutRefusedExemptions()
-	_, p.CAFileShared, _ = p.readSSHDConfigs(ctx)
-	p.trial = true
+	h.Plan, _ = h.WithoutRefusedExemptions()
+	h.CAFileShared, h.trial = h.caFileShared(ctx), true
 	incomplete := false
-	for _, step := range p.steps(withoutSystemd(ctx), passwd, true) {
+	for _, step := range h.steps(ctx, true) {
 		if err := step(); err != nil {
 			errs, incomplete = append(errs, err), true
 		}
 	}
-	left, _ := remaining(ctx, p, true)
-	for _, finding := range left {
-		if !incomplete || finding.Kind != Written && finding.Kind != Mended { // else it may follow from a failed step
-			errs = append(errs, finding)
+	for _, f := range h.unaccepted(ctx, check) {
+		if !incomplete || !f.IsRepairable() { // else it may follow from a failed step
+			errs = append(errs, &Error{f})
 		}
 	}
 	return asFindings(errs), nil
 }
 
-// asFindings gives an id to errors that have none. Of two with the same text it keeps the later, which has its own id.
-func asFindings(errs []error) []*Problem {
-	var found []*Problem
+// asFindings returns a finding for each error. Of two with the same text it keeps the later, which has its own id.
+func asFindings(errs []error) []finding.Finding {
+	var found []finding.Finding
 	for _, err := range errs {
-		p := &Problem{Hint: "repair that; then: pim-hostd doctor"}
-		if errors.As(err, &p); p.ID == "" {
-			p = finding("enforce_refuses", "enforce", err.Error(), p.Hint)
+		f := finding.New(finding.EnforceRefuses, "enforce", "", "repair that; then: pim-hostd doctor")
+		if known := new(Error); errors.As(err, &known) {
+			f = known.Finding
 		}
-		found = append(slices.DeleteFunc(found, func(before *Problem) bool { return before.Msg == p.Msg }), p)
+		f.What = err.Error()
+		found = append(slices.DeleteFunc(found, func(before finding.Finding) bool { return before.What == f.What }), f)
 	}
 	return found
 }
 
-// trialDirs are the directories below which Apply and its tools write.
-var trialDirs = []string{"/etc", "/var/lib/pim-ssh", "/var/lib/pam", "/var/lib/systemd", "/var/cache/debconf",
-	"/run/pim-ssh", "/tmp"}
+// trialDirs returns the directories below which Apply and its tools write.
+func (h Host) trialDirs() []string {
+	return append([]string{"/etc", "/var/lib/pim-ssh", "/var/lib/systemd", "/run/pim-ssh", "/tmp"},
+		h.Platform.PAM.StateDirs...)
+}
 
 // trialLayers is where a trial mounts the memory that takes its changes.
 const trialLayers = "/dev/shm"
 
 // mountCopies makes all files read-only for this process, and then covers each of trialDirs with an overlay in memory.
 // So a write to another place fails, and changes nothing.
-func mountCopies() error {
+func (h Host) mountCopies() error {
 	own, err := os.Readlink("/proc/self/ns/mnt")
 	parents, unknown := os.Readlink("/proc/" + strconv.Itoa(os.Getppid()) + "/ns/mnt")
-	inits, unread := os.Readlink(systemdProcess + "/ns/mnt")
+	inits, unread := os.Readlink("/proc/1/ns/mnt")
 	if errors.Join(err, unknown, unread) != nil || own == parents || own == inits {
 		return errors.New("a trial needs a mount namespace of its own: pim-hostd doctor starts one")
 	}
-	if err := os.MkdirAll("/run/sshd", 0o755); err != nil { // as Run would
+	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs it
 		return err
 	}
 	readOnly := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Propagation: unix.MS_PRIVATE}
@@ -87,7 +88,7 @@ func mountCopies() error {
 	if err := unix.Mount("trial", trialLayers, "tmpfs", 0, "mode=0700"); err != nil {
 		return fmt.Errorf("mount tmpfs on %s: %w", trialLayers, err)
 	}
-	for i, dir := range trialDirs {
+	for i, dir := range h.trialDirs() {
 		if err := mountOverlay(dir, filepath.Join(trialLayers, strconv.Itoa(i))); err != nil {
 			return fmt.Errorf("mount an overlay on %s: %w", dir, err)
 		}

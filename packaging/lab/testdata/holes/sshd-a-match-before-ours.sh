@@ -1,5 +1,5 @@
 # finds: sshd_match_before_ours
 # says: /etc/ssh/sshd_config.d/00-a.conf line 2: authorizedkeysfile .ssh/authorized_keys, in Match User
-# says: take the line out of /etc/ssh/sshd_config.d/00-a.conf
+# says: remove the line from /etc/ssh/sshd_config.d/00-a.conf
 new /etc/ssh/sshd_config.d/00-a.conf
 printf "Match User $A\nAuthorizedKeysFile .ssh/authorized_keys\n" >/etc/ssh/sshd_config.d/00-a.conf

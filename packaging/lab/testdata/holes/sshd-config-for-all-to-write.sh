@@ -1,5 +1,5 @@
 # finds: mode
-# says: /etc/ssh/sshd_config is of mode
+# says: /etc/ssh/sshd_config has mode
 chmod o+w /etc/ssh/sshd_config
 # back
 chmod o-w /etc/ssh/sshd_config

@@ -1,5 +1,5 @@
 # finds: mode
-# says: /etc/ssh/sshd_config.d is of mode
+# says: /etc/ssh/sshd_config.d has mode
 chgrp alice /etc/ssh/sshd_config.d && chmod g+w /etc/ssh/sshd_config.d
 # back
 chgrp root /etc/ssh/sshd_config.d && chmod g-w /etc/ssh/sshd_config.d

@@ -1,0 +1,108 @@
+package doctor
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"hash"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+)
+
+// ChangeDetector tells whether Findings could have a new result, without running any tool: it looks at the files that
+// matter, at their times, and at the sshds that listen.
+type ChangeDetector struct {
+	Platform plan.Platform
+
+	files     []string // the watched files and their directories
+	last      string   // fingerprint of the files
+	listeners sshd.Listeners
+}
+
+// watched returns the paths where findings can appear. A directory stands for the names in it.
+func watched(platform plan.Platform) []string {
+	return append([]string{
+		"/etc", "/etc/ssh", "/etc/ssh/*.pub", "/etc/ssh/sshd_config.d", "/etc/sudoers.d", plan.PAMDir,
+		platform.PAM.VendorDir, platform.PAM.VendorDir + "/*", platform.PAM.ModuleDir, "/etc/security/access.d/*",
+		"/etc/systemd/system", "/run/systemd/system", "/run/systemd/system/*", platform.UnitDirs.Packaged,
+		platform.UnitDirs.Local, "/etc/pim-ssh/*", plan.EnforcingDir, plan.EnforcingDir + "/*", "/var/lib/pim-ssh",
+	}, slices.DeleteFunc(writableByRootOnly(platform), func(pattern string) bool {
+		// the agent itself writes there
+		return strings.HasPrefix(pattern, "/run/pim-ssh/") || strings.HasPrefix(pattern, spoolDir)
+	})...)
+}
+
+// Fingerprint returns a text that changes if something changed. It costs some three hundred calls of lstat, because it
+// lists files again only if a directory changed.
+func (s *ChangeDetector) Fingerprint() string {
+	last := fingerprint(s.files)
+	if last != s.last || s.files == nil {
+		s.files = expand(watched(s.Platform))
+		last = fingerprint(s.files)
+	}
+	s.last = last
+	_, noLogin := os.Lstat("/run/nologin") // not among the watched files, because /run changes all the time
+	return fmt.Sprint(last, s.listeners.Describe(), unknownRuleFiles(), noLogin == nil)
+}
+
+// expand returns the files that match the patterns, and all directories where matching files are or could appear.
+func expand(patterns []string) []string {
+	var files []string
+	for _, pattern := range patterns {
+		dirs := []string{filepath.Dir(pattern)}
+		if strings.Contains(pattern, "*") {
+			dirs, _ = filepath.Glob(dirs[0]) // the patterns are valid
+			found, _ := filepath.Glob(pattern)
+			files = append(files, found...)
+		} else {
+			files = append(files, pattern)
+		}
+		files = append(files, dirs...)
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
+}
+
+func fingerprint(files []string) string {
+	sum := sha256.New()
+	for _, file := range files {
+		addFileState(sum, file)
+	}
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+// addFileState adds the state of a file to a hash. It includes ctime, which nobody can set back.
+func addFileState(sum hash.Hash, file string) {
+	var st unix.Stat_t
+	if err := unix.Lstat(file, &st); err != nil {
+		fmt.Fprintln(sum, file, err)
+		return
+	}
+	var b [56]byte
+	for i, n := range []uint64{uint64(st.Dev), st.Ino, uint64(st.Mode)<<32 | uint64(st.Uid), uint64(st.Size),
+		uint64(st.Mtim.Nano()), uint64(st.Ctim.Nano()), uint64(len(file))} {
+		binary.LittleEndian.PutUint64(b[8*i:], n)
+	}
+	_, _ = sum.Write(b[:])
+	_, _ = sum.Write([]byte(file))
+}
+
+// unknownRuleFiles returns the files in the directory of grants' rules whose names are no grant's.
+func unknownRuleFiles() []string {
+	entries, _ := os.ReadDir(plan.GrantRulesDir)
+	var found []string
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), "g-") && !strings.Contains(e.Name(), ".") {
+			found = append(found, e.Name())
+		}
+	}
+	return found
+}

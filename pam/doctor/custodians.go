@@ -1,0 +1,124 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/sudoers"
+)
+
+// verifyCustodianLogin asks each sshd that reads our drop-in for its settings for custodians. One sshd that lets them
+// in from everywhere is enough.
+func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server) []Finding {
+	if p.Breakglass == nil {
+		return nil
+	}
+	var found []Finding
+	for _, s := range servers {
+		wrong := p.checkCustodianLogin(ctx, s)
+		if wrong == nil {
+			return nil
+		}
+		if found == nil || wrong[0].Where == finding.FromSomeAddresses {
+			found = wrong
+		}
+	}
+	if found == nil {
+		return custodiansRefused("no sshd here reads "+plan.SSHDDropIn, sshd.Server{}, sshd.Remote())
+	}
+	return found
+}
+
+func custodiansRefused(why string, s sshd.Server, c sshd.Connection) []Finding {
+	return []Finding{finding.New(finding.BreakglassSSHD, "sshd", "custodians cannot enter by ssh, only at the machine's own console: "+why,
+		"see what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
+}
+
+// checkCustodianLogin returns the first setting of an sshd that would keep custodians out, for any connection.
+func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Finding {
+	const account = string(policy.BreakglassAccount)
+	all, err := sshd.ReadConfig(s.ConfigFile())
+	if err != nil {
+		return custodiansRefused(err.Error(), s, sshd.Remote())
+	}
+	if !all.IncludesOurs() {
+		return custodiansRefused(s.ConfigFile()+" does not include "+plan.SSHDDropIn, s, sshd.Remote())
+	}
+	groups, from := groupsOf(ctx, account), all.Origins()
+	if len(groups) == 0 {
+		groups = []string{account} // as the account will have it
+	}
+	admitted, first, firstFrom := false, "", sshd.Connection{}
+	for _, c := range slices.Concat(from, all.MatchedConnections()) {
+		have, err := s.Settings(ctx, account, c)
+		if err == nil {
+			err = p.checkCustodianKeywords(have)
+		}
+		if err != nil {
+			return custodiansRefused(err.Error(), s, c)
+		}
+		if !slices.Contains(from, c) {
+			continue // custodians need not enter from this machine itself
+		}
+		why, partly := refusalOfAccount(have, account, groups)
+		if admitted = admitted || why == ""; first == "" {
+			first, firstFrom = why+partly, c
+		}
+	}
+	switch {
+	case first == "":
+		return nil
+	case !admitted:
+		return custodiansRefused(first, s, firstFrom)
+	}
+	return []Finding{finding.New(finding.BreakglassSSHD, finding.FromSomeAddresses,
+		"custodians cannot enter by ssh as "+account+" from some addresses: "+first,
+		"add User *,!"+account+" to that Match; to see it: "+s.SettingsCommand(account, firstFrom))}
+}
+
+// listKeywords add up: sshd uses the values of every Match block that matches. refusalOfAccount judges them.
+var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroups"}
+
+// checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords.
+func (p checker) checkCustodianKeywords(have sshd.Settings) error {
+	for _, want := range append(p.CustodianSettings(), plan.Setting{Keyword: "UsePAM", Value: "yes"}) {
+		got := have.Get(want.Keyword)
+		if !slices.Contains(listKeywords, want.Keyword) && !sshd.SameValue(got, want.Value) {
+			return fmt.Errorf("%s for %s is %q, not %q", want.Keyword, policy.BreakglassAccount, got, want.Value)
+		}
+	}
+	return nil
+}
+
+// verifyCustodiansRule checks that sudo lets custodians run everything, and that no later rule denies it.
+func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
+	if p.Breakglass == nil {
+		return nil
+	}
+	found := func(what, next string) []Finding {
+		return []Finding{finding.New(finding.BreakglassSudo, plan.SudoersFile, "custodians could enter but not become root: "+what,
+			next)}
+	}
+	ours := -1
+	for i, rule := range rules {
+		if rule.UserNames() == string(policy.BreakglassAccount) && rule.CommandNames() == "ALL" && !rule.Denies() {
+			ours = i
+		}
+	}
+	if ours < 0 {
+		return found("sudo has no rule for "+string(policy.BreakglassAccount), enforce.RunEnforce)
+	}
+	for _, rule := range rules[ours+1:] {
+		if rule.Denies() {
+			return found("a later rule for "+rule.UserNames()+" denies commands",
+				"move it into a file that sorts before zz-pim-ssh")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sudoers"
+)
+
+// IneffectiveRules lists the sudo rules that have no effect while this host enforces, and have one again afterwards. It
+// is empty on a host that observes, or if sudo's rules cannot be read. It leaves out root's own rules.
+func IneffectiveRules(ctx context.Context, sudo plan.Sudo) []string {
+	if !enforce.Enforcing() {
+		return nil
+	}
+	all, err := allSudoers(ctx, sudo)
+	if err != nil {
+		return nil
+	}
+	return ineffectiveRules(all.Specs)
+}
+
+func ineffectiveRules(rules []sudoers.Spec) []string {
+	var found []string
+	for i, rule := range slices.Backward(rules) {
+		if !rule.DeniesAll() {
+			continue
+		}
+		for _, before := range rules[:i] {
+			if who := before.UserNames(); who != "root" && !before.DeniesAll() {
+				found = append(found, "a sudo rule for "+who+": "+before.CommandNames())
+			}
+		}
+		break
+	}
+	return found
+}

@@ -1,0 +1,89 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/system"
+)
+
+// checkGroupLookup checks that Unix groups of a grant would count: nss-systemd must read /run/userdb, and
+// nsswitch.conf must name it.
+func checkGroupLookup(_ context.Context, p HostState) []Finding {
+	packages := p.Platform.Packages
+	const conf = "/etc/nsswitch.conf"
+	var found []Finding
+	if libraries, _ := filepath.Glob(p.Platform.NSSSystemd); len(libraries) == 0 { // the pattern is valid
+		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
+			packages.NSSSystemd+" is not installed, so grants cannot give Unix groups", packages.Install(packages.NSSSystemd)))
+	}
+	text, err := os.ReadFile(conf)
+	if err != nil {
+		return append(found, finding.New(finding.UserDBGroup, conf, err.Error(), packages.Reinstall(packages.Libc)))
+	}
+	for line := range strings.Lines(string(text)) {
+		line, _, _ = strings.Cut(line, "#")
+		words := strings.Fields(line)
+		if len(words) == 0 || words[0] != "group:" {
+			continue
+		}
+		if files, systemd := slices.Index(words, "files"), slices.Index(words, "systemd"); files < 0 ||
+			systemd < files {
+			found = append(found, finding.New(finding.UserDBGroup, conf,
+				fmt.Sprintf("%s: %q lacks systemd after files, so grants cannot give Unix groups", conf, strings.Join(words, " ")),
+				"write into "+conf+": group: files systemd"))
+		}
+		return found
+	}
+	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group", "write into "+conf+
+		": group: files systemd"))
+}
+
+// checkPackageFiles lets the package tool compare our programs and the PAM module with the installed package.
+func checkPackageFiles(ctx context.Context, p HostState) []Finding {
+	packages := p.Platform.Packages
+	verify := append(slices.Clone(packages.Verify), packages.Host)
+	out, err := system.Runner{Stderr: true}.Run(ctx, verify[0], verify[1:]...)
+	var found []Finding
+	for line := range strings.Lines(string(out)) {
+		words := strings.Fields(line)
+		if len(words) < 2 || !strings.HasPrefix(words[len(words)-1], "/") ||
+			strings.HasPrefix(words[len(words)-1], "/usr/share/") { // images often leave out manuals
+			continue
+		}
+		file := words[len(words)-1]
+		found = append(found, finding.New(finding.FileAltered, file, file+" is not what the package installed",
+			packages.Reinstall(packages.Host)))
+	}
+	if err != nil && len(found) == 0 && len(out) > 0 {
+		found = append(found, finding.New(finding.PackageUnknown, packages.Host, string(out), packages.Install(packages.Host)))
+	}
+	return found
+}
+
+// checkDiskSpace checks the space and the number of files that the spool and the window files need.
+func checkDiskSpace(_ context.Context, p HostState) []Finding {
+	const leastBytes, leastFiles = 64 << 20, 1000
+	var found []Finding
+	for _, dir := range []string{p.Spool, p.RunDir} {
+		var fs unix.Statfs_t
+		if err := unix.Statfs(dir, &fs); err != nil {
+			continue // another finding reports a missing directory
+		}
+		free := fs.Bavail * uint64(fs.Bsize)
+		if free >= leastBytes && (fs.Files == 0 || fs.Ffree >= leastFiles) {
+			continue
+		}
+		what := fmt.Sprintf("%s has only %d MB and %d inodes free; nothing starts once revocations cannot be saved",
+			dir, free>>20, fs.Ffree)
+		found = append(found, finding.New(finding.DiskFull, dir, what, "free some space: df -h "+dir))
+	}
+	return found
+}

@@ -1,0 +1,126 @@
+package doctor
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/system"
+)
+
+// spoolDir has this host's private key.
+const spoolDir = "/var/lib/pim-ssh/host"
+
+// requiredFiles returns the files that pim-ssh needs to work.
+func requiredFiles(platform plan.Platform) []string {
+	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
+	return []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
+		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", pam.ProfileDir + "/" + pam.ObserveProfile,
+		pam.ProfileDir + "/" + pam.EnforceProfile, spoolDir}
+}
+
+// writableByRootOnly returns the files that only root may write: ours, and those that sshd, sudo, PAM and systemd rely
+// on.
+func writableByRootOnly(platform plan.Platform) []string {
+	files := []string{
+		"/etc/pim-ssh/*", plan.EnforcingDir + "/*", spoolDir + "/*", "/run/pim-ssh/*", "/run/pim-ssh/*/*",
+		plan.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
+		system.PasswdFile, "/etc/group", "/etc/shadow", "/etc/gshadow",
+		plan.SSHDConfig, "/etc/ssh/sshd_config.d/*", plan.CAFile, plan.CustodianKeysFile, platform.EnterProgram(),
+		plan.EntriesDir, plan.RecordingsDir, plan.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
+		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
+		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,
+		platform.Sudo.Visudo, platform.Sudo.Cvtsudoers, platform.Programs.Su, platform.Programs.Systemctl,
+	}
+	for _, dir := range platform.Sudo.PluginDirs {
+		files = append(files, dir+"/*")
+	}
+	return append(files, requiredFiles(platform)...)
+}
+
+// verifyOwners checks that only root can write these files and every directory above them.
+func verifyOwners(platform plan.Platform) []Finding {
+	var found []Finding
+	seen := map[string]bool{}
+	for _, pattern := range requiredFiles(platform) {
+		if files, _ := filepath.Glob(pattern); len(files) == 0 { // the patterns are valid
+			found = append(found, finding.New(finding.FileMissing, pattern, pattern+" is missing",
+				platform.Packages.Reinstall(platform.Packages.Host)))
+		}
+	}
+	for _, pattern := range writableByRootOnly(platform) {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			found = append(found, verifyPath(file, seen)...)
+		}
+	}
+	return found
+}
+
+func verifySecrets() []Finding {
+	info, err := os.Stat(spoolDir)
+	if err != nil || info.Mode().Perm()&0o077 == 0 {
+		return nil
+	}
+	return []Finding{finding.New(finding.ReadableByOthers, spoolDir,
+		fmt.Sprintf("%s has mode %04o, and holds this host's private key", spoolDir, info.Mode().Perm()),
+		"chmod 700 "+spoolDir)}
+}
+
+// verifyPath checks a file, the target of a link, and all directories above both, each once.
+func verifyPath(path string, seen map[string]bool) []Finding {
+	if seen[path] {
+		return nil
+	}
+	seen[path] = true
+	info, err := os.Lstat(path)
+	if err != nil {
+		return nil // removed meanwhile
+	}
+	var found []Finding
+	if real, err := filepath.EvalSymlinks(path); err == nil && real != path {
+		found = append(found, verifyPath(real, seen)...)
+	}
+	found = append(found, verifyOwner(path, info)...)
+	if path != "/" {
+		found = append(found, verifyPath(filepath.Dir(path), seen)...)
+	}
+	return found
+}
+
+func verifyOwner(path string, info fs.FileInfo) []Finding {
+	stat, known := info.Sys().(*syscall.Stat_t)
+	mode := info.Mode()
+	switch {
+	case !known || mode&fs.ModeCharDevice != 0: // /dev/null, the target of a masked unit
+		return nil
+	// everybody may ask here, so everybody may write to it
+	case stat.Uid == 0 && path == askSocket && mode&fs.ModeSocket != 0:
+		return nil
+	case stat.Uid != 0:
+		return []Finding{finding.New(finding.FileOwner, path, fmt.Sprintf("%s belongs to uid %d, who can rewrite it", path, stat.Uid),
+			"chown root "+path)}
+	case mode&fs.ModeSymlink != 0:
+		return nil
+	case mode.Perm()&0o002 != 0 && mode&fs.ModeSticky == 0, mode.Perm()&0o020 != 0 && stat.Gid != 0 &&
+		!isPrincipalsSocket(path, stat.Gid):
+		return []Finding{finding.New(finding.FileMode, path, fmt.Sprintf("%s has mode %04o, so accounts other than root can write to it", path,
+			mode.Perm()), "chmod go-w "+path)}
+	}
+	return nil
+}
+
+// askSocket is where everybody may ask for a command.
+const askSocket = "/run/pim-ssh/ask.sock"
+
+// isPrincipalsSocket reports whether the path is the one socket that another group may write to.
+func isPrincipalsSocket(path string, gid uint32) bool {
+	group, err := user.LookupGroup("pim-principals")
+	return path == "/run/pim-ssh/principals.sock" && err == nil && group.Gid == strconv.Itoa(int(gid))
+}

@@ -1,0 +1,215 @@
+package doctor
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// pamService is a PAM service that can open a grant-only account, with the phases that must call our module: account
+// refuses, session moves the process into its grant's unit.
+type pamService struct {
+	service string
+	phases  []string
+}
+
+func pamServices(pam plan.PAM) []pamService {
+	return []pamService{
+		{"sshd", []string{"account", "session"}},
+		{"sudo", []string{"account", "session"}},
+		{"sudo-i", []string{"account", "session"}},
+		{"su", []string{"account"}},
+		{"su-l", []string{"account"}},
+		{"login", []string{"account"}},
+		{"polkit-1", []string{"account", "session"}},
+		{pam.CronService, []string{"account"}},
+		{"atd", []string{"account"}},
+		{"systemd-user", []string{"account"}}, // its processes would keep a group of a grant after the window
+		{"doas", []string{"account"}},
+	}
+}
+
+// pamLine is one line of a stack with its file.
+type pamLine struct{ file, text string }
+
+// verifyServices checks for each service that its own file and the included ones call our module.
+func verifyServices(pam plan.PAM) []Finding {
+	var found []Finding
+	for _, d := range pamServices(pam) {
+		for _, phase := range d.phases {
+			lines, err := readPhase(pam, d.service, phase, 0)
+			if err != nil {
+				found = append(found, enforce.Unreadable("/etc/pam.d/"+d.service, err)...)
+			} else {
+				found = append(found, verifyPhase(pam, d.service, phase, lines)...)
+			}
+		}
+	}
+	return found
+}
+
+// verifyPhase checks that no line before ours can end the phase or jump over us.
+func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding {
+	for i := 0; i < len(lines); i++ {
+		line := lines[i]
+		if line.text == phase+" required pam_pim.so" {
+			return nil
+		}
+		if beginsWith(lines[i:], pam.SessionStart) { // they jump over pam_deny only
+			i += len(pam.SessionStart) - 1
+			continue
+		}
+		if slices.Equal(strings.Fields(line.text), strings.Fields(plan.CustodianLine(phase))) {
+			continue // it ends the phase only for custodians
+		}
+		if mayEnd(line.text, phase) {
+			return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMEndsBeforeOurs, line.file,
+				line.file+": \""+line.text+"\" may end "+service+"'s "+phase+" phase before pam_pim.so is called",
+				"move it in "+line.file+" after the line that includes "+pam.SharedStack(phase))}
+		}
+	}
+	file := "/etc/pam.d/" + service
+	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file, file+" does not call pam_pim.so in its "+phase+" phase",
+		"put this line back into "+file+": "+pam.Include+" "+pam.SharedStack(phase))}
+}
+
+// beginsWith reports whether a stack begins with these lines, of which there is at least one.
+func beginsWith(lines []pamLine, start []string) bool {
+	return len(start) > 0 && len(lines) >= len(start) &&
+		slices.EqualFunc(lines[:len(start)], start, func(l pamLine, text string) bool { return l.text == text })
+}
+
+// mayEnd reports whether a line can keep later lines from running. An account phase that ends with a failure refuses.
+// But sshd ignores a failed session phase, and sudo ignores one of the codes.
+func mayEnd(text, phase string) bool {
+	_, control, _ := strings.Cut(text, " ")
+	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
+		values, _, _ = strings.Cut(values, "]")
+		return slices.ContainsFunc(strings.Fields(values), func(pair string) bool {
+			_, action, _ := strings.Cut(pair, "=")
+			return !slices.Contains([]string{"ok", "ignore", "bad", "reset"}, action) &&
+				(action != "die" || phase == "session")
+		})
+	}
+	control, _, _ = strings.Cut(control, " ")
+	return control != "required" && control != "optional" && (control != "requisite" || phase == "session")
+}
+
+// maxIncludes is how many levels of includes readPhase follows.
+const maxIncludes = 16
+
+// readPhase returns one phase of a service as PAM reads it. A service without a file uses `other`.
+func readPhase(pam plan.PAM, service, phase string, depth int) ([]pamLine, error) {
+	if depth > maxIncludes {
+		return nil, errors.New("/etc/pam.d/" + service + ": includes are nested too deeply; two files may include each other")
+	}
+	file, lines, err := pamFile(pam, service)
+	if err != nil {
+		return nil, err
+	}
+	var out []pamLine
+	for _, text := range lines {
+		words := strings.Fields(strings.TrimPrefix(text, "-"))
+		included := ""
+		switch {
+		case words[0] == "@include" && len(words) > 1:
+			included = words[1]
+		case words[0] != phase || len(words) < 3:
+			continue
+		case words[1] == "include" || words[1] == "substack":
+			included = words[2]
+		default:
+			out = append(out, pamLine{file, strings.Join(words, " ")})
+			continue
+		}
+		inner, err := readPhase(pam, included, phase, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, inner...)
+	}
+	return out, nil
+}
+
+// pamFile finds the file of a service as libpam does.
+func pamFile(pam plan.PAM, service string) (file string, lines []string, err error) {
+	for _, file = range []string{"/etc/pam.d/" + service, pam.VendorDir + "/" + service, "/etc/pam.d/other"} {
+		lines, err = readStack(file)
+		if !os.IsNotExist(err) {
+			return file, lines, err
+		}
+	}
+	return file, nil, err
+}
+
+// verifyPAM checks that our lines are where they have an effect: an empty account stack allows everybody, and
+// pam_systemd has moved the session before a line behind it runs.
+func (p checker) verifyPAM() []Finding {
+	pam := p.Platform.PAM
+	var found []Finding
+	for _, stack := range []struct {
+		name, want string
+		about      finding.Subject
+		holds      func(lines []string) bool
+	}{
+		{pam.AccountStack, "call pam_pim.so first", "", func(lines []string) bool {
+			// behind pam_unix an expired password would end the phase first
+			return slices.Index(lines, "account required pam_pim.so") == 0
+		}},
+		{pam.SessionStack, "call pam_pim.so and then pam_pim.so inside directly before pam_systemd",
+			finding.AboutLoginSessions,
+			hasInsideLines},
+		{pam.NoninteractiveStack, "call pam_pim.so", "", func(lines []string) bool {
+			return slices.Index(lines, "session required pam_pim.so") >= 0
+		}},
+	} {
+		file := "/etc/pam.d/" + stack.name
+		lines, err := readStack(file)
+		if err != nil {
+			found = append(found, enforce.Unreadable(file, err)...)
+		} else if !stack.holds(lines) {
+			found = append(found, finding.NewAbout(stack.about, finding.PAMCommon, file, file+" does not "+stack.want,
+				"save local changes to it, then: "+pam.Regenerate))
+		}
+	}
+	return append(found, verifyServices(pam)...)
+}
+
+func hasInsideLines(session []string) bool {
+	open, inside := slices.Index(session, "session required pam_pim.so"),
+		slices.Index(session, "session [success=1 default=ignore] pam_pim.so inside")
+	for i, line := range session {
+		if plan.CallsSystemd(line) && i != inside+1 {
+			return false
+		}
+	}
+	return open >= 0 && inside > open
+}
+
+// readStack returns the lines of a PAM file without comments, with single spaces, and with phases and controls in lower
+// case, as libpam reads them.
+func readStack(file string) ([]string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var lines []string
+	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", " ")) {
+		line, _, _ = strings.Cut(line, "#")
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+		words[0] = strings.ToLower(words[0])
+		if len(words) > 1 && words[0] != "@include" && !strings.HasPrefix(words[1], "[") {
+			words[1] = strings.ToLower(words[1])
+		}
+		lines = append(lines, strings.Join(words, " "))
+	}
+	return lines, nil
+}

@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"testing"
+
+	"pim-ssh/pam/plan"
+)
+
+func TestPAMLinesThatEndAPhase(t *testing.T) {
+	const account, session = "account required pam_pim.so", "session required pam_pim.so"
+	for sentence, c := range map[string]struct {
+		phase   string
+		lines   []string
+		reached bool
+	}{
+		"nothing before us":           {"account", []string{account}, true},
+		"never asked":                 {"account", []string{"account required pam_unix.so"}, false},
+		"asked in another phase only": {"session", []string{account}, false},
+		"required before us":          {"account", []string{"account required pam_nologin.so", account}, true},
+		"sufficient before us":        {"account", []string{"account sufficient pam_ldap.so", account}, false},
+		"a jump before us": {"account",
+			[]string{"account [success=1 default=ignore] pam_x.so", account}, false},
+		"done before us": {"account", []string{"account [default=done] pam_x.so", account}, false},
+		"a refusal that ends is a refusal": {"account",
+			[]string{"account requisite pam_x.so", "account [success=ok default=die] pam_x.so", account}, true},
+		"a failed session is passed over": {"session", []string{"session requisite pam_x.so", session}, false},
+		"so is one that dies": {"session",
+			[]string{"session [success=ok default=die] pam_x.so", session}, false},
+		"pam_selinux as Debian has it": {"session",
+			[]string{"session [success=ok ignore=ignore module_unknown=ignore default=bad] pam_selinux.so close",
+				session}, true},
+		"Debian's own beginning": {"session", append(append([]string{}, plan.Debian().PAM.SessionStart...), session),
+			true},
+		"Debian's own beginning without deny": {"session",
+			[]string{plan.Debian().PAM.SessionStart[0], plan.Debian().PAM.SessionStart[2], session}, false},
+		"optional for us is not required": {"session", []string{"session optional pam_pim.so"}, false},
+	} {
+		var lines []pamLine
+		for _, text := range c.lines {
+			lines = append(lines, pamLine{"/etc/pam.d/x", text})
+		}
+		if got := verifyPhase(plan.Debian().PAM, "x", c.phase, lines); (got == nil) != c.reached {
+			t.Errorf("%s: %v", sentence, got)
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package doctor
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// verifySudoers checks that our rule that denies everything comes last, because the last matching rule wins.
+func verifySudoers() []Finding {
+	text, err := os.ReadFile(plan.SudoersFile)
+	if err != nil {
+		return enforce.Unreadable(plan.SudoersFile, err)
+	}
+	var found []Finding
+	last := ""
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSpace(line)
+		if line != "" && (!strings.HasPrefix(line, "#") || strings.HasPrefix(line, "#include")) {
+			last = line
+		}
+	}
+	if !slices.Contains([]string{"@includedir /etc/sudoers.d", "#includedir /etc/sudoers.d"}, last) {
+		found = append(found, finding.New(finding.SudoersLastLine, plan.SudoersFile, plan.SudoersFile+": its last line is "+last+
+			", which could override the rule that denies everything", "make @includedir /etc/sudoers.d its last line"))
+	}
+	entries, err := os.ReadDir(filepath.Dir(plan.SudoersDropIn))
+	if err != nil {
+		return append(found, enforce.Unreadable(filepath.Dir(plan.SudoersDropIn), err)...)
+	}
+	for _, e := range entries {
+		name := e.Name()
+		read := !strings.Contains(name, ".") && !strings.HasSuffix(name, "~")
+		if read && name > filepath.Base(plan.SudoersDropIn) {
+			path := filepath.Join(filepath.Dir(plan.SudoersDropIn), name)
+			found = append(found, finding.New(finding.SudoersAfterOurs, path, path+" is read after zz-pim-ssh and could override it",
+				"rename it so that it sorts before zz-pim-ssh"))
+		}
+	}
+	return found
+}
+
+// verifySudoSources checks that sudo uses only the sudoers file. Rules from LDAP or SSSD, another sudoers file or
+// another policy plugin could override our rule or never reach it.
+func verifySudoSources() []Finding {
+	const nsswitch, conf = "/etc/nsswitch.conf", "/etc/sudo.conf"
+	var found []Finding
+	sources, err := linesOf(nsswitch)
+	if err != nil {
+		found = append(found, enforce.Unreadable(nsswitch, err)...)
+	}
+	found = append(found, verifySudoSource(nsswitch, sources)...)
+	plugins, err := linesOf(conf)
+	if err != nil {
+		found = append(found, enforce.Unreadable(conf, err)...)
+	}
+	return append(found, verifySudoPlugins(conf, plugins)...)
+}
+
+// verifySudoSource and verifySudoPlugins read lines like sudo, which ignores case and joins lines at a backslash.
+func verifySudoSource(nsswitch string, sources [][]string) []Finding {
+	var found []Finding
+	for _, words := range sources {
+		line := strings.Join(words, " ")
+		list, ours := strings.CutPrefix(strings.ToLower(line), "sudoers:")
+		if last := strings.Fields(list); ours &&
+			(len(last) == 0 || last[len(last)-1] != "files" || strings.Contains(list, "[")) {
+			found = append(found, finding.New(finding.SudoersSources, nsswitch, nsswitch+": \""+line+
+				"\" lets rules from another source override the rule that denies everything",
+				"write into /etc/nsswitch.conf: sudoers: files"))
+		}
+	}
+	return found
+}
+
+func verifySudoPlugins(conf string, plugins [][]string) []Finding {
+	var found []Finding
+	for _, words := range plugins {
+		line := strings.Join(words, " ")
+		keyword := strings.ToLower(words[0])
+		switch {
+		case strings.HasSuffix(line, "\\"), keyword == "plugin" && !isSudoPlugin(words[1:]):
+			found = append(found, finding.New(finding.SudoConfPlugin, conf, conf+": \""+line+
+				"\" could make sudo ignore our rules",
+				"write into /etc/sudo.conf: Plugin sudoers_policy sudoers.so"))
+		case keyword == "path" && len(words) > 1 && strings.EqualFold(words[1], "plugin_dir"):
+			found = append(found, finding.New(finding.SudoConfPluginDir, conf, conf+": \""+line+
+				"\" makes sudo load plugins from another directory", "remove the line from /etc/sudo.conf"))
+		}
+	}
+	return found
+}
+
+// isSudoPlugin reports whether a plugin is one of sudo's own, without options. Others may decide anything.
+func isSudoPlugin(plugin []string) bool {
+	return len(plugin) == 2 && slices.Contains([]string{"sudoers_policy", "sudoers_io", "sudoers_audit"}, plugin[0]) &&
+		plugin[1] == "sudoers.so"
+}
+
+// linesOf returns the lines of a file as words, without comments and empty lines. A missing file has none.
+func linesOf(file string) ([][]string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var out [][]string
+	for line := range strings.Lines(string(text)) {
+		line, _, _ = strings.Cut(line, "#")
+		if words := strings.Fields(line); len(words) > 0 {
+			out = append(out, words)
+		}
+	}
+	return out, nil
+}

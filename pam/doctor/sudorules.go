@@ -1,0 +1,215 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
+)
+
+// openWindows has the window file of each open grant.
+const openWindows = "/run/pim-ssh/open"
+
+// verifySudoRules reads all rules with sudo's own parser. Only exemptions and rules of grants may follow our rule that
+// denies everything.
+func (p checker) verifySudoRules(ctx context.Context) []Finding {
+	if err := enforce.CheckSudoers(ctx, p.Platform.Sudo, plan.SudoersFile); err != nil {
+		return []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(), "repair that line; then: visudo -c")}
+	}
+	all, err := allSudoers(ctx, p.Platform.Sudo)
+	if err != nil {
+		return enforce.Unreadable(plan.SudoersFile, err)
+	}
+	return slices.Concat(p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
+}
+
+// asksPAM are the options that make sudo ask PAM, with the values that they must have.
+var asksPAM = map[string]any{"pam_acct_mgmt": true, "pam_session": true, "pam_service": "sudo",
+	"pam_login_service": "sudo-i", "pam_askpass_service": "sudo"}
+
+// verifyAsksPAM checks that no Defaults line turns off the options that our drop-in sets for all commands. Only later
+// lines for commands could.
+func verifyAsksPAM(all sudoers.File) []Finding {
+	pinned, wrong := map[string]bool{}, map[string]any{}
+	for _, d := range all.Defaults {
+		forAll := len(d.Binding) == 1 && d.Binding[0]["command"] == "ALL" && d.Binding[0]["negated"] == nil
+		forCommands := slices.ContainsFunc(d.Binding,
+			func(b sudoers.Item) bool { return b["command"] != nil || b["cmndalias"] != nil })
+		set := map[string]any{}
+		for _, options := range d.Options {
+			maps.Copy(set, options)
+		}
+		for option, want := range asksPAM {
+			value, isSet := set[option]
+			switch {
+			case isSet && value == want && forAll:
+				pinned[option] = true
+				delete(wrong, option)
+			case isSet && value != want && (!pinned[option] || forCommands):
+				wrong[option] = value
+			}
+		}
+	}
+	var found []Finding
+	for _, option := range slices.Sorted(maps.Keys(wrong)) {
+		found = append(found, finding.NewAbout(finding.Subject(option), finding.SudoWithoutPAM, option,
+			fmt.Sprintf("Defaults %s (%v) in sudoers changes how sudo asks PAM about commands", option, wrong[option]),
+			"find the line and remove it: grep -rn "+option+" /etc/sudoers /etc/sudoers.d"))
+	}
+	return found
+}
+
+func allSudoers(ctx context.Context, sudo plan.Sudo) (sudoers.File, error) {
+	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", plan.SudoersFile)
+	if err != nil {
+		return sudoers.File{}, err
+	}
+	return sudoers.Parse(out)
+}
+
+// verifyOrder checks that only exemptions and rules with an end follow our rule that denies everything.
+func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
+	deny := -1
+	for i, rule := range rules {
+		if rule.DeniesAll() {
+			deny = i
+		}
+	}
+	if deny < 0 {
+		return []Finding{finding.New(finding.SudoersNoDeny, plan.SudoersFile,
+			"sudo does not read "+plan.SudoersDropIn+", so the rule that denies everything is missing", enforce.RunEnforce)}
+	}
+	var found []Finding
+	for _, rule := range rules[deny+1:] {
+		if !rule.HasNotAfter() && !p.exempts(rule) {
+			found = append(found, finding.NewAbout(p.ruleAbout(rule), finding.SudoersRuleBehindDeny, plan.SudoersFile,
+				"a sudo rule for "+rule.UserNames()+" comes after the rule that denies everything, and has no end",
+				"find it and remove it: grep -rn "+rule.UserNames()+
+					" /etc/sudoers /etc/sudoers.d /run/pim-ssh/sudoers.d"))
+		}
+	}
+	return found
+}
+
+// exempts reports whether a rule belongs to custodians or to an exemption of host.yaml. Verify compares the
+// commands.
+func (p checker) exempts(r sudoers.Spec) bool {
+	if p.Breakglass != nil && r.UserNames() == string(policy.BreakglassAccount) {
+		return true
+	}
+	return len(r.Users) == 1 && slices.ContainsFunc(p.Exempt, func(e plan.Exempt) bool {
+		return r.Users[0]["username"] == string(e.Account)
+	})
+}
+
+// ruleAbout returns the subject of a rule after our deny rule. Such a rule helps only holders of a grant,
+// because PAM refuses everybody else.
+func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
+	for _, user := range r.Users {
+		name, named := user["username"].(string)
+		if !named || name == "ALL" || user["negated"] != nil || slices.Contains(p.People, statement.Account(name)) {
+			return ""
+		}
+	}
+	return finding.AboutServiceAccount
+}
+
+// wideningDefaults are Defaults that let an allowed command run another one, through the caller's environment or files,
+// or through somebody else's code.
+var wideningDefaults = []struct {
+	option string
+	value  any            // nil: any value
+	holds  *regexp.Regexp // a pattern for the members of a list; nil: any
+}{
+	{"env_reset", false, nil},
+	{"setenv", true, nil},
+	{"env_keep", nil,
+		regexp.MustCompile(`^(\*|LD_|PYTHON|PERL|RUBY|BASH_ENV|ENV$|IFS|GCONV|LOCPATH|NLSPATH|PATH$|SHELLOPTS|PS4|NODE_|JAVA)`)},
+	{"sudoedit_follow", true, nil},
+	{"sudoedit_checkdir", false, nil},
+	{"group_plugin", nil, nil},
+	{"noexec_file", nil, nil},
+}
+
+func verifyDefaults(all sudoers.File) []Finding {
+	var found []Finding
+	for _, d := range all.Defaults {
+		for _, option := range d.Options {
+			found = append(found, verifyOptions(option)...)
+		}
+	}
+	return found
+}
+
+func verifyOptions(option sudoers.Item) []Finding {
+	var found []Finding
+	for _, w := range wideningDefaults {
+		value, set := option[w.option]
+		if !set || w.value != nil && value != w.value || w.holds != nil && !lists(option, w.option, w.holds) {
+			continue
+		}
+		found = append(found, finding.New(finding.SudoersDefaults, w.option,
+			fmt.Sprintf("Defaults %s (%v) in sudoers lets the holder of a grant turn an allowed command into another", w.option, value),
+			"find the line and remove it: grep -rn "+w.option+" /etc/sudoers /etc/sudoers.d"))
+	}
+	return found
+}
+
+// lists reports whether a value of the option matches. An option that removes values from a list never does.
+func lists(option sudoers.Item, name string, pattern *regexp.Regexp) bool {
+	if option["operation"] == "list_remove" {
+		return false
+	}
+	values, isList := option[name].([]any)
+	if !isList {
+		values = []any{option[name]}
+	}
+	return slices.ContainsFunc(values, func(v any) bool { return pattern.MatchString(fmt.Sprint(v)) })
+}
+
+// verifyRuleFiles checks that the directory of grants' rules has only files of open grants.
+func verifyRuleFiles(rules, windows string) []Finding {
+	entries, err := os.ReadDir(rules)
+	if os.IsNotExist(err) {
+		return nil // before the agent has run
+	}
+	if err != nil {
+		return enforce.Unreadable(rules, err)
+	}
+	var found []Finding
+	for _, e := range entries {
+		if strings.Contains(e.Name(), ".") || strings.HasSuffix(e.Name(), "~") {
+			continue // being written; sudo does not read it
+		}
+		path := filepath.Join(rules, e.Name())
+		if stem, ours := strings.CutPrefix(e.Name(), "g-"); ours &&
+			hasWindowFile(path, filepath.Join(windows, stem+".json")) {
+			continue
+		}
+		found = append(found, finding.New(finding.SudoersOfNoGrant, path, path+
+			" belongs to no open grant, and sudo reads it after the rule that denies everything", "rm "+path))
+	}
+	return found
+}
+
+// hasWindowFile reports whether a grant's rules have their window file. When a grant ends, its rules go first and its
+// window file second. So if that is missing, the rules are wrong only if they still exist afterwards.
+func hasWindowFile(rules, window string) bool {
+	if _, err := os.Lstat(window); err == nil {
+		return true
+	}
+	_, err := os.Lstat(rules)
+	return os.IsNotExist(err)
+}

@@ -1,0 +1,138 @@
+package doctor
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sudoers"
+)
+
+// Only exemptions and rules with an end may follow our deny rule. Anything may come before it.
+func TestSudoRulesAfterOurDeny(t *testing.T) {
+	const deny = `{"User_List":[{"username":"ALL"},{"userid":0,"negated":true}],` +
+		`"Cmnd_Specs":[{"runasusers":[{"username":"ALL"}],"Commands":[{"command":"ALL","negated":true}]}]}`
+	rule := func(who, options string) string {
+		return `{"User_List":[{` + who + `}],"Cmnd_Specs":[{"runasusers":[{"username":"root"}],"Options":[` + options +
+			`],"Commands":[{"command":"ALL"}]}]}`
+	}
+	p := checkerOf(plan.Plan{Exempt: []plan.Exempt{{Account: "backup"}}})
+	for sentence, c := range map[string]struct {
+		rules string
+		want  []string
+	}{
+		"only ours":           {rule(`"username":"root"`, "") + "," + deny, nil},
+		"no rule at all":      {"", []string{"sudoers_no_deny"}},
+		"our deny is missing": {rule(`"usergroup":"sudo"`, ""), []string{"sudoers_no_deny"}},
+		"a grant's":           {deny + "," + rule(`"username":"alice"`, `{"notafter":"20261123"}`), nil},
+		"one that never ends": {deny + "," + rule(`"username":"alice"`, `{"setenv":true}`),
+			[]string{"sudoers_rule_behind_deny"}},
+		"exempt": {deny + "," + rule(`"username":"backup"`, ""), nil},
+		"exempt and another": {deny + "," + rule(`"username":"backup"},{"username":"alice"`, ""),
+			[]string{"sudoers_rule_behind_deny"}},
+		"a group's": {deny + "," + rule(`"usergroup":"sudo"`, ""),
+			[]string{"sudoers_rule_behind_deny"}},
+		"a second deny after the rule": {deny + "," + rule(`"username":"alice"`, "") + "," + deny, nil},
+	} {
+		var all sudoers.File
+		if err := json.Unmarshal([]byte(`{"User_Specs":[`+c.rules+`]}`), &all); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(c.want, ids(p.verifyOrder(all.Specs))); diff != "" {
+			t.Errorf("%s: %s", sentence, diff)
+		}
+	}
+}
+
+// A rule after our deny rule helps only people who may hold a grant, because PAM refuses service accounts.
+func TestSudoRuleAfterOurDenyForServiceAccounts(t *testing.T) {
+	p := checkerOf(plan.Plan{People: []statement.Account{"alice"}})
+	for users, want := range map[string]finding.Parts{
+		`{"username":"alice"}`: "sudo", `{"username":"monitor"}`: "", `{"username":"monitor"},{"username":"alice"}`: "sudo",
+		`{"username":"ALL"}`: "sudo", `{"usergroup":"ops"}`: "sudo", `{"username":"monitor","negated":true}`: "sudo",
+	} {
+		var rule sudoers.Spec
+		if err := json.Unmarshal([]byte(`{"User_List":[`+users+`]}`), &rule); err != nil {
+			t.Fatal(err)
+		}
+		if got := finding.NewAbout(p.ruleAbout(rule), finding.SudoersRuleBehindDeny, "", "", "").Withholds; got != want {
+			t.Errorf("%s: withholds %q, want %q", users, got, want)
+		}
+	}
+}
+
+func TestWideningSudoDefaults(t *testing.T) {
+	for options, wide := range map[string]bool{
+		`{"env_reset":true}`: false, `{"env_reset":false}`: true, `{"setenv":true}`: true, `{"use_pty":true}`: false,
+		`{"operation":"list_add","env_keep":["LANG","LC_ALL"]}`:     false,
+		`{"operation":"list_add","env_keep":["LANG","LD_PRELOAD"]}`: true,
+		`{"operation":"list_remove","env_keep":["LD_PRELOAD"]}`:     false, `{"env_keep":["PYTHONPATH"]}`: true,
+		`{"env_keep":"*"}`:        true,
+		`{"group_plugin":"x.so"}`: true, `{"sudoedit_checkdir":false}`: true, `{"sudoedit_checkdir":true}`: false,
+	} {
+		var all sudoers.File
+		if err := json.Unmarshal([]byte(`{"Defaults":[{"Options":[`+options+`]}]}`), &all); err != nil {
+			t.Fatal(err)
+		}
+		if got := verifyDefaults(all); (len(got) > 0) != wide {
+			t.Errorf("%s: %v", options, ids(got))
+		}
+	}
+}
+
+func checkerOf(p plan.Plan) checker { return checker{enforce.Host{Plan: p}} }
+
+func ids(found []Finding) []string {
+	var all []string
+	for _, p := range found {
+		all = append(all, string(p.ID))
+	}
+	return all
+}
+
+// Our Defaults for all commands override all others except later ones for commands.
+func TestSudoDefaultsThatSkipPAM(t *testing.T) {
+	const ours = `{"Binding":[{"command":"ALL"}],` +
+		`"Options":[{"pam_acct_mgmt":true},{"pam_session":true},{"pam_service":"sudo"}]}`
+	for defaults, want := range map[string]int{
+		ours: 0,
+		`{"Options":[{"pam_session":false}]},` + ours:                                         0,
+		ours + `,{"Binding":[{"username":"alice"}],"Options":[{"pam_session":false}]}`:        0,
+		ours + `,{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]}`: 1,
+		ours + `,{"Binding":[{"cmndalias":"X"}],"Options":[{"pam_service":"other"}]}`:         1,
+		`{"Options":[{"pam_session":false},{"pam_acct_mgmt":false}]}`:                         2,
+		`{"Options":[{"pam_session":true},{"use_pty":true}]}`:                                 0,
+		`{"Binding":[{"command":"/usr/bin/id"}],"Options":[{"pam_acct_mgmt":false}]},` + ours: 0,
+	} {
+		var all sudoers.File
+		if err := json.Unmarshal([]byte(`{"Defaults":[`+defaults+`]}`), &all); err != nil {
+			t.Fatal(err)
+		}
+		if got := ids(verifyAsksPAM(all)); len(got) != want {
+			t.Errorf("%s: %q, want %d", defaults, got, want)
+		}
+	}
+}
+
+// Rules before our deny rule have an effect again once the host no longer enforces. Root's own rule always has.
+func TestIneffectiveRules(t *testing.T) {
+	const deny = `{"User_List":[{"username":"ALL"},{"userid":0,"negated":true}],` +
+		`"Cmnd_Specs":[{"runasusers":[{"username":"ALL"}],"Commands":[{"command":"ALL","negated":true}]}]}`
+	rule := func(who string) string {
+		return `{"User_List":[{` + who + `}],"Cmnd_Specs":[{"Commands":[{"command":"/usr/bin/id"},{"cmndalias":"X"}]}]}`
+	}
+	var all sudoers.File
+	text := `{"User_Specs":[` + rule(`"username":"root"`) + "," + rule(`"usergroup":"sudo"`) + "," + deny + "," +
+		rule(`"username":"backup"`) + `]}`
+	if err := json.Unmarshal([]byte(text), &all); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff([]string{"a sudo rule for sudo: /usr/bin/id, X"}, ineffectiveRules(all.Specs)); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -1,0 +1,151 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+)
+
+// Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would end
+// everybody's sessions.
+func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
+	rules, records := t.TempDir(), t.TempDir()
+	file := func(n int) string { return filepath.Join(rules, fmt.Sprintf("g-%04d", n)) }
+	record := func(n int) string { return filepath.Join(records, fmt.Sprintf("%04d.json", n)) }
+	const many = 2000
+	for n := range many {
+		if err := errors.Join(os.WriteFile(record(n), nil, 0o600), os.WriteFile(file(n), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ended := make(chan error)
+	go func() {
+		var err error
+		for n := many - 1; n >= 0; n-- {
+			err = errors.Join(err, os.Remove(file(n)), os.Remove(record(n)))
+		}
+		ended <- err
+	}()
+	for {
+		if found := verifyRuleFiles(rules, records); len(found) > 0 {
+			t.Fatalf("%d findings, the first: %s", len(found), found[0].What)
+		}
+		select {
+		case err := <-ended:
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(file(1), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if found := verifyRuleFiles(rules, records); len(found) != 1 || found[0].ID != "sudoers_of_no_grant" {
+				t.Errorf("a file without a grant: %v", found)
+			}
+			return
+		default:
+		}
+	}
+}
+
+// libpam ignores case. A line that ends a phase before ours must be found in any case.
+func TestThreatPAMLinesInCapitalsAreFound(t *testing.T) {
+	dir := t.TempDir()
+	for sentence, c := range map[string]struct {
+		text    string
+		reached bool
+	}{
+		"a phase":      {"Account sufficient pam_permit.so\naccount required pam_pim.so\n", false},
+		"an include":   {"ACCOUNT INCLUDE " + filepath.Join(dir, "permits") + "\naccount required pam_pim.so\n", false},
+		"another file": {"@INCLUDE " + filepath.Join(dir, "permits") + "\naccount required pam_pim.so\n", false},
+		"ours":         {"ACCOUNT Required pam_pim.so\n", true},
+	} {
+		file := filepath.Join(dir, "service")
+		if err := errors.Join(os.WriteFile(file, []byte(c.text), 0o644),
+			os.WriteFile(filepath.Join(dir, "permits"), []byte("ACCOUNT sufficient pam_permit.so\n"),
+				0o644)); err != nil {
+			t.Fatal(err)
+		}
+		lines, err := readPhase(plan.Debian().PAM, "../.."+file, "account", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := verifyPhase(plan.Debian().PAM, "service", "account", lines); (p == nil) != c.reached {
+			t.Errorf("%s: %q: %v", sentence, lines, p)
+		}
+	}
+	for _, line := range []string{"SESSION optional pam_systemd.so",
+		"session optional /usr/lib/security/pam_systemd.so", "-Session optional pam_systemd.so"} {
+		if !plan.CallsSystemd(line) {
+			t.Errorf("%q moves sessions out of their units", line)
+		}
+	}
+}
+
+// An sshd with another PAM service name uses a stack without our module.
+func TestThreatSSHDWithAnotherPAMServiceIsFound(t *testing.T) {
+	have := sshd.ParseSettings("usepam yes\npamservicename sshd\n")
+	for _, s := range (plan.Plan{}).GrantOnlySettings() {
+		have[strings.ToLower(s.Keyword)] = []string{s.Value}
+	}
+	if found := (checker{}).verifyGrantOnly(sshd.Server{}, "root", sshd.Local(), have); len(found) > 0 {
+		t.Errorf("%q", ids(found))
+	}
+	have["pamservicename"] = []string{"other"}
+	if found := ids((checker{}).verifyGrantOnly(sshd.Server{}, "root", sshd.Local(), have)); !slices.Equal(found,
+		[]string{"sshd_without_pam"}) {
+		t.Errorf("%q", found)
+	}
+}
+
+// pam_systemd before our line, with another control or path, moves sessions out of their grant's unit.
+func TestThreatOtherLinesThatMoveSessionsAreFound(t *testing.T) {
+	ours := []string{"session required pam_pim.so", "session [success=1 default=ignore] pam_pim.so inside",
+		"session optional pam_systemd.so"}
+	if !hasInsideLines(ours) || !hasInsideLines(ours[:2]) {
+		t.Error("our own lines are refused")
+	}
+	for _, line := range []string{"session required pam_systemd.so",
+		"session optional /usr/lib/x86_64-linux-gnu/security/pam_systemd.so",
+		"-session optional pam_systemd.so class=user"} {
+		if hasInsideLines(append([]string{line}, ours...)) || hasInsideLines(append(slices.Clone(ours), line)) {
+			t.Errorf("%q is not seen", line)
+		}
+	}
+}
+
+// sudo.conf and nsswitch.conf name another policy source in a form that sudo accepts.
+func TestThreatOtherSudoPolicySourcesAreFound(t *testing.T) {
+	for text, want := range map[string]int{
+		"Plugin sudoers_policy sudoers.so\nPlugin sudoers_io sudoers.so\nSet disable_coredump false\n": 0,
+		"plugin sudoers_policy /tmp/x.so\n":                  1,
+		"Plugin innocent x.so\n":                             1,
+		"Plugin sudoers_policy sudoers.so sudoers_file=/x\n": 1,
+		"Plug\\\nin innocent x.so\n":                         1,
+		"path PLUGIN_DIR /tmp\n":                             1,
+		"Path askpass /usr/bin/ssh-askpass\n":                0,
+		"sudoers: files\n":                                   0,
+		"sudoers:sss files\n":                                0,
+		"SUDOERS: files sss\n":                               1,
+		"sudoers:files sss\n":                                1,
+		"sudoers: ldap [SUCCESS=return] files\n":             1,
+	} {
+		file := filepath.Join(t.TempDir(), "conf")
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		lines, err := linesOf(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := append(verifySudoPlugins(file, lines), verifySudoSource(file, lines)...); len(found) != want {
+			t.Errorf("%q: %q", text, ids(found))
+		}
+	}
+}

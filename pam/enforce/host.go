@@ -1,0 +1,82 @@
+package enforce
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
+)
+
+// Host is this machine, with the plan that it must enforce.
+type Host struct {
+	plan.Plan
+	Unattended   bool // the agent applies the plan, so sshd is reloaded only if our files for it change
+	StopServices bool // root asked to stop the user services of grant-only accounts
+
+	passwd       system.Passwd
+	uids         map[statement.Account]uint32
+	accountTaken bool // the account breakglass belongs to somebody else, so there are no custodians here
+	trial        bool // files are written to an overlay, and systemd is told nothing
+}
+
+// A Check returns all findings about a host on which a plan has been written. doctor.Findings is one.
+type Check func(context.Context, Host) []finding.Finding
+
+// WithAccounts reads the machine's accounts as they are now, and fits the plan to them. The Verify methods need that.
+func (h Host) WithAccounts() (Host, error) {
+	passwd, err := system.ReadPasswd(system.PasswdFile)
+	if err != nil {
+		return h, err
+	}
+	return h.withPasswd(passwd), nil
+}
+
+func (h Host) withPasswd(passwd system.Passwd) Host {
+	h.passwd, h.uids = passwd, map[statement.Account]uint32{}
+	for _, a := range passwd {
+		if name, err := statement.ParseAccount(a.Name); err == nil { // no policy and no Match can have other names
+			h.uids[name] = a.UID
+		}
+	}
+	h.Plan = h.WithAliases(h.uids)
+	return h.withoutTakenAccount()
+}
+
+// OtherAccounts returns the local accounts that also open without a grant, sorted.
+func (h Host) OtherAccounts() []statement.Account {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.uids)), func(a statement.Account) bool {
+		return slices.Contains(h.GrantOnly, a)
+	})
+}
+
+// caFileShared reports whether any sshd trusts our CA file outside of our drop-in.
+func (h Host) caFileShared(ctx context.Context) bool {
+	return slices.ContainsFunc(sshd.Find(ctx, h.Platform).Servers, func(s sshd.Server) bool {
+		config, _ := sshd.ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
+		return config.SharesCAFile()
+	})
+}
+
+// run runs a tool that may change the machine.
+func (h Host) run(ctx context.Context, tool string, args ...string) ([]byte, error) {
+	runner := system.Runner{Env: h.Platform.PAM.Env}
+	if h.trial { // systemctl then changes files only, and ignores commands for PID 1
+		runner.Env = append(slices.Clone(runner.Env), "SYSTEMD_OFFLINE=1")
+	}
+	return runner.Run(ctx, tool, args...)
+}
+
+// Error is a finding that stops enforce.
+type Error struct{ finding.Finding }
+
+func (e *Error) Error() string { return e.What }
+
+// withHint returns an error that says what to do next.
+func withHint(what, next string) error {
+	return &Error{finding.New(finding.EnforceRefuses, "enforce", what, next)}
+}

@@ -1,0 +1,59 @@
+package enforce
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/plan"
+)
+
+// enableProfiles lets the system's tool insert our lines into the shared PAM stacks.
+func (h Host) enableProfiles(ctx context.Context, names ...string) error {
+	pam, packages := h.Platform.PAM, h.Platform.Packages
+	for _, name := range names {
+		if _, err := os.Stat(filepath.Join(pam.ProfileDir, name)); err != nil {
+			return withHint("the PAM profile "+name+" is missing: "+err.Error(), packages.Reinstall(packages.Host))
+		}
+	}
+	if _, err := h.run(ctx, pam.Tool, slices.Concat(pam.Enable, names)...); err != nil {
+		return withHint(err.Error(), pam.Tool+" --help")
+	}
+	return nil
+}
+
+func (h Host) disableProfiles(ctx context.Context) error {
+	pam := h.Platform.PAM
+	_, err := h.run(ctx, pam.Tool, slices.Concat(pam.Disable, []string{pam.ObserveProfile, pam.EnforceProfile})...)
+	return err
+}
+
+// callsOurModule matches a PAM file that names our module outside of a comment.
+var callsOurModule = regexp.MustCompile(`(?m)^[^#\n]*pam_pim\.so`)
+
+// verifyReleased checks that no PAM service calls our module. The tool changes no file if somebody changed one locally.
+func (h Host) verifyReleased() error {
+	files, err := filepath.Glob(plan.PAMDir + "/*")
+	if err != nil {
+		return err
+	}
+	var calling []string
+	for _, path := range files {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if callsOurModule.Match(text) {
+			calling = append(calling, path)
+		}
+	}
+	if len(calling) == 0 {
+		return nil
+	}
+	all := strings.Join(calling, " ")
+	return withHint(all+" still call pam_pim.so: "+h.Platform.PAM.Tool+" skips files that were changed locally",
+		"sed -i /pam_pim.so/d "+all)
+}

@@ -1,0 +1,87 @@
+package enforce
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// RunEnforce is the next step for findings that enforce repairs.
+const RunEnforce = "pim-hostd enforce"
+
+// Changes lists for people what a first enforcement changes.
+func (h Host) Changes() []string {
+	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "PAM's stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
+		"user managers of accounts that only a grant opens (masked)"}
+	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn} {
+		if _, err := os.Lstat(file); err == nil {
+			files = append(files, file)
+		}
+	}
+	if h.Breakglass != nil {
+		files = append(files, "an account breakglass", plan.CustodianKeysFile, plan.BreakglassUnitFile)
+	}
+	return files
+}
+
+// Verify checks that what Apply wrote is still there, except for break-glass.
+func (h Host) Verify() []finding.Finding {
+	var found []finding.Finding
+	for _, file := range []struct{ path, content string }{{plan.SSHDDropIn, h.SSHD()}, {plan.CAFile, h.CAKeys()},
+		{plan.SudoersDropIn, h.Sudoers()}} {
+		text, err := os.ReadFile(file.path)
+		if err != nil {
+			found = append(found, finding.New(finding.FileGone, file.path, err.Error(), RunEnforce))
+		} else if string(text) != file.content {
+			found = append(found, finding.New(finding.FileChanged, file.path, file.path+" differs from what the policy needs",
+				RunEnforce))
+		}
+	}
+	marker := filepath.Join(plan.EnforcingDir, plan.ConsoleRefused)
+	if _, err := os.Lstat(marker); (err == nil) != (h.Console == policy.ConsoleRefuses) {
+		found = append(found, finding.New(finding.ConsoleMode, marker,
+			"the console setting of this host differs from the policy's", RunEnforce))
+	}
+	for _, a := range h.ModuleNames() {
+		path := filepath.Join(plan.EnforcingDir, string(a))
+		if _, err := os.Lstat(path); err != nil && a != plan.ConsoleRefused {
+			found = append(found, finding.New(finding.AccountNotGoverned, string(a),
+				"the PAM module does not know that "+string(a)+" needs a grant: "+err.Error(), RunEnforce))
+		}
+	}
+	return slices.Concat(found, h.verifyOwnStacks(), h.verifySchedulers())
+}
+
+// verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.
+func (h Host) verifyOwnStacks() []finding.Finding {
+	files, err := h.ownStacks()
+	if err != nil {
+		return Unreadable(plan.PAMDir, err)
+	}
+	var found []finding.Finding
+	for _, path := range files {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			found = append(found, Unreadable(path, err)...)
+			continue
+		}
+		lines := slices.Collect(strings.Lines(string(text)))
+		for i, line := range lines {
+			if plan.CallsSystemd(line) && (i == 0 || lines[i-1] != plan.InsideLine) {
+				found = append(found, finding.New(finding.PAMMovesSessions, path,
+					path+" lacks our line before pam_systemd, which would move a session out of its grant's unit", RunEnforce))
+			}
+		}
+	}
+	return found
+}
+
+// Unreadable returns the finding for a file that cannot be read: anything could be in it.
+func Unreadable(path string, err error) []finding.Finding {
+	return []finding.Finding{finding.New(finding.Unreadable, path, err.Error(), "check the file: ls -l "+path)}
+}

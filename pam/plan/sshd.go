@@ -1,0 +1,115 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	// SSHDConfig is sshd's default configuration file.
+	SSHDConfig = "/etc/ssh/sshd_config"
+	// SSHDDropIn is the path of Plan.SSHD.
+	SSHDDropIn = "/etc/ssh/sshd_config.d/00-pim-ssh.conf"
+	// CAFile is the path of Plan.CAKeys.
+	CAFile = "/etc/ssh/pim-ssh-ca.pub"
+	// PenaltiesDropIn is the path of Penalties.
+	PenaltiesDropIn = "/etc/ssh/sshd_config.d/zz-pim-ssh.conf"
+)
+
+// Penalties keeps sshd from refusing everybody behind an address, custodians too, after a few logins without a grant
+// from there. sshd has no such setting for single accounts.
+const Penalties = header + "PerSourcePenalties authfail:0s\n"
+
+// Setting is a line of sshd_config.
+type Setting struct{ Keyword, Value string }
+
+// publicKeyAlone disables every other way to log in.
+var publicKeyAlone = []Setting{
+	{"PasswordAuthentication", "no"},
+	{"KbdInteractiveAuthentication", "no"},
+	{"HostbasedAuthentication", "no"},
+	{"GSSAPIAuthentication", "no"},
+	{"KerberosAuthentication", "no"},
+	{"PermitEmptyPasswords", "no"},
+}
+
+// GrantOnlySettings returns sshd's settings for grant-only accounts: only certificates of our CA open them, and the
+// agent judges these. It does not forbid what a role here permits. For that the host's own setting counts, and the
+// certificate: the agent refuses one that permits more than its role.
+func (p Plan) GrantOnlySettings() []Setting {
+	all := slices.Concat([]Setting{
+		{"TrustedUserCAKeys", CAFile},
+		{"AuthorizedPrincipalsCommand", p.Platform.PrincipalsProgram() + " %u %t %k %K"},
+		{"AuthorizedPrincipalsCommandUser", "pim-principals"},
+		{"AuthorizedPrincipalsFile", "none"},
+		{"AuthorizedKeysFile", "none"},
+		{"AuthorizedKeysCommand", "none"},
+		{"AuthenticationMethods", "publickey"},
+		{"PubkeyAuthentication", "yes"},
+		{"MaxAuthTries", "20"}, // ssh offers every certificate in the ssh-agent, one for each grant
+	}, publicKeyAlone, []Setting{
+		{"PermitRootLogin", "prohibit-password"},
+		{"AllowTcpForwarding", "no"},
+		{"AllowStreamLocalForwarding", "no"},
+		{"AllowAgentForwarding", "no"},
+		{"X11Forwarding", "no"},
+		{"PermitTunnel", "no"},
+		{"PermitUserRC", "no"},
+	})
+	return slices.DeleteFunc(all, func(s Setting) bool { return slices.Contains(p.Permit, forbiddenBy[s.Keyword]) })
+}
+
+// forbiddenBy has the permission that a keyword of GrantOnlySettings forbids.
+var forbiddenBy = map[string]policy.Permission{
+	"AllowTcpForwarding":         policy.PortForwarding,
+	"AllowStreamLocalForwarding": policy.PortForwarding,
+	"AllowAgentForwarding":       policy.AgentForwarding,
+}
+
+// SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks: outside, a certificate that names an
+// account would open it without asking the agent. Settings for other accounts stay as they were. Only the log level
+// changes, because at INFO sshd does not log whose certificate it refused, and by which CA.
+func (p Plan) SSHD() string {
+	var b strings.Builder
+	b.WriteString(header)
+	if len(p.GrantOnly) == 0 && p.Breakglass == nil {
+		return b.String()
+	}
+	b.WriteString("LogLevel VERBOSE\n")
+	if len(p.GrantOnly) > 0 {
+		b.WriteString("Match User " + joinAccounts(p.GrantOnly) + "\n")
+		for _, s := range p.GrantOnlySettings() {
+			b.WriteString("    " + s.Keyword + " " + s.Value + "\n")
+		}
+	}
+	return b.String() + p.custodiansBlock() + "Match all\n"
+}
+
+// CAKeys returns the content of TrustedUserCAKeys. If sshd trusts the file for other accounts too, it does not ask the
+// agent for them. The file must then be empty, or compromised brokers could sign certificates for them. There are no
+// logins by certificate until somebody removes that setting.
+func (p Plan) CAKeys() string {
+	if p.CAFileShared {
+		return "# No key stands here while another line of sshd's configuration trusts this file too: pim-hostd doctor\n"
+	}
+	var b strings.Builder
+	for _, k := range p.CAs {
+		b.WriteString(string(k) + "\n")
+	}
+	return b.String()
+}
+
+func joinAccounts(accounts []statement.Account) string {
+	var out []string
+	for _, a := range accounts {
+		out = append(out, string(a))
+	}
+	list := strings.Join(out, ",")
+	if strings.Contains(list, "'") { // newer versions of sshd read it as a quote
+		return `"` + list + `"`
+	}
+	return list
+}

@@ -1,0 +1,140 @@
+package sshd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/pam/plan"
+)
+
+// Directive is one line of an sshd configuration.
+type Directive struct {
+	File    string
+	Line    int
+	Keyword string // in lower case, by the name in the output of sshd -T
+	Value   string
+	Match   string // the criteria of the surrounding Match; "" outside
+}
+
+// Where returns the file and number of the line.
+func (d Directive) Where() string { return d.File + " line " + strconv.Itoa(d.Line) }
+
+// keywordAliases are older names of keywords that sshd still accepts.
+var keywordAliases = map[string]string{
+	"challengeresponseauthentication": "kbdinteractiveauthentication",
+	"skeyauthentication":              "kbdinteractiveauthentication",
+	"dsaauthentication":               "pubkeyauthentication",
+}
+
+// maxIncludes is how many levels of Include sshd follows.
+const maxIncludes = 16
+
+// Config is the lines of a configuration, with those of the files that it includes.
+type Config []Directive
+
+// ReadConfig reads a configuration in sshd's order. A value in a matching Match block overrides one outside, and the
+// first of several counts.
+func ReadConfig(file string) (Config, error) { return include(file, "", 0) }
+
+func include(file, match string, depth int) ([]Directive, error) {
+	if depth > maxIncludes {
+		return nil, errors.New(file + ": Include is nested too deeply")
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var out []Directive
+	number := 0
+	for line := range strings.Lines(string(text)) {
+		number++
+		d := parseDirective(line)
+		d.File, d.Line = file, number
+		switch d.Keyword {
+		case "":
+		case "match":
+			match = d.Value
+		case "include":
+			inner, err := includeAll(d.Value, match, depth+1)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, inner...)
+		default:
+			d.Match = match
+			out = append(out, d)
+		}
+	}
+	return out, nil
+}
+
+func includeAll(patterns, match string, depth int) ([]Directive, error) {
+	var out []Directive
+	for _, pattern := range strings.Fields(patterns) {
+		pattern = strings.Trim(pattern, `"`)
+		if !filepath.IsAbs(pattern) {
+			pattern = filepath.Join("/etc/ssh", pattern)
+		}
+		files, err := Glob(pattern)
+		if err != nil {
+			return nil, fmt.Errorf("include %s: %w", pattern, err)
+		}
+		for _, file := range files {
+			inner, err := include(file, match, depth)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, inner...)
+		}
+	}
+	return out, nil
+}
+
+// Glob works like Glob(3) in sshd: only a pattern that begins with a dot matches such a name. An editor's lock,
+// .#x.conf, is a link to nothing.
+func Glob(pattern string) ([]string, error) {
+	files, err := filepath.Glob(pattern)
+	return slices.DeleteFunc(files, func(file string) bool {
+		for dir, part := file, pattern; dir != "/" && dir != "."; dir, part = filepath.Dir(dir), filepath.Dir(part) {
+			if strings.HasPrefix(filepath.Base(dir), ".") && !strings.HasPrefix(filepath.Base(part), ".") {
+				return true
+			}
+		}
+		return false
+	}), err
+}
+
+// parseDirective reads `Keyword value`, `Keyword=value` and `"Keyword" value`. A comment has no keyword.
+func parseDirective(line string) Directive {
+	line = strings.TrimSpace(line)
+	if line == "" || line[0] == '#' {
+		return Directive{}
+	}
+	end := strings.IndexAny(line, " \t=")
+	if end < 0 {
+		end = len(line)
+	}
+	keyword := strings.ToLower(strings.Trim(line[:end], `"`))
+	if now, old := keywordAliases[keyword]; old {
+		keyword = now
+	}
+	value, _, _ := strings.Cut(strings.TrimLeft(line[end:], " \t="), " #")
+	return Directive{Keyword: keyword, Value: strings.Trim(strings.TrimSpace(value), `"`)}
+}
+
+// IncludesOurs reports whether an sshd reads our drop-in.
+func (all Config) IncludesOurs() bool {
+	return slices.ContainsFunc(all, func(d Directive) bool { return d.File == plan.SSHDDropIn })
+}
+
+// SharesCAFile reports whether our CA file is trusted outside of our drop-in.
+func (all Config) SharesCAFile() bool {
+	return slices.ContainsFunc(all, func(d Directive) bool {
+		return d.Keyword == "trustedusercakeys" && d.File != plan.SSHDDropIn && d.Value == plan.CAFile
+	})
+}

@@ -1,0 +1,100 @@
+package sshd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/plan"
+)
+
+func TestDirectivesAreReadInSSHDOrder(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"main": "# Port 1\nInclude " + dir +
+			"/*.conf\n\"UsePAM\" no\nMatch User a\n  ChallengeResponseAuthentication=yes # why\nInclude " + dir +
+			"/last\nport 2\nMatch all\nPort\t3\n",
+		"a.conf": "Match Address 10.0.0.0/8\nPort 4\n", "b.conf": "Port 5\n", "last": "Port 6\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := ReadConfig(filepath.Join(dir, "main"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lines []string
+	for _, d := range got {
+		lines = append(lines, filepath.Base(d.Where())+": "+d.Keyword+" "+d.Value+" ["+d.Match+"]")
+	}
+	want := []string{"a.conf line 2: port 4 [Address 10.0.0.0/8]", "b.conf line 1: port 5 []",
+		"main line 3: usepam no []",
+		"main line 5: kbdinteractiveauthentication yes [User a]", "last line 1: port 6 [User a]",
+		"main line 7: port 2 [User a]", "main line 9: port 3 [all]"}
+	if diff := cmp.Diff(want, lines); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// If another line of sshd's configuration trusts our CA file for other accounts, the file must have no key.
+func TestCAFileIsEmptyWhileShared(t *testing.T) {
+	const ca = "ssh-ed25519 AAAA"
+	for sentence, c := range map[string]struct {
+		line Directive
+		lent bool
+	}{
+		"our own line": {Directive{File: plan.SSHDDropIn, Keyword: "trustedusercakeys", Value: plan.CAFile}, false},
+		"another's CA": {Directive{File: plan.SSHDConfig, Keyword: "trustedusercakeys", Value: "/etc/ssh/other.pub"},
+			false},
+		"ours for others": {Directive{File: plan.SSHDConfig, Keyword: "trustedusercakeys", Value: plan.CAFile}, true},
+		"ours in a Match": {Directive{File: "/etc/x", Keyword: "trustedusercakeys", Value: plan.CAFile, Match: "User al"},
+			true},
+		"something else": {Directive{File: plan.SSHDConfig, Keyword: "authorizedkeysfile", Value: plan.CAFile}, false},
+	} {
+		p := plan.Plan{CAs: []statement.Key{ca}, CAFileShared: Config{c.line}.SharesCAFile()}
+		if p.CAFileShared != c.lent || strings.Contains(p.CAKeys(), ca) == c.lent {
+			t.Errorf("%s: lent %v, the file says %q", sentence, p.CAFileShared, p.CAKeys())
+		}
+	}
+}
+
+// sshd skips names that begin with a dot. An editor's lock file is a link to nothing, and does not make the
+// configuration unreadable.
+func TestEditorLockFilesAreSkipped(t *testing.T) {
+	dir := t.TempDir()
+	err := errors.Join(os.WriteFile(filepath.Join(dir, "a.conf"), []byte("Port 1\n"), 0o600),
+		os.Symlink("root@db1.1234:1", filepath.Join(dir, ".#a.conf")),
+		os.WriteFile(filepath.Join(dir, ".b.conf"), []byte("Port 2\n"), 0o600),
+		os.Mkdir(filepath.Join(dir, ".c"), 0o700),
+		os.WriteFile(filepath.Join(dir, ".c", "c.conf"), []byte("Port 3\n"), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for patterns, want := range map[string]string{"*.conf": "1", ".*.conf": "", "*/*.conf": "", ".c/*.conf": "3",
+		".b.conf": "2"} {
+		main := filepath.Join(t.TempDir(), "main")
+		if err := os.WriteFile(main, []byte("Include "+dir+"/"+patterns+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		all, err := ReadConfig(main)
+		if patterns == ".*.conf" {
+			if err == nil {
+				t.Error("a pattern that begins with a dot finds the lock")
+			}
+			continue
+		}
+		var got []string
+		for _, d := range all {
+			got = append(got, d.Value)
+		}
+		if err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: %q, %v, want %q", patterns, got, err, want)
+		}
+	}
+}

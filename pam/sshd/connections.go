@@ -1,0 +1,151 @@
+package sshd
+
+import (
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+
+	"pim-ssh/pam/plan"
+)
+
+// Connection has the criteria of a connection that a Match can test.
+type Connection struct{ host, addr, laddr, lport string }
+
+func (c Connection) criteria(account string) string {
+	return "user=" + account + ",host=" + c.host + ",addr=" + c.addr + ",laddr=" + c.laddr + ",lport=" + c.lport
+}
+
+// Local returns a connection from this machine itself.
+func Local() Connection { return Connection{"localhost", "127.0.0.1", "127.0.0.1", "22"} }
+
+// Remote returns a connection from the internet.
+func Remote() Connection { return Connection{"far.example", "203.0.113.7", "192.0.2.1", "22"} }
+
+// remoteConnections are tried as soon as any Match depends on the connection.
+var remoteConnections = []Connection{Remote(), {"near.example", "10.1.2.3", "10.1.2.1", "22"},
+	{"six.example", "2001:db8::7", "2001:db8::1", "22"}}
+
+// Connections returns the connections to check. Only the local one is needed if no Match depends on the connection.
+// Otherwise it adds remote ones and one for each Match.
+func (all Config) Connections() []Connection {
+	from := all.MatchedConnections()
+	if len(from) > 0 {
+		from = slices.Concat(remoteConnections, from)
+	}
+	return append([]Connection{Local()}, from...)
+}
+
+// MatchedConnections returns a connection for each Match that depends on it.
+func (all Config) MatchedConnections() []Connection {
+	var from []Connection
+	for _, d := range all {
+		if c, differs := Local().matching(d.Match); differs && !slices.Contains(from, c) {
+			from = append(from, c)
+		}
+	}
+	return from
+}
+
+// Origins returns connections from other machines, so that each Match that depends on the connection is tried with each
+// of its patterns, the negated ones too.
+func (all Config) Origins() []Connection {
+	var from []Connection
+	add := func(c Connection) {
+		if !IsLoopback(c.addr) && !IsLoopback(c.host) && !slices.Contains(from, c) {
+			from = append(from, c)
+		}
+	}
+	far := Remote()
+	add(far)
+	for _, d := range all {
+		matching, differs := far.matching(d.Match)
+		if !differs {
+			continue
+		}
+		for _, c := range remoteConnections {
+			add(c)
+		}
+		for criterion, patterns := range criteria(d.Match) {
+			for pattern := range strings.SplitSeq(patterns, ",") {
+				c, _ := matching.matching(criterion + " " + pattern)
+				add(c)
+			}
+		}
+	}
+	return slices.DeleteFunc(from, func(c Connection) bool {
+		_, err := netip.ParseAddr(c.addr)
+		return err != nil // no connection comes from there
+	})
+}
+
+// IsLoopback reports whether a host name or address means this machine itself.
+func IsLoopback(host string) bool {
+	return host == "localhost" || host == "::1" || strings.HasPrefix(host, "127.")
+}
+
+// matching returns the connection changed to fit the criteria of a Match, as far as they concern connections.
+func (c Connection) matching(match string) (_ Connection, differs bool) {
+	for criterion, patterns := range criteria(match) {
+		pattern, _, _ := strings.Cut(patterns, ",")
+		example := strings.NewReplacer("*", "1", "?", "1", "!", "").Replace(pattern)
+		switch criterion {
+		case "address":
+			c.addr, differs = addressIn(example), true
+		case "localaddress":
+			c.laddr, differs = addressIn(example), true
+		case "host":
+			c.host, differs = example, true
+		case "localport":
+			c.lport, differs = example, true
+		}
+	}
+	return c, differs
+}
+
+// MatchesByUser reports whether settings may differ between other accounts. If not, one of them is enough to check. An
+// unknown criterion may depend on the user.
+func (all Config) MatchesByUser() bool {
+	return slices.ContainsFunc(all, func(d Directive) bool {
+		for criterion := range criteria(d.Match) {
+			if d.File != plan.SSHDDropIn && !slices.Contains([]string{"all", "address", "localaddress", "host", "localport",
+				"rdomain"}, criterion) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// criteria returns the criteria of a Match in lower case with their patterns, for `User a,b` and `User=a,b`.
+func criteria(match string) iter.Seq2[string, string] {
+	return func(yield func(criterion, patterns string) bool) {
+		words := strings.FieldsFunc(match, func(r rune) bool { return unicode.IsSpace(r) || r == '=' })
+		for len(words) > 0 {
+			criterion, patterns := strings.ToLower(words[0]), ""
+			words = words[1:]
+			if criterion != "all" && criterion != "invalid-user" && len(words) > 0 {
+				patterns, words = strings.Trim(words[0], `"`), words[1:]
+			}
+			if !yield(criterion, patterns) {
+				return
+			}
+		}
+	}
+}
+
+// addressIn returns an address in a network, or one that begins like a part of an IPv4 address. It returns any other
+// pattern unchanged.
+func addressIn(pattern string) string {
+	if network, err := netip.ParsePrefix(pattern); err == nil {
+		if network.IsSingleIP() {
+			return network.Addr().String()
+		}
+		return network.Masked().Addr().Next().String()
+	}
+	if missing := 3 - strings.Count(pattern, "."); missing > 0 && strings.Trim(pattern, "0123456789.") == "" {
+		return pattern + strings.Repeat(".1", missing)
+	}
+	return pattern
+}

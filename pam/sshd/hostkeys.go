@@ -1,0 +1,93 @@
+package sshd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// HostKeys reads the host keys of an sshd, from its own view of its configuration. It asks sshd again only if a file
+// changed.
+type HostKeys struct {
+	Server Server
+
+	mu    sync.Mutex                  // guards the rest, for the whole of Read
+	files []string                    // the key files at the last call
+	seen  map[string]system.FileState // of the configuration and the keys, at the last call
+	keys  []statement.Key
+}
+
+func (h *HostKeys) fileStates() map[string]system.FileState {
+	config := h.Server.ConfigFile()
+	dropIns, _ := filepath.Glob(config + ".d/*") // the patterns are valid
+	keys, _ := filepath.Glob(filepath.Dir(config) + "/ssh_host_*")
+	states := map[string]system.FileState{}
+	for _, file := range slices.Concat([]string{config, filepath.Dir(config)}, dropIns, keys, h.files) {
+		states[file] = system.StateOf(file)
+	}
+	return states
+}
+
+// Read returns the keys, sorted. It leaves out types that statements do not accept.
+func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.fileStates() // before sshd runs, so that a change meanwhile is noticed next time
+	if maps.Equal(now, h.seen) {
+		return h.keys, nil
+	}
+	settings, err := h.Server.Settings(ctx, "root", Local())
+	if err != nil {
+		return nil, err
+	}
+	files := settings.All("HostKey")
+	var keys []statement.Key
+	for _, file := range files {
+		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+			continue // sshd names its default files, and uses those that exist
+		}
+		public, err := publicHalf(ctx, file)
+		if err != nil {
+			return nil, err
+		}
+		if key, err := statement.KeyOf(public); err == nil {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	if keys = slices.Compact(keys); len(keys) == 0 || len(keys) > statement.MaxKeys {
+		return nil, fmt.Errorf("sshd has %d host keys of accepted types; it needs 1 to %d", len(keys), statement.MaxKeys)
+	}
+	h.seen, h.files, h.keys = now, files, keys
+	return keys, nil
+}
+
+// publicHalf derives the public key with ssh-keygen, because the .pub file beside a private key may belong to another
+// key. With a HostKeyAgent there is only that file.
+func publicHalf(ctx context.Context, file string) (ssh.PublicKey, error) {
+	out, err := system.Run(ctx, nil, "ssh-keygen", "-y", "-P", "", "-f", file)
+	if err != nil {
+		data, missing := os.ReadFile(strings.TrimSuffix(file, ".pub") + ".pub")
+		if missing != nil {
+			return nil, errors.Join(err, missing)
+		}
+		out = data
+	}
+	public, _, _, _, err := ssh.ParseAuthorizedKey(out)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return public, nil
+}

@@ -1,0 +1,71 @@
+package sshd
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/plan"
+)
+
+// TestHostKeysFollowsSSHD rotates the host keys as an administrator does.
+func TestHostKeysFollowsSSHD(t *testing.T) {
+	dir := t.TempDir()
+	config := filepath.Join(dir, "sshd_config")
+	write := func(lines ...string) {
+		t.Helper()
+		if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	generate := func(kind, name string) statement.Key {
+		t.Helper()
+		path := filepath.Join(dir, name)
+		_ = os.Remove(path)
+		if out, err := exec.Command("ssh-keygen", "-q", "-t", kind, "-N", "", "-f", path).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		public, err := os.ReadFile(path + ".pub")
+		if err != nil {
+			t.Fatal(err)
+		}
+		words := strings.Fields(string(public))
+		return statement.Key(words[0] + " " + words[1])
+	}
+	keys := HostKeys{Server: Server{plan.Debian().SSH, []string{"-f", config}}}
+	wants := func(step string, want ...statement.Key) {
+		t.Helper()
+		slices.Sort(want)
+		if got, err := keys.Read(t.Context()); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s: %v, %v; want %v", step, got, err, want)
+		}
+	}
+	first, ecdsa := generate("ed25519", "first"), generate("ecdsa", "ssh_host_ecdsa_key")
+	write("HostKey "+dir+"/first", "HostKey "+dir+"/ssh_host_ecdsa_key", "Match User postgres", "  PermitTTY no")
+	wants("as installed", first, ecdsa)
+	second := generate("ed25519", "second")
+	wants("a key that no line names", first, ecdsa)
+	write("HostKey "+dir+"/first", "HostKey "+dir+"/second", "HostKey "+dir+"/none")
+	wants("both, and one that is not there", first, second)
+	write("HostKey " + dir + "/second")
+	wants("the old one gone", second)
+
+	stale, err := os.ReadFile(filepath.Join(dir, "second.pub"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	third := generate("ed25519", "second")
+	if err := os.WriteFile(filepath.Join(dir, "second.pub"), stale, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wants("another key in its place, beside the public half of the last", third)
+
+	write("HostKey "+dir+"/second", "Nonsense yes")
+	if got, err := keys.Read(t.Context()); err == nil {
+		t.Errorf("sshd does not start with this: %v", got)
+	}
+}

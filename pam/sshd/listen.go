@@ -1,0 +1,83 @@
+package sshd
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/units"
+)
+
+// Addresses returns where this machine's sshds listen, sorted. While their socket unit is active, systemd listens for
+// them.
+func Addresses(ctx context.Context, ssh plan.SSH) ([]netip.AddrPort, error) {
+	sockets, err := listening()
+	if err != nil {
+		return nil, err
+	}
+	servers, _, err := runningServers()
+	if err != nil {
+		return nil, err
+	}
+	var holders []string
+	for _, server := range servers {
+		holders = append(holders, server.dir)
+	}
+	unit, err := units.Properties(ctx, ssh.Socket)
+	if err != nil || unit["ActiveState"] == "active" { // if systemd does not answer, the socket may be active
+		holders = append(holders, systemdProcess)
+	}
+	return heldBy(sockets, holders...), nil
+}
+
+const systemdProcess = "/proc/1"
+
+// heldBy returns the addresses of the sockets that these processes have open, sorted. A process is its directory in
+// /proc.
+func heldBy(sockets []socket, processes ...string) []netip.AddrPort {
+	open := map[string]bool{}
+	for _, dir := range processes {
+		files, _ := os.ReadDir(dir + "/fd") // it may have ended
+		for _, file := range files {
+			target, _ := os.Readlink(dir + "/fd/" + file.Name())
+			open[target] = true
+		}
+	}
+	var held []netip.AddrPort
+	for _, s := range sockets {
+		if open[fmt.Sprintf("socket:[%d]", s.inode)] {
+			held = append(held, s.at)
+		}
+	}
+	slices.SortFunc(held, netip.AddrPort.Compare)
+	return slices.Compact(held)
+}
+
+// Listeners tells cheaply whether the running SSH servers changed. The zero value is ready.
+type Listeners struct {
+	sockets []socket // the listening sockets when servers were last searched
+	servers []string
+}
+
+// Describe returns the command lines of root's SSH servers, and where they and systemd listen. It searches
+// them only if the listening sockets changed.
+func (s *Listeners) Describe() []string {
+	sockets, unknown := listening()
+	if slices.Equal(sockets, s.sockets) && s.servers != nil {
+		return s.servers
+	}
+	found, others, err := runningServers()
+	servers := []string{fmt.Sprint(unknown, err, heldBy(sockets, systemdProcess))}
+	for _, server := range found {
+		servers = append(servers, fmt.Sprint(configOptions(server.words), heldBy(sockets, server.dir)))
+	}
+	for _, p := range others {
+		servers = append(servers, p.Name)
+	}
+	slices.Sort(servers)
+	s.sockets, s.servers = sockets, slices.Compact(servers)
+	return s.servers
+}

@@ -1,0 +1,201 @@
+package sshd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/units"
+)
+
+// otherServers are SSH servers that cannot enforce grants: they read neither sshd_config nor our PAM lines.
+var otherServers = []string{"dropbear", "tinysshd"}
+
+// Other is a running SSH server of root's that is not OpenSSH.
+type Other struct{ Name, PID string }
+
+// Found is the SSH servers of this machine.
+type Found struct {
+	Servers      []Server // the default one, those that listen now, and those of systemd's services, each once
+	Others       []Other
+	ProcessesErr error // why running servers may be missing
+	ServicesErr  error // why those of services may be missing
+}
+
+// Find looks for the SSH servers of this machine.
+func Find(ctx context.Context, platform plan.Platform) Found {
+	running, others, processesErr := runningServers()
+	ofServices, servicesErr := services(ctx, platform)
+	var commandLines [][]string
+	for _, server := range running {
+		commandLines = append(commandLines, server.words)
+	}
+	servers := []Server{{SSH: platform.SSH}}
+	for _, words := range append(commandLines, ofServices...) {
+		args := configOptions(words)
+		if !slices.ContainsFunc(servers, func(s Server) bool { return slices.Equal(s.Args, args) }) {
+			servers = append(servers, Server{platform.SSH, args})
+		}
+	}
+	return Found{servers, others, processesErr, servicesErr}
+}
+
+// runningServer is the process of an sshd that listens.
+type runningServer struct {
+	dir   string // in /proc
+	words []string
+}
+
+// runningServers returns root's sshds on this machine. It leaves out containers, and servers of other users: these open
+// only their own account, and anybody could start one to block enforcement.
+func runningServers() (found []runningServer, others []Other, err error) {
+	programs, err := filepath.Glob("/proc/[0-9]*/exe")
+	if err != nil {
+		return nil, nil, err
+	}
+	here, err := os.Readlink("/proc/self/ns/pid")
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, link := range programs {
+		dir := filepath.Dir(link)
+		program, err := os.Readlink(link)
+		if err != nil {
+			continue // ended meanwhile, or a kernel thread
+		}
+		name := strings.TrimSuffix(filepath.Base(program), " (deleted)")
+		if name != "sshd" && !slices.Contains(otherServers, name) {
+			continue
+		}
+		if space, err := os.Readlink(dir + "/ns/pid"); err != nil || space != here || !belongsToRoot(dir) {
+			continue
+		}
+		if name != "sshd" {
+			others = append(others, Other{name, filepath.Base(dir)})
+			continue
+		}
+		line, err := os.ReadFile(dir + "/cmdline")
+		if err != nil {
+			continue
+		}
+		if words := serverWords(line); words != nil {
+			found = append(found, runningServer{dir, words})
+		}
+	}
+	return found, others, nil
+}
+
+func belongsToRoot(dir string) bool {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return false
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && stat.Uid == 0
+}
+
+// serverWords returns the words that a listening sshd was started with. sshd shows itself as `sshd: /usr/sbin/sshd -D
+// [listener] 0 of 10-100 startups`. The process of a connection, `sshd: alice [priv]`, has none.
+func serverWords(cmdline []byte) []string {
+	text := string(bytes.ReplaceAll(cmdline, []byte{0}, []byte{' '}))
+	title, titled := strings.CutPrefix(text, "sshd: ")
+	words, _, listens := strings.Cut(title, " [listener]")
+	if titled && !listens {
+		return nil
+	}
+	return strings.Fields(words)
+}
+
+// services returns the command lines of sshd in systemd's services, running or not. If no other unit names an sshd, it
+// asks only for the system's own service, because asking for all takes twenty times as long.
+func services(ctx context.Context, platform plan.Platform) ([][]string, error) {
+	if !units.SystemdRuns() {
+		return nil, nil
+	}
+	if onlyPackagedSSHD(platform, units.Dirs(platform)) {
+		return units.CommandLines(ctx, platform.SSH.Service)
+	}
+	out, err := system.Run(ctx, nil, "systemctl", "show", "--all", "--property=ExecStart", "*.service")
+	if err != nil {
+		return nil, err
+	}
+	var found [][]string
+	for line := range strings.Lines(string(out)) {
+		_, line, _ = strings.Cut(line, "argv[]=")
+		line, _, _ = strings.Cut(line, " ; ")
+		if words := strings.Fields(line); len(words) > 0 && filepath.Base(words[0]) == "sshd" {
+			found = append(found, words)
+		}
+	}
+	return found, nil
+}
+
+// onlyPackagedSSHD reports whether only the units of OpenSSH's package name an sshd. It returns false if it cannot
+// read a unit.
+func onlyPackagedSSHD(platform plan.Platform, dirs []string) bool {
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err == nil && !d.IsDir() && (strings.HasSuffix(path, ".service") || strings.HasSuffix(path, ".conf")) {
+				err = namesNoSSHD(platform, path)
+			}
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil // the directory does not exist, or a link has no target
+			}
+			return err
+		})
+		if err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+func namesNoSSHD(platform plan.Platform, unit string) error {
+	file, err := filepath.EvalSymlinks(unit)
+	dir := platform.UnitDirs.Packaged + "/"
+	if err != nil || file == dir+platform.SSH.Service || file == dir+platform.SSH.ConnectionService {
+		return err
+	}
+	text, err := os.ReadFile(file)
+	if bytes.Contains(text, []byte("sshd")) {
+		return errors.New(unit + " names an sshd")
+	}
+	return err
+}
+
+// withValue are sshd's options that take a value.
+const withValue = "bCcEfghkopu"
+
+// configOptions returns -f and -o with their values from a command line, which it reads like getopt.
+func configOptions(words []string) []string {
+	var kept []string
+	for i := 1; i < len(words); i++ {
+		letters, isOption := strings.CutPrefix(words[i], "-")
+		at := strings.IndexAny(letters, withValue)
+		if !isOption || at < 0 {
+			continue
+		}
+		value := letters[at+1:]
+		if value == "" && i+1 < len(words) {
+			i++
+			value = words[i]
+		}
+		// A process's title has no quotes. sshd takes no word outside of an option, so such words belong to this one.
+		for letters[at] == 'o' && i+1 < len(words) && strings.IndexAny(words[i+1], "-$") != 0 {
+			i++
+			value += " " + words[i]
+		}
+		if letters[at] == 'f' || letters[at] == 'o' {
+			kept = append(kept, "-"+letters[at:at+1], value)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,97 @@
+package sshd
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/system"
+)
+
+// Server is one sshd of this machine.
+type Server struct {
+	SSH  plan.SSH
+	Args []string // the options -f and -o of its command line, which override the default configuration
+}
+
+// ConfigFile returns the configuration file that the server reads.
+func (s Server) ConfigFile() string {
+	if i := slices.Index(s.Args, "-f"); i >= 0 {
+		return s.Args[i+1]
+	}
+	return plan.SSHDConfig
+}
+
+// String returns the command that calls the server by hand.
+func (s Server) String() string {
+	text := "sshd"
+	for _, word := range s.Args {
+		if strings.Contains(word, " ") {
+			word = "'" + word + "'"
+		}
+		text += " " + word
+	}
+	return text
+}
+
+// Check returns an error if the server refuses its configuration.
+func (s Server) Check(ctx context.Context) error {
+	_, err := s.run(ctx, "-t")
+	return err
+}
+
+// Settings asks the server for the settings that hold for one account and connection.
+func (s Server) Settings(ctx context.Context, account string, c Connection) (Settings, error) {
+	out, err := s.run(ctx, "-T", "-C", c.criteria(account))
+	if err != nil {
+		return nil, err
+	}
+	return ParseSettings(string(out)), nil
+}
+
+// SettingsCommand returns the command that shows the same settings.
+func (s Server) SettingsCommand(account string, c Connection) string {
+	return s.String() + " -T -C " + c.criteria(account)
+}
+
+func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
+	if err := os.MkdirAll(s.SSH.PrivsepDir, 0o755); err != nil {
+		return nil, err
+	}
+	return system.Run(ctx, nil, "sshd", append(args, s.Args...)...)
+}
+
+// Settings is the output of `sshd -T`: the value of each line, by its keyword in lower case.
+type Settings map[string][]string
+
+// ParseSettings reads the output of `sshd -T`. It takes keywords in any case, because versions of sshd differ in that.
+func ParseSettings(output string) Settings {
+	settings := Settings{}
+	for line := range strings.Lines(output) {
+		if keyword, value, _ := strings.Cut(strings.TrimSpace(line), " "); keyword != "" {
+			keyword = strings.ToLower(keyword)
+			settings[keyword] = append(settings[keyword], value)
+		}
+	}
+	return settings
+}
+
+// All returns every value of a keyword that sshd repeats, such as HostKey or AllowUsers.
+func (s Settings) All(keyword string) []string { return s[strings.ToLower(keyword)] }
+
+// Get returns the first value of a keyword, or "" if sshd did not print it.
+func (s Settings) Get(keyword string) string {
+	if values := s.All(keyword); len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}
+
+// SameValue reports whether a value means the wanted one. sshd prints prohibit-password as without-password, and may
+// leave out a file that is none.
+func SameValue(got, want string) bool {
+	return strings.EqualFold(got, want) || want == "none" && got == "" ||
+		want == "prohibit-password" && strings.EqualFold(got, "without-password")
+}

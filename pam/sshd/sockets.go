@@ -1,0 +1,104 @@
+package sshd
+
+import (
+	"cmp"
+	"encoding/binary"
+	"net/netip"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// Constants of sock_diag(7).
+const (
+	sockDiagByFamily = 20
+	diagRequest      = 16 + 56 // a header and an inet_diag_req_v2
+	stateListen      = 1 << 10 // TCP_LISTEN, as a set
+	// where in an inet_diag_msg the socket's port, address and inode are
+	diagPort, diagAddress, diagInode, diagEnd = 4, 8, 68, 72
+)
+
+// socket is a TCP socket that listens.
+type socket struct {
+	inode uint32
+	at    netip.AddrPort
+}
+
+// listening returns the listening TCP sockets, sorted. It asks the kernel for these only: reading /proc/net/tcp
+// takes milliseconds, and much longer on a busy machine.
+func listening() ([]socket, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return nil, os.NewSyscallError("sock_diag", err)
+	}
+	defer unix.Close(fd)
+	var all []socket
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		found, err := dumpListening(fd, family)
+		if err != nil {
+			return nil, os.NewSyscallError("sock_diag", err)
+		}
+		all = append(all, found...)
+	}
+	// the kernel returns them in the order of its table
+	slices.SortFunc(all, func(a, b socket) int { return cmp.Compare(a.inode, b.inode) })
+	return all, nil
+}
+
+func dumpListening(fd int, family byte) ([]socket, error) {
+	request := make([]byte, diagRequest)
+	binary.NativeEndian.PutUint32(request[0:], diagRequest)
+	binary.NativeEndian.PutUint16(request[4:], sockDiagByFamily)
+	binary.NativeEndian.PutUint16(request[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
+	request[16], request[17] = family, unix.IPPROTO_TCP
+	binary.NativeEndian.PutUint32(request[20:], stateListen)
+	if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+		return nil, err
+	}
+	var found []socket
+	buffer := make([]byte, 32<<10)
+	for {
+		n, _, err := unix.Recvfrom(fd, buffer, 0)
+		if err == unix.EINTR {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		done, err := readDump(buffer[:n], &found)
+		if done || err != nil {
+			return found, err
+		}
+	}
+}
+
+// readDump reads the messages of one datagram.
+func readDump(b []byte, found *[]socket) (done bool, err error) {
+	for len(b) >= unix.NLMSG_HDRLEN {
+		size, kind := int(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint16(b[4:])
+		if size < unix.NLMSG_HDRLEN || size > len(b) {
+			return false, unix.EBADMSG
+		}
+		body := b[unix.NLMSG_HDRLEN:size]
+		switch {
+		case kind == unix.NLMSG_DONE:
+			return true, nil
+		case kind == unix.NLMSG_ERROR && len(body) >= 4:
+			return false, unix.Errno(-int32(binary.NativeEndian.Uint32(body)))
+		case kind == sockDiagByFamily && len(body) >= diagEnd:
+			*found = append(*found, parseSocket(body))
+		}
+		b = b[min(len(b), (size+3)&^3):]
+	}
+	return false, nil
+}
+
+func parseSocket(body []byte) socket {
+	address := netip.AddrFrom16([16]byte(body[diagAddress:])).Unmap()
+	if body[0] == unix.AF_INET {
+		address = netip.AddrFrom4([4]byte(body[diagAddress:]))
+	}
+	return socket{binary.NativeEndian.Uint32(body[diagInode:]),
+		netip.AddrPortFrom(address, binary.BigEndian.Uint16(body[diagPort:]))}
+}
