@@ -108,7 +108,7 @@ func (a Address) route(dir credentials) (r route, err error) {
 	r.batch = 1
 	switch {
 	case isHTTP(address) && a.SigningKey == "":
-		return r, errors.New("a webhook needs signing_key; for Slack, Teams and others see pim-ssh-alerts(7)")
+		return r, errors.New("a webhook needs signing_key; for Slack, Teams and others see broker.yaml(5)")
 	case isHTTP(address):
 		r.sender, err = newWebhook(a.Endpoint, address, dir, "application/json", rowJSON)
 		return r, err

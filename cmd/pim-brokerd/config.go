@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"reflect"
 	"strings"
 
 	"pim-ssh/broker/notify"
@@ -34,7 +34,7 @@ const (
 	cursorsFile  = "deliveries.json"
 )
 
-// config is /etc/pim-ssh/broker.yaml; packaging/examples/broker.yaml shows every default. The file is optional, and so
+// config is /etc/pim-ssh/broker.yaml; broker.yaml(5) describes it. The file is optional, and so
 // is everything in it.
 type config struct {
 	Name   statement.BrokerName `yaml:"name"`   // the broker's name in the policy; default: what init wrote
@@ -48,10 +48,26 @@ type config struct {
 	Metrics metrics.Config   `yaml:"metrics"`
 }
 
-// keys are the names people may write.
-var keys = []string{"name", "listen", "dir", "ca", "log", "notify", "feed", "metrics"}
-
-var innerKeys = strings.Fields("url url_credential signing_key authorization client_cert events severity roles digest quiet give_up format cert key")
+// settingNames returns the keys of a struct of settings, and those of the structs in it after their parent's and a dot:
+// "metrics", "metrics.listen".
+func settingNames(t reflect.Type) (names []string) {
+	if t.Kind() == reflect.Slice {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return nil
+	}
+	for field := range t.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+		if name != "" {
+			names = append(names, name)
+		}
+		for _, inner := range settingNames(field.Type) {
+			names = append(names, strings.TrimPrefix(name+"."+inner, "."))
+		}
+	}
+	return names
+}
 
 // readConfig reads strictly: an unknown or doubled key is an error with file, line and column. Without a path it reads
 // configFile, which need not be there; a file that somebody named must.
@@ -84,7 +100,11 @@ func readFile(path string) (config, error) {
 		return config{}, err
 	}
 	var c config
-	return c, program.ParseSettings(path, data, slices.Concat(keys, innerKeys), &c)
+	keys := settingNames(reflect.TypeFor[config]())
+	for i, key := range keys {
+		keys[i] = key[strings.LastIndex(key, ".")+1:]
+	}
+	return c, program.ParseSettings(path, data, keys, &c)
 }
 
 // withDefaults fills in every default except the name.

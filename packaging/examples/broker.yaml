@@ -6,7 +6,7 @@ dir: /var/lib/pim-ssh/broker        # keys, raft's log and the event log; 0700, 
 ca: /var/lib/pim-ssh/broker/ca      # signs certificates: a private key file, or agent:/run/hsm/agent.sock#SHA256:FINGERPRINT
 log: /var/lib/pim-ssh/broker/log    # signs checkpoints of the record; the same two ways
 
-# Nobody is told, and no metrics are served, until you say so: see pim-ssh-alerts(7).
+# Nobody is told, and no metrics are served, until you say so: see broker.yaml(5).
 # notify: [{name: mail, url: "smtp://mail.corp.example/?from=pim@corp.example&to={person}@corp.example"}]
 # feed: [{name: siem, url: "syslog+tls://siem.corp.example"}]
 # metrics: {listen: "127.0.0.1:9443"}

@@ -113,7 +113,7 @@ var others = map[string][]string{
 		"/usr/share/fish/vendor_completions.d/pim-ssh.fish", "/usr/share/man/man5/policy.yaml.5.gz",
 		"/usr/share/doc/pim-ssh/examples/policy.yaml",
 		"/usr/share/doc/pim-ssh/examples/scenarios.yaml"},
-	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service",
+	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service", "/usr/share/man/man5/broker.yaml.5.gz",
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
 	"pim-ssh-host": {"/usr/lib/systemd/system/pim-hostd.service", "/usr/lib/systemd/system/pim-hostd.socket",
 		"/usr/lib/systemd/system/pim-uplink.service", "/usr/lib/systemd/system/pim-uplink.socket",

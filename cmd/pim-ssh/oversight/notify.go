@@ -35,7 +35,7 @@ func NotifyCommand(env *cli.Env) *cobra.Command {
 func (c connection) deliveries(ctx context.Context) (api.Deliveries, error) {
 	all, err := c.brokers.Deliveries(ctx)
 	if err == nil && len(all) == 0 {
-		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see pim-ssh-alerts(7)",
+		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see broker.yaml(5)",
 			"the broker that leads has no addresses")
 	}
 	return all, err
