@@ -20,10 +20,10 @@ func TestPreflightThatDiesMeansADamagedDisk(t *testing.T) {
 	}{
 		"ends in order":        {"exit 0", ""},
 		"refuses":              {"exit 1", ""},
-		"dies of SIGBUS":       {"kill -BUS $$", "kills its reader (signal: bus error"},
-		"panics":               {"exit 2", "kills its reader (exit status 2"},
-		"hangs":                {"exec sleep 60", "hangs"},
-		"is killed for memory": {"kill -KILL $$", "kills its reader (signal: killed"},
+		"dies of SIGBUS":       {"kill -BUS $$", "disk check crashed (signal: bus error"},
+		"panics":               {"exit 2", "disk check crashed (exit status 2"},
+		"hangs":                {"exec sleep 60", "did not finish"},
+		"is killed for memory": {"kill -KILL $$", "disk check crashed (signal: killed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := checkReader(t.Context(), time.Second, "sh", "-c", try.does)
