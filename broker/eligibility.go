@@ -12,7 +12,7 @@ import (
 
 // eligibleAt returns what makes the requester eligible at from, on any host, and when the last of it ends. Whoever is
 // active in a role needs no other approval, but only for as long as they are active.
-func eligibleAt(doc *policy.Document, a SignedRequest, from statement.Time) (entries []policy.Eligibility,
+func eligibleAt(doc *policy.Document, a SignedRequest, from statement.Time) (eligibilities []policy.Eligibility,
 	last statement.Time) {
 	all := doc.EligibilityOf(a.Person, a.Role)
 	if doc.Preapproved(a.Request) {
@@ -22,12 +22,12 @@ func eligibleAt(doc *policy.Document, a SignedRequest, from statement.Time) (ent
 		if from < e.From || e.Until != 0 && from >= e.Until {
 			continue
 		}
-		entries = append(entries, e)
+		eligibilities = append(eligibilities, e)
 		if last = max(last, e.Until); e.Until == 0 {
 			last = Never
 		}
 	}
-	return entries, last
+	return eligibilities, last
 }
 
 // eligibleSince is eligibleAt for the policy revisions from the requester's to the one before the current, as far as
@@ -40,14 +40,14 @@ func eligibleSince(c policy.Chain, a SignedRequest, from statement.Time) (earlie
 		if role := doc.Roles[a.Role]; len(role.Dated) == 0 && len(role.Active) == 0 {
 			continue
 		}
-		entries, until := eligibleAt(doc, a, from)
-		if len(entries) == 0 || unlessUnlimited(entries) == nil {
+		eligibilities, until := eligibleAt(doc, a, from)
+		if len(eligibilities) == 0 || unlessUnlimited(eligibilities) == nil {
 			continue
 		}
 		last = min(last, until)
 		if !slices.ContainsFunc(earlier,
-			func(known []policy.Eligibility) bool { return sameEligibility(known, entries) }) {
-			earlier = append(earlier, entries)
+			func(known []policy.Eligibility) bool { return sameEligibility(known, eligibilities) }) {
+			earlier = append(earlier, eligibilities)
 		}
 	}
 	return earlier, last
@@ -57,28 +57,28 @@ func sameEligibility(a, b []policy.Eligibility) bool {
 	return slices.EqualFunc(a, b, func(x, y policy.Eligibility) bool { return reflect.DeepEqual(x, y) })
 }
 
-// unlessUnlimited returns the entries, or nil when one of them holds for ever and on every host.
-func unlessUnlimited(entries []policy.Eligibility) []policy.Eligibility {
-	if slices.ContainsFunc(entries, func(e policy.Eligibility) bool { return e.Until == 0 && e.Hosts == nil }) {
+// unlessUnlimited returns the eligibilities, or nil when one of them holds for ever and on every host.
+func unlessUnlimited(eligibilities []policy.Eligibility) []policy.Eligibility {
+	if slices.ContainsFunc(eligibilities, func(e policy.Eligibility) bool { return e.Until == 0 && e.Hosts == nil }) {
 		return nil
 	}
-	return entries
+	return eligibilities
 }
 
 // On returns the grant as it is on one host. Its window there ends with the person's eligibility there.
 func (g Grant) On(h Host) Grant {
 	g.Until = min(g.Until, eligibleUntilOn(g.Eligible, h, g.From))
-	for _, entries := range g.Earlier {
-		g.Until = min(g.Until, eligibleUntilOn(entries, h, g.From))
+	for _, eligibilities := range g.Earlier {
+		g.Until = min(g.Until, eligibleUntilOn(eligibilities, h, g.From))
 	}
 	return g
 }
 
-// eligibleUntilOn returns when the last of the entries ends that cover a host when the window begins; Never when none
+// eligibleUntilOn returns when the last of the eligibilities ends that cover a host when the window begins; Never when none
 // does.
-func eligibleUntilOn(entries []policy.Eligibility, h Host, from statement.Time) statement.Time {
+func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.Time) statement.Time {
 	last := statement.Time(0)
-	for _, e := range entries {
+	for _, e := range eligibilities {
 		if !e.Covers(h.Name, h.Labels, from) {
 			continue
 		}

@@ -9,6 +9,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// This file tells people and brokers what a pending request still lacks. Prove calls nothing in it.
+
 // Need is a part of the quorum that is still missing: Count more distinct people of From.
 type Need struct {
 	Count int                `json:"count"`
@@ -66,4 +68,14 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 		return slices.Contains(people, p) || !t.doc.Decides(p, t.role, now.Sub(t.asked)) || p == t.asker
 	})
 	return []Need{{Count: left, From: from}}
+}
+
+// HasExtra reports whether so many people more than the role's quorum approved.
+func (t Tally) HasExtra(extra int, now statement.Time) bool {
+	return extra == 0 || len(t.approversAt(now)) >= policy.Slots(t.parts)+extra
+}
+
+// DropApprovals drops approvals for a reason that only brokers know. By their bytes they would count.
+func (t *Tally) DropApprovals(drop func(Approval) bool) {
+	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), drop)
 }

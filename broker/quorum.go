@@ -82,11 +82,6 @@ func (t Tally) fewestMissing() (missing int, at statement.Time) {
 	return missing, at
 }
 
-// DropApprovals drops approvals for a reason that only brokers know. By their bytes they would count.
-func (t *Tally) DropApprovals(drop func(Approval) bool) {
-	t.approvals = slices.DeleteFunc(slices.Clone(t.approvals), drop)
-}
-
 // Missing returns how many approvals are still needed.
 func (t Tally) Missing() int {
 	missing, _ := t.fewestMissing()
@@ -184,11 +179,6 @@ func CheckApproval(role policy.Role, name statement.RoleName, d statement.Decisi
 		return Refuse(Denied, "decision-without-reason", d.Person, name)
 	}
 	return checkFactor(role.Factors.Approve, o)
-}
-
-// HasExtra reports whether so many people more than the role's quorum approved.
-func (t Tally) HasExtra(extra int, now statement.Time) bool {
-	return extra == 0 || len(t.approversAt(now)) >= policy.Slots(t.parts)+extra
 }
 
 // narrow applies the hosts and the duration that an approver leaves of a request. An approval for more than the request

@@ -51,7 +51,7 @@ func Parse(line []byte) (*ssh.Certificate, error) {
 	}
 	cert, ok := public.(*ssh.Certificate)
 	if !ok {
-		return nil, fmt.Errorf("certificate: a plain key of type %s is none", public.Type())
+		return nil, fmt.Errorf("certificate: got a plain key of type %s, not a certificate", public.Type())
 	}
 	// Checked before Marshal, which has no canonical form for other key types.
 	if _, err := statement.KeyOf(cert.Key); err != nil {
@@ -80,7 +80,7 @@ func Check(cert *ssh.Certificate, want Want, now statement.Time) error {
 		return fmt.Errorf("certificate: ca: %w", err)
 	}
 	if !slices.Contains(want.CAs, ca) {
-		return fmt.Errorf("certificate: signed by %s, which is no ca of ours", ca.Fingerprint())
+		return fmt.Errorf("certificate: signed by %s, which is not the CA of a broker in the policy", ca.Fingerprint())
 	}
 	if err := checkAlgorithm(ca, cert.Signature); err != nil {
 		return err
@@ -114,7 +114,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return fmt.Errorf("certificate: %w", err)
 	}
 	if !slices.Contains(w.Keys, key) {
-		return fmt.Errorf("certificate: for %s, a key its holder never named", key.Fingerprint())
+		return fmt.Errorf("certificate: for key %s, which the grant's holder did not name", key.Fingerprint())
 	}
 	if len(cert.CriticalOptions) != 0 {
 		return errors.New("certificate: carries critical options")
@@ -128,7 +128,7 @@ func (w Want) checkContents(cert *ssh.Certificate) error {
 		return errors.New("certificate: carries data in its reserved field")
 	}
 	if w.From <= 0 || w.Until <= w.From {
-		return fmt.Errorf("certificate: from %s until %s is no window", w.From, w.Until)
+		return fmt.Errorf("certificate: the window from %s until %s is empty", w.From, w.Until)
 	}
 	if cert.ValidAfter < uint64(w.From) || cert.ValidBefore > uint64(w.Until) || cert.ValidAfter >= cert.ValidBefore {
 		return fmt.Errorf("certificate: valid outside the window from %s until %s", w.From, w.Until)

@@ -39,8 +39,8 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 		"none":                 {nil, "none given"},
 		"the zero certificate": {&cert{}, "none given"},
 		"a foreign ca's": {signCertificate(t, signtest.Ed25519("foreign"), func(*cert) {}),
-			"no ca of ours"},
-		"the holder's own": {signCertificate(t, laptop, func(*cert) {}), "no ca of ours"},
+			"not the CA of a broker"},
+		"the holder's own": {signCertificate(t, laptop, func(*cert) {}), "not the CA of a broker"},
 		"a weak ca's":      {signCertificate(t, signtest.RSA(2048), func(*cert) {}), "2048 bits"},
 		"a foreign ca's under our ca's name": {altered(func(c *cert) {
 			c.Signature = signCertificate(t, laptop, func(*cert) {}).Signature
@@ -69,7 +69,7 @@ func TestWrongCertificateIsRefused(t *testing.T) {
 			c.ValidPrincipals = []string{principal + ",root"}
 		}), "principals"},
 		"for another person's key": {made(func(c *cert) { c.Key = signtest.Ed25519("mallory").PublicKey() }),
-			"never named"},
+			"did not name"},
 		"for a weak key":             {made(func(c *cert) { c.Key = p384.PublicKey() }), "key of type"},
 		"with X11":                   {made(extension("permit-X11-forwarding", "")), "extensions"},
 		"with port forwarding":       {made(extension("permit-port-forwarding", "")), "extensions"},

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Alert is one finding of a rule.
+// Alert is one case of unusual use that a rule found.
 type Alert struct {
 	ID       statement.AlertID  `json:"id"`
 	At       statement.Time     `json:"at"`
@@ -144,9 +144,9 @@ func (d *Detector) acknowledge(body statement.Acknowledgement) {
 		a.AcknowledgedBy = body.Person
 		switch a.Rule {
 		case policy.UnusualHour:
-			entry(d.People, a.Person).Hours.add(a.At)
+			getOrAdd(d.People, a.Person).Hours.add(a.At)
 		case policy.NewNetwork:
-			entry(d.People, a.Person).addNetwork(a.Network)
+			getOrAdd(d.People, a.Person).addNetwork(a.Network)
 		}
 	}
 }

@@ -113,11 +113,11 @@ type use struct {
 }
 
 func (d *Detector) role(name statement.RoleName) *roleUse {
-	role := entry(d.Roles, name)
+	role := getOrAdd(d.Roles, name)
 	if role.People == nil {
 		role.People = map[statement.Person]*use{}
 	}
 	return role
 }
 
-func (d *Detector) useOf(r *Request) *use { return entry(d.role(r.Role).People, r.Person) }
+func (d *Detector) useOf(r *Request) *use { return getOrAdd(d.role(r.Role).People, r.Person) }

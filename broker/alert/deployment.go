@@ -21,7 +21,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.PolicyAdopted:
 		d.adoptPolicy(e)
 	case *event.PolicyAnnounced:
-		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards are not lost, they sign another before that: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d counts from %s", e.Revision, e.From)
+		d.occurred(policy.PolicyContested, Alert{Next: "if the stewards still have their keys, they must sign another revision before then: pim-ssh policy sign"}, "custodians signed a policy revision in place of the stewards: revision %d comes into force at %s", e.Revision, e.From)
 	case *event.PolicyForked:
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)

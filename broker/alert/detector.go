@@ -87,16 +87,14 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	return row
 }
 
-// CountsFor reports whether a report comes from a host of a request's grant: any host can name any grant. A machine
-// that got the host's name after the request never had the grant, but reports of the machine before it count.
+// CountsFor reports whether a report comes from a host of a request's grant.
 func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
-	r, h := d.Requests[id], d.Hosts[report.Host]
-	return r != nil && slices.Contains(r.Hosts, report.Host) &&
-		(h == nil || h.Enrolled <= r.Index || report.Index < h.Enrolled)
+	r, h := d.Requests[id], cmp.Or(d.Hosts[report.Host], &host{})
+	return r != nil && summary.IsFromHostOfGrant(report, r.Hosts, r.Index, h.Enrolled)
 }
 
-// entry returns a map's value, which it adds if there is none.
-func entry[K comparable, V any](m map[K]*V, key K) *V {
+// getOrAdd returns a map's value, which it adds if there is none.
+func getOrAdd[K comparable, V any](m map[K]*V, key K) *V {
 	if m[key] == nil {
 		m[key] = new(V)
 	}

@@ -46,7 +46,7 @@ type answer struct {
 func (d *Detector) addAnswers(e *event.EligibilityReviewed) {
 	body := summary.Body[statement.Attestation](e.Proof)
 	for _, person := range body.People {
-		entry(d.role(body.Role).People, person).Answer = &answer{e.Index, e.At, e.Person, body.Keep}
+		getOrAdd(d.role(body.Role).People, person).Answer = &answer{e.Index, e.At, e.Person, body.Keep}
 	}
 }
 
@@ -62,7 +62,7 @@ func (d *Detector) updateEligibility() {
 			role.FirstRound = 0
 		}
 		for _, person := range eligible {
-			use := entry(role.People, person)
+			use := getOrAdd(role.People, person)
 			use.Eligible = cmp.Or(use.Eligible, d.Now)
 		}
 		for person, use := range role.People {
@@ -142,10 +142,10 @@ func (d *Detector) announceRounds() {
 		}
 		if counts[Open] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
-				"the review of %s is open until %s; people without an answer: %d; silence means %s", name, due,
+				"the review of %s is open until %s; people not yet reviewed: %d; without an answer the outcome is %s", name, due,
 				counts[Open], review.Silence())
 		} else if counts[Remove] > 0 {
-			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "a steward: pim-ssh policy prune"},
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},
 				"the review of %s is done; people to remove: %d", name, counts[Remove])
 		}
 	}

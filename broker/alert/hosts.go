@@ -27,7 +27,7 @@ type host struct {
 var entryTexts = map[string]string{
 	summary.ByBreakglass: "somebody entered %s by break-glass: %s",
 	summary.ByConsole:    "root logged in at the console of %s: %s",
-	summary.ByGap:        "%s cannot say who entered it by break-glass or at its console: %s",
+	summary.ByGap:        "%s has a gap in its log of break-glass and console entries: %s",
 }
 
 // observeRestore keeps a restore from raising reports_missing for each host: every backup lacks reports.
@@ -38,7 +38,7 @@ func (d *Detector) observeRestore() {
 }
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
-	h, report := entry(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
+	h, report := getOrAdd(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
 	h.Reported, h.Silent = e.At, false
 	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
 	if e.Missed > 0 && !h.Restored {
@@ -49,10 +49,10 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	switch report.What {
 	case statement.HostReady:
 		if len(report.Items) > 0 && (report.Mode == statement.Enforcing || h.Enforcing) {
-			d.occurred(policy.HostFinding, about, "%s is not as it should be: %s", e.Host, items)
+			d.occurred(policy.HostFinding, about, "%s has findings: %s", e.Host, items)
 		}
 		if report.Mode == statement.Observing && h.Enforcing {
-			d.occurred(policy.HostObserving, about, "%s enforced grants, and only observes now", e.Host)
+			d.occurred(policy.HostObserving, about, "%s stopped enforcing grants and only observes", e.Host)
 		}
 		h.Enforcing = report.Mode == statement.Enforcing
 	case statement.HostPrivileges:
@@ -83,7 +83,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		}
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
-		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts what it has seen: %s", e.Host, report.Why)
+		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts an earlier one: %s", e.Host, report.Why)
 	}
 }
 
@@ -101,7 +101,7 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 	skewed := max(skew, -skew) >= d.duration(policy.ClockSkew)
 	if skewed && !h.Skewed {
 		about.Next = "on the host and on the brokers: timedatectl"
-		d.raise(policy.ClockSkew, about, "the clock of %s is %+d s from the brokers'", about.Host, skew)
+		d.raise(policy.ClockSkew, about, "the clock of %s is %+d s from the brokers' clock", about.Host, skew)
 	}
 	h.Skewed = skewed || h.Skewed && report.What != statement.HostReady
 }

@@ -37,10 +37,10 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	r := &Request{Index: e.Index, Last: e.Index, At: e.At, Person: e.Person, Role: e.Role,
 		Network: networkOf(e.Checks.Source)}
 	d.Requests[e.Request] = r
-	usual, about := entry(d.People, e.Person), r.alert(e.Request)
+	usual, about := getOrAdd(d.People, e.Person), r.alert(e.Request)
 	before := d.useOf(r).Grants
 	if r.First = before == 0; before < d.threshold(policy.FirstUse) {
-		d.raise(policy.FirstUse, about, "%s asks for %s, and has had it %d times", r.Person, r.Role, before)
+		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before", r.Person, r.Role, before)
 	}
 	from := ""
 	if r.Network != "" {
@@ -72,7 +72,7 @@ func (d *Detector) observeRequest(ev event.Event, id broker.RequestID, r *Reques
 		}
 	case *event.RequestDenied:
 		r.Ended = d.Now
-		usual := entry(d.People, r.Person)
+		usual := getOrAdd(d.People, r.Person)
 		if usual.Denials++; usual.Denials%d.threshold(policy.Denials) == 0 {
 			d.raise(policy.Denials, r.alert(id), "%s: %d requests denied in a row, the last for %s by %s", r.Person,
 				usual.Denials, r.Role, e.Person)
@@ -87,7 +87,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
-		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
+		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; less than %d s is unusually fast", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
 	if r.Approvals++; r.Approvals > 1 {
 		return
@@ -101,7 +101,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	}
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
-		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, which %d people can approve", by, use.InARow, r.Person, r.Role, len(able))
+		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, although %d people can approve them", by, use.InARow, r.Person, r.Role, len(able))
 	}
 }
 
@@ -133,7 +133,7 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 // learn adds a grant to its person's baseline. What was unusual counts only if another person approved it: a stolen
 // key must not make the night usual by itself. A grant that the alert ends counts for nothing.
 func (d *Detector) learn(r *Request) {
-	usual := entry(d.People, r.Person)
+	usual := getOrAdd(d.People, r.Person)
 	accepted := func(rule policy.AlertRule) bool {
 		return r.Approvals > 0 && d.doc.Roles[r.Role].OnAlert[rule] != policy.EndGrant
 	}
@@ -184,7 +184,7 @@ func (d *Detector) observeCodes(checks broker.ProposerChecks, person statement.P
 	if code == nil {
 		return
 	}
-	usual := entry(d.People, person)
+	usual := getOrAdd(d.People, person)
 	if usual.WrongCodes++; code.Right {
 		usual.WrongCodes = 0
 	} else if usual.WrongCodes%d.threshold(policy.FactorFailures) == 0 {

@@ -48,13 +48,13 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.revise(setting(policy.FirstUse, policy.Info, 0))
 			r.ask(office)
 		},
-		func(r *record) { r.Ask("alice", "root", "db1", "", "x") }, "alice asks for root, and has had it 0 times"},
+		func(r *record) { r.Ask("alice", "root", "db1", "", "x") }, "alice requested root, and was granted it 0 times before"},
 	policy.ManyActivations: {nil,
 		func(r *record) { r.activate(5, "bob"); r.Now += day; r.activate(15, "bob") },
 		func(r *record) { r.activate(3, "bob") }, "16 activations of db-admin today; the busiest day before had 5"},
 	policy.SamePair: {nil,
 		func(r *record) { r.activate(19, "bob"); r.activate(1, "carol"); r.activate(19, "bob") },
-		func(r *record) { r.activate(2, "bob") }, "bob approved the last 20 requests of alice for db-admin, which 3"},
+		func(r *record) { r.activate(2, "bob") }, "bob approved the last 20 requests of alice for db-admin, although 3"},
 	policy.FastApproval: {nil,
 		func(r *record) { g := r.ask(office); r.Now += 5; r.Open(g, "bob") },
 		func(r *record) { g := r.ask(office); r.Now += 4; r.Open(g, "bob") }, "for alice 4 s after the request"},
@@ -108,7 +108,7 @@ var ruleCases = map[policy.AlertRule]struct {
 			r.report(statement.HostReady, "observing")
 			r.report(statement.HostReady, "enforcing")
 		},
-		func(r *record) { r.report(statement.HostReady, statement.Observing) }, "db1 enforced grants"},
+		func(r *record) { r.report(statement.HostReady, statement.Observing) }, "db1 stopped enforcing grants"},
 	policy.HostFinding: {nil,
 		func(r *record) {
 			r.report(statement.HostReady, "observing", "x")
@@ -169,7 +169,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.Now += day }, "nobody has reviewed e-1@db1 for 24 hours"},
 	policy.EligibilityDue: {nil,
 		func(r *record) { r.revise(emergency) },
-		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people without an answer: 2"},
+		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people not yet reviewed: 2"},
 }
 
 func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {

@@ -21,11 +21,11 @@ const MaxCheckpoint = 4 << 10
 // MaxSize is the largest size that a record may claim: far more than there will be, and without overflow in any index.
 const MaxSize = 1 << 40
 
-// Checkpoint is what a broker signs: the head of the tree over the first Size entries of a deployment's record.
+// Checkpoint is what a broker signs: the head of the tree over the first Size leaves of a deployment's record.
 type Checkpoint struct {
 	Deployment statement.Hash
 	statement.LogHead
-	State statement.Hash // digest of the state that these entries lead to
+	State statement.Hash // digest of the state that these leaves lead to
 }
 
 // Signed is a checkpoint that a broker signed.
@@ -68,7 +68,7 @@ func (c Checkpoint) sign(origin string, key ssh.Signer) ([]byte, error) {
 	}
 	text, err := note.Sign(&note.Note{Text: c.text(origin)}, noteSigner{known, key})
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint of %d entries: %w", c.Size, err)
+		return nil, fmt.Errorf("checkpoint of %d events: %w", c.Size, err)
 	}
 	return text, nil
 }
@@ -92,7 +92,7 @@ func (s noteSigner) Sign(text []byte) ([]byte, error) {
 func verifier(origin string, key statement.Key) (note.Verifier, error) {
 	public, isCrypto := key.Public().(ssh.CryptoPublicKey)
 	if !isCrypto {
-		return nil, fmt.Errorf("log key %.40q: no key", string(key))
+		return nil, fmt.Errorf("log key %.40q is not a public key", string(key))
 	}
 	raw, isEd25519 := public.CryptoPublicKey().(ed25519.PublicKey)
 	if !isEd25519 || key.Type() != ssh.KeyAlgoED25519 {
@@ -152,7 +152,7 @@ func parse(text string, deployment statement.Hash) (Checkpoint, error) {
 	c := Checkpoint{Deployment: deployment}
 	var err error
 	if c.Size, err = strconv.ParseUint(lines[1], 10, 64); err != nil || c.Size > MaxSize {
-		return Checkpoint{}, fmt.Errorf("size %.40q: want a number of entries", lines[1])
+		return Checkpoint{}, fmt.Errorf("size %.40q: want a number of events", lines[1])
 	}
 	root, errRoot := base64.StdEncoding.DecodeString(lines[2])
 	state, errState := hex.DecodeString(strings.TrimPrefix(lines[3], stateLine))

@@ -21,18 +21,18 @@ var (
 func Extends(source Source, older, newer statement.LogHead) error {
 	switch {
 	case newer.Size < older.Size:
-		return fmt.Errorf("%w: %d entries, and %d before", ErrShrunk, newer.Size, older.Size)
+		return fmt.Errorf("%w: it has %d events, and had %d", ErrShrunk, newer.Size, older.Size)
 	case newer.Size == older.Size && newer.Root != older.Root:
-		return fmt.Errorf("%w: %d entries, root %s and root %s", ErrForked, newer.Size, older.Root, newer.Root)
+		return fmt.Errorf("%w: %d events have both root %s and root %s", ErrForked, newer.Size, older.Root, newer.Root)
 	case newer.Size == older.Size || older.Size == 0:
 		return nil
 	}
 	root, err := tlog.TreeHash(int64(older.Size), ProvenHashes(newer, source))
 	if err != nil {
-		return fmt.Errorf("tree of %d entries: %w", newer.Size, err)
+		return fmt.Errorf("tree of %d events: %w", newer.Size, err)
 	}
 	if statement.Hash(root) != older.Root {
-		return fmt.Errorf("%w: the first %d of %d entries have root %s, and had root %s", ErrForked, older.Size,
+		return fmt.Errorf("%w: the first %d of %d events have root %s, and had root %s", ErrForked, older.Size,
 			newer.Size, statement.Hash(root), older.Root)
 	}
 	return nil

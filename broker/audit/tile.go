@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Width is how many hashes a full tile has, and how many entries a full bundle.
+// Width is how many hashes a full tile has, and how many leaves a full bundle.
 const Width = 1 << TileHeight
 
 // TileHeight is how many levels of the tree one tile covers.

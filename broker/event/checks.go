@@ -30,15 +30,15 @@ func ChecksOf(e Event) broker.ProposerChecks {
 
 // StartChecksOf returns the check of a scheduled start that an event records; nothing for any other event.
 func StartChecksOf(e Event) []StartCheck {
-	judged := ChecksOf(e)
-	if judged == (broker.ProposerChecks{}) {
+	checks := ChecksOf(e)
+	if checks == (broker.ProposerChecks{}) {
 		return nil
 	}
 	switch e := e.(type) {
 	case *GrantStarted:
-		return []StartCheck{{e.Grant, judged}}
+		return []StartCheck{{e.Grant, checks}}
 	case *GrantRevoked:
-		return []StartCheck{{e.Grant, judged}}
+		return []StartCheck{{e.Grant, checks}}
 	}
 	return nil
 }

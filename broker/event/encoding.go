@@ -23,8 +23,8 @@ func Encode(e Event) ([]byte, error) {
 }
 
 // Decode reads a leaf strictly: it accepts only the one valid encoding, and checks that the proof in the event is
-// of the right kind of statement. It verifies no signature. An unknown version or kind is ErrUnknownVersion, for which
-// MustStop is true.
+// of the right kind of statement. It verifies no signature. An unknown version or kind is ErrUnknownVersion, which
+// stops a broker.
 func Decode(data []byte) (Event, error) {
 	var head struct {
 		V    int              `json:"v"`
@@ -58,7 +58,7 @@ func Decode(data []byte) (Event, error) {
 	return e, nil
 }
 
-// DecodeUnchecked is DecodeEvent without its checks, for a leaf that is known to be the one that brokers wrote.
+// DecodeUnchecked is Decode without its checks, for a leaf that is known to be the one that brokers wrote.
 func DecodeUnchecked(leaf []byte) (Event, error) {
 	_, rest, _ := bytes.Cut(leaf, []byte(`"kind":"`))
 	kind, _, _ := bytes.Cut(rest, []byte(`"`))

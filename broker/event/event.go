@@ -12,12 +12,12 @@ const Version = 1
 // Header stands first in every event.
 type Header struct {
 	V     int              `json:"v"`
-	Index uint64           `json:"index"` // 0-based leaf number in the audit log
+	Index uint64           `json:"index"` // its place in the record, from 0
 	At    statement.Time   `json:"at"`    // State.Now once the event is applied
 	Kind  broker.EventKind `json:"kind"`
 }
 
-// Head returns the head itself.
+// Head returns the header itself.
 func (h Header) Head() Header { return h }
 
 func (h *Header) stamp(with Header) { *h = with }
@@ -111,7 +111,7 @@ type GrantRevoked struct {
 	Proof  *statement.Proof      `json:"proof"`           // null when the policy did, or with the grant that it extends
 }
 
-// GrantLapsed: the grant's window is over. This is only a record: hosts and certificates end the window by themselves.
+// GrantLapsed: the grant's window is over. The event only notes it: hosts and certificates end the window by themselves.
 type GrantLapsed struct {
 	Header `json:",embed"`
 	Grant  broker.GrantID `json:"grant"`

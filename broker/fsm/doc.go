@@ -2,8 +2,8 @@
 // after that (Evolve). Raft, or an auditor, gives it the same commands in the same order, and it gives the same state.
 //
 // It never reads a clock, a disk, the network or randomness: time is in the command. Whether a dossier is a grant is
-// package broker's to decide, with the same code that hosts use. Package cluster replicates the commands.
+// decided by broker.Prove, as on hosts. Package cluster replicates the commands.
 //
-// Read decide.go first, then request.go and approval.go for what happens to a request; evolve.go and state.go for what
-// is kept.
+// Read decide.go first, then request.go and approval.go for what happens to a request; evolve.go and state.go for the
+// state.
 package fsm

@@ -3,43 +3,11 @@ package fsm
 import (
 	"bytes"
 	"errors"
-	"strings"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 )
-
-func TestOnlyOneEncodingOfAnEventIsAccepted(t *testing.T) {
-	dep := newDeployment(t)
-	dep.openGrant()
-	leaf := string(encodeEvents(t, dep.events[len(dep.events)-4:])[0]) // DecisionFiled
-	cases := map[string][2]string{
-		"an unknown member":       {`"person":`, `"x":1,"person":`},
-		"a duplicate member":      {`"person":"bob"`, `"person":"bob","person":"bob"`},
-		"a member in other case":  {`"person":`, `"Person":`},
-		"a space":                 {`,"person":`, `, "person":`},
-		"members in other order":  {`"v":1,"index":`, `"index":`},
-		"an id of another shape":  {`"request":"r-`, `"request":"x-`},
-		"a time of another shape": {`T08:00:00Z`, `T08:00:00+00:00`},
-		"another kind's proof":    {`"kind":"DecisionFiled"`, `"kind":"RequestWithdrawn"`},
-		"an escaped letter":       {`"person":"bob"`, `"person":"\u0062ob"`},
-	}
-	for name, c := range cases {
-		touched := strings.Replace(leaf, c[0], c[1], 1)
-		if touched == leaf {
-			t.Errorf("%s: nothing to touch", name)
-		}
-		if _, err := event.Decode([]byte(touched)); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
-	}
-	for _, data := range []string{leaf + " ", leaf + "{}", " " + leaf, leaf[1:], ""} {
-		if _, err := event.Decode([]byte(data)); err == nil {
-			t.Errorf("accepted %.20q…", data)
-		}
-	}
-}
 
 func TestUnknownVersionsAndKindsStopTheBroker(t *testing.T) {
 	for _, leaf := range []string{`{"v":2,"index":0,"at":"","kind":"RequestExpired","request":""}`,

@@ -196,7 +196,7 @@ func (r Report) check() error {
 	}
 	switch {
 	case r.Sequence == 0:
-		return errors.New("sequence: counts from 1")
+		return errors.New("sequence: want 1 or more")
 	case r.Log.Size == 0 && !r.Log.Root.IsZero():
 		return errors.New("log: a root without a size")
 	case r.Epoch > maxEpoch:
@@ -277,7 +277,7 @@ func checkOptionalDuration(d Seconds) error {
 
 func checkReason(reason string, required bool) error {
 	if required && strings.Trim(reason, " ") == "" {
-		return errors.New("reason: none given: say why with --why")
+		return errors.New("reason: none given: give one with --why")
 	}
 	return inField("reason", CheckText(reason, MaxReason))
 }

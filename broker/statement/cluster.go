@@ -46,7 +46,7 @@ func (c Cluster) check() error {
 		return firstError(checkParses("broker", c.Broker, ParseBrokerName), c.checkNoRules())
 	case SetRulesVersion:
 		if c.Broker != "" || c.Disk != "" || c.Watching {
-			return errors.New("rules are raised for all brokers: name none")
+			return errors.New("rules: they are raised for all brokers, so do not name one")
 		}
 		if c.Rules < 2 || c.Rules > maxRules {
 			return fmt.Errorf("rules %d: want 2 to %d", c.Rules, maxRules)

@@ -111,7 +111,7 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 	case KindDrill:
 		return decodeAs[Drill](payload)
 	case KindPolicy:
-		return nil, errors.New("policy: has its own chain; it is no statement to open here")
+		return nil, errors.New("policy: a revision is verified by the policy chain, not as a statement")
 	default:
 		return nil, fmt.Errorf("unknown kind %.20q", kind)
 	}

@@ -46,14 +46,14 @@ func (e Enrolment) checkToken(signers []Signer) error {
 	}
 	token, ok := b.(HostToken)
 	if !ok {
-		return fmt.Errorf("token: a %s statement is no token", b.Header().Kind)
+		return fmt.Errorf("token: a %s statement is not a token", b.Header().Kind)
 	}
 	if _, err := Open(e.Token); err != nil {
 		return fmt.Errorf("token: %w", err)
 	}
 	switch {
 	case token.Deployment != e.Deployment:
-		return errors.New("token: of another deployment")
+		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
 		return fmt.Errorf("token: for host %s, not %s", token.Name, e.Host)
 	case e.Created > token.Expires:

@@ -29,10 +29,10 @@ func (r Restore) check() error {
 	case r.Epoch == 0 || r.Epoch > maxEpoch:
 		return errors.New("epoch: want 1 or more")
 	case r.Size == 0 || r.Root.IsZero():
-		return errors.New("size and root: no record is named")
+		return errors.New("size and root: the restore does not name a record")
 	}
 	if strings.Trim(r.Why, " ") == "" {
-		return errors.New("why: none given: say it with --why")
+		return errors.New("why: none given: give a reason with --why")
 	}
 	return firstError(
 		r.Head.check(KindRestore, byPerson),

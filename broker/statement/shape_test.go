@@ -196,9 +196,9 @@ func TestInvalidBodyCannotBeSigned(t *testing.T) {
 		}), "want a person"},
 		"a restore of no epoch":         {edit(bodyOfType[res](t), func(r *res) { r.Epoch = 0 }), "epoch"},
 		"a restore past the last epoch": {edit(bodyOfType[res](t), func(r *res) { r.Epoch = 1<<20 + 1 }), "epoch"},
-		"a restore of nothing":          {edit(bodyOfType[res](t), func(r *res) { r.Size = 0 }), "no record"},
+		"a restore of nothing":          {edit(bodyOfType[res](t), func(r *res) { r.Size = 0 }), "does not name a record"},
 		"a restore of no tree": {edit(bodyOfType[res](t), func(r *res) { r.Root = statement.Hash{} }),
-			"no record"},
+			"does not name a record"},
 		"a restore without a reason": {edit(bodyOfType[res](t), func(r *res) { r.Why = " " }), "why"},
 		"a restore for a long reason": {edit(bodyOfType[res](t), func(r *res) {
 			r.Why = strings.Repeat("x", 1001)
@@ -249,9 +249,9 @@ func TestEnrolmentMustMatchItsToken(t *testing.T) {
 			e.Created, e.NotAfter = day.Add(901), day.Add(961)
 		}), []signtest.Key{once, identity}, "expired"},
 		"with a request for a token": {edit(good, func(e *enr) { e.Token = sign(t, request(), alice) }),
-			[]signtest.Key{once, identity}, "is no token"},
+			[]signtest.Key{once, identity}, "is not a token"},
 		"with an enrolment for a token": {edit(good, func(e *enr) { e.Token = sign(t, good, once, identity) }),
-			[]signtest.Key{once, identity}, "is no token"},
+			[]signtest.Key{once, identity}, "is not a token"},
 		"with a token signed for other uses": {edit(good, func(e *enr) { e.Token = spoilt }),
 			[]signtest.Key{once, identity}, "namespace"},
 	} {

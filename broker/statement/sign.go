@@ -41,7 +41,7 @@ func SignPayload(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error
 
 func signAll(kind Kind, payload []byte, signers ...ssh.Signer) (Proof, error) {
 	if len(signers) == 0 {
-		return Proof{}, fmt.Errorf("%.20s: nobody to sign", kind)
+		return Proof{}, fmt.Errorf("%.20s: no key to sign with", kind)
 	}
 	p := Proof{Payload: payload}
 	for _, s := range signers {

@@ -36,10 +36,10 @@ func Describe(ev event.Event) Description {
 		return Description{"", "", fmt.Sprintf("policy revision %d", e.Revision)}
 	case *event.PolicyAnnounced:
 		return Description{"", "",
-			fmt.Sprintf("custodians sign policy revision %d in place of the stewards; it counts from %s", e.Revision,
+			fmt.Sprintf("custodians sign policy revision %d in place of the stewards; it comes into force at %s", e.Revision,
 				e.From)}
 	case *event.PolicyForked:
-		return Description{"", "", fmt.Sprintf("a second policy revision %d", e.Revision)}
+		return Description{"", "", fmt.Sprintf("a second, different policy was signed as revision %d", e.Revision)}
 	case *event.HostEnrolled:
 		return Description{string(e.Host), "", "joins"}
 	case *event.HostRemoved:
@@ -51,26 +51,6 @@ func Describe(ev event.Event) Description {
 		return Description{string(e.Person), "", "unblocks " + blockText(Body[statement.Block](e.Proof))}
 	case *event.HostReported:
 		return describeReport(e)
-	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun:
-		return describeCluster(ev)
-	case *event.StatementRefused:
-		return Description{string(e.Person) + string(e.Host), "", "refused: " + string(e.Statement) + ": " +
-			e.Why.String()}
-	default:
-		return describeGrant(ev)
-	}
-}
-
-func blockText(b statement.Block) string {
-	var keys []string
-	for _, key := range b.Keys {
-		keys = append(keys, key.Label())
-	}
-	return fmt.Sprintf("%s of %s: %s", strings.Join(keys, ", "), b.Of, b.Why)
-}
-
-func describeCluster(ev event.Event) Description {
-	switch e := ev.(type) {
 	case *event.BrokerAdded:
 		as := "as a voter"
 		if e.Watching {
@@ -79,18 +59,15 @@ func describeCluster(ev event.Event) Description {
 		return Description{string(e.Person), "", fmt.Sprintf("adds broker %s, disk %s, %s", e.Broker, e.Disk, as)}
 	case *event.BrokerRemoved:
 		return Description{string(e.Person), "", fmt.Sprintf("removes broker %s, disk %s", e.Broker,
-			cmp.Or(string(e.Disk), "it was founded with"))}
+			cmp.Or(string(e.Disk), "from the cluster's founding"))}
 	case *event.RulesRaised:
 		return Description{string(e.Person), "", fmt.Sprintf("raises the rules to %d", e.Rules)}
 	case *event.EpochBegun:
 		return Description{string(e.Person), "", fmt.Sprintf("restores the brokers, epoch %d begins: %s", e.Epoch,
 			Body[statement.Restore](e.Proof).Why)}
-	}
-	return Description{}
-}
-
-func describeGrant(ev event.Event) Description {
-	switch e := ev.(type) {
+	case *event.StatementRefused:
+		return Description{string(e.Person) + string(e.Host), "",
+			fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)}
 	case *event.GrantOpened:
 		return Description{string(e.Grant.Person), e.Grant.Stem,
 			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(e.Grant.Hosts, ","), e.Grant.Until)}
@@ -107,11 +84,11 @@ func describeGrant(ev event.Event) Description {
 	case *event.RenewalAsked:
 		return Description{string(e.Person), "", fmt.Sprintf("asks to be eligible for %s until %s", e.Role, e.Until)}
 	case *event.FactorEnrolled:
-		return Description{string(e.Person), "", "enrols codes"}
+		return Description{string(e.Person), "", "enrols a second factor"}
 	case *event.FactorReset:
-		return Description{string(e.Person), "", "resets the codes of " + string(e.Of)}
+		return Description{string(e.Person), "", "resets the second factor of " + string(e.Of)}
 	case *event.FactorsResealed:
-		return Description{"", "", fmt.Sprintf("the seeds of %d people are sealed to new brokers", len(e.Seeds))}
+		return Description{"", "", fmt.Sprintf("the TOTP seeds of %d people are encrypted again, for the current brokers", len(e.Seeds))}
 	case *event.GrantAlerted:
 		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role acts on the alert %s: %s", e.Rule, e.Action)}
 	case *event.AlertsAcknowledged:
@@ -133,14 +110,23 @@ func describeGrant(ev event.Event) Description {
 		return Description{"", e.Grant.Stem(), "lapsed"}
 	case *event.CertificateIssued:
 		return Description{"", e.Grant.Stem(), "certificate for " + e.Key.Label()}
+	default:
+		return Description{What: string(ev.Head().Kind)}
 	}
-	return Description{What: string(ev.Head().Kind)}
+}
+
+func blockText(b statement.Block) string {
+	var keys []string
+	for _, key := range b.Keys {
+		keys = append(keys, key.Label())
+	}
+	return fmt.Sprintf("%s of %s: %s", strings.Join(keys, ", "), b.Of, b.Why)
 }
 
 func describeReport(e *event.HostReported) Description {
 	var report statement.Report
 	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil {
-		return Description{Who: string(e.Host), What: "reports something unreadable"}
+		return Description{Who: string(e.Host), What: "sent a report that cannot be read"}
 	}
 	text := Description{Who: string(e.Host), What: reportText(report)}
 	if report.Account != "" && !report.What.Entry() {

@@ -2,6 +2,7 @@ package summary
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -90,9 +91,16 @@ func (e Event) WithRequest(filed Event) Event {
 	return e
 }
 
+// IsFromHostOfGrant reports whether a report comes from one of a grant's hosts: any host can name any grant. filed is
+// the index of the grant's request, and enrolled that of the latest enrolment under the host's name. A machine that got
+// the name after the request never had the grant, but reports of the machine before it count.
+func IsFromHostOfGrant(report *event.HostReported, hosts []statement.HostName, filed, enrolled uint64) bool {
+	return slices.Contains(hosts, report.Host) && (enrolled <= filed || report.Index < enrolled)
+}
+
 // WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.
 func (e Event) WithoutGrant() Event {
-	e.What, e.Request = "is no host of "+string(e.Request.Stem().Grant())+", and reported: "+e.What, ""
+	e.What, e.Request = "is not a host of "+string(e.Request.Stem().Grant())+", and reported: "+e.What, ""
 	return e
 }
 

@@ -42,7 +42,7 @@ func openAgent(socket, fingerprint string) (ssh.Signer, error) {
 		return nil, fmt.Errorf("private key: %w", err)
 	}
 	if found == nil {
-		return nil, fmt.Errorf("private key: ssh-agent at %s holds no %s: load it with ssh-add", socket, fingerprint)
+		return nil, fmt.Errorf("private key: ssh-agent at %s does not hold key %s: load it with ssh-add", socket, fingerprint)
 	}
 	if _, err := statement.KeyOf(found); err != nil {
 		return nil, fmt.Errorf("private key: %w", err)

@@ -55,7 +55,7 @@ func draft(s Spec) (*ssh.Certificate, error) {
 // It returns one authorized_keys line with its newline. Randomness goes into the nonce.
 func Sign(rand io.Reader, s Spec, ca ssh.Signer) ([]byte, error) {
 	if ca == nil {
-		return nil, errors.New("certificate: no ca to sign")
+		return nil, errors.New("certificate: no CA key to sign with")
 	}
 	by, err := statement.KeyOf(ca.PublicKey())
 	if err != nil {
@@ -88,11 +88,11 @@ func (s Spec) check() error {
 	}
 	switch {
 	case s.From <= 0 || s.Until <= s.From:
-		return fmt.Errorf("from %s until %s is no window", s.From, s.Until)
+		return fmt.Errorf("the window from %s until %s is empty", s.From, s.Until)
 	case s.Until.Sub(s.From) > statement.MaxLifetime:
-		return fmt.Errorf("from %s until %s is longer than a year", s.From, s.Until)
+		return fmt.Errorf("the window from %s until %s is longer than a year", s.From, s.Until)
 	case s.Serial == 0:
-		return errors.New("no serial: its issue was not logged")
+		return errors.New("no serial: the record has no event for this certificate")
 	case s.KeyID == "" || len(s.KeyID) > maxKeyID || strings.Trim(s.KeyID, keyIDSet) != "":
 		return fmt.Errorf("key id %.40q: want 1 to %d letters, digits and . _ - : @ =", s.KeyID, maxKeyID)
 	}

@@ -117,7 +117,7 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	if err != nil {
 		return audit.Signed{}, err
 	}
-	whole, err := replay.VerifyEntries(replay.Entries{All: found.Events(), Checkpoint: text, Before: before,
+	whole, err := replay.VerifyLeaves(replay.Leaves{All: found.Events(), Checkpoint: text, Before: before,
 		Pinned: chain, Now: endOfTime})
 	if err != nil {
 		return audit.Signed{}, fmt.Errorf("the events on this disk do not verify, so they cannot be restored: %w", err)

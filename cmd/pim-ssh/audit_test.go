@@ -232,12 +232,12 @@ func TestAnOwnedBrokerAmongThreeIsNamed(t *testing.T) {
 		"is one event behind": {shorter, "b2", false, 0, ""},
 		"does not answer":     {honest, "b2", true, 0, "broker b2 does not answer"},
 		"is one event ahead":  {longer, "b2", false, 0, ""},
-		"forks its log":       {other, "b2", false, 1, "the record of b2: checkpoint: among its first"},
+		"forks its log":       {other, "b2", false, 1, "the record of b2: checkpoint: one of the first"},
 		"signs with another key": {honest, "none", false, 1,
 			"the record of b2: checkpoint: not signed by the log key of a broker"},
-		"shows another broker's signature": {other, "b1", false, 1, "broker b2 shows one that broker b1 signed"},
+		"shows another broker's signature": {other, "b1", false, 1, "broker b2 serves a checkpoint that broker b1 signed"},
 		"shows no record at all": {nil, "b2", false, 1,
-			"the record of b2: checkpoint: the broker shows none"},
+			"the record of b2: cannot read the broker's checkpoint"},
 	} {
 		t.Run(does, func(t *testing.T) {
 			three.logs["none"] = brokertest.Key(t)
@@ -289,7 +289,7 @@ func TestAuditDetectsARecordRewrittenSinceTheLastOne(t *testing.T) {
 		named string
 	}{
 		"truncates": {honest.fork(before), "it was truncated"},
-		"rewrites":  {rewritten, "the log was forked or rewritten"},
+		"rewrites":  {rewritten, "the record was forked or rewritten"},
 	} {
 		frank := three.user("frank")
 		for _, name := range []string{"b1", "b2", "b3"} {

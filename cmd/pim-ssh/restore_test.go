@@ -251,7 +251,7 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 			b := s.newRecord()
 			text := b.checkpoint()
 			return b.fork(len(b.leaves) - 1), text
-		}, "does not sign these entries"},
+		}, "does not sign these events"},
 		"signs as a broker with a key of its own": {func() (*record, []byte) {
 			b := s.newRecord()
 			b.deployment = &deployment{t: t, chain: s.chain, log: brokertest.Key(t)}

@@ -118,7 +118,7 @@ func TestThreatNoHostSpeaksForAnothersGrant(t *testing.T) {
 		Command: "/usr/bin/shred /dev/sda"}))
 	b.publish(dir, s.log)
 	out, stderr, code := frank.run("audit", "show", string(stem.Request()), "--dir", dir)
-	if code != 0 || !strings.Contains(out, "web1 is no host of it, and reported: sudo ran: /usr/bin/shred") {
+	if code != 0 || !strings.Contains(out, "web1 is not a host of it, and reported: sudo ran: /usr/bin/shred") {
 		t.Errorf("exit %d\n%s%s", code, out, stderr)
 	}
 }

@@ -47,12 +47,12 @@ func extension(name, value string) func(*ssh.Certificate) {
 func unnamedKey(p liveGrants) ssh.Signer { return brokertest.Key(p.deployment.T) }
 
 var forgedCertificates = []forgedCertificate{
-	{sentence: "for a key that alice never named", key: unnamedKey, why: "a key its holder never named"},
+	{sentence: "for a key that alice never named", key: unnamedKey, why: "which the grant's holder did not name"},
 	{sentence: "for alice's own login key, which she did not name", key: func(p liveGrants) ssh.Signer {
 		return p.deployment.Keys["alice"]
-	}, why: "a key its holder never named"},
+	}, why: "which the grant's holder did not name"},
 	{sentence: "for the key of her other grant", key: func(p liveGrants) ssh.Signer { return p.rootKey },
-		why: "a key its holder never named"},
+		why: "which the grant's holder did not name"},
 	{sentence: "with principal root", edit: principals("root"), why: "is no grant's"},
 	{sentence: "with principal alice", edit: principals("alice"), why: "is no grant's"},
 	{sentence: "with principal breakglass", edit: principals("breakglass"), why: "is no grant's"},

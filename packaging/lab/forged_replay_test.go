@@ -146,7 +146,7 @@ func (g *attackedHost) withheld(t *testing.T, old endedGrant) {
 	since := g.journalEnd(t)
 	stranger := brokertest.Key(t)
 	g.wantNoLogin(t, "postgres", forger.CertificateKey(t, g.deployment.Certificate(old.d, stranger, nil), stranger))
-	g.wantJournal(t, since, "a key its holder never named")
+	g.wantJournal(t, since, "which the grant's holder did not name")
 	g.show(t, old.dossierEnded(broker.EndedByRevoke))
 	g.awaitNothingLeft(t, old.d)
 	g.wantStillEnded(t, old, "is over: revoke")

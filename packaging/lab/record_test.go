@@ -136,7 +136,7 @@ func (s fullLab) splitView(t *testing.T) {
 	})
 	labtest.WaitFor(t, "the audit to name it", time.Minute, func() bool {
 		got := s.pim(t, "frank", "audit", "verify")
-		return got.Code == 1 && strings.Contains(got.Err, "host db1 was shown a log of 3 events") &&
+		return got.Code == 1 && strings.Contains(got.Err, "host db1 was shown a record of 3 events") &&
 			strings.Contains(got.Err, "host db1 reported")
 	})
 	if string(s.Get(t, "db1", seenHead)) != string(another) {

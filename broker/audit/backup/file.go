@@ -17,14 +17,14 @@ type Kind string
 
 // All kinds of files.
 const (
-	Record  Kind = "backup"  // head: the signed checkpoint over the entries
-	Restore Kind = "restore" // head: the proof of the restore statement that names the entries' tree
+	Record  Kind = "backup"  // head: the signed checkpoint over the leaves
+	Restore Kind = "restore" // head: the proof of the restore statement that names the leaves' tree
 )
 
 // Limits of what is read, from any writer.
 const (
-	maxHead  = 1 << 20 // bytes
-	maxEntry = 4 << 20 // bytes; the largest policy in an event is smaller
+	maxHead = 1 << 20 // bytes
+	maxLeaf = 4 << 20 // bytes; the largest policy in an event is smaller
 )
 
 // Errors of Open; test with errors.Is.
@@ -34,7 +34,7 @@ var (
 	// ErrDamaged means that the file was truncated or altered.
 	ErrDamaged = errors.New("it is damaged")
 	// ErrForeign means that it is another kind of file, or of another version.
-	ErrForeign = errors.New("it is no file of this kind")
+	ErrForeign = errors.New("it is another kind of file")
 )
 
 func (k Kind) line() string { return "pim-ssh/" + string(k) + "/1\n" }
@@ -61,12 +61,12 @@ func NewWriter(out io.Writer, kind Kind, head []byte, to ...age.Recipient) (*Wri
 	return w, w.frame(head)
 }
 
-// Add appends one entry.
-func (w *Writer) Add(entry []byte) error {
-	if len(entry) > maxEntry {
-		return fmt.Errorf("an entry of %d bytes: at most %d", len(entry), maxEntry)
+// Add appends one leaf.
+func (w *Writer) Add(leaf []byte) error {
+	if len(leaf) > maxLeaf {
+		return fmt.Errorf("an event of %d bytes: at most %d", len(leaf), maxLeaf)
 	}
-	return w.frame(entry)
+	return w.frame(leaf)
 }
 
 func (w *Writer) frame(data []byte) error {
@@ -80,8 +80,8 @@ func (w *Writer) frame(data []byte) error {
 // Close ends the file; what it was written to is the caller's to sync and close.
 func (w *Writer) Close() error { return errors.Join(w.out.Flush(), w.sealed.Close()) }
 
-// Open reads a file's head and returns it with the entries, which can be read once, in order. An error ends them. The
-// file is complete only if there was none, because age proves where it ends. Neither the head nor the entries are
+// Open reads a file's head and returns it with the leaves, which can be read once, in order. An error ends them. The
+// file is complete only if there was none, because age proves where it ends. Neither the head nor the leaves are
 // verified here.
 func Open(in io.Reader, kind Kind, keys ...age.Identity) ([]byte, iter.Seq2[[]byte, error], error) {
 	opened, err := age.Decrypt(in, keys...)
@@ -90,7 +90,7 @@ func Open(in io.Reader, kind Kind, keys ...age.Identity) ([]byte, iter.Seq2[[]by
 	case errors.As(err, &none):
 		return nil, nil, ErrKey
 	case err != nil:
-		return nil, nil, fmt.Errorf("%w, or no %s of pim-ssh at all: %w", ErrDamaged, kind, err)
+		return nil, nil, fmt.Errorf("%w, or is not a %s of pim-ssh: %w", ErrDamaged, kind, err)
 	}
 	r := reader{bufio.NewReaderSize(opened, 64<<10)}
 	line, err := r.in.ReadString('\n')
@@ -105,7 +105,7 @@ func Open(in io.Reader, kind Kind, keys ...age.Identity) ([]byte, iter.Seq2[[]by
 	if err != nil {
 		return nil, nil, damaged(err)
 	}
-	return head, r.entries, nil
+	return head, r.leaves, nil
 }
 
 // reader reads frames.
@@ -113,21 +113,21 @@ type reader struct {
 	in *bufio.Reader
 }
 
-func (r reader) entries(yield func([]byte, error) bool) {
+func (r reader) leaves(yield func([]byte, error) bool) {
 	for {
 		_, err := r.in.Peek(1)
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		var entry []byte
+		var leaf []byte
 		if err == nil {
-			entry, err = r.frame(maxEntry)
+			leaf, err = r.frame(maxLeaf)
 		}
 		if err != nil {
 			yield(nil, damaged(err))
 			return
 		}
-		if !yield(entry, nil) {
+		if !yield(leaf, nil) {
 			return
 		}
 	}
@@ -160,10 +160,10 @@ func ParseKeys(texts []string) ([]age.Recipient, error) {
 	for _, text := range texts {
 		found, err := age.ParseRecipients(strings.NewReader(text + "\n"))
 		if strings.HasPrefix(strings.ToUpper(text), "AGE-SECRET-KEY") {
-			return nil, errors.New("that is the secret half: encrypt to the public one, which age-keygen -y prints")
+			return nil, errors.New("that is a secret key: encrypt to its public key, which age-keygen -y prints")
 		}
 		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("%.80q: want the public half of a key that age-keygen made, age1…", text)
+			return nil, fmt.Errorf("%.80q: want a public key from age-keygen, age1…", text)
 		}
 		keys = append(keys, found[0])
 	}

@@ -23,8 +23,8 @@ func newKey(t *testing.T) *age.X25519Identity {
 	return key
 }
 
-// entries have different sizes, zero included, and together need more than one of age's chunks.
-func entries() [][]byte {
+// leaves have different sizes, zero included, and together need more than one of age's chunks.
+func leaves() [][]byte {
 	all := [][]byte{[]byte(canary), {}}
 	for i := range 200 {
 		all = append(all, bytes.Repeat([]byte(fmt.Sprintf("%s %d;", canary, i)), i))
@@ -39,8 +39,8 @@ func sealed(t *testing.T, kind Kind, to ...age.Recipient) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, entry := range entries() {
-		if err := w.Add(entry); err != nil {
+	for _, leaf := range leaves() {
+		if err := w.Add(leaf); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -56,11 +56,11 @@ func read(data []byte, kind Kind, keys ...age.Identity) (string, [][]byte, error
 		return "", nil, err
 	}
 	var found [][]byte
-	for entry, err := range all {
+	for leaf, err := range all {
 		if err != nil {
 			return string(head), found, err
 		}
-		found = append(found, entry)
+		found = append(found, leaf)
 	}
 	return string(head), found, nil
 }
@@ -70,7 +70,7 @@ func TestWriteAndRead(t *testing.T) {
 	data := sealed(t, Record, one.Recipient(), other.Recipient())
 	for _, key := range []age.Identity{one, other} {
 		head, found, err := read(data, Record, key)
-		if err != nil || head != "head "+canary || !slices.EqualFunc(found, entries(), bytes.Equal) {
+		if err != nil || head != "head "+canary || !slices.EqualFunc(found, leaves(), bytes.Equal) {
 			t.Errorf("%q, %d entries, %v", head, len(found), err)
 		}
 	}
@@ -165,7 +165,7 @@ func TestLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []byte("pim-ssh/backup/1\n")
-	for _, part := range append([][]byte{[]byte("head " + canary)}, entries()...) {
+	for _, part := range append([][]byte{[]byte("head " + canary)}, leaves()...) {
 		want = append(want, byte(len(part)>>24), byte(len(part)>>16), byte(len(part)>>8), byte(len(part)))
 		want = append(want, part...)
 	}

@@ -6,6 +6,6 @@
 // what hosts were shown. Nothing depends on a broker's honesty but the times of events, which must fit the statements'
 // own. The package reads no files and changes nothing.
 //
-// It stands on package audit (the bytes) and package broker (the rules); pim-ssh audit prints what it finds. Read
-// replay.go first, then verify.go.
+// Package tiles reads the files, and package fsm decides, with broker.Prove for each grant. Read replay.go first, then
+// verify.go.
 package replay

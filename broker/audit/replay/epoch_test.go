@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// restore adds dave's restore of the present entries.
+// restore adds dave's restore of the present leaves.
 func (o *ownedBroker) restore(epoch uint64, despite string) {
 	o.t.Helper()
 	state := o.state()
@@ -109,7 +109,7 @@ func TestForgedRestoreIsNamed(t *testing.T) {
 	}
 }
 
-// decodes reports whether all entries are events. If not, Verify has nothing left to find.
+// decodes reports whether all leaves are events. If not, Verify has nothing left to find.
 func (o *ownedBroker) decodes() bool {
 	for _, leaf := range o.leaves {
 		if _, err := event.Decode(leaf); err != nil {

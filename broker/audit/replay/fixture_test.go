@@ -39,7 +39,7 @@ type ownedBroker struct {
 	leaves [][]byte
 }
 
-// state returns the state after all entries. It checks nothing, as the attacker's broker would.
+// state returns the state after all leaves. It checks nothing, as the attacker's broker would.
 func (o *ownedBroker) state() *fsm.State {
 	o.t.Helper()
 	state := fsm.NewState()
@@ -53,7 +53,7 @@ func (o *ownedBroker) state() *fsm.State {
 	return state
 }
 
-// record publishes the entries as an honest broker would: complete, consistent and signed.
+// record publishes the leaves as an honest broker would: complete, consistent and signed.
 func (o *ownedBroker) record() Record {
 	o.t.Helper()
 	files := fstest.MapFS{}
@@ -96,13 +96,13 @@ func (o *ownedBroker) first(kind broker.EventKind) int {
 	return 0
 }
 
-// next returns how many entries after an index the next event of a kind comes.
+// next returns how many leaves after an index the next event of a kind comes.
 func (o *ownedBroker) next(kind broker.EventKind, after int) int {
 	o.t.Helper()
 	return (&ownedBroker{o.t, o.leaves[after:]}).first(kind)
 }
 
-// edit replaces bytes of one entry.
+// edit replaces bytes of one leaf.
 func (o *ownedBroker) edit(index int, old, new string) {
 	o.t.Helper()
 	changed := bytes.Replace(o.leaves[index], []byte(old), []byte(new), 1)
@@ -112,7 +112,7 @@ func (o *ownedBroker) edit(index int, old, new string) {
 	o.leaves[index] = changed
 }
 
-// renumber corrects the index in all entries from one on.
+// renumber corrects the index in all leaves from one on.
 func (o *ownedBroker) renumber(from int) {
 	o.t.Helper()
 	for i := from; i < len(o.leaves); i++ {
@@ -154,7 +154,7 @@ func (o *ownedBroker) report(what statement.ReportWhat, head statement.LogHead) 
 		Head: statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: state.Chain().Deployment(),
 			Policy: state.Chain().Ref(), Host: "web1",
 			Nonce: fmt.Sprintf("%032x", 7), Created: state.Now(), NotAfter: state.Now() + 3600},
-		Sequence: host.Sequence + 1, What: what, Service: "pim-hostd", At: state.Now(), Why: "the log was forked",
+		Sequence: host.Sequence + 1, What: what, Service: "pim-hostd", At: state.Now(), Why: "the record was forked",
 		Log: head,
 	}, signtest.Ed25519("web1 identity"))
 	if err != nil {

@@ -36,34 +36,34 @@ func TestForgedClusterChangesAreNamed(t *testing.T) {
 			i := o.first("BrokerAdded")
 			o.edit(i, `"disk":"e9`, `"disk":"e8`)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"gives a watcher a vote": {func(o *ownedBroker) int {
 			i := o.first("BrokerAdded")
 			o.edit(i, `"watching":true`, `"watching":false`)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"forgets a removal": {func(o *ownedBroker) int {
 			i := later(o, "BrokerRemoved", 2)
 			o.leaves = slices.Delete(o.leaves, i, i+1)
 			o.renumber(i)
 			return i
-		}, "taken before"},
+		}, "already accepted"},
 		"begins under later rules": {func(o *ownedBroker) int {
 			o.edit(0, `"rules":4`, `"rules":5`)
 			return o.first("StatementRefused")
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"forgets that the rules were raised": {func(o *ownedBroker) int {
 			i := o.first("RulesRaised")
 			o.leaves = slices.Delete(o.leaves, i, i+1)
 			o.renumber(i)
 			return i + o.next("StatementRefused", i)
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"refuses for another reason": {func(o *ownedBroker) int {
 			i := o.first("RulesRaised")
 			i += o.next("StatementRefused", i)
 			o.edit(i, `"code":"request-missing"`, `"code":"grant-missing"`)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 	} {
 		t.Run(does, func(t *testing.T) {
 			o := &ownedBroker{t: t, leaves: recorded(t)}

@@ -2,7 +2,6 @@ package replay
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 
 	"pim-ssh/broker"
@@ -11,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Replay decides a log again. Every event with a statement is decided as the brokers did, at the event's time, and must
+// Replay decides a record again. Every event with a statement is decided as the brokers did, at the event's time, and must
 // be the result, like the events that follow from it. That verifies the statement's signatures, and a grant is opened
 // only when the policy in force at that time proves it. Use NewReplay.
 type Replay struct {
@@ -32,7 +31,7 @@ type futureEvent struct {
 type Counts struct {
 	Events     uint64 `json:"events"`
 	Statements uint64 `json:"statements"` // signatures verified, refused statements included
-	Grants     uint64 `json:"grants"`     // judged under the policy in force when they were opened
+	Grants     uint64 `json:"grants"`     // proven under the policy in force when they were opened
 	Refused    uint64 `json:"refused"`    // statements that were refused, and rightly
 }
 
@@ -48,13 +47,13 @@ func (r *Replay) Counts() Counts { return r.counts }
 // Take decides the next event again and applies it to the state. After an error the Replay cannot go on.
 func (r *Replay) Take(leaf []byte) (event.Event, error) { return r.takeDecoded(leaf, nil) }
 
-// takeDecoded is Take with the result of DecodeEvent, or with nil if the caller has none.
-func (r *Replay) takeDecoded(leaf []byte, event event.Event) (event.Event, error) {
-	event, err := r.take(leaf, event)
-	if err != nil && r.future != nil && event != nil && event.Head().Index == r.future.index {
+// takeDecoded is Take with the result of event.Decode, or with nil if the caller has none.
+func (r *Replay) takeDecoded(leaf []byte, e event.Event) (event.Event, error) {
+	e, err := r.take(leaf, e)
+	if err != nil && r.future != nil && e != nil && e.Head().Index == r.future.index {
 		err = r.future.why // which explains the other error
 	}
-	return event, err
+	return e, err
 }
 
 func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
@@ -63,7 +62,7 @@ func (r *Replay) take(leaf []byte, e event.Event) (_ event.Event, err error) {
 		e = r.due[0]
 	} else if e == nil {
 		if e, err = event.Decode(leaf); err != nil {
-			return nil, fmt.Errorf("is no event that brokers write: %w", err)
+			return nil, fmt.Errorf("is not a valid event: %w", err)
 		}
 	}
 	if err := r.checkPlace(e); err != nil {
@@ -94,21 +93,21 @@ func (r *Replay) expects(leaf []byte) bool {
 	return err == nil && bytes.Equal(want, leaf)
 }
 
-// FutureEvent returns the first event with a time in the future, unless a restore follows it.
-func (r *Replay) FutureEvent() (uint64, error) {
+// firstFutureEvent returns the first event with a time in the future, unless a restore follows it.
+func (r *Replay) firstFutureEvent() (uint64, error) {
 	if r.future == nil {
 		return 0, nil
 	}
 	return r.future.index, r.future.why
 }
 
-// Done returns an error when the log ends before all events that follow from its last statement: commands are recorded
+// Done returns an error when the record ends before all events that follow from its last statement: commands are recorded
 // whole.
 func (r *Replay) Done() error {
 	if len(r.due) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the log ends before the %s that follows from its last statement: it was cut",
+	return fmt.Errorf("the record ends before the %s that follows from its last statement: it was cut",
 		r.due[0].Head().Kind)
 }
 
@@ -123,11 +122,11 @@ func (r *Replay) checkPlace(e event.Event) error {
 	case head.Index != r.state.Index():
 		return fmt.Errorf("says that it is event %d: events were removed, inserted or moved", head.Index)
 	case head.At < r.state.Now() && !begins:
-		return fmt.Errorf("is stamped %s, before the event in front of it (%s): time never goes back", head.At,
+		return fmt.Errorf("is stamped %s, earlier than the event before it (%s): brokers never let time go back", head.At,
 			r.state.Now())
 	case head.At > r.now.Add(broker.MaxAhead) && r.future == nil:
 		r.future = &futureEvent{head.Index,
-			fmt.Errorf("is stamped %s, which is in the future (it is %s here): the broker that led had its clock set ahead", head.At, r.now)}
+			fmt.Errorf("is stamped %s, which is in the future (it is %s here): the leading broker's clock was ahead, or this machine's is behind", head.At, r.now)}
 	}
 	return nil
 }
@@ -157,9 +156,9 @@ func (r *Replay) decide(e event.Event) error {
 	case carries && err != nil:
 		return fmt.Errorf("%s: the rules refuse the statement in it at %s: %w", head.Kind, head.At, err)
 	case carries:
-		return fmt.Errorf("%s: the statement in it was taken before: it is recorded twice", head.Kind)
+		return fmt.Errorf("%s: the statement in it was already accepted: it is recorded twice", head.Kind)
 	default:
-		return fmt.Errorf("%s: no statement and no time makes this happen here: it was forged", head.Kind)
+		return fmt.Errorf("%s: neither a statement nor the passing of time causes this event: it was forged", head.Kind)
 	}
 }
 
@@ -168,10 +167,10 @@ func (r *Replay) decide(e event.Event) error {
 func (r *Replay) withRules(command fsm.Command, e event.Event) fsm.Command {
 	command = command.WithRulesOf(r.state)
 	command.Checks, command.Starts = event.ChecksOf(e), event.StartChecksOf(e)
-	switch event := e.(type) {
+	switch e := e.(type) {
 	case *event.PolicyAdopted:
-		if event.Index == 0 {
-			command.Rules, command.Founding = event.Rules, event.Founding
+		if e.Index == 0 {
+			command.Rules, command.Founding = e.Rules, e.Founding
 		}
 	case *event.StatementRefused:
 		command.Rules = r.state.Rules()
@@ -199,14 +198,14 @@ func checkSame(want, have event.Event, leaf []byte) error {
 	kind := have.Head().Kind
 	switch {
 	case isRefused && !hasRefusal:
-		return fmt.Errorf("%s: the rules refuse the statement in it: %w", kind, errors.New(refused.Why.String()))
+		return fmt.Errorf("%s: the rules refuse the statement in it: %s", kind, refused.Why)
 	case hasRefusal && !isRefused:
-		return fmt.Errorf("%s: the rules do not refuse that statement: they make it a %s", kind, want.Head().Kind)
+		return fmt.Errorf("%s: the rules do not refuse that statement: the event must be a %s", kind, want.Head().Kind)
 	case want.Head().Kind != kind:
-		return fmt.Errorf("%s: a %s had to stand here: an event was removed, inserted or forged", kind,
+		return fmt.Errorf("%s: a %s was expected here: an event was removed, inserted or forged", kind,
 			want.Head().Kind)
 	default:
-		return fmt.Errorf("%s: it does not say what follows from the signed statements: it was forged", kind)
+		return fmt.Errorf("%s: it differs from what follows from the signed statements: it was forged", kind)
 	}
 }
 

@@ -85,7 +85,7 @@ type verification struct {
 	each   func(Event)
 }
 
-// Verify reads a whole record and returns the first fault, as an *tiles.Fault. It checks entries, tiles and checkpoint
+// Verify reads a whole record and returns the first fault, as a *tiles.Fault. It checks leaves, tiles and checkpoint
 // first, then that each event follows from the signed statements, then the signed state, then what others signed or
 // were shown. each may be nil; it gets every event that decodes, in order, before the record is verified as a whole.
 func Verify(r Record, each func(Event)) (Verified, error) {
@@ -129,8 +129,8 @@ func (run *verification) end() {
 // take replays one event. After the first fault the rest is only passed on.
 func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 	if run.failed != nil {
-		if event, err := event.Decode(leaf); err == nil {
-			run.show(index, event)
+		if e, err := event.Decode(leaf); err == nil {
+			run.show(index, e)
 		}
 		return
 	}
@@ -143,17 +143,17 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 		return
 	}
 	run.show(index, e)
-	switch event := e.(type) {
+	switch e := e.(type) {
 	case *event.HostReported:
-		run.addReport(index, event, err)
+		run.addReport(index, e, err)
 	case *event.EpochBegun:
-		run.addRestore(index, event, err)
+		run.addRestore(index, e, err)
 	}
 }
 
-func (run *verification) show(index uint64, event event.Event) {
+func (run *verification) show(index uint64, e event.Event) {
 	if run.each != nil {
-		run.each(Event{Index: index, Event: event, Chain: run.replay.State().Chain()})
+		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain()})
 	}
 }
 
@@ -193,13 +193,13 @@ func (run *verification) checkEnd(r Record) *tiles.Fault {
 	if err := run.replay.Done(); err != nil {
 		return &tiles.Fault{Index: state.Index(), Why: err.Error(), Err: err}
 	}
-	if index, err := run.replay.FutureEvent(); err != nil {
+	if index, err := run.replay.firstFutureEvent(); err != nil {
 		run.result.Failed = index
 		return &tiles.Fault{Index: index, Why: err.Error(), Err: err}
 	}
 	if r.Signed.Size > 0 && state.Digest() != r.Signed.State {
 		return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex,
-			Why: fmt.Sprintf("broker %s signed state %s, but the events fold to %s: it did not follow its own log",
+			Why: fmt.Sprintf("broker %s signed state %s, but the events lead to state %s: the broker did not follow its own record",
 				r.Signed.Broker, r.Signed.State, state.Digest())}
 	}
 	own, pinned := state.Chain().Ref(), r.Pinned.Ref()
@@ -222,7 +222,7 @@ func checkOthers(tree *tiles.Tree, others []audit.Signed) *tiles.Fault {
 					other.Broker, other.Size)}
 		case other.Size > 0 && own.Root != other.Root:
 			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForked,
-				Why: fmt.Sprintf("among its first %d events one is not what it was: broker %s signed root %s, and they have root %s: the log was forked or rewritten",
+				Why: fmt.Sprintf("one of the first %d events was changed: broker %s signed root %s, and they have root %s: the record was forked or rewritten",
 					other.Size, other.Broker, other.Root, own.Root)}
 		}
 	}
@@ -248,7 +248,7 @@ func (run *verification) checkClaims(tree *tiles.Tree) *tiles.Fault {
 			continue
 		}
 		return &tiles.Fault{Index: c.index, Err: audit.ErrForked,
-			Why: fmt.Sprintf("host %s was shown a log of %d events with root %s, and this is another: a broker showed it a different log, or the host lies",
+			Why: fmt.Sprintf("host %s was shown a record of %d events with root %s, which this record contradicts: a broker showed it a different record, or the host lies",
 				c.host, c.head.Size, c.head.Root)}
 	}
 	return nil

@@ -41,13 +41,13 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("GrantOpened")
 			o.edit(i, `"until":"2026`, `"until":"2027`)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"opens a grant that nobody approved": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			o.leaves = append(o.leaves[:i], o.leaves[o.first("GrantOpened"):]...)
 			o.renumber(i)
 			return i
-		}, "no statement and no time makes this happen"},
+		}, "neither a statement nor the passing of time causes"},
 		"forges an approver's signature": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			o.edit(i, `"signatures":["U1NIU0lHAAAA`, `"signatures":["U1NIU0lHAAAB`)
@@ -57,13 +57,13 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("DecisionFiled")
 			o.edit(i, `"person":"bob"`, `"person":"gwen"`)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"keeps back what follows from a decision": {func(o *ownedBroker) int {
 			i := o.first("CertificateIssued")
 			o.leaves = slices.Delete(o.leaves, i, i+1)
 			o.renumber(i)
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"signs for bob with a key of its own": {func(o *ownedBroker) int {
 			i := o.first("DecisionFiled")
 			e, err := event.Decode(o.leaves[i])
@@ -88,13 +88,13 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			copyTime(o, i, i-1)
 			o.renumber(i)
 			return i
-		}, "no statement and no time makes this happen"},
+		}, "neither a statement nor the passing of time causes"},
 		"records a statement twice": {func(o *ownedBroker) int {
 			i := o.first("HostReported") + 1
 			o.leaves = slices.Insert(o.leaves, i, o.leaves[i-1])
 			o.renumber(i)
 			return i
-		}, "taken before"},
+		}, "already accepted"},
 		"swaps two events": {func(o *ownedBroker) int {
 			i := o.first("HostEnrolled")
 			o.leaves[i], o.leaves[i+1] = o.leaves[i+1], o.leaves[i]
@@ -104,7 +104,7 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := len(o.leaves) - 1
 			o.edit(i, `"at":"2026-11-23`, `"at":"2026-11-22`)
 			return i
-		}, "time never goes back"},
+		}, "never let time go back"},
 		"stamps a time far ahead": {func(o *ownedBroker) int {
 			i := len(o.leaves) - 1
 			o.edit(i, `"at":"2026`, `"at":"2036`)
@@ -114,7 +114,7 @@ func TestForgedEventsAreNamed(t *testing.T) {
 			i := o.first("StatementRefused")
 			o.edit(i, `"hint":"pim-ssh roles",`, "")
 			return i
-		}, "does not say what follows"},
+		}, "differs from what follows"},
 		"cuts the log inside a command": {func(o *ownedBroker) int {
 			o.leaves = o.leaves[:o.first("GrantOpened")]
 			return len(o.leaves)
@@ -174,9 +174,9 @@ func TestRecordMustAgreeWithEarlierCheckpoints(t *testing.T) {
 			"forked or rewritten"},
 		"a fork beside the honest one": {forkedRecord,
 			[]audit.Signed{shortRecord.Signed, whole.at(len(short.leaves) + 1)}, "forked or rewritten"},
-		"shown to a host as another":                   {split.record(), nil, "a broker showed it a different log"},
-		"shown to a host longer than it is":            {ahead.record(), nil, "a broker showed it a different log"},
-		"signed with a state that it does not lead to": {unlike, nil, "did not follow its own log"},
+		"shown to a host as another":                   {split.record(), nil, "a broker showed it a different record"},
+		"shown to a host longer than it is":            {ahead.record(), nil, "a broker showed it a different record"},
+		"signed with a state that it does not lead to": {unlike, nil, "did not follow its own record"},
 		"under a policy that is not the pinned one":    {foreign, nil, "not the one you pinned"},
 	} {
 		c.record.Others = c.others
@@ -203,7 +203,7 @@ func (o *ownedBroker) at(size int) audit.Signed {
 	return (&ownedBroker{t: o.t, leaves: o.leaves[:size]}).record().Signed
 }
 
-// FuzzTake gives the auditor any entry that an attacker's broker could write.
+// FuzzTake gives the auditor any leaf that an attacker's broker could write.
 func FuzzTake(f *testing.F) {
 	for _, leaf := range recorded(f)[:20] {
 		f.Add(leaf)

@@ -10,7 +10,7 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// CheckFile checks one file of a record, a tile or a bundle of entries, against a head. It reads only the few tiles
+// CheckFile checks one file of a record, a tile or a bundle of leaves, against a head. It reads only the few tiles
 // between the file and the root, however large the record is. A file with other content is a *Fault or ErrForged; one
 // beyond the head is an error too.
 func CheckFile(source audit.Source, head statement.LogHead, name string, data []byte) error {
@@ -31,7 +31,7 @@ func CheckFile(source audit.Source, head statement.LogHead, name string, data []
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if tile.L < 0 {
-		return checkEntries(name, data, first, hashes)
+		return checkLeaves(name, data, first, hashes)
 	}
 	var want []byte
 	for _, hash := range hashes {
@@ -56,15 +56,15 @@ func CheckSize(size uint64, name string) error {
 	return nil
 }
 
-func checkEntries(name string, data []byte, first uint64, leaves []tlog.Hash) error {
-	entries, err := readEntries(data, uint64(len(leaves)))
-	for i, entry := range entries {
-		if tlog.RecordHash(entry) != leaves[i] {
+func checkLeaves(name string, data []byte, first uint64, hashes []tlog.Hash) error {
+	leaves, err := readLeaves(data, uint64(len(hashes)))
+	for i, leaf := range leaves {
+		if tlog.RecordHash(leaf) != hashes[i] {
 			return &Fault{name, first + uint64(i), "it was changed after it was signed", nil}
 		}
 	}
 	if err != nil {
-		return &Fault{name, first + uint64(len(entries)), "the bundle is damaged: " + err.Error(), nil}
+		return &Fault{name, first + uint64(len(leaves)), "the bundle is damaged: " + err.Error(), nil}
 	}
 	return nil
 }

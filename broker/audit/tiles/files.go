@@ -16,18 +16,18 @@ import (
 // parsePath is the inverse of path, and accepts no other spelling.
 func parsePath(text string) (tlog.Tile, error) {
 	rest, _ := strings.CutPrefix(text, "tile/")
-	if entries, are := strings.CutPrefix(rest, "entries/"); are {
-		rest = "data/" + entries
+	if leaves, are := strings.CutPrefix(rest, "entries/"); are {
+		rest = "data/" + leaves
 	}
 	t, err := tlog.ParseTilePath("tile/" + strconv.Itoa(audit.TileHeight) + "/" + rest)
 	if err != nil || audit.TilePath(t) != text {
-		return tlog.Tile{}, fmt.Errorf("%.80q is no tile's path", text)
+		return tlog.Tile{}, fmt.Errorf("%.80q is not the path of a tile", text)
 	}
 	return t, nil
 }
 
-// CheckPath checks a tile's path, and reports whether it names a bundle of entries.
-func CheckPath(text string) (entries bool, err error) {
+// CheckPath checks a tile's path, and reports whether it names a bundle of leaves.
+func CheckPath(text string) (leaves bool, err error) {
 	t, err := parsePath(text)
 	return t.L < 0, err
 }
@@ -63,8 +63,8 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, entry := range listed {
-		if width, err := strconv.Atoi(entry.Name()); err == nil && width > asked && width < audit.Width {
+	for _, file := range listed {
+		if width, err := strconv.Atoi(file.Name()); err == nil && width > asked && width < audit.Width {
 			t.W = width
 			data, err := fs.ReadFile(files, audit.TilePath(t))
 			if err != nil {
@@ -77,7 +77,7 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	return nil, fmt.Errorf("%s: %w", audit.TilePath(t), fs.ErrNotExist)
 }
 
-// cut returns the first t.W hashes or entries of a wider tile.
+// cut returns the first t.W hashes or leaves of a wider tile.
 func cut(t tlog.Tile, data []byte) ([]byte, error) {
 	if t.L >= 0 {
 		return data[:min(len(data), t.W*tlog.HashSize)], nil
@@ -85,7 +85,7 @@ func cut(t tlog.Tile, data []byte) ([]byte, error) {
 	rest := data
 	for range t.W {
 		var err error
-		if _, rest, err = nextEntry(rest); err != nil {
+		if _, rest, err = nextLeaf(rest); err != nil {
 			return nil, fmt.Errorf("%s: %w", audit.TilePath(t), err)
 		}
 	}
@@ -94,36 +94,36 @@ func cut(t tlog.Tile, data []byte) ([]byte, error) {
 
 const lengthBytes = 4
 
-// appendEntry appends an entry behind its length.
-func appendEntry(to, entry []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(to, uint32(len(entry))), entry...)
+// appendLeaf appends a leaf behind its length.
+func appendLeaf(to, leaf []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(to, uint32(len(leaf))), leaf...)
 }
 
-func nextEntry(data []byte) (entry, rest []byte, err error) {
+func nextLeaf(data []byte) (leaf, rest []byte, err error) {
 	if len(data) < lengthBytes {
-		return nil, nil, errors.New("the length of an entry is cut off")
+		return nil, nil, errors.New("the length of a leaf is cut off")
 	}
 	length := uint64(binary.BigEndian.Uint32(data))
 	if data = data[lengthBytes:]; length > uint64(len(data)) {
-		return nil, nil, fmt.Errorf("an entry of %d bytes is cut off after %d", length, len(data))
+		return nil, nil, fmt.Errorf("a leaf of %d bytes is cut off after %d", length, len(data))
 	}
 	return data[:length], data[length:], nil
 }
 
-// readEntries returns the entries of one bundle. With an error it also returns the entries before the damage.
-func readEntries(data []byte, width uint64) ([][]byte, error) {
-	var entries [][]byte
-	for uint64(len(entries)) < width {
-		entry, rest, err := nextEntry(data)
+// readLeaves returns the leaves of one bundle. With an error it also returns the leaves before the damage.
+func readLeaves(data []byte, width uint64) ([][]byte, error) {
+	var leaves [][]byte
+	for uint64(len(leaves)) < width {
+		leaf, rest, err := nextLeaf(data)
 		if err != nil {
-			return entries, err
+			return leaves, err
 		}
-		entries, data = append(entries, entry), rest
+		leaves, data = append(leaves, leaf), rest
 	}
 	if len(data) > 0 {
-		return entries[:width-1], fmt.Errorf("%d bytes follow the last entry", len(data))
+		return leaves[:width-1], fmt.Errorf("%d bytes follow the last leaf", len(data))
 	}
-	return entries, nil
+	return leaves, nil
 }
 
 // Partials returns the paths of the partial tiles and bundle in a record of this size: all others are full.

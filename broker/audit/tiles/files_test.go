@@ -7,14 +7,14 @@ import (
 	"pim-ssh/broker/audit"
 )
 
-func FuzzReadEntries(f *testing.F) {
-	f.Add(bundles(0, testEntries(3))[0].Data, uint64(3))
+func FuzzReadLeaves(f *testing.F) {
+	f.Add(bundles(0, testLeaves(3))[0].Data, uint64(3))
 	f.Fuzz(func(t *testing.T, data []byte, width uint64) {
 		if width == 0 || width > audit.Width {
 			return
 		}
-		entries, err := readEntries(data, width)
-		if err == nil && string(bundles(0, entries)[0].Data) != string(data) {
+		leaves, err := readLeaves(data, width)
+		if err == nil && string(bundles(0, leaves)[0].Data) != string(data) {
 			t.Errorf("%q is framed in two ways", data)
 		}
 	})

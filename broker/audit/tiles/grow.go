@@ -15,24 +15,24 @@ type File struct {
 	Data []byte
 }
 
-// First returns the index of the first entry that Grow needs for a record of this size: a bundle is written whole.
+// First returns the index of the first leaf that Grow needs for a record of this size: a bundle is written whole.
 func First(size uint64) uint64 { return size - size%audit.Width }
 
-// Grow appends entries to a record. The first of them has index First(old.Size). It returns the files to write, all of
+// Grow appends leaves to a record. The first of them has index First(old.Size). It returns the files to write, all of
 // them before any checkpoint over them is shown, and the new head. The old record is read through the source and
-// checked against the old head; entries that differ from what it holds are refused.
-func Grow(old statement.LogHead, source audit.Source, entries [][]byte) (statement.LogHead, []File, error) {
+// checked against the old head; leaves that differ from what it holds are refused.
+func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statement.LogHead, []File, error) {
 	first := First(old.Size)
-	size := first + uint64(len(entries))
+	size := first + uint64(len(leaves))
 	if size < old.Size || size > audit.MaxSize {
-		return old, nil, fmt.Errorf("a record of %d entries cannot become one of %d", old.Size, size)
+		return old, nil, fmt.Errorf("a record of %d events cannot grow to %d", old.Size, size)
 	}
 	g := grownTree{old: audit.ProvenHashes(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
-	if err := g.checkKnown(first, entries[:old.Size-first]); err != nil {
+	if err := g.checkKnown(first, leaves[:old.Size-first]); err != nil {
 		return old, nil, err
 	}
-	for i, entry := range entries[old.Size-first:] {
-		hashes, err := tlog.StoredHashes(int64(old.Size)+int64(i), entry, g)
+	for i, leaf := range leaves[old.Size-first:] {
+		hashes, err := tlog.StoredHashes(int64(old.Size)+int64(i), leaf, g)
 		if err != nil {
 			return old, nil, err
 		}
@@ -46,17 +46,17 @@ func Grow(old statement.LogHead, source audit.Source, entries [][]byte) (stateme
 	if err != nil {
 		return old, nil, err
 	}
-	return statement.LogHead{Size: size, Root: statement.Hash(root)}, append(files, bundles(first, entries)...), nil
+	return statement.LogHead{Size: size, Root: statement.Hash(root)}, append(files, bundles(first, leaves)...), nil
 }
 
-// grownTree reads hashes of the old tree from its tiles, and holds those of new entries.
+// grownTree reads hashes of the old tree from its tiles, and holds those of new leaves.
 type grownTree struct {
 	old       tlog.HashReader
 	freshFrom int64 // the stored index of fresh[0]
 	fresh     []tlog.Hash
 }
 
-// ReadHashes returns hashes of old and new entries.
+// ReadHashes returns hashes of old and new leaves.
 func (g grownTree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	var older []int64
 	for _, index := range indexes {
@@ -85,16 +85,16 @@ func (g grownTree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return all, nil
 }
 
-// checkKnown compares entries that the record already has. It reads their hashes at once: each read proves its tiles.
-func (g grownTree) checkKnown(first uint64, entries [][]byte) error {
-	indexes := make([]int64, len(entries))
-	for i := range entries {
+// checkKnown compares leaves that the record already has. It reads their hashes at once: each read proves its tiles.
+func (g grownTree) checkKnown(first uint64, leaves [][]byte) error {
+	indexes := make([]int64, len(leaves))
+	for i := range leaves {
 		indexes[i] = tlog.StoredHashIndex(0, int64(first)+int64(i))
 	}
 	held, err := g.ReadHashes(indexes)
 	for i, hash := range held {
-		if hash != tlog.RecordHash(entries[i]) {
-			return fmt.Errorf("entry %d is not what the record holds: %w", first+uint64(i), audit.ErrForked)
+		if hash != tlog.RecordHash(leaves[i]) {
+			return fmt.Errorf("event %d differs from the one in the record: %w", first+uint64(i), audit.ErrForked)
 		}
 	}
 	return err
@@ -112,19 +112,19 @@ func (g grownTree) files(from, to int64) ([]File, error) {
 	return files, nil
 }
 
-// bundles encodes entries in bundles. The first entry begins a bundle.
-func bundles(first uint64, entries [][]byte) []File {
+// bundles encodes leaves in bundles. The first leaf begins a bundle.
+func bundles(first uint64, leaves [][]byte) []File {
 	var files []File
-	for n := first / audit.Width; len(entries) > 0; n++ {
-		some := entries[:min(len(entries), audit.Width)]
-		entries = entries[len(some):]
+	for n := first / audit.Width; len(leaves) > 0; n++ {
+		some := leaves[:min(len(leaves), audit.Width)]
+		leaves = leaves[len(some):]
 		size := 0
-		for _, entry := range some {
-			size += lengthBytes + len(entry)
+		for _, leaf := range some {
+			size += lengthBytes + len(leaf)
 		}
 		data := make([]byte, 0, size)
-		for _, entry := range some {
-			data = appendEntry(data, entry)
+		for _, leaf := range some {
+			data = appendLeaf(data, leaf)
 		}
 		files = append(files, File{audit.TilePath(bundle(n, uint64(len(some)))), data})
 	}

@@ -9,18 +9,18 @@ import (
 )
 
 // simpleHead follows RFC 6962 §2.1 literally. It shares no code with what it checks.
-func simpleHead(entries [][]byte) statement.Hash {
-	switch n := len(entries); n {
+func simpleHead(leaves [][]byte) statement.Hash {
+	switch n := len(leaves); n {
 	case 0:
 		return sha256.Sum256(nil)
 	case 1:
-		return sha256.Sum256(append([]byte{0}, entries[0]...))
+		return sha256.Sum256(append([]byte{0}, leaves[0]...))
 	default:
 		k := 1
 		for k*2 < n {
 			k *= 2
 		}
-		left, right := simpleHead(entries[:k]), simpleHead(entries[k:])
+		left, right := simpleHead(leaves[:k]), simpleHead(leaves[k:])
 		return sha256.Sum256(append(append([]byte{1}, left[:]...), right[:]...))
 	}
 }
@@ -28,35 +28,35 @@ func simpleHead(entries [][]byte) statement.Hash {
 // TestHeadsMatchASimpleImplementation grows records in steps of different sizes and compares their heads with
 // simpleHead.
 func TestHeadsMatchASimpleImplementation(t *testing.T) {
-	entries := testEntries(700)
+	leaves := testLeaves(700)
 	tree := &Tree{}
-	for i, entry := range entries {
-		tree.Add(entry)
-		if i%37 == 0 || i == len(entries)-1 {
-			if head, ok := tree.Head(uint64(i + 1)); !ok || head.Root != simpleHead(entries[:i+1]) {
+	for i, leaf := range leaves {
+		tree.Add(leaf)
+		if i%37 == 0 || i == len(leaves)-1 {
+			if head, ok := tree.Head(uint64(i + 1)); !ok || head.Root != simpleHead(leaves[:i+1]) {
 				t.Fatalf("tree of %d: %v", i+1, head)
 			}
 		}
 	}
 	for _, step := range []int{1, 3, 100, 256, 257, 700} {
 		if step < 100 {
-			entries = entries[:300]
+			leaves = leaves[:300]
 		} else {
-			entries = testEntries(700)
+			leaves = testLeaves(700)
 		}
 		r := newRecord(t)
-		for len(entries) > int(r.head.Size) {
-			r.grow(entries[:min(len(entries), int(r.head.Size)+step)])
-			if want := simpleHead(entries[:r.head.Size]); r.head.Root != want {
+		for len(leaves) > int(r.head.Size) {
+			r.grow(leaves[:min(len(leaves), int(r.head.Size)+step)])
+			if want := simpleHead(leaves[:r.head.Size]); r.head.Root != want {
 				t.Fatalf("in steps of %d: head of %d is %s, want %s", step, r.head.Size, r.head.Root, want)
 			}
 		}
-		read, err := Read(r.source(), r.head, func(index uint64, entry []byte) {
-			if string(entry) != string(entries[index]) {
+		read, err := Read(r.source(), r.head, func(index uint64, leaf []byte) {
+			if string(leaf) != string(leaves[index]) {
 				t.Errorf("entry %d was read as something else", index)
 			}
 		})
-		if err != nil || read.Size() != uint64(len(entries)) {
+		if err != nil || read.Size() != uint64(len(leaves)) {
 			t.Errorf("in steps of %d: read %d: %v", step, read.Size(), err)
 		}
 	}
@@ -73,19 +73,19 @@ func TestEmptyTree(t *testing.T) {
 	}
 }
 
-// testEntries returns n different entries, a few of them long.
-func testEntries(n int) [][]byte {
+// testLeaves returns n different leaves, a few of them long.
+func testLeaves(n int) [][]byte {
 	random := rand.New(rand.NewPCG(1, 2))
-	entries := make([][]byte, n)
-	for i := range entries {
+	leaves := make([][]byte, n)
+	for i := range leaves {
 		length := 1 + random.IntN(60)
 		if i%97 == 5 {
 			length = 70_000 // longer than C2SP's two bytes could say
 		}
-		entries[i] = make([]byte, length)
-		for at := range entries[i] {
-			entries[i][at] = byte(random.Uint32())
+		leaves[i] = make([]byte, length)
+		for at := range leaves[i] {
+			leaves[i][at] = byte(random.Uint32())
 		}
 	}
-	return entries
+	return leaves
 }

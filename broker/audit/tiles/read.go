@@ -10,13 +10,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// NoIndex is the index of a Fault that is about no single entry.
+// NoIndex is the index of a Fault that is about no single leaf.
 const NoIndex = ^uint64(0)
 
-// Fault is one thing wrong with a record: in which file, from which entry on, and why.
+// Fault is one thing wrong with a record: in which file, from which leaf on, and why.
 type Fault struct {
 	Where string // a path in the record; "" when every file is as it was signed
-	Index uint64 // from 0 on; NoIndex when it is about no single entry
+	Index uint64 // from 0 on; NoIndex when it is about no single leaf
 	Why   string
 	Err   error // the cause, or nil
 }
@@ -36,15 +36,15 @@ func (w *Fault) Error() string {
 // Unwrap returns the cause.
 func (w *Fault) Unwrap() error { return w.Err }
 
-// Read reads every entry under a head and passes each to take, in order. Then it checks entries, tiles and head against
-// each other, and returns the first *Fault. Take sees the entries before they are checked.
-func Read(source audit.Source, head statement.LogHead, take func(index uint64, entry []byte)) (*Tree, error) {
+// Read reads every leaf under a head and passes each to take, in order. Then it checks leaves, tiles and head against
+// each other, and returns the first *Fault. Take sees the leaves before they are checked.
+func Read(source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
 	tree := &Tree{}
 	for first := uint64(0); first < head.Size; first += audit.Width {
-		entries, err := readBundle(source, first/audit.Width, min(head.Size-first, audit.Width))
-		for _, entry := range entries {
-			take(tree.size, entry)
-			tree.Add(entry)
+		leaves, err := readBundle(source, first/audit.Width, min(head.Size-first, audit.Width))
+		for _, leaf := range leaves {
+			take(tree.size, leaf)
+			tree.Add(leaf)
 		}
 		if err != nil {
 			return tree, err
@@ -66,11 +66,11 @@ func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
 	if err != nil {
 		return nil, &Fault{name, n * audit.Width, "cannot be read: " + err.Error(), err}
 	}
-	entries, err := readEntries(data, width)
+	leaves, err := readLeaves(data, width)
 	if err != nil {
-		return entries, &Fault{name, n*audit.Width + uint64(len(entries)), "the bundle is damaged: " + err.Error(), nil}
+		return leaves, &Fault{name, n*audit.Width + uint64(len(leaves)), "the bundle is damaged: " + err.Error(), nil}
 	}
-	return entries, nil
+	return leaves, nil
 }
 
 // levelTiles are the tiles of one level in a tree.
@@ -103,7 +103,7 @@ func readTiles(source audit.Source, size uint64, level int) ([]tlog.Hash, error)
 	return all, nil
 }
 
-// findFault finds out why the entries do not have the signed root. When the tiles have it, an entry was changed.
+// findFault finds out why the leaves do not have the signed root. When the tiles have it, a leaf was changed.
 func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 	tiles := &Tree{}
 	for _, leaf := range stored {
@@ -111,7 +111,7 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 	}
 	signed, _ := tiles.Head(head.Size)
 	for i, leaf := range stored {
-		if tree.leaf(uint64(i)) == leaf {
+		if tree.leafHash(uint64(i)) == leaf {
 			continue
 		}
 		index := uint64(i)
@@ -120,14 +120,14 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 				"it was changed after it was signed", nil}
 		}
 		return &Fault{audit.TilePath(levelTiles(head.Size, 0)[index/audit.Width]), index,
-			"neither the entry nor its tile is what was signed", nil}
+			"neither the event nor its tile is what was signed", nil}
 	}
 	own, _ := tree.Head(head.Size)
-	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("it signs root %s over %d entries, whose root is %s", head.Root,
+	return &Fault{audit.PathCheckpoint, NoIndex, fmt.Sprintf("it signs root %s over %d events, whose root is %s", head.Root,
 		head.Size, own.Root), nil}
 }
 
-// checkTiles checks every tile against entries that have the signed root.
+// checkTiles checks every tile against leaves that have the signed root.
 func checkTiles(source audit.Source, tree *Tree) error {
 	for level := 0; tree.size>>(audit.TileHeight*level) > 0; level++ {
 		for _, tile := range levelTiles(tree.size, level) {
@@ -149,7 +149,7 @@ func checkTiles(source audit.Source, tree *Tree) error {
 	return nil
 }
 
-// firstCovered is the first entry under the first hash that differs between two contents of a tile.
+// firstCovered is the first leaf under the first hash that differs between two contents of a tile.
 func firstCovered(tile tlog.Tile, have, want []byte) uint64 {
 	at := 0
 	for at < len(have) && at < len(want) && have[at] == want[at] {

@@ -5,20 +5,20 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Reader reads single entries of a record, and proves that each is under a head. Its cost does not depend on the
+// Reader reads single leaves of a record, and proves that each is under a head. Its cost does not depend on the
 // record's size. It keeps the last bundle.
 type Reader struct {
 	Source audit.Source
 	Head   statement.LogHead
 
-	first   uint64
-	entries [][]byte
-	tiles   map[string][]byte
+	first  uint64
+	leaves [][]byte
+	tiles  map[string][]byte
 }
 
-// Entry returns the entry at an index below the head's size.
-func (r *Reader) Entry(index uint64) ([]byte, error) {
-	if first := First(index); r.entries == nil || first != r.first {
+// Leaf returns the leaf at an index below the head's size.
+func (r *Reader) Leaf(index uint64) ([]byte, error) {
+	if first := First(index); r.leaves == nil || first != r.first {
 		width := min(r.Head.Size-first, audit.Width)
 		name := audit.TilePath(bundle(first/audit.Width, width))
 		data, err := r.Source(name)
@@ -29,9 +29,9 @@ func (r *Reader) Entry(index uint64) ([]byte, error) {
 			return nil, err
 		}
 		r.first = first
-		r.entries, _ = readEntries(data, width) // CheckFile has read them
+		r.leaves, _ = readLeaves(data, width) // CheckFile has read them
 	}
-	return r.entries[index-r.first], nil
+	return r.leaves[index-r.first], nil
 }
 
 // tile caches the tiles near the root, which every proof needs.

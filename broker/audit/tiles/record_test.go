@@ -23,7 +23,7 @@ func newRecord(t *testing.T) *record { return &record{t: t, files: fstest.MapFS{
 
 func (r *record) source() audit.Source { return FromFS(r.files) }
 
-// grow extends the record to all these entries.
+// grow extends the record to all these leaves.
 func (r *record) grow(all [][]byte) {
 	r.t.Helper()
 	head, files, err := Grow(r.head, r.source(), all[First(r.head.Size):])
@@ -41,7 +41,7 @@ func (r *record) grow(all [][]byte) {
 
 func TestPathsAreThoseOfTlogTiles(t *testing.T) {
 	r := newRecord(t)
-	r.grow(testEntries(600))
+	r.grow(testLeaves(600))
 	got := slices.Sorted(func(yield func(string) bool) {
 		for name := range r.files {
 			if !yield(name) {
@@ -54,8 +54,8 @@ func TestPathsAreThoseOfTlogTiles(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	for name, entries := range map[string]bool{"tile/0/x001/067": false, "tile/entries/x001/067.p/3": true} {
-		if got, err := CheckPath(name); err != nil || got != entries {
+	for name, leaves := range map[string]bool{"tile/0/x001/067": false, "tile/entries/x001/067.p/3": true} {
+		if got, err := CheckPath(name); err != nil || got != leaves {
 			t.Errorf("%s: %v %v", name, got, err)
 		}
 	}
@@ -69,11 +69,11 @@ func TestPathsAreThoseOfTlogTiles(t *testing.T) {
 }
 
 func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
-	entries := testEntries(300)
+	leaves := testLeaves(300)
 	before, now := newRecord(t), newRecord(t)
-	before.grow(entries[:40])
+	before.grow(leaves[:40])
 	for _, size := range []int{90, 300} {
-		now.grow(entries[:size])
+		now.grow(leaves[:size])
 		for name := range now.files {
 			if strings.Contains(name, ".p/") && !strings.HasSuffix(name,
 				map[int]string{90: ".p/90", 300: ".p/44"}[size]) && !strings.HasPrefix(name, "tile/1/") {
@@ -90,13 +90,13 @@ func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
 }
 
 func TestExtends(t *testing.T) {
-	entries := testEntries(1000)
-	forked := slices.Clone(entries)
+	leaves := testLeaves(1000)
+	forked := slices.Clone(leaves)
 	forked[77] = []byte("not what happened")
 	var honest, owned [1001]statement.LogHead
 	h, o := newRecord(t), newRecord(t)
 	for _, size := range []int{1, 50, 256, 257, 600, 1000} {
-		h.grow(entries[:size])
+		h.grow(leaves[:size])
 		o.grow(forked[:size])
 		honest[size], owned[size] = h.head, o.head
 	}
@@ -126,20 +126,20 @@ func TestExtends(t *testing.T) {
 	}
 }
 
-func TestGrowRefusesOtherEntries(t *testing.T) {
-	entries := testEntries(100)
+func TestGrowRefusesOtherLeaves(t *testing.T) {
+	leaves := testLeaves(100)
 	r := newRecord(t)
-	r.grow(entries[:50])
-	changed := slices.Clone(entries)
+	r.grow(leaves[:50])
+	changed := slices.Clone(leaves)
 	changed[7] = []byte("other")
 	if _, _, err := Grow(r.head, r.source(), changed); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("other entries: %v", err)
 	}
-	if _, _, err := Grow(r.head, r.source(), entries[:20]); err == nil {
+	if _, _, err := Grow(r.head, r.source(), leaves[:20]); err == nil {
 		t.Error("fewer entries")
 	}
 	r.files["tile/0/000.p/50"].Data[3] ^= 1
-	if _, _, err := Grow(r.head, r.source(), entries); !errors.Is(err, audit.ErrForged) {
+	if _, _, err := Grow(r.head, r.source(), leaves); !errors.Is(err, audit.ErrForged) {
 		t.Errorf("a damaged tile: %v", err)
 	}
 }
@@ -148,7 +148,7 @@ func TestGrowRefusesOtherEntries(t *testing.T) {
 func TestEachFlippedByteIsNamed(t *testing.T) {
 	for size, stride := range map[int]int{5: 1, 300: 997} {
 		r := newRecord(t)
-		r.grow(testEntries(size))
+		r.grow(testLeaves(size))
 		for name, file := range r.files {
 			for at := 0; at < len(file.Data); at += stride {
 				file.Data[at] ^= byte(1 + at%255)
@@ -165,7 +165,7 @@ func TestEachFlippedByteIsNamed(t *testing.T) {
 
 func TestMissingOrTruncatedFileIsNamed(t *testing.T) {
 	r := newRecord(t)
-	r.grow(testEntries(600))
+	r.grow(testLeaves(600))
 	for name, file := range r.files {
 		for what, changed := range map[string]*fstest.MapFile{"gone": nil, "empty": {},
 			"shorter": {Data: file.Data[:len(file.Data)-1]},

@@ -8,14 +8,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Tree is the Merkle tree over entries, in memory: 64 bytes an entry. The zero Tree is empty.
+// Tree is the Merkle tree over leaves, in memory: 64 bytes a leaf. The zero Tree is empty.
 type Tree struct {
 	size   uint64
 	hashes []tlog.Hash // in tlog's order
 }
 
-// Add appends an entry.
-func (t *Tree) Add(entry []byte) { t.addHash(tlog.RecordHash(entry)) }
+// Add appends a leaf.
+func (t *Tree) Add(leaf []byte) { t.addHash(tlog.RecordHash(leaf)) }
 
 func (t *Tree) addHash(leaf tlog.Hash) {
 	hashes, err := tlog.StoredHashesForRecordHash(int64(t.size), leaf, t)
@@ -38,14 +38,16 @@ func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return all, nil
 }
 
-// Size returns how many entries there are.
+// Size returns how many leaves there are.
 func (t *Tree) Size() uint64 { return t.size }
 
-// Head returns the head of the first size entries, and whether there are that many.
+// Head returns the head of the first size leaves, and whether there are that many.
 func (t *Tree) Head(size uint64) (statement.LogHead, bool) {
 	root, err := tlog.TreeHash(int64(min(size, t.size)), t)
 	return statement.LogHead{Size: size, Root: statement.Hash(root)}, err == nil && size <= t.size
 }
 
-// leaf returns the hash of one entry.
-func (t *Tree) leaf(index uint64) tlog.Hash { return t.hashes[tlog.StoredHashIndex(0, int64(index))] }
+// leafHash returns the hash of one leaf.
+func (t *Tree) leafHash(index uint64) tlog.Hash {
+	return t.hashes[tlog.StoredHashIndex(0, int64(index))]
+}

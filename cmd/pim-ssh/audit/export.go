@@ -26,7 +26,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 		Args:    cli.NoArgs("pim-ssh audit export >FILE"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains([]string{"jsonl", "csv", "ocsf"}, format) {
-				return cli.Usage("--format jsonl, csv or ocsf", "%q is no format", format)
+				return cli.Usage("--format jsonl, csv or ocsf", "%q is not a format", format)
 			}
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err != nil {

@@ -1,11 +1,10 @@
 package audit
 
 import (
-	"slices"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // grantHosts follows the record, and tells which hosts each grant is for: any host can name any grant in a report. The
@@ -40,5 +39,5 @@ func (g *grantHosts) observe(ev event.Event) {
 func (g *grantHosts) isForeign(e event.Event, about broker.RequestID) bool {
 	reported, is := e.(*event.HostReported)
 	r, seen := g.requests[about]
-	return is && seen && (!slices.Contains(r.hosts, reported.Host) || g.enrolled[reported.Host] > r.filed)
+	return is && seen && !summary.IsFromHostOfGrant(reported, r.hosts, r.filed, g.enrolled[reported.Host])
 }

@@ -52,8 +52,8 @@ func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (
 	if err != nil {
 		return log, err
 	}
-	log.err = s.Each(func(event event.Event, row summary.Event) error {
-		log.events = append(log.events, replay.Event{Event: event, Index: row.Index})
+	log.err = s.Each(func(e event.Event, row summary.Event) error {
+		log.events = append(log.events, replay.Event{Event: e, Index: row.Index})
 		return nil
 	})
 	return log, nil
@@ -178,7 +178,7 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 			continue
 		}
 		if granted.isForeign(e.Event, stem.Request()) {
-			text.What = "is no host of it, and reported: " + text.What
+			text.What = "is not a host of it, and reported: " + text.What
 		}
 		history.Events = append(history.Events, l.newEventJSON(e, text))
 	}

@@ -31,7 +31,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "read the record of everything, and prove that nobody rewrote it",
-		Long: "Every event is an entry in a log that each broker signs and no broker can change unseen. These\n" +
+		Long: "Every event is in a log that each broker signs and no broker can change unseen. These\n" +
 			"commands read the brokers' records, or a copy of one (a broker's DIR/record) without any broker. They\n" +
 			"check every signature and decide every event again, unless only a part of the record is read.",
 	}
@@ -62,7 +62,7 @@ func openRecords(ctx context.Context, env *cli.Env, dir string) (*cli.Connection
 		return nil, nil, err
 	}
 	if !c.Policy().Auditor(c.Person()) {
-		return nil, nil, cli.Denied("ask one of the auditors that pim-ssh policy show names", "%s is no auditor",
+		return nil, nil, cli.Denied("ask one of the auditors that pim-ssh policy show names", "%s is not an auditor",
 			c.Person())
 	}
 	all, err := BrokerRecords(ctx, c)
@@ -78,7 +78,7 @@ func openCopy(env *cli.Env, dir string) (*cli.Connection, []Record, error) {
 	err = r.readCheckpoint(c.Chain(), "")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, cli.Missing("name a copy of a broker's /var/lib/pim-ssh/broker/record",
-			"%s holds no checkpoint: %v", dir, err)
+			"%s has no checkpoint: %v", dir, err)
 	}
 	return c, []Record{r}, err
 }
@@ -112,7 +112,7 @@ func BrokerRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 			continue
 		}
 		if err != nil {
-			r.Err = fmt.Errorf("checkpoint: the broker shows none: %w", err)
+			r.Err = fmt.Errorf("cannot read the broker's checkpoint: %w", err)
 		}
 		all = append(all, r)
 	}
@@ -129,9 +129,9 @@ func (r *Record) readCheckpoint(chain policy.Chain, name statement.BrokerName) e
 	if err != nil {
 		return err
 	}
-	r.Signed, r.Err = OpenCheckpoint(chain, text)
+	r.Signed, r.Err = replay.OpenCheckpoint(chain, text)
 	if r.Err == nil && name != "" && r.Signed.Broker != name {
-		r.Err = fmt.Errorf("checkpoint: broker %s shows one that broker %s signed", name, r.Signed.Broker)
+		r.Err = fmt.Errorf("broker %s serves a checkpoint that broker %s signed", name, r.Signed.Broker)
 	}
 	return nil
 }
@@ -188,22 +188,6 @@ func pause(ctx context.Context) bool {
 	}
 }
 
-// OpenCheckpoint verifies a signed checkpoint under the newest policy that lists its signer's key.
-func OpenCheckpoint(chain policy.Chain, text []byte) (audit.Signed, error) {
-	var first error
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		doc, _ := chain.At(revision)
-		signed, err := audit.Open(text, chain.Deployment(), doc.LogKeys())
-		if err == nil {
-			return signed, nil
-		}
-		if first == nil {
-			first = err
-		}
-	}
-	return audit.Signed{}, first
-}
-
 // longest returns the record with the most events.
 func longest(all []Record) Record {
 	return slices.MaxFunc(all, func(a, b Record) int { return int(a.Signed.Size) - int(b.Signed.Size) })
@@ -244,9 +228,9 @@ func SavedCheckpoints(c *cli.Connection) ([]replay.Seen, error) {
 		if err != nil {
 			return nil, err
 		}
-		signed, err := OpenCheckpoint(c.Chain(), text)
+		signed, err := replay.OpenCheckpoint(c.Chain(), text)
 		if err != nil {
-			c.Term.Warn("what was seen before is not compared: %s: %v", filepath.Join(dir, entry.Name()), err)
+			c.Term.Warn("cannot compare the record with the saved checkpoint %s: %v", filepath.Join(dir, entry.Name()), err)
 			continue
 		}
 		_, suffix, _ := strings.Cut(entry.Name(), ".")
@@ -256,7 +240,7 @@ func SavedCheckpoints(c *cli.Connection) ([]replay.Seen, error) {
 	return all, nil
 }
 
-// SaveCheckpoint keeps a checkpoint that was found sound in an epoch, unless a newer one was saved before.
+// SaveCheckpoint saves a checkpoint that was found sound in an epoch, unless a newer one was saved before.
 func SaveCheckpoint(env *cli.Env, signed audit.Signed, epoch uint64, saved []replay.Seen) error {
 	for _, old := range saved {
 		if old.Broker == signed.Broker && old.Epoch == epoch && old.Size >= signed.Size {

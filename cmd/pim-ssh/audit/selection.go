@@ -68,22 +68,22 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	filed := map[broker.RequestID]summary.Event{}
 	var granted grantHosts
 	return s.eachIndex(func(index uint64) error {
-		event, err := s.event(index)
+		e, err := s.event(index)
 		if err != nil {
 			return err
 		}
-		row := summary.Of(event)
+		row := summary.Of(e)
 		if row.Kind == "RequestFiled" {
 			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts}
 		}
-		if granted.observe(event); granted.isForeign(event, row.Request) {
+		if granted.observe(e); granted.isForeign(e, row.Request) {
 			row = row.WithoutGrant()
 		}
 		row = row.WithRequest(filed[row.Request])
 		if s.Person != "" && s.eventsOf == nil && !slices.Contains(row.People(), s.Person) {
 			return nil
 		}
-		return take(event, row)
+		return take(e, row)
 	})
 }
 
@@ -112,15 +112,15 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 		return without, nil
 	}
 	index = uint64(sort.Search(int(s.Record.Head.Size), func(i int) bool {
-		event, failed := s.event(uint64(i))
+		e, failed := s.event(uint64(i))
 		err = cmp.Or(err, failed)
-		return err != nil || event.Head().At >= at
+		return err != nil || e.Head().At >= at
 	}))
 	return index, err
 }
 
 func (s *Selection) event(index uint64) (event.Event, error) {
-	leaf, err := s.Record.Entry(index)
+	leaf, err := s.Record.Leaf(index)
 	if err != nil && broker.KindOf(err) == "" {
 		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
 	}
@@ -146,7 +146,7 @@ func (f selectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Se
 		return nil, err
 	}
 	if until != 0 && until <= since {
-		return nil, cli.Usage("a later --until: its own moment is left out", "--until is not after --since")
+		return nil, cli.Usage("give a later --until; events at exactly that time are left out", "--until is not after --since")
 	}
 	s := &Selection{Since: since, Until: until, Person: statement.Person(f.person)}
 	_, err = s.Open(ctx, env, dir)

@@ -18,7 +18,7 @@ func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify",
 		Short: "check the whole record, and name the first thing wrong with it",
-		Long: "Reads every broker's record whole: entries, tiles and the signed checkpoint must fit each other,\n" +
+		Long: "Reads every broker's record whole: events, tiles and the signed checkpoint must fit each other,\n" +
 			"what the other brokers signed, what this program found sound before, and what hosts say they were\n" +
 			"shown. Then every event is decided again from its signed statements, every grant under the policy\n" +
 			"in force at that moment. The first thing that is wrong is named, with the event it concerns; the\n" +
@@ -126,7 +126,7 @@ func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []re
 			v.Event = &wrong.Index
 		}
 	}
-	return v, cli.Invalid("keep a copy of this record, and show both to the stewards", "the record of %s: %v", r.Name,
+	return v, cli.Invalid("save a copy of this record, and give it to the stewards with this message", "the record of %s: %v", r.Name,
 		err)
 }
 

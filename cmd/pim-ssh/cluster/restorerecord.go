@@ -54,7 +54,7 @@ func (r *restoration) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.record, err = replay.VerifyEntries(replay.Entries{All: all, Checkpoint: head, Pinned: r.Chain(), Now: noLimit})
+	r.record, err = replay.VerifyLeaves(replay.Leaves{All: all, Checkpoint: head, Pinned: r.Chain(), Now: noLimit})
 	if err := errors.Join(err, done()); err != nil {
 		return cli.Invalid("name another backup", "%s is no sound record: %v", r.flags.backup, err)
 	}
@@ -200,7 +200,7 @@ func (r *restoration) demandedCheckpoints() (all []replay.Seen, err error) {
 		if err != nil {
 			return nil, cli.Invalid(restoreHint, "%v", err)
 		}
-		signed, err := audit.OpenCheckpoint(r.Chain(), text)
+		signed, err := replay.OpenCheckpoint(r.Chain(), text)
 		if err != nil {
 			return nil, cli.Invalid("name a checkpoint of this deployment", "%s: %v", path, err)
 		}

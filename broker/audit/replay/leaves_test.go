@@ -13,14 +13,14 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// backup returns a backup of the entries, signed by b1.
-func (o *ownedBroker) backup() Entries {
+// backup returns a backup of the leaves, signed by b1.
+func (o *ownedBroker) backup() Leaves {
 	o.t.Helper()
 	r := o.record()
-	return Entries{All: entriesOf(o.leaves), Checkpoint: r.Signed.Text, Pinned: r.Pinned, Now: later}
+	return Leaves{All: leavesOf(o.leaves), Checkpoint: r.Signed.Text, Pinned: r.Pinned, Now: later}
 }
 
-func entriesOf(leaves [][]byte) iter.Seq2[[]byte, error] {
+func leavesOf(leaves [][]byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for _, leaf := range leaves {
 			if !yield(leaf, nil) {
@@ -32,7 +32,7 @@ func entriesOf(leaves [][]byte) iter.Seq2[[]byte, error] {
 
 func TestSoundBackup(t *testing.T) {
 	o := &ownedBroker{t, recorded(t)}
-	whole, err := VerifyEntries(o.backup())
+	whole, err := VerifyLeaves(o.backup())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,39 +55,39 @@ func TestAlteredBackupIsRefused(t *testing.T) {
 	whole := func() *ownedBroker { return &ownedBroker{t, recorded(t)} }
 	grant := whole().first("GrantOpened")
 	for does, try := range map[string]struct {
-		edit func() Entries
+		edit func() Leaves
 		says string
 	}{
-		"its last event is gone": {func() Entries {
+		"its last event is gone": {func() Leaves {
 			b := whole().backup()
-			b.All = entriesOf(recorded(t)[:len(recorded(t))-1])
+			b.All = leavesOf(recorded(t)[:len(recorded(t))-1])
 			return b
-		}, "does not sign these entries"},
-		"it was cut and signed again by nobody": {func() Entries {
+		}, "does not sign these events"},
+		"it was cut and signed again by nobody": {func() Leaves {
 			o := whole()
 			cut := &ownedBroker{t, o.leaves[:grant]}
 			b := cut.backup()
 			b.Checkpoint = []byte(strings.Replace(string(b.Checkpoint), "— ", "— x", 1))
 			return b
 		}, "not signed by the log key of a broker"},
-		"one event was altered": {func() Entries {
+		"one event was altered": {func() Leaves {
 			o := whole()
 			b := o.backup()
 			o.edit(grant, `"person":"`, `"person":"x`)
-			b.All = entriesOf(o.leaves)
+			b.All = leavesOf(o.leaves)
 			return b
 		}, "forged"},
-		"it is another deployment's": {func() Entries {
+		"it is another deployment's": {func() Leaves {
 			b := whole().backup()
 			b.Pinned = foreignChain(t)
 			return b
 		}, "another deployment"},
-		"it holds nothing": {func() Entries {
+		"it holds nothing": {func() Leaves {
 			b := whole().backup()
-			b.All = entriesOf(nil)
+			b.All = leavesOf(nil)
 			return b
-		}, "another deployment, or of none"},
-		"it contradicts what was seen before": {func() Entries {
+		}, "belongs to another deployment"},
+		"it contradicts what was seen before": {func() Leaves {
 			o := whole()
 			b := o.backup()
 			b.Before = []Seen{{Signed: o.sign(statement.LogHead{Size: 5, Root: statement.HashOf([]byte("another"))},
@@ -95,7 +95,7 @@ func TestAlteredBackupIsRefused(t *testing.T) {
 			return b
 		}, "forked or rewritten"},
 	} {
-		found, err := VerifyEntries(try.edit())
+		found, err := VerifyLeaves(try.edit())
 		var wrong *tiles.Fault
 		if !errors.As(err, &wrong) || !strings.Contains(err.Error(), try.says) {
 			t.Errorf("%s: %d events and %v, want %q", does, found.Events, err, try.says)
@@ -111,7 +111,7 @@ func TestOlderBackupIsSound(t *testing.T) {
 	older := &ownedBroker{t, slices.Clone(o.leaves[:o.first("GrantOpened")-2])}
 	b := older.backup()
 	b.Before, b.Pinned = []Seen{{Signed: newest}}, o.state().Chain()
-	if whole, err := VerifyEntries(b); err != nil || whole.Signed.Size >= newest.Size {
+	if whole, err := VerifyLeaves(b); err != nil || whole.Signed.Size >= newest.Size {
 		t.Errorf("%d events, %v", whole.Signed.Size, err)
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Entries is a record without tiles, as in a backup, with its signed checkpoint.
-type Entries struct {
+// Leaves is a record without tiles, as in a backup, with its signed checkpoint.
+type Leaves struct {
 	All        iter.Seq2[[]byte, error] // in order; an error ends them
 	Checkpoint []byte                   // a signed note
-	Before     []Seen                   // as in Record, except that those beyond the last entry are ignored
+	Before     []Seen                   // as in Record, except that those beyond the last leaf are ignored
 	Pinned     policy.Chain             // as in Record
 	Now        statement.Time           // as in Record
 }
@@ -28,22 +28,22 @@ type Sound struct {
 	State  *fsm.State
 }
 
-// VerifyEntries is Verify without tiles: it makes the tree from the entries. The checkpoint may be signed by the log
+// VerifyLeaves is Verify without tiles: it makes the tree from the leaves. The checkpoint may be signed by the log
 // key of any broker in any revision of the policy, by the record's own chain or the pinned one, whichever is longer;
-// both must be the same chain. An error of the entries themselves is returned unchanged, every fault as an
+// both must be the same chain. An error of the leaves themselves is returned unchanged, every fault as an
 // *tiles.Fault.
-func VerifyEntries(e Entries) (Sound, error) {
+func VerifyLeaves(e Leaves) (Sound, error) {
 	run := &verification{replay: NewReplay(e.Now), result: Verified{Failed: tiles.NoIndex}}
 	tree := &tiles.Tree{}
-	for entry, err := range e.All {
+	for leaf, err := range e.All {
 		if err != nil {
 			return Sound{}, err
 		}
-		run.take(tree.Size(), entry, nil)
+		run.take(tree.Size(), leaf, nil)
 		if run.failed != nil {
 			return Sound{}, run.failed
 		}
-		tree.Add(entry)
+		tree.Add(leaf)
 	}
 	run.end()
 	state := run.replay.State()
@@ -65,20 +65,29 @@ func VerifyEntries(e Entries) (Sound, error) {
 	return Sound{run.result, signed, tree, state}, nil
 }
 
-// openCheckpoint tries the keys of every revision, the newest first.
-func openCheckpoint(e Entries, own policy.Chain) (audit.Signed, *tiles.Fault) {
+// openCheckpoint verifies the checkpoint by the longer of the two chains.
+func openCheckpoint(e Leaves, own policy.Chain) (audit.Signed, *tiles.Fault) {
 	longer := own
 	if e.Pinned.Ref().Revision > own.Ref().Revision {
 		longer = e.Pinned
 	}
 	if own.Ref().Revision == 0 || longer.Place(own.Ref()) == policy.Foreign ||
 		longer.Deployment() != e.Pinned.Deployment() {
-		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "it is of another deployment, or of none"}
+		return audit.Signed{}, &tiles.Fault{Index: tiles.NoIndex, Why: "it is empty or belongs to another deployment"}
 	}
+	signed, err := OpenCheckpoint(longer, e.Checkpoint)
+	if err != nil {
+		return audit.Signed{}, &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: err.Error(), Err: err}
+	}
+	return signed, nil
+}
+
+// OpenCheckpoint verifies a signed checkpoint under the newest policy that lists its signer's key.
+func OpenCheckpoint(chain policy.Chain, text []byte) (audit.Signed, error) {
 	var first error
-	for revision := longer.Ref().Revision; revision > 0; revision-- {
-		doc, _ := longer.At(revision)
-		signed, err := audit.Open(e.Checkpoint, own.Deployment(), doc.LogKeys())
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		doc, _ := chain.At(revision)
+		signed, err := audit.Open(text, chain.Deployment(), doc.LogKeys())
 		if err == nil {
 			return signed, nil
 		}
@@ -86,18 +95,17 @@ func openCheckpoint(e Entries, own policy.Chain) (audit.Signed, *tiles.Fault) {
 			first = err
 		}
 	}
-	return audit.Signed{}, &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: first.Error(),
-		Err: first}
+	return audit.Signed{}, first
 }
 
-// checkHead compares the entries with the signed head.
+// checkHead compares the leaves with the signed head.
 func checkHead(tree *tiles.Tree, signed audit.Signed) *tiles.Fault {
 	own, _ := tree.Head(tree.Size())
 	if own == signed.LogHead {
 		return nil
 	}
 	return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Err: audit.ErrForged,
-		Why: "it does not sign these entries: some were removed, added or altered"}
+		Why: "it does not sign these events: some were removed, added or altered"}
 }
 
 // withinSize are the checkpoints that a record of this size can be compared with.
