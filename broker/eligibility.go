@@ -74,8 +74,8 @@ func (g Grant) On(h Host) Grant {
 	return g
 }
 
-// eligibleUntilOn returns when the last of the eligibilities ends that cover a host when the window begins; Never when none
-// does.
+// eligibleUntilOn returns when the last of the eligibilities ends that cover a host when the window begins; Never
+// when none does.
 func eligibleUntilOn(eligibilities []policy.Eligibility, h Host, from statement.Time) statement.Time {
 	last := statement.Time(0)
 	for _, e := range eligibilities {

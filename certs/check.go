@@ -14,8 +14,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaxLine is the longest certificate line in bytes that Parse reads: rsa of 8192 bits for key and CA fits twice.
-const MaxLine = 12 << 10
+// maxLine is the longest certificate line in bytes that Parse reads: rsa of 8192 bits for key and CA fits twice.
+const maxLine = 12 << 10
 
 // PermitPTY is the extension that every certificate has.
 const PermitPTY = "permit-pty"
@@ -34,8 +34,8 @@ type Want struct {
 // Parse reads one line "type base64", with or without a newline at its end, in canonical form only: no options, no
 // comment. Call Check before trusting the result.
 func Parse(line []byte) (*ssh.Certificate, error) {
-	if len(line) > MaxLine {
-		return nil, fmt.Errorf("certificate: %d bytes: at most %d", len(line), MaxLine)
+	if len(line) > maxLine {
+		return nil, fmt.Errorf("certificate: %d bytes: at most %d", len(line), maxLine)
 	}
 	name, text, ok := bytes.Cut(bytes.TrimSuffix(line, []byte("\n")), []byte(" "))
 	if !ok {

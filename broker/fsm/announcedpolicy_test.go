@@ -118,9 +118,9 @@ func TestAStewardsRevisionReplacesAnAnnouncedOne(t *testing.T) {
 	dep.now += 3600
 	wantKinds(t, dep.tick().Events)
 	dep.refuse(broker.Conflict, rescue)
-	if dep.state.Forked() != 0 || dep.state.Chain().Ref().Revision != 3 ||
+	if dep.state.forked != 0 || dep.state.Chain().Ref().Revision != 3 ||
 		!dep.state.Chain().Current().Steward("dave") {
-		t.Errorf("forked %d, at revision %d", dep.state.Forked(), dep.state.Chain().Ref().Revision)
+		t.Errorf("forked %d, at revision %d", dep.state.forked, dep.state.Chain().Ref().Revision)
 	}
 	dep.openGrant()
 }
@@ -133,7 +133,7 @@ func TestThreatLostStewardKeysForkNothing(t *testing.T) {
 	dep.now += 3600
 	dep.tick()
 	dep.refuse(broker.Conflict, late)
-	if dep.state.Forked() != 0 {
+	if dep.state.forked != 0 {
 		t.Error("the lost keys forked the policy")
 	}
 	p := dep.signRequest("erin", "db-admin", "db1")

@@ -267,7 +267,7 @@ func TestAForkStopsGrantingUntilTheNextRevision(t *testing.T) {
 	dep.refuse(broker.Denied, dep.signRequest("alice", "web-deploy", "web1"))
 	dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7202 })))
 	dep.accept(dep.signRequest("alice", "web-deploy", "web1"))
-	if again, _ := dep.file(two); len(again.Events) != 0 || dep.state.Forked() != 0 {
+	if again, _ := dep.file(two); len(again.Events) != 0 || dep.state.forked != 0 {
 		t.Errorf("a fork that was settled stops granting again: %v", kinds(again.Events))
 	}
 }

@@ -71,7 +71,7 @@ func TestOnlyAForkOfTheNewestRevisionStopsGranting(t *testing.T) {
 	}
 	dep.accept(dep.signRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7204 })))
 	if d, err := dep.file(twos[3]); broker.KindOf(err) != broker.Conflict || len(d.Events) != 0 ||
-		dep.state.Forked() != 0 {
+		dep.state.forked != 0 {
 		t.Errorf("a fork further back: %v %v", kinds(d.Events), err)
 	}
 }

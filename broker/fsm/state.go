@@ -141,9 +141,6 @@ func (s *State) Starts(now statement.Time) []Start {
 // Chain returns the policy chain.
 func (s *State) Chain() policy.Chain { return s.chain }
 
-// Forked returns the policy revision that was signed twice, while nothing is granted because of that; else 0.
-func (s *State) Forked() uint64 { return s.forked }
-
 // Request returns a request by its id.
 func (s *State) Request(id broker.RequestID) (Request, bool) {
 	r, ok := s.requests[id.Stem()]

@@ -11,8 +11,8 @@ import (
 // alice@corp.example, CORP\alice.
 type Account string
 
-// MaxAccount is the longest account in bytes. pam/module/client.h has the same limit.
-const MaxAccount = 128
+// maxAccount is the longest account in bytes. pam/module/client.h has the same limit.
+const maxAccount = 128
 
 // accountName has no character that sshd's patterns, lists or paths give a meaning. Its letters are the Latin ones, by
 // number: Unicode's classes change with Go's version, and all brokers must decide alike.
@@ -24,9 +24,9 @@ func ParseAccount(s string) (Account, error) {
 	if strings.ContainsFunc(s, unicode.IsControl) {
 		return "", fmt.Errorf("account %.40q has a control character: in YAML, a backslash needs single quotes", s)
 	}
-	if !Account(s).IsPlain() && (len(s) > MaxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL") {
+	if !Account(s).IsPlain() && (len(s) > maxAccount || !accountName.MatchString(s) || only(s, digits) || s == "ALL") {
 		return "", fmt.Errorf(`account %.40q: want a login such as alice, Alice.Smith, alice@corp.example or CORP\alice, `+
-			"without spaces and of at most %d bytes", s, MaxAccount)
+			"without spaces and of at most %d bytes", s, maxAccount)
 	}
 	return Account(s), nil
 }

@@ -10,5 +10,5 @@ type Drill struct {
 
 func (d Drill) check() error {
 	return firstError(d.Head.check(KindDrill, byPerson), checkParses("on", d.On, ParseHostName),
-		checkSorted("custodians", d.Custodians, 1, MaxEntered, ParsePerson))
+		checkSorted("custodians", d.Custodians, 1, maxEntered, ParsePerson))
 }

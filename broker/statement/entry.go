@@ -11,8 +11,8 @@ import (
 // accept them under rules 5 and later. Until a broker tells the host that these are in force, the host keeps the
 // reports in files.
 
-// MaxEntered limits the items of an entry report, because brokers keep them until somebody reviews the entry.
-const MaxEntered = 20
+// maxEntered limits the items of an entry report, because brokers keep them until somebody reviews the entry.
+const maxEntered = 20
 
 // Prefixes of the items of such reports.
 const (
@@ -85,8 +85,8 @@ func (r Report) checkEntry() error {
 
 // entryItems returns the kinds of items that the report may have, which depend on its service and account.
 func (r Report) entryItems() ([]string, error) {
-	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > MaxEntered) {
-		return nil, fmt.Errorf("entered: %d items: want 1 to %d", len(r.Items), MaxEntered)
+	if r.What == HostEntered && (len(r.Items) == 0 || len(r.Items) > maxEntered) {
+		return nil, fmt.Errorf("entered: %d items: want 1 to %d", len(r.Items), maxEntered)
 	}
 	var entered string
 	switch {

@@ -9,7 +9,7 @@ import (
 // Limits of a proof, checked before anything inside is parsed.
 const (
 	MaxSignatures = 64
-	MaxSignature  = 4 << 10  // bytes of one SSHSIG blob
+	maxSignature  = 4 << 10  // bytes of one SSHSIG blob
 	MaxPolicy     = 1 << 20  // bytes of a policy's payload, the only kind that may be longer than MaxPayload
 	MaxProof      = 17 << 17 // bytes of a proof's JSON
 )
@@ -74,8 +74,8 @@ func (p Proof) checkSize() error {
 		return fmt.Errorf("proof: %d signatures: want 1 to %d", n, MaxSignatures)
 	}
 	for _, s := range p.Signatures {
-		if len(s) == 0 || len(s) > MaxSignature {
-			return fmt.Errorf("proof: signature of %d bytes: want 1 to %d", len(s), MaxSignature)
+		if len(s) == 0 || len(s) > maxSignature {
+			return fmt.Errorf("proof: signature of %d bytes: want 1 to %d", len(s), maxSignature)
 		}
 	}
 	return nil

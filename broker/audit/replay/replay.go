@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Replay decides a record again. Every event with a statement is decided as the brokers did, at the event's time, and must
-// be the result, like the events that follow from it. That verifies the statement's signatures, and a grant is opened
+// Replay decides a record again. Every event with a statement is decided as the brokers did, at the event's time, and
+// must be the result, like the events that follow from it. That verifies the statement's signatures, and a grant opens
 // only when the policy in force at that time proves it. Use NewReplay.
 type Replay struct {
 	state  *fsm.State

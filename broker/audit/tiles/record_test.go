@@ -89,43 +89,6 @@ func TestPartialTileIsCutFromAWiderOne(t *testing.T) {
 	}
 }
 
-func TestExtends(t *testing.T) {
-	leaves := testLeaves(1000)
-	forked := slices.Clone(leaves)
-	forked[77] = []byte("not what happened")
-	var honest, owned [1001]statement.LogHead
-	h, o := newRecord(t), newRecord(t)
-	for _, size := range []int{1, 50, 256, 257, 600, 1000} {
-		h.grow(leaves[:size])
-		o.grow(forked[:size])
-		honest[size], owned[size] = h.head, o.head
-	}
-	sizes := []int{1, 50, 256, 257, 600, 1000}
-	for i, older := range sizes {
-		for _, newer := range sizes[i:] {
-			if err := audit.Extends(h.source(), honest[older], honest[newer]); err != nil {
-				t.Errorf("%d → %d: %v", older, newer, err)
-			}
-			if err := audit.Extends(o.source(), honest[older], owned[newer]); older > 77 && !errors.Is(err, audit.ErrForked) {
-				t.Errorf("rewritten after %d, shown at %d: %v", older, newer, err)
-			}
-		}
-	}
-	if err := audit.Extends(h.source(), honest[600], honest[50]); !errors.Is(err, audit.ErrShrunk) {
-		t.Errorf("shrunk: %v", err)
-	}
-	if err := audit.Extends(h.source(), honest[50], owned[1000]); !errors.Is(err, audit.ErrForged) {
-		t.Errorf("tiles of another tree: %v", err)
-	}
-	delete(h.files, "tile/0/000")
-	if err := audit.Extends(h.source(), honest[50], honest[1000]); err == nil || errors.Is(err, audit.ErrForged) {
-		t.Errorf("a tile that is not there: %v", err)
-	}
-	if err := audit.Extends(h.source(), statement.LogHead{}, honest[50]); err != nil {
-		t.Errorf("from nothing: %v", err)
-	}
-}
-
 func TestGrowRefusesOtherLeaves(t *testing.T) {
 	leaves := testLeaves(100)
 	r := newRecord(t)

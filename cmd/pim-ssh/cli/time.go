@@ -66,9 +66,6 @@ func RoughDuration(d statement.Seconds) string {
 	return Duration(d)
 }
 
-// DurationInOneUnit writes a duration as policy.yaml has it.
-func DurationInOneUnit(d statement.Seconds) string { return text.DurationInOneUnit(d) }
-
 // Time writes an instant in UTC with its distance from now.
 func Time(t, now statement.Time) string {
 	switch {

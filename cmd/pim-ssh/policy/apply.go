@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -81,7 +82,7 @@ func printApplied(c *cli.Connection, newest statement.PolicyRef, filed int) erro
 	switch {
 	case announced:
 		c.Term.Info("the brokers announce revision %d, and follow it after %s", newest.Revision,
-			cli.DurationInOneUnit(c.Announced().Delay))
+			text.DurationInOneUnit(c.Announced().Delay))
 	case filed == 0:
 		c.Term.Info("the brokers had revision %d already", newest.Revision)
 	default:

@@ -324,7 +324,7 @@ func printSigned(env *cli.Env, r revision, path string, complete bool, announced
 		env.Term.Info("the deployment is %s; start it with: pim-brokerd bootstrap %s", r.proof.Hash(), path)
 	case announced != nil:
 		env.Term.Info("custodians %s signed it in place of the stewards: it counts %s after the brokers have it, unless the stewards sign another",
-			cli.List(announced.By), cli.DurationInOneUnit(announced.Delay))
+			cli.List(announced.By), text.DurationInOneUnit(announced.Delay))
 		env.Term.Info("hand it to the brokers with: pim-ssh policy apply %s", path)
 		env.Term.Info("once it counts, new stewards go on from it with: pim-ssh join %s", path)
 	default:

@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -111,7 +112,7 @@ func (r revision) printMissing(env *cli.Env, have policy.Signatures, path string
 		len(have.Custodians), needed)
 	if have.Needed == 0 {
 		env.Term.Info("it counts once %s signed, or, after %s, once %d custodians have in their place",
-			countHave(have.Threshold, "steward"), cli.DurationInOneUnit(doc.Breakglass.Delay), needed)
+			countHave(have.Threshold, "steward"), text.DurationInOneUnit(doc.Breakglass.Delay), needed)
 	}
 	stewards := without(doc.Stewards.People, have.Stewards)
 	if missing := have.Threshold - len(have.Stewards); missing > 0 {

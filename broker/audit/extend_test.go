@@ -1,0 +1,71 @@
+package audit_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+)
+
+// record is the files of a broker that may or may not be honest.
+type record struct {
+	files fstest.MapFS
+	head  statement.LogHead
+}
+
+func (r *record) source() audit.Source { return tiles.FromFS(r.files) }
+
+func (r *record) grow(t *testing.T, to [][]byte) {
+	head, written, err := tiles.Grow(r.head, r.source(), to[tiles.First(r.head.Size):])
+	if r.head = head; err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range written {
+		r.files[file.Path] = &fstest.MapFile{Data: file.Data}
+	}
+}
+
+func TestExtends(t *testing.T) {
+	var leaves [][]byte
+	for i := range 1000 {
+		leaves = append(leaves, fmt.Appendf(nil, "event %d", i))
+	}
+	forked := slices.Clone(leaves)
+	forked[77] = []byte("not what happened")
+	var honest, owned [1001]statement.LogHead
+	h, o := &record{files: fstest.MapFS{}}, &record{files: fstest.MapFS{}}
+	for _, size := range []int{1, 50, 256, 257, 600, 1000} {
+		h.grow(t, leaves[:size])
+		o.grow(t, forked[:size])
+		honest[size], owned[size] = h.head, o.head
+	}
+	sizes := []int{1, 50, 256, 257, 600, 1000}
+	for i, older := range sizes {
+		for _, newer := range sizes[i:] {
+			if err := audit.Extends(h.source(), honest[older], honest[newer]); err != nil {
+				t.Errorf("%d → %d: %v", older, newer, err)
+			}
+			if err := audit.Extends(o.source(), honest[older], owned[newer]); older > 77 && !errors.Is(err, audit.ErrForked) {
+				t.Errorf("rewritten after %d, shown at %d: %v", older, newer, err)
+			}
+		}
+	}
+	if err := audit.Extends(h.source(), honest[600], honest[50]); !errors.Is(err, audit.ErrShrunk) {
+		t.Errorf("shrunk: %v", err)
+	}
+	if err := audit.Extends(h.source(), honest[50], owned[1000]); !errors.Is(err, audit.ErrForged) {
+		t.Errorf("tiles of another tree: %v", err)
+	}
+	delete(h.files, "tile/0/000")
+	if err := audit.Extends(h.source(), honest[50], honest[1000]); err == nil || errors.Is(err, audit.ErrForged) {
+		t.Errorf("a tile that is not there: %v", err)
+	}
+	if err := audit.Extends(h.source(), statement.LogHead{}, honest[50]); err != nil {
+		t.Errorf("from nothing: %v", err)
+	}
+}

@@ -1,0 +1,7 @@
+package statement
+
+const (
+	MaxAccount   = maxAccount
+	MaxEntered   = maxEntered
+	MaxSignature = maxSignature
+)

@@ -1,0 +1,5 @@
+package certs
+
+const (
+	MaxLine = maxLine
+)
