@@ -77,7 +77,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 }
 
 // Test support may be imported by tests and by other test support only.
-var testSupport = []string{"broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
+var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/killtest", "pam/pamtest", "pam/uplink/uplinktest", "packaging/lab",
 	"packaging/lab/labtest", "packaging/lab/forger"}
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"pim-ssh/cmd/program"
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/health"
 	"pim-ssh/pam/spool"
 )
 
@@ -182,14 +182,15 @@ func doctorInUnit(unit string, args ...string) func(context.Context) ([]finding.
 	}
 }
 
-// watch returns the functions by which the agent notices that the host no longer enforces.
-func watch() agent.Watch {
+// checks returns the functions by which the agent notices that the host no longer enforces.
+func checks(repair func(context.Context) error) health.Checks {
 	changes := doctor.ChangeDetector{Platform: platform}
-	return agent.Watch{
+	return health.Checks{
 		Fingerprint: changes.Fingerprint,
-		Findings:    doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
-		All:         otherFindings,
-		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Findings
+		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
+		Rest:        otherFindings,
+		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Access
+		Repair:      repair,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
+	"pim-ssh/pam/report"
 )
 
 // metricsConfig is the key metrics of host.yaml.
@@ -24,14 +25,14 @@ type metricsConfig struct {
 
 // serveMetrics has the uplink serve the agent's metrics until ctx ends. It only logs an error, and tries again: the
 // agent's work goes on without metrics.
-func serveMetrics(ctx context.Context, a *agent.Agent, config metricsConfig, log *slog.Logger) {
+func serveMetrics(ctx context.Context, scrape func() link.Metrics, config metricsConfig, log *slog.Logger) {
 	if config.Listen == "" {
 		return
 	}
 	for logged := ""; ; {
 		at, err := config.endpoint()
 		if err == nil {
-			err = uplink.ServeMetrics(ctx, at, func() link.Metrics { return scrapeAgent(a) })
+			err = uplink.ServeMetrics(ctx, at, scrape)
 		}
 		if ctx.Err() != nil {
 			return
@@ -104,7 +105,7 @@ func scrapeState(s *samples, halt error, findings []finding.Finding, state hosts
 }
 
 // scrapeAgent is ready while grants may start on this host.
-func scrapeAgent(a *agent.Agent) link.Metrics {
+func scrapeAgent(a *agent.Agent, reports report.Stats, state hoststate.State) link.Metrics {
 	s := new(samples)
 	now := a.Snapshot()
 	var open float64
@@ -114,23 +115,19 @@ func scrapeAgent(a *agent.Agent) link.Metrics {
 		}
 		v.Gate.RUnlock()
 	}
-	a.Ledger.RLock()
-	skew := a.Ledger.Skew
-	a.Ledger.RUnlock()
-	a.Spool.Lock()
-	waiting := a.Reports.Count
-	a.Spool.Unlock()
+	used := a.LimitsUsed()
+	used["reports"] = reports.Used
 	s.add("pim_host_build_info", "The version.", 1, "version", version)
 	s.flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
-	scrapeState(s, now.Halt, now.Findings.All, a.HostState())
+	scrapeState(s, now.Halt, now.Findings.All, state)
 	s.add("pim_host_grants_open", "Open windows.", open)
 	s.add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
 	s.add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
-	s.add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(skew))
-	s.add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(waiting))
-	s.addLimits("pim_host_limit_used_ratio", a.LimitsUsed())
-	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(a.Reports.Sessions.Load()))
-	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(a.Reports.Refusals.Load()))
+	s.add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(now.Skew))
+	s.add("pim_host_reports_waiting", "Reports that no broker has yet.", float64(reports.Waiting))
+	s.addLimits("pim_host_limit_used_ratio", used)
+	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(reports.Sessions))
+	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(reports.Refusals))
 	s.addProcess()
 	return link.Metrics{Ready: now.Halt == nil, Samples: *s}
 }

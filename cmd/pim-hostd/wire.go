@@ -12,6 +12,7 @@ import (
 	"os/user"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -23,11 +24,14 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/ask"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/health"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sshd"
@@ -87,6 +91,14 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var reporter *report.Reporter
+	c.NewObserver = func(a *agent.Agent) (_ agent.Observer, err error) {
+		reporter, err = report.New(report.Config{Host: a, Identity: a.Identity, Spool: c.Spool, Clock: c.Clock, Log: log,
+			SudoLog: tools.Log, Entries: entryFiles, BootID: c.BootID, RefusedCustodians: new(refusedLogins).read,
+			Scan: scanInUnit, Lookup: c.Lookup,
+			Accepted: func() []privileges.StandingPrivilege { return health.AcceptedPrivileges(a.Snapshot().Findings.All) }})
+		return reporter, err
+	}
 	a, err := agent.New(ctx, c)
 	if err != nil {
 		return err
@@ -94,13 +106,20 @@ func run(ctx context.Context) error {
 	defer a.Close()
 	name.Store(string(a.Host().Name))
 	config, _ := currentConfig(configFile, lastConfig) // doctor names a mistake
-	go serveMetrics(ctx, a, config.Metrics, log)
+	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(a.RepairEtc), Publish: a.States.Publish,
+		Changed: a.StateChanged, Clock: c.Clock, Log: log, RunDir: runDir, Version: version})
+	go serveMetrics(ctx, func() link.Metrics { return scrapeAgent(a, reporter.Stats(), monitor.State()) }, config.Metrics, log)
 	sockets, err := listen(log)
 	if err != nil {
 		return err
 	}
-	if sockets.Asks, err = agent.ListenAsks(askSocket); err != nil {
-		log.Error("nobody can ask on this host", "error", err) // holders of a grant can still use it
+	sockets.Status = monitor.Status
+	tasks := []func(context.Context){monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
+	if asks, err := ask.Listen(askSocket); err != nil {
+		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
+	} else {
+		server := ask.New(ask.Config{Agent: a, Report: reporter.Put, Clock: c.Clock, Random: random, Log: log})
+		tasks = append(tasks, func(ctx context.Context) { server.Serve(ctx, asks) })
 	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
@@ -111,7 +130,12 @@ func run(ctx context.Context) error {
 	}()
 	notify(log, daemon.SdNotifyReady)
 	log.Info("serving", "host", a.Host().Name, "enforcing", enforce.Enforcing())
-	return a.Run(ctx, sockets)
+	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx)) // it outlasts the agent's last answer
+	var reports sync.WaitGroup
+	reports.Go(func() { reporter.Run(reporting, a) })
+	defer reports.Wait()
+	defer stopReporting()
+	return a.Run(ctx, sockets, tasks...)
 }
 
 // wire sets up the agent for this machine.
@@ -162,8 +186,7 @@ func wire(log *slog.Logger) (agent.Config, error) {
 		Tools: tools, Hierarchies: trees,
 		OwnProcs: ownProcs, Lookup: users.Lookup, Helper: helper,
 		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker, Uplink: uplink,
-		Entries: entryFiles, RefusedCustodians: new(refusedLogins).read,
-		Version: version, ApplyPolicy: reapply, Look: scanInUnit, Watch: watch(), Beat: func() {
+		ApplyPolicy: reapply, Beat: func() {
 			notify(log, daemon.SdNotifyWatchdog)
 		},
 	}, nil

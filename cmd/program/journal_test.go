@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"pim-ssh/pam/agent"
+	"pim-ssh/pam/report"
 )
 
 // The text of a line must not change its priority.
@@ -16,7 +16,7 @@ func TestTheJournalKnowsHowUrgentALineIs(t *testing.T) {
 		text  string
 		want  string
 	}{
-		"an alert":     {agent.LevelAlert, "look", "<1>level=ALERT msg=look\n"},
+		"an alert":     {report.LevelAlert, "look", "<1>level=ALERT msg=look\n"},
 		"an error":     {slog.LevelError, "look", "<3>level=ERROR msg=look\n"},
 		"a warning":    {slog.LevelWarn, "look", "<4>level=WARN msg=look\n"},
 		"a plain line": {slog.LevelInfo, "look", "level=INFO msg=look\n"},

@@ -22,8 +22,6 @@ import (
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/link"
-	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
@@ -67,15 +65,9 @@ type Config struct {
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error
-	// Look lists what is privileged on the machine, in a process of its own. It may be nil: then nobody reports what a
-	// grant left behind.
-	Look    func(ctx context.Context) (privileges.Look, error)
-	Version string            // of this program, for brokers
-	Watch   Watch             // finds ways past the grants; the zero Watch finds none
-	Entries report.EntryFiles // files that record who enters without a grant
-	// RefusedCustodians names logins as breakglass that sshd refused since the last call. It may be nil.
-	RefusedCustodians func(ctx context.Context) ([]string, error)
-	Beat              func() // called while the loop works: at least each 30 s, at most each second. It may be nil
+	// NewObserver is called by New, when the ledger is loaded and before anything is ended.
+	NewObserver func(*Agent) (Observer, error)
+	Beat        func() // called while the loop works: at least each 30 s, at most each second. It may be nil
 
 	Hierarchies []system.Hierarchy // of cgroups, where logind keeps its sessions
 }
@@ -89,14 +81,12 @@ type Agent struct {
 	removedRules removedRules
 	sessions     *sessions.Registry
 	groups       *groups.Records
-	sudoRuns     *report.SudoRuns
-	entries      *report.EntryReporter
+	observer     Observer
 	terminals    *Notifier
-	codes        *codes
-	residue      *report.ResidueWatcher
 	lock         *os.File
 	limits       limits
-	readiness    readiness
+	progress     progress
+	status       func() string // Sockets.Status
 
 	reload        clock.Event // buffered: read the spool again
 	applying      sync.Mutex  // one call of ApplyPolicy at a time
@@ -134,7 +124,8 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		terminals: NewNotifier(c.Log),
 		openings:  ledger.NewIndex(), limits: defaultLimits()}
 	a.Follower = &ledger.Follower{Config: ledger.Config{
-		Store:    &ledger.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent()},
+		Store: &ledger.Store{Spool: c.Spool, Clock: c.Clock, Log: c.Log, Random: c.Random, Wake: clock.NewEvent(),
+			Throttle: clock.NewThrottle(c.Clock)},
 		HostKeys: c.HostKeys, Broker: c.Broker, Uplink: c.Uplink, BootID: c.BootID, MachineID: c.MachineID,
 		PolicyChanged: clock.NewEvent(), StateChanged: clock.NewEvent(),
 	}}
@@ -184,22 +175,20 @@ func (a *Agent) Close() error {
 // Reload makes the loop read the spool again.
 func (a *Agent) Reload() { a.reload.Set() }
 
-// Run serves the sockets, follows the brokers, and opens and ends grants until ctx ends. Tasks that may take a while to
-// end, such as a program that checks the machine, end first, and the agent answers questions meanwhile. Questions that
-// come later wait in the socket for the next agent, and not for long.
-func (a *Agent) Run(ctx context.Context, s Sockets) error {
+// Run serves the sockets, follows the brokers, and opens and ends grants until ctx ends. It also runs the caller's
+// tasks. These may take a while to end, as a program that checks the machine does: so they end first, and the agent
+// answers questions meanwhile. Questions that come later wait in the socket for the next agent, and not for long.
+func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Context)) error {
+	a.status = s.Status
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	answers, shut := context.WithCancel(context.WithoutCancel(ctx))
 	defer shut()
 	var slow, group sync.WaitGroup
-	for _, part := range []func(context.Context){a.Follow, a.applyPolicies, a.watchFindings, a.runDoctor,
-		a.publishState, a.ReportHostKeys, a.entries.Run, a.keepBlocks,
-		a.residue.Run, a.residue.Processes.Run} {
+	for _, part := range append([]func(context.Context){a.Follow, a.applyPolicies, a.ReportHostKeys, a.keepBlocks}, tasks...) {
 		slow.Go(func() { part(ctx) })
 	}
-	for _, part := range []func(context.Context){a.loop, a.keepCgroupLockFast, a.terminals.Run, a.Reports.Run,
-		a.sudoRuns.Run} {
+	for _, part := range []func(context.Context){a.loop, a.keepCgroupLockFast, a.terminals.Run} {
 		group.Go(func() { part(answers) })
 	}
 	group.Go(func() {
@@ -219,12 +208,12 @@ func (a *Agent) applyPolicies(ctx context.Context) {
 		var retry <-chan time.Time
 		ref := a.Ledger.Facts().Chain.Ref()
 		if !a.Spool.HasRef(spool.AppliedPolicyFile, ref) {
-			err := a.applyPolicy(ctx)
+			err := a.RepairEtc(ctx)
 			if err == nil {
 				a.Spool.Lock()
 				err = a.Spool.PutJSON(ref, spool.AppliedPolicyFile)
 				a.Spool.Unlock()
-				a.residue.RequestSnapshot()
+				a.observer.PrivilegesChanged()
 			}
 			if err != nil && ctx.Err() == nil {
 				a.Log.Error("this machine is not in step with policy, trying again", "revision", ref.Revision, "error",
@@ -241,8 +230,8 @@ func (a *Agent) applyPolicies(ctx context.Context) {
 	}
 }
 
-// applyPolicy calls ApplyPolicy. Both applyPolicies and the watch for findings do so: one call at a time.
-func (a *Agent) applyPolicy(ctx context.Context) error {
+// RepairEtc calls ApplyPolicy, one call at a time.
+func (a *Agent) RepairEtc(ctx context.Context) error {
 	a.applying.Lock()
 	defer a.applying.Unlock()
 	return a.ApplyPolicy(ctx)
@@ -251,9 +240,9 @@ func (a *Agent) applyPolicy(ctx context.Context) error {
 // loop is the only goroutine that opens and ends grants.
 func (a *Agent) loop(ctx context.Context) {
 	for {
-		a.readiness.busySince.Store(int64(a.Clock.Boot()))
+		a.progress.busySince.Store(int64(a.Clock.Boot()))
 		pause := a.reconcile(ctx)
-		a.readiness.busySince.Store(0)
+		a.progress.busySince.Store(0)
 		select {
 		case <-ctx.Done():
 			return
@@ -344,8 +333,8 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 
 // signalAlive calls Beat at most once a second, because each call wakes PID 1.
 func (a *Agent) signalAlive(now time.Duration) {
-	if a.readiness.busySince.Load() != 0 { // the loop has done one more step
-		a.readiness.busySince.Store(int64(now))
+	if a.progress.busySince.Load() != 0 { // the loop has done one more step
+		a.progress.busySince.Store(int64(now))
 	}
 	if a.Beat == nil || a.signalledAt != 0 && now-a.signalledAt < shortPause {
 		return

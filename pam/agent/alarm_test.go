@@ -31,17 +31,17 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 				doc.Roles["db-admin"] = role
 			})
 			m := newMachine(t, deployment)
-			stem := m.storeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+			stem := m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 			a := m.startAgent()
 			a.reconcile(t.Context())
-			m.wantPresent(stem, true)
+			m.WantPresent(stem, true)
 			a.reconcile(t.Context())
 			if err := a.Close(); err != nil {
 				t.Fatal(err)
 			}
 			a = m.startAgent()
 			a.reconcile(t.Context())
-			lines := strings.Split(m.log.String(), "\n")
+			lines := strings.Split(m.Log.String(), "\n")
 			ring := func(line string) bool { return strings.Contains(line, "NOBODY APPROVED") }
 			rang := 0
 			for _, line := range lines {
@@ -53,11 +53,11 @@ func TestUnapprovedGrantRaisesAlert(t *testing.T) {
 				}
 			}
 			if rang != c.rings {
-				t.Errorf("rang %d times, want %d\n%s", rang, c.rings, m.log)
+				t.Errorf("rang %d times, want %d\n%s", rang, c.rings, m.Log)
 			}
-			m.clock.pass(601 * time.Second)
+			m.Clock.Pass(601 * time.Second)
 			a.reconcile(t.Context())
-			m.wantPresent(stem, false)
+			m.WantPresent(stem, false)
 		})
 	}
 }

@@ -57,7 +57,7 @@ const (
 // answer decides one question. It returns the verdict as well, for what remains to be done once the answer is given. It
 // never fails: it denies what it cannot decide.
 func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wire.Answer, verdict) {
-	if _, asked := q.(*wire.Status); asked {
+	if _, asked := q.(*wire.Status); asked && a.status != nil {
 		return wire.Answer{Text: a.status()}, verdict{}
 	}
 	a.expectStart()
@@ -90,7 +90,7 @@ func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.A
 	}
 	account, invalid := statement.ParseAccount(user) // a name outside the grammar is in the text only, quoted
 	log := a.Log.With("service", service, "account", user, "pid", p.PID, "uid", p.RealUID, "why", r.why)
-	if !a.isEnforcing() {
+	if !a.IsEnforcing() {
 		// an enforcing host asks about no other login
 		if service != "sshd" || invalid != nil || a.isGrantOnly(account) {
 			log.Info("would refuse: this host only observes")
@@ -114,9 +114,9 @@ func refusalText(r verdict) string {
 	return text.Shorten(text.Printable(s), maxText)
 }
 
-// isEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the state
+// IsEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the state
 // directory is plainly absent, and not when it cannot be read.
-func (a *Agent) isEnforcing() bool {
+func (a *Agent) IsEnforcing() bool {
 	_, err := os.Lstat(a.EnforcingDir)
 	return !errors.Is(err, fs.ErrNotExist)
 }

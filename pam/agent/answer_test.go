@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
@@ -45,57 +46,57 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		why    string           // in the journal and before the person; "" means allowed
 		unsaid bool             // allowed without being placed
 	}{
-		"alice, inside her window": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice",
+		"alice, inside her window": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "postgres"},
-		"alice, as root by the other rule": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice",
+		"alice, as root by the other rule": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "root"},
-		"alice, without a grant": {real: aliceUID, user: "alice", as: "root",
+		"alice, without a grant": {real: hosttest.AliceUID, user: "alice", as: "root",
 			why: "holds no live grant"},
-		"erin, while only alice has a grant": {ask: dbAdminDossier("alice", "db1"), real: erinUID, user: "erin",
+		"erin, while only alice has a grant": {ask: dbAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "erin",
 			as: "postgres", why: "holds no live grant"},
-		"erin, who says she is alice": {ask: dbAdminDossier("alice", "db1"), real: erinUID, user: "alice",
+		"erin, who says she is alice": {ask: dbAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "alice",
 			as: "postgres", why: "real uid is 61002"},
 		"somebody unknown": {ask: dbAdminDossier("alice", "db1"), real: 4711, user: "mallory",
 			as: "postgres", why: "unknown account"},
-		"a name that is a number": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "61001",
+		"a name that is a number": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "61001",
 			as: "postgres", why: "account"},
-		"a name with a uid sign": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "#61001",
+		"a name with a uid sign": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "#61001",
 			as: "postgres", why: "account"},
-		"a name in upper case": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "ALICE",
+		"a name in upper case": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "ALICE",
 			as: "postgres", why: "account"},
-		"a name with a newline": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice\nroot",
+		"a name with a newline": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice\nroot",
 			as: "postgres", why: "account"},
-		"an empty name": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "",
+		"an empty name": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "",
 			as: "postgres", why: "account"},
 		"an alias of uid 0": {ask: dbAdminDossier("alice", "db1"), real: 0, user: "toor", as: "postgres",
 			why: "uid 0"},
-		"a grant for another host": {ask: dbAdminDossier("alice", "db2"), real: aliceUID, user: "alice",
+		"a grant for another host": {ask: dbAdminDossier("alice", "db2"), real: hosttest.AliceUID, user: "alice",
 			as: "postgres", why: "holds no live grant"},
-		"a role whose labels do not reach this host": {ask: webDeployDossier, real: aliceUID, user: "alice",
+		"a role whose labels do not reach this host": {ask: webDeployDossier, real: hosttest.AliceUID, user: "alice",
 			as:  "postgres",
 			why: "holds no live grant"},
-		"a grant with logins but no sudo": {ask: loginOnlyDossier, real: aliceUID, user: "alice", as: "postgres",
+		"a grant with logins but no sudo": {ask: loginOnlyDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "holds no live grant"},
 		"a request nobody approved": {ask: func(d *brokertest.Deployment) broker.Dossier {
 			return d.Dossier("alice", "db-admin", "db1", 600, d.Keys["alice"])
-		}, real: aliceUID, user: "alice", as: "postgres", why: "holds no live grant"},
-		"a window that has not begun": {ask: laterDossier, real: aliceUID, user: "alice", as: "postgres",
+		}, real: hosttest.AliceUID, user: "alice", as: "postgres", why: "holds no live grant"},
+		"a window that has not begun": {ask: laterDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "starts at"},
-		"a window that is over": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice", as: "postgres",
-			then: func(s *serving) { s.m.clock.pass(601 * time.Second) }, why: "db-admin@db1"},
-		"over by the boottime clock alone": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice",
+		"a window that is over": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
+			then: func(s *serving) { s.m.Clock.Pass(601 * time.Second) }, why: "db-admin@db1"},
+		"over by the boottime clock alone": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:   "postgres",
-			then: func(s *serving) { s.m.clock.set(0, 601*time.Second) }, why: "db-admin@db1"},
-		"a clock set back an hour": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice", as: "postgres",
-			then: func(s *serving) { s.m.clock.set(-time.Hour, 0) }, why: "clock is behind"},
-		"a broker silent under strict": {ask: strictDossier, real: aliceUID, user: "alice", as: "postgres",
+			then: func(s *serving) { s.m.Clock.Set(0, 601*time.Second) }, why: "db-admin@db1"},
+		"a clock set back an hour": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
+			then: func(s *serving) { s.m.Clock.Set(-time.Hour, 0) }, why: "clock is behind"},
+		"a broker silent under strict": {ask: strictDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "has not heard from a broker"},
-		"an expired policy": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice", as: "postgres",
+		"an expired policy": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
 			then: func(s *serving) { s.expirePolicy() }, why: "the policy expired"},
-		"a unit that cannot be made": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice",
+		"a unit that cannot be made": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:     "postgres",
-			before: func(m *machine) { m.units.openError = fmt.Errorf("no systemd") }, why: "are not ready yet"},
-		"an account that no rule runs as": {ask: dbAdminDossier("alice", "db1"), real: aliceUID, user: "alice",
+			before: func(m *machine) { m.Units.OpenError = fmt.Errorf("no systemd") }, why: "are not ready yet"},
+		"an account that no rule runs as": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:  "mallory",
 			why: "runs commands as"},
 		"an exempt service account": {ask: dbAdminDossier("alice", "db1"), real: 61020, user: "backup", as: "root",
@@ -104,33 +105,33 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, addRoles)
 			m := newMachine(t, d)
-			m.enforce()
+			m.Enforce()
 			if c.before != nil {
 				c.before(m)
 			}
 			var stem broker.Stem
 			if c.ask != nil {
-				stem = m.storeDossier(c.ask(d))
+				stem = m.StoreDossier(c.ask(d))
 			}
 			s := m.serve()
 			s.settle()
 			if c.then != nil {
 				c.then(s)
 			}
-			sudo := newCaller(t, c.real, 0)
-			inside := func() bool { return strings.Contains(sudo.cgroups(), stem.Unit()+"/s-") }
-			got := sudo.ask(s.pam, sudoAccount(c.user))
+			sudo := hosttest.NewCaller(t, c.real, 0)
+			inside := func() bool { return strings.Contains(sudo.Cgroups(), stem.Unit()+"/s-") }
+			got := sudo.Ask(s.pam, sudoAccount(c.user))
 			if placed := got.Allow && !c.unsaid; inside() != placed || (got.Session != "") != placed {
 				t.Errorf("account: %+v, in the unit %v", got, inside())
 			}
 			if got.Allow {
-				got = sudo.ask(s.pam, sudoOpen(c.user, c.as))
+				got = sudo.Ask(s.pam, sudoOpen(c.user, c.as))
 			}
 			if got.Allow != (c.why == "") || got.Allow && inside() == c.unsaid {
-				t.Errorf("allowed %v, in the unit %v, text %q\n%s", got.Allow, inside(), got.Text, m.log)
+				t.Errorf("allowed %v, in the unit %v, text %q\n%s", got.Allow, inside(), got.Text, m.Log)
 			}
-			if !strings.Contains(got.Text, c.why) || !strings.Contains(m.log.String(), c.why) {
-				t.Errorf("text %q and journal, want both to say %q\n%s", got.Text, c.why, m.log)
+			if !strings.Contains(got.Text, c.why) || !strings.Contains(m.Log.String(), c.why) {
+				t.Errorf("text %q and journal, want both to say %q\n%s", got.Text, c.why, m.Log)
 			}
 		})
 	}
@@ -186,17 +187,17 @@ func (s *serving) expirePolicy() {
 func TestOnlyTheGrantsCertificateOpens(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	key, second := brokertest.Key(t), brokertest.Key(t)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
 	foreign := deployment.Dossier("alice", "db-admin", "db2", 600, key, "bob")
 	ended := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
 	waiting := laterDossier(deployment)
 	for _, d := range []broker.Dossier{d, foreign, waiting} {
-		m.storeDossier(d)
+		m.StoreDossier(d)
 	}
 	ended.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
-	m.storeDossier(ended)
+	m.StoreDossier(ended)
 	ended.Ended = nil
 	s := m.serve()
 	s.settle()
@@ -255,17 +256,17 @@ func TestOnlyTheGrantsCertificateOpens(t *testing.T) {
 			line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(c.cert)))
 			kind, blob, _ := strings.Cut(line, " ")
 			ca := base64.StdEncoding.EncodeToString(c.cert.SignatureKey.Marshal())
-			helper := newCaller(t, helperUID, helperUID)
+			helper := hosttest.NewCaller(t, hosttest.HelperUID, hosttest.HelperUID)
 			allowSocket(t, s.principals)
-			got := helper.ask(s.principals, &wire.Principals{Account: c.account, KeyType: kind, Certificate: blob,
+			got := helper.Ask(s.principals, &wire.Principals{Account: c.account, KeyType: kind, Certificate: blob,
 				CA: ca})
 			if got.Allow != c.allow || (got.Principal != "") != c.allow {
-				t.Errorf("principals: %+v\n%s", got, m.log)
+				t.Errorf("principals: %+v\n%s", got, m.Log)
 			}
-			sshd := newCaller(t, 0, 0)
-			got = sshd.ask(s.pam, &wire.Open{Service: "sshd", User: c.account, AuthInfo: "publickey " + line + "\n"})
-			if got.Allow != c.allow || strings.Contains(sshd.cgroups(), "pim-g-") != c.allow {
-				t.Errorf("open: %+v in %s\n%s", got, sshd.cgroups(), m.log)
+			sshd := hosttest.NewCaller(t, 0, 0)
+			got = sshd.Ask(s.pam, &wire.Open{Service: "sshd", User: c.account, AuthInfo: "publickey " + line + "\n"})
+			if got.Allow != c.allow || strings.Contains(sshd.Cgroups(), "pim-g-") != c.allow {
+				t.Errorf("open: %+v in %s\n%s", got, sshd.Cgroups(), m.Log)
 			}
 		})
 	}
@@ -285,10 +286,10 @@ func allowSocket(t *testing.T, path string) {
 func TestGrantOnlyLoginNeedsExactlyOneCertificate(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	key := brokertest.Key(t)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
-	m.storeDossier(d)
+	m.StoreDossier(d)
 	s := m.serve()
 	s.settle()
 	cert := "publickey " + strings.TrimSpace(string(ssh.MarshalAuthorizedKey(deployment.Certificate(d, key, nil))))
@@ -305,8 +306,8 @@ func TestGrantOnlyLoginNeedsExactlyOneCertificate(t *testing.T) {
 		"a certificate twice as long": cert + strings.Repeat("A", 9000),
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			sshd := newCaller(t, 0, 0)
-			if got := sshd.ask(s.pam, &wire.Open{Service: "sshd", User: "postgres", AuthInfo: info}); got.Allow {
+			sshd := hosttest.NewCaller(t, 0, 0)
+			if got := sshd.Ask(s.pam, &wire.Open{Service: "sshd", User: "postgres", AuthInfo: info}); got.Allow {
 				t.Errorf("let in: %+v", got)
 			}
 		})
@@ -316,10 +317,10 @@ func TestGrantOnlyLoginNeedsExactlyOneCertificate(t *testing.T) {
 func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	key := brokertest.Key(t)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
-	m.storeDossier(d)
+	m.StoreDossier(d)
 	s := m.serve()
 	s.settle()
 	allowSocket(t, s.pam) // the mode is one lock; the agent's own look at its peer is the other
@@ -334,21 +335,21 @@ func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
 		q               wire.Question
 		allow           bool
 	}{
-		"sudo of alice on PAM's":                  {aliceUID, 0, s.pam, sudoAccount("alice"), true},
-		"alice herself on PAM's":                  {aliceUID, aliceUID, s.pam, sudoAccount("alice"), false},
-		"the helper on PAM's":                     {helperUID, helperUID, s.pam, sudoAccount("alice"), false},
-		"sudo of alice on the helper's":           {aliceUID, 0, s.principals, sudoAccount("alice"), false},
-		"the helper on its own":                   {helperUID, helperUID, s.principals, certificate, true},
-		"alice on the helper's":                   {aliceUID, aliceUID, s.principals, certificate, false},
+		"sudo of alice on PAM's":                  {hosttest.AliceUID, 0, s.pam, sudoAccount("alice"), true},
+		"alice herself on PAM's":                  {hosttest.AliceUID, hosttest.AliceUID, s.pam, sudoAccount("alice"), false},
+		"the helper on PAM's":                     {hosttest.HelperUID, hosttest.HelperUID, s.pam, sudoAccount("alice"), false},
+		"sudo of alice on the helper's":           {hosttest.AliceUID, 0, s.principals, sudoAccount("alice"), false},
+		"the helper on its own":                   {hosttest.HelperUID, hosttest.HelperUID, s.principals, certificate, true},
+		"alice on the helper's":                   {hosttest.AliceUID, hosttest.AliceUID, s.principals, certificate, false},
 		"a certificate question by root on PAM's": {0, 0, s.pam, certificate, false},
 		"a login question by root on the helper's": {0, 0, s.principals,
 			&wire.Account{Service: "sshd", User: "postgres"}, false},
-		"a helper that names another CA": {helperUID, helperUID, s.principals,
+		"a helper that names another CA": {hosttest.HelperUID, hosttest.HelperUID, s.principals,
 			&wire.Principals{Account: "postgres", KeyType: cert.Type(), Certificate: blob, CA: "AAAA"}, false},
-		"a helper that names another type": {helperUID, helperUID, s.principals,
+		"a helper that names another type": {hosttest.HelperUID, hosttest.HelperUID, s.principals,
 			&wire.Principals{Account: "postgres", KeyType: "ssh-ed25519", Certificate: blob, CA: certificate.CA},
 			false},
-		"su into a governed account": {aliceUID, 0, s.pam,
+		"su into a governed account": {hosttest.AliceUID, 0, s.pam,
 			&wire.Account{Service: "su", User: "postgres", RUser: "alice"}, false},
 		"login into a governed account": {0, 0, s.pam, &wire.Account{Service: "login", User: "postgres"},
 			false},
@@ -356,12 +357,12 @@ func TestEachSocketAnswersItsOwnCallersAndKinds(t *testing.T) {
 			true},
 		"sshd into one without":                 {0, 0, s.pam, &wire.Account{Service: "sshd", User: "root"}, false},
 		"sudo that never asked for its account": {4711, 0, s.pam, sudoOpen("alice", "postgres"), false},
-		"su that opens a session": {aliceUID, 0, s.pam,
+		"su that opens a session": {hosttest.AliceUID, 0, s.pam,
 			&wire.Open{Service: "su", User: "postgres", RUser: "alice"}, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			if got := newCaller(t, c.real, c.effective).ask(c.socket, c.q); got.Allow != c.allow {
-				t.Errorf("%+v\n%s", got, m.log)
+			if got := hosttest.NewCaller(t, c.real, c.effective).Ask(c.socket, c.q); got.Allow != c.allow {
+				t.Errorf("%+v\n%s", got, m.Log)
 			}
 		})
 	}
@@ -374,10 +375,10 @@ func TestConsoleRefusalNamesTheCustodians(t *testing.T) {
 		doc.V, doc.Breakglass, doc.Console = 4, d.Custodians(3600), policy.ConsoleRefuses
 	}), "dave"))
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	s := m.serve()
 	s.settle()
-	got := newCaller(t, 0, 0).ask(s.pam, &wire.Account{Service: "login", User: "root"})
+	got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "login", User: "root"})
 	if got.Allow || !strings.Contains(got.Text, "console; try: with the custodians: ssh breakglass@db1") {
 		t.Errorf("%+v", got)
 	}
@@ -386,54 +387,54 @@ func TestConsoleRefusalNamesTheCustodians(t *testing.T) {
 func TestObservingHostOnlyLogsRefusals(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.storeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	s := m.serve()
 	s.settle()
 	for _, user := range []string{"alice", "erin"} {
-		sudo := newCaller(t, int(accounts[statement.Account(user)]), 0)
-		if got := sudo.ask(s.pam, sudoAccount(user)); !got.Allow {
+		sudo := hosttest.NewCaller(t, int(hosttest.Accounts[statement.Account(user)]), 0)
+		if got := sudo.Ask(s.pam, sudoAccount(user)); !got.Allow {
 			t.Errorf("%s: account: %+v", user, got)
 		}
-		if got := sudo.ask(s.pam, sudoOpen(user, "postgres")); !got.Allow ||
-			strings.Contains(sudo.cgroups(), "pim-g-") {
-			t.Errorf("%s: open: %+v in %s", user, got, sudo.cgroups())
+		if got := sudo.Ask(s.pam, sudoOpen(user, "postgres")); !got.Allow ||
+			strings.Contains(sudo.Cgroups(), "pim-g-") {
+			t.Errorf("%s: open: %+v in %s", user, got, sudo.Cgroups())
 		}
 	}
-	if n := strings.Count(m.log.String(), "would refuse"); n != 2 {
-		t.Errorf("%d of 2 refusals of erin's were said\n%s", n, m.log)
+	if n := strings.Count(m.Log.String(), "would refuse"); n != 2 {
+		t.Errorf("%d of 2 refusals of erin's were said\n%s", n, m.Log)
 	}
 	// a grant-only account's login, and one that enforcing leaves alone
 	for _, user := range []string{"root", "mallory"} {
-		if got := newCaller(t, 0, 0).ask(s.pam, &wire.Account{Service: "sshd", User: user}); !got.Allow {
+		if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: user}); !got.Allow {
 			t.Errorf("%s's login: %+v", user, got)
 		}
 	}
-	if log := m.log.String(); strings.Count(log, "would refuse") != 3 || strings.Contains(log, "mallory") {
+	if log := m.Log.String(); strings.Count(log, "would refuse") != 3 || strings.Contains(log, "mallory") {
 		t.Errorf("want one more refusal, root's login\n%s", log)
 	}
 	allowSocket(t, s.principals)
-	if got := newCaller(t, helperUID, helperUID).ask(s.principals, &wire.Principals{Account: "postgres"}); got.Allow {
+	if got := hosttest.NewCaller(t, hosttest.HelperUID, hosttest.HelperUID).Ask(s.principals, &wire.Principals{Account: "postgres"}); got.Allow {
 		t.Error("an observing host gave a principal away")
 	}
 }
 
 func TestRefusalNamesTheNextCommand(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
-	m.enforce()
+	m.Enforce()
 	s := m.serve()
 	for sentence, c := range map[string]struct {
 		real int
 		q    wire.Question
 		hint string
 	}{
-		"alice's sudo": {aliceUID, sudoAccount("alice"), "pim-ssh request db-admin@db1"},
+		"alice's sudo": {hosttest.AliceUID, sudoAccount("alice"), "pim-ssh request db-admin@db1"},
 		"a login as postgres": {0, &wire.Account{Service: "sshd", User: "postgres"},
 			"pim-ssh request db-admin@db1"},
 		"a login as root":           {0, &wire.Account{Service: "sshd", User: "root"}, "pim-ssh request root@db1"},
 		"sudo of nobody we know of": {61020 - 21, sudoAccount("nobody"), "pim-ssh"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			if got := newCaller(t, c.real, 0).ask(s.pam, c.q); got.Allow || !strings.Contains(got.Text, c.hint) {
+			if got := hosttest.NewCaller(t, c.real, 0).Ask(s.pam, c.q); got.Allow || !strings.Contains(got.Text, c.hint) {
 				t.Errorf("%+v, want a hint %q", got, c.hint)
 			}
 		})
@@ -442,17 +443,17 @@ func TestRefusalNamesTheNextCommand(t *testing.T) {
 
 // Linux before 6.13 shows real uids only in /proc; both ways must agree about a setuid program.
 func TestRealUIDOfASetuidProgram(t *testing.T) {
-	for _, uid := range []int{0, aliceUID} {
-		sudo := newCaller(t, uid, 0)
-		got, err := system.RealUID(sudo.cmd.Process.Pid)
+	for _, uid := range []int{0, hosttest.AliceUID} {
+		sudo := hosttest.NewCaller(t, uid, 0)
+		got, err := system.RealUID(sudo.Cmd.Process.Pid)
 		if err != nil || int(got) != uid {
 			t.Errorf("/proc says %d (%v), want %d", got, err, uid)
 		}
-		fd, err := unix.PidfdOpen(sudo.cmd.Process.Pid, 0)
+		fd, err := unix.PidfdOpen(sudo.Cmd.Process.Pid, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &system.Peer{PID: sudo.cmd.Process.Pid, Pidfd: fd}
+		p := &system.Peer{PID: sudo.Cmd.Process.Pid, Pidfd: fd}
 		if err := p.ReadRealUID(); err != nil || int(p.RealUID) != uid {
 			t.Errorf("the pidfd says %d (%v), want %d", p.RealUID, err, uid)
 		}

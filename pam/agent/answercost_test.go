@@ -18,6 +18,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
@@ -60,11 +61,11 @@ func newTimedSocket(t testing.TB, newHandler func(context.Context,
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	timed := &timedSocket{path: filepath.Join(dir, "timed.sock")}
-	l, err := listen(timed.path, -1, 0o600)
+	l, err := Listen(timed.path, -1, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newListener(l, (&setClock{}).clock(), slog.New(slog.DiscardHandler))
+	d := NewListener(l, (&hosttest.FakeClock{}).Clock(), slog.New(slog.DiscardHandler))
 	ctx, stop := newContext(t)
 	answer := newHandler(ctx, d)
 	done := make(chan error, 1)
@@ -101,13 +102,13 @@ func (d *timedSocket) percentiles() percentiles {
 
 // cgroupMover answers as the agent does, but only moves the caller into another cgroup, which every answer to sudo
 // needs. So its time is the machine's part.
-func cgroupMover(t testing.TB, units *cgroupUnits) func(context.Context, *Listener) func(*Conn) {
+func cgroupMover(t testing.TB, units *hosttest.CgroupUnits) func(context.Context, *Listener) func(*Conn) {
 	t.Helper()
 	var cgroups [2]*system.OpenCgroup
 	for i := range cgroups {
 		cgroup := system.Cgroup{}
-		for _, tree := range units.trees {
-			cgroup.Dirs = append(cgroup.Dirs, string(tree)+units.group+"/bare-"+strconv.Itoa(i))
+		for _, tree := range units.Trees {
+			cgroup.Dirs = append(cgroup.Dirs, string(tree)+units.Group+"/bare-"+strconv.Itoa(i))
 		}
 		var err error
 		if cgroups[i], err = cgroup.Open(); err != nil {
@@ -139,11 +140,11 @@ func newHostForManyGrants(t testing.TB) (*serving, broker.Stem) {
 	t.Helper()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.limits.dossiers = 20_000
-	waitFor(t, "hers open", func() bool { return strings.Contains(m.log.String(), "grant open") })
+	hosttest.WaitFor(t, "hers open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	s.settle()
 	return s, stem
 }
@@ -153,15 +154,15 @@ func TestAnswerReadsFewGrants(t *testing.T) {
 	t.Parallel()
 	s, stem := newHostForManyGrants(t)
 	s.addOtherGrants(stem, 10_000)
-	if n := len(s.openings.ForSudo("alice", aliceUID)); n != 1 {
+	if n := len(s.openings.ForSudo("alice", hosttest.AliceUID)); n != 1 {
 		t.Errorf("sudo's looks at %d", n)
 	}
 	if n := len(s.openings.ForLogin("postgres")); n == 0 || n > 10 {
 		t.Errorf("sshd's looks at %d", n)
 	}
-	if !newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow ||
-		!newCaller(t, 0, 0).ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}).Allow {
-		t.Error(s.m.log)
+	if !hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow ||
+		!hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}).Allow {
+		t.Error(s.m.Log)
 	}
 }
 
@@ -173,25 +174,25 @@ func BenchmarkAnswers(b *testing.B) {
 		return s.handler(ctx, d, s.mayAskPAM)
 	}
 	start, login, machine := newTimedSocket(b, agents), newTimedSocket(b, agents),
-		newTimedSocket(b, cgroupMover(b, s.m.units))
-	sudo, sshd := newCaller(b, aliceUID, 0), newCaller(b, 0, 0)
+		newTimedSocket(b, cgroupMover(b, s.m.Units))
+	sudo, sshd := hosttest.NewCaller(b, hosttest.AliceUID, 0), hosttest.NewCaller(b, 0, 0)
 	round := func(b *testing.B) {
 		next := time.NewTicker(6 * time.Millisecond)
 		defer next.Stop()
 		for range 500 {
 			<-next.C
-			if sudo.ask(start.path, sudoAccount("alice")).Session == "" {
-				b.Fatal(s.m.log)
+			if sudo.Ask(start.path, sudoAccount("alice")).Session == "" {
+				b.Fatal(s.m.Log)
 			}
-			sudo.beginSession("postgres")
-			sudo.closeConnection()
+			sudo.BeginSession("postgres")
+			sudo.CloseConnection()
 			<-next.C
-			if !sudo.ask(machine.path, sudoAccount("alice")).Allow {
+			if !sudo.Ask(machine.path, sudoAccount("alice")).Allow {
 				b.Fatal("it moves nobody")
 			}
 			<-next.C
-			if !sshd.ask(login.path, &wire.Account{Service: "sshd", User: "postgres"}).Allow {
-				b.Fatal(s.m.log)
+			if !sshd.Ask(login.path, &wire.Account{Service: "sshd", User: "postgres"}).Allow {
+				b.Fatal(s.m.Log)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -16,17 +17,17 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 func BenchmarkStart(b *testing.B) {
 	d := brokertest.New(b, nil)
 	m := newMachine(b, d)
-	m.enforce()
-	m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
-	sudo := newCaller(b, aliceUID, 0)
+	sudo := hosttest.NewCaller(b, hosttest.AliceUID, 0)
 	for b.Loop() {
-		if sudo.ask(s.pam, sudoAccount("alice")).Session == "" {
-			b.Fatal(m.log)
+		if sudo.Ask(s.pam, sudoAccount("alice")).Session == "" {
+			b.Fatal(m.Log)
 		}
-		sudo.beginSession("postgres")
-		sudo.closeConnection()
+		sudo.BeginSession("postgres")
+		sudo.CloseConnection()
 	}
 }
 
@@ -35,7 +36,7 @@ func BenchmarkStart(b *testing.B) {
 func BenchmarkRevocation(b *testing.B) {
 	deployment := brokertest.New(b, nil)
 	m := newMachine(b, deployment)
-	m.enforce()
+	m.Enforce()
 	s := m.serve()
 	var took []time.Duration
 	for b.Loop() {
@@ -43,16 +44,16 @@ func BenchmarkRevocation(b *testing.B) {
 		if err := s.TakeDossier(d); err != nil {
 			b.Fatal(err)
 		}
-		m.waitPresent(d.Stem(), true)
-		sudo := newCaller(b, aliceUID, 0)
-		if sudo.ask(s.pam, sudoAccount("alice")).Session == "" {
-			b.Fatal(m.log)
+		m.WaitPresent(d.Stem(), true)
+		sudo := hosttest.NewCaller(b, hosttest.AliceUID, 0)
+		if sudo.Ask(s.pam, sudoAccount("alice")).Session == "" {
+			b.Fatal(m.Log)
 		}
 		start := time.Now()
 		if err := s.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			b.Fatal(err)
 		}
-		waitFor(b, "the run gone", sudo.isDead)
+		hosttest.WaitFor(b, "the run gone", sudo.IsDead)
 		took = append(took, time.Since(start))
 	}
 	slices.Sort(took)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
@@ -17,10 +18,12 @@ const blockCountFile = "blocked-count"
 // openBlocks reads the list of blocked keys and repairs it.
 func (a *Agent) openBlocks() {
 	a.Blocks = ledger.Open(ledger.BlockConfig{StateDir: filepath.Dir(a.EnforcingDir), RunDir: a.RunDir,
-		CountFile: a.Spool.Path(blockCountFile), Hierarchies: a.Hierarchies, IsEnforcing: a.isEnforcing, Clock: a.Clock,
+		CountFile: a.Spool.Path(blockCountFile), Hierarchies: a.Hierarchies, IsEnforcing: a.IsEnforcing, Clock: a.Clock,
 		Log: a.Log})
 	a.syncBlocks()
 }
+
+const blockSyncPause = 2 * time.Second
 
 // keepBlocks repairs the list of blocked keys until ctx ends.
 func (a *Agent) keepBlocks(ctx context.Context) {
@@ -28,7 +31,7 @@ func (a *Agent) keepBlocks(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.Clock.After(quickLookPause):
+		case <-a.Clock.After(blockSyncPause):
 			a.syncBlocks()
 		}
 	}

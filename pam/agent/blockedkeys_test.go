@@ -11,13 +11,14 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
 )
 
 // The broker shows a block, and does not end the grant that the key approved: it lies, or it was restored.
 func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
 	d := strictDossier(deployment)
@@ -29,15 +30,15 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 	}
 	send("mallory", "alice") // it counts for nothing, and holds up no frame
 	b.sendFrame(api.Frame{Dossier: &d})
-	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall())})
-	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow {
-		t.Fatalf("%+v\n%s", got, m.log)
+	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall())})
+	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.Log)
 	}
 	send("dave", "bob")
-	list := filepath.Join(m.dir, "blocked-keys")
-	waitFor(t, "the list", func() bool { _, err := os.Stat(list); return err == nil })
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+	list := filepath.Join(m.Dir, "blocked-keys")
+	hosttest.WaitFor(t, "the list", func() bool { _, err := os.Stat(list); return err == nil })
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "of bob, which is blocked") {
 		t.Errorf("%+v", got)
 	}
@@ -45,7 +46,7 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 	if err := os.Remove(list); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the repair in the host's state", func() bool {
+	hosttest.WaitFor(t, "the repair in the host's state", func() bool {
 		return slices.ContainsFunc(s.Warnings.All(), func(f finding.Finding) bool { return f.Where == list })
 	})
 }

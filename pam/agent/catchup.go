@@ -23,7 +23,7 @@ var errHeardTooLate = errors.New("this host has heard of your grant only now: ru
 // sudo asks only when a rule matches, as under an open grant whose contact is stale. A caller without any rule has to
 // wait for the next dial.
 func (a *Agent) catchUpForSudo(ctx context.Context, r verdict, uid uint32, name statement.Account) verdict {
-	if !a.isEnforcing() || !a.catchUp(ctx) {
+	if !a.IsEnforcing() || !a.catchUp(ctx) {
 		return r
 	}
 	if err := a.retryWhenOpen(ctx, func() error {

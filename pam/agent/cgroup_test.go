@@ -8,28 +8,19 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )
 
 // openUnit opens a grant's unit in real cgroups.
-func openUnit(t *testing.T, u *cgroupUnits, stem broker.Stem) system.Cgroup {
+func openUnit(t *testing.T, u *hosttest.CgroupUnits, stem broker.Stem) system.Cgroup {
 	t.Helper()
-	u.sudoers = t.TempDir()
+	u.Sudoers = t.TempDir()
 	cgroup, err := u.Open(t.Context(), system.Window{Stem: stem, Until: 1, Remaining: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return cgroup
-}
-
-// moveProcess moves one process into a cgroup.
-func moveProcess(p system.Cgroup, pid int) error {
-	s, err := p.Open()
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	return s.Add(pid)
 }
 
 // startShell starts a shell in the background; it ends with the test, and so does what it started.
@@ -47,11 +38,11 @@ func startShell(t *testing.T, line string) *exec.Cmd {
 }
 
 func TestSessionIsKilledAlone(t *testing.T) {
-	u := newCgroupUnits(t)
+	u := hosttest.NewCgroupUnits(t)
 	unit := openUnit(t, u, stemForTests)
 	one, two := startShell(t, "sleep 600; true"), startShell(t, "sleep 600; true")
 	for name, c := range map[string]*exec.Cmd{"s-1": one, "s-2": two} {
-		if err := moveProcess(unit.Child(name), c.Process.Pid); err != nil {
+		if err := hosttest.MoveProcess(unit.Child(name), c.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -63,7 +54,7 @@ func TestSessionIsKilledAlone(t *testing.T) {
 	if err := unit.Child("s-1").Kill(ctx); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "s-1 removed", unit.Child("s-1").Remove)
+	hosttest.WaitFor(t, "s-1 removed", unit.Child("s-1").Remove)
 	if pids, err := unit.Child("s-2").PIDs(); err != nil || len(pids) == 0 {
 		t.Errorf("the other session went too: %v, %v", pids, err)
 	}
@@ -74,7 +65,7 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 	for sentence, trees := range map[string]int{"by cgroup.kill and by sweeping": 0,
 		"by sweeping the last tree alone": 1} {
 		t.Run(sentence, func(t *testing.T) {
-			u := newCgroupUnits(t)
+			u := hosttest.NewCgroupUnits(t)
 			unit := openUnit(t, u, stemForTests)
 			if trees == 1 {
 				unit.Dirs = unit.Dirs[len(unit.Dirs)-1:] // on a hybrid machine: v1, which has no cgroup.kill
@@ -82,10 +73,10 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 			session := unit.Child("s-1")
 			forker := startShell(t, `trap "" TERM HUP; until grep -q s-1 /proc/$$/cgroup; do sleep 0.01; done # nothing is forked outside
 				while :; do (setsid sleep 600 &) ; sleep 0.005; done`)
-			if err := moveProcess(session, forker.Process.Pid); err != nil {
+			if err := hosttest.MoveProcess(session, forker.Process.Pid); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "twenty processes", func() bool {
+			hosttest.WaitFor(t, "twenty processes", func() bool {
 				pids, err := session.PIDs()
 				return err == nil && len(pids) > 20
 			})
@@ -99,22 +90,22 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 			if pids, err := unit.PIDs(); err != nil || len(pids) != 0 {
 				t.Errorf("alive: %v, %v", pids, err)
 			}
-			waitFor(t, "the session's cgroup stays empty", session.Remove)
+			hosttest.WaitFor(t, "the session's cgroup stays empty", session.Remove)
 		})
 	}
 }
 
 func TestDeadProcessIsNotMoved(t *testing.T) {
-	u := newCgroupUnits(t)
+	u := hosttest.NewCgroupUnits(t)
 	unit := openUnit(t, u, stemForTests)
 	c := exec.Command("/bin/true")
 	if err := c.Run(); err != nil {
 		t.Fatal(err)
 	}
-	if err := moveProcess(unit.Child("s-1"), c.Process.Pid); err == nil {
+	if err := hosttest.MoveProcess(unit.Child("s-1"), c.Process.Pid); err == nil {
 		t.Error("a dead process was placed")
 	}
-	if err := moveProcess(system.Cgroup{}, 1); err == nil {
+	if err := hosttest.MoveProcess(system.Cgroup{}, 1); err == nil {
 		t.Error("a process was placed nowhere")
 	}
 }

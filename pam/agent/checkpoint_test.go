@@ -20,8 +20,9 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -145,19 +146,19 @@ func TestBrokersRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 			}
 			err := a.TakeCheckpoint(c.text(), c.from.source())
 			if (err == nil) != c.fresh || a.LogHead().Size != c.kept {
-				t.Errorf("%v, kept %d; want fresh %v, kept %d\n%s", err, a.LogHead().Size, c.fresh, c.kept, m.log)
+				t.Errorf("%v, kept %d; want fresh %v, kept %d\n%s", err, a.LogHead().Size, c.fresh, c.kept, m.Log)
 			}
 			if c.loud == nil {
-				if len(a.Reports.Queue) != 0 {
+				if len(m.reportsOf(a)) != 0 {
 					t.Error("an accusation was reported")
 				}
 				return
 			}
-			if !errors.Is(err, c.loud) || !strings.Contains(m.log.String(), "A BROKER'S RECORD CONTRADICTS") ||
-				len(a.Reports.Queue) != 1 {
-				t.Fatalf("%v, %d reports\n%s", err, len(a.Reports.Queue), m.log)
+			if !errors.Is(err, c.loud) || !strings.Contains(m.Log.String(), "A BROKER'S RECORD CONTRADICTS") ||
+				len(m.reportsOf(a)) != 1 {
+				t.Fatalf("%v, %d reports\n%s", err, len(m.reportsOf(a)), m.Log)
 			}
-			if report := <-a.Reports.Queue; report.What != statement.LogRefused ||
+			if report := m.reportsOf(a)[0]; report.What != statement.LogRefused ||
 				!strings.Contains(report.Why, "broker b") {
 				t.Errorf("reported %+v", report)
 			}
@@ -215,10 +216,10 @@ func TestProveAheadReportsNothing(t *testing.T) {
 				c.shown.files[audit.PathCheckpoint] = &fstest.MapFile{Data: []byte(c.shown.signed(t, deployment,
 					c.signer))}
 			}
-			before := m.log.String()
+			before := m.Log.String()
 			a.ProveNewRecord(c.shown.source())
-			if a.LogHead().Size != c.kept || m.log.String() != before || len(a.Reports.Queue) != 0 {
-				t.Errorf("kept %d, want %d; %d reports\n%s", a.LogHead().Size, c.kept, len(a.Reports.Queue), m.log)
+			if a.LogHead().Size != c.kept || m.Log.String() != before || len(m.reportsOf(a)) != 0 {
+				t.Errorf("kept %d, want %d; %d reports\n%s", a.LogHead().Size, c.kept, len(m.reportsOf(a)), m.Log)
 			}
 			if c.kept == 300 {
 				return
@@ -252,14 +253,14 @@ func TestCheckpointSurvivesARestart(t *testing.T) {
 		t.Errorf("a fork after a restart: %v", err)
 	}
 	_ = a.Close()
-	whole, err := os.ReadFile(m.spool().Path(spool.CheckpointFile))
+	whole, err := os.ReadFile(m.Spool().Path(spool.CheckpointFile))
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeSpoolFile(t, m.spool(), whole[:100], spool.CheckpointFile)
+	writeSpoolFile(t, m.Spool(), whole[:100], spool.CheckpointFile)
 	a = m.startAgent()
-	if a.LogHead().Size != 0 || !strings.Contains(m.log.String(), "set aside") {
-		t.Errorf("torn: %+v\n%s", a.LogHead(), m.log)
+	if a.LogHead().Size != 0 || !strings.Contains(m.Log.String(), "set aside") {
+		t.Errorf("torn: %+v\n%s", a.LogHead(), m.Log)
 	}
 }
 
@@ -283,7 +284,7 @@ func TestALongerRecordIsProvedOnceAMinute(t *testing.T) {
 	if a.LogHead().Size != 20 {
 		t.Errorf("kept %d", a.LogHead().Size)
 	}
-	m.clock.pass(time.Minute)
+	m.Clock.Pass(time.Minute)
 	if err := show(newTestRecord(t, 50, 15)); !errors.Is(err, audit.ErrForked) {
 		t.Errorf("a fork a minute later: %v", err)
 	}
@@ -310,7 +311,7 @@ func TestRemovedBrokersCheckpointIsForgotten(t *testing.T) {
 	}
 	if err := a.TakeCheckpoint(honest.signed(t, d, d.LogKey), honest.source()); err != nil ||
 		a.LogHead() != honest.head {
-		t.Errorf("%v, kept %+v\n%s", err, a.LogHead(), m.log)
+		t.Errorf("%v, kept %+v\n%s", err, a.LogHead(), m.Log)
 	}
 }
 
@@ -320,36 +321,36 @@ func TestForkedBrokersBeatIsNoContact(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	b.record = newTestRecord(t, 700, 12)
 	s := m.serveWithBroker(b)
 	d := strictDossier(deployment)
 	honest := newTestRecord(t, 300, unchanged)
 	beat := func(text string) {
-		b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall()), Checkpoint: text})
+		b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall()), Checkpoint: text})
 	}
 	b.sendFrame(api.Frame{Dossier: &d})
 	beat(honest.signed(t, deployment, deployment.LogKey))
-	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
-	waitFor(t, "a start", func() bool { return newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow })
-	m.clock.pass(16 * time.Second)
+	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	hosttest.WaitFor(t, "a start", func() bool { return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow })
+	m.Clock.Pass(16 * time.Second)
 	beat(b.record.signed(t, deployment, deployment.LogKey))
-	waitFor(t, "the fork told", func() bool {
-		return strings.Contains(m.log.String(), "A BROKER'S RECORD CONTRADICTS")
+	hosttest.WaitFor(t, "the fork told", func() bool {
+		return strings.Contains(m.Log.String(), "A BROKER'S RECORD CONTRADICTS")
 	})
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "last heard") {
 		t.Errorf("under a forked broker's beat: %+v", got)
 	}
-	waitFor(t, "the fork reported", func() bool {
+	hosttest.WaitFor(t, "the fork reported", func() bool {
 		return slices.ContainsFunc(b.reports(), func(r statement.Report) bool {
 			return r.What == statement.LogRefused && r.Log == honest.head && strings.Contains(r.Why, "broker b1")
 		})
 	})
 	beat(honest.signed(t, deployment, deployment.LogKey))
-	waitFor(t, "a start under an honest beat", func() bool {
-		return newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow
+	hosttest.WaitFor(t, "a start under an honest beat", func() bool {
+		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
 }
 
@@ -365,11 +366,11 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 		"records that contradict what was seen": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now, Checkpoint: newTestRecord(t, 299-i, unchanged).signed(t, deployment,
 				deployment.LogKey)}
-		}, "A BROKER'S RECORD CONTRADICTS", report.LogPause},
+		}, "A BROKER'S RECORD CONTRADICTS", clock.LogPause},
 		"longer records without their tiles": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now, Checkpoint: newTestRecord(t, 700+i, unchanged).signed(t, deployment,
 				deployment.LogKey)}
-		}, "is not proved", report.LogPause},
+		}, "is not proved", clock.LogPause},
 		"clocks far from ours": {func(i int, now statement.Time) api.Frame {
 			return api.Frame{Beat: now.Add(statement.Seconds(1000 + i)),
 				Checkpoint: first.signed(t, deployment, deployment.LogKey)}
@@ -377,7 +378,7 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 		"revisions that do not follow": {func(i int, now statement.Time) api.Frame {
 			p := deployment.Ask("alice", "root", "db1", statement.Seconds(60+i), deployment.Keys["alice"], nil)
 			return api.Frame{Policy: &p}
-		}, "policy revision refused", report.LogPause},
+		}, "policy revision refused", clock.LogPause},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, deployment)
@@ -398,15 +399,15 @@ func TestThreatFalseFramesAreLoggedAtALimitedRate(t *testing.T) {
 			for i := range 20 {
 				show(i)
 			}
-			logged, most := strings.Count(m.log.String(), c.said), 1+int((a.Clock.Boot()-start)/c.again)
+			logged, most := strings.Count(m.Log.String(), c.said), 1+int((a.Clock.Boot()-start)/c.again)
 			if logged < 1 || logged > most || written > most {
 				t.Errorf("20 frames: said %d times, evidence written %d times; want %d\n%s", logged, written, most,
-					m.log)
+					m.Log)
 			}
-			m.clock.pass(c.again)
+			m.Clock.Pass(c.again)
 			show(20)
-			if strings.Count(m.log.String(), c.said) != logged+1 {
-				t.Errorf("after a while it is not said again\n%s", m.log)
+			if strings.Count(m.Log.String(), c.said) != logged+1 {
+				t.Errorf("after a while it is not said again\n%s", m.Log)
 			}
 		})
 	}

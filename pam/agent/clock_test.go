@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/wire"
 )
 
@@ -25,44 +26,44 @@ func TestClockBehindStartsNothing(t *testing.T) {
 			"while the agent lives": nil,
 			"and it restarts":       func(*machine) {},
 			"at boot": func(m *machine) {
-				m.bootID = "boot-2"
-				m.clock.set(0, -m.clock.Boot()) // as after power-on
-				stems, err := m.units.Stems(m.t.Context())
+				m.BootID = "boot-2"
+				m.Clock.Set(0, -m.Clock.Boot()) // as after power-on
+				stems, err := m.Units.Stems(m.T.Context())
 				for _, stem := range stems {
-					err = errors.Join(err, m.units.Close(m.t.Context(), stem))
+					err = errors.Join(err, m.Units.Close(m.T.Context(), stem))
 				}
-				if err = errors.Join(err, os.RemoveAll(filepath.Join(m.dir, "run"))); err != nil {
-					m.t.Fatal(err)
+				if err = errors.Join(err, os.RemoveAll(filepath.Join(m.Dir, "run"))); err != nil {
+					m.T.Fatal(err)
 				}
 			},
 		} {
 			t.Run(sentence+", "+when, func(t *testing.T) {
 				d := brokertest.New(t, nil)
 				m := newMachine(t, d)
-				m.enforce()
-				stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+				m.Enforce()
+				stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 				s := m.serve()
 				s.settle()
-				m.waitPresent(stem, true)
+				m.WaitPresent(stem, true)
 				shift := back()
 				if between != nil {
 					s.stop()
 					between(m)
 				}
-				m.clock.set(shift, 0)
+				m.Clock.Set(shift, 0)
 				if between != nil {
 					s = m.serve()
 				}
 				s.settle()
-				sudo := newCaller(t, aliceUID, 0)
-				ask := func() wire.Answer { return sudo.ask(s.pam, sudoAccount("alice")) }
+				sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+				ask := func() wire.Answer { return sudo.Ask(s.pam, sudoAccount("alice")) }
 				if got := ask(); got.Allow || !strings.Contains(got.Text, "clock") {
-					t.Errorf("said %+v\n%s", got, m.log)
+					t.Errorf("said %+v\n%s", got, m.Log)
 				}
-				m.clock.set(-shift, 0)
+				m.Clock.Set(-shift, 0)
 				s.settle()
 				if got := ask(); !got.Allow {
-					t.Errorf("with the right clock it said %+v\n%s", got, m.log)
+					t.Errorf("with the right clock it said %+v\n%s", got, m.Log)
 				}
 			})
 		}
@@ -74,19 +75,19 @@ func TestClockBehindStartsNothing(t *testing.T) {
 func TestBoottimeDeadlineSurvivesRestarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d)) // ten minutes
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d)) // ten minutes
 	for range 5 {
 		a := m.startAgent()
 		a.reconcile(t.Context())
-		m.wantPresent(stem, true)
+		m.WantPresent(stem, true)
 		if err := a.Close(); err != nil {
 			t.Fatal(err)
 		}
-		m.clock.pass(100 * time.Second)
-		m.clock.set(-50*time.Second, 0) // within what the floor forgives, each time anew
+		m.Clock.Pass(100 * time.Second)
+		m.Clock.Set(-50*time.Second, 0) // within what the floor forgives, each time anew
 	}
-	m.clock.set(-50*time.Second, 100*time.Second) // 600 s by the clock that nobody sets
+	m.Clock.Set(-50*time.Second, 100*time.Second) // 600 s by the clock that nobody sets
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }

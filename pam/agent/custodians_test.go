@@ -38,7 +38,7 @@ func (a *Agent) handleFrames(t *testing.T, want error, frames ...api.Frame) {
 }
 
 // beat is a frame that says only the time.
-func (m *machine) beat() api.Frame { return api.Frame{Beat: statement.TimeOf(m.clock.Wall())} }
+func (m *machine) beat() api.Frame { return api.Frame{Beat: statement.TimeOf(m.Clock.Wall())} }
 
 // A hostile broker says at once that what custodians signed is in force. This host waits an hour by its own clock,
 // which neither a restart of the agent nor a change of the wall clock shortens.
@@ -47,23 +47,23 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 	m, rescue := newMachineWithCustodians(t)
 	a := m.startAgent()
 	a.handleFrames(t, nil, api.Frame{Policy: &rescue}, m.beat())
-	if logged := m.log.String(); !strings.Contains(logged,
+	if logged := m.Log.String(); !strings.Contains(logged,
 		"POLICY: custodians signed a revision in place of the stewards") ||
 		!strings.Contains(logged, "c1 c3") {
 		t.Errorf("it is not said:\n%s", logged)
 	}
-	m.clock.pass(50 * time.Minute)
+	m.Clock.Pass(50 * time.Minute)
 	a.handleFrames(t, nil, api.Frame{Policy: &rescue}, m.beat())
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 	a = m.startAgent()
-	m.clock.set(5*time.Hour, 0)
+	m.Clock.Set(5*time.Hour, 0)
 	a.handleFrames(t, nil, api.Frame{Policy: &rescue}, m.beat())
 	if revision := a.Ledger.Facts().Chain.Ref().Revision; revision != 2 {
 		t.Fatalf("after 50 minutes it judges by revision %d", revision)
 	}
-	m.clock.pass(10*time.Minute + time.Second)
+	m.Clock.Pass(10*time.Minute + time.Second)
 	a.handleFrames(t, ledger.ErrStartOver, m.beat())
 	if doc := a.Ledger.Facts().Chain.Current(); doc.Revision != 3 || !doc.Steward("carol") {
 		t.Fatalf("after an hour it judges by revision %d", doc.Revision)
@@ -72,7 +72,7 @@ func TestThreatHostileBrokersShortenNoDelay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a = m.startAgent(); a.Ledger.Facts().Chain.Ref().Revision != 3 {
-		t.Errorf("the next agent judges by revision %d\n%s", a.Ledger.Facts().Chain.Ref().Revision, m.log)
+		t.Errorf("the next agent judges by revision %d\n%s", a.Ledger.Facts().Chain.Ref().Revision, m.Log)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestAHostFollowsCustodiansOnlyWhenBrokersDo(t *testing.T) {
 	m, rescue := newMachineWithCustodians(t)
 	a := m.startAgent()
 	a.handleFrames(t, nil, api.Frame{Announced: &rescue}, m.beat())
-	m.clock.pass(2 * time.Hour)
+	m.Clock.Pass(2 * time.Hour)
 	a.handleFrames(t, nil, m.beat(), api.Frame{Announced: &rescue}, m.beat())
 	if revision := a.Ledger.Facts().Chain.Ref().Revision; revision != 2 {
 		t.Fatalf("it judges by revision %d", revision)
@@ -98,11 +98,11 @@ func TestStewardsRevisionReplacesAnnouncedOne(t *testing.T) {
 	t.Parallel()
 	m, rescue := newMachineWithCustodians(t)
 	a := m.startAgent()
-	theirs := m.deployment.SignPolicy(
-		m.deployment.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{"frank", "gwen"} }),
+	theirs := m.Deployment.SignPolicy(
+		m.Deployment.NextPolicy(func(doc *policy.Document) { doc.Auditors = []statement.Person{"frank", "gwen"} }),
 		"dave")
 	a.handleFrames(t, nil, api.Frame{Announced: &rescue}, api.Frame{Policy: &theirs}, api.Frame{Policy: &rescue})
-	m.clock.pass(2 * time.Hour)
+	m.Clock.Pass(2 * time.Hour)
 	a.handleFrames(t, nil, m.beat(), api.Frame{Policy: &rescue}, m.beat())
 	if s := a.Ledger.Facts(); !s.Chain.Current().Auditor("gwen") || s.Halt != nil {
 		t.Errorf("revision %d, halted by %v", s.Chain.Ref().Revision, s.Halt)

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sudoers"
 )
 
@@ -61,7 +62,7 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			deployment := brokertest.New(t, withEligibility(c.entries...))
 			m := newMachine(t, deployment)
-			m.enforce()
+			m.Enforce()
 			key, now := brokertest.Key(t), brokertest.Now()
 			if c.until == window {
 				c.until += now
@@ -78,38 +79,38 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 			if whole := g.Until > now+598; whole != c.whole {
 				t.Fatalf("the grant ends at %s", g.Until)
 			}
-			stem := m.storeDossier(d)
+			stem := m.StoreDossier(d)
 			s := m.serve()
 			s.settle()
-			m.waitPresent(stem, c.until != 0)
+			m.WaitPresent(stem, c.until != 0)
 			opens := func() bool {
 				_, err := s.judgeCertificate(t.Context(), "postgres", deployment.Certificate(d, key, nil))
 				return err == nil
 			}
 			if opens() != (c.until != 0) {
-				t.Fatalf("a login: %v\n%s", opens(), m.log)
+				t.Fatalf("a login: %v\n%s", opens(), m.Log)
 			}
 			if c.until == 0 {
 				return
 			}
-			text, err := os.ReadFile(filepath.Join(m.dir, "run", sudoersDir, stem.SudoersFile()))
+			text, err := os.ReadFile(filepath.Join(m.Dir, "run", sudoersDir, stem.SudoersFile()))
 			if err != nil || !strings.Contains(string(text), "NOTAFTER="+sudoers.NotAfter(c.until)) {
 				t.Errorf("%v\n%s", err, text)
 			}
-			if armed := m.units.windows[stem].Until; armed != c.until {
+			if armed := m.Units.Windows[stem].Until; armed != c.until {
 				t.Errorf("armed for %s, want %s", armed, c.until)
 			}
-			runs := newCaller(t, aliceUID, 0)
-			if got := runs.ask(s.pam, sudoAccount("alice")); !got.Allow || got.Seconds > uint32(c.until-now) {
+			runs := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+			if got := runs.Ask(s.pam, sudoAccount("alice")); !got.Allow || got.Seconds > uint32(c.until-now) {
 				t.Errorf("%+v", got)
 			}
-			m.clock.pass(time.Duration(c.until-now+1) * time.Second)
+			m.Clock.Pass(time.Duration(c.until-now+1) * time.Second)
 			s.settle()
-			waitFor(t, "what ran is dead", runs.isDead)
-			if opens() || newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow {
+			hosttest.WaitFor(t, "what ran is dead", runs.IsDead)
+			if opens() || hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow {
 				t.Error("something starts after the end here")
 			}
-			m.waitPresent(stem, false)
+			m.WaitPresent(stem, false)
 		})
 	}
 }
@@ -119,21 +120,21 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 func TestShorterEligibilitySetsNewTimers(t *testing.T) {
 	d := brokertest.New(t, func(doc *policy.Document) { doc.V = policy.Version })
 	m := newMachine(t, d)
-	stem := m.storeDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	stem := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 	soon := brokertest.Now() + 100
 	if err := a.TakePolicy(nextRevision(d, withEligibility(policy.Eligibility{Until: soon})).Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	if armed := m.units.windows[stem].Until; armed != soon {
-		t.Errorf("armed for %s, want %s\n%s", armed, soon, m.log)
+	if armed := m.Units.Windows[stem].Until; armed != soon {
+		t.Errorf("armed for %s, want %s\n%s", armed, soon, m.Log)
 	}
-	m.clock.pass(101 * time.Second)
+	m.Clock.Pass(101 * time.Second)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // An extension continues the window as it is on this host: where an eligibility ended the first grant earlier, there is

@@ -19,6 +19,6 @@ func (a *Agent) reportEndOnce(stem broker.Stem, e *ledger.Entry) {
 		return // a broker may have made it up, and takes no reports
 	}
 	if t != nil && (unreported || len(e.Termination.Sessions) > 0) {
-		a.ReportEnded(stem, *t, e.Termination)
+		a.Reports.Ended(stem, t.How, len(e.Termination.Sessions), len(e.Termination.Processes))
 	}
 }

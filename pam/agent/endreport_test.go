@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 )
 
 // endReports returns the reports about ended grants that the broker got.
@@ -26,29 +27,29 @@ func (b *scriptedBroker) endReports() map[string]statement.Report {
 func TestHostReportsEachEndOnce(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
-	waitFor(t, "the stream", func() bool { return b.watches() > 0 })
+	hosttest.WaitFor(t, "the stream", func() bool { return b.watches() > 0 })
 	b.sendFrame(api.Frame{Index: at(1), Beat: brokertest.Now(), Rules: 4})
 	runs, idle := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"),
 		deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
 	unseen := deployment.Dossier("erin", "db-admin", "db1", 700, brokertest.Key(t), "gwen")
 	b.sendFrame(api.Frame{Index: at(2), Dossier: &runs})
 	b.sendFrame(api.Frame{Index: at(3), Dossier: &idle})
-	m.waitPresent(runs.Stem(), true)
-	m.waitPresent(idle.Stem(), true)
+	m.WaitPresent(runs.Stem(), true)
+	m.WaitPresent(idle.Stem(), true)
 	s.settle()
-	sudo := newCaller(t, aliceUID, 0)
-	if got := sudo.ask(s.pam, sudoAccount("alice")); !got.Allow {
-		t.Fatal(m.log)
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatal(m.Log)
 	}
-	sudo.beginSession("postgres")
+	sudo.BeginSession("postgres")
 	for i, d := range []broker.Dossier{runs, idle, unseen} {
 		b.sendFrame(api.Frame{Index: at(uint64(4 + i)),
 			Ended: &api.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}})
 	}
-	waitFor(t, "three acknowledgements", func() bool { return len(b.endReports()) == 3 })
+	hosttest.WaitFor(t, "three acknowledgements", func() bool { return len(b.endReports()) == 3 })
 	for grant, want := range map[string]int{string(runs.Stem().Grant()): 1, string(idle.Stem().Grant()): 0,
 		string(unseen.Stem().Grant()): 0} {
 		if got := b.endReports()[grant]; got.Sessions != want || got.Processes != want || got.Why != "revoked" {
@@ -58,7 +59,7 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	}
 	s.stop()
 	m.serveAgent(m.startAgent()).settle()
-	waitFor(t, "the stream again", func() bool { return b.watches() > 1 })
+	hosttest.WaitFor(t, "the stream again", func() bool { return b.watches() > 1 })
 	if n := len(b.endReports()); n != 3 {
 		t.Errorf("%d ends after a restart", n)
 	}

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -41,13 +42,13 @@ func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
 			}
 			_ = a.Close()
 			c.of.Chain = c.token
-			if _, err := m.spool().Enrol(c.of.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err != nil {
+			if _, err := m.Spool().Enrol(c.of.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err != nil {
 				t.Fatal(err)
 			}
-			if got := loadSpool(t, m.spool()); got.Chain.Ref() != c.want.Ref() || got.Halt != nil {
+			if got := loadSpool(t, m.Spool()); got.Chain.Ref() != c.want.Ref() || got.Halt != nil {
 				t.Errorf("the agent has %v, want %v; halted by %v", got.Chain.Ref(), c.want.Ref(), got.Halt)
 			}
-			if got, _, err := m.spool().Policy(); err != nil || got.Ref() != c.want.Ref() {
+			if got, _, err := m.Spool().Policy(); err != nil || got.Ref() != c.want.Ref() {
 				t.Errorf("enforce has %v, want %v; %v", got.Ref(), c.want.Ref(), err)
 			}
 		})
@@ -61,12 +62,12 @@ func TestANewEnrolmentKeepsARestoreThatIsNewerThanItsToken(t *testing.T) {
 		m := newMachine(t, d)
 		token := d.HostToken("db2", nil)
 		proof := signRestore(d, func(r *statement.Restore) { r.Created -= age })
-		writeSpoolFile(t, m.spool(), encode(t, proof), spool.EpochFile)
-		writeSpoolFile(t, m.spool(), nil, spool.UnknownHostFile)
-		if _, err := m.spool().Enrol(token, HashMachineID("m1"), rand.Reader); err != nil {
+		writeSpoolFile(t, m.Spool(), encode(t, proof), spool.EpochFile)
+		writeSpoolFile(t, m.Spool(), nil, spool.UnknownHostFile)
+		if _, err := m.Spool().Enrol(token, HashMachineID("m1"), rand.Reader); err != nil {
 			t.Fatal(err)
 		}
-		if c := loadSpool(t, m.spool()); c.Epoch.IsZero() == kept || c.EpochError != nil {
+		if c := loadSpool(t, m.Spool()); c.Epoch.IsZero() == kept || c.EpochError != nil {
 			t.Errorf("a restore of %d s ago: epoch %d, %v", age, c.Epoch.Epoch, c.EpochError)
 		}
 	}
@@ -79,23 +80,23 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	b.refuse[statement.KindEnrolment] = 403
 	s := m.serveWithBroker(b)
-	waitFor(t, "the refusal", func() bool { return len(s.Disconnected()) > 0 })
+	hosttest.WaitFor(t, "the refusal", func() bool { return len(s.Disconnected()) > 0 })
 	if cure := s.Disconnected()[0].Next; !strings.Contains(cure, "here: pim-hostd enrol") {
 		t.Errorf("the cure is %q", cure)
 	}
 	s.stop()
-	writeSpoolFile(t, m.spool(), []byte("{}"), "enforce.json")
-	if _, err := m.spool().Enrol(d.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err != nil {
+	writeSpoolFile(t, m.Spool(), []byte("{}"), "enforce.json")
+	if _, err := m.Spool().Enrol(d.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	if !m.spool().Has("enforce.json") || m.spool().MayEnrolAgain() {
+	if !m.Spool().Has("enforce.json") || m.Spool().MayEnrolAgain() {
 		t.Error("enforce.json is gone, or the refusal counts for the new token too")
 	}
 	b.mu.Lock()
 	delete(b.refuse, statement.KindEnrolment)
 	b.mu.Unlock()
 	s = m.serveWithBroker(b)
-	waitFor(t, "the new enrolment", func() bool { return s.Spool.Has(spool.EnrolledFile) })
+	hosttest.WaitFor(t, "the new enrolment", func() bool { return s.Spool.Has(spool.EnrolledFile) })
 	if s.Host().Name != "db2" {
 		t.Errorf("the host is %s", s.Host().Name)
 	}

@@ -1,13 +1,14 @@
 package agent
 
 import (
-	"pim-ssh/broker"
-	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/policy"
 	"testing"
 	"time"
 
 	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 )
 
 // The old certificate opens nothing after the old end: the extension has its own.
@@ -15,11 +16,11 @@ func TestExtensionProlongsNoCertificate(t *testing.T) {
 	key := brokertest.Key(t)
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	first := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
 	second := deployment.Extension(first, 600, key, nil, "bob")
-	m.storeDossier(first)
-	m.storeDossier(second)
+	m.StoreDossier(first)
+	m.StoreDossier(second)
 	s := m.serve()
 	s.settle()
 	opens := func(d broker.Dossier, edit func(*ssh.Certificate)) bool {
@@ -29,11 +30,11 @@ func TestExtensionProlongsNoCertificate(t *testing.T) {
 	if !opens(first, nil) || opens(second, nil) {
 		t.Error("before the old end: the old one opens, the new one not yet")
 	}
-	m.clock.pass(601 * time.Second)
+	m.Clock.Pass(601 * time.Second)
 	s.settle()
 	longer := func(c *ssh.Certificate) { c.ValidBefore += 600 }
 	if opens(first, nil) || opens(first, longer) || !opens(second, nil) {
-		t.Errorf("after the old end: the new one alone\n%s", m.log)
+		t.Errorf("after the old end: the new one alone\n%s", m.Log)
 	}
 }
 

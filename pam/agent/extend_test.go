@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -21,30 +22,30 @@ type grantHost struct {
 	t          *testing.T
 	deployment *brokertest.Deployment
 	first      broker.Dossier
-	runs       *callerProcess
+	runs       *hosttest.Caller
 }
 
 func newGrantHost(t *testing.T, edit func(*policy.Document)) *grantHost {
 	t.Helper()
 	d := brokertest.New(t, edit)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	x := &grantHost{t: t, deployment: d, first: d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")}
-	m.storeDossier(x.first)
+	m.StoreDossier(x.first)
 	x.serving = m.serve()
 	x.settle()
-	x.runs = x.startSudoRun("alice", aliceUID)
+	x.runs = x.startSudoRun("alice", hosttest.AliceUID)
 	return x
 }
 
 // startSudoRun starts a sudo run that waits.
-func (x *grantHost) startSudoRun(person string, uid int) *callerProcess {
+func (x *grantHost) startSudoRun(person string, uid int) *hosttest.Caller {
 	x.t.Helper()
-	c := newCaller(x.t, uid, 0)
-	if got := c.ask(x.pam, sudoAccount(person)); !got.Allow {
-		x.t.Fatalf("%s: %+v\n%s", person, got, x.m.log)
+	c := hosttest.NewCaller(x.t, uid, 0)
+	if got := c.Ask(x.pam, sudoAccount(person)); !got.Allow {
+		x.t.Fatalf("%s: %+v\n%s", person, got, x.m.Log)
 	}
-	c.beginSession("postgres")
+	c.BeginSession("postgres")
 	return c
 }
 
@@ -73,7 +74,7 @@ func (x *grantHost) passSeconds(seconds int) {
 // passTime moves the clocks on, and waits until the loop has handled that.
 func (x *grantHost) passTime(d time.Duration) {
 	x.t.Helper()
-	x.m.clock.pass(d)
+	x.m.Clock.Pass(d)
 	x.settle()
 }
 
@@ -84,28 +85,28 @@ func (x *grantHost) wantTimersAtEndOf(unit, end broker.Dossier) {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	waitFor(x.t, string(unit.Stem())+" armed for "+g.Until.String(), func() bool {
-		x.m.units.mu.Lock()
-		defer x.m.units.mu.Unlock()
-		return x.m.units.windows[unit.Stem()].Until == g.Until
+	hosttest.WaitFor(x.t, string(unit.Stem())+" armed for "+g.Until.String(), func() bool {
+		x.m.Units.Mu.Lock()
+		defer x.m.Units.Mu.Unlock()
+		return x.m.Units.Windows[unit.Stem()].Until == g.Until
 	})
 }
 
-func (x *grantHost) wantAlive(c *callerProcess, alive bool) {
+func (x *grantHost) wantAlive(c *hosttest.Caller, alive bool) {
 	x.t.Helper()
 	if !alive {
-		waitFor(x.t, "what ran is dead", c.isDead)
+		hosttest.WaitFor(x.t, "what ran is dead", c.IsDead)
 		return
 	}
-	if c.isDead() {
-		x.t.Fatalf("what ran is dead\n%s", x.m.log)
+	if c.IsDead() {
+		x.t.Fatalf("what ran is dead\n%s", x.m.Log)
 	}
 }
 
 // waitPresent waits until everything of a grant is on the machine, or nothing.
 func (x *grantHost) waitPresent(d broker.Dossier, want bool) {
 	x.t.Helper()
-	x.m.waitPresent(d.Stem(), want)
+	x.m.WaitPresent(d.Stem(), want)
 }
 
 // restart stops the agent, calls meanwhile, and starts the next agent.
@@ -131,14 +132,14 @@ func TestExtensionKeepsRunningSessions(t *testing.T) {
 	x.passSeconds(601)
 	x.wantAlive(x.runs, true)
 	x.wantTimersAtEndOf(x.first, second)
-	waitFor(t, "after the old end the unit stands, and no rule", func() bool {
-		unit, sudoers, _ := x.m.present(x.first.Stem())
+	hosttest.WaitFor(t, "after the old end the unit stands, and no rule", func() bool {
+		unit, sudoers, _ := x.m.Present(x.first.Stem())
 		return unit && !sudoers
 	})
 	x.waitPresent(second, true)
-	late := x.startSudoRun("alice", aliceUID)
-	if !strings.Contains(late.cgroups(), second.Stem().Unit()) {
-		t.Errorf("a new run is in %s", late.cgroups())
+	late := x.startSudoRun("alice", hosttest.AliceUID)
+	if !strings.Contains(late.Cgroups(), second.Stem().Unit()) {
+		t.Errorf("a new run is in %s", late.Cgroups())
 	}
 	x.passSeconds(600)
 	x.wantAlive(x.runs, false)
@@ -150,7 +151,7 @@ func TestExtensionKeepsRunningSessions(t *testing.T) {
 // secondsLeftFor returns how long a new run may last, as PAM gets it.
 func (x *grantHost) secondsLeftFor(person string) uint32 {
 	x.t.Helper()
-	return newCaller(x.t, aliceUID, 0).ask(x.pam, sudoAccount(person)).Seconds
+	return hosttest.NewCaller(x.t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount(person)).Seconds
 }
 
 // Attacks, and requests that are almost an extension: the old window ends when it ends.
@@ -312,7 +313,7 @@ func TestChainOfExtensionsKeepsSessions(t *testing.T) {
 	x.takeDossiers(second)
 	x.wantTimersAtEndOf(x.first, third)
 	x.passSeconds(700)
-	middle := x.startSudoRun("alice", aliceUID)
+	middle := x.startSudoRun("alice", hosttest.AliceUID)
 	x.passSeconds(600)
 	x.wantAlive(x.runs, true)
 	x.wantAlive(middle, true)
@@ -352,21 +353,21 @@ func TestUnitHasAMaximumLife(t *testing.T) {
 	})
 	m := newMachine(t, d)
 	first := d.Dossier("alice", "db-admin", "db1", week, brokertest.Key(t), "bob")
-	m.storeDossier(first)
+	m.StoreDossier(first)
 	for link, i := first, 0; i < 5; i++ {
 		link = d.Extension(link, week, brokertest.Key(t), nil, "bob")
-		m.storeDossier(link)
+		m.StoreDossier(link)
 	}
 	g, err := broker.Prove(d.Chain, first)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.startAgent().reconcile(t.Context())
-	got := m.units.windows[first.Stem()]
+	got := m.Units.Windows[first.Stem()]
 	if ceiling := g.From.Add(4 * week); got.Until != ceiling || got.Remaining > got.MaxLife+time.Second ||
 		got.MaxLife > (4*week).Std() {
 		t.Errorf("armed for %s in %v, with a ceiling of %v; want %s\n%s", got.Until, got.Remaining, got.MaxLife,
-			ceiling, m.log)
+			ceiling, m.Log)
 	}
 }
 
@@ -380,35 +381,35 @@ func TestExtensionSurvivesARestart(t *testing.T) {
 	}{
 		"before the old end": {0, func(*grantHost, broker.Dossier) {}, true},
 		"across the old end": {0, func(x *grantHost, _ broker.Dossier) {
-			x.m.clock.pass(700 * time.Second)
+			x.m.Clock.Pass(700 * time.Second)
 		}, true},
 		"after the old end": {700, func(*grantHost, broker.Dossier) {}, true},
 		"across both ends": {0, func(x *grantHost, _ broker.Dossier) {
-			x.m.clock.pass(1201 * time.Second)
+			x.m.Clock.Pass(1201 * time.Second)
 		}, false},
 		"across both, with the clock set back": {0, func(x *grantHost, _ broker.Dossier) {
-			x.m.clock.set(30*time.Second, 1201*time.Second)
+			x.m.Clock.Set(30*time.Second, 1201*time.Second)
 		}, false},
 		"after the old, the extension over too": {700, func(x *grantHost, _ broker.Dossier) {
-			x.m.clock.set(0, 501*time.Second)
+			x.m.Clock.Set(0, 501*time.Second)
 		}, false},
 		"its tombstone came after the old end": {700, func(x *grantHost, second broker.Dossier) {
-			x.must(x.m.spool().PutTombstone(second.Request.Hash(),
+			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, false},
 		"its tombstone came before the old end": {0, func(x *grantHost, second broker.Dossier) {
-			x.must(x.m.spool().PutTombstone(second.Request.Hash(),
+			x.must(x.m.Spool().PutTombstone(second.Request.Hash(),
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}))
 		}, true},
 		"its dossier was lost after the old end": {700, func(x *grantHost, second broker.Dossier) {
-			x.must(x.m.spool().DropDossier(second.Stem()))
+			x.must(x.m.Spool().DropDossier(second.Stem()))
 		}, false},
 		"its record was torn after the old end": {700, func(x *grantHost, second broker.Dossier) {
-			x.must(os.WriteFile(filepath.Join(x.m.dir, "run", openDir, string(second.Stem())+".json"),
+			x.must(os.WriteFile(filepath.Join(x.m.Dir, "run", openDir, string(second.Stem())+".json"),
 				[]byte(`{"grant"`), 0o600))
 		}, false},
 		"the old dossier was lost after its end": {700, func(x *grantHost, _ broker.Dossier) {
-			x.must(x.m.spool().DropDossier(x.first.Stem()))
+			x.must(x.m.Spool().DropDossier(x.first.Stem()))
 		}, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -457,23 +458,23 @@ func TestSessionMovesToTheGrantThatEndsFirst(t *testing.T) {
 	x := newGrantHost(t, nil)
 	other := x.deployment.Dossier("alice", "root", "db1", 900, brokertest.Key(t), "bob", "carol")
 	x.takeDossiers(other)
-	both := x.startSudoRun("alice", aliceUID)
-	if !strings.Contains(both.cgroups(), x.first.Stem().Unit()) {
-		t.Fatalf("in %s", both.cgroups())
+	both := x.startSudoRun("alice", hosttest.AliceUID)
+	if !strings.Contains(both.Cgroups(), x.first.Stem().Unit()) {
+		t.Fatalf("in %s", both.Cgroups())
 	}
 	second := x.extension(x.first, nil)
 	x.takeDossiers(second)
 	x.wantTimersAtEndOf(x.first, second)
-	if !strings.Contains(both.cgroups(), other.Stem().Unit()) ||
-		!strings.Contains(x.runs.cgroups(), x.first.Stem().Unit()) {
-		t.Fatalf("the run of both in %s, of the first alone in %s", both.cgroups(), x.runs.cgroups())
+	if !strings.Contains(both.Cgroups(), other.Stem().Unit()) ||
+		!strings.Contains(x.runs.Cgroups(), x.first.Stem().Unit()) {
+		t.Fatalf("the run of both in %s, of the first alone in %s", both.Cgroups(), x.runs.Cgroups())
 	}
-	if late := x.startSudoRun("alice", aliceUID); !strings.Contains(late.cgroups(), other.Stem().Unit()) {
-		t.Errorf("a new run of both in %s", late.cgroups())
+	if late := x.startSudoRun("alice", hosttest.AliceUID); !strings.Contains(late.Cgroups(), other.Stem().Unit()) {
+		t.Errorf("a new run of both in %s", late.Cgroups())
 	}
 	x.endDossier(second, broker.EndedByRevoke)
-	waitFor(t, "when the extension is gone, it is back", func() bool {
-		return strings.Contains(both.cgroups(), x.first.Stem().Unit())
+	hosttest.WaitFor(t, "when the extension is gone, it is back", func() bool {
+		return strings.Contains(both.Cgroups(), x.first.Stem().Unit())
 	})
 	x.restart(func() {})
 	x.wantAlive(both, true)

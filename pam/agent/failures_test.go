@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
@@ -48,33 +49,33 @@ func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 
-	m.clock.pass(601 * time.Second)
-	for _, path := range m.units.windows[stem].RemoveFiles { // as the timers do
+	m.Clock.Pass(601 * time.Second)
+	for _, path := range m.Units.Windows[stem].RemoveFiles { // as the timers do
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := m.units.Close(t.Context(), stem); err != nil {
+	if err := m.Units.Close(t.Context(), stem); err != nil {
 		t.Fatal(err)
 	}
-	m.clock.set(-500*time.Second, 0)
+	m.Clock.Set(-500*time.Second, 0)
 	a = m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 	a = m.startAgent() // and it stays over when its record is gone
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // A sudo run under two grants lives in the unit of one of them. The agent is killed, starts again, and cannot open the
@@ -84,12 +85,12 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		waitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.Ledger.Entries[d.Stem()].Present })
+		hosttest.WaitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.Ledger.Entries[d.Stem()].Present })
 	}
 	for sentence, c := range map[string]func(t *testing.T, m *machine, other broker.Dossier){
 		"PID 1 does not answer it, and then the other is revoked": func(t *testing.T, m *machine,
 			other broker.Dossier) {
-			m.units.openError = errors.New("daemon-reload")
+			m.Units.OpenError = errors.New("daemon-reload")
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			revoke(t, a, other)
@@ -110,7 +111,7 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		},
 		"it was killed between the tombstone of the other and its end": func(t *testing.T, m *machine,
 			other broker.Dossier) {
-			if err := m.spool().PutTombstone(other.Request.Hash(),
+			if err := m.Spool().PutTombstone(other.Request.Hash(),
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
@@ -120,28 +121,28 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			deployment := brokertest.New(t, nil)
 			m := newMachine(t, deployment)
-			m.enforce()
+			m.Enforce()
 			first := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 			other := deployment.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
-			m.storeDossier(first)
-			m.storeDossier(other)
+			m.StoreDossier(first)
+			m.StoreDossier(other)
 			a := m.startAgent()
 			for range 3 {
 				a.reconcile(t.Context())
 			}
-			run := newCaller(t, aliceUID, 0)
+			run := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 			cgroup, exists := a.cgroupOf(first.Stem())
 			if !exists {
-				t.Fatal(m.log)
+				t.Fatal(m.Log)
 			}
 			opened, err := a.sessions.Start(sessions.Session{Stem: first.Stem(),
-				Grants: []broker.Stem{first.Stem(), other.Stem()}, Process: system.Process{PID: run.cmd.Process.Pid},
+				Grants: []broker.Stem{first.Stem(), other.Stem()}, Process: system.Process{PID: run.Cmd.Process.Pid},
 				Service: "sudo", Account: "postgres"}, cgroup)
 			if err = errors.Join(err, a.sessions.FinishStart(opened, 1), a.Close()); err != nil {
 				t.Fatal(err)
 			}
 			c(t, m, other)
-			waitFor(t, "the run gone", run.isDead)
+			hosttest.WaitFor(t, "the run gone", run.IsDead)
 		})
 	}
 }
@@ -151,10 +152,10 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	a, stem, cgroup := m.startWithGrant(d)
-	recorded, unrecorded := newCaller(t, aliceUID, 0), newCaller(t, aliceUID, 0)
-	for _, run := range []*callerProcess{recorded, unrecorded} {
+	recorded, unrecorded := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	for _, run := range []*hosttest.Caller{recorded, unrecorded} {
 		s, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-			Process: system.Process{PID: run.cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
+			Process: system.Process{PID: run.Cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
 		if err == nil && run == recorded {
 			err = a.sessions.FinishStart(s, 1)
 		}
@@ -166,8 +167,8 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.startAgent().reconcile(t.Context())
-	waitFor(t, "the run nobody knows gone", unrecorded.isDead)
-	if recorded.isDead() {
+	hosttest.WaitFor(t, "the run nobody knows gone", unrecorded.IsDead)
+	if recorded.IsDead() {
 		t.Error("the other went too")
 	}
 }
@@ -177,28 +178,28 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	other := d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
-	m.storeDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
-	m.storeDossier(other)
+	m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	m.StoreDossier(other)
 	a := m.startAgent()
 	for range 3 {
 		a.reconcile(t.Context())
 	}
-	live, r := a.sudoGrantsNow(aliceUID, "alice")
+	live, r := a.sudoGrantsNow(hosttest.AliceUID, "alice")
 	if len(live) != 2 {
-		t.Fatal(r, m.log)
+		t.Fatal(r, m.Log)
 	}
 	if err := a.TakeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	run := newCaller(t, aliceUID, 0)
-	pidfd, err := unix.PidfdOpen(run.cmd.Process.Pid, 0)
+	run := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	pidfd, err := unix.PidfdOpen(run.Cmd.Process.Pid, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &system.Peer{PID: run.cmd.Process.Pid, RealUID: aliceUID, Pidfd: pidfd}
+	p := &system.Peer{PID: run.Cmd.Process.Pid, RealUID: hosttest.AliceUID, Pidfd: pidfd}
 	defer p.Close()
 	s := sessions.Session{Stem: live[0].Stem, Grants: []broker.Stem{live[0].Stem, live[1].Stem},
 		Process: system.Process{PID: p.PID}, Service: "sudo", Account: "postgres"}
@@ -212,18 +213,18 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	small := filepath.Join(m.dir, "small")
+	small := filepath.Join(m.Dir, "small")
 	if err := errors.Join(os.Mkdir(small, 0o700), unix.Mount("tmpfs", small, "tmpfs", 0, "size=512k"),
-		os.CopyFS(filepath.Join(small, "host"), os.DirFS(filepath.Join(m.dir, "host")))); err != nil {
+		os.CopyFS(filepath.Join(small, "host"), os.DirFS(filepath.Join(m.Dir, "host")))); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
-	m.dir = small
+	m.Dir = small
 	d := dbAdminDossier("alice", "db1")(deployment)
-	stem := m.storeDossier(d)
+	stem := m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 	full, err := os.Create(filepath.Join(small, "full"))
 	for err == nil {
 		_, err = full.Write(make([]byte, 4096))
@@ -235,13 +236,13 @@ func TestEndIsStoredOnAFullDisk(t *testing.T) {
 		t.Errorf("not kept: %v", err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 	a = m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // On a full disk the host still follows its brokers: revoked grants end and new windows open, so that somebody can make
@@ -251,7 +252,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	disk, start := m.onOwnDisk()
-	m.enforce()
+	m.Enforce()
 	fill := func() string {
 		t.Helper()
 		file, err := os.CreateTemp(disk, "full")
@@ -267,7 +268,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 		return file.Name()
 	}
 	revoked := dbAdminDossier("alice", "db1")(deployment)
-	m.storeDossier(revoked)
+	m.StoreDossier(revoked)
 	a := start()
 	files := []string{fill()}
 	late := dbAdminDossier("erin", "db1")(deployment)
@@ -279,13 +280,13 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 		}
 	}
 	a.reconcile(t.Context())
-	if m.units.has(revoked.Stem()) || !m.units.has(late.Stem()) {
-		t.Errorf("revoked %v, new %v\n%s", m.units.has(revoked.Stem()), m.units.has(late.Stem()), m.log)
+	if m.Units.Has(revoked.Stem()) || !m.Units.Has(late.Stem()) {
+		t.Errorf("revoked %v, new %v\n%s", m.Units.Has(revoked.Stem()), m.Units.Has(late.Stem()), m.Log)
 	}
 	if v, err := a.Ledger.ByStem(late.Stem()); err != nil || a.Snapshot().MayStart(v.Grant) != nil {
 		t.Errorf("nobody gets in to make room: %v, %v", err, a.Snapshot().MayStart(v.Grant))
 	}
-	if c := loadSpool(t, m.spool()); c.Tombstones[revoked.Request.Hash()].At == 0 {
+	if c := loadSpool(t, m.Spool()); c.Tombstones[revoked.Request.Hash()].At == 0 {
 		t.Error("the next agent would not know of the end")
 	}
 	for a.Spool.ReservedBytes() >= spool.MinReserve { // others end meanwhile, and what fills the disk goes on
@@ -295,7 +296,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 		}
 		files = append(files, fill())
 	}
-	m.clock.pass(2 * shortPause)
+	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
 	v, _ := a.Ledger.ByStem(late.Stem())
 	if a.Snapshot().MayStart(v.Grant) == nil {
@@ -306,12 +307,12 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.clock.pass(2 * shortPause)
+	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
 	if err := a.Snapshot().MayStart(v.Grant); err != nil ||
 		!a.Spool.Has(spool.DossierDir, string(late.Stem())+".json") ||
 		a.Spool.ReservedBytes() != spool.ReserveSize {
-		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.Spool.ReservedBytes(), m.log)
+		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.Spool.ReservedBytes(), m.Log)
 	}
 }
 
@@ -336,13 +337,13 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 		return a.Snapshot().MayStart(g.Grant)
 	}
 	d := dbAdminDossier("alice", "db1")(deployment)
-	revoked, lapsing, lasting := m.storeDossier(d),
-		m.storeDossier(deployment.Dossier("alice", "db-admin", "db1", 60, brokertest.Key(t), "bob")),
-		m.storeDossier(deployment.Dossier("alice", "db-admin", "db1", 900, brokertest.Key(t), "bob"))
+	revoked, lapsing, lasting := m.StoreDossier(d),
+		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 60, brokertest.Key(t), "bob")),
+		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 900, brokertest.Key(t), "bob"))
 	a := start()
 	for _, stem := range []broker.Stem{revoked, lapsing, lasting} {
-		if err := mayStart(a, stem); err != nil || !m.units.has(stem) {
-			t.Fatalf("%s: %v, unit %v", stem, err, m.units.has(stem))
+		if err := mayStart(a, stem); err != nil || !m.Units.Has(stem) {
+			t.Fatalf("%s: %v, unit %v", stem, err, m.Units.Has(stem))
 		}
 	}
 
@@ -356,13 +357,13 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 		unix.EROFS) {
 		t.Errorf("an end: %v", err)
 	}
-	m.clock.pass(90 * time.Second)
+	m.Clock.Pass(90 * time.Second)
 	a.reconcile(t.Context())
-	if m.units.has(revoked) || m.units.has(lapsing) {
-		t.Errorf("after the end: revoked %v, lapsed %v", m.units.has(revoked), m.units.has(lapsing))
+	if m.Units.Has(revoked) || m.Units.Has(lapsing) {
+		t.Errorf("after the end: revoked %v, lapsed %v", m.Units.Has(revoked), m.Units.Has(lapsing))
 	}
-	if err := mayStart(a, lasting); err == nil || !m.units.has(lasting) {
-		t.Errorf("beside a disk that keeps no end: %v; what runs goes on: %v", err, m.units.has(lasting))
+	if err := mayStart(a, lasting); err == nil || !m.Units.Has(lasting) {
+		t.Errorf("beside a disk that keeps no end: %v; what runs goes on: %v", err, m.Units.Has(lasting))
 	}
 
 	if err := a.Close(); err != nil {
@@ -370,8 +371,8 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 	}
 	a = start() // it cannot know of the revocation
 	for _, stem := range []broker.Stem{revoked, lapsing, lasting} {
-		if err := mayStart(a, stem); err == nil || stem != lasting && m.units.has(stem) {
-			t.Errorf("the next agent, %s: %v, unit %v", stem, err, m.units.has(stem))
+		if err := mayStart(a, stem); err == nil || stem != lasting && m.Units.Has(stem) {
+			t.Errorf("the next agent, %s: %v, unit %v", stem, err, m.Units.Has(stem))
 		}
 	}
 
@@ -379,12 +380,12 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 	if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Error(err)
 	}
-	m.clock.pass(2 * shortPause)
+	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
 	if err := mayStart(a, lasting); err != nil {
 		t.Errorf("the disk is back: %v", err)
 	}
-	if err := mayStart(a, revoked); err == nil || m.units.has(revoked) {
+	if err := mayStart(a, revoked); err == nil || m.Units.Has(revoked) {
 		t.Error("revoked, and open")
 	}
 }

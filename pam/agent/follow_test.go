@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 )
 
@@ -138,7 +139,7 @@ func at(index uint64) *uint64 { return &index }
 
 // serveWithBroker starts the machine's agent, which follows the broker.
 func (m *machine) serveWithBroker(b *scriptedBroker) *serving {
-	m.t.Helper()
+	m.T.Helper()
 	m.brokerAddress = b.address()
 	return m.serve()
 }
@@ -150,13 +151,13 @@ func TestHostEnrolsItselfOnce(t *testing.T) {
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	b.refuse[statement.KindEnrolment] = 503
 	s := m.serveWithBroker(b)
-	waitFor(t, "a try that failed", func() bool { return strings.Contains(m.log.String(), "not following") })
+	hosttest.WaitFor(t, "a try that failed", func() bool { return strings.Contains(m.Log.String(), "not following") })
 	b.mu.Lock()
 	delete(b.refuse, statement.KindEnrolment)
 	b.mu.Unlock()
-	waitFor(t, "a watch", func() bool { return b.watches() == 1 })
+	hosttest.WaitFor(t, "a watch", func() bool { return b.watches() == 1 })
 	b.lines <- nil // the stream breaks, and the host comes again
-	waitFor(t, "another watch", func() bool { return b.watches() == 2 })
+	hosttest.WaitFor(t, "another watch", func() bool { return b.watches() == 2 })
 	if kinds := b.kinds(); len(kinds) != 1 || kinds[0] != statement.KindEnrolment {
 		t.Fatalf("posted %v", kinds)
 	}
@@ -173,36 +174,36 @@ func TestHostEnrolsItselfOnce(t *testing.T) {
 func TestStreamOpensAndRevokesGrants(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
 	d := strictDossier(deployment)
 	stem := d.Stem()
 	b.sendFrame(api.Frame{Policy: &deployment.Chain.Proofs()[0]})
 	b.sendFrame(api.Frame{Dossier: &d})
-	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall())})
-	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
-	sudo := newCaller(t, aliceUID, 0)
-	if got := sudo.ask(s.pam, sudoAccount("alice")); !got.Allow {
-		t.Fatalf("%+v\n%s", got, m.log)
+	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall())})
+	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.Log)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
 		t.Fatalf("%+v", got)
 	}
-	m.clock.pass(16 * time.Second) // strict, and no beat for longer than three
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+	m.Clock.Pass(16 * time.Second) // strict, and no beat for longer than three
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "last heard") {
 		t.Errorf("stale: %+v", got)
 	}
-	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall())})
-	waitFor(t, "a start under a fresh word", func() bool {
-		return newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow
+	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall())})
+	hosttest.WaitFor(t, "a start under a fresh word", func() bool {
+		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
 	b.sendFrame(api.Frame{Index: at(8), Ended: &api.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke,
 		At: brokertest.Now()}})
-	waitFor(t, "the session gone", sudo.isDead)
-	m.waitPresent(stem, false)
-	waitFor(t, "opened and closed reported", func() bool {
+	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+	m.WaitPresent(stem, false)
+	hosttest.WaitFor(t, "opened and closed reported", func() bool {
 		var what []string
 		for _, o := range b.reports() {
 			if o.Service == "sudo" || o.Service == "sshd" {
@@ -233,22 +234,22 @@ func TestReportsWaitForABroker(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	b.refuse[statement.KindReport] = 503
 	s := m.serveWithBroker(b)
-	newCaller(t, erinUID, 0).ask(s.pam, sudoAccount("erin"))
-	waitFor(t, "a report that waits", func() bool { return strings.Contains(m.log.String(), "reports wait") })
+	hosttest.NewCaller(t, hosttest.ErinUID, 0).Ask(s.pam, sudoAccount("erin"))
+	hosttest.WaitFor(t, "a report that waits", func() bool { return strings.Contains(m.Log.String(), "cannot send reports") })
 	b.mu.Lock()
 	b.refuse[statement.KindReport] = 403
 	b.mu.Unlock()
-	s.Reports.Waiting.Set()
-	waitFor(t, "the report set aside", func() bool { return countSetAside(t, s.Spool) == 1 })
+	s.Reports.Flush() // which ends the pause
+	hosttest.WaitFor(t, "the report set aside", func() bool { return countSetAside(t, s.Spool) == 1 })
 	b.mu.Lock()
 	delete(b.refuse, statement.KindReport)
 	b.mu.Unlock()
-	newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice"))
-	waitFor(t, "the next one taken", func() bool { r := b.reports(); return len(r) == 1 && r[0].Sequence == 2 })
+	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
+	hosttest.WaitFor(t, "the next one taken", func() bool { r := b.reports(); return len(r) == 1 && r[0].Sequence == 2 })
 }
 
 func TestBrokerWithAnotherKeyIsRefused(t *testing.T) {
@@ -260,8 +261,8 @@ func TestBrokerWithAnotherKeyIsRefused(t *testing.T) {
 	}
 	b := newScriptedBroker(t, d, other)
 	m.serveWithBroker(b)
-	waitFor(t, "refusing to talk", func() bool {
-		return strings.Contains(m.log.String(), "the broker's key is not in the policy")
+	hosttest.WaitFor(t, "refusing to talk", func() bool {
+		return strings.Contains(m.Log.String(), "the broker's key is not in the policy")
 	})
 	if b.watches() != 0 || len(b.kinds()) != 0 {
 		t.Error("spoke with it all the same")
@@ -312,15 +313,15 @@ func TestFramesOfACompromisedBroker(t *testing.T) {
 			m := newMachine(t, deployment)
 			b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 			s := m.serveWithBroker(b)
-			waitFor(t, "a watch", func() bool { return b.watches() > 0 })
+			hosttest.WaitFor(t, "a watch", func() bool { return b.watches() > 0 })
 			c.say(deployment, b)
-			waitFor(t, c.said, func() bool { return strings.Contains(m.log.String(), c.said) })
+			hosttest.WaitFor(t, c.said, func() bool { return strings.Contains(m.Log.String(), c.said) })
 			s.settle()
-			if stems, err := m.units.Stems(context.Background()); err != nil || len(stems) != 0 {
+			if stems, err := m.Units.Stems(context.Background()); err != nil || len(stems) != 0 {
 				t.Errorf("open: %v, %v", stems, err)
 			}
-			if strings.Contains(m.log.String(), "broker last seen") {
-				t.Error(m.log)
+			if strings.Contains(m.Log.String(), "broker last seen") {
+				t.Error(m.Log)
 			}
 		})
 	}
@@ -334,7 +335,7 @@ func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	d := dbAdminDossier("alice", "db1")(deployment)
-	m.storeDossier(d)
+	m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	a.ReachedIndex = 10
@@ -347,6 +348,6 @@ func TestBrokerThatIsBehindEndsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.reconcile(t.Context())
-		m.wantPresent(d.Stem(), c.stays)
+		m.WantPresent(d.Stem(), c.stays)
 	}
 }

@@ -105,7 +105,7 @@ func (a *Agent) openIfDue(ctx context.Context, e *ledger.Entry) time.Duration {
 		return max(0, min(shortPause, a.Clock.Remaining(e.Opened.End)))
 	}
 	err := a.open(ctx, e, g)
-	if a.readiness.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
+	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
 		e.Failures++
 		e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
 		a.Log.Error("grant not opened", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
@@ -142,7 +142,9 @@ func (a *Agent) open(ctx context.Context, e *ledger.Entry, g broker.Grant) error
 	if remaining <= 0 {
 		return a.EndForGood(e, spool.EndedByLapse)
 	}
-	a.alertIfUnapproved(g)
+	if _, exists := a.Units.Cgroup(g.Stem); !exists { // else the observer was told when it first opened
+		a.observer.GrantOpening(g, a.Policy())
+	}
 	e.Present, e.End = true, end
 	if err := a.setMembership(ctx, e, g); err != nil {
 		return err
@@ -175,7 +177,7 @@ func (a *Agent) open(ctx context.Context, e *ledger.Entry, g broker.Grant) error
 	e.Withheld = false
 	a.openings.Add(e, g, a.Lookup)
 	a.joinGroups(ctx, a.Snapshot(), e, g)
-	a.residue.GrantOpened(g)
+	a.observer.GrantOpened(g)
 	a.Log.Info("grant open", "grant", g.ID, "person", g.Person, "role", g.Role, "until", g.Until, "remaining",
 		remaining.Round(time.Second),
 		"runs_until", last.Wall)
@@ -269,7 +271,7 @@ func (a *Agent) endOrContinue(ctx context.Context, stem broker.Stem, e *ledger.E
 		len(e.Termination.Processes))
 	e.Present, e.TimersFor, e.Withheld = false, 0, false
 	a.reportEndOnce(stem, e)
-	a.residue.GrantEnded(stem)
+	a.observer.GrantClosed(stem)
 	e.Termination = ledger.Termination{}
 	return longPause, nil
 }
@@ -361,7 +363,7 @@ func (a *Agent) removeEndedSessions() {
 			continue
 		}
 		if last, unreported := a.sessions.Remove(s.N); unreported {
-			a.Reports.SessionClosed(last)
+			a.observer.SessionClosed(last)
 		}
 	}
 }
@@ -370,12 +372,12 @@ func (a *Agent) removeEndedSessions() {
 // must end with the session's grants.
 func (a *Agent) closeSession(n uint64) {
 	if s, unreported := a.sessions.MarkClosed(n); unreported {
-		a.Reports.SessionClosed(s)
+		a.observer.SessionClosed(s)
 	}
 }
 
-// cgroupsWithSessions returns the cgroups of the grants in whose units sessions run.
-func (a *Agent) cgroupsWithSessions() map[broker.Stem]system.Cgroup {
+// UnitsWithSessions returns the cgroups of the grants in whose units sessions run.
+func (a *Agent) UnitsWithSessions() map[broker.Stem]system.Cgroup {
 	units := map[broker.Stem]system.Cgroup{}
 	for _, s := range a.sessions.Filter(func(sessions.Session) bool { return true }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {

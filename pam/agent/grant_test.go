@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
@@ -23,49 +24,49 @@ import (
 func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(laterDossier(d)) // from in 300 s, for 600 s
+	stem := m.StoreDossier(laterDossier(d)) // from in 300 s, for 600 s
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
-	m.clock.pass(301 * time.Second)
+	m.WantPresent(stem, false)
+	m.Clock.Pass(301 * time.Second)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
-	m.clock.pass(600 * time.Second)
+	m.WantPresent(stem, true)
+	m.Clock.Pass(600 * time.Second)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 	if _, err := os.Stat(a.Spool.Path(spool.TombstoneDir)); err != nil {
 		t.Fatal(err)
 	}
-	m.clock.pass(-600 * time.Second) // both clocks back, and everything forgotten but the disk: it stays over
+	m.Clock.Pass(-600 * time.Second) // both clocks back, and everything forgotten but the disk: it stays over
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
 	m.startAgent().reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // Everything that ends the window is set up before the one thing that begins it; when a step fails, nothing begins.
 func TestNothingStartsWithoutTimers(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.units.openError = context.DeadlineExceeded
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Units.OpenError = context.DeadlineExceeded
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	if unit, sudoers, _ := m.present(stem); unit || sudoers {
+	if unit, sudoers, _ := m.Present(stem); unit || sudoers {
 		t.Errorf("unit %v, sudoers %v", unit, sudoers)
 	}
 	if g := a.Ledger.Grants(); len(g) != 1 || g[0].Opened != nil {
 		t.Error("the ledger says it is open")
 	}
-	m.units.openError = nil
+	m.Units.OpenError = nil
 	a.reconcile(t.Context())
-	if unit, _, _ := m.present(stem); unit {
+	if unit, _, _ := m.Present(stem); unit {
 		t.Error("tried again at once")
 	}
-	m.clock.pass(3 * time.Second)
+	m.Clock.Pass(3 * time.Second)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 }
 
 // Alice has two grants, erin has one. Alice's sudo run belongs to both of hers, lives in the unit of the one that
@@ -80,30 +81,30 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			deployment := brokertest.New(t, nil)
 			m := newMachine(t, deployment)
-			m.enforce()
+			m.Enforce()
 			first := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 			other := deployment.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
 			erinsGrant := deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
 			for _, d := range []broker.Dossier{first, other, erinsGrant} {
-				m.storeDossier(d)
+				m.StoreDossier(d)
 			}
 			s := m.serve()
 			s.settle()
-			waitFor(t, "three grants open", func() bool { return strings.Count(m.log.String(), "grant open") == 3 })
-			sudo, erin := newCaller(t, aliceUID, 0), newCaller(t, erinUID, 0)
-			for caller, user := range map[*callerProcess]string{sudo: "alice", erin: "erin"} {
-				if got := caller.ask(s.pam, sudoAccount(user)); !got.Allow {
+			hosttest.WaitFor(t, "three grants open", func() bool { return strings.Count(m.Log.String(), "grant open") == 3 })
+			sudo, erin := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.ErinUID, 0)
+			for caller, user := range map[*hosttest.Caller]string{sudo: "alice", erin: "erin"} {
+				if got := caller.Ask(s.pam, sudoAccount(user)); !got.Allow {
 					t.Fatalf("%s: %+v", user, got)
 				}
-				if got := caller.ask(s.pam, sudoOpen(user, "postgres")); !got.Allow {
+				if got := caller.Ask(s.pam, sudoOpen(user, "postgres")); !got.Allow {
 					t.Fatalf("%s: %+v", user, got)
 				}
 			}
-			if !strings.Contains(sudo.cgroups(), first.Stem().Unit()) {
-				t.Fatalf("not in the unit that ends first: %s", sudo.cgroups())
+			if !strings.Contains(sudo.Cgroups(), first.Stem().Unit()) {
+				t.Fatalf("not in the unit that ends first: %s", sudo.Cgroups())
 			}
 			if c.closed {
-				sudo.ask(s.pam, &wire.Close{Service: "sudo", User: "postgres", RUser: "alice"})
+				sudo.Ask(s.pam, &wire.Close{Service: "sudo", User: "postgres", RUser: "alice"})
 				s.settle()
 			}
 			revoked := first
@@ -114,14 +115,14 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "the session gone", sudo.isDead)
+			hosttest.WaitFor(t, "the session gone", sudo.IsDead)
 			s.settle()
-			if erin.isDead() {
+			if erin.IsDead() {
 				t.Error("erin's session went too")
 			}
-			m.waitPresent(revoked.Stem(), false)
-			m.wantPresent(erinsGrant.Stem(), true)
-			if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow {
+			m.WaitPresent(revoked.Stem(), false)
+			m.WantPresent(erinsGrant.Stem(), true)
+			if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
 				t.Errorf("her other grant goes on: %+v", got)
 			}
 		})
@@ -131,16 +132,16 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 	without := nextRevision(d, func(doc *policy.Document) { doc.Groups["engineers"] = []statement.Person{"erin"} })
 	if err := a.TakePolicy(without.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 	d.Chain = without
 	again := nextRevision(d, func(doc *policy.Document) {
 		doc.Groups["engineers"] = []statement.Person{"alice", "erin"}
@@ -149,7 +150,7 @@ func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // A statement made under a policy that this host has not seen waits for that policy, and opens then.
@@ -158,15 +159,15 @@ func TestDossierOfANewerPolicyWaitsForIt(t *testing.T) {
 	m := newMachine(t, d)
 	two := nextRevision(d, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	d.Chain = two
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 	if err := a.TakePolicy(two.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 }
 
 // An approver shortens a window that is open already: the timers are set to the earlier end.
@@ -174,10 +175,10 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	d := dbAdminDossier("alice", "db1")(deployment)
-	stem := m.storeDossier(d)
+	stem := m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	before := m.units.windows[stem].Until
+	before := m.Units.Windows[stem].Until
 	d.Decisions = append(d.Decisions, deployment.Approve("carol", d.Request, func(s *statement.Decision) {
 		s.Duration = 60
 	}))
@@ -185,13 +186,13 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	after := m.units.windows[stem].Until
+	after := m.Units.Windows[stem].Until
 	g := a.Ledger.Grants()
 	if len(g) != 1 || after != g[0].Until {
-		t.Fatalf("armed for %s, the grant ends otherwise\n%s", after, m.log)
+		t.Fatalf("armed for %s, the grant ends otherwise\n%s", after, m.Log)
 	}
 	if g[0].Until < before {
-		text, err := os.ReadFile(filepath.Join(m.dir, "run", sudoersDir, stem.SudoersFile()))
+		text, err := os.ReadFile(filepath.Join(m.Dir, "run", sudoersDir, stem.SudoersFile()))
 		if err != nil || !strings.Contains(string(text), sudoers.NotAfter(after)) {
 			t.Errorf("%v\n%s", err, text)
 		}
@@ -219,7 +220,7 @@ func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 						t.Fatal(err)
 					}
 					a.reconcile(t.Context())
-					m.wantPresent(d.Stem(), true)
+					m.WantPresent(d.Stem(), true)
 				}
 				if err := end(a, d); err != nil {
 					t.Fatal(err)
@@ -229,13 +230,13 @@ func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 				a.reconcile(t.Context())
-				m.wantPresent(d.Stem(), false)
+				m.WantPresent(d.Stem(), false)
 				if err := a.Close(); err != nil {
 					t.Fatal(err)
 				}
 				a = m.startAgent()
 				a.reconcile(t.Context())
-				m.wantPresent(d.Stem(), false)
+				m.WantPresent(d.Stem(), false)
 				if err := a.Close(); err != nil {
 					t.Fatal(err)
 				}
@@ -264,7 +265,7 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, deployment)
 			for range 20 {
-				m.storeDossier(c.dossier())
+				m.StoreDossier(c.dossier())
 			}
 			a, beats := m.startAgent(), 0
 			a.Beat = func() { beats++ }
@@ -277,7 +278,7 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 			if beats != 1 {
 				t.Errorf("%d signs of life within a second", beats)
 			}
-			m.clock.pass(shortPause)
+			m.Clock.Pass(shortPause)
 			if a.reconcile(t.Context()); beats != 2 {
 				t.Errorf("%d signs of life a second later", beats)
 			}
@@ -290,14 +291,14 @@ func TestUnlistedGrantIsEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	kept, dropped := dbAdminDossier("alice", "db1")(d), dbAdminDossier("erin", "db1")(d)
-	m.storeDossier(kept)
-	m.storeDossier(dropped)
+	m.StoreDossier(kept)
+	m.StoreDossier(dropped)
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	a.EndUnlisted(map[broker.Stem]bool{kept.Stem(): true})
 	a.reconcile(t.Context())
-	m.wantPresent(kept.Stem(), true)
-	m.wantPresent(dropped.Stem(), false)
+	m.WantPresent(kept.Stem(), true)
+	m.WantPresent(dropped.Stem(), false)
 }
 
 func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
@@ -335,17 +336,17 @@ func (u wakingUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, 
 
 // slowUnits takes a while to open each unit, and counts how often it did so while the other unit was still there.
 type slowUnits struct {
-	*cgroupUnits
+	*hosttest.CgroupUnits
 	other             broker.Stem
 	openedBesideOther int
 }
 
 func (u *slowUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
-	if u.has(u.other) {
+	if u.Has(u.other) {
 		u.openedBesideOther++
 	}
 	<-time.After(30 * time.Millisecond)
-	return u.cgroupUnits.Open(ctx, w)
+	return u.CgroupUnits.Open(ctx, w)
 }
 
 // An agent that starts again, or a host whose findings were repaired, has many grants to open. A grant that is revoked
@@ -353,23 +354,23 @@ func (u *slowUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, e
 func TestEndIsHandledBetweenOpenings(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	a, revoked, cgroup := m.startWithGrant(deployment)
 	if err := errors.Join(cgroup.Child("s-99").Make(),
-		moveProcess(cgroup.Child("s-99"), startShell(t,
+		hosttest.MoveProcess(cgroup.Child("s-99"), startShell(t,
 			`trap "" TERM HUP; while :; do sleep 1; done`).Process.Pid)); err != nil {
 		t.Fatal(err)
 	}
 	const many = 40
 	for range many {
-		m.storeDossier(dbAdminDossier("erin", "db1")(deployment))
+		m.StoreDossier(dbAdminDossier("erin", "db1")(deployment))
 	}
-	units := &slowUnits{cgroupUnits: m.units, other: revoked}
+	units := &slowUnits{CgroupUnits: m.Units, other: revoked}
 	a.Units = units
 	if err := errors.Join(a.rereadSpool(), a.EndForGood(a.Ledger.Entries[revoked], "revoke")); err != nil {
 		t.Fatal(err)
 	}
-	for m.units.has(revoked) {
+	for m.Units.Has(revoked) {
 		a.reconcile(t.Context())
 	}
 	if t.Logf("%d of %d were opened meanwhile", units.openedBesideOther, many); units.openedBesideOther > many/2 {
@@ -381,11 +382,11 @@ func TestEndIsHandledBetweenOpenings(t *testing.T) {
 func TestInterruptedRoundDoesNotCount(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
-	views := []broker.Stem{m.storeDossier(dbAdminDossier("alice", "db1")(deployment)),
-		m.storeDossier(dbAdminDossier("erin", "db1")(deployment))}
+	m.Enforce()
+	views := []broker.Stem{m.StoreDossier(dbAdminDossier("alice", "db1")(deployment)),
+		m.StoreDossier(dbAdminDossier("erin", "db1")(deployment))}
 	a := m.startAgent()
-	a.Units = wakingUnits{m.units, a}
+	a.Units = wakingUnits{m.Units, a}
 	if a.reconcile(t.Context()) != 0 || a.rounds != 0 {
 		t.Errorf("%d rounds are said to be over", a.rounds)
 	}
@@ -393,7 +394,7 @@ func TestInterruptedRoundDoesNotCount(t *testing.T) {
 		a.reconcile(t.Context())
 	}
 	for _, stem := range views {
-		m.wantPresent(stem, true)
+		m.WantPresent(stem, true)
 	}
 }
 
@@ -424,12 +425,12 @@ func TestAwaitRoundWakesTheLoop(t *testing.T) {
 func TestRefusalSaysThatAGrantIsBeingOpened(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	first := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
-	m.storeDossier(first)
-	m.storeDossier(d.Extension(first, 600, brokertest.Key(t), nil, "bob"))
+	m.StoreDossier(first)
+	m.StoreDossier(d.Extension(first, 600, brokertest.Key(t), nil, "bob"))
 	a := m.startAgent()
-	if _, r := a.sudoGrantsNow(aliceUID, "alice"); !errors.Is(r.why, errNotOpen) {
+	if _, r := a.sudoGrantsNow(hosttest.AliceUID, "alice"); !errors.Is(r.why, errNotOpen) {
 		t.Errorf("nobody would wait: %v", r.why)
 	}
 }
@@ -439,11 +440,11 @@ func TestRefusalSaysThatAGrantIsBeingOpened(t *testing.T) {
 func TestLoginWaitsForNoOtherGrant(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
-	open := m.storeDossier(deployment.Dossier("alice", "db-admin", "db1", 1200, brokertest.Key(t), "bob"))
+	m.Enforce()
+	open := m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 1200, brokertest.Key(t), "bob"))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(open, true)
+	m.WantPresent(open, true)
 	for range 3 { // these lapse first, and no keeper goes round
 		d := deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 		a.Ledger.Lock()
@@ -451,7 +452,7 @@ func TestLoginWaitsForNoOtherGrant(t *testing.T) {
 		a.Ledger.Unlock()
 	}
 	a.openings.Remove(open)
-	waitFor(t, "a login that did not wait", func() bool { // one that waits does so for all of opening, each time
+	hosttest.WaitFor(t, "a login that did not wait", func() bool { // one that waits does so for all of opening, each time
 		start := time.Now()
 		r := a.judgeLogin(t.Context(), "postgres")
 		if !r.allow || r.grant != open {

@@ -15,7 +15,7 @@ import (
 // joinGroups makes sure that the account of a grant is in the grant's groups exactly while sessions may begin under the
 // grant.
 func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, e *ledger.Entry, g broker.Grant) {
-	want := len(e.Member.Groups) > 0 && e.Opened != nil && a.isEnforcing() && s.MayStart(g) == nil &&
+	want := len(e.Member.Groups) > 0 && e.Opened != nil && a.IsEnforcing() && s.MayStart(g) == nil &&
 		(e.Joined || s.WhyWithheld(finding.Groups, g) == nil) // who is in them stays
 	now := s.Boot
 	switch {

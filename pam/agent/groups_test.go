@@ -17,43 +17,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
-
-// Groups of the tests' machine; none of them is this machine's.
-const groupBase = "root:x:0:\nwww:x:61133:\nlogs:x:61134:\ndocker:x:61135:\nhelpers:x:61135:\nheaven:x:0:\n" +
-	"staff:x:61136:alice\n"
-
-// nameService returns a name service that follows records as libnss-systemd does, without being this machine's.
-func (m *machine) nameService() groups.NameService {
-	m.t.Helper()
-	n := groups.NameService{Getent: filepath.Join(m.dir, "getent"), ID: filepath.Join(m.dir, "id"),
-		Switch: filepath.Join(m.dir, "nsswitch.conf"),
-		Cache:  filepath.Join(m.dir, "nscd"), Records: filepath.Join(m.dir, "userdb")}
-	if _, err := os.Stat(n.ID); err == nil {
-		return n
-	}
-	groups := filepath.Join(m.dir, "group")
-	m.writeFile(groups, groupBase, 0o644)
-	m.writeFile(n.Switch, "passwd: files systemd\ngroup:\tfiles systemd # by hand\n", 0o644)
-	m.writeFile(n.Getent, "#!/bin/sh\ngrep \"^$2:\" "+groups+"\n", 0o755)
-	m.writeFile(n.ID, fmt.Sprintf(`#!/bin/sh
-echo 61001
-while IFS=: read -r name _ gid users; do
-	case ,$users, in *,"$3",*) echo "$gid" ;; esac
-	[ -f "%s/$3:$name.membership" ] && echo "$gid"
-done <%s
-true
-`, n.Records, groups), 0o755)
-	return n
-}
-
-func (m *machine) writeFile(path, text string, mode os.FileMode) {
-	m.t.Helper()
-	if err := os.WriteFile(path, []byte(text), mode); err != nil {
-		m.t.Fatal(err)
-	}
-}
 
 // newDeploymentWithGroups returns a deployment whose web-deploy gives groups on db1, without approval.
 func newDeploymentWithGroups(t *testing.T, edit func(*policy.Role), groups ...policy.UnixGroup) *brokertest.Deployment {
@@ -72,10 +38,10 @@ func newDeploymentWithGroups(t *testing.T, edit func(*policy.Role), groups ...po
 
 // memberRecords lists the membership records on the machine.
 func (m *machine) memberRecords() []string {
-	m.t.Helper()
-	found, err := filepath.Glob(filepath.Join(m.dir, "userdb", "*"))
+	m.T.Helper()
+	found, err := filepath.Glob(filepath.Join(m.Dir, "userdb", "*"))
 	if err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	for i := range found {
 		found[i] = strings.TrimSuffix(filepath.Base(found[i]), ".membership")
@@ -84,15 +50,15 @@ func (m *machine) memberRecords() []string {
 }
 
 func (m *machine) wantMembers(when string, want ...string) {
-	m.t.Helper()
+	m.T.Helper()
 	if got := m.memberRecords(); !slices.Equal(got, want) {
-		m.t.Errorf("%s: members %q, want %q\n%s", when, got, want, m.log)
+		m.T.Errorf("%s: members %q, want %q\n%s", when, got, want, m.Log)
 	}
-	if _, err := os.Stat(filepath.Join(m.dir, "run", groups.MembersDir,
+	if _, err := os.Stat(filepath.Join(m.Dir, "run", groups.MembersDir,
 		"alice")); (err == nil) != slices.ContainsFunc(want, func(w string) bool {
 		return strings.HasPrefix(w, "alice:")
 	}) {
-		m.t.Errorf("%s: the module is told otherwise: %v", when, err)
+		m.T.Errorf("%s: the module is told otherwise: %v", when, err)
 	}
 }
 
@@ -100,9 +66,9 @@ func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
 	t.Parallel()
 	d := newDeploymentWithGroups(t, nil, "logs", "www")
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	a := m.startAgent()
-	stem := m.storeDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	stem := m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a.Reload()
 	<-a.reload
 	if err := a.rereadSpool(); err != nil {
@@ -111,43 +77,43 @@ func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
 	m.wantMembers("before it opens")
 	a.reconcile(t.Context())
 	m.wantMembers("open", "alice:logs", "alice:www")
-	info, err := os.Lstat(filepath.Join(m.dir, "userdb", "alice:www.membership"))
+	info, err := os.Lstat(filepath.Join(m.Dir, "userdb", "alice:www.membership"))
 	if err != nil || info.Mode() != 0o644 {
 		t.Errorf("%v, %v", info, err)
 	}
-	window := m.units.windows[stem]
+	window := m.Units.Windows[stem]
 	if len(window.RemoveGroups) == 0 || len(window.KillMembers) == 0 {
 		t.Errorf("the timers do not take it back: %+v", window)
 	}
 	a = m.restart(a)
 	a.reconcile(t.Context())
 	m.wantMembers("with another agent", "alice:logs", "alice:www")
-	if err := os.RemoveAll(filepath.Join(m.dir, "userdb")); err != nil {
+	if err := os.RemoveAll(filepath.Join(m.Dir, "userdb")); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
 	m.wantMembers("after somebody removed the records", "alice:logs", "alice:www")
-	if err := os.RemoveAll(filepath.Join(m.dir, "enforcing")); err != nil {
+	if err := os.RemoveAll(filepath.Join(m.Dir, "enforcing")); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
 	m.wantMembers("while it only observes")
-	m.enforce()
+	m.Enforce()
 	a.reconcile(t.Context())
 	m.wantMembers("enforcing again", "alice:logs", "alice:www")
-	m.clock.pass(601 * time.Second)
+	m.Clock.Pass(601 * time.Second)
 	a.reconcile(t.Context())
 	m.wantMembers("lapsed")
-	if _, _, record := m.present(stem); record {
+	if _, _, record := m.Present(stem); record {
 		t.Error("its record stands")
 	}
 }
 
 // restart ends an agent and starts another.
 func (m *machine) restart(a *Agent) *Agent {
-	m.t.Helper()
+	m.T.Helper()
 	if err := a.Close(); err != nil {
-		m.t.Fatal(err)
+		m.T.Fatal(err)
 	}
 	return m.startAgent()
 }
@@ -159,15 +125,15 @@ func TestAStaleHostGivesNoGroups(t *testing.T) {
 		r.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: 60}
 	}, "www")
 	m := newMachine(t, d)
-	m.enforce()
-	if err := m.spool().PutTime(spool.ContactFile, brokertest.Now()); err != nil {
+	m.Enforce()
+	if err := m.Spool().PutTime(spool.ContactFile, brokertest.Now()); err != nil {
 		t.Fatal(err)
 	}
-	m.storeDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.wantMembers("fresh", "alice:www")
-	m.clock.pass(100 * time.Second)
+	m.Clock.Pass(100 * time.Second)
 	a.reconcile(t.Context())
 	m.wantMembers("stale")
 }
@@ -177,11 +143,11 @@ func TestAStaleHostGivesNoGroups(t *testing.T) {
 func TestGroupEndsWithTheLastOfItsGrants(t *testing.T) {
 	deployment := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	first := deployment.Dossier("alice", "web-deploy", "db1", 300, brokertest.Key(t))
 	second := deployment.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t))
-	m.storeDossier(first)
-	m.storeDossier(second)
+	m.StoreDossier(first)
+	m.StoreDossier(second)
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.wantMembers("both", "alice:www")
@@ -190,7 +156,7 @@ func TestGroupEndsWithTheLastOfItsGrants(t *testing.T) {
 	}
 	m.runTimerCommands(first.Stem())
 	m.wantMembers("the first one's timer fired", "alice:www")
-	m.clock.pass(301 * time.Second)
+	m.Clock.Pass(301 * time.Second)
 	a.reconcile(t.Context())
 	m.wantMembers("the agent ended the first", "alice:www")
 	m.runTimerCommands(second.Stem())
@@ -201,12 +167,12 @@ func TestGroupEndsWithTheLastOfItsGrants(t *testing.T) {
 
 // runTimerCommands runs the commands for groups that a grant's timers run, in their order.
 func (m *machine) runTimerCommands(stem broker.Stem) {
-	m.t.Helper()
-	w := m.units.windows[stem]
+	m.T.Helper()
+	w := m.Units.Windows[stem]
 	for _, line := range [][]string{w.RemoveGroups, w.KillMembers} {
 		out, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 		if err != nil {
-			m.t.Errorf("%v: %s", err, out)
+			m.T.Errorf("%v: %s", err, out)
 		}
 	}
 }
@@ -233,50 +199,50 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 			r.RootEquivalent = true
 		}, still: []string{"alice:docker"}},
 		"a name service without systemd": {groups: []policy.UnixGroup{"www"}, want: "apt install libnss-systemd",
-			spoil: func(m *machine) { m.writeFile(m.nameService().Switch, "group: files\n", 0o644) }},
+			spoil: func(m *machine) { m.WriteFile(m.NameService().Switch, "group: files\n", 0o644) }},
 		"another line for initgroups": {groups: []policy.UnixGroup{"www"}, want: "initgroups: files",
 			spoil: func(m *machine) {
-				m.writeFile(m.nameService().Switch, "group: files systemd\ninitgroups: files\n", 0o644)
+				m.WriteFile(m.NameService().Switch, "group: files systemd\ninitgroups: files\n", 0o644)
 			}},
 		"a name service that does not obey": {groups: []policy.UnixGroup{"www"}, want: "is not obeyed",
-			spoil: func(m *machine) { m.writeFile(m.nameService().ID, "#!/bin/sh\necho 61001\n", 0o755) }},
+			spoil: func(m *machine) { m.WriteFile(m.NameService().ID, "#!/bin/sh\necho 61001\n", 0o755) }},
 		"a cache that would remember": {groups: []policy.UnixGroup{"www"}, want: "systemctl disable --now nscd",
-			spoil: func(m *machine) { m.writeFile(m.nameService().Cache, "", 0o600) }},
+			spoil: func(m *machine) { m.WriteFile(m.NameService().Cache, "", 0o600) }},
 		"records that others could write": {groups: []policy.UnixGroup{"www"}, want: "is not root's own directory",
 			spoil: func(m *machine) {
-				if err := errors.Join(os.Mkdir(m.nameService().Records, 0o777),
-					os.Chmod(m.nameService().Records, 0o777)); err != nil {
-					m.t.Fatal(err)
+				if err := errors.Join(os.Mkdir(m.NameService().Records, 0o777),
+					os.Chmod(m.NameService().Records, 0o777)); err != nil {
+					m.T.Fatal(err)
 				}
 			}},
 		"records put elsewhere": {groups: []policy.UnixGroup{"www"}, want: "is not root's own directory",
 			spoil: func(m *machine) {
-				if err := os.Symlink(m.t.TempDir(), m.nameService().Records); err != nil {
-					m.t.Fatal(err)
+				if err := os.Symlink(m.T.TempDir(), m.NameService().Records); err != nil {
+					m.T.Fatal(err)
 				}
 			}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			d := newDeploymentWithGroups(t, c.edit, c.groups...)
 			m := newMachine(t, d)
-			m.enforce()
-			m.nameService()
+			m.Enforce()
+			m.NameService()
 			if c.spoil != nil {
 				c.spoil(m)
 			}
-			stem := m.storeDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+			stem := m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			m.wantMembers("open", c.still...)
-			if !m.units.has(stem) {
+			if !m.Units.Has(stem) {
 				t.Error("nothing of the grant opened")
 			}
-			if !strings.Contains(m.log.String(), c.want) {
-				t.Errorf("the journal lacks %q:\n%s", c.want, m.log)
+			if !strings.Contains(m.Log.String(), c.want) {
+				t.Errorf("the journal lacks %q:\n%s", c.want, m.Log)
 			}
-			before := len(m.log.String())
+			before := len(m.Log.String())
 			a.reconcile(t.Context())
-			if more := m.log.String()[before:]; strings.Contains(more, "group refused") {
+			if more := m.Log.String()[before:]; strings.Contains(more, "group refused") {
 				t.Errorf("said again:\n%s", more)
 			}
 		})
@@ -288,12 +254,12 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 func TestExistingRecordIsReplaced(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
-	m.enforce()
-	m.storeDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	m.Enforce()
+	m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	path, other := filepath.Join(m.dir, "userdb", "alice:www.membership"), filepath.Join(t.TempDir(), "other")
-	m.writeFile(other, "theirs", 0o600)
+	path, other := filepath.Join(m.Dir, "userdb", "alice:www.membership"), filepath.Join(t.TempDir(), "other")
+	m.WriteFile(other, "theirs", 0o600)
 	if err := errors.Join(os.Remove(path), os.Symlink(other, path)); err != nil {
 		t.Fatal(err)
 	}
@@ -308,19 +274,19 @@ func TestExistingRecordIsReplaced(t *testing.T) {
 func TestLeftoverMembershipsAreRemoved(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
-	m.enforce()
-	records := m.nameService().Records
-	for _, dir := range []string{records, filepath.Join(m.dir, "run", groups.MembersDir, "alice", "www"),
-		filepath.Join(m.dir, "run", groups.MembersDir, "erin", "logs")} {
+	m.Enforce()
+	records := m.NameService().Records
+	for _, dir := range []string{records, filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www"),
+		filepath.Join(m.Dir, "run", groups.MembersDir, "erin", "logs")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, name := range []string{"alice:www", "erin:logs", "carol:logs"} {
-		m.writeFile(filepath.Join(records, name+".membership"), "{}", 0o644)
+		m.WriteFile(filepath.Join(records, name+".membership"), "{}", 0o644)
 	}
 	lost := d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)).Stem()
-	m.writeFile(filepath.Join(m.dir, "run", groups.MembersDir, "alice", "www", string(lost)), "", 0o600)
+	m.WriteFile(filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www", string(lost)), "", 0o600)
 	m.startAgent()
 	m.wantMembers("with another agent", "carol:logs")
 }
@@ -329,16 +295,16 @@ func TestLeftoverMembershipsAreRemoved(t *testing.T) {
 func TestTimersKillProcessesWithTheGroup(t *testing.T) {
 	deployment := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, deployment)
-	m.enforce()
-	stem := m.storeDossier(deployment.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
+	m.Enforce()
+	stem := m.StoreDossier(deployment.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	type who struct {
 		uid    uint32
 		groups []uint32
 	}
-	carriers := map[string]who{"as a group beside": {aliceUID, []uint32{61132, 61133}},
-		"erin's": {erinUID, []uint32{61133}}, "alice without it": {aliceUID, []uint32{6113, 611330}}}
+	carriers := map[string]who{"as a group beside": {hosttest.AliceUID, []uint32{61132, 61133}},
+		"erin's": {hosttest.ErinUID, []uint32{61133}}, "alice without it": {hosttest.AliceUID, []uint32{6113, 611330}}}
 	alive := map[string]*exec.Cmd{}
 	for name, c := range carriers {
 		cmd := exec.Command("sleep", "600")
@@ -360,7 +326,7 @@ func TestTimersKillProcessesWithTheGroup(t *testing.T) {
 			return strings.Fields(string(text))[2]
 		}
 		if want := name == "as a group beside"; want {
-			waitFor(t, name+" dead", func() bool { return state() == "Z" })
+			hosttest.WaitFor(t, name+" dead", func() bool { return state() == "Z" })
 		} else if state() == "Z" {
 			t.Errorf("%s was killed", name)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -37,32 +38,32 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 	daemon := startShell(t, strings.Join(script("daemon",
 		`trap 'echo hup >daemon' HUP; trap 'echo term >>daemon; exit' TERM`)[2:], ""))
 	for _, name := range []string{"hup", "term", "none", "daemon"} {
-		waitFor(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".ready")); return err == nil })
+		hosttest.WaitFor(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".ready")); return err == nil })
 	}
 	n := 90
 	for _, s := range shells {
 		s.moveTo(t, cgroup, "s-"+string(rune('0'+n%10))+"9").startReading()
 		n++
 	}
-	if err := moveProcess(cgroup.Child("s-99"), daemon.Process.Pid); err != nil {
+	if err := hosttest.MoveProcess(cgroup.Child("s-99"), daemon.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
-	x.m.clock.stop()
+	x.m.Clock.Stop()
 	if err := x.TakeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "no more starts", func() bool {
-		return !newCaller(t, aliceUID, 0).ask(x.pam, sudoAccount("alice")).Allow
+	hosttest.WaitFor(t, "no more starts", func() bool {
+		return !hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount("alice")).Allow
 	})
 	for sentence, s := range shells {
 		want := "pim-ssh: " + string(stem.Grant()) + " ends now: ended by revoke"
-		waitFor(t, sentence+" is told", func() bool { return strings.Contains(s.output(), want) })
+		hosttest.WaitFor(t, sentence+" is told", func() bool { return strings.Contains(s.output(), want) })
 	}
 	x.passTime(hangUpAfter)
-	waitFor(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
+	hosttest.WaitFor(t, "a shell that heard of it", func() bool { return signalsOf("hup") != "" })
 	x.passTime(terminateAfter - hangUpAfter)
-	waitFor(t, "the others too", func() bool { return signalsOf("term") != "" && signalsOf("daemon") != "" })
-	if unit, _, _ := x.m.present(stem); !unit {
+	hosttest.WaitFor(t, "the others too", func() bool { return signalsOf("term") != "" && signalsOf("daemon") != "" })
+	if unit, _, _ := x.m.Present(stem); !unit {
 		t.Error("killed before the termination was over")
 	}
 	x.passTime(grace - terminateAfter)
@@ -84,17 +85,17 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 	s := newTestTerminal(t, nil, "/bin/sh", "-c", "cd "+dir+
 		"; trap 'echo hup >hup; exit' HUP; touch ready; while :; do sleep 0.01; done").moveTo(t, cgroup, "s-99")
 	s.startReading()
-	waitFor(t, "a shell", func() bool { _, err := os.Stat(filepath.Join(dir, "ready")); return err == nil })
+	hosttest.WaitFor(t, "a shell", func() bool { _, err := os.Stat(filepath.Join(dir, "ready")); return err == nil })
 	grant, err := broker.Prove(x.deployment.Chain, x.first)
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.m.clock.stop()
-	x.passTime(grant.Until.Std().Sub(x.m.clock.Wall()) - grace)
-	waitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: its window is over") })
+	x.m.Clock.Stop()
+	x.passTime(grant.Until.Std().Sub(x.m.Clock.Wall()) - grace)
+	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now: its window is over") })
 	x.passTime(hangUpAfter)
-	waitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
-	if _, sudoers, _ := x.m.present(x.first.Stem()); !sudoers {
+	hosttest.WaitFor(t, "hung up", func() bool { _, err := os.Stat(filepath.Join(dir, "hup")); return err == nil })
+	if _, sudoers, _ := x.m.Present(x.first.Stem()); !sudoers {
 		t.Error("its rules were gone before its window was over")
 	}
 	x.passTime(grace)
@@ -105,10 +106,10 @@ func TestSessionsAreTerminatedBeforeTheTimersKill(t *testing.T) {
 // wantEnded waits until the journal says how many sessions ended with the grant.
 func (x *grantHost) wantEnded(sessions int) {
 	x.t.Helper()
-	waitFor(x.t, "the grant's end in the journal", func() bool {
-		return strings.Contains(x.m.log.String(), "grant ended")
+	hosttest.WaitFor(x.t, "the grant's end in the journal", func() bool {
+		return strings.Contains(x.m.Log.String(), "grant ended")
 	})
-	if log := x.m.log.String(); !strings.Contains(log, fmt.Sprintf("sessions=%d ", sessions)) {
+	if log := x.m.Log.String(); !strings.Contains(log, fmt.Sprintf("sessions=%d ", sessions)) {
 		x.t.Errorf("want %d sessions ended:\n%s", sessions, log)
 	}
 }
@@ -118,24 +119,24 @@ func (x *grantHost) wantEnded(sessions int) {
 func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	ended, goesOn := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"),
 		d.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
-	m.storeDossier(ended)
-	m.storeDossier(goesOn)
+	m.StoreDossier(ended)
+	m.StoreDossier(goesOn)
 	x := m.serve()
-	waitFor(t, "both open", func() bool { return strings.Count(m.log.String(), "grant open") == 2 })
+	hosttest.WaitFor(t, "both open", func() bool { return strings.Count(m.Log.String(), "grant open") == 2 })
 	cgroup, _ := x.cgroupOf(goesOn.Stem())
 	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
 	s.startReading()
 	if err := x.TakeEnded(ended.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	m.waitPresent(ended.Stem(), false)
+	m.WaitPresent(ended.Stem(), false)
 	if err := s.device(t).Write("still here"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "her terminal", func() bool { return strings.Contains(s.output(), "still here") })
+	hosttest.WaitFor(t, "her terminal", func() bool { return strings.Contains(s.output(), "still here") })
 	if strings.Contains(s.output(), "ends now") {
 		t.Errorf("erin was told of alice's end: %q", s.output())
 	}
@@ -145,26 +146,26 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 func TestTerminationsRunSideBySide(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	const many = 10
 	var all []broker.Dossier
 	for range many {
 		all = append(all, deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
-		m.storeDossier(all[len(all)-1])
+		m.StoreDossier(all[len(all)-1])
 	}
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	for _, d := range all {
 		cgroup, exists := a.cgroupOf(d.Stem())
 		if !exists {
-			t.Fatal(m.log)
+			t.Fatal(m.Log)
 		}
-		if err := moveProcess(cgroup.Child("s-99"), startShell(t,
+		if err := hosttest.MoveProcess(cgroup.Child("s-99"), startShell(t,
 			`trap '' TERM HUP; while :; do sleep 600; done`).Process.Pid); err != nil {
 			t.Fatal(err)
 		}
 	}
-	m.clock.stop()
+	m.Clock.Stop()
 	for _, d := range all {
 		if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
@@ -172,13 +173,13 @@ func TestTerminationsRunSideBySide(t *testing.T) {
 	}
 	a.reconcile(t.Context())
 	for _, d := range all {
-		if !m.units.has(d.Stem()) {
+		if !m.Units.Has(d.Stem()) {
 			t.Error("killed before its termination was over")
 		}
 	}
-	m.clock.pass(grace) // the time of one termination, not of many
+	m.Clock.Pass(grace) // the time of one termination, not of many
 	a.reconcile(t.Context())
 	for _, d := range all {
-		m.wantPresent(d.Stem(), false)
+		m.WantPresent(d.Stem(), false)
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
 )
 
 // TestChangedHostKeysAreReported, when that is another than they know, and once.
@@ -26,12 +26,8 @@ func TestChangedHostKeysAreReported(t *testing.T) {
 		a.ReportNewHostKeys(t.Context())
 		a.ReportNewHostKeys(t.Context())
 		var said [][]statement.Key
-		names, err := a.Spool.List(spool.ReportDir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if r, err := a.Reports.Read(name); err == nil && r.What == statement.HostKeysChanged {
+		for _, r := range m.Reports() {
+			if r.What == statement.HostKeysChanged {
 				said = append(said, r.HostKeys)
 			}
 		}
@@ -39,7 +35,7 @@ func TestChangedHostKeysAreReported(t *testing.T) {
 			t.Errorf("%s: told %v, want %v", what, said, want)
 		}
 	}
-	one, both := []statement.Key{hostKeyForTests}, []statement.Key{hostKeyForTests, second}
+	one, both := []statement.Key{hosttest.HostKey}, []statement.Key{hosttest.HostKey, second}
 	slices.Sort(both)
 	shown = one
 	told("before it is enrolled")

@@ -20,12 +20,9 @@ func defaultLimits() limits {
 	return limits{dossiers: 4096, connections: 4096}
 }
 
-// LimitsUsed returns for each limit of this host how much of it is used, from 0 to 1.
+// LimitsUsed returns for each limit of the agent how much of it is used, from 0 to 1.
 func (a *Agent) LimitsUsed() map[string]float64 {
-	a.Spool.Lock()
-	reports := float64(a.Reports.Count) / float64(a.Reports.MaxWaiting)
-	a.Spool.Unlock()
-	return map[string]float64{"ends": a.EndsUsed(), "reports": reports,
+	return map[string]float64{"ends": a.EndsUsed(),
 		"session_connections": float64(a.sessions.Connections()) / float64(a.limits.connections)}
 }
 

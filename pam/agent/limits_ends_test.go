@@ -28,7 +28,7 @@ type agingHost struct {
 func newAgingHost(t *testing.T) *agingHost {
 	h := &agingHost{t: t, d: brokertest.New(t, nil)}
 	h.m = newMachine(t, h.d)
-	h.m.clock.stop()
+	h.m.Clock.Stop()
 	h.Agent = h.m.startAgent()
 	h.beat()
 	return h
@@ -60,7 +60,7 @@ func (h *agingHost) beat() {
 }
 
 func (h *agingHost) pass(d time.Duration) {
-	h.m.clock.pass(d)
+	h.m.Clock.Pass(d)
 	h.beat()
 }
 
@@ -89,7 +89,7 @@ func (h *agingHost) show(d broker.Dossier, opens bool) broker.Dossier {
 	h.t.Helper()
 	h.send(api.Frame{Dossier: &d})
 	h.runLoop()
-	h.m.wantPresent(d.Stem(), opens)
+	h.m.WantPresent(d.Stem(), opens)
 	return d
 }
 
@@ -107,7 +107,7 @@ func (h *agingHost) revoke(d broker.Dossier) broker.Dossier {
 	h.t.Helper()
 	h.end(d, broker.EndedByRevoke)
 	h.runLoop()
-	h.m.wantPresent(d.Stem(), false)
+	h.m.WantPresent(d.Stem(), false)
 	return d
 }
 
@@ -129,7 +129,7 @@ func (h *agingHost) wantEnds(least, most int) {
 }
 
 // setClockTo sets the wall clock alone.
-func (h *agingHost) setClockTo(t statement.Time) { h.m.clock.set(t.Sub(h.Clock.Now()).Std(), 0) }
+func (h *agingHost) setClockTo(t statement.Time) { h.m.Clock.Set(t.Sub(h.Clock.Now()).Std(), 0) }
 
 // removeFloor does what the manual says after all clocks were ahead.
 func (h *agingHost) removeFloor() {
@@ -199,7 +199,7 @@ func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
 	waiting, live, revoked := h.request("erin", nil), h.grant("erin"), h.revoke(h.grant("erin"))
 	ownLive, withdrawn := h.grant("alice"), h.approve(h.request("alice", nil))
 	h.end(withdrawn, broker.EndedByWithdraw)
-	h.Reports.WriteQueued()
+	h.Reports.Flush()
 	reports := countFiles(t, h.m, spool.ReportDir)
 	h.pass(time.Second)
 	flood := broker.RequestSpan{Person: "alice", Asked: h.Clock.Now(), Until: h.Clock.Now().Add(300 * statement.Day)}
@@ -213,7 +213,7 @@ func TestOnePersonsWithdrawalsDisplaceOnlyTheirOwn(t *testing.T) {
 	}
 	h.withdrawMany(100, flood)
 	h.wantEnds(8, 16)
-	if h.Reports.WriteQueued(); countFiles(t, h.m, spool.ReportDir) != reports {
+	if h.Reports.Flush(); countFiles(t, h.m, spool.ReportDir) != reports {
 		t.Error("withdrawn requests take the room of reports")
 	}
 	if _, kept := h.Ledger.Ended[revoked.Request.Hash()]; !kept {
@@ -245,8 +245,8 @@ func TestThreatInventedEndsLockNobodyOutForGood(t *testing.T) {
 	h.restart()
 	h.show(live, false)
 	h.grant("alice")
-	if strings.Contains(h.m.log.String(), "damaged") {
-		t.Error(h.m.log)
+	if strings.Contains(h.m.Log.String(), "damaged") {
+		t.Error(h.m.Log)
 	}
 }
 
@@ -274,7 +274,7 @@ func TestHostWithTheTombstonesOfYearsRecovers(t *testing.T) {
 		At: h.Clock.Now()}})
 	h.end(live, broker.EndedByRevoke)
 	h.reconcile(t.Context())
-	h.m.wantPresent(live.Stem(), false) // in the first round
+	h.m.WantPresent(live.Stem(), false) // in the first round
 	h.runLoop()
 	h.wantEnds(1, limit)
 	h.show(revoked, false)
@@ -299,7 +299,7 @@ func TestClockThatWasAheadLocksNobodyOut(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			h := newAgingHost(t)
 			now, revoked := h.Clock.Now(), h.revoke(h.grant("alice"))
-			h.m.clock.set(3650*day, time.Hour)
+			h.m.Clock.Set(3650*day, time.Hour)
 			c.meanwhile(h)
 			h.setClockTo(now + 3600)
 			c.afterwards(h)
@@ -321,7 +321,7 @@ func TestThreatBrokerAndClockSetBackOpenNoOldWindow(t *testing.T) {
 	h := newAgingHost(t)
 	h.pass(time.Hour)
 	then, keptBack := h.Clock.Now(), h.approve(h.request("alice", nil))
-	h.m.clock.pass(time.Hour)
+	h.m.Clock.Pass(time.Hour)
 	h.runLoop()
 	h.setClockTo(then + 5)
 	for range 2 {

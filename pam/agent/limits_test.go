@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
@@ -26,7 +27,7 @@ import (
 
 func countFiles(t *testing.T, m *machine, dir string) int {
 	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(m.dir, "host", dir))
+	entries, err := os.ReadDir(filepath.Join(m.Dir, "host", dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +56,7 @@ func TestRepeatedFramesWriteNothing(t *testing.T) {
 				if err := a.HandleFrame(c.frame, &ledger.Listing{}); err != nil {
 					t.Fatal(err)
 				}
-				info, err := os.Stat(filepath.Join(m.dir, "host", c.file))
+				info, err := os.Stat(filepath.Join(m.Dir, "host", c.file))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -71,7 +72,7 @@ func TestRepeatedFramesWriteNothing(t *testing.T) {
 			if len(a.Wake) != 0 {
 				t.Error("the loop was woken again")
 			}
-			if n := strings.Count(m.log.String(), "opens nothing"); n > 1 {
+			if n := strings.Count(m.Log.String(), "opens nothing"); n > 1 {
 				t.Errorf("said %d times", n)
 			}
 		})
@@ -107,12 +108,12 @@ func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
 	if n := countFiles(t, m, spool.DossierDir); n != 5 {
 		t.Errorf("%d dossiers on disk", n)
 	}
-	m.wantPresent(live.Stem(), true)
+	m.WantPresent(live.Stem(), true)
 	if err := a.TakeDossier(ended); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(ended.Stem(), false)
+	m.WantPresent(ended.Stem(), false)
 }
 
 // A dossier may be padded up to the size of one frame, and no further: a larger file would not be read again.
@@ -132,49 +133,20 @@ func TestDossierSizeIsBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	info, err := os.Stat(filepath.Join(m.dir, "host", spool.DossierDir, string(d.Stem())+".json"))
+	info, err := os.Stat(filepath.Join(m.Dir, "host", spool.DossierDir, string(d.Stem())+".json"))
 	if err != nil || info.Size() > api.MaxFrame {
 		t.Fatalf("%v, %v", info.Size(), err)
 	}
 }
 
-// Reports wait in the spool while no broker takes them, up to a bound; what is dropped leaves a gap in the numbers.
-func TestWaitingReportsAreBounded(t *testing.T) {
-	m := newMachine(t, brokertest.New(t, nil))
-	a := m.startAgent()
-	a.Reports.MaxWaiting = 5
-	report := statement.Report{What: statement.SessionRefused, Service: "sudo", Account: "alice", At: brokertest.Now(),
-		Why: "no"}
-	for range 20 {
-		a.Reports.Write(report)
-	}
-	if n := countFiles(t, m, spool.ReportDir); n != 5 {
-		t.Errorf("%d reports on disk", n)
-	}
-	if n := strings.Count(m.log.String(), "\n"); n > 2 {
-		t.Errorf("%d lines about it", n)
-	}
-	a.Reports.Count = 0
-	if err := os.RemoveAll(filepath.Join(m.dir, "host", spool.ReportDir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(filepath.Join(m.dir, "host", spool.ReportDir), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	a.Reports.Write(report)
-	if _, err := os.Stat(filepath.Join(m.dir, "host", spool.ReportDir, "0000000000000007.json")); err != nil {
-		t.Errorf("no gap: %v", err)
-	}
-}
-
 // Frames that a broker sends without a pause are read at a limited rate; a whole list of live grants is read at once.
 func TestFramesAreReadAtALimitedRate(t *testing.T) {
-	clock := &setClock{}
+	clock := &hosttest.FakeClock{}
 	var waited time.Duration
-	c := clock.clock()
+	c := clock.Clock()
 	c.After = func(d time.Duration) <-chan time.Time {
 		waited += d
-		clock.pass(d)
+		clock.Pass(d)
 		done := make(chan time.Time, 1)
 		done <- time.Time{}
 		return done
@@ -200,7 +172,7 @@ func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	d := dbAdminDossier("alice", "db1")(deployment)
-	m.storeDossier(d)
+	m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if err := a.HandleFrame(api.Frame{Index: at(1 << 62), Beat: a.Clock.Now()}, &ledger.Listing{}); err != nil {
@@ -214,7 +186,7 @@ func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(d.Stem(), false)
+	m.WantPresent(d.Stem(), false)
 }
 
 // replaceBroker replaces the only broker with another.
@@ -236,18 +208,18 @@ func replaceBroker(doc *policy.Document) {
 func TestQuestionIsAnsweredInTime(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	for range 6 {
-		m.storeDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+		m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
 	}
-	m.units.openError = errors.New("PID 1 is busy")
+	m.Units.OpenError = errors.New("PID 1 is busy")
 	s := m.serve()
 	s.Agent.reconciled.L.Lock()
 	for s.rounds == 0 {
 		s.Agent.reconciled.Wait()
 	}
 	s.Agent.reconciled.L.Unlock()
-	if got := newCaller(t, 0, 0).ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); got.Allow {
+	if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); got.Allow {
 		t.Error("allowed")
 	}
 }
@@ -255,10 +227,10 @@ func TestQuestionIsAnsweredInTime(t *testing.T) {
 // An agent without a free file descriptor for another connection goes on once it has one again.
 func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
-	m.enforce()
+	m.Enforce()
 	s := m.serve()
-	asker := newCaller(t, aliceUID, 0)
-	if got := asker.ask(s.pam, sudoAccount("alice")); got.Text == "" {
+	asker := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := asker.Ask(s.pam, sudoAccount("alice")); got.Text == "" {
 		t.Fatalf("%+v", got)
 	}
 	var before unix.Rlimit
@@ -269,13 +241,13 @@ func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := make(chan wire.Answer)
-	go func() { got <- asker.ask(s.pam, sudoAccount("alice")) }()
-	waitFor(t, "the shortage noticed", func() bool { return strings.Contains(m.log.String(), "too many open files") })
+	go func() { got <- asker.Ask(s.pam, sudoAccount("alice")) }()
+	hosttest.WaitFor(t, "the shortage noticed", func() bool { return strings.Contains(m.Log.String(), "too many open files") })
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &before); err != nil {
 		t.Fatal(err)
 	}
 	<-got
-	if got := asker.ask(s.pam, sudoAccount("alice")); got.Text == "" {
+	if got := asker.Ask(s.pam, sudoAccount("alice")); got.Text == "" {
 		t.Errorf("afterwards: %+v", got)
 	}
 }
@@ -283,14 +255,14 @@ func TestListenerSurvivesLackOfDescriptors(t *testing.T) {
 // stuckUnits has a unit with a process that no kill ends (it waits in the kernel for a file system of the holder's
 // own): closing the unit takes the whole timeout and fails.
 type stuckUnits struct {
-	*cgroupUnits
+	*hosttest.CgroupUnits
 	stuck broker.Stem
 	tries int
 }
 
 func (u *stuckUnits) Close(ctx context.Context, stem broker.Stem) error {
 	if stem != u.stuck {
-		return u.cgroupUnits.Close(ctx, stem)
+		return u.CgroupUnits.Close(ctx, stem)
 	}
 	u.tries++
 	return errors.New("1 process did not die")
@@ -301,12 +273,12 @@ func (u *stuckUnits) Close(ctx context.Context, stem broker.Stem) error {
 func TestFailedEndIsRetriedWithLongerPauses(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(deployment))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(deployment))
 	a := m.startAgent()
-	units := &stuckUnits{cgroupUnits: m.units, stuck: stem}
+	units := &stuckUnits{CgroupUnits: m.Units, stuck: stem}
 	a.Units = units
 	a.reconcile(t.Context())
-	m.clock.pass(601 * time.Second)
+	m.Clock.Pass(601 * time.Second)
 	for range 10 {
 		a.reconcile(t.Context())
 	}
@@ -314,45 +286,45 @@ func TestFailedEndIsRetriedWithLongerPauses(t *testing.T) {
 		t.Errorf("tried %d times at once", units.tries)
 	}
 	for range 60 {
-		m.clock.pass(time.Second)
+		m.Clock.Pass(time.Second)
 		a.reconcile(t.Context())
 	}
 	if units.tries < 4 || units.tries > 8 {
 		t.Errorf("tried %d times within a minute", units.tries)
 	}
 	units.stuck = ""
-	m.clock.pass(longPause)
+	m.Clock.Pass(longPause)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // The agent keeps a limited number of session connections; beyond them sudo asks open_session.
 func TestSessionConnectionsAreBounded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.limits.connections = 2
 	s := m.serveAgent(a)
 	s.settle()
-	first, second, third := newCaller(t, aliceUID, 0), newCaller(t, aliceUID, 0), newCaller(t, aliceUID, 0)
-	for _, sudo := range []*callerProcess{first, second} {
-		if got := sudo.ask(s.pam, sudoAccount("alice")); got.Session == "" {
+	first, second, third := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	for _, sudo := range []*hosttest.Caller{first, second} {
+		if got := sudo.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
 			t.Fatalf("%+v", got)
 		}
 	}
-	if got := third.ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session != "" ||
-		!strings.Contains(third.cgroups(), stem.Unit()) {
-		t.Errorf("%+v in %s", got, third.cgroups())
+	if got := third.Ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session != "" ||
+		!strings.Contains(third.Cgroups(), stem.Unit()) {
+		t.Errorf("%+v in %s", got, third.Cgroups())
 	}
-	if got := third.ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow ||
-		!strings.Contains(third.cgroups(), stem.Unit()) {
-		t.Errorf("%+v in %s", got, third.cgroups())
+	if got := third.Ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow ||
+		!strings.Contains(third.Cgroups(), stem.Unit()) {
+		t.Errorf("%+v in %s", got, third.Cgroups())
 	}
-	first.kill()
-	waitFor(t, "room again", func() bool { return s.sessions.Connections() < 2 })
-	if got := third.ask(s.pam, sudoAccount("alice")); got.Session == "" {
+	first.Kill()
+	hosttest.WaitFor(t, "room again", func() bool { return s.sessions.Connections() < 2 })
+	if got := third.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
 		t.Errorf("%+v", got)
 	}
 }

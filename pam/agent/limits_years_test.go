@@ -17,6 +17,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/spool"
 )
 
 var simulatedDays = flag.Int("days", 3653, "how long TestHostStaysFlatForTenYears runs; with -short, 12 days")
@@ -29,7 +31,7 @@ func (h *agingHost) usage() (u usage) {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	u.heap = int64(stats.HeapAlloc)
-	h.must(filepath.WalkDir(h.m.dir, func(path string, e fs.DirEntry, err error) error {
+	h.must(filepath.WalkDir(h.m.Dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || filepath.Base(filepath.Dir(path)) == "policy" { // the chain keeps every revision
 			return err
 		}
@@ -42,20 +44,34 @@ func (h *agingHost) usage() (u usage) {
 	return u
 }
 
-// takeReports counts and removes the reports that wait.
-func (h *agingHost) takeReports(throughSpool bool) (taken int) {
-	if !throughSpool {
-		for ; len(h.Reports.Queue) > 0; taken++ {
-			<-h.Reports.Queue
-		}
-		return taken
+// countedEnds counts the reports of ends, and passes them on only if a test wants that.
+type countedEnds struct {
+	ledger.Reports
+	passOn       bool
+	all, waiting int
+}
+
+func (c *countedEnds) Ended(grant broker.Stem, how spool.EndedHow, sessions, processes int) {
+	if c.all++; c.passOn {
+		c.waiting++
+		c.Reports.Ended(grant, how, sessions, processes)
 	}
-	h.Reports.WriteQueued()
-	h.must(h.Reports.Send(h.t.Context(), func(context.Context, statement.Proof) error {
-		taken++
+}
+
+// sendWaiting has a broker take the reports that were passed on.
+func (c *countedEnds) sendWaiting(ctx context.Context) {
+	if c.waiting == 0 {
+		return
+	}
+	c.Flush()
+	ctx, stop := context.WithTimeout(ctx, time.Minute)
+	defer stop()
+	c.Send(ctx, func(context.Context, statement.Proof) error {
+		if c.waiting--; c.waiting == 0 {
+			stop()
+		}
 		return nil
-	}))
-	return taken
+	})
 }
 
 // A job gets a grant of four minutes every five minutes, and stewards renew the policy every two months. Every dossier
@@ -73,16 +89,17 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 		doc.Roles["db-admin"] = job
 	})
 	h := &agingHost{t: t, d: d, m: newMachine(t, d)}
-	h.m.clock.stop()
+	h.m.Clock.Stop()
 	disk, _ := h.m.onOwnDisk()
 	h.must(unix.Mount("", disk, "", unix.MS_REMOUNT, "size=16m"))
 	config := h.m.config()
 	config.Log = slog.New(slog.DiscardHandler)
-	h.m.units.sudoers = filepath.Join(config.RunDir, sudoersDir)
+	h.m.Units.Sudoers = filepath.Join(config.RunDir, sudoersDir)
 	agent, err := New(t.Context(), config)
 	h.must(err)
 	defer agent.Close()
-	h.Agent = agent
+	ends := &countedEnds{Reports: agent.Reports}
+	h.Agent, agent.Reports = agent, ends
 	ask := func() broker.Dossier {
 		return broker.Dossier{Request: h.request("alice", func(r *statement.Request) {
 			r.Duration, r.Expires = 240, r.Created+60
@@ -93,7 +110,7 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 	var early usage
 	var body statement.Request
 	h.must(statement.DecodeStrict(first.Request.Payload, &body))
-	asked, reported := 1, 0
+	asked := 1
 	for today := range days {
 		if today%60 == 59 {
 			next := d.SignPolicy(d.Chain.Next(*d.Chain.Current(), h.Clock.Now().Add(90*statement.Day)), "dave")
@@ -112,10 +129,11 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 				h.send(api.Frame{Dossier: &dossier})
 				h.send(api.Frame{Ended: &api.EndedFrame{Request: dossier.Request.Hash(), How: broker.EndedByReturn}})
 			}
-			if h.m.clock.pass(5 * time.Minute); n%72 == 0 {
+			if h.m.Clock.Pass(5 * time.Minute); n%72 == 0 {
 				h.beat()
 				h.runLoop() // reports what lapsed in the round before
-				reported += h.takeReports(today%30 == 0)
+				ends.sendWaiting(t.Context())
+				ends.passOn = today%30 == 0
 			}
 		}
 		if today == min(days/2, 365) {
@@ -131,8 +149,8 @@ func TestHostStaysFlatForTenYears(t *testing.T) {
 	if late.files > early.files+2 || late.bytes > early.bytes+8<<10 || late.heap > early.heap+6<<20 {
 		t.Error("the host grows")
 	}
-	if reported < asked {
-		t.Errorf("%d of %d ends were reported", reported, asked)
+	if ends.all < asked || ends.waiting != 0 {
+		t.Errorf("%d of %d ends were reported", ends.all-ends.waiting, asked)
 	}
 	h.revoke(h.show(ask(), true))
 	h.show(ask(), true)

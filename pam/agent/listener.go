@@ -29,8 +29,8 @@ const (
 	retryPause = 100 * time.Millisecond
 )
 
-// newListener takes ownership of a socket: Serve closes it.
-func newListener(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener {
+// NewListener takes ownership of a socket: Serve closes it.
+func NewListener(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener {
 	l.SetUnlinkOnClose(false)
 	return &Listener{MaxAtOnce: maxAtOnce, Log: log, socket: l, clock: c,
 		shares: shares{all: make(chan struct{}, accountsAtOnce), by: map[uint32]*share{}}}

@@ -29,7 +29,7 @@ func TestQuestionsBeyondTheLimitWaitForTheirTurn(t *testing.T) {
 	var open atomic.Int32
 	begun, finish, served := make(chan int32), make(chan struct{}), make(chan error)
 	go func() {
-		served <- newListener(socket, clock.Clock{}, slog.Default()).Serve(ctx, func(*Conn) {
+		served <- NewListener(socket, clock.Clock{}, slog.Default()).Serve(ctx, func(*Conn) {
 			begun <- open.Add(1)
 			<-finish
 			open.Add(-1)
@@ -58,7 +58,7 @@ func TestAccountsLeaveRoomForEachOtherAndForRoot(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	uids, answered, over := make(chan uint32), make(chan uint32, 1000), make(chan time.Time)
-	l := newListener(socket, clock.Clock{After: func(time.Duration) <-chan time.Time { return over }}, slog.Default())
+	l := NewListener(socket, clock.Clock{After: func(time.Duration) <-chan time.Time { return over }}, slog.Default())
 	served := make(chan error)
 	go func() {
 		served <- l.Serve(ctx, func(c *Conn) {

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/wire"
 )
@@ -45,37 +46,37 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 			t.Run(sentence+map[bool]string{true: ", told to the next agent"}[dead], func(t *testing.T) {
 				key, deployment := brokertest.Key(t), brokertest.New(t, nil)
 				m := newMachine(t, deployment)
-				m.enforce()
+				m.Enforce()
 				d := deployment.Dossier("alice", "db-admin", "db1", 600, key, "bob")
-				m.storeDossier(d)
+				m.StoreDossier(d)
 				x := &grantHost{t: t, deployment: deployment, first: d, serving: m.serve()}
 				x.settle()
-				runs := map[string]*callerProcess{"sudo as postgres": x.startSudoRun("alice", aliceUID),
-					"sudo as root": newCaller(t, aliceUID, 0), "login": newCaller(t, 0, 0)}
-				runs["sudo as root"].ask(x.pam, sudoAccount("alice"))
-				runs["sudo as root"].beginSession("root")
+				runs := map[string]*hosttest.Caller{"sudo as postgres": x.startSudoRun("alice", hosttest.AliceUID),
+					"sudo as root": hosttest.NewCaller(t, hosttest.AliceUID, 0), "login": hosttest.NewCaller(t, 0, 0)}
+				runs["sudo as root"].Ask(x.pam, sudoAccount("alice"))
+				runs["sudo as root"].BeginSession("root")
 				line := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(deployment.Certificate(d, key, nil))))
-				if got := runs["login"].ask(x.pam, &wire.Open{Service: "sshd", User: "postgres",
+				if got := runs["login"].Ask(x.pam, &wire.Open{Service: "sshd", User: "postgres",
 					AuthInfo: "publickey " + line}); !got.Allow {
 					t.Fatalf("%+v", got)
 				}
-				waitFor(t, "all have begun", func() bool {
+				hosttest.WaitFor(t, "all have begun", func() bool {
 					return len(x.sessions.Filter(func(s sessions.Session) bool { return !s.IsPending() })) == len(runs)
 				})
 				chain := changeDBAdmin(deployment, c.edit)
 				if dead {
-					x.restart(func() { x.must(m.spool().PutPolicy(chain)) })
+					x.restart(func() { x.must(m.Spool().PutPolicy(chain)) })
 				} else {
 					x.must(x.TakePolicy(chain.Proofs()[1]))
 				}
-				waitFor(t, "what runs is held to the revision", func() bool {
+				hosttest.WaitFor(t, "what runs is held to the revision", func() bool {
 					return x.readCheckedRevision() == chain.Ref()
 				})
 				for what, run := range runs {
 					x.wantAlive(run, !slices.Contains(c.ends, what))
 				}
 				x.waitPresent(d, true)
-				x.startSudoRun("alice", aliceUID)
+				x.startSudoRun("alice", hosttest.AliceUID)
 			})
 		}
 	}

@@ -13,10 +13,8 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/sudoers"
 )
 
 // recover reads what an earlier agent, or an earlier boot, left: the spool into the ledger, and the sessions from /run.
@@ -34,27 +32,18 @@ func (a *Agent) recover(ctx context.Context) error {
 	a.LoadCheckpoint(c.Chain)
 	a.Load(c)
 	a.openBlocks()
-	if findings := a.loadFindings(); a.isEnforcing() && len(findings) > 0 {
+	if findings := a.loadFindings(); a.IsEnforcing() && len(findings) > 0 {
 		a.Ledger.Findings = ledger.NewFindings(findings)
-		a.logNewFindings(findings)
 	}
 	if a.sessions, err = sessions.Load(filepath.Join(a.RunDir, sessionsDir), a.Log); err != nil {
 		return err
 	}
 	a.lostRights.checked = a.readCheckedRevision()
-	if a.Reports, err = report.New(a, a.Identity, a.Spool, a.Clock, a.Log); err != nil {
+	if a.observer, err = a.NewObserver(a); err != nil {
 		return err
 	}
-	a.checkSudoVersion(ctx)
-	a.residue, a.codes = a.newResidueWatcher(), newCodes(a)
-	a.sudoRuns = report.NewSudoRuns(sudoers.Log{Path: a.Tools.Log, Taken: a.Spool.Path(spool.SudoTakenFile)},
-		a.Reports, a.Clock, a.Log, a.sudoGrantOf)
-	a.entries = &report.EntryReporter{
-		Files: a.Entries, Spool: a.Spool, Reports: a.Reports, Host: a, Clock: a.Clock, Log: a.Log, BootID: a.BootID,
-		Rules:             a.Rules.Load,
-		HasCustodians:     func() bool { return a.Ledger.Facts().Chain.Current().Breakglass != nil },
-		RefusedCustodians: a.RefusedCustodians,
-	}
+	a.Reports = a.observer
+	a.CheckSudoVersion(ctx)
 	if a.ReachedIndex, err = a.Spool.ReadNumber(spool.LogIndexFile); err != nil {
 		a.Log.Error("position in the log is torn: counting from here", "error", err)
 	}
@@ -82,21 +71,13 @@ func (a *Agent) recover(ctx context.Context) error {
 		errs = append(errs, a.keepOrEnd(ctx, stem))
 	}
 	errs = append(errs, a.groups.RemoveLeftovers(ctx))
-	a.residue.MarkEnded(func(stem broker.Stem) bool {
+	a.observer.Recovered(func(stem broker.Stem) bool {
 		e := a.Ledger.Entries[stem]
 		return e == nil || !e.Present && (e.Refused != nil || e.IsOver(a.Clock.Now()))
 	})
 	a.Spool.Reserve()
 	a.writeNewestTime(max(a.Ledger.NewestTime, a.Clock.Now()))
 	return errors.Join(errs...)
-}
-
-func (a *Agent) newResidueWatcher() *report.ResidueWatcher {
-	return report.NewResidueWatcher(report.ResidueConfig{
-		Look: a.Look, Spool: a.Spool, Reports: a.Reports, Clock: a.Clock, Log: a.Log, BootID: a.BootID,
-		Lookup: a.Lookup, IsEnforcing: a.isEnforcing, Accepted: a.acceptedFindings, Units: a.cgroupsWithSessions,
-		IsRecorded: func(stem broker.Stem) bool { _, err := os.Lstat(a.recordPath(stem)); return err == nil },
-	})
 }
 
 // findLeftovers lists every grant of which something is left on this machine.

@@ -23,46 +23,46 @@ func TestRecovery(t *testing.T) {
 	}{
 		"nothing happened": {func(*testing.T, *machine, broker.Dossier) {}, true},
 		"some time went by": {func(_ *testing.T, m *machine, _ broker.Dossier) {
-			m.clock.pass(300 * time.Second)
+			m.Clock.Pass(300 * time.Second)
 		}, true},
 		"the window went by": {func(_ *testing.T, m *machine, _ broker.Dossier) {
-			m.clock.pass(601 * time.Second)
+			m.Clock.Pass(601 * time.Second)
 		}, false},
 		"it went by with the clock set back": {func(_ *testing.T, m *machine, _ broker.Dossier) {
-			m.clock.set(30*time.Second, 601*time.Second)
+			m.Clock.Set(30*time.Second, 601*time.Second)
 		}, false},
 		"the clock was set on over the end": {func(_ *testing.T, m *machine, _ broker.Dossier) {
-			m.clock.set(601*time.Second, time.Second)
+			m.Clock.Set(601*time.Second, time.Second)
 		}, false},
 		"its tombstone came": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := m.spool().PutTombstone(d.Request.Hash(),
+			if err := m.Spool().PutTombstone(d.Request.Hash(),
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
 		}, false},
 		"its dossier was lost": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := m.spool().DropDossier(d.Stem()); err != nil {
+			if err := m.Spool().DropDossier(d.Stem()); err != nil {
 				t.Fatal(err)
 			}
 		}, false},
 		"its record was torn": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := os.WriteFile(filepath.Join(m.dir, "run", openDir, string(d.Stem())+".json"), []byte(`{"grant"`),
+			if err := os.WriteFile(filepath.Join(m.Dir, "run", openDir, string(d.Stem())+".json"), []byte(`{"grant"`),
 				0o600); err != nil {
 				t.Fatal(err)
 			}
 		}, false},
 		"its record was lost": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := os.Remove(filepath.Join(m.dir, "run", openDir, string(d.Stem())+".json")); err != nil {
+			if err := os.Remove(filepath.Join(m.Dir, "run", openDir, string(d.Stem())+".json")); err != nil {
 				t.Fatal(err)
 			}
 		}, true},
 		"its sudoers file was lost": {func(t *testing.T, m *machine, d broker.Dossier) {
-			if err := os.Remove(filepath.Join(m.dir, "run", sudoersDir, d.Stem().SudoersFile())); err != nil {
+			if err := os.Remove(filepath.Join(m.Dir, "run", sudoersDir, d.Stem().SudoersFile())); err != nil {
 				t.Fatal(err)
 			}
 		}, true},
 		"its sudoers file was widened": {func(t *testing.T, m *machine, d broker.Dossier) {
-			path := filepath.Join(m.dir, "run", sudoersDir, d.Stem().SudoersFile())
+			path := filepath.Join(m.Dir, "run", sudoersDir, d.Stem().SudoersFile())
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
@@ -74,12 +74,12 @@ func TestRecovery(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			deployment := brokertest.New(t, nil)
 			m := newMachine(t, deployment)
-			m.enforce()
+			m.Enforce()
 			d := dbAdminDossier("alice", "db1")(deployment)
-			stem := m.storeDossier(d)
+			stem := m.StoreDossier(d)
 			a := m.startAgent()
 			a.reconcile(t.Context())
-			m.wantPresent(stem, true)
+			m.WantPresent(stem, true)
 			process := startShell(t, "sleep 600; true")
 			cgroup, _ := a.cgroupOf(stem)
 			opened, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
@@ -96,24 +96,24 @@ func TestRecovery(t *testing.T) {
 
 			c.meanwhile(t, m, d)
 			a = m.startAgent()
-			if unit, _, _ := m.present(stem); unit != c.adopted {
-				t.Errorf("before the first answer: unit stands %v, want %v\n%s", unit, c.adopted, m.log)
+			if unit, _, _ := m.Present(stem); unit != c.adopted {
+				t.Errorf("before the first answer: unit stands %v, want %v\n%s", unit, c.adopted, m.Log)
 			}
 			a.reconcile(t.Context())
-			m.wantPresent(stem, c.adopted)
+			m.WantPresent(stem, c.adopted)
 			if got := len(a.sessions.OfGrant(stem)); (got == 1) != c.adopted {
 				t.Errorf("%d sessions", got)
 			}
-			text, _ := os.ReadFile(filepath.Join(m.dir, "run", sudoersDir, stem.SudoersFile()))
+			text, _ := os.ReadFile(filepath.Join(m.Dir, "run", sudoersDir, stem.SudoersFile()))
 			if c.adopted && !strings.HasPrefix(string(text), "# pim-ssh grant") {
 				t.Errorf("sudoers after recovery:\n%s", text)
 			}
 			if !c.adopted {
 				return
 			}
-			m.clock.pass(601 * time.Second)
+			m.Clock.Pass(601 * time.Second)
 			a.reconcile(t.Context())
-			m.wantPresent(stem, false)
+			m.WantPresent(stem, false)
 		})
 	}
 }
@@ -131,41 +131,41 @@ func processOf(t *testing.T, pid int) system.Process {
 func TestRestartProlongsNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m.clock.set(-50*time.Second, 0) // within what the floor forgives
+	m.Clock.Set(-50*time.Second, 0) // within what the floor forgives
 	a = m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
-	m.clock.pass(601 * time.Second)
+	m.WantPresent(stem, true)
+	m.Clock.Pass(601 * time.Second)
 	a.reconcile(t.Context())
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }
 
 // Another boot's record says nothing about this boot's clock.
 func TestRecordOfAnotherBootIsIgnored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m.bootID = "boot-2"
-	m.clock.set(0, 1000*time.Hour)
+	m.BootID = "boot-2"
+	m.Clock.Set(0, 1000*time.Hour)
 	a = m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 }
 
 func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
-	run := filepath.Join(m.dir, "run")
+	run := filepath.Join(m.Dir, "run")
 	for _, dir := range []string{sudoersDir, openDir} {
 		if err := os.MkdirAll(filepath.Join(run, dir), 0o750); err != nil {
 			t.Fatal(err)
@@ -178,7 +178,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := m.units.Open(t.Context(), system.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
+	if _, err := m.Units.Open(t.Context(), system.Window{Stem: "bbbbbbbbbbbbbbbbbbbbbbbbbb",
 		Remaining: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 			t.Errorf("%s: %v, %v", dir, entries, err)
 		}
 	}
-	if stems, err := m.units.Stems(t.Context()); err != nil || len(stems) != 0 {
+	if stems, err := m.Units.Stems(t.Context()); err != nil || len(stems) != 0 {
 		t.Errorf("units %v, %v", stems, err)
 	}
 }
@@ -206,18 +206,18 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	m := newMachine(t, deployment)
 	s := m.serve()
 	d := dbAdminDossier("alice", "db1")(deployment)
-	stem := m.storeDossier(d)
+	stem := m.StoreDossier(d)
 	s.reloadSpool()
-	m.wantPresent(stem, true)
+	m.WantPresent(stem, true)
 	if err := s.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(filepath.Join(m.dir, "host", spool.TombstoneDir)); err != nil { // and its disk forgets
+	if err := os.RemoveAll(filepath.Join(m.Dir, "host", spool.TombstoneDir)); err != nil { // and its disk forgets
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(m.dir, "host", spool.TombstoneDir), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(m.Dir, "host", spool.TombstoneDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s.reloadSpool()
-	m.wantPresent(stem, false)
+	m.WantPresent(stem, false)
 }

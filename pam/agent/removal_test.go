@@ -10,6 +10,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/health"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
@@ -34,49 +36,49 @@ func signRemoval(a *Agent, d *brokertest.Deployment, edit func(*statement.Remova
 func TestThreatRemovedHostStartsNothing(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
 	d, unseen := strictDossier(deployment), strictDossier(deployment)
 	b.sendFrame(api.Frame{Dossier: &d})
-	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.clock.Wall())})
-	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
-	sudo := newCaller(t, aliceUID, 0)
-	if got := sudo.ask(s.pam, sudoAccount("alice")); !got.Allow {
-		t.Fatalf("%+v\n%s", got, m.log)
+	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall())})
+	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.Log)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
 		t.Fatalf("%+v", got)
 	}
 	proof := signRemoval(s.Agent, deployment, nil)
 	b.sendFrame(api.Frame{Removal: &proof})
-	waitFor(t, "the session gone", sudo.isDead)
-	m.waitPresent(d.Stem(), false)
+	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+	m.WaitPresent(d.Stem(), false)
 	for _, when := range []string{"the agent that heard it", "the next one"} {
-		if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+		if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 			!strings.Contains(got.Text, "no host of the deployment any more") {
 			t.Errorf("%s: %+v", when, got)
 		}
-		status, err := ParseStatus(s.status())
+		status, err := health.ParseStatus(s.monitor().Status())
 		if err != nil || !status.Removed || status.Granting || !strings.Contains(status.Why, "by dave") ||
 			!strings.Contains(status.Why, "INC-50") {
 			t.Errorf("%s: %+v, %v", when, status, err)
 		}
 		s.stop()
-		m.storeDossier(unseen) // as if a broker had shown it
+		m.StoreDossier(unseen) // as if a broker had shown it
 		s = m.serve()
 		if b.watches() != 1 {
 			t.Errorf("%s: it listened again", when)
 		}
 	}
-	if err := errors.Join(s.TakeDossier(d), s.TakeBeat(statement.TimeOf(m.clock.Wall()))); err != nil {
+	if err := errors.Join(s.TakeDossier(d), s.TakeBeat(statement.TimeOf(m.Clock.Wall()))); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitRound(t.Context())
-	m.wantPresent(d.Stem(), false)
-	m.wantPresent(unseen.Stem(), false)
-	if !strings.Contains(m.log.String(), "pim-hostd release") || !strings.Contains(m.log.String(), "pim-hostd enrol") {
-		t.Errorf("the journal does not say what to do\n%s", m.log)
+	m.WantPresent(d.Stem(), false)
+	m.WantPresent(unseen.Stem(), false)
+	if !strings.Contains(m.Log.String(), "pim-hostd release") || !strings.Contains(m.Log.String(), "pim-hostd enrol") {
+		t.Errorf("the journal does not say what to do\n%s", m.Log)
 	}
 }
 
@@ -142,17 +144,17 @@ func TestATornRemovalStillCounts(t *testing.T) {
 	a := m.startAgent()
 	proof := signRemoval(a, d, nil)
 	_ = a.Close()
-	writeSpoolFile(t, m.spool(), encode(t, proof)[:40], spool.RemovalFile)
+	writeSpoolFile(t, m.Spool(), encode(t, proof)[:40], spool.RemovalFile)
 	a = m.startAgent()
 	if a.Removed() == nil {
 		t.Error("it is a host again")
 	}
 	_ = a.Close()
-	if _, err := m.spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), HashMachineID("m1"),
+	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), HashMachineID("m1"),
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
-	writeSpoolFile(t, m.spool(), encode(t, proof), spool.RemovalFile)
+	writeSpoolFile(t, m.Spool(), encode(t, proof), spool.RemovalFile)
 	if a = m.startAgent(); a.Removed() != nil {
 		t.Errorf("enrolled anew: %v", a.Removed())
 	}
@@ -163,21 +165,21 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
 	token := deployment.HostToken("db1", map[string]string{"tier": "db"})
-	if _, err := m.spool().Enrol(token, HashMachineID("m1"), rand.Reader); err == nil ||
+	if _, err := m.Spool().Enrol(token, HashMachineID("m1"), rand.Reader); err == nil ||
 		!strings.Contains(err.Error(), spool.EnrolmentFile) {
 		t.Errorf("a host that no broker knows was enrolled again: %v", err)
 	}
-	if err := m.spool().PutTime(spool.EnrolledFile, 1); err != nil {
+	if err := m.Spool().PutTime(spool.EnrolledFile, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.spool().Enrol(token, HashMachineID("m1"), rand.Reader); err == nil ||
+	if _, err := m.Spool().Enrol(token, HashMachineID("m1"), rand.Reader); err == nil ||
 		!strings.Contains(err.Error(), "pim-ssh host remove db1 --why TEXT") {
 		t.Errorf("a host that is one was enrolled again: %v", err)
 	}
 	a := m.startAgent()
 	d := strictDossier(deployment)
 	a.Reports.Refused("sudo", "alice", "", "no grant")
-	a.Reports.WriteQueued()
+	a.Reports.Flush()
 	if err := a.TakeDossier(d); err != nil {
 		t.Fatal(err)
 	}
@@ -186,10 +188,10 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
-	if _, err := m.spool().Enrol([]byte("{}"), HashMachineID("m1"), rand.Reader); err == nil || !m.spool().Removed() {
-		t.Errorf("by no token: %v, removed %v", err, m.spool().Removed())
+	if _, err := m.Spool().Enrol([]byte("{}"), HashMachineID("m1"), rand.Reader); err == nil || !m.Spool().Removed() {
+		t.Errorf("by no token: %v, removed %v", err, m.Spool().Removed())
 	}
-	if _, err := m.spool().Enrol(token, HashMachineID("m1"), rand.Reader); err != nil {
+	if _, err := m.Spool().Enrol(token, HashMachineID("m1"), rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	a = m.startAgent()
@@ -204,5 +206,5 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(d.Stem(), false)
+	m.WantPresent(d.Stem(), false)
 }

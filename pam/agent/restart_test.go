@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
 )
 
 // An agent that is stopped while a program of its checks the machine answers until the program has ended: the next
@@ -13,35 +13,31 @@ import (
 func TestStoppingAgentStillAnswers(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	looks, ending, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	l := &scriptedWatch{fingerprint: "1"}
-	a.Watch = l.watch()
-	a.Watch.Findings = func(ctx context.Context) ([]finding.Finding, error) {
+	s := m.serveAgent(a, func(ctx context.Context) {
 		close(looks)
 		<-ctx.Done()
 		close(ending)
 		<-ended
-		return nil, ctx.Err()
-	}
-	s := m.serveAgent(a)
+	})
 	s.settle()
 	<-looks
 	stopped := make(chan struct{})
 	go func() { s.stop(); close(stopped) }()
 	<-ending
 	for range 3 {
-		if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow {
-			t.Errorf("%+v\n%s", got, m.log)
+		if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
+			t.Errorf("%+v\n%s", got, m.Log)
 		}
 	}
 	close(ended)
 	<-stopped
 	next := m.serve()
 	next.settle()
-	if got := newCaller(t, aliceUID, 0).ask(next.pam, sudoAccount("alice")); !got.Allow {
-		t.Errorf("the next agent: %+v\n%s", got, m.log)
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(next.pam, sudoAccount("alice")); !got.Allow {
+		t.Errorf("the next agent: %+v\n%s", got, m.Log)
 	}
 }

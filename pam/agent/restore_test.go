@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 )
@@ -50,29 +51,29 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, addRoles)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
 	b.record = newTestRecord(t, 230, unchanged)
 	s := m.serveWithBroker(b)
 	d := strictDossier(deployment)
 	beat := func(index uint64) {
-		b.sendFrame(api.Frame{Index: at(index), Beat: statement.TimeOf(m.clock.Wall()),
+		b.sendFrame(api.Frame{Index: at(index), Beat: statement.TimeOf(m.Clock.Wall()),
 			Checkpoint: b.record.signed(t, deployment, deployment.LogKey)})
 	}
 	b.sendFrame(api.Frame{Dossier: &d})
 	beat(229)
-	waitFor(t, "the grant open", func() bool { return strings.Contains(m.log.String(), "grant open") })
-	sudo := newCaller(t, aliceUID, 0)
-	if got := sudo.ask(s.pam, sudoAccount("alice")); !got.Allow {
-		t.Fatalf("%+v\n%s", got, m.log)
+	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow {
+		t.Fatalf("%+v\n%s", got, m.Log)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow {
 		t.Fatalf("%+v", got)
 	}
 	proof := signRestore(deployment, nil)
 	b.sendFrame(api.Frame{Restore: &proof})
-	waitFor(t, "the session gone", sudo.isDead)
-	waitFor(t, "the whole list asked for", func() bool { return b.watches() == 2 })
+	hosttest.WaitFor(t, "the session gone", sudo.IsDead)
+	hosttest.WaitFor(t, "the whole list asked for", func() bool { return b.watches() == 2 })
 	if b.watchQueries[1] != "" {
 		t.Errorf("it asked for %q", b.watchQueries[1])
 	}
@@ -81,14 +82,14 @@ func TestRestoreEndsEverySession(t *testing.T) {
 	beat(231)
 	again := dossierAfterRestore(deployment)
 	b.sendFrame(api.Frame{Index: at(232), Dossier: &again})
-	waitFor(t, "what was granted afterwards", func() bool {
-		return newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")).Allow
+	hosttest.WaitFor(t, "what was granted afterwards", func() bool {
+		return hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow
 	})
-	m.wantPresent(d.Stem(), false)
+	m.WantPresent(d.Stem(), false)
 	if got, err := s.Ledger.ByStem(d.Stem()); err == nil {
 		t.Errorf("the old grant is %+v", got)
 	}
-	waitFor(t, "a report of the new epoch", func() bool {
+	hosttest.WaitFor(t, "a report of the new epoch", func() bool {
 		return slices.ContainsFunc(b.reports(), func(r statement.Report) bool { return r.Epoch == 1 })
 	})
 }
@@ -107,9 +108,9 @@ func TestRequestBeforeARestoreNeverOpens(t *testing.T) {
 	}
 	for _, when := range []string{"at once", "after a restart", "after another"} {
 		a.reconcile(t.Context())
-		m.wantPresent(d.Stem(), false)
-		if !strings.Contains(m.log.String(), "before the cluster was restored") {
-			t.Errorf("%s: the journal does not say why\n%s", when, m.log)
+		m.WantPresent(d.Stem(), false)
+		if !strings.Contains(m.Log.String(), "before the cluster was restored") {
+			t.Errorf("%s: the journal does not say why\n%s", when, m.Log)
 		}
 		_ = a.Close()
 		a = m.startAgent()
@@ -202,15 +203,15 @@ func TestThreatOperatorAloneCutsNoHostOff(t *testing.T) {
 	a := m.startAgent()
 	chain := a.Ledger.Facts().Chain
 	beforeCustodians := func(r *statement.Restore) { r.Epoch, r.Policy = 9, chain.Until(1).Ref() }
-	if err := a.TakeRestore(signRestore(m.deployment, beforeCustodians)); !errors.Is(err, ledger.ErrStartOver) {
+	if err := a.TakeRestore(signRestore(m.Deployment, beforeCustodians)); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
 	if err := a.HandleFrame(m.beat(), &ledger.Listing{Whole: true}); err != nil {
 		t.Errorf("a broker that does not show it: %v", err)
 	}
-	guarded := signRestore(m.deployment, func(r *statement.Restore) { r.Created += 9; r.NotAfter += 9 })
+	guarded := signRestore(m.Deployment, func(r *statement.Restore) { r.Created += 9; r.NotAfter += 9 })
 	for _, name := range []statement.Person{"c1", "c2"} {
-		signed, err := statement.SignPayload(statement.KindRestore, guarded.Payload, m.deployment.Keys[name])
+		signed, err := statement.SignPayload(statement.KindRestore, guarded.Payload, m.Deployment.Keys[name])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -249,7 +250,7 @@ func TestBrokerOfAnEarlierEpochIsSkipped(t *testing.T) {
 	stream := &ledger.Listing{Whole: true}
 	stranger := strictDossier(deployment)
 	for what, frame := range map[string]api.Frame{
-		"its beat":  {Index: at(1 << 30), Beat: statement.TimeOf(m.clock.Wall())},
+		"its beat":  {Index: at(1 << 30), Beat: statement.TimeOf(m.Clock.Wall())},
 		"a dossier": {Dossier: &stranger},
 	} {
 		if err := a.HandleFrame(frame, stream); !errors.Is(err, ledger.ErrOldEpoch) {
@@ -321,9 +322,9 @@ func TestRestoredRecordIsComparedWithTheKnownCheckpoint(t *testing.T) {
 			if !errors.Is(err, c.want) || (err == nil) != (c.want == nil) {
 				t.Errorf("%v, want %v", err, c.want)
 			}
-			if alerted := strings.Contains(m.log.String(),
+			if alerted := strings.Contains(m.Log.String(),
 				"A BROKER'S RECORD CONTRADICTS"); alerted != (c.want != nil) {
-				t.Errorf("loud: %v\n%s", alerted, m.log)
+				t.Errorf("loud: %v\n%s", alerted, m.Log)
 			}
 			if warned := slices.ContainsFunc(a.Warnings.All(), func(f finding.Finding) bool {
 				return f.ID == "record_not_believed" && strings.Contains(f.Next, "pim-ssh audit verify")
@@ -396,7 +397,7 @@ func TestOlderPolicyIsNotFollowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
-	m.wantPresent(d.Stem(), false)
+	m.WantPresent(d.Stem(), false)
 	if ref := a.Ledger.Facts().Chain.Ref(); ref.Revision != 2 {
 		t.Errorf("policy revision %d", ref.Revision)
 	}
@@ -412,7 +413,7 @@ func TestTornRestoreStopsGranting(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
-	writeSpoolFile(t, m.spool(), encode(t, proof)[:40], spool.EpochFile)
+	writeSpoolFile(t, m.Spool(), encode(t, proof)[:40], spool.EpochFile)
 	for range 2 { // and a restart does not help
 		a = m.startAgent()
 		d := dossierAfterRestore(deployment)
@@ -429,7 +430,7 @@ func TestTornRestoreStopsGranting(t *testing.T) {
 	if err := a.TakeRestore(proof); !errors.Is(err, ledger.ErrStartOver) {
 		t.Fatal(err)
 	}
-	m.clock.pass(3 * time.Second)
+	m.Clock.Pass(3 * time.Second)
 	if s := a.Snapshot(); s.Halt != nil || s.Host.Restored == 0 {
 		t.Errorf("shown again: %v", s.Halt)
 	}

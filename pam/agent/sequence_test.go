@@ -26,6 +26,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
@@ -36,8 +37,8 @@ import (
 type real struct {
 	t     *testing.T
 	world *brokertest.Deployment
-	clock *setClock
-	log   *journalLines
+	clock *hosttest.FakeClock
+	log   *hosttest.Journal
 	dir   string
 	agent *Agent
 	rand  *mathrand.Rand
@@ -56,7 +57,7 @@ func TestRandomSequences(t *testing.T) {
 	}
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
-	r := &real{t: t, world: brokertest.New(t, nil), clock: &setClock{}, log: &journalLines{}, dir: t.TempDir(),
+	r := &real{t: t, world: brokertest.New(t, nil), clock: &hosttest.FakeClock{}, log: &hosttest.Journal{}, dir: t.TempDir(),
 		rand: mathrand.New(mathrand.NewPCG(seed, 0)),
 		live: map[broker.Stem]broker.Dossier{}, runs: map[broker.Stem][]*exec.Cmd{}}
 	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), HashMachineID("m1"),
@@ -90,7 +91,7 @@ func TestRandomSequences(t *testing.T) {
 func tail(text string) string { return text[max(0, len(text)-4000):] }
 
 func (r *real) spool() *spool.Spool {
-	s, err := spool.NewSpool(filepath.Join(r.dir, "host"), r.log.logger(), r.clock.Wall)
+	s, err := spool.NewSpool(filepath.Join(r.dir, "host"), r.log.Logger(), r.clock.Wall)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -115,12 +116,12 @@ func (r *real) start() {
 	}
 	r.agent, err = New(r.t.Context(), Config{Spool: r.spool(), RunDir: filepath.Join(r.dir, "run"),
 		EnforcingDir: filepath.Join(r.dir, "enforcing"),
-		MachineID:    HashMachineID("m1"), BootID: "boot-1", Clock: r.clock.clock(), Random: rand.Reader,
+		MachineID:    HashMachineID("m1"), BootID: "boot-1", Clock: r.clock.Clock(), Random: rand.Reader,
 		Log: slog.New(slog.NewTextHandler(r.log, nil)),
 		Units: system.Systemd{Hierarchies: trees, Monotonic: monotonic, Sleep: "/usr/bin/sleep",
 			Systemctl: "/usr/bin/systemctl", Rm: "/usr/bin/rm"},
 		Tools:    sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
-		OwnProcs: own, Lookup: lookupUID, Broker: "127.0.0.1:1", HostKeys: hostKeysForTests})
+		OwnProcs: own, Lookup: hosttest.LookupUID, Broker: "127.0.0.1:1", HostKeys: hosttest.ReadHostKeys, NewObserver: newReporter})
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/system"
 )
@@ -17,14 +18,14 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 	m := newMachine(t, d)
 	a, stem, cgroup := m.startWithGrant(d)
 	for _, lives := range []bool{true, false} {
-		sudo := newCaller(t, aliceUID, 0)
+		sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 		placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-			Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo"}, cgroup)
+			Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo"}, cgroup)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !lives {
-			sudo.kill()
+			sudo.Kill()
 		}
 		if err := a.sessions.FinishStart(placed, 0); err != nil {
 			t.Fatal(err)
@@ -49,7 +50,7 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 	if n := len(before.SessionNames()); n != sessions.MaxPrepared {
 		t.Errorf("%d stand ready, want %d", n, sessions.MaxPrepared)
 	}
-	if err := m.units.Close(t.Context(), stem); err != nil {
+	if err := m.Units.Close(t.Context(), stem); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(a.sudoersPath(stem)); err != nil { // its timers do
@@ -58,8 +59,8 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 	a.Ledger.Entries[stem].TimersFor = 0
 	a.reconcile(t.Context())
 	cgroup, _ := a.cgroupOf(stem)
-	sudo := newCaller(t, aliceUID, 0)
-	if _, err := a.sessions.Start(sessions.Session{Stem: stem, Process: system.Process{PID: sudo.cmd.Process.Pid},
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if _, err := a.sessions.Start(sessions.Session{Stem: stem, Process: system.Process{PID: sudo.Cmd.Process.Pid},
 		Service: "sudo"}, cgroup); err != nil {
 		t.Error(err)
 	}

@@ -17,13 +17,12 @@ import (
 	"pim-ssh/pam/wire"
 )
 
-// Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, the principals
-// helper's account on the second about certificates, and everybody on Asks, where people request a command. None
-// answers the others' questions.
+// Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, and the principals
+// helper's account on the second about certificates. Neither answers the other's questions.
 type Sockets struct {
 	PAM        *net.UnixListener
 	Principals *net.UnixListener
-	Asks       *net.UnixListener // of ListenAsks; nil: nobody can ask
+	Status     func() string // the text of the answer when root asks for the status; may be nil
 }
 
 // sudoExchange is how long a question and its answer may take when sudo asks whether its caller may run it. The C
@@ -43,18 +42,19 @@ const quietTime = 25 * time.Millisecond
 // ListenOwn makes the two sockets without systemd. The PAM socket is root's from the first moment; who may connect to
 // the other is widened after it exists, never narrowed.
 func ListenOwn(pamPath, principalsPath string, helperGroup int) (Sockets, error) {
-	pam, err := listen(pamPath, -1, 0o600)
+	pam, err := Listen(pamPath, -1, 0o600)
 	if err != nil {
 		return Sockets{}, err
 	}
-	principals, err := listen(principalsPath, helperGroup, 0o660)
+	principals, err := Listen(principalsPath, helperGroup, 0o660)
 	if err != nil {
 		return Sockets{}, errors.Join(err, pam.Close())
 	}
 	return Sockets{PAM: pam, Principals: principals}, nil
 }
 
-func listen(path string, group int, mode os.FileMode) (*net.UnixListener, error) {
+// Listen makes a socket. A group of -1 is left as it is.
+func Listen(path string, group int, mode os.FileMode) (*net.UnixListener, error) {
 	if err := atomicfile.RemoveNoSync(path); err != nil {
 		return nil, fmt.Errorf("socket: %w", err)
 	}
@@ -76,13 +76,6 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 	errs := make([]error, 2)
 	group.Go(func() { errs[0] = a.serveSocket(ctx, s.PAM, a.mayAskPAM); stop() })
 	group.Go(func() { errs[1] = a.serveSocket(ctx, s.Principals, a.mayAskPrincipals); stop() })
-	if s.Asks != nil {
-		group.Go(func() {
-			if err := a.serveRequests(ctx, s.Asks); err != nil {
-				a.Log.Error("nobody can ask on this host until the agent starts again", "error", err)
-			}
-		})
-	}
 	group.Wait()
 	return errors.Join(errs...)
 }
@@ -90,7 +83,7 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 // serveSocket answers what connects until ctx ends.
 func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *system.Peer) error) error {
 	name := l.Addr().String()
-	d := newListener(l, a.Clock, a.Log.With("socket", name))
+	d := NewListener(l, a.Clock, a.Log.With("socket", name))
 	return d.Serve(ctx, a.handler(ctx, d, may))
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -51,7 +52,7 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 	x.wantSocket(socket, x.first, third)
 
 	x.passSeconds(1800)
-	waitFor(t, "no directory left", func() bool {
+	hosttest.WaitFor(t, "no directory left", func() bool {
 		left, err := os.ReadDir(filepath.Join(x.RunDir, socketsDir))
 		return err == nil && len(left) == 0
 	})

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -65,7 +66,7 @@ func tearStep() int {
 func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	s := m.spool()
+	s := m.Spool()
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	whole := encode(t, d)
 	name, torn := string(d.Stem())+".json", 0
@@ -83,7 +84,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	if countSetAside(t, s) != torn {
 		t.Errorf("%d of %d torn files were kept", countSetAside(t, s), torn)
 	}
-	if n := strings.Count(m.log.String(), "refused and set aside"); n != torn {
+	if n := strings.Count(m.Log.String(), "refused and set aside"); n != torn {
 		t.Errorf("%d of %d were said", n, torn)
 	}
 	writeSpoolFile(t, s, whole, spool.DossierDir, name)
@@ -95,7 +96,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 func TestTornPolicyRevisionStopsGranting(t *testing.T) {
 	t.Parallel()
 	deployment := brokertest.New(t, nil)
-	s := newMachine(t, deployment).spool()
+	s := newMachine(t, deployment).Spool()
 	chain := nextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	if err := s.PutPolicy(chain); err != nil {
 		t.Fatal(err)
@@ -117,7 +118,7 @@ func TestTornPolicyRevisionStopsGranting(t *testing.T) {
 }
 
 func TestTornTombstoneStillEnds(t *testing.T) {
-	s := newMachine(t, brokertest.New(t, nil)).spool()
+	s := newMachine(t, brokertest.New(t, nil)).Spool()
 	request := statement.HashOf([]byte("a request"))
 	whole := encode(t, spool.Tombstone{How: "return", At: brokertest.Now()})
 	for length := range len(whole) + 1 {
@@ -130,7 +131,7 @@ func TestTornTombstoneStillEnds(t *testing.T) {
 }
 
 func TestTimesAndNotesTornAtAnyByte(t *testing.T) {
-	s := newMachine(t, brokertest.New(t, nil)).spool()
+	s := newMachine(t, brokertest.New(t, nil)).Spool()
 	at := brokertest.Now()
 	for _, name := range []string{spool.ContactFile, spool.NewestTimeFile} {
 		whole := []byte(at.String() + "\n")
@@ -154,7 +155,7 @@ func TestTimesAndNotesTornAtAnyByte(t *testing.T) {
 
 func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
 	deployment := brokertest.New(t, nil)
-	s := newMachine(t, deployment).spool()
+	s := newMachine(t, deployment).Spool()
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	if err := s.PutDossier(d); err != nil {
 		t.Fatal(err)
@@ -170,7 +171,7 @@ func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
 
 func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
 	deployment := brokertest.New(t, nil)
-	s := newMachine(t, deployment).spool()
+	s := newMachine(t, deployment).Spool()
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	for sentence, name := range map[string]string{
 		"another grant's stem": strings.Repeat("a", 26) + ".json",
@@ -189,7 +190,7 @@ func TestADossierUnderAnotherNameIsRefused(t *testing.T) {
 func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	s := m.spool()
+	s := m.Spool()
 	two := nextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	if err := s.PutPolicy(two); err != nil {
 		t.Fatal(err)
@@ -199,7 +200,7 @@ func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
-	m.storeDossier(d)
+	m.StoreDossier(d)
 	a := m.startAgent()
 	if a.Ledger.Halt == nil {
 		t.Fatal("granting goes on under the older revision")
@@ -215,7 +216,7 @@ func TestALostRevisionStopsGrantingUntilItIsBack(t *testing.T) {
 
 func TestAForkStopsGrantingForGood(t *testing.T) {
 	deployment := brokertest.New(t, nil)
-	s := newMachine(t, deployment).spool()
+	s := newMachine(t, deployment).Spool()
 	one := nextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	other := nextRevision(deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "bob"} })
 	if err := s.PutPolicy(one); err != nil {
@@ -230,7 +231,7 @@ func TestAForkStopsGrantingForGood(t *testing.T) {
 }
 
 func TestInvalidForkEvidenceIsIgnored(t *testing.T) {
-	s := newMachine(t, brokertest.New(t, nil)).spool()
+	s := newMachine(t, brokertest.New(t, nil)).Spool()
 	foreign := brokertest.New(t, nil)
 	writeSpoolFile(t, s, encode(t, foreign.Chain.Proofs()[0]), spool.ForkDir, spool.PolicyName(1))
 	writeSpoolFile(t, s, []byte("{"), spool.ForkDir, spool.PolicyName(2))
@@ -284,7 +285,7 @@ func TestEnrolRefuses(t *testing.T) {
 	}
 	for sentence, edit := range cases {
 		t.Run(sentence, func(t *testing.T) {
-			s, err := spool.NewSpool(t.TempDir(), (&journalLines{}).logger(), time.Now)
+			s, err := spool.NewSpool(t.TempDir(), (&hosttest.Journal{}).Logger(), time.Now)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -303,10 +304,10 @@ func TestEnrolRefuses(t *testing.T) {
 func TestEnrolTwiceIsRefused(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	if _, err := m.spool().Enrol(d.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err == nil {
+	if _, err := m.Spool().Enrol(d.HostToken("db2", nil), HashMachineID("m1"), rand.Reader); err == nil {
 		t.Error("a second token replaced the first")
 	}
-	if c := loadSpool(t, m.spool()); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {
+	if c := loadSpool(t, m.Spool()); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {
 		t.Errorf("host is %v", c.Enrolment.Host)
 	}
 }
@@ -326,10 +327,10 @@ func TestAnEndedDossierIsEndedForEver(t *testing.T) {
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 	ended := d
 	ended.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
-	m.storeDossier(ended)
-	loadSpool(t, m.spool())
-	m.storeDossier(d)
+	m.StoreDossier(ended)
+	loadSpool(t, m.Spool())
+	m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	m.wantPresent(d.Stem(), false)
+	m.WantPresent(d.Stem(), false)
 }

@@ -159,7 +159,7 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 // move, so that none can end between the last look and the session's being known, and the caller is looked at once more
 // after it.
 func (a *Agent) moveIntoUnit(views []ledger.View, s sessions.Session, p *system.Peer) verdict {
-	if !a.isEnforcing() {
+	if !a.IsEnforcing() {
 		return verdict{allow: true} // an observing host moves nobody
 	}
 	for _, v := range views { // the loop alone locks them for writing, one at a time: no two of us wait for each other
@@ -198,8 +198,7 @@ func (a *Agent) moveIntoUnit(views []ledger.View, s sessions.Session, p *system.
 func (a *Agent) finishStart(v ledger.View, s sessions.Session, p *system.Peer) {
 	start := uint64(0)
 	if !s.IsPending() {
-		a.Reports.SessionOpened(s)
-		a.sudoRuns.SessionStarted(s)
+		a.observer.SessionOpened(s)
 		if process, err := p.Process(); err == nil {
 			start = process.Start
 		}
@@ -229,8 +228,7 @@ func (a *Agent) sessionBegan(s sessions.Session, q *wire.Begun) {
 			"why", err)
 		return
 	}
-	a.Reports.SessionOpened(s)
-	a.sudoRuns.SessionStarted(s)
+	a.observer.SessionOpened(s)
 	if err := a.sessions.Save(s.N); err != nil {
 		a.Log.Error("session not recorded", "session", s.Name(), "error", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
@@ -28,8 +29,8 @@ func serveWithGrant(t *testing.T) (*serving, broker.Stem) {
 	t.Helper()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
 	return s, stem
@@ -38,25 +39,25 @@ func serveWithGrant(t *testing.T) (*serving, broker.Stem) {
 // wantSessionReports waits until the journal has so many openings and closings of sessions, and then checks that it has
 // no more.
 func (s *serving) wantSessionReports(opened, closed int) {
-	s.m.t.Helper()
-	count := func(what string) int { return strings.Count(s.m.log.String(), `msg="session `+what) }
-	waitFor(s.m.t, fmt.Sprintf("%d sessions opened, %d closed", opened, closed), func() bool {
+	s.m.T.Helper()
+	count := func(what string) int { return strings.Count(s.m.Log.String(), `msg="session `+what) }
+	hosttest.WaitFor(s.m.T, fmt.Sprintf("%d sessions opened, %d closed", opened, closed), func() bool {
 		return count("opened") >= opened && count("closed") >= closed
 	})
 	s.settle()
-	waitFor(s.m.t, "all reports written", func() bool { return len(s.Reports.Queue) == 0 })
+	s.Reports.Flush()
 	if count("opened") != opened || count("closed") != closed {
-		s.m.t.Errorf("%d sessions opened and %d closed, want %d and %d\n%s", count("opened"), count("closed"), opened,
-			closed, s.m.log)
+		s.m.T.Errorf("%d sessions opened and %d closed, want %d and %d\n%s", count("opened"), count("closed"), opened,
+			closed, s.m.Log)
 	}
 }
 
 // waitNothingLeft waits until no session is known, recorded or in a cgroup of the unit, except the cgroups prepared for
 // the next sessions.
 func (s *serving) waitNothingLeft(stem broker.Stem) {
-	s.m.t.Helper()
+	s.m.T.Helper()
 	cgroup, _ := s.cgroupOf(stem)
-	waitFor(s.m.t, "nothing left", func() bool {
+	hosttest.WaitFor(s.m.T, "nothing left", func() bool {
 		s.settle()
 		records, err := os.ReadDir(filepath.Join(s.RunDir, sessionsDir))
 		return err == nil && len(records) == 0 && len(s.sessions.OfGrant(stem)) == 0 &&
@@ -64,36 +65,30 @@ func (s *serving) waitNothingLeft(stem broker.Stem) {
 	})
 }
 
-func (c *callerProcess) kill() {
-	c.t.Helper()
-	_ = c.cmd.Process.Kill()
-	_ = c.cmd.Wait()
-}
-
 func TestAccountQuestionStartsTheSession(t *testing.T) {
 	t.Parallel()
 	s, stem := serveWithGrant(t)
-	sudo := newCaller(t, aliceUID, 0)
-	got := sudo.ask(s.pam, sudoAccount("alice"))
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	got := sudo.Ask(s.pam, sudoAccount("alice"))
 	if want := (wire.Answer{Allow: true, Seconds: got.Seconds, Session: stem.Unit() + "/s-1",
 		RunAs: "postgres root"}); got != want || got.Seconds == 0 {
 		t.Fatalf("%+v, want %+v", got, want)
 	}
-	if !strings.Contains(sudo.cgroups(), "/"+got.Session+"\n") {
-		t.Fatalf("said to be in %s, is in %s", got.Session, sudo.cgroups())
+	if !strings.Contains(sudo.Cgroups(), "/"+got.Session+"\n") {
+		t.Fatalf("said to be in %s, is in %s", got.Session, sudo.Cgroups())
 	}
-	sudo.beginSession("postgres")
-	waitFor(t, "it begun", func() bool { return !s.sessions.OfGrant(stem)[0].IsPending() })
-	if of := s.sessions.OfGrant(stem)[0]; of.Account != "postgres" || of.Process.PID != sudo.cmd.Process.Pid {
+	sudo.BeginSession("postgres")
+	hosttest.WaitFor(t, "it begun", func() bool { return !s.sessions.OfGrant(stem)[0].IsPending() })
+	if of := s.sessions.OfGrant(stem)[0]; of.Account != "postgres" || of.Process.PID != sudo.Cmd.Process.Pid {
 		t.Errorf("%+v", of)
 	}
 	s.wantSessionReports(1, 0)
-	sudo.closeConnection() // PAM ends, and what the run left in the background may live on
+	sudo.CloseConnection() // PAM ends, and what the run left in the background may live on
 	s.wantSessionReports(1, 1)
 	if s.settle(); len(s.sessions.OfGrant(stem)) != 1 {
 		t.Error("forgotten while something of it lives")
 	}
-	sudo.kill()
+	sudo.Kill()
 	s.waitNothingLeft(stem)
 	s.wantSessionReports(1, 1)
 }
@@ -103,11 +98,11 @@ func TestAccountQuestionStartsTheSession(t *testing.T) {
 func TestPendingSessionThatEndsIsNotReported(t *testing.T) {
 	s, stem := serveWithGrant(t)
 	for range 40 {
-		list := newCaller(t, aliceUID, 0)
-		if got := list.ask(s.pam, sudoAccount("alice")); got.Session == "" {
-			t.Fatalf("%+v\n%s", got, s.m.log)
+		list := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+		if got := list.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
+			t.Fatalf("%+v\n%s", got, s.m.Log)
 		}
-		list.kill()
+		list.Kill()
 	}
 	s.wantSessionReports(0, 0)
 	s.waitNothingLeft(stem)
@@ -117,16 +112,16 @@ func TestPendingSessionThatEndsIsNotReported(t *testing.T) {
 func TestShortRunIsReported(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	m.enforce()
+	m.Enforce()
 	a, stem, cgroup := m.startWithGrant(deployment)
-	sudo := newCaller(t, aliceUID, 0)
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-		Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
+		Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
 	if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
 		t.Fatal(err)
 	}
-	sudo.kill()
-	waitFor(t, "its cgroup gone", func() bool {
+	sudo.Kill()
+	hosttest.WaitFor(t, "its cgroup gone", func() bool {
 		a.reconcile(t.Context())
 		return !slices.Contains(cgroup.SessionNames(), placed.Name())
 	})
@@ -135,16 +130,16 @@ func TestShortRunIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.watchSession(t.Context(), ours, placed)
-	for _, want := range []statement.ReportWhat{statement.SessionOpened, statement.SessionClosed} {
-		if len(a.Reports.Queue) == 0 {
-			t.Fatalf("nobody reports %s\n%s", want, m.log)
+	for i, want := range []statement.ReportWhat{statement.SessionOpened, statement.SessionClosed} {
+		if len(m.reportsOf(a)) <= i {
+			t.Fatalf("nobody reports %s\n%s", want, m.Log)
 		}
-		if got := <-a.Reports.Queue; got.What != want || got.Account != "postgres" || got.Session != placed.Name() {
+		if got := m.reportsOf(a)[i]; got.What != want || got.Account != "postgres" || got.Session != placed.Name() {
 			t.Errorf("%+v, want %s", got, want)
 		}
 	}
-	if a.reconcile(t.Context()); len(a.sessions.OfGrant(stem)) != 0 || len(a.Reports.Queue) != 0 {
-		t.Errorf("known %+v, %d reports more", a.sessions.OfGrant(stem), len(a.Reports.Queue))
+	if a.reconcile(t.Context()); len(a.sessions.OfGrant(stem)) != 0 || len(m.reportsOf(a)) != 2 {
+		t.Errorf("known %+v, %d reports", a.sessions.OfGrant(stem), len(m.reportsOf(a)))
 	}
 }
 
@@ -172,56 +167,56 @@ func socketPair(t *testing.T) (ours, theirs *net.UnixConn) {
 func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
-		say     func(s *serving, sudo *callerProcess) *callerProcess
+		say     func(s *serving, sudo *hosttest.Caller) *hosttest.Caller
 		reports int
 		said    string // in the journal
 	}{
-		"nothing": {say: func(_ *serving, sudo *callerProcess) *callerProcess { return sudo }},
-		"that it began": {say: func(_ *serving, sudo *callerProcess) *callerProcess {
-			sudo.beginSession("postgres")
+		"nothing": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller { return sudo }},
+		"that it began": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
+			sudo.BeginSession("postgres")
 			return sudo
 		}, reports: 1},
-		"that twice": {say: func(_ *serving, sudo *callerProcess) *callerProcess {
-			sudo.beginSession("postgres")
-			sudo.beginSession("root")
+		"that twice": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
+			sudo.BeginSession("postgres")
+			sudo.BeginSession("root")
 			return sudo
 		}, reports: 1, said: "unexpected message from a session"},
-		"as nobody": {say: func(_ *serving, sudo *callerProcess) *callerProcess { sudo.beginSession(""); return sudo },
+		"as nobody": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller { sudo.BeginSession(""); return sudo },
 			said: "cannot begin"},
-		"as two lines": {say: func(_ *serving, sudo *callerProcess) *callerProcess {
-			sudo.beginSession("root\nroot")
+		"as two lines": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
+			sudo.BeginSession("root\nroot")
 			return sudo
 		}, said: "cannot begin"},
-		"another question": {say: func(_ *serving, sudo *callerProcess) *callerProcess {
-			sudo.ask("line", sudoOpen("alice", "postgres"))
+		"another question": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
+			sudo.Ask("line", sudoOpen("alice", "postgres"))
 			return sudo
 		}, said: "unexpected message from a session"},
-		"the same, first on a connection": {say: func(s *serving, _ *callerProcess) *callerProcess {
-			root := newCaller(s.m.t, 0, 0)
-			root.ask(s.pam, &wire.Begun{User: "postgres"})
+		"the same, first on a connection": {say: func(s *serving, _ *hosttest.Caller) *hosttest.Caller {
+			root := hosttest.NewCaller(s.m.T, 0, 0)
+			root.Ask(s.pam, &wire.Begun{User: "postgres"})
 			return root
 		}, said: "on PAM's socket"},
-		"the same, on a connection that placed nobody": {say: func(s *serving, _ *callerProcess) *callerProcess {
-			erin := newCaller(s.m.t, erinUID, 0)
-			erin.ask(s.pam, sudoAccount("erin"))
-			erin.beginSession("postgres")
+		"the same, on a connection that placed nobody": {say: func(s *serving, _ *hosttest.Caller) *hosttest.Caller {
+			erin := hosttest.NewCaller(s.m.T, hosttest.ErinUID, 0)
+			erin.Ask(s.pam, sudoAccount("erin"))
+			erin.BeginSession("postgres")
 			return erin
 		}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			s, stem := serveWithGrant(t)
-			sudo := newCaller(t, aliceUID, 0)
-			sudo.ask(s.pam, sudoAccount("alice"))
+			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+			sudo.Ask(s.pam, sudoAccount("alice"))
 			sender := c.say(s, sudo)
 			s.wantSessionReports(c.reports, 0)
-			if in := strings.Contains(sender.cgroups(), stem.Unit()); in != (sender == sudo) {
+			if in := strings.Contains(sender.Cgroups(), stem.Unit()); in != (sender == sudo) {
 				t.Errorf("in the unit: %v", in)
 			}
 			if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].IsPending() != (c.reports == 0) {
 				t.Errorf("%+v", of)
 			}
-			sudo.kill()
-			waitFor(t, "it in the journal", func() bool { return strings.Contains(s.m.log.String(), c.said) })
+			sudo.Kill()
+			hosttest.WaitFor(t, "it in the journal", func() bool { return strings.Contains(s.m.Log.String(), c.said) })
 			s.wantSessionReports(c.reports, c.reports)
 			s.waitNothingLeft(stem)
 		})
@@ -231,17 +226,17 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 // `sudo -b` begins in a child, which has the connection from its parent and outlives it.
 func TestBackgroundRunLastsUntilItsLastProcessHangsUp(t *testing.T) {
 	s, stem := serveWithGrant(t)
-	parent, child := newCaller(t, aliceUID, 0), newCaller(t, aliceUID, 0)
-	parent.ask(s.pam, sudoAccount("alice"))
+	parent, child := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	parent.Ask(s.pam, sudoAccount("alice"))
 	cgroup, _ := s.cgroupOf(stem)
 	for _, dir := range cgroup.Child("s-1").Dirs { // as a fork is
-		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), fmt.Append(nil, child.cmd.Process.Pid),
+		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), fmt.Append(nil, child.Cmd.Process.Pid),
 			0); err != nil {
 			t.Fatal(err)
 		}
 	}
 	line := duplicateConnection(t, parent)
-	parent.kill()
+	parent.Kill()
 	s.settle()
 	if err := wire.WriteQuestion(line, &wire.Begun{User: "postgres"}); err != nil {
 		t.Fatal(err)
@@ -251,20 +246,20 @@ func TestBackgroundRunLastsUntilItsLastProcessHangsUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.wantSessionReports(1, 1)
-	child.kill()
+	child.Kill()
 	s.waitNothingLeft(stem)
 }
 
 // duplicateConnection returns a duplicate of a caller's last connection.
-func duplicateConnection(t *testing.T, c *callerProcess) *os.File {
+func duplicateConnection(t *testing.T, c *hosttest.Caller) *os.File {
 	t.Helper()
-	pidfd, err := unix.PidfdOpen(c.cmd.Process.Pid, 0)
+	pidfd, err := unix.PidfdOpen(c.Cmd.Process.Pid, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unix.Close(pidfd)
 	for number := range 64 {
-		link, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", c.cmd.Process.Pid, number))
+		link, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", c.Cmd.Process.Pid, number))
 		if err != nil || !strings.HasPrefix(link, "socket:") {
 			continue
 		}
@@ -287,7 +282,7 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 		end func(s *serving, first, other broker.Dossier) error
 	}{
 		"the window of the first is over": {func(s *serving, _, _ broker.Dossier) error {
-			s.m.clock.pass(601 * time.Second)
+			s.m.Clock.Pass(601 * time.Second)
 			return nil
 		}},
 		"the first is revoked": {func(s *serving, first, _ broker.Dossier) error {
@@ -300,24 +295,24 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, nil)
 			m := newMachine(t, d)
-			m.enforce()
+			m.Enforce()
 			first := d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
 			other := d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
-			stem := m.storeDossier(first)
-			m.storeDossier(other)
+			stem := m.StoreDossier(first)
+			m.StoreDossier(other)
 			s := m.serve()
 			s.settle()
 			s.settle()
-			sudo := newCaller(t, aliceUID, 0)
-			if got := sudo.ask(s.pam, sudoAccount("alice")); got.Session != stem.Unit()+"/s-1" &&
+			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+			if got := sudo.Ask(s.pam, sudoAccount("alice")); got.Session != stem.Unit()+"/s-1" &&
 				got.Session != stem.Unit()+"/s-2" {
-				t.Fatalf("%+v\n%s", got, m.log)
+				t.Fatalf("%+v\n%s", got, m.Log)
 			}
 			if err := c.end(s, first, other); err != nil {
 				t.Fatal(err)
 			}
 			s.Wake.Set()
-			waitFor(t, "the run gone", sudo.isDead)
+			hosttest.WaitFor(t, "the run gone", sudo.IsDead)
 			s.wantSessionReports(0, 0)
 		})
 	}
@@ -329,15 +324,15 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, nil)
 			m := newMachine(t, d)
-			m.enforce()
-			stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+			m.Enforce()
+			stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			a.reconcile(t.Context())
-			sudo := newCaller(t, aliceUID, 0)
+			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 			cgroup, _ := a.cgroupOf(stem)
 			placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
-				Process: system.Process{PID: sudo.cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
+				Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
 			if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
 				t.Fatal(err)
 			}
@@ -349,10 +344,10 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			}
 			s := m.serve()
 			s.settle()
-			if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].IsPending() == begun || sudo.isDead() {
-				t.Fatalf("dead %v, known %+v\n%s", sudo.isDead(), of, m.log)
+			if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].IsPending() == begun || sudo.IsDead() {
+				t.Fatalf("dead %v, known %+v\n%s", sudo.IsDead(), of, m.Log)
 			}
-			sudo.kill()
+			sudo.Kill()
 			s.waitNothingLeft(stem)
 			if begun {
 				s.wantSessionReports(0, 1) // the opening was its predecessor's to tell
@@ -367,28 +362,28 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 func TestStoppingAgentClosesNoSession(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
-	var sudo *callerProcess
+	m.Enforce()
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	var sudo *hosttest.Caller
 	t.Run("until it stops", func(t *testing.T) {
-		m.t = t
+		m.T = t
 		s := m.serve()
 		s.settle()
-		sudo = newCaller(m.units.t, aliceUID, 0)
-		sudo.ask(s.pam, sudoAccount("alice"))
-		sudo.beginSession("postgres")
+		sudo = hosttest.NewCaller(m.Units.T, hosttest.AliceUID, 0)
+		sudo.Ask(s.pam, sudoAccount("alice"))
+		sudo.BeginSession("postgres")
 		s.wantSessionReports(1, 0)
 	})
-	m.t = t
-	if strings.Contains(m.log.String(), "session closed") {
-		t.Error(m.log)
+	m.T = t
+	if strings.Contains(m.Log.String(), "session closed") {
+		t.Error(m.Log)
 	}
 	s := m.serve()
 	s.settle()
 	if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].Account != "postgres" {
 		t.Errorf("%+v", of)
 	}
-	sudo.kill()
+	sudo.Kill()
 	s.wantSessionReports(1, 1)
 	s.waitNothingLeft(stem)
 }
@@ -398,19 +393,19 @@ func TestStoppingAgentClosesNoSession(t *testing.T) {
 func TestPendingSessionIsJudgedAgainOnOpen(t *testing.T) {
 	t.Parallel()
 	s, stem := serveWithGrant(t)
-	sudo := newCaller(t, aliceUID, 0)
-	sudo.ask(s.pam, sudoAccount("alice"))
-	if got := sudo.ask(s.pam, sudoOpen("alice", "mallory")); got.Allow {
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	sudo.Ask(s.pam, sudoAccount("alice"))
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "mallory")); got.Allow {
 		t.Errorf("%+v", got)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("erin", "postgres")); got.Allow {
+	if got := sudo.Ask(s.pam, sudoOpen("erin", "postgres")); got.Allow {
 		t.Errorf("%+v", got)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow || got.Session != "" {
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "postgres")); !got.Allow || got.Session != "" {
 		t.Errorf("%+v", got)
 	}
 	s.wantSessionReports(1, 0)
-	sudo.kill()
+	sudo.Kill()
 	s.wantSessionReports(1, 1)
 	s.waitNothingLeft(stem)
 }
@@ -427,20 +422,20 @@ func TestLongListOfAccountsIsLeftOut(t *testing.T) {
 		doc.Roles["db-admin"] = role
 	})
 	m := newMachine(t, deployment)
-	m.enforce()
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(deployment))
+	m.Enforce()
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(deployment))
 	s := m.serve()
 	s.settle()
-	sudo := newCaller(t, aliceUID, 0)
-	if got := sudo.ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session != "" || got.RunAs != "" ||
-		!strings.Contains(sudo.cgroups(), stem.Unit()) {
-		t.Errorf("%+v in %s\n%s", got, sudo.cgroups(), m.log)
+	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
+	if got := sudo.Ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session != "" || got.RunAs != "" ||
+		!strings.Contains(sudo.Cgroups(), stem.Unit()) {
+		t.Errorf("%+v in %s\n%s", got, sudo.Cgroups(), m.Log)
 	}
-	if got := sudo.ask(s.pam, sudoOpen("alice", "account-number-7")); !got.Allow ||
-		!strings.Contains(sudo.cgroups(), stem.Unit()) {
-		t.Errorf("%+v in %s", got, sudo.cgroups())
+	if got := sudo.Ask(s.pam, sudoOpen("alice", "account-number-7")); !got.Allow ||
+		!strings.Contains(sudo.Cgroups(), stem.Unit()) {
+		t.Errorf("%+v in %s", got, sudo.Cgroups())
 	}
-	sudo.kill()
+	sudo.Kill()
 	s.waitNothingLeft(stem)
 }
 
@@ -450,23 +445,23 @@ func TestAccountQuestionMovesNobodyWithoutAGrant(t *testing.T) {
 		real      int
 		user      string
 	}{
-		"on a host that observes":    {false, aliceUID, "alice"},
+		"on a host that observes":    {false, hosttest.AliceUID, "alice"},
 		"an exempt account":          {true, 61020, "backup"},
-		"somebody without any grant": {true, erinUID, "erin"},
+		"somebody without any grant": {true, hosttest.ErinUID, "erin"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			d := brokertest.New(t, nil)
 			m := newMachine(t, d)
 			if c.enforcing {
-				m.enforce()
+				m.Enforce()
 			}
-			m.storeDossier(dbAdminDossier("alice", "db1")(d))
+			m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 			s := m.serve()
 			s.settle()
-			sudo := newCaller(t, c.real, 0)
-			if got := sudo.ask(s.pam, sudoAccount(c.user)); got.Session != "" || got.RunAs != "" ||
-				strings.Contains(sudo.cgroups(), "pim-g-") {
-				t.Errorf("%+v in %s", got, sudo.cgroups())
+			sudo := hosttest.NewCaller(t, c.real, 0)
+			if got := sudo.Ask(s.pam, sudoAccount(c.user)); got.Session != "" || got.RunAs != "" ||
+				strings.Contains(sudo.Cgroups(), "pim-g-") {
+				t.Errorf("%+v in %s", got, sudo.Cgroups())
 			}
 		})
 	}

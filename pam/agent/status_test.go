@@ -6,6 +6,8 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/health"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/wire"
 )
 
@@ -13,27 +15,27 @@ import (
 // refused, and the refusal is not reported.
 func TestStatus(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
-	m.enforce()
+	m.Enforce()
 	s := m.serve()
 	s.settle()
 	allowSocket(t, s.pam)
 	allowSocket(t, s.principals)
-	root := newCaller(t, 0, 0)
+	root := hosttest.NewCaller(t, 0, 0)
 	for _, findings := range [][]finding.Finding{nil, wayPast} {
-		s.setFindings(findings)
-		got := root.ask(s.pam, &wire.Status{})
-		status, err := ParseStatus(got.Text)
+		s.SetFindings(findings)
+		got := root.Ask(s.pam, &wire.Status{})
+		status, err := health.ParseStatus(got.Text)
 		if err != nil || got.Allow || status.Revision != 1 || !status.Granting || status.Why != "" {
 			t.Errorf("%+v, %+v, %v", got, status, err)
 		}
 	}
-	for socket, uid := range map[string]int{s.pam: aliceUID, s.principals: 0} {
-		if got := newCaller(t, uid, uid).ask(socket, &wire.Status{}); got.Text != "" {
+	for socket, uid := range map[string]int{s.pam: hosttest.AliceUID, s.principals: 0} {
+		if got := hosttest.NewCaller(t, uid, uid).Ask(socket, &wire.Status{}); got.Text != "" {
 			t.Errorf("uid %d hears %+v", uid, got)
 		}
 	}
-	if got := root.ask(s.pam, &wire.Account{Service: "login", User: "postgres", RHost: DoctorRemoteHost}); got.Allow ||
-		strings.Contains(m.log.String(), "postgres") {
-		t.Errorf("%+v\n%s", got, m.log)
+	if got := root.Ask(s.pam, &wire.Account{Service: "login", User: "postgres", RHost: DoctorRemoteHost}); got.Allow ||
+		strings.Contains(m.Log.String(), "postgres") {
+		t.Errorf("%+v\n%s", got, m.Log)
 	}
 }

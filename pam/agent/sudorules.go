@@ -82,7 +82,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, e *ledger.En
 
 // retryRules sets when the agent writes a grant's rules again after an error.
 func (a *Agent) retryRules(e *ledger.Entry, g broker.Grant, err error) {
-	a.readiness.unwritten.Store(&grantFailure{g.Stem, err})
+	a.progress.unwritten.Store(&grantFailure{g.Stem, err})
 	e.Failures++
 	e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
 	a.Log.Error("sudo rules are not as they should be, trying again", "grant", g.ID, "error", err)
@@ -182,9 +182,9 @@ func (a *Agent) checkRulesUsed(live []ledger.View, name statement.Account, uid u
 	return nil
 }
 
-// sudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
+// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
 // returns none for a shared account in which several people hold one.
-func (a *Agent) sudoGrantOf(name string) (broker.Stem, bool) {
+func (a *Agent) SudoGrantOf(name string) (broker.Stem, bool) {
 	host := a.Ledger.Facts().Host
 	found := slices.DeleteFunc(a.Ledger.Grants(), func(v ledger.View) bool {
 		return string(v.SudoCaller()) != name || len(v.Sudo) == 0 || ledger.NotForHost(v.Grant, host) != nil

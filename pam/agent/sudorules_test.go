@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 )
 
@@ -21,32 +22,32 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 		doc.Roles["root"] = root
 	})
 	m := newMachine(t, d)
-	m.enforce()
-	strict := m.storeDossier(d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol"))
+	m.Enforce()
+	strict := m.StoreDossier(d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol"))
 	s := m.serve()
 	if err := s.TakeBeat(s.Clock.Now()); err != nil {
 		t.Fatal(err)
 	}
-	m.waitPresent(strict, true)
-	m.clock.pass(20 * time.Second)
+	m.WaitPresent(strict, true)
+	m.Clock.Pass(20 * time.Second)
 	s.settle()
-	m.wantPresent(strict, true) // alone, its rule is what lets PAM say why not
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); got.Allow ||
+	m.WantPresent(strict, true) // alone, its rule is what lets PAM say why not
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); got.Allow ||
 		!strings.Contains(got.Text, "try: pim-ssh host list") {
 		t.Errorf("under the stale role: %+v", got)
 	}
-	live := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	live := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s.reloadSpool()
-	m.waitPresent(live, true)
-	waitFor(t, "the stale role's rule gone", func() bool {
-		unit, sudoers, _ := m.present(strict)
+	m.WaitPresent(live, true)
+	hosttest.WaitFor(t, "the stale role's rule gone", func() bool {
+		unit, sudoers, _ := m.Present(strict)
 		return unit && !sudoers
 	})
 	if err := s.TakeBeat(s.Clock.Now()); err != nil {
 		t.Fatal(err)
 	}
-	m.waitPresent(strict, true)
-	m.waitPresent(live, true)
+	m.WaitPresent(strict, true)
+	m.WaitPresent(live, true)
 }
 
 // Attack: alice stops her sudo after root's rule has let it in and before it asks PAM, and has it go on when she holds
@@ -54,34 +55,34 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	root := d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol")
-	stem := m.storeDossier(root)
+	stem := m.StoreDossier(root)
 	s := m.serve()
-	m.waitPresent(stem, true)
-	waiting := newCaller(t, aliceUID, 0)
+	m.WaitPresent(stem, true)
+	waiting := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	if err := s.TakeEnded(root.Request.Hash(),
 		spool.Tombstone{How: spool.EndedHow(broker.EndedByRevoke), At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	m.waitPresent(stem, false)
-	lesser := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.WaitPresent(stem, false)
+	lesser := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s.reloadSpool()
-	m.waitPresent(lesser, true)
+	m.WaitPresent(lesser, true)
 	s.settle()
-	if got := waiting.ask(s.pam, sudoAccount("alice")); got.Allow || !strings.Contains(got.Text, "type it again") {
-		t.Errorf("%+v, in %s", got, waiting.cgroups())
+	if got := waiting.Ask(s.pam, sudoAccount("alice")); got.Allow || !strings.Contains(got.Text, "type it again") {
+		t.Errorf("%+v, in %s", got, waiting.Cgroups())
 	}
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow {
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Errorf("typed again: %+v", got)
 	}
 	s.stop()
 	next := m.serve()
 	next.settle()
-	if got := newCaller(t, aliceUID, 0).ask(next.pam, sudoAccount("alice")); !got.Allow {
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(next.pam, sudoAccount("alice")); !got.Allow {
 		t.Errorf("typed under the next agent: %+v", got)
 	}
-	if got := waiting.ask(next.pam, sudoAccount("alice")); got.Allow {
+	if got := waiting.Ask(next.pam, sudoAccount("alice")); got.Allow {
 		t.Errorf("the next agent has forgotten: %+v", got)
 	}
 }
@@ -90,8 +91,8 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
-	m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	m.Enforce()
+	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	c := m.config()
 	c.Exempt = func() []statement.Account { return []statement.Account{"backup", "alice"} }
 	a, err := New(t.Context(), c)
@@ -100,10 +101,10 @@ func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
 	}
 	s := m.serveAgent(a)
 	s.settle()
-	if got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session == "" {
+	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session == "" {
 		t.Errorf("%+v", got)
 	}
-	if got := newCaller(t, erinUID, 0).ask(s.pam, sudoAccount("erin")); got.Allow {
+	if got := hosttest.NewCaller(t, hosttest.ErinUID, 0).Ask(s.pam, sudoAccount("erin")); got.Allow {
 		t.Errorf("erin: %+v", got)
 	}
 }

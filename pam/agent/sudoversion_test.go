@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/wire"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestOldSudoStartsNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	m.visudo = filepath.Join(t.TempDir(), "visudo")
 	version := func(command string) {
 		t.Helper()
@@ -28,29 +29,29 @@ func TestOldSudoStartsNothing(t *testing.T) {
 		}
 	}
 	version("echo visudo version 1.9.5")
-	stem := m.storeDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
-	m.waitPresent(stem, true)
+	m.WaitPresent(stem, true)
 	refused := func(want bool) {
 		t.Helper()
-		got := newCaller(t, aliceUID, 0).ask(s.pam, sudoAccount("alice"))
+		got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
 		if got.Allow == want || want && !strings.Contains(got.Text, "sudo is 1.9.5") {
-			t.Errorf("%+v, want refused %v\n%s", got, want, m.log)
+			t.Errorf("%+v, want refused %v\n%s", got, want, m.Log)
 		}
-		if got := newCaller(t, 0, 0).ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); !got.Allow {
+		if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); !got.Allow {
 			t.Errorf("nobody can log in: %+v", got)
 		}
 	}
 	refused(true)
 	version("false")
-	s.checkSudoVersion(t.Context())
+	s.CheckSudoVersion(t.Context())
 	refused(true)
 	version("echo visudo version 1.9.13")
-	s.checkSudoVersion(t.Context())
+	s.CheckSudoVersion(t.Context())
 	s.settle()
 	refused(false)
 	version("false")
-	s.checkSudoVersion(t.Context())
+	s.CheckSudoVersion(t.Context())
 	refused(false)
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 )
 
@@ -84,7 +85,7 @@ func (s *testTerminal) output() string {
 // moveTo moves the terminal's process into a session of a unit.
 func (s *testTerminal) moveTo(t *testing.T, unit system.Cgroup, session string) *testTerminal {
 	t.Helper()
-	if err := moveProcess(unit.Child(session), s.cmd.Process.Pid); err != nil {
+	if err := hosttest.MoveProcess(unit.Child(session), s.cmd.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -100,14 +101,14 @@ func (s *testTerminal) device(t *testing.T) Device {
 }
 
 func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
-	u := newCgroupUnits(t)
+	u := hosttest.NewCgroupUnits(t)
 	unit := openUnit(t, u, stemForTests)
 	one, two, other := newTestTerminal(t, nil, "/bin/sleep", "600"), newTestTerminal(t, nil, "/bin/sleep", "600"),
 		newTestTerminal(t, nil, "/bin/sleep", "600")
 	one.moveTo(t, unit, "s-1").startReading()
 	two.moveTo(t, unit, "s-2").startReading()
 	other.startReading()
-	if err := moveProcess(unit.Child("s-3"), startShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
+	if err := hosttest.MoveProcess(unit.Child("s-3"), startShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
 		t.Fatal(err)
 	}
 	found := DevicesOf(ProcessesIn([]system.Cgroup{unit}))
@@ -119,18 +120,18 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "both were told", func() bool {
+	hosttest.WaitFor(t, "both were told", func() bool {
 		return one.output() == "\r\nsoon\r\n" && two.output() == "\r\nsoon\r\n"
 	})
 	if err := other.device(t).Write("last"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the third shows its own line", func() bool { return other.output() == "\r\nlast\r\n" })
+	hosttest.WaitFor(t, "the third shows its own line", func() bool { return other.output() == "\r\nlast\r\n" })
 }
 
 // sudo copies the output of its command's terminal to the outer one, so only the outer one gets the line.
 func TestInnerTerminalGetsNoLine(t *testing.T) {
-	u := newCgroupUnits(t)
+	u := hosttest.NewCgroupUnits(t)
 	unit := openUnit(t, u, stemForTests)
 	outer := newTestTerminal(t, nil, "/bin/sh", "-c",
 		"read x; exec script -qfc 'echo begun; exec sleep 600' /dev/null").moveTo(t,
@@ -139,7 +140,7 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 	if _, err := outer.master.WriteString("\n"); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.output(), "begun") })
+	hosttest.WaitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.output(), "begun") })
 	devices := map[Device]bool{}
 	for _, m := range ProcessesIn([]system.Cgroup{unit}) {
 		devices[Device(m.Terminal)] = true
@@ -153,7 +154,7 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 // Attack: people choose what their processes hold open and what their terminal takes. The agent opens only terminals,
 // follows no link, and waits for none.
 func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
-	u := newCgroupUnits(t)
+	u := hosttest.NewCgroupUnits(t)
 	unit := openUnit(t, u, stemForTests)
 	trap, err := os.Create(filepath.Join(t.TempDir(), "trap"))
 	if err != nil {
@@ -204,7 +205,7 @@ func TestThreatProgramNameForgesNoTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	waitFor(t, "the program runs", func() bool {
+	hosttest.WaitFor(t, "the program runs", func() bool {
 		line, err := os.ReadFile("/proc/" + strconv.Itoa(c.Process.Pid) + "/comm")
 		return err == nil && strings.HasPrefix(string(line), ")")
 	})

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 )
 
@@ -75,7 +76,7 @@ func TestPeopleAreWarnedOnTheirTerminals(t *testing.T) {
 	wantWarning := func(minutes string, by broker.GrantID) {
 		t.Helper()
 		want += fmt.Sprintf("\r\npim-ssh: %s left: pim-ssh extend %s --why \"...\"\r\n", minutes, by)
-		waitFor(t, minutes, func() bool { return s.output() == want })
+		hosttest.WaitFor(t, minutes, func() bool { return s.output() == want })
 	}
 	x.passSeconds(250) // of 600 seconds: at 10 minutes nothing is said
 	x.passSeconds(60)

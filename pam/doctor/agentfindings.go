@@ -3,8 +3,8 @@ package doctor
 import (
 	"slices"
 
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/health"
 )
 
 // checkedByDoctor are the ids of the agent's findings that the doctor has checks of its own for.
@@ -14,7 +14,7 @@ var checkedByDoctor = []finding.ID{finding.BrokersUnheard, finding.ClockSkew, fi
 // withAgentFindings adds what only the running agent knows, such as what brokers refused. The agent has just been asked
 // for its status. If it knows why it hears no broker, that replaces the advice to check the network.
 func withAgentFindings(p HostState, found []Finding) []Finding {
-	own, err := agent.ReadOwnFindings(p.RunDir)
+	own, err := health.ReadOwnFindings(p.RunDir)
 	if err != nil {
 		return append(found, finding.New(finding.Unreadable, "agent", "cannot read the agent's findings: "+oneLine(err.Error()),
 			"df /run; journalctl -u pim-hostd -p err"))

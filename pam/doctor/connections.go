@@ -15,8 +15,8 @@ import (
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/health"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/units"
@@ -107,23 +107,23 @@ func lastContact(now, heard statement.Time) string {
 	return fmt.Sprintf("a broker last answered the agent %d s ago: revocations do not arrive", now.Sub(heard))
 }
 
-func askAgent(socket string) (agent.Status, error) {
+func askAgent(socket string) (health.Status, error) {
 	conn, err := net.DialTimeout("unix", socket, answerTimeout)
 	if err != nil {
-		return agent.Status{}, err
+		return health.Status{}, err
 	}
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
-		return agent.Status{}, err
+		return health.Status{}, err
 	}
 	if err := wire.WriteQuestion(conn, &wire.Status{}); err != nil {
-		return agent.Status{}, err
+		return health.Status{}, err
 	}
 	answer, err := wire.ReadAnswer(conn)
 	if err != nil {
-		return agent.Status{}, err
+		return health.Status{}, err
 	}
-	return agent.ParseStatus(answer.Text)
+	return health.ParseStatus(answer.Text)
 }
 
 // checkBrokers connects to each broker as the agent does: through the uplink, and accepting only the broker's own key.

@@ -2,7 +2,7 @@ package ledger
 
 import (
 	"pim-ssh/broker/watch"
-	"pim-ssh/pam/report"
+	"pim-ssh/pam/clock"
 )
 
 // takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that
@@ -11,7 +11,7 @@ func (f *Follower) takeBlocks(frame watch.BlocksFrame) {
 	chain := f.Ledger.Facts().Chain
 	for _, s := range frame.Keys {
 		err := f.Blocks.Take(chain, s.Key, s.Proof)
-		if err != nil && !f.Reports.SeenRecently("block", report.LogPause) {
+		if err != nil && !f.Throttle.Recently("block", clock.LogPause) {
 			f.Log.Error("a block or a lift does not count here", "key", s.Key.Fingerprint(), "error", err)
 		}
 	}

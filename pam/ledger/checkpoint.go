@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -186,7 +186,10 @@ func (f *Follower) LoadCheckpoint(chain policy.Chain) {
 // reportContradiction sends a report that every auditor reads, writes to the journal, and stores the evidence on
 // disk. A broker chooses how often it sends beats, so the evidence is written only when a line is logged.
 func (f *Follower) reportContradiction(shown audit.Signed, why error) {
-	f.Reports.RecordRefused(shown.Broker, why)
+	if !f.Throttle.Recently("record\x00"+string(shown.Broker), time.Hour) {
+		f.Reports.Put(statement.Report{What: statement.LogRefused, Service: "pim-hostd", At: f.Clock.Now(),
+			Why: fmt.Sprintf("broker %s: %v", shown.Broker, why)})
+	}
 	if !f.logCheckpointError(slog.LevelError,
 		"A BROKER'S RECORD CONTRADICTS WHAT THIS HOST HAS SEEN: it gives no fresh word",
 		shown.Broker, why) {
@@ -204,7 +207,7 @@ func (f *Follower) reportContradiction(shown audit.Signed, why error) {
 // whether it did. Only the kind of error is compared, because the broker chooses the figures in its text.
 func (f *Follower) logCheckpointError(level slog.Level, what string, by statement.BrokerName, err error) bool {
 	kind := slices.IndexFunc(checkpointErrors, func(wrong error) bool { return errors.Is(err, wrong) })
-	if f.Reports.SeenRecently(fmt.Sprintf("head\x00%s\x00%d", by, kind), report.LogPause) {
+	if f.Throttle.Recently(fmt.Sprintf("head\x00%s\x00%d", by, kind), clock.LogPause) {
 		return false
 	}
 	f.Log.Log(context.Background(), level, what, "broker", by, "error", err, "cause", causeOf(err))

@@ -3,7 +3,7 @@ package ledger
 import (
 	"time"
 
-	"pim-ssh/pam/report"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/spool"
 )
 
@@ -18,7 +18,7 @@ func (f *Follower) skipDiskError(err error) error {
 	}
 	f.diskFailedAt = f.Clock.Boot()
 	f.HandleDiskError(err)
-	if !f.Reports.SeenRecently("missed", report.LogPause) {
+	if !f.Throttle.Recently("missed", clock.LogPause) {
 		f.Log.Error("not kept on disk; what comes after it is heard all the same", "error", err)
 	}
 	return nil

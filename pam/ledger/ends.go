@@ -5,7 +5,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/report"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/spool"
 )
 
@@ -39,7 +39,7 @@ func (s *Store) TakeEnded(request statement.Hash, t spool.Tombstone) error {
 	err := s.WriteTombstone(request, t)
 	// a withdrawn request had no grant, so nobody waits for a report
 	if err == nil && !recorded && t.How != spool.EndedHow(broker.EndedByWithdraw) && s.Reports.HasRoom() {
-		s.ReportEnded(stem, t, Termination{})
+		s.Reports.Ended(stem, t.How, 0, 0)
 	}
 	return err
 }
@@ -50,7 +50,7 @@ func (s *Store) IsForgotten(d broker.Dossier) bool {
 	if !s.forgotten.Covers(d.Span()) {
 		return false
 	}
-	if d.Ended == nil && !s.Reports.SeenRecently("forgotten\x00"+string(d.Stem()), report.LogPause) {
+	if d.Ended == nil && !s.Throttle.Recently("forgotten\x00"+string(d.Stem()), clock.LogPause) {
 		s.Reports.Refused("pim-hostd", "", d.Stem(), whyForgotten)
 		s.Log.Warn("dossier opens nothing", "grant", d.Stem().Grant(), "why", whyForgotten)
 	}

@@ -52,5 +52,9 @@ func (f *Follower) signEnrolment(keys []statement.Key) (statement.Proof, error) 
 	}
 	body := statement.Enrolment{Head: head, Token: f.Token.Token, MachineID: f.MachineID, Identity: identity,
 		HostKeys: keys}
-	return statement.Sign(body, secret, f.Reports.Signer)
+	signer, err := ssh.NewSignerFromKey(f.Identity)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	return statement.Sign(body, secret, signer)
 }

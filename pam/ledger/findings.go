@@ -29,7 +29,7 @@ type Findings struct {
 func NewFindings(findings []finding.Finding) Findings {
 	f := Findings{All: findings, Withheld: map[finding.Part]error{}}
 	for _, h := range findings {
-		why := &curedError{fmt.Errorf("%s (pim-hostd doctor)", h.What), h}
+		why := FindingError{h}
 		if h.IsWayPast() && f.Past == nil {
 			f.Past = fmt.Errorf("there is a way past the grants here: %w", why)
 		}
@@ -86,3 +86,8 @@ func allowsAll(g broker.Grant) bool {
 	return slices.ContainsFunc(g.Sudo,
 		func(r policy.SudoRule) bool { return r.As == "root" && slices.Contains(r.Commands, policy.All) })
 }
+
+// FindingError is the reason why a finding withholds something.
+type FindingError struct{ Finding finding.Finding }
+
+func (e FindingError) Error() string { return e.Finding.What + " (pim-hostd doctor)" }

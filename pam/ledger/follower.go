@@ -21,7 +21,6 @@ import (
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/link"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -96,7 +95,7 @@ func (f *Follower) Follow(ctx context.Context) {
 		}
 		if why := fmt.Sprint(err, causeOf(err)); why != logged || f.Clock.Boot() > logAgain {
 			f.Log.Warn("not following a broker", "error", err, "cause", causeOf(err))
-			logged, logAgain = why, f.Clock.Boot()+report.LogPause
+			logged, logAgain = why, f.Clock.Boot()+clock.LogPause
 		}
 		pause = f.waitToDial(ctx, pause, err)
 	}
@@ -139,7 +138,7 @@ func (f *Follower) followOnce(ctx context.Context, after **uint64) error {
 	defer stream.Close()
 	ctx, stop := context.WithCancel(ctx)
 	var posting sync.WaitGroup
-	posting.Go(func() { f.postReports(ctx, submit) })
+	posting.Go(func() { f.Reports.Send(ctx, submit) })
 	defer posting.Wait()
 	defer stop()
 	listing := &Listing{Whole: *after == nil, Record: client.Record(ctx), beganAt: f.Clock.Boot()}
@@ -270,7 +269,7 @@ func (f *Follower) writeContact(contact statement.Time) {
 		f.Spool.PutNumber(spool.LogIndexFile, f.ReachedIndex))
 	f.Spool.Unlock()
 	f.noteDisk(err)
-	if err != nil && !f.Reports.SeenRecently("note", report.LogPause) {
+	if err != nil && !f.Throttle.Recently("note", clock.LogPause) {
 		// the next agent uses the older one on disk
 		f.Log.Error("how fresh the last word is was not kept on disk", "error", err)
 	}
@@ -290,7 +289,7 @@ func (f *Follower) TakePolicy(p statement.Proof) error {
 	case errors.Is(err, policy.ErrGap) && f.announced != nil:
 		return nil // it follows the announced revision, and is requested again after that one
 	case errors.As(err, &fork):
-		if !f.Reports.SeenRecently("fork", report.LogPause) {
+		if !f.Throttle.Recently("fork", clock.LogPause) {
 			f.Log.Error("GRANTING STOPS: policy forked", "error", err)
 		}
 		f.Ledger.Lock()
@@ -301,7 +300,7 @@ func (f *Follower) TakePolicy(p statement.Proof) error {
 		return f.Spool.PutFork(fork)
 	case err != nil:
 		f.warnOfPolicy(p.Payload, err)
-		if !f.Reports.SeenRecently("policy\x00"+err.Error(), writePause) {
+		if !f.Throttle.Recently("policy\x00"+err.Error(), writePause) {
 			f.Log.Error("policy revision refused", "error", err)
 		}
 		return nil
@@ -444,7 +443,7 @@ func (f *Follower) TakeBeat(beat statement.Time) error {
 	f.Ledger.Skew = skew
 	f.Ledger.Unlock()
 	if skew > maxClockSkew || skew < -maxClockSkew {
-		if !f.Reports.SeenRecently("skew", writePause) { // a broker chooses how often it sends beats
+		if !f.Throttle.Recently("skew", writePause) { // a broker chooses how often it sends beats
 			f.Log.Error("the broker's clock and ours differ too much: its word does not count as fresh", "broker", beat,
 				"host", now)
 		}

@@ -98,7 +98,7 @@ func (f *Follower) reportLostEntries(restore statement.Restore, before spool.Epo
 			f.Reports.Put(report)
 		}
 	}
-	f.Reports.WriteQueued()
+	f.Reports.Flush()
 	for _, at := range lost {
 		err = errors.Join(err, f.Spool.DropRecorded(at))
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/report"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/spool"
 )
 
@@ -42,7 +42,7 @@ func (f *Follower) ReportNewHostKeys(ctx context.Context) {
 	}
 	keys, err := f.HostKeys(ctx)
 	if err != nil {
-		if ctx.Err() == nil && !f.Reports.SeenRecently("host keys\x00"+err.Error(), report.LogPause) {
+		if ctx.Err() == nil && !f.Throttle.Recently("host keys\x00"+err.Error(), clock.LogPause) {
 			f.Log.Error("which keys this machine's sshd shows is not known; people go by those that they were told",
 				"error", err)
 		}
@@ -54,7 +54,7 @@ func (f *Follower) ReportNewHostKeys(ctx context.Context) {
 	}
 	f.Reports.Put(statement.Report{What: statement.HostKeysChanged, Service: "pim-hostd", At: f.Clock.Now(),
 		HostKeys: keys})
-	f.Reports.WriteQueued()
+	f.Reports.Flush()
 	f.Log.Warn("told people which keys this machine's sshd shows", "keys", fingerprints(keys))
 	f.saveHostKeys(current)
 }

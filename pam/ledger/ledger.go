@@ -212,6 +212,8 @@ type Facts struct {
 	Epoch    spool.Epoch
 	Findings Findings
 	Unfit    error // why no sudo may start
+	Removed  bool  // from the deployment; Halt says so too
+	Skew     statement.Seconds
 }
 
 // Facts returns what is known now.
@@ -224,7 +226,7 @@ func (l *Ledger) Facts() Facts {
 	}
 	return Facts{l.Host, l.Chain, l.Contact, l.NewestTime, errors.Join(l.Removed, l.Copy, l.Unread, l.Halt, disk),
 		l.Epoch, l.Findings,
-		l.Unfit}
+		l.Unfit, l.Removed != nil, l.Skew}
 }
 
 // Snapshot is the facts and the time that one decision uses.

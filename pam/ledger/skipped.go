@@ -7,9 +7,9 @@ import (
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/watch"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
@@ -74,7 +74,7 @@ func (f *Follower) skip(why error, mayBeEnd bool, l *Listing) {
 	f.skipped.mayLackEnd = f.skipped.mayLackEnd || mayBeEnd
 	l.lacksEnd = l.lacksEnd || mayBeEnd
 	f.warnOfSkipped(why)
-	if !f.Reports.SeenRecently("skipped", report.LogPause) {
+	if !f.Throttle.Recently("skipped", clock.LogPause) {
 		f.Log.Error("a frame of the broker is skipped; what comes after it is heard all the same", "error", why)
 	}
 }

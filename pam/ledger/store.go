@@ -11,23 +11,23 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 )
 
 // Store is the ledger together with the spool that keeps it on disk. Load sets Ledger and MaxEnds; the
 // other exported fields are needed.
 type Store struct {
-	Ledger  *Ledger
-	Spool   *spool.Spool
-	Reports *report.Reporter
-	Clock   clock.Clock
-	Log     *slog.Logger
-	Random  io.Reader
-	Token   spool.Enrolment
-	Wake    clock.Event   // set by each change
-	TryDisk time.Duration // boottime before which a disk that failed is not tried again; guarded by the ledger's lock
-	MaxEnds int           // see Forget
+	Ledger   *Ledger
+	Spool    *spool.Spool
+	Reports  Reports
+	Throttle *clock.Throttle // of what brokers can cause again and again
+	Clock    clock.Clock
+	Log      *slog.Logger
+	Random   io.Reader
+	Token    spool.Enrolment
+	Wake     clock.Event   // set by each change
+	TryDisk  time.Duration // boottime before which a disk that failed is not tried again; guarded by the ledger's lock
+	MaxEnds  int           // see Forget
 
 	forgotten    spool.Forgotten // guarded by the spool's lock
 	certain      certainTime
@@ -184,16 +184,6 @@ func (s *Store) Removed() error {
 	s.Ledger.RLock()
 	defer s.Ledger.RUnlock()
 	return s.Ledger.Removed
-}
-
-// ReportEnded reports that a grant is over on this host, and how many sessions and processes ended with it. The
-// brokers then count this host as done, and the person who revoked the grant waits for that.
-func (s *Store) ReportEnded(stem broker.Stem, t spool.Tombstone, f Termination) {
-	s.Reports.PutUrgent(statement.Report{
-		What: statement.GrantEnded, Grant: string(stem.Grant()), Service: "pim-hostd", At: s.Clock.Now(),
-		Why:      t.How.PastTense(),
-		Sessions: len(f.Sessions), Processes: len(f.Processes),
-	})
 }
 
 // NewHead begins a statement by this host.

@@ -25,8 +25,8 @@ func withholdsAccount(f finding.Finding, account statement.Account, g broker.Gra
 	return f.Where == string(account) && f.Kind != finding.Unread && !f.Accepted && f.Withholds.Has(finding.OneAccount) && !allowsAll(g)
 }
 
-// withholdsAccountOf reports whether the finding withholds an account that a part of a grant gives.
-func withholdsAccountOf(f finding.Finding, part finding.Part, g broker.Grant) bool {
+// WithholdsAccountOf reports whether the finding withholds an account that a part of a grant gives.
+func WithholdsAccountOf(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	account := statement.Account(f.Where)
 	gives := part == finding.Logins && slices.Contains(g.Accounts, account) ||
 		part == finding.Sudo && slices.ContainsFunc(g.Sudo, func(r policy.SudoRule) bool { return r.As == account })

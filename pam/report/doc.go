@@ -1,9 +1,9 @@
-// Package report sends the brokers what happened on this host: sessions, refusals, ended grants and findings.
+// Package report tells the brokers what happened on this host: sessions, sudo runs, refusals, ended grants, entries by
+// break-glass or console, what a grant left behind, and what is privileged without a grant.
 //
-// Each report is numbered and signed, and stays in the spool until a broker has taken it. When too many wait, the
-// package drops reports that are not about an end first (room.go). A gap in the numbers shows brokers that a report
-// is missing. Ends, entries, asks and findings overtake the others (send.go). The package never decides about access,
-// and nothing that decides waits for it.
+// Each report is numbered and signed, and stays in the spool until a broker has taken it. A gap in the numbers shows
+// brokers that a report is missing. The package never decides about access, and nothing that decides waits for it.
 //
-// Read reporter.go first, then send.go, room.go and sudoruns.go.
+// Read reporter.go first. outbox.go signs and saves reports, room.go and shares.go say which are dropped when too many
+// wait, and send.go in which order they leave. sudoruns.go, entries.go and residue.go each watch one source of reports.
 package report

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// EntryFiles is where enter.sh records entries without a grant, and where sudo records what custodians do. The zero value
-// has no files.
+// EntryFiles is where enter.sh writes entries without a grant, and where sudo records what custodians do. The zero
+// value has no files.
 type EntryFiles struct {
 	Spool      string // one file for each entry, named by its number
 	Spare      string // the same, written while the disk of Spool was full
@@ -25,8 +25,8 @@ type EntryFiles struct {
 	Cgroups    string // the cgroups in which break-glass sessions run
 }
 
-// Entry is the content of one file.
-type Entry struct {
+// entry is the content of one file.
+type entry struct {
 	at            statement.Time
 	boot          string
 	process       string // pid and start time of the login
@@ -36,19 +36,19 @@ type Entry struct {
 	items         []string // the items of its report
 }
 
-// entryEnd is what was recorded at the end of an entry.
+// entryEnd is what enter.sh wrote at the end of an entry.
 type entryEnd struct {
 	at            statement.Time
 	lastRecording uint64 // the number of sudo's last recording
 }
 
 // readEntry reads an entry; the error of a missing one is fs.ErrNotExist.
-func (f EntryFiles) readEntry(number uint64) (Entry, error) {
+func (f EntryFiles) readEntry(number uint64) (entry, error) {
 	text, err := f.read(strconv.FormatUint(number, 10))
 	if err != nil {
-		return Entry{}, err
+		return entry{}, err
 	}
-	var e Entry
+	var e entry
 	for line := range strings.Lines(text) {
 		what, says, _ := strings.Cut(strings.TrimSpace(line), ": ")
 		switch what {
@@ -73,7 +73,7 @@ func (f EntryFiles) readEntry(number uint64) (Entry, error) {
 			e.items = append(e.items, says)
 		}
 		if err != nil {
-			return Entry{}, fmt.Errorf("%s: %w", what, err)
+			return entry{}, fmt.Errorf("%s: %w", what, err)
 		}
 	}
 	return e, nil
@@ -102,8 +102,8 @@ func custodianItem(text string) (string, error) {
 	return statement.ItemCustodian + text[strings.LastIndexByte(text, ' ')+1:] + ": " + ssh.FingerprintSHA256(key), nil
 }
 
-// Last returns the highest number that was given to an entry, and whether the file that counts them exists.
-func (f EntryFiles) Last() (last uint64, counted bool) {
+// last returns the highest number that was given to an entry, and whether the file that counts them exists.
+func (f EntryFiles) last() (last uint64, counted bool) {
 	for _, dir := range []string{f.Spool, f.Spare} {
 		if text, err := os.ReadFile(filepath.Join(dir, "last")); err == nil {
 			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 63)
@@ -137,8 +137,8 @@ func (f EntryFiles) writeLast(last uint64) error {
 	return errors.Join(errs...)
 }
 
-// end reports whether an entry has ended. Fields of the end that nobody recorded are zero.
-func (f EntryFiles) end(number uint64, e Entry, boot string) (left entryEnd, over bool) {
+// end reports whether an entry has ended. Fields of the end that were not written are zero.
+func (f EntryFiles) end(number uint64, e entry, boot string) (left entryEnd, over bool) {
 	if text, err := f.read(fmt.Sprintf("%d.left", number)); err == nil {
 		for line := range strings.Lines(text) {
 			switch what, says, _ := strings.Cut(strings.TrimSpace(line), ": "); what {
@@ -176,7 +176,7 @@ type Drill struct {
 
 // LastDrill finds the last drill among the entries.
 func (f EntryFiles) LastDrill() Drill {
-	last, _ := f.Last()
+	last, _ := f.last()
 	for n := last; n > 0; n-- {
 		if e, err := f.readEntry(n); err == nil && e.service == drillService {
 			return Drill{At: e.at, Failed: slices.Clone(e.items)}

@@ -49,7 +49,7 @@ func TestLastTakesTheHighestNumberOfAnyFile(t *testing.T) {
 		"a counter that says nothing": {map[string]string{"spool/last": "", "spool/2": ""}, counted{2, false}},
 	} {
 		var got counted
-		got.Last, got.Known = entryFiles(t, c.files).Last()
+		got.Last, got.Known = entryFiles(t, c.files).last()
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", sentence, got, c.want)
 		}
@@ -66,20 +66,20 @@ func TestEndFindsWhetherAnEntryIsOver(t *testing.T) {
 	alive := fmt.Sprint(own.PID, " ", own.Start)
 	for sentence, c := range map[string]struct {
 		files map[string]string
-		entry Entry
+		entry entry
 		left  entryEnd
 		over  bool
 	}{
 		"the unit said so": {map[string]string{"spool/3.left": "at: 1000\nrecorded: 00000Z\n"},
-			Entry{boot: "b", process: alive}, entryEnd{1000, 35}, true},
-		"its login runs": {nil, Entry{boot: "b", process: alive}, entryEnd{}, false},
-		"another process has its pid": {nil, Entry{boot: "b", process: fmt.Sprint(os.Getpid(), " 1")}, entryEnd{},
+			entry{boot: "b", process: alive}, entryEnd{1000, 35}, true},
+		"its login runs": {nil, entry{boot: "b", process: alive}, entryEnd{}, false},
+		"another process has its pid": {nil, entry{boot: "b", process: fmt.Sprint(os.Getpid(), " 1")}, entryEnd{},
 			true},
-		"the machine was booted since": {nil, Entry{boot: "a", process: alive}, entryEnd{}, true},
+		"the machine was booted since": {nil, entry{boot: "a", process: alive}, entryEnd{}, true},
 		"what it left runs on": {map[string]string{"cgroup/" + unit: ""},
-			Entry{boot: "b", process: "0 1"}, entryEnd{}, false},
+			entry{boot: "b", process: "0 1"}, entryEnd{}, false},
 		"so it does on a hybrid tree": {map[string]string{"cgroup/unified/" + unit: ""},
-			Entry{boot: "b", process: "0 1"}, entryEnd{}, false},
+			entry{boot: "b", process: "0 1"}, entryEnd{}, false},
 	} {
 		if left, over := entryFiles(t, c.files).end(3, c.entry, "b"); left != c.left || over != c.over {
 			t.Errorf("%s: over %v, %+v, want %v, %+v", sentence, over, left, c.over, c.left)

@@ -3,27 +3,21 @@ package report
 import (
 	"context"
 	"crypto/ed25519"
-	"errors"
-	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"github.com/go-json-experiment/json"
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
+	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/system"
 )
 
-// Host is what reports need to know about the host that makes them.
+// Host is the host in whose name reports are signed.
 type Host interface {
 	// NewHead begins a statement by this host.
 	NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error)
@@ -36,275 +30,158 @@ type Host interface {
 	AccountOf(grant string) statement.Account
 }
 
-// Reporter sends reports to the brokers. It numbers each report, signs it with the host's identity, and keeps it in
-// the spool until a broker has taken it. Put never waits: reports wait in a bounded queue, and are signed and written
-// in batches.
-type Reporter struct {
-	MaxWaiting int // how many reports may wait for a broker
-	MaxRefused int // how many reports that brokers refused are kept
-
-	Sessions, Refusals atomic.Uint64 // since the agent started
-
-	host    Host
-	files   *spool.Spool
-	clock   clock.Clock
-	log     *slog.Logger
-	Signer  ssh.Signer
-	Queue   chan statement.Report
-	queued  clock.Event // Queue holds a report
-	Waiting clock.Event // the spool holds a report that no broker has
-	urgent  clock.Event // a report in Queue has to be sent at once
-
-	urgentWritten atomic.Bool // an urgent report came into the spool since Send read its files
-
-	Count int  // files of reports in the spool; guarded by the spool's lock, like full
-	full  bool // it was logged that there is no room
-
-	shares map[statement.Account]*share // guarded by the spool's lock
-
-	writing sync.Mutex // held while Queue and overflow are emptied, so that an earlier report has a lower number
-
-	mu sync.Mutex
-	// when SeenRecently last counted each key, so that no loop floods the brokers' record or the journal
-	recent   map[string]time.Duration
-	refusals map[statement.Account][]time.Duration // when an account's last refusals were reported
-	// reports that must not be lost and came while the queue was full
-	overflow []statement.Report
-	dropped  int // how many other reports came while the queue was full, since the last batch
+// Agent is what Run and Watch read of the agent.
+type Agent interface {
+	Policy() *policy.Document
+	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
+	BrokerRules() int64
+	IsEnforcing() bool
+	// SudoGrantOf returns the grant under which an account may run sudo.
+	SudoGrantOf(account string) (broker.Stem, bool)
+	// UnitsWithSessions returns the cgroups of the grants that have sessions.
+	UnitsWithSessions() map[broker.Stem]system.Cgroup
+	// HasWindowFile reports whether the agent opened the grant, so that its unit ends with its window.
+	HasWindowFile(broker.Stem) bool
 }
 
-// Sizes and pauses of the queue.
-const (
-	QueueSize    = 1024
-	maxOverflow  = 16 * QueueSize     // more than the sessions and grants that can end at once
-	Life         = 30 * statement.Day // how long a report stays acceptable
-	refusalPause = time.Minute        // the same refusal is reported at most this often
-	MaxRefusals  = 10                 // at most so many refusals of one account are reported in that time
-	RecordPause  = time.Hour          // a contradiction in a broker's record is reported at most this often
-	BatchPause   = time.Second
-	LogPause     = 5 * time.Minute // the same reason is logged again after this
-)
+// Config is the machine as a Reporter sees it. The fields up to Log are needed. Each of the others names a source of
+// reports, which is not watched if the field is empty.
+type Config struct {
+	Host     Host
+	Identity ed25519.PrivateKey
+	Spool    *spool.Spool
+	Clock    clock.Clock
+	Log      *slog.Logger
 
-// New makes a reporter, and counts the reports that already wait in the spool.
-func New(host Host, identity ed25519.PrivateKey, files *spool.Spool, now clock.Clock, log *slog.Logger) (*Reporter,
-	error) {
-	signer, err := ssh.NewSignerFromKey(identity)
-	if err != nil {
-		return nil, fmt.Errorf("identity: %w", err)
-	}
-	names, err := files.List(spool.ReportDir)
+	SudoLog string // the file to which sudo logs what runs under grants
+
+	Entries EntryFiles
+	BootID  string
+	// RefusedCustodians returns the logins to breakglass that sshd refused since the last call.
+	RefusedCustodians func(ctx context.Context) ([]string, error)
+
+	// Scan lists what is privileged on the machine, in a process of its own. It needs BootID, Lookup and Accepted.
+	Scan     func(ctx context.Context) (privileges.Look, error)
+	Lookup   func(account statement.Account) (uid uint32, err error)
+	Accepted func() []privileges.StandingPrivilege // the findings that root accepts
+}
+
+// Reporter makes reports of what the agent hands over and of what it watches itself. No method but Flush and Send waits
+// for a disk or a broker.
+type Reporter struct {
+	*outbox
+	sudoRuns *sudoRuns
+	entries  *entryWatcher
+	residue  *residueWatcher
+
+	sessionCount, refusalCount atomic.Uint64 // since the agent started
+}
+
+// New makes a reporter. It takes over what an earlier agent left in the spool.
+func New(c Config) (*Reporter, error) {
+	out, err := newOutbox(c)
 	if err != nil {
 		return nil, err
 	}
-	return &Reporter{
-		MaxWaiting: 8192, MaxRefused: 1024,
-		host: host, files: files, clock: now, log: log, Signer: signer, Count: len(names),
-		Queue: make(chan statement.Report, QueueSize), queued: clock.NewEvent(), Waiting: clock.NewEvent(),
-		urgent: clock.NewEvent(),
-		shares: map[statement.Account]*share{},
-		recent: map[string]time.Duration{}, refusals: map[statement.Account][]time.Duration{},
-	}, nil
+	r := &Reporter{outbox: out, sudoRuns: newSudoRuns(c, out), residue: newResidueWatcher(c, out)}
+	r.entries = &entryWatcher{Config: c, out: out, refused: r.Refused}
+	return r, nil
+}
+
+// Run saves reports and reads sudo's log until ctx ends, and then saves what is left. Let ctx end after the agent has
+// stopped, so that the reports of its last answers are saved.
+func (r *Reporter) Run(ctx context.Context, a Agent) {
+	r.sudoRuns.agent = a
+	var tasks sync.WaitGroup
+	tasks.Go(func() { r.sudoRuns.run(ctx) })
+	r.saveBatches(ctx)
+	tasks.Wait()
+	r.Flush()
+}
+
+// Watch reports entries, residue and standing privileges until ctx ends. It may take a while to return, because it
+// waits for the programs that it has started.
+func (r *Reporter) Watch(ctx context.Context, a Agent) {
+	r.entries.agent, r.residue.agent, r.residue.escapes.agent = a, a, a
+	var tasks sync.WaitGroup
+	tasks.Go(func() { r.entries.run(ctx) })
+	if r.residue.Scan != nil {
+		tasks.Go(func() { r.residue.run(ctx) })
+		tasks.Go(func() { r.residue.escapes.run(ctx) })
+	}
+	tasks.Wait()
 }
 
 // SessionOpened reports that a session has started.
 func (r *Reporter) SessionOpened(s sessions.Session) {
-	r.Sessions.Add(1)
-	r.putSession(statement.SessionOpened, s, s.Opened)
+	r.sessionCount.Add(1)
+	r.Put(sessionReport(statement.SessionOpened, s, s.Opened))
+	r.sudoRuns.sessionStarted(s)
 }
 
 // SessionClosed reports that a session is over.
 func (r *Reporter) SessionClosed(s sessions.Session) {
-	r.putSession(statement.SessionClosed, s, r.clock.Now())
+	r.Put(sessionReport(statement.SessionClosed, s, r.clock.Now()))
 }
 
-func (r *Reporter) putSession(what statement.ReportWhat, s sessions.Session, at statement.Time) {
-	r.Put(statement.Report{What: what, Grant: string(s.Stem.Grant()), Session: s.Name(), Service: s.Service,
-		Account: s.Account, At: at})
+func sessionReport(what statement.ReportWhat, s sessions.Session, at statement.Time) statement.Report {
+	return statement.Report{What: what, Grant: string(s.Stem.Grant()), Session: s.Name(), Service: s.Service,
+		Account: s.Account, At: at}
 }
 
 // Refused reports that somebody was refused; grant may be empty.
 func (r *Reporter) Refused(service string, account statement.Account, grant broker.Stem, why string) {
-	r.Refusals.Add(1)
-	if r.RefusedRecently(account, service+"\x00"+why) {
-		return
-	}
-	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: r.clock.Now(),
-		Why: why}
-	if account != "" && !account.IsPlain() { // no policy need have the name, so brokers may be too old to read it
-		report.Account, report.Why = "", string(account)+": "+why
-	}
-	if grant != "" {
-		report.Grant = string(grant.Grant())
-	}
-	r.Put(report)
+	r.refusalCount.Add(1)
+	r.putRefusal(service, account, grant, why)
 }
 
-// RecordRefused reports that the record of a broker contradicts what this host has seen.
-func (r *Reporter) RecordRefused(by statement.BrokerName, why error) {
-	if !r.SeenRecently("record\x00"+string(by), RecordPause) {
-		r.Put(statement.Report{What: statement.LogRefused, Service: "pim-hostd", At: r.clock.Now(),
-			Why: fmt.Sprintf("broker %s: %v", by, why)})
+// Ended reports that a grant is over on this host, and how many sessions and processes ended with it. The brokers then
+// count this host as done, and the person who revoked the grant waits for that.
+func (r *Reporter) Ended(grant broker.Stem, how spool.EndedHow, sessions, processes int) {
+	r.Put(statement.Report{What: statement.GrantEnded, Grant: string(grant.Grant()), Service: "pim-hostd",
+		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes})
+}
+
+// LevelAlert is the level of what a person is to look at at once: journald's alert.
+const LevelAlert = slog.LevelError + 4
+
+// GrantOpening writes an alert to the journal if nobody approved the grant beforehand. The agent calls it before
+// anything can start, so no broker can keep the line out of the journal.
+func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
+	if g.RaisesAlarm(under) {
+		r.log.Log(context.Background(), LevelAlert, "A GRANT OPENS THAT NOBODY APPROVED", "grant", g.ID, "person", g.Person,
+			"account", g.Account, "role", g.Role, "asked", g.Asked, "until", g.Until)
 	}
 }
 
-// SeenRecently reports whether it was called with this key within the time `every`. If not, it remembers this call.
-func (r *Reporter) SeenRecently(key string, every time.Duration) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := r.clock.Boot()
-	if last, seen := r.recent[key]; seen && now-last < every {
-		return true
-	}
-	if len(r.recent) >= QueueSize {
-		clear(r.recent)
-	}
-	r.recent[key] = now
-	return false
-}
+// GrantOpened notes from when on changes to what is privileged count as the residue of a grant.
+func (r *Reporter) GrantOpened(g broker.Grant) { r.residue.grantOpened(g) }
 
-// RefusedRecently is SeenRecently for refusals. It also limits the refusals of one account, because some quote what
-// the person typed and so differ each time.
-func (r *Reporter) RefusedRecently(account statement.Account, why string) bool {
-	if r.SeenRecently(string(account)+"\x00"+why, refusalPause) {
-		return true
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.refusals) >= QueueSize {
-		clear(r.refusals)
-	}
-	now := r.clock.Boot()
-	recent := slices.DeleteFunc(r.refusals[account], func(at time.Duration) bool { return now-at >= refusalPause })
-	full := len(recent) >= MaxRefusals
-	if !full {
-		recent = append(recent, now)
-	}
-	r.refusals[account] = recent
-	return full
-}
+// GrantClosed notes that a grant is over and its unit has no processes, so that its residue is reported.
+func (r *Reporter) GrantClosed(grant broker.Stem) { r.residue.grantClosed(grant) }
 
-// PutUrgent is Put for a report that somebody waits for: Run writes the batch at once. Which reports overtake others
-// in the spool depends on their kind alone.
-func (r *Reporter) PutUrgent(report statement.Report) {
-	r.Put(report)
-	r.urgent.Set()
-}
-
-// Put queues a report and never waits.
-func (r *Reporter) Put(report statement.Report) {
-	if r.host.IsRemoved() {
-		return // no broker takes reports of this machine
-	}
-	defer r.queued.Set()
-	select {
-	case r.Queue <- report:
-	default:
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if isKept(report.What) && len(r.overflow) < maxOverflow {
-			r.overflow = append(r.overflow, report)
-		} else {
-			r.dropped++
+// Recovered is GrantClosed for the grants that closed while no agent ran.
+func (r *Reporter) Recovered(isClosed func(broker.Stem) bool) {
+	for _, grant := range r.residue.watchedGrants() {
+		if isClosed(grant) {
+			r.GrantClosed(grant)
 		}
 	}
 }
 
-// Run signs reports and writes them into the spool in batches until ctx ends. Then it writes what is still in the
-// queue.
-func (r *Reporter) Run(ctx context.Context) {
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-r.queued:
-			select { // reports that come meanwhile are written in the same batch
-			case <-ctx.Done():
-			case <-r.urgent:
-			case <-r.clock.After(BatchPause):
-			}
-			r.WriteQueued()
-		}
-	}
-	r.WriteQueued()
+// PrivilegesChanged asks for a scan soon, because the agent itself changed what is privileged.
+func (r *Reporter) PrivilegesChanged() { r.residue.requestScan() }
+
+// Stats are the figures of a Reporter, for metrics.
+type Stats struct {
+	Waiting            int     // reports that no broker has taken yet
+	Used               float64 // Waiting as a part of its limit, from 0 to 1
+	Sessions, Refusals uint64  // since the agent started
 }
 
-// WriteQueued signs all queued reports and writes them into the spool.
-func (r *Reporter) WriteQueued() {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	for len(r.Queue) > 0 {
-		r.Write(<-r.Queue)
-	}
-	r.mu.Lock()
-	late, dropped := r.overflow, r.dropped
-	r.overflow, r.dropped = nil, 0
-	r.mu.Unlock()
-	for _, report := range late {
-		r.Write(report)
-	}
-	if err := atomicfile.SyncDir(r.files.Path(spool.ReportDir)); err != nil {
-		r.log.Error("reports not kept", "error", err)
-	}
-	if dropped > 0 {
-		r.log.Error("reports dropped: more came at once than could be signed", "reports", dropped, "error",
-			r.skipNumber())
-	}
-	r.Waiting.Set()
-}
-
-// Write signs a report and writes it into the spool. Sessions are logged only here, in batches: a line at each start
-// would wake the journal beside every sudo.
-func (r *Reporter) Write(report statement.Report) {
-	if report.What == statement.SessionOpened || report.What == statement.SessionClosed {
-		r.log.Info("session "+string(report.What), "session", report.Session, "grant", report.Grant, "service",
-			report.Service,
-			"account", report.Account, "at", report.At)
-	}
-	if err := r.store(report); err != nil && !errors.Is(err, errNoRoom) {
-		r.log.Error("report not kept", "what", report.What, "session", report.Session, "error", err)
-	}
-}
-
-func (r *Reporter) store(report statement.Report) error {
-	head, err := r.host.NewHead(statement.KindReport, Life)
-	if err != nil {
-		return err
-	}
-	if report.At <= 0 { // its source has no time: it could not be signed, and would leave a gap
-		report.At = head.Created
-	}
-	r.files.Lock()
-	defer r.files.Unlock()
-	if err := r.checkShare(report); err != nil {
-		return err
-	}
-	if err := r.checkRoom(report.What); err != nil {
-		return err
-	}
-	return r.write(report, head)
-}
-
-// write numbers and signs a report and writes it into the spool. The caller holds the spool's lock.
-func (r *Reporter) write(report statement.Report, head statement.Head) (err error) {
-	if report.Sequence, err = r.files.NextSequence(1 + len(r.Queue)); err != nil {
-		return err
-	}
-	report.Head, report.Why = head, text.Shorten(text.Printable(report.Why), statement.MaxReason)
-	report.Log, report.Epoch = r.host.SeenRecord()
-	proof, err := statement.Sign(report, r.Signer)
-	if err != nil {
-		return err
-	}
-	data, err := json.Marshal(proof)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteNoDirSync(r.files.Path(spool.ReportDir, string(fileOf(report))), data,
-		0o600); err != nil {
-		return err
-	}
-	r.Count++
-	if isUrgent(report.What) {
-		r.urgentWritten.Store(true)
-	}
-	return nil
+// Stats returns the present figures.
+func (r *Reporter) Stats() Stats {
+	waiting := r.waiting()
+	return Stats{Waiting: waiting, Used: float64(waiting) / float64(r.maxWaiting), Sessions: r.sessionCount.Load(),
+		Refusals: r.refusalCount.Load()}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -20,42 +19,28 @@ import (
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/system"
 )
 
-// ResidueConfig is how the watcher sees the machine. All fields are needed except Look.
-type ResidueConfig struct {
-	// Look lists what is privileged on the machine, in another process. Without it nothing is compared.
-	Look        func(ctx context.Context) (privileges.Look, error)
-	Spool       *spool.Spool
-	Reports     *Reporter
-	Clock       clock.Clock
-	Log         *slog.Logger
-	BootID      string
-	Lookup      func(account statement.Account) (uid uint32, err error)
-	IsEnforcing func() bool
-	Accepted    func() []privileges.StandingPrivilege // ways past the grants that root accepts
-	Units       func() map[broker.Stem]system.Cgroup  // the units of grants that have sessions
-	IsRecorded  func(broker.Stem) bool                // whether the grant's window is on record, and ends with its unit
-}
+// residueWatcher compares what is privileged on the machine after each grant with what was before, and reports the
+// difference. A process of low priority scans the machine, one scan at a time. Grants that close meanwhile are compared
+// with the next scan. Only run writes the spool's directory of snapshots.
+type residueWatcher struct {
+	Config
+	out     *outbox
+	agent   Agent
+	escapes *escapeWatcher
+	wake    clock.Event
 
-// ResidueWatcher compares what is privileged on the machine after each grant with what was before, and reports the
-// difference. A process of low priority makes the list, one list at a time. Grants that end meanwhile are compared
-// with the next list.
-type ResidueWatcher struct {
-	ResidueConfig
-	wake clock.Event
+	mu        sync.Mutex                // guards the five fields below; never held during a scan or a write
+	baselines map[broker.Stem]*baseline // by grant, from when it opens until its residue is reported
+	dirty     map[broker.Stem]bool      // baselines that changed since they were saved
+	ended     map[broker.Stem]bool
+	scanDue   bool        // for example because a grant opened since the last scan began
+	last      snapshotRef // the newest snapshot; its Hash is empty before the first
 
-	mu          sync.Mutex
-	Baselines   map[broker.Stem]*baseline // by grant, from when it opens until its residue is reported
-	dirty       map[broker.Stem]bool      // baselines that changed since they were written to disk
-	ended       map[broker.Stem]bool
-	snapshotDue bool        // a new look is needed, for example because a grant opened since the last one began
-	Last        snapshotRef // the newest snapshot; its Hash is empty before the first
-
-	tries     int // looks that failed since the last that succeeded; only Run uses it
-	standing  standingList
-	Processes *leftProcesses
+	// only run uses these
+	failures int // scans that failed since the last that succeeded
+	standing reportedPrivileges
 }
 
 // snapshotRef identifies a snapshot in the spool.
@@ -67,9 +52,9 @@ type snapshotRef struct {
 
 // baseline is what was privileged when a grant opened. It is in the spool until the residue of the grant is reported.
 type baseline struct {
-	// the last look before it opened: it has no change that was made under the grant
+	// the last scan before it opened: it has no change that was made under the grant
 	Before snapshotRef   `json:"before"`
-	First  snapshotRef   `json:"first"` // the first look after that: changes up to then may be older than the grant
+	First  snapshotRef   `json:"first"` // the first scan after that: changes up to then may be older than the grant
 	Opened time.Time     `json:"opened"`
 	Boot   string        `json:"boot"`           // boot id
 	Since  int64         `json:"since"`          // boottime in nanoseconds at which it opened
@@ -80,33 +65,39 @@ type baseline struct {
 }
 
 const (
-	// maxSnapshotAge is the greatest age of the last look; after that a new one is made, so that the next grant has a
+	// maxSnapshotAge is the greatest age of the last scan; after that a new one is made, so that the next grant has a
 	// recent one to start from.
 	maxSnapshotAge = time.Hour
-	// settlePause is how long a look waits for more grants to end.
+	// settlePause is how long a scan waits for more grants to end.
 	settlePause = time.Second
-	// maxPause is the longest time between two checks whether a look is due.
+	// maxPause is the longest time between two checks whether a scan is due.
 	maxPause = 30 * time.Second
-	// pauseFactor is how much longer than a look the pause after it is, up to maxPause.
+	// pauseFactor is how much longer than a scan the pause after it is, up to maxPause.
 	pauseFactor = 2
-	// MaxTries is how often a look may fail before the residue of grants is reported as unknown.
-	MaxTries = 5
-	maxWith  = 64
+	// maxScanFailures is how often a scan may fail before the residue of grants is reported as unknown.
+	maxScanFailures = 5
+	maxWith         = 64
 )
 
-// NewResidueWatcher makes a watcher, and reads which grants an earlier agent did not finish comparing.
-func NewResidueWatcher(c ResidueConfig) *ResidueWatcher {
-	w := &ResidueWatcher{ResidueConfig: c, wake: clock.NewEvent(), Baselines: map[broker.Stem]*baseline{},
-		dirty: map[broker.Stem]bool{}, ended: map[broker.Stem]bool{}}
-	w.Processes, w.snapshotDue = newLeftProcesses(c), true
+// newResidueWatcher makes a watcher, and reads which grants an earlier agent did not finish comparing.
+func newResidueWatcher(c Config, out *outbox) *residueWatcher {
+	w := &residueWatcher{Config: c, out: out, escapes: newEscapeWatcher(c), wake: clock.NewEvent(), scanDue: true,
+		baselines: map[broker.Stem]*baseline{}, dirty: map[broker.Stem]bool{}, ended: map[broker.Stem]bool{}}
 	w.load()
 	return w
 }
 
-// GrantOpened notes that a grant was opened on this host. It writes nothing to disk, because the caller must not wait
+// watchedGrants lists the grants whose residue is still to be reported.
+func (w *residueWatcher) watchedGrants() []broker.Stem {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Keys(w.baselines))
+}
+
+// grantOpened notes that a grant was opened on this host. It writes nothing to disk, because the caller must not wait
 // for one.
-func (w *ResidueWatcher) GrantOpened(g broker.Grant) {
-	if w.Look == nil {
+func (w *residueWatcher) grantOpened(g broker.Grant) {
+	if w.Scan == nil {
 		return
 	}
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
@@ -114,51 +105,50 @@ func (w *ResidueWatcher) GrantOpened(g broker.Grant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.ended, g.Stem)
-	if w.Baselines[g.Stem] != nil {
+	if w.baselines[g.Stem] != nil {
 		return // it was open already
 	}
-	b.Before = w.Last
-	for stem, other := range w.Baselines {
-		// also with a grant that has ended: there was no look between the two
+	b.Before = w.last
+	for stem, other := range w.baselines {
+		// also with a grant that has ended: there was no scan between the two
 		if len(b.With) < maxWith && len(other.With) < maxWith {
 			b.With, other.With = append(b.With, stem), append(other.With, g.Stem)
 			w.dirty[stem] = true
 		}
 	}
-	w.Baselines[g.Stem], w.dirty[g.Stem], w.snapshotDue = b, true, true
+	w.baselines[g.Stem], w.dirty[g.Stem], w.scanDue = b, true, true
 	w.wake.Set()
 }
 
-// RequestSnapshot asks for a look soon, because the agent itself changed something.
-func (w *ResidueWatcher) RequestSnapshot() {
+func (w *residueWatcher) requestScan() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.snapshotDue = true
+	w.scanDue = true
 	w.wake.Set()
 }
 
-// GrantEnded notes that a grant is over on this host and its unit has no processes.
-func (w *ResidueWatcher) GrantEnded(stem broker.Stem) {
+// grantClosed notes that a grant is over on this host and its unit has no processes.
+func (w *residueWatcher) grantClosed(stem broker.Stem) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.Baselines[stem] != nil && !w.ended[stem] {
+	if w.baselines[stem] != nil && !w.ended[stem] {
 		w.ended[stem] = true
 		w.wake.Set()
 	}
 }
 
 // uidsOf resolves the accounts that a grant gives, and its holder's.
-func (c ResidueConfig) uidsOf(g broker.Grant) (given []uint32, holder uint32) {
+func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) {
 	accounts := slices.Clone(g.Accounts)
 	for _, rule := range g.Sudo {
 		accounts = append(accounts, rule.As)
 	}
 	for _, account := range accounts {
-		if uid, err := c.Lookup(account); err == nil && !slices.Contains(given, uid) {
+		if uid, err := w.Lookup(account); err == nil && !slices.Contains(given, uid) {
 			given = append(given, uid)
 		}
 	}
-	holder, err := c.Lookup(g.Account)
+	holder, err := w.Lookup(g.Account)
 	if err != nil {
 		holder = nobody
 	}
@@ -170,10 +160,10 @@ const nobody = ^uint32(0)
 
 // load reads what an earlier agent did not finish. The residue of a grant whose baseline is damaged is reported as
 // unknown.
-func (w *ResidueWatcher) load() {
+func (w *residueWatcher) load() {
 	names, err := w.Spool.List(spool.PrivilegesDir)
 	if err != nil {
-		w.Log.Error("what stood before grants is not known", "error", err)
+		w.Log.Error("cannot list the saved privilege scans; the residue of open grants is not reported", "error", err)
 	}
 	for _, name := range names {
 		stem, isBase := strings.CutSuffix(name, ".base")
@@ -181,33 +171,21 @@ func (w *ResidueWatcher) load() {
 		switch {
 		case err != nil:
 		case name == "last":
-			err = statement.DecodeStrict(data, &w.Last)
+			err = statement.DecodeStrict(data, &w.last)
 		case isBase:
 			var b baseline
 			err = statement.DecodeStrict(data, &b)
-			w.Baselines[broker.Stem(stem)] = &b
+			w.baselines[broker.Stem(stem)] = &b
 		}
 		if err != nil {
-			w.Log.Error("what stood before is torn", "file", name, "error", err)
+			w.Log.Error("a saved privilege scan is damaged", "file", name, "error", err)
 		}
 	}
-	w.standing = loadStanding(w.ResidueConfig)
+	w.standing = loadStanding(w.Spool)
 }
 
-// MarkEnded marks as ended the grants that ended while no agent ran.
-func (w *ResidueWatcher) MarkEnded(hasEnded func(broker.Stem) bool) {
-	for _, stem := range slices.Collect(maps.Keys(w.Baselines)) {
-		if hasEnded(stem) {
-			w.GrantEnded(stem)
-		}
-	}
-}
-
-// Run makes a look whenever one is due, until ctx ends.
-func (w *ResidueWatcher) Run(ctx context.Context) {
-	if w.Look == nil {
-		return
-	}
+// run scans whenever one is due, until ctx ends.
+func (w *residueWatcher) run(ctx context.Context) {
 	for pause := time.Duration(0); ; {
 		select {
 		case <-ctx.Done():
@@ -216,7 +194,7 @@ func (w *ResidueWatcher) Run(ctx context.Context) {
 		}
 		begun := w.Clock.Boot()
 		if w.due() {
-			w.Compare(ctx)
+			w.compare(ctx)
 		}
 		pause = min(pauseFactor*(w.Clock.Boot()-begun), maxPause)
 		select {
@@ -228,23 +206,23 @@ func (w *ResidueWatcher) Run(ctx context.Context) {
 	}
 }
 
-// due reports whether a look is needed now.
-func (w *ResidueWatcher) due() bool {
+// due reports whether a scan is needed now.
+func (w *residueWatcher) due() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.ended) > 0 || w.snapshotDue || w.Last.Hash == "" || w.Last.Enforcing != w.IsEnforcing() ||
-		w.Clock.Wall().Sub(w.Last.At).Abs() > maxSnapshotAge
+	return len(w.ended) > 0 || w.scanDue || w.last.Hash == "" || w.last.Enforcing != w.agent.IsEnforcing() ||
+		w.Clock.Wall().Sub(w.last.At).Abs() > maxSnapshotAge
 }
 
-// Compare makes one look and reports the residue of the grants that ended before it.
-func (w *ResidueWatcher) Compare(ctx context.Context) {
+// compare scans once and reports the residue of the grants that ended before it.
+func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
-	ended := slices.Sorted(maps.Keys(w.ended)) // grants that end from now on are compared with the next look
-	opened := slices.Collect(maps.Keys(w.Baselines))
-	w.snapshotDue = false
+	ended := slices.Sorted(maps.Keys(w.ended)) // grants that end from now on are compared with the next scan
+	opened := slices.Collect(maps.Keys(w.baselines))
+	w.scanDue = false
 	w.mu.Unlock()
 	w.saveBaselines()
-	found, err := w.Look(ctx)
+	found, err := w.Scan(ctx)
 	var now snapshotRef
 	if err == nil {
 		now, err = w.saveSnapshot(found)
@@ -253,35 +231,35 @@ func (w *ResidueWatcher) Compare(ctx context.Context) {
 		return
 	}
 	if err != nil {
-		w.tries++
-		w.Log.Error("the privileged surface is not known, trying again", "tries", w.tries, "error", err)
-		if w.tries < MaxTries {
+		w.failures++
+		w.Log.Error("cannot scan for privileged files, trying again", "failures", w.failures, "error", err)
+		if w.failures < maxScanFailures {
 			w.mu.Lock()
-			w.snapshotDue = true
+			w.scanDue = true
 			w.mu.Unlock()
 			return
 		}
 	} else {
-		w.tries = 0
-		w.standing.report(w.ResidueConfig, found)
+		w.failures = 0
+		w.reportStanding(found)
 	}
 	for _, stem := range ended {
 		w.report(stem, found.Snapshot, err)
 	}
 	w.mu.Lock()
 	for _, stem := range opened {
-		if b := w.Baselines[stem]; err == nil && b != nil && b.First.Hash == "" {
+		if b := w.baselines[stem]; err == nil && b != nil && b.First.Hash == "" {
 			b.First, w.dirty[stem] = now, true
 		}
 	}
-	for stem, b := range w.Baselines {
-		// it opened during the very first look
+	for stem, b := range w.baselines {
+		// it opened during the very first scan
 		if err == nil && b.Before.Hash == "" && b.First.Hash == "" {
 			b.First, w.dirty[stem] = now, true
 		}
 	}
 	if err == nil {
-		w.Last = now
+		w.last = now
 	}
 	w.mu.Unlock()
 	w.saveBaselines()
@@ -289,30 +267,30 @@ func (w *ResidueWatcher) Compare(ctx context.Context) {
 }
 
 // report reports what remains after a grant, and removes its baseline.
-func (w *ResidueWatcher) report(stem broker.Stem, after privileges.Snapshot, unknown error) {
+func (w *residueWatcher) report(stem broker.Stem, after privileges.Snapshot, unknown error) {
 	w.mu.Lock()
-	b := *w.Baselines[stem]
+	b := *w.baselines[stem]
 	w.mu.Unlock()
-	items := w.Processes.Left(stem, b)
+	items := w.escapes.find(stem, b)
 	items = append(items, w.changes(b, after, unknown)...)
 	if len(items) > 0 {
 		if len(b.With) > 0 {
 			items = append(items, "beside: "+grantsOf(b.With)+": open in the same time")
 		}
-		w.Log.Warn("RESIDUE: something privileged differs after a grant", "grant", stem.Grant(), "person", b.Person,
-			"items", LimitItems(items))
-		w.Reports.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
-			At: w.Clock.Now(), Items: LimitItems(items)})
-		w.Reports.WriteQueued()
+		w.Log.Warn("RESIDUE: a grant left privileged files or processes behind", "grant", stem.Grant(), "person", b.Person,
+			"items", limitItems(items))
+		w.out.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
+			At: w.Clock.Now(), Items: limitItems(items)})
+		w.out.Flush()
 	}
 	w.mu.Lock()
-	delete(w.Baselines, stem)
+	delete(w.baselines, stem)
 	delete(w.ended, stem)
 	delete(w.dirty, stem)
 	w.mu.Unlock()
-	w.Processes.forget(stem)
+	w.escapes.forget(stem)
 	if err := atomicfile.Remove(w.Spool.Path(spool.PrivilegesDir, string(stem)+".base")); err != nil {
-		w.Log.Error("residue may be filed again", "grant", stem.Grant(), "error", err)
+		w.Log.Error("cannot delete a grant's baseline; its residue may be reported again", "grant", stem.Grant(), "error", err)
 	}
 }
 
@@ -324,9 +302,9 @@ func grantsOf(stems []broker.Stem) string {
 	return strings.Join(ids, ", ")
 }
 
-// changes lists the differences to the baseline of a grant. It marks those that were there at the first look after
+// changes lists the differences to the baseline of a grant. It marks those that were there at the first scan after
 // the grant opened, because they may be older than the grant.
-func (w *ResidueWatcher) changes(b baseline, after privileges.Snapshot, unknown error) []string {
+func (w *residueWatcher) changes(b baseline, after privileges.Snapshot, unknown error) []string {
 	before, err := w.loadSnapshot(b.Before)
 	first, errFirst := w.loadSnapshot(b.First)
 	switch {
@@ -362,8 +340,8 @@ func leftOut(before, after privileges.Snapshot) []string {
 	return lines
 }
 
-// LimitItems shortens items to what a report may hold. If some are left out, the last item says how many.
-func LimitItems(items []string) []string {
+// limitItems shortens items to what a report may hold. If some are left out, the last item says how many.
+func limitItems(items []string) []string {
 	out := make([]string, 0, min(len(items), statement.MaxItems))
 	for _, item := range items {
 		if len(out) == statement.MaxItems-1 && len(items) > statement.MaxItems {
@@ -376,15 +354,13 @@ func LimitItems(items []string) []string {
 
 // saveSnapshot writes a snapshot into the spool. The hash of its entries is its name, so that equal snapshots are
 // stored once.
-func (w *ResidueWatcher) saveSnapshot(found privileges.Look) (snapshotRef, error) {
+func (w *residueWatcher) saveSnapshot(found privileges.Look) (snapshotRef, error) {
 	p := found.Snapshot
 	entries, err := json.Marshal(p.Entries, json.Deterministic(true))
 	if err != nil {
 		return snapshotRef{}, err
 	}
 	now := snapshotRef{Hash: statement.HashOf(entries).String(), At: p.At, Enforcing: found.Enforcing}
-	w.Spool.Lock()
-	defer w.Spool.Unlock()
 	if !w.Spool.Has(spool.PrivilegesDir, now.Hash+".print") {
 		if err := w.Spool.PutJSON(p, spool.PrivilegesDir, now.Hash+".print"); err != nil {
 			return snapshotRef{}, err
@@ -393,9 +369,9 @@ func (w *ResidueWatcher) saveSnapshot(found privileges.Look) (snapshotRef, error
 	return now, w.Spool.PutJSON(now, spool.PrivilegesDir, "last")
 }
 
-func (w *ResidueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err error) {
+func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err error) {
 	if l.Hash == "" {
-		return p, errors.New("there was no look")
+		return p, errors.New("there was no scan")
 	}
 	data, err := w.Spool.Read(spool.PrivilegesDir, l.Hash+".print")
 	if err != nil {
@@ -405,28 +381,26 @@ func (w *ResidueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 }
 
 // saveBaselines writes changed baselines into the spool, for the next agent.
-func (w *ResidueWatcher) saveBaselines() {
+func (w *residueWatcher) saveBaselines() {
 	w.mu.Lock()
 	changed := map[broker.Stem]baseline{}
 	for stem := range w.dirty {
-		changed[stem] = *w.Baselines[stem]
+		changed[stem] = *w.baselines[stem]
 	}
 	clear(w.dirty)
 	w.mu.Unlock()
-	w.Spool.Lock()
-	defer w.Spool.Unlock()
 	for stem, b := range changed {
 		if err := w.Spool.PutJSON(b, spool.PrivilegesDir, string(stem)+".base"); err != nil {
-			w.Log.Error("what stood before a grant is in memory only", "grant", stem.Grant(), "error", err)
+			w.Log.Error("cannot save a grant's baseline; after a restart its residue is not reported", "grant", stem.Grant(), "error", err)
 		}
 	}
 }
 
 // removeUnusedSnapshots removes snapshots that no baseline refers to.
-func (w *ResidueWatcher) removeUnusedSnapshots() {
+func (w *residueWatcher) removeUnusedSnapshots() {
 	w.mu.Lock()
-	used := map[string]bool{w.Last.Hash: true}
-	for _, b := range w.Baselines {
+	used := map[string]bool{w.last.Hash: true}
+	for _, b := range w.baselines {
 		used[b.Before.Hash], used[b.First.Hash] = true, true
 	}
 	w.mu.Unlock()
@@ -437,6 +411,6 @@ func (w *ResidueWatcher) removeUnusedSnapshots() {
 		}
 	}
 	if err != nil {
-		w.Log.Error("old looks not dropped", "error", err)
+		w.Log.Error("cannot delete old privilege scans", "error", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// At most MaxWaiting reports wait for a broker. When there are more, reports of what started, ran or was refused are
+// At most maxWaiting reports wait for a broker. When there are more, reports of what started, ran or was refused are
 // dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
 // report that has their number.
 
@@ -27,7 +27,7 @@ func isKept(what statement.ReportWhat) bool {
 	}
 }
 
-// keptFactor times MaxWaiting is how many reports may wait when none of them can be dropped or merged. Beyond that only
+// keptFactor times maxWaiting is how many reports may wait when none of them can be dropped or merged. Beyond that only
 // entries without a grant are still written: custodians and root make those by hand.
 const keptFactor = 4
 
@@ -35,47 +35,49 @@ const keptFactor = 4
 const dropAtOnce = 256
 
 // checkRoom makes room for one more report, or refuses it. The first refused report still uses a number, so that
-// brokers see a gap, and only that one is logged. The caller holds the spool's lock.
-func (r *Reporter) checkRoom(what statement.ReportWhat) error {
-	if r.Count < r.MaxWaiting {
-		r.full = false
+// brokers see a gap, and only that one is logged. The caller holds filesMu.
+func (o *outbox) checkRoom(what statement.ReportWhat) error {
+	if o.count < o.maxWaiting {
+		o.isFull = false
 		return nil
 	}
-	if !r.full {
-		r.log.Error("reports are dropped: as many as this host keeps wait for a broker", "waiting", r.Count)
+	if !o.isFull {
+		o.log.Error("dropping reports: too many wait for a broker; run pim-hostd doctor", "waiting", o.count)
 	}
-	logged := r.full
-	r.full = true
+	logged := o.isFull
+	o.isFull = true
 	switch {
-	case isKept(what) && r.Count < keptFactor*r.MaxWaiting:
-		return r.makeRoom()
+	case isKept(what) && o.count < keptFactor*o.maxWaiting:
+		return o.makeRoom()
 	case what == statement.HostEntered, what == statement.HostLeft:
 		return nil
 	case logged && !isKept(what):
 		return errNoRoom
 	}
-	_, err := r.files.NextSequence(1)
+	_, err := o.spool.NextSequence(1)
 	return errors.Join(errNoRoom, err)
 }
 
 // HasRoom reports whether one more report may wait without another being dropped.
-func (r *Reporter) HasRoom() bool {
-	r.files.Lock()
-	defer r.files.Unlock()
-	return r.Count < r.MaxWaiting
+func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
+
+func (o *outbox) waiting() int {
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	return o.count
 }
 
 // skipNumber leaves a number out, so that brokers see that a report is missing.
-func (r *Reporter) skipNumber() error {
-	r.files.Lock()
-	defer r.files.Unlock()
-	_, err := r.files.NextSequence(1)
+func (o *outbox) skipNumber() error {
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	_, err := o.spool.NextSequence(1)
 	return err
 }
 
 // makeRoom drops the oldest reports that may be dropped. If there are none, it merges those of closed sessions.
-func (r *Reporter) makeRoom() error {
-	names, err := r.files.List(spool.ReportDir)
+func (o *outbox) makeRoom() error {
+	names, err := o.spool.List(spool.ReportDir)
 	if err != nil {
 		return err
 	}
@@ -87,16 +89,16 @@ func (r *Reporter) makeRoom() error {
 		if f := file(name); f.has(markKept) || f.has(markOvertaking) {
 			continue
 		}
-		if err := atomicfile.Remove(r.files.Path(spool.ReportDir, name)); err != nil {
+		if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, name)); err != nil {
 			return err
 		}
 		gone++
 	}
-	r.Count = len(names) - gone
+	o.count = len(names) - gone
 	if gone > 0 {
 		return nil
 	}
-	return r.mergeClosed(names)
+	return o.mergeClosed(names)
 }
 
 // closedSessions collects the reports about closed sessions of one grant.
@@ -109,10 +111,10 @@ type closedSessions struct {
 
 // mergeClosed replaces the reports about closed sessions of each grant by one report. It writes that report before it
 // removes the others.
-func (r *Reporter) mergeClosed(names []string) error {
+func (o *outbox) mergeClosed(names []string) error {
 	byGrant := map[string]*closedSessions{}
 	for _, name := range names {
-		report, err := r.Read(name)
+		report, err := o.read(name)
 		if err != nil || report.What != statement.SessionClosed || report.Grant == "" {
 			continue
 		}
@@ -122,62 +124,46 @@ func (r *Reporter) mergeClosed(names []string) error {
 			byGrant[report.Grant] = c
 		}
 		c.last, c.names = report, append(c.names, name)
-		c.count += MergedCount(report.Why)
+		c.count += mergedCount(report.Why)
 	}
 	for _, grant := range slices.Sorted(maps.Keys(byGrant)) {
-		if err := r.mergeClosedOf(*byGrant[grant]); err != nil {
+		if err := o.mergeClosedOf(*byGrant[grant]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// mergedWhy is the text of a report that replaces several.
-const mergedWhy = "%d sessions of this grant closed, the first reported at %s: no broker took reports"
+// mergedPrefix begins the text of a report that replaces several. It is a stored format of 0.2.0, whose brokers accept
+// the number in no other field: mergedCount reads it back from the spool.
+const mergedPrefix = "%d sessions of this grant closed"
 
-// MergedCount is how many closed sessions a report stands for.
-func MergedCount(why string) int {
+// mergedCount is how many closed sessions a report stands for.
+func mergedCount(why string) int {
 	count := 0
-	if _, err := fmt.Sscanf(why, "%d sessions of this grant closed", &count); err != nil {
+	if _, err := fmt.Sscanf(why, mergedPrefix, &count); err != nil {
 		return 1
 	}
 	return max(1, count)
 }
 
-func (r *Reporter) mergeClosedOf(c closedSessions) error {
+func (o *outbox) mergeClosedOf(c closedSessions) error {
 	if len(c.names) < 2 {
 		return nil
 	}
-	head, err := r.host.NewHead(statement.KindReport, Life)
+	head, err := o.host.NewHead(statement.KindReport, reportLife)
 	if err != nil {
 		return err
 	}
-	c.last.Why = fmt.Sprintf(mergedWhy, c.count, c.first)
-	if err := r.write(c.last, head); err != nil {
+	c.last.Why = fmt.Sprintf(mergedPrefix+", the first reported at %s: no broker took reports", c.count, c.first)
+	if err := o.write(c.last, head); err != nil {
 		return err
 	}
 	for _, name := range c.names {
-		if err := atomicfile.Remove(r.files.Path(spool.ReportDir, name)); err != nil {
+		if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, name)); err != nil {
 			return err
 		}
-		r.Count--
+		o.count--
 	}
 	return nil
-}
-
-// Read reads a report of this host from the spool.
-func (r *Reporter) Read(name string) (statement.Report, error) {
-	proof, err := r.files.ReadProof(spool.ReportDir, name)
-	if err != nil {
-		return statement.Report{}, err
-	}
-	opened, err := statement.Open(proof)
-	if err != nil {
-		return statement.Report{}, err
-	}
-	report, ok := opened.Body.(statement.Report)
-	if !ok {
-		return statement.Report{}, errors.New("not a report")
-	}
-	return report, nil
 }

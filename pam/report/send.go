@@ -9,10 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/spool"
 )
 
@@ -75,24 +77,24 @@ func (f file) number() uint64 {
 
 func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
-// queue is the files in the spool, in the order of their numbers.
-type queue struct {
+// listing is the files in the spool, in the order of their numbers.
+type listing struct {
 	files        []file
 	placeholders int
 }
 
-func (r *Reporter) readQueue() (queue, error) {
-	r.files.Lock()
-	defer r.files.Unlock()
-	r.urgentWritten.Store(false)
-	names, err := r.files.List(spool.ReportDir)
-	var q queue
+func (o *outbox) list() (listing, error) {
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	o.urgentSaved.Store(false)
+	names, err := o.spool.List(spool.ReportDir)
+	var l listing
 	for _, name := range names {
-		if q.files = append(q.files, file(name)); file(name).isPlaceholder() {
-			q.placeholders++
+		if l.files = append(l.files, file(name)); file(name).isPlaceholder() {
+			l.placeholders++
 		}
 	}
-	return q, err
+	return l, err
 }
 
 // leastOvertaken is how many reports must wait before an urgent one for it to overtake them. Fewer take about a second,
@@ -100,9 +102,9 @@ func (r *Reporter) readQueue() (queue, error) {
 const leastOvertaken = 10
 
 // next returns the position of the report to send next. Another than the first is chosen only if mayOvertake.
-func (q queue) next(mayOvertake bool) int {
+func (l listing) next(mayOvertake bool) int {
 	urgent := -1
-	for i, f := range q.files {
+	for i, f := range l.files {
 		switch {
 		case f.isPlaceholder():
 		case f.has(markOvertaking):
@@ -111,47 +113,80 @@ func (q queue) next(mayOvertake bool) int {
 			urgent = i
 		}
 	}
-	if urgent-q.placeholders < leastOvertaken {
+	if urgent-l.placeholders < leastOvertaken {
 		return 0
 	}
 	return urgent
 }
 
-// Send submits every report in the spool to a broker: the urgent ones first, and each kind in order. It sets aside a
-// report that the broker refuses, and stops at one that the broker cannot take now.
-func (r *Reporter) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
-	q, err := r.readQueue()
-	for answered := false; err == nil && len(q.files) > 0; {
+// How long reports wait after a broker could not take one. The first pause is the time in which a host that has used
+// up its rate at the brokers gets more.
+const (
+	firstSendPause = time.Second
+	maxSendPause   = 10 * time.Second
+)
+
+// Send submits the reports in the spool to a broker, and each new one, until ctx ends. One goroutine calls it at a
+// time.
+func (o *outbox) Send(ctx context.Context, submit func(context.Context, statement.Proof) error) {
+	for pause := firstSendPause; ; {
+		taken := false
+		err := o.sendAll(ctx, func(ctx context.Context, p statement.Proof) error {
+			err := submit(ctx, p)
+			taken = taken || err == nil
+			return err
+		})
+		if err != nil && ctx.Err() == nil && !o.logged.Recently("send", clock.LogPause) {
+			o.log.Warn("cannot send reports; they wait in the spool", "error", err)
+		}
+		if pause = min(2*pause, maxSendPause); taken && err != nil {
+			pause = firstSendPause
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-o.saved:
+			pause = firstSendPause / 2
+		case <-o.clock.After(pause):
+		}
+	}
+}
+
+// sendAll submits every report in the spool: the urgent ones first, and each kind in order. It sets aside a report that
+// the broker refuses, and stops at one that the broker cannot take now.
+func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
+	l, err := o.list()
+	for answered := false; err == nil && len(l.files) > 0; {
 		switch {
-		case r.urgentWritten.Load():
-			q, err = r.readQueue()
-		case q.files[0].isPlaceholder(): // its number has been used
-			err = r.removeFile(q.files[0])
-			q.files, q.placeholders = q.files[1:], q.placeholders-1
+		case o.urgentSaved.Load():
+			l, err = o.list()
+		case l.files[0].isPlaceholder(): // its number has been used
+			err = o.removeFile(l.files[0])
+			l.files, l.placeholders = l.files[1:], l.placeholders-1
 		default:
-			err = r.sendNext(ctx, &q, q.next(answered), submit)
+			err = o.sendNext(ctx, &l, l.next(answered), submit)
 			if answered = true; errors.Is(err, errDropped) {
-				q, err = r.readQueue()
+				l, err = o.list()
 			}
 		}
 	}
 	return err
 }
 
-// errDropped means that makeRoom removed a report after the queue was read.
+// errDropped means that makeRoom removed a report after the listing was read.
 var errDropped = errors.New("the report was dropped meanwhile")
 
-// sendNext sends the report at a position of the queue, and takes it out of the queue once a broker has answered.
-func (r *Reporter) sendNext(ctx context.Context, q *queue, at int,
+// sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
+func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	submit func(context.Context, statement.Proof) error) error {
-	name, number := q.files[at], q.files[q.placeholders].number()
+	name, number := l.files[at], l.files[l.placeholders].number()
 	if at > 0 && !name.has(markOvertaking) {
-		if err := r.rename(name, name.with(markOvertaking)); err != nil {
+		if err := o.rename(name, name.with(markOvertaking)); err != nil {
 			return err
 		}
 		name = name.with(markOvertaking)
 	}
-	proof, err := r.signedAs(name, number)
+	proof, err := o.signedAs(name, number)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errDropped
 	}
@@ -162,61 +197,61 @@ func (r *Reporter) sendNext(ctx context.Context, q *queue, at int,
 	case broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
 		return err
 	case err != nil:
-		r.log.Warn("report not taken", "report", name, "error", err)
-		q.files = slices.Delete(q.files, at, at+1)
-		return r.setAside(name, err)
+		o.log.Warn("the broker refused a report; it is not sent again", "report", name, "error", err)
+		l.files = slices.Delete(l.files, at, at+1)
+		return o.setAside(name, err)
 	case at > 0:
-		q.files[at], q.placeholders = name.with(markPlaceholder), q.placeholders+1
-		return r.rename(name, q.files[at])
+		l.files[at], l.placeholders = name.with(markPlaceholder), l.placeholders+1
+		return o.rename(name, l.files[at])
 	}
-	q.files = q.files[1:]
-	return r.removeFile(name)
+	l.files = l.files[1:]
+	return o.removeFile(name)
 }
 
 // signedAs returns the report in a file, signed with a number.
-func (r *Reporter) signedAs(name file, number uint64) (statement.Proof, error) {
+func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 	if name.number() == number {
-		return r.files.ReadProof(spool.ReportDir, string(name))
+		return o.spool.ReadProof(spool.ReportDir, string(name))
 	}
-	report, err := r.Read(string(name))
+	report, err := o.read(string(name))
 	if err != nil {
 		return statement.Proof{}, err
 	}
 	report.Sequence = number
-	return statement.Sign(report, r.Signer)
+	return statement.Sign(report, o.signer)
 }
 
 // rename gives a file another mark, and returns when that is on disk.
-func (r *Reporter) rename(from, to file) error {
-	r.files.Lock()
-	defer r.files.Unlock()
-	err := os.Rename(r.files.Path(spool.ReportDir, string(from)), r.files.Path(spool.ReportDir, string(to)))
+func (o *outbox) rename(from, to file) error {
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	err := os.Rename(o.spool.Path(spool.ReportDir, string(from)), o.spool.Path(spool.ReportDir, string(to)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return errDropped
 	case err != nil:
 		return err
 	}
-	return atomicfile.SyncDir(r.files.Path(spool.ReportDir))
+	return atomicfile.SyncDir(o.spool.Path(spool.ReportDir))
 }
 
-func (r *Reporter) removeFile(name file) error {
-	r.files.Lock()
-	defer r.files.Unlock()
-	if err := atomicfile.Remove(r.files.Path(spool.ReportDir, string(name))); err != nil {
+func (o *outbox) removeFile(name file) error {
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, string(name))); err != nil {
 		return err
 	}
-	r.Count = max(0, r.Count-1)
+	o.count = max(0, o.count-1)
 	return nil
 }
 
-// setAside keeps a report that a broker refused, up to MaxRefused.
-func (r *Reporter) setAside(name file, refused error) error {
-	r.files.Lock()
-	aside, err := r.files.List(spool.AsideDir)
-	if err == nil && len(aside) < r.MaxRefused {
-		r.files.SetAside(refused, spool.ReportDir, string(name))
+// setAside saves a report that a broker refused, up to maxRefused.
+func (o *outbox) setAside(name file, refused error) error {
+	o.filesMu.Lock()
+	aside, err := o.spool.List(spool.AsideDir)
+	if err == nil && len(aside) < o.maxRefused {
+		o.spool.SetAside(refused, spool.ReportDir, string(name))
 	}
-	r.files.Unlock()
-	return r.removeFile(name)
+	o.filesMu.Unlock()
+	return o.removeFile(name)
 }

@@ -58,8 +58,8 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	h.restart = func() {
 		files, err := spool.NewSpool(dir, log, time.Now)
 		if err == nil {
-			h.Reporter, err = New(h, identity, files, clock.Clock{Wall: time.Now, After: time.After,
-				Boot: func() time.Duration { return time.Hour }}, log)
+			h.Reporter, err = New(Config{Host: h, Identity: identity, Spool: files, Log: log,
+				Clock: clock.Clock{Wall: time.Now, After: time.After, Boot: func() time.Duration { return time.Hour }}})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -73,7 +73,7 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 func (h *testHost) add(what statement.ReportWhat, n int) {
 	for range n {
 		h.written++
-		h.Write(statement.Report{What: what, Grant: "g-aaaaaaaaaaaaaaaaaaaaaaaaaa", Service: "sudo", Account: "root",
+		h.save(statement.Report{What: what, Grant: "g-aaaaaaaaaaaaaaaaaaaaaaaaaa", Service: "sudo", Account: "root",
 			Session: fmt.Sprintf("s-%04d", h.written), At: brokertest.Now()})
 	}
 }
@@ -102,7 +102,7 @@ func (h *testHost) take(p statement.Proof) error {
 // send sends so many reports. The next one fails: after the brokers took it, if answerLost.
 func (h *testHost) send(most int, answerLost bool) {
 	h.t.Helper()
-	err := h.Send(h.t.Context(), func(_ context.Context, p statement.Proof) error {
+	err := h.sendAll(h.t.Context(), func(_ context.Context, p statement.Proof) error {
 		if most--; most >= 0 {
 			return h.take(p)
 		}
@@ -132,7 +132,7 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 		t.Fatalf("sent %q, want %q", got, want)
 	}
 	sent := 0
-	if err := h.Send(t.Context(), func(_ context.Context, p statement.Proof) error {
+	if err := h.sendAll(t.Context(), func(_ context.Context, p statement.Proof) error {
 		if sent++; sent == 5 {
 			h.add(statement.GrantEnded, 1) // it does not wait for the next Send
 		}
@@ -140,8 +140,8 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if got := h.sessions(); len(got) != 103 || got[8] != "s-0103" || h.missed != 0 || h.Count != 0 {
-		t.Errorf("sent %q, with %d missing and %d left", got, h.missed, h.Count)
+	if got := h.sessions(); len(got) != 103 || got[8] != "s-0103" || h.missed != 0 || h.count != 0 {
+		t.Errorf("sent %q, with %d missing and %d left", got, h.missed, h.count)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 	h.add(statement.GrantEnded, 2)
 	h.send(3, false)
 	for _, name := range []string{"0000000000000002.json", "0000000000000020.json"} {
-		if err := os.Remove(h.files.Path(spool.ReportDir, name)); err != nil {
+		if err := os.Remove(h.spool.Path(spool.ReportDir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -192,18 +192,18 @@ func TestEachReportArrivesOnce(t *testing.T) {
 			}
 			last[report.What] = report.Session
 		}
-		if len(h.taken) != h.written || h.missed != 0 || h.Count != 0 {
-			r.Fatalf("%d of %d taken, %d missing, %d left", len(h.taken), h.written, h.missed, h.Count)
+		if len(h.taken) != h.written || h.missed != 0 || h.count != 0 {
+			r.Fatalf("%d of %d taken, %d missing, %d left", len(h.taken), h.written, h.missed, h.count)
 		}
 	})
 }
 
 func TestReportsOfEndsAreBoundedToo(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
-	h.MaxWaiting = 5
+	h.maxWaiting = 5
 	h.add(statement.GrantEnded, 30)
-	if h.Count != keptFactor*h.MaxWaiting {
-		t.Errorf("%d reports wait", h.Count)
+	if h.count != keptFactor*h.maxWaiting {
+		t.Errorf("%d reports wait", h.count)
 	}
 	h.send(100, false)
 	h.add(statement.GrantEnded, 1)

@@ -18,30 +18,30 @@ type share struct {
 }
 
 // checkShare refuses a routine report of a person whose share is used up, and merges that person's reports of closed
-// sessions. The caller holds the spool's lock.
-func (r *Reporter) checkShare(report statement.Report) error {
-	size := r.MaxWaiting / 32
-	if r.Count < r.MaxWaiting*3/4 || size == 0 {
-		clear(r.shares)
+// sessions. The caller holds filesMu.
+func (o *outbox) checkShare(report statement.Report) error {
+	size := o.maxWaiting / 32
+	if o.count < o.maxWaiting*3/4 || size == 0 {
+		clear(o.shares)
 		return nil
 	}
 	// a refusal may have no grant
-	who := cmp.Or(r.host.AccountOf(report.Grant), report.Account)
-	if r.shares[who] == nil {
-		r.shares[who] = &share{}
+	who := cmp.Or(o.host.AccountOf(report.Grant), report.Account)
+	if o.shares[who] == nil {
+		o.shares[who] = &share{}
 	}
-	switch used := r.shares[who]; {
+	switch used := o.shares[who]; {
 	case report.What == statement.SessionClosed:
 		if used.closed++; used.closed <= size {
 			return nil
 		}
 		used.closed = 0
-		names, err := r.files.List(spool.ReportDir)
+		names, err := o.spool.List(spool.ReportDir)
 		if err == nil {
-			err = r.mergeClosed(names)
+			err = o.mergeClosed(names)
 		}
 		if err != nil { // the report of an end is written all the same
-			r.log.Error("reports of closed sessions are not merged", "error", err)
+			o.log.Error("cannot merge the reports of closed sessions", "error", err)
 		}
 	case isKept(report.What):
 	case used.routine < size:
@@ -50,8 +50,8 @@ func (r *Reporter) checkShare(report statement.Report) error {
 		return errNoRoom
 	default:
 		used.dropping = true
-		r.log.Error("one person's reports are dropped: too many wait for a broker", "account", who, "waiting", r.Count)
-		_, err := r.files.NextSequence(1)
+		o.log.Error("dropping one person's reports: too many wait for a broker; run pim-hostd doctor", "account", who, "waiting", o.count)
+		_, err := o.spool.NextSequence(1)
 		return errors.Join(errNoRoom, err)
 	}
 	return nil

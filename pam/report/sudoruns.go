@@ -11,43 +11,43 @@ import (
 	"sync"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
 )
 
-// SudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
+// sudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
 // sudo run.
 //
-// sudo's log names no process. An entry belongs to a session with the same caller and account that was asked for before
-// the entry was written, and whose sudo has the entry's words at the end of its own command line. For sudo -i and -s
+// sudo's log names no process. A line belongs to a session with the same caller and account that was asked for before
+// the line was written, and whose sudo has the line's words at the end of its own command line. For sudo -i and -s
 // the words differ, and time alone decides. Only runs by one person as one account can be confused. They are under the
-// same grants, and each entry is reported once, in the order in which the sessions were asked for.
-type SudoRuns struct {
-	reports *Reporter
+// same grants, and each line is reported once, in the order in which the sessions were asked for.
+type sudoRuns struct {
+	out     *outbox
+	agent   Agent
 	clock   clock.Clock
 	journal *slog.Logger
-	grantOf func(account string) (broker.Stem, bool)
-	Log     sudoers.Log
+	file    sudoers.Log
 
-	mu       sync.Mutex
-	sessions []sessions.Session // sudo sessions without a log entry yet, sorted by Asked
+	mu       sync.Mutex         // guards sessions
+	sessions []sessions.Session // sudo sessions without a line yet, sorted by Asked
 
-	lines []entryLine  // entries without a session yet; only Run uses them
-	runs  []matchedRun // the last maxRuns; only Run uses them
-	taken bool         // Log.Taken is kept until the last of lines is reported; only Run uses it
+	lines []logLine    // lines without a session yet; only run uses them
+	runs  []matchedRun // the last maxRuns; only run uses them
+	taken bool         // file.Taken is kept until the last of lines is reported; only run uses it
 }
 
-// entryLine is an entry of sudo's log that waits for its session.
-type entryLine struct {
+// logLine is a line of sudo's log that waits for its session.
+type logLine struct {
 	sudoers.LogEntry
 	read time.Duration // boottime
 }
 
-// matchedRun is an entry with its session, in which its sub-commands run too.
+// matchedRun is a line with its session, in which its sub-commands run too.
 type matchedRun struct {
 	entry   sudoers.LogEntry
 	session sessions.Session
@@ -55,34 +55,33 @@ type matchedRun struct {
 
 const maxRuns = 256
 
-// How long entries and sessions wait for each other.
+// How long lines and sessions wait for each other.
 const (
-	// minWait is how old an entry must be before it is matched. sudo writes it before the command starts, so an entry
-	// that is matched at once could take the session of another run. The entry that was logged first takes the
+	// minWait is how old a line must be before it is matched. sudo writes it before the command starts, so a line
+	// that is matched at once could take the session of another run. The line that was logged first takes the
 	// session that asked first: that matches as many as possible.
 	minWait = 2 * time.Second
-	// maxWait is how long an entry waits for its session; nothing more is read from the log meanwhile. A session
-	// waits longer for its entry.
+	// maxWait is how long a line waits for its session; nothing more is read from the log meanwhile. A session
+	// waits longer for its line.
 	maxWait        = 5 * time.Second
-	MaxSessionWait = 4 * maxWait
+	maxSessionWait = 4 * maxWait
 	// clockSlack is how much sudo's and the agent's readings of the clock may differ. lateSlack is how long after its
-	// entry sudo may ask in open_session, when the account phase had no room for the session.
+	// line sudo may ask in open_session, when the account phase had no room for the session.
 	clockSlack = 10 * time.Millisecond
 	lateSlack  = time.Second
-	// maxSessions is how many sessions may wait for their entry.
+	// maxSessions is how many sessions may wait for their line.
 	maxSessions = 8192
 )
 
-// NewSudoRuns makes the matcher for a log of sudo's. grantOf returns the grant under which an account may run sudo.
-func NewSudoRuns(log sudoers.Log, reports *Reporter, now clock.Clock, journal *slog.Logger,
-	grantOf func(account string) (broker.Stem, bool)) *SudoRuns {
-	return &SudoRuns{Log: log, reports: reports, clock: now, journal: journal, grantOf: grantOf}
+func newSudoRuns(c Config, out *outbox) *sudoRuns {
+	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log,
+		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(spool.SudoTakenFile)}}
 }
 
-// SessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read
+// sessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read
 // next.
-func (r *SudoRuns) SessionStarted(s sessions.Session) {
-	if s.Service == "sshd" || r.Log.Path == "" {
+func (r *sudoRuns) sessionStarted(s sessions.Session) {
+	if s.Service == "sshd" || r.file.Path == "" {
 		return
 	}
 	r.mu.Lock()
@@ -95,22 +94,22 @@ func (r *SudoRuns) SessionStarted(s sessions.Session) {
 	}
 }
 
-// Run reads sudo's log once a second until ctx ends, and once more then.
-func (r *SudoRuns) Run(ctx context.Context) {
-	for r.Log.Path != "" {
-		r.Poll()
+// run reads sudo's log once a second until ctx ends, and once more then.
+func (r *sudoRuns) run(ctx context.Context) {
+	for r.file.Path != "" {
+		r.poll()
 		select {
 		case <-ctx.Done():
-			r.Poll()
+			r.poll()
 			return
-		case <-r.clock.After(BatchPause):
+		case <-r.clock.After(batchPause):
 		}
 	}
 }
 
-// Poll reads new entries and reports what it can match. It removes them from the log only after their reports are in
+// poll reads new lines and reports what it can match. It removes them from the log only after their reports are in
 // the spool.
-func (r *SudoRuns) Poll() {
+func (r *sudoRuns) poll() {
 	now := r.clock.Boot()
 	if !r.taken {
 		r.read(now)
@@ -119,18 +118,18 @@ func (r *SudoRuns) Poll() {
 	if !r.taken || len(r.lines) > 0 {
 		return
 	}
-	r.reports.WriteQueued()
-	if err := r.Log.RemoveTaken(); err != nil {
-		r.journal.Error("sudo's log is told again after a restart", "error", err)
+	r.out.Flush()
+	if err := r.file.RemoveTaken(); err != nil {
+		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
 	r.taken = false
 }
 
-func (r *SudoRuns) read(now time.Duration) {
-	text, lost, err := r.Log.Take()
+func (r *sudoRuns) read(now time.Duration) {
+	text, lost, err := r.file.Take()
 	if err == nil && lost > 0 {
-		err = errors.Join(r.reports.skipNumber(), // brokers see that commands are missing
-			fmt.Errorf("%d bytes of it were dropped: more was written at once than is read at once", lost))
+		err = errors.Join(r.out.skipNumber(), // brokers see that commands are missing
+			fmt.Errorf("dropped %d bytes: sudo logged more than is read at once", lost))
 	}
 	if len(text) > 0 {
 		r.taken = true
@@ -139,25 +138,25 @@ func (r *SudoRuns) read(now time.Duration) {
 			err = torn
 		}
 		for _, entry := range entries {
-			r.lines = append(r.lines, entryLine{entry, now})
+			r.lines = append(r.lines, logLine{entry, now})
 		}
-		slices.SortStableFunc(r.lines, func(a, b entryLine) int { return a.Logged.Compare(b.Logged) })
+		slices.SortStableFunc(r.lines, func(a, b logLine) int { return a.Logged.Compare(b.Logged) })
 	}
-	if err != nil && !r.reports.SeenRecently("sudo's log\x00"+err.Error(), LogPause) {
-		r.journal.Error("sudo's log is not read whole", "log", r.Log.Path, "error", err)
+	if err != nil && !r.out.logged.Recently("sudo's log\x00"+err.Error(), clock.LogPause) {
+		r.journal.Error("cannot read all of sudo's log; some commands are not reported", "log", r.file.Path, "error", err)
 	}
 }
 
-// match reports entries with their sessions, and those entries and sessions that have waited too long.
-func (r *SudoRuns) match(now time.Duration) {
+// match reports lines with their sessions, and those lines and sessions that have waited too long.
+func (r *sudoRuns) match(now time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, rule := range matchRules {
-		r.lines = slices.DeleteFunc(r.lines, func(l entryLine) bool {
+		r.lines = slices.DeleteFunc(r.lines, func(l logLine) bool {
 			return l.Accepted && now-l.read >= rule.after && r.reportMatched(l, rule.fits)
 		})
 	}
-	r.lines = slices.DeleteFunc(r.lines, func(l entryLine) bool {
+	r.lines = slices.DeleteFunc(r.lines, func(l logLine) bool {
 		switch {
 		case !l.Accepted:
 			r.reportRefusal(l)
@@ -172,37 +171,37 @@ func (r *SudoRuns) match(now time.Duration) {
 	})
 	wall := r.clock.Wall()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s sessions.Session) bool {
-		if wall.Sub(time.Unix(0, s.Asked)) < MaxSessionWait {
+		if wall.Sub(time.Unix(0, s.Asked)) < maxSessionWait {
 			return false
 		}
-		r.report(s, Unlogged)
+		r.report(s, unlogged)
 		return true
 	})
 }
 
-// Unlogged replaces the command line that sudo should have logged: somebody made sudo log elsewhere, or removed the
-// entry.
-const Unlogged = "(sudo's log does not say what ran)"
+// unlogged replaces the command line that sudo should have logged: somebody made sudo log elsewhere, or removed the
+// line.
+const unlogged = "(sudo's log does not say what ran)"
 
-// matchRules are tried in this order, each for all entries that have waited long enough.
+// matchRules are tried in this order, each for all lines that have waited long enough.
 var matchRules = []struct {
 	after time.Duration
-	fits  func(entryLine, sessions.Session) bool
+	fits  func(logLine, sessions.Session) bool
 }{
-	{minWait, func(l entryLine, s sessions.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
+	{minWait, func(l logLine, s sessions.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
 	// sudo 1.9.16 takes the time of its start after it has asked
-	{minWait, entryLine.isTypedIn},
-	{minWait, func(l entryLine, s sessions.Session) bool { return l.beganBy(s, clockSlack) }},
-	{maxWait, func(l entryLine, s sessions.Session) bool { return l.beganBy(s, maxWait) }},
+	{minWait, logLine.isTypedIn},
+	{minWait, func(l logLine, s sessions.Session) bool { return l.beganBy(s, clockSlack) }},
+	{maxWait, func(l logLine, s sessions.Session) bool { return l.beganBy(s, maxWait) }},
 }
 
-func (l entryLine) isTypedIn(s sessions.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
+func (l logLine) isTypedIn(s sessions.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
 
-func (l entryLine) beganBy(s sessions.Session, slack time.Duration) bool {
+func (l logLine) beganBy(s sessions.Session, slack time.Duration) bool {
 	return l.Started.Add(-slack).UnixNano() <= s.Asked
 }
 
-func (r *SudoRuns) reportMatched(l entryLine, fits func(entryLine, sessions.Session) bool) bool {
+func (r *sudoRuns) reportMatched(l logLine, fits func(logLine, sessions.Session) bool) bool {
 	i := slices.IndexFunc(r.sessions, func(s sessions.Session) bool { return l.mayBeOf(s) && fits(l, s) })
 	if i >= 0 && !l.isTypedIn(r.sessions[i]) && r.reportSubCommand(l) {
 		return true
@@ -216,7 +215,7 @@ func (r *SudoRuns) reportMatched(l entryLine, fits func(entryLine, sessions.Sess
 	return i >= 0
 }
 
-func (r *SudoRuns) reportSubCommand(l entryLine) bool {
+func (r *sudoRuns) reportSubCommand(l logLine) bool {
 	for _, run := range slices.Backward(r.runs) {
 		if l.IsSubCommandOf(run.entry) {
 			run.session.Opened = statement.TimeOf(l.Logged)
@@ -227,7 +226,7 @@ func (r *SudoRuns) reportSubCommand(l entryLine) bool {
 	return false
 }
 
-func (l entryLine) mayBeOf(s sessions.Session) bool {
+func (l logLine) mayBeOf(s sessions.Session) bool {
 	slack := clockSlack
 	if !s.Connected {
 		slack = lateSlack
@@ -235,25 +234,25 @@ func (l entryLine) mayBeOf(s sessions.Session) bool {
 	return string(s.Caller) == l.Caller && string(s.Account) == l.RunAs && s.Asked <= l.Logged.Add(slack).UnixNano()
 }
 
-func (r *SudoRuns) report(s sessions.Session, command string) {
+func (r *sudoRuns) report(s sessions.Session, command string) {
 	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.Stem.Grant(), "account", s.Account, "by", s.Caller,
 		"command", command)
-	r.reports.Put(statement.Report{What: statement.CommandRan, Grant: string(s.Stem.Grant()), Session: s.Name(),
+	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.Stem.Grant()), Session: s.Name(),
 		Service: s.Service, Account: s.Account,
 		At: s.Opened, Command: command})
 }
 
-// reportUnmatched reports an entry without a session: an earlier agent started the session, or the run belongs to no
+// reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no
 // grant.
-func (r *SudoRuns) reportUnmatched(l entryLine) {
-	stem, found := r.grantOf(l.Caller)
+func (r *sudoRuns) reportUnmatched(l logLine) {
+	stem, found := r.agent.SudoGrantOf(l.Caller)
 	as, err := statement.ParseAccount(l.RunAs)
 	if !found || err != nil {
 		r.journal.Warn("sudo logged a run that belongs to no grant", "account", l.Caller, "as", l.RunAs, "command",
 			l.Command)
 		return
 	}
-	r.reports.Put(statement.Report{What: statement.CommandRan, Grant: string(stem.Grant()), Service: "sudo",
+	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(stem.Grant()), Service: "sudo",
 		Account: as, At: statement.TimeOf(l.Started),
 		Command: l.Command, Why: "no session that this agent knows of"})
 }
@@ -261,23 +260,23 @@ func (r *SudoRuns) reportUnmatched(l entryLine) {
 // reportRefusal reports what sudo itself refused. What the agent refused through PAM was reported then. The same
 // refusal is reported once a minute for each command: sudo gives one reason for most, so a harmless command would
 // hide the next.
-func (r *SudoRuns) reportRefusal(l entryLine) {
+func (r *sudoRuns) reportRefusal(l logLine) {
 	account, err := statement.ParseAccount(l.Caller)
 	why := text.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
-	if err != nil || isFromPAM(l.Reason) || r.reports.RefusedRecently(account, why) {
+	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, why) {
 		return
 	}
-	stem, _ := r.grantOf(l.Caller)
+	stem, _ := r.agent.SudoGrantOf(l.Caller)
 	report := statement.Report{What: statement.SessionRefused, Service: "sudo", Account: account,
 		At: statement.TimeOf(l.Started), Why: why}
 	if stem != "" {
 		report.Grant = string(stem.Grant())
 	}
 	r.journal.Warn("sudo refused", "account", account, "why", report.Why)
-	r.reports.Put(report)
+	r.out.Put(report)
 }
 
-// isFromPAM reports whether sudo's reason is that PAM's account phase refused.
+// isFromPAM reports whether sudo's reason is that PAM's account phase refused. sudo's log has only its sentence.
 func isFromPAM(why string) bool {
 	return strings.HasPrefix(why, "PAM account management error: ") || // libpam translates what follows
 		why == "account validation failure, is your account locked?"

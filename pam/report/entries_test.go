@@ -1,4 +1,4 @@
-package agent
+package report
 
 import (
 	"os"
@@ -7,15 +7,13 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/report"
 )
 
 // Somebody who entered without a grant is root, and may change the file that records the entry: the host reports what
 // is left as a gap.
 func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 	t.Parallel()
-	m, _ := newMachineWithCustodians(t)
-	a := m.startAgent()
+	a := newReportingHost(t)
 	for sentence, text := range map[string]string{
 		"nothing":                     "",
 		"no custodian":                "at: 1000\nservice: sshd\naccount: breakglass\n",
@@ -23,11 +21,11 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 		"a time before there was any": "at: -1\nservice: login\naccount: root\ntty: tty1\n",
 		"a drill of a custodian's":    "at: 1000\nservice: pim-hostd\naccount: breakglass\n",
 	} {
-		a.entries.Files = entryFiles(t, map[string]string{"spool/1": text})
-		if a.entries.ReportEntry(1) {
+		a.entries.Entries = entryFiles(t, map[string]string{"spool/1": text})
+		if a.entries.reportEntry(1) {
 			t.Errorf("%s: its end is waited for", sentence)
 		}
-		reported := <-a.Reports.Queue
+		reported := <-a.queue
 		if reported.What != statement.HostEntered || reported.Session != "e-1" || len(reported.Items) != 1 ||
 			!strings.HasPrefix(reported.Items[0], statement.ItemMissing) {
 			t.Errorf("%s: told as %+v", sentence, reported)
@@ -37,8 +35,7 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 
 func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 	t.Parallel()
-	m, _ := newMachineWithCustodians(t)
-	a := m.startAgent()
+	a := newReportingHost(t)
 	const entry = "at: 1000\nboot: earlier\nservice: sshd\naccount: breakglass\nrecorded: 0\n"
 	for sentence, files := range map[string]map[string]string{
 		"another service": {"spool/1": "boot: earlier\nservice: none\n"},
@@ -46,12 +43,12 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 			"recordings/00\n/00/01/log": ""},
 		"an end before there was time": {"spool/1": entry, "spool/1.left": "at: -5\n"},
 	} {
-		a.entries.Files = entryFiles(t, files)
-		if !a.entries.ReportEntryEnd(1) {
+		a.entries.Entries = entryFiles(t, files)
+		if !a.entries.reportEnd(1) {
 			t.Errorf("%s: it is not over", sentence)
 		}
-		reported := <-a.Reports.Queue
-		if err := a.entries.CheckReport(reported); err != nil || reported.What != statement.HostLeft {
+		reported := <-a.queue
+		if err := a.entries.checkReport(reported); err != nil || reported.What != statement.HostLeft {
 			t.Errorf("%s: told as %+v: %v", sentence, reported, err)
 		}
 	}
@@ -61,39 +58,20 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 // has the next number.
 func TestThreatRemovedEntriesAreReportedAsOneGap(t *testing.T) {
 	t.Parallel()
-	m, _ := newMachineWithCustodians(t)
-	a := m.startAgent()
+	a := newReportingHost(t)
 	dir := t.TempDir()
-	a.entries.Files = report.EntryFiles{Spool: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
-	reported := a.entries.ReportNewEntries(report.Progress{}, false)
-	if err := os.RemoveAll(a.entries.Files.Spool); err != nil {
+	a.entries.Entries = EntryFiles{Spool: filepath.Join(dir, "entries"), Spare: filepath.Join(dir, "spare")}
+	reported := a.entries.reportNew(entryProgress{}, false)
+	if err := os.RemoveAll(a.entries.Entries.Spool); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		reported = a.entries.ReportNewEntries(reported, true)
+		reported = a.entries.reportNew(reported, true)
 	}
-	if last, counted := a.entries.Files.Last(); reported.Last != 1 || last != 1 || !counted {
+	if last, counted := a.entries.Entries.last(); reported.Last != 1 || last != 1 || !counted {
 		t.Errorf("told up to %d, the last is %d, counted %v", reported.Last, last, counted)
 	}
-	if n := strings.Count(m.log.String(), "files of entries were taken away"); n != 1 {
-		t.Errorf("told %d times\n%s", n, m.log)
+	if n := strings.Count(a.Log.String(), "files of entries were taken away"); n != 1 {
+		t.Errorf("told %d times\n%s", n, a.Log)
 	}
-}
-
-// entryFiles are files of the spool, by name.
-func entryFiles(t *testing.T, files map[string]string) report.EntryFiles {
-	t.Helper()
-	dir := t.TempDir()
-	f := report.EntryFiles{Spool: dir + "/spool", Spare: dir + "/spare", Recordings: dir + "/recordings",
-		Cgroups: dir + "/cgroup"}
-	for name, text := range files {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return f
 }

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"context"
@@ -15,18 +15,18 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 	h := newWatchedHost(t)
 	var refused []finding.Finding
 	var failure error
-	trials, w := 0, findingsWatch{a: h.Agent}
-	h.Watch.Findings = func(context.Context) ([]finding.Finding, error) { return nil, nil }
-	h.Watch.Trial = func(context.Context) ([]finding.Finding, error) {
+	trials, w := 0, accessWatch{m: h.Monitor}
+	h.c.Checks.Access = func(context.Context) ([]finding.Finding, error) { return nil, nil }
+	h.c.Checks.Trial = func(context.Context) ([]finding.Finding, error) {
 		trials++
 		return slices.Clone(refused), failure
 	}
 	after := func(pause time.Duration, wantTrials int, want string) {
 		t.Helper()
-		h.m.clock.pass(pause)
-		w.look(t.Context())
-		h.doctor.look(t.Context())
-		state, got := h.HostState(), "ready"
+		h.m.Clock.Pass(pause)
+		w.poll(t.Context())
+		h.doctor.poll(t.Context())
+		state, got := h.State(), "ready"
 		if state.Checking {
 			got = "checking"
 		} else if len(state.Findings) > 0 {
@@ -46,9 +46,9 @@ func TestAnObservingHostIsReadyOnlyAfterATrial(t *testing.T) {
 	failure, h.script.fingerprint = errors.New("no unit"), "3"
 	after(0, 2, "ready") // too soon after the last
 	after(trialPause, 3, "enforce_untried")
-	after(fullLookPause, 4, "enforce_untried")
-	h.m.enforce()
-	after(fullLookPause, 4, "ready")
+	after(checkPause, 4, "enforce_untried")
+	h.m.Enforce()
+	after(checkPause, 4, "ready")
 	h.observe()
 	after(0, 4, "checking")
 }
@@ -58,6 +58,6 @@ func TestTheDoctorNoticesAChangeOnAHostWithoutFindings(t *testing.T) {
 	h.wantReport(statement.Enforcing)
 	h.health, h.script.fingerprint = []finding.Finding{{ID: "console_closed", Where: "root", Kind: finding.Unfit}}, "2"
 	h.wantNoReport()
-	h.m.clock.pass(retryLookPause)
+	h.m.Clock.Pass(retryPause)
 	h.wantReport(statement.Enforcing, "console_closed")
 }

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"errors"
@@ -19,7 +19,7 @@ import (
 // Status is what the agent reports about itself to this host's doctor.
 type Status struct {
 	Revision uint64            `json:"revision"`         // of the policy in force
-	Heard    statement.Time    `json:"heard,omitzero"`   // when a broker last sent a valid beat; 0: never
+	Heard    statement.Time    `json:"heard,omitzero"`   // the last contact; 0: never
 	Skew     statement.Seconds `json:"skew"`             // how far this clock is ahead of that broker's
 	Granting bool              `json:"granting"`         // whether anything may start here at all
 	Why      string            `json:"why"`              // why not; cut to maxWhy bytes
@@ -46,16 +46,16 @@ func ReadOwnFindings(runDir string) ([]finding.Finding, error) {
 	return found, err
 }
 
-func (a *Agent) writeOwnFindings() error {
+func (m *Monitor) writeOwnFindings() error {
 	var own []finding.Finding
-	now := a.assess()
-	for _, c := range now.conditions {
+	now := m.assess()
+	for _, c := range now.findings {
 		if !now.byDoctor(c) {
 			c.Where, c.What, c.Next = text.Printable(c.Where), text.Printable(c.What), text.Printable(c.Next)
 			own = append(own, c.Finding)
 		}
 	}
-	path := filepath.Join(a.RunDir, ownFindingsFile)
+	path := filepath.Join(m.c.RunDir, ownFindingsFile)
 	if len(own) == 0 {
 		return atomicfile.RemoveNoSync(path)
 	}
@@ -66,19 +66,18 @@ func (a *Agent) writeOwnFindings() error {
 	return atomicfile.WriteNoSync(path, data)
 }
 
-// status is one line, well below wire.MaxAnswer.
-func (a *Agent) status() string {
-	if err := a.writeOwnFindings(); err != nil {
-		a.Log.Error("the doctor does not get the agent's findings", "error", err)
+// Status is the answer when root asks the agent for its status: one line, well below wire.MaxAnswer.
+func (m *Monitor) Status() string {
+	if err := m.writeOwnFindings(); err != nil {
+		m.c.Log.Error("cannot save the agent's findings; doctor does not show them", "error", err)
 	}
-	s := a.Snapshot()
-	a.Ledger.RLock()
-	skew := a.Ledger.Skew
-	a.Ledger.RUnlock()
-	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: skew, Granting: s.Halt == nil,
-		Removed: a.Removed() != nil}
-	for _, found := range a.Copies() {
-		status.CopyAt = found.Where
+	s := m.c.Agent.Snapshot()
+	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Halt == nil,
+		Removed: s.Removed}
+	for _, found := range m.c.Agent.OwnFindings() {
+		if found.ID == finding.MachineCopied {
+			status.CopyAt = found.Where
+		}
 	}
 	if s.Halt != nil {
 		status.Why = text.Shorten(text.Printable(s.Halt.Error()), maxWhy)

@@ -16,15 +16,17 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/health"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/wire"
 )
 
 func hasCondition(a *Agent, id string) bool {
-	return slices.ContainsFunc(a.HostState().Findings, func(c hoststate.Finding) bool { return c.ID == id })
+	return slices.ContainsFunc(a.monitor().State().Findings, func(c hoststate.Finding) bool { return c.ID == id })
 }
 
 func (b *scriptedBroker) sendBeat(m *machine, index uint64) {
-	b.sendFrame(api.Frame{Index: at(index), Beat: statement.TimeOf(m.clock.Wall())})
+	b.sendFrame(api.Frame{Index: at(index), Beat: statement.TimeOf(m.Clock.Wall())})
 }
 
 // followedWithGrant starts an agent that has an open grant from a scripted broker, and its first beat.
@@ -32,14 +34,14 @@ func followedWithGrant(t *testing.T) (*machine, *scriptedBroker, *serving, broke
 	t.Helper()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	s := m.serveWithBroker(b)
 	dossier := dbAdminDossier("alice", "db1")(d)
 	b.sendFrame(api.Frame{Dossier: &dossier})
 	b.sendBeat(m, 7)
-	m.waitPresent(dossier.Stem(), true)
-	waitFor(t, "the first beat", func() bool { return s.Snapshot().Contact.Wall != 0 })
+	m.WaitPresent(dossier.Stem(), true)
+	hosttest.WaitFor(t, "the first beat", func() bool { return s.Snapshot().Contact.Wall != 0 })
 	return m, b, s, dossier
 }
 
@@ -54,15 +56,15 @@ func TestARevocationIsHeardBehindAFrameThatIsNotTaken(t *testing.T) {
 	}
 	b.sendFrame(api.Frame{Index: at(9), Ended: &api.EndedFrame{Request: dossier.Request.Hash(),
 		How: broker.EndedByRevoke, At: brokertest.Now()}})
-	m.waitPresent(dossier.Stem(), false)
-	first, _ := s.HostState().Refusal()
+	m.WaitPresent(dossier.Stem(), false)
+	first, _ := s.monitor().State().Refusal()
 	if b.watches() != 1 || !hasCondition(s.Agent, "frame_skipped") || first.ID != "policy_refused" ||
 		!strings.Contains(first.Next, "upgrade") {
-		t.Errorf("%d streams, and the state is %+v", b.watches(), s.HostState())
+		t.Errorf("%d streams, and the state is %+v", b.watches(), s.monitor().State())
 	}
-	next := nextRevision(m.deployment, func(*policy.Document) {})
+	next := nextRevision(m.Deployment, func(*policy.Document) {})
 	b.sendFrame(api.Frame{Index: at(10), Policy: proofOf(next.Proofs()[1])})
-	waitFor(t, "a policy that it reads", func() bool { return !hasCondition(s.Agent, "policy_refused") })
+	hosttest.WaitFor(t, "a policy that it reads", func() bool { return !hasCondition(s.Agent, "policy_refused") })
 }
 
 // The frame that the host cannot read is the revocation. No beat counts until the whole list has ended the grant.
@@ -73,20 +75,20 @@ func TestASkippedEndOpensNothing(t *testing.T) {
 	unreadable := `"ended":{"request":"` + dossier.Request.Hash().String() + `","of_a_later_build":true}}`
 	b.lines <- []byte(`{"index":8,` + unreadable)
 	b.sendBeat(m, 8)
-	waitFor(t, "a new stream", func() bool { return b.watches() == 2 })
+	hosttest.WaitFor(t, "a new stream", func() bool { return b.watches() == 2 })
 	if b.watchQueries[1] != "" || s.Snapshot().Contact != contact {
 		t.Fatalf("it asks for %q, and its contact went from %v to %v", b.watchQueries[1], contact, s.Snapshot().Contact)
 	}
 	// The list has the same frame. It ends what it does not show as live, so its beat counts, and other grants open.
-	other := dbAdminDossier("alice", "db1")(m.deployment)
+	other := dbAdminDossier("alice", "db1")(m.Deployment)
 	b.lines <- []byte(`{` + unreadable)
 	b.sendFrame(api.Frame{Dossier: &other})
 	b.sendBeat(m, 8)
-	m.waitPresent(dossier.Stem(), false)
-	m.waitPresent(other.Stem(), true)
-	waitFor(t, "contact again", func() bool { return s.Snapshot().Contact != contact })
+	m.WaitPresent(dossier.Stem(), false)
+	m.WaitPresent(other.Stem(), true)
+	hosttest.WaitFor(t, "contact again", func() bool { return s.Snapshot().Contact != contact })
 	if !hasCondition(s.Agent, "frame_skipped") {
-		t.Errorf("%+v", s.HostState())
+		t.Errorf("%+v", s.monitor().State())
 	}
 }
 
@@ -102,7 +104,7 @@ func serveWithoutRedial(t *testing.T, m *machine, b *scriptedBroker) *Agent {
 	go func() { a.loop(ctx); done <- struct{}{} }()
 	t.Cleanup(func() { stop(); <-done; <-done })
 	b.lines <- nil
-	waitFor(t, "the stream lost", func() bool { return hasCondition(a, "brokers_unheard") })
+	hosttest.WaitFor(t, "the stream lost", func() bool { return hasCondition(a, "brokers_unheard") })
 	return a
 }
 
@@ -115,20 +117,20 @@ func TestASudoRunThatTheAgentRefusesMakesTheHostDial(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.enforce()
+	m.Enforce()
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	a := serveWithoutRedial(t, m, b)
 	dossier := dbAdminDossier("alice", "db1")(d)
 	b.sendFrame(api.Frame{Dossier: &dossier})
 	b.sendBeat(m, 7)
 	refused := deny(errors.New("no grant"), "")
-	if r := a.catchUpForSudo(patient(t), refused, aliceUID, "alice"); r.allow || !errors.Is(r.why, errHeardTooLate) {
-		t.Fatalf("%+v\n%s", r, m.log)
+	if r := a.catchUpForSudo(patient(t), refused, hosttest.AliceUID, "alice"); r.allow || !errors.Is(r.why, errHeardTooLate) {
+		t.Fatalf("%+v\n%s", r, m.Log)
 	}
-	if _, r := a.sudoGrantsNow(aliceUID, "alice"); !r.allow || !a.HostState().Granting() {
-		t.Errorf("the next run: %v; the state: %+v", r.why, a.HostState())
+	if _, r := a.sudoGrantsNow(hosttest.AliceUID, "alice"); !r.allow || !a.monitor().State().Granting() {
+		t.Errorf("the next run: %v; the state: %+v", r.why, a.monitor().State())
 	}
-	if r := a.catchUpForSudo(patient(t), refused, erinUID, "erin"); r.why != refused.why || b.watches() != 2 {
+	if r := a.catchUpForSudo(patient(t), refused, hosttest.ErinUID, "erin"); r.why != refused.why || b.watches() != 2 {
 		t.Errorf("a refusal beside a working stream: %v, %d streams", r.why, b.watches())
 	}
 }
@@ -137,7 +139,7 @@ func TestStrangersCannotMakeAHostDialOften(t *testing.T) {
 	t.Parallel()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	m.clock.stop()
+	m.Clock.Stop()
 	b := newScriptedBroker(t, d, d.BrokerKey)
 	a := serveWithoutRedial(t, m, b)
 	for range cap(b.lines) {
@@ -152,7 +154,7 @@ func TestStrangersCannotMakeAHostDialOften(t *testing.T) {
 		if b.watches() != want {
 			t.Errorf("%d streams, want %d", b.watches(), want)
 		}
-		m.clock.pass(5 * time.Second)
+		m.Clock.Pass(5 * time.Second)
 	}
 }
 
@@ -164,17 +166,17 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	b.refuse[statement.KindEnrolment] = 403
 	s := m.serveWithBroker(b)
 	allowSocket(t, s.pam)
-	root := newCaller(t, 0, 0)
+	root := hosttest.NewCaller(t, 0, 0)
 	refusal := func() (finding.Finding, bool) {
-		root.ask(s.pam, &wire.Status{})
-		own, err := ReadOwnFindings(s.RunDir)
+		root.Ask(s.pam, &wire.Status{})
+		own, err := health.ReadOwnFindings(s.RunDir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		i := slices.IndexFunc(own, func(f finding.Finding) bool { return f.ID == "brokers_refuse" })
 		return append(own, finding.Finding{})[max(i, 0)], i >= 0
 	}
-	waitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
+	hosttest.WaitFor(t, "the refusal", func() bool { _, has := refusal(); return has })
 	if f, _ := refusal(); f.What != "brokers refuse this machine's enrolment: no" ||
 		!strings.Contains(f.Next, "pim-ssh host token") {
 		t.Errorf("%+v", f)
@@ -183,6 +185,6 @@ func TestTheDoctorGetsWhatBrokersRefused(t *testing.T) {
 	delete(b.refuse, statement.KindEnrolment)
 	b.mu.Unlock()
 	b.sendBeat(m, 1)
-	waitFor(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
-	waitFor(t, "a second token to be refused again", func() bool { return !s.Spool.MayEnrolAgain() })
+	hosttest.WaitFor(t, "the refusal gone", func() bool { _, has := refusal(); return !has })
+	hosttest.WaitFor(t, "a second token to be refused again", func() bool { return !s.Spool.MayEnrolAgain() })
 }

@@ -1,4 +1,4 @@
-package agent
+package ask
 
 import (
 	"errors"
@@ -12,12 +12,12 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// codes holds the codes of open requests. Each request becomes an entry of the record for ever, and everybody with an
+// codes holds the codes of open requests. Each request becomes an event of the record for ever, and everybody with an
 // account here may try. So people who are eligible for nothing get no code, and the others get few.
 type codes struct {
-	a *Agent
+	Config
 
-	mu     sync.Mutex
+	mu     sync.Mutex // guards open and madeAt
 	open   map[request]openCode
 	madeAt map[uint32][]time.Duration // for whom, and when in the last hour; boottime
 }
@@ -33,34 +33,30 @@ const (
 	maxPerHour    = 10 // for one account
 )
 
-func newCodes(a *Agent) *codes {
-	return &codes{a: a, open: map[request]openCode{}, madeAt: map[uint32][]time.Duration{}}
-}
-
 // codeFor returns the code of a request and how long it is valid. For a new request it makes one and reports it to the
 // brokers.
-func (c *codes) codeFor(w request) (statement.AskCode, time.Duration, error) {
+func (c *codes) codeFor(r request) (statement.AskCode, time.Duration, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := c.a.Clock.Boot()
+	now := c.Clock.Boot()
 	c.dropExpired(now)
-	if known, asked := c.open[w]; asked {
+	if known, asked := c.open[r]; asked {
 		return known.code, known.until - now, nil
 	}
-	if err := c.checkLimits(w.uid); err != nil {
+	if err := c.checkLimits(r.uid); err != nil {
 		return "", 0, err
 	}
 	var random [5]byte
-	if _, err := io.ReadFull(c.a.Random, random[:]); err != nil {
-		return "", 0, errors.New("this host has no randomness for a code")
+	if _, err := io.ReadFull(c.Random, random[:]); err != nil {
+		return "", 0, fmt.Errorf("cannot make a code: %w", err)
 	}
 	life := statement.AskCodeLife.Std()
 	made := openCode{statement.NewAskCode(random), now + life}
-	c.open[w] = made
-	c.madeAt[w.uid] = append(c.madeAt[w.uid], now)
-	c.a.Log.Info("asked for", "account", w.account, "as", w.As, "command", w.command, "role", w.Role, "code",
+	c.open[r] = made
+	c.madeAt[r.uid] = append(c.madeAt[r.uid], now)
+	c.Log.Info("sudo command requested", "account", r.account, "as", r.As, "command", r.command, "role", r.Role, "code",
 		made.code.Display())
-	c.reportRequest(w, made.code)
+	c.reportRequest(r, made.code)
 	return made.code, life, nil
 }
 
@@ -79,29 +75,29 @@ func (c *codes) dropExpired(now time.Duration) {
 // checkLimits reports why an account gets no further code now. The caller holds mu.
 func (c *codes) checkLimits(uid uint32) error {
 	own := 0
-	for w := range c.open {
-		if w.uid == uid {
+	for r := range c.open {
+		if r.uid == uid {
 			own++
 		}
 	}
 	switch {
 	case own >= maxOpenPerUID:
-		return fmt.Errorf("%d codes of yours are open: confirm one, or wait ten minutes", own)
+		return fmt.Errorf("you have %d unconfirmed codes on this host: confirm one, or wait ten minutes", own)
 	case len(c.madeAt[uid]) >= maxPerHour:
-		return fmt.Errorf("you asked %d times within an hour", maxPerHour)
+		return fmt.Errorf("you asked %d times within an hour, which is the limit on a host: use pim-ssh request on your workstation", maxPerHour)
 	case len(c.open) >= maxOpen:
-		return errors.New("too many ask on this host: wait ten minutes")
+		return errors.New("this host has too many unconfirmed codes: wait ten minutes")
 	}
 	return nil
 }
 
 // reportRequest reports a request for a command at once: somebody is about to type its code.
-func (c *codes) reportRequest(w request, code statement.AskCode) {
-	asked := w.CommandRequest
+func (c *codes) reportRequest(r request, code statement.AskCode) {
+	asked := r.CommandRequest
 	asked.Code = code
-	c.a.Reports.PutUrgent(statement.Report{
-		What: statement.CommandRequested, Service: "pim-ssh", Account: w.account, At: c.a.Clock.Now(), Why: w.why,
-		Command: w.command,
+	c.Report(statement.Report{
+		What: statement.CommandRequested, Service: "pim-ssh", Account: r.account, At: c.Clock.Now(), Why: r.why,
+		Command: r.command,
 		Asked:   &asked,
 	})
 }

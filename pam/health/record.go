@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"slices"
@@ -12,7 +12,7 @@ import (
 	"pim-ssh/pam/finding"
 )
 
-// The record gets the host's state as a report: alerts come from it, and brokers before 0.3.0 have nothing else. A host
+// The record gets the host's state as a report: alerts come from it, and older brokers have nothing else. A host
 // whose state comes and goes must not fill the record, so reports are rationed. Bad news is exempt: that the host has
 // stopped enforcing, or has a finding with an id that is new. So the record may be late in saying that something was
 // mended, and is not late in saying that something broke.
@@ -26,15 +26,15 @@ const (
 
 // stateReporter decides which states of the host become reports.
 type stateReporter struct {
-	a *Agent
+	m *Monitor
 
-	mode    statement.Mode // of the last report; "" before the first
-	summary string         // its ids and places
-	sentAt  time.Duration  // its boottime
-	told    []string       // the ids in the last rationed report and in all since
+	mode     statement.Mode // of the last report; "" before the first
+	summary  string         // its ids and places
+	sentAt   time.Duration  // its boottime
+	reported []string       // the ids in the last rationed report and in all since
 
 	rationed, enforcing ration
-	since               map[string]time.Duration // boottime since which each of the agent's own findings has lasted
+	since               map[finding.ID]time.Duration // boottime since which each of the agent's own findings has lasted
 }
 
 // ration counts reports within reportPeriod, by their boottimes.
@@ -52,11 +52,11 @@ func (r *ration) take(now time.Duration, most int) bool {
 
 // report sends the state when it has changed and may be sent, or when the last report is a day old.
 func (r *stateReporter) report(state assessment) {
-	now := r.a.Clock.Boot()
+	now := r.m.c.Clock.Boot()
 	found := r.lasting(state, now)
 	var ids, places []string
-	for _, h := range found {
-		ids, places = append(ids, string(h.ID)), append(places, h.Name())
+	for _, f := range found {
+		ids, places = append(ids, string(f.ID)), append(places, f.Name())
 	}
 	slices.Sort(places)
 	summary := strings.Join(places, "\n")
@@ -66,27 +66,27 @@ func (r *stateReporter) report(state assessment) {
 	case state.checking, state.mode == r.mode && summary == r.summary && now-r.sentAt < repeatAfter:
 		return
 	case r.rationed.take(now, maxReports):
-		r.told = nil
-	case !slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(r.told, id) }):
+		r.reported = nil
+	case !slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(r.reported, id) }):
 		return
 	}
 	r.mode, r.summary, r.sentAt = state.mode, summary, now
-	r.told = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.told, ids))))
-	r.a.Reports.PutUrgent(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: r.a.Clock.Now(),
-		Mode: state.mode, Version: r.a.Version, Items: itemsOf(found)})
+	r.reported = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.reported, ids))))
+	r.m.c.Reports.Put(statement.Report{What: statement.HostReady, Service: "pim-hostd", At: r.m.c.Clock.Now(),
+		Mode: state.mode, Version: r.m.c.Version, Items: itemsOf(found)})
 }
 
 // lasting returns the findings that belong in the record. It leaves out those about the connection, which are over when
 // a report arrives, and those of the agent that have lasted only a moment.
 func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.Finding {
 	var found []finding.Finding
-	since := map[string]time.Duration{}
-	for _, c := range state.conditions {
-		first, known := r.since[string(c.ID)]
+	since := map[finding.ID]time.Duration{}
+	for _, c := range state.findings {
+		first, known := r.since[c.ID]
 		if !known {
 			first = now
 		}
-		since[string(c.ID)] = first
+		since[c.ID] = first
 		if c.Kind != finding.Connection && (state.byDoctor(c) || now-first >= hoststate.Every/2) {
 			found = append(found, c.Finding)
 		}
@@ -98,20 +98,20 @@ func (r *stateReporter) lasting(state assessment, now time.Duration) []finding.F
 // itemsOf turns findings into the items of a report, up to the report's limit.
 func itemsOf(found []finding.Finding) []string {
 	var items []string
-	for i, h := range found {
+	for i, f := range found {
 		if i == statement.MaxItems-1 && len(found) > statement.MaxItems {
 			return append(items, "and "+strconv.Itoa(len(found)-i)+" more: pim-hostd doctor")
 		}
-		items = append(items, itemOf(h))
+		items = append(items, itemOf(f))
 	}
 	return items
 }
 
-// itemOf writes a finding as one item, with its cure if there is room.
-func itemOf(h finding.Finding) string {
-	item := text.Printable(string(h.ID) + ": " + h.Where + ": " + strings.TrimPrefix(h.What, h.Where+": "))
-	if cured := item + text.Printable("; try: "+h.Next); h.Next != "" && len(cured) <= statement.MaxItem {
-		return cured
+// itemOf writes a finding as one item, with its next step if there is room.
+func itemOf(f finding.Finding) string {
+	item := text.Printable(string(f.ID) + ": " + f.Where + ": " + strings.TrimPrefix(f.What, f.Where+": "))
+	if withNext := item + text.Printable("; try: "+f.Next); f.Next != "" && len(withNext) <= statement.MaxItem {
+		return withNext
 	}
 	return text.Shorten(item, statement.MaxItem)
 }

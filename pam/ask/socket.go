@@ -1,4 +1,4 @@
-package agent
+package ask
 
 import (
 	"context"
@@ -9,12 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"pim-ssh/pam/agent"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
-// Every account may connect to the socket of pim-ssh sudo, and to no other. So the agent answers few questions at a
-// time there, keeps each place taken for a moment after the answer, and gives one account two places at most: a flood
+// Every account may connect to the socket of pim-ssh sudo, and to no other. So the server answers few questions at a
+// time, keeps each place taken for a moment after the answer, and gives one account two places at most: a flood
 // costs the agent little, delays neither sudo nor sshd, and delays other people by a fraction of a second.
 const (
 	maxRequests       = 16
@@ -22,13 +23,13 @@ const (
 	requestPause      = 20 * time.Millisecond
 )
 
-// ListenAsks makes the socket at which people ask. It is never systemd's: so a connection fails at once while no agent
+// Listen makes the socket at which people ask. It is never systemd's: so a connection fails at once while no agent
 // runs, and whoever typed the command sees that.
-func ListenAsks(path string) (*net.UnixListener, error) { return listen(path, -1, 0o666) }
+func Listen(path string) (*net.UnixListener, error) { return agent.Listen(path, -1, 0o666) }
 
 // requestsByUID counts the questions of each account that are being answered.
 type requestsByUID struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards taken
 	taken map[uint32]int
 }
 
@@ -51,34 +52,37 @@ func (s *requestsByUID) done(uid uint32) {
 	}
 }
 
-// serveRequests answers the questions of pim-ssh sudo until ctx ends. Errors are logged for debugging only: anybody can
-// cause them.
-func (a *Agent) serveRequests(ctx context.Context, l *net.UnixListener) error {
+// Serve answers on a socket of Listen until ctx ends, and removes it. Errors of a question are logged for debugging
+// only: anybody can cause them.
+func (s *Server) Serve(ctx context.Context, l *net.UnixListener) {
 	path := l.Addr().String()
 	defer os.Remove(path) // so that a connection fails at once
-	d := newListener(l, a.Clock, a.Log.With("socket", path))
+	d := agent.NewListener(l, s.c.Clock, s.c.Log.With("socket", path))
 	d.MaxAtOnce = maxRequests
 	active := requestsByUID{taken: map[uint32]int{}}
-	return d.Serve(ctx, func(t *Conn) {
-		if err := a.answerRequest(t, &active); err != nil {
-			a.Log.Debug("request not answered", "error", err)
+	err := d.Serve(ctx, func(t *agent.Conn) {
+		if err := s.answerRequest(t, &active); err != nil {
+			s.c.Log.Debug("cannot answer pim-ssh sudo", "error", err)
 		}
 		t.Close()
 		select {
 		case <-ctx.Done():
-		case <-a.Clock.After(requestPause):
+		case <-s.c.Clock.After(requestPause):
 		}
 	})
+	if err != nil {
+		s.c.Log.Error("the socket of pim-ssh sudo failed; restart pim-hostd", "error", err)
+	}
 }
 
-func (a *Agent) answerRequest(t *Conn, active *requestsByUID) error {
+func (s *Server) answerRequest(t *agent.Conn, active *requestsByUID) error {
 	p, err := system.SocketPeer(t.FD)
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
 	if !active.start(p.RealUID) {
-		return fmt.Errorf("uid %d is being answered already", p.RealUID)
+		return fmt.Errorf("uid %d has too many connections", p.RealUID)
 	}
 	defer active.done(p.RealUID)
 	q, err := wire.ReadQuestion(t)
@@ -87,7 +91,7 @@ func (a *Agent) answerRequest(t *Conn, active *requestsByUID) error {
 	}
 	question, right := q.(*wire.Ask)
 	if !right {
-		return errors.Join(fmt.Errorf("%T where people ask", q), wire.WriteAnswer(t, wire.Answer{}))
+		return errors.Join(fmt.Errorf("unexpected question %T", q), wire.WriteAnswer(t, wire.Answer{}))
 	}
-	return errors.Join(wire.WriteAnswer(t, a.ask(question, p)), t.CloseWrite())
+	return errors.Join(wire.WriteAnswer(t, s.answer(question, p)), t.CloseWrite())
 }

@@ -1,9 +1,8 @@
-package agent
+package report
 
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,9 +12,10 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/report"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/sudoers"
 )
 
 // sudoLogEntry returns an entry of sudo's log that begins and ends so many milliseconds after a moment.
@@ -28,35 +28,34 @@ func sudoLogEntry(begin time.Time, from, to int, kind, as, command string) strin
 		kind, at(to), at(from), as, command)
 }
 
-// matchSudoLog gives an agent a log and sessions, and returns what it reports at once and after MaxSessionWait.
+// matchSudoLog gives an agent a log and sessions, and returns what it reports at once and after maxSessionWait.
 func matchSudoLog(t *testing.T, entries string, sessions, late []sessions.Session) []string {
 	t.Helper()
 	d := brokertest.New(t, nil)
-	m := newMachine(t, d)
-	stem := m.storeDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
-	a := m.startAgent()
-	a.sudoRuns.Log.Path = filepath.Join(m.dir, "host", "sudo.json")
-	if err := os.WriteFile(a.sudoRuns.Log.Path, []byte(entries), 0o600); err != nil {
+	m := hosttest.NewMachine(t, d)
+	stem := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	a := startReporter(m, Config{})
+	if err := os.WriteFile(a.sudoRuns.file.Path, []byte(entries), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for n, s := range append(slices.Clone(sessions), late...) {
 		if n == len(sessions) {
-			a.sudoRuns.Poll()
+			a.sudoRuns.poll()
 		}
 		s.N, s.Stem, s.Service, s.Opened = uint64(n+1), stem, "sudo", statement.Time(s.Asked/1e9)
-		a.sudoRuns.SessionStarted(s)
+		a.sudoRuns.sessionStarted(s)
 	}
-	a.sudoRuns.Poll()
-	m.clock.pass(report.MaxSessionWait + time.Second)
-	a.sudoRuns.Poll()
-	a.Reports.WriteQueued()
-	names, err := a.Spool.List(spool.ReportDir)
+	a.sudoRuns.poll()
+	m.Clock.Pass(maxSessionWait + time.Second)
+	a.sudoRuns.poll()
+	a.Flush()
+	names, err := a.spool.List(spool.ReportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var reported []string
 	for _, name := range names {
-		r, err := a.Reports.Read(name)
+		r, err := a.read(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +65,7 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []sessions.Sessio
 			t.Errorf("%s: under %q", reported[len(reported)-1], r.Grant)
 		}
 	}
-	if _, err := os.Stat(a.sudoRuns.Log.Taken); !os.IsNotExist(err) {
+	if _, err := os.Stat(a.sudoRuns.file.Taken); !os.IsNotExist(err) {
 		t.Errorf("what was taken is kept: %v", err)
 	}
 	return reported
@@ -109,10 +108,10 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			[]sessions.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
 			nil},
 		"a line of nobody's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"), []sessions.Session{asked(60, "root")},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + report.Unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
 		"another caller's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
 			[]sessions.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + report.Unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
 		"what sudo refused": {sudoLogEntry(now, 0, 6, "reject", "root", "/a") +
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
 			nil, []string{"refused alice sudo: command not allowed: /a as root",
@@ -138,13 +137,49 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 	}
 }
 
-func TestAnyReasonIsReported(t *testing.T) {
-	a := newMachine(t, brokertest.New(t, nil)).startAgent()
-	for _, why := range []string{"two\nlines", "\xff", strings.Repeat("é", statement.MaxReason)} {
-		a.Reports.Refused("sudo", "alice", "", why)
+// Attack: sudo's refusal contains what the person typed, which differs each time. This would fill the record of all
+// brokers.
+func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
+	a := newReportingHost(t)
+	m := a.Machine
+	const many = 40
+	var entries strings.Builder
+	for n := range many {
+		fmt.Fprintf(&entries, `{"reject": {"submituser": "alice", "runuser": "nobody", "command": "/usr/bin/printf",
+			"reason": "you are not allowed to set the following environment variables: NAME%d"}}`, n)
 	}
-	a.Reports.WriteQueued()
-	if names, err := a.Spool.List(spool.ReportDir); len(names) != 3 {
-		t.Errorf("reports: %v, %v", names, err)
+	if err := os.WriteFile(a.sudoRuns.file.Path, []byte(entries.String()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a.sudoRuns.poll()
+	if n := strings.Count(m.Log.String(), "sudo refused"); n < maxRefusals || n >= many {
+		t.Errorf("%d of %d refusals told, want %d\n%.2000s", n, many, maxRefusals, m.Log)
+	}
+	before := len(a.queue)
+	for n := range many {
+		a.Refused("sshd", "erin", "", fmt.Sprint("pid ", n, " is gone"))
+	}
+	if n := len(a.queue) - before; n != maxRefusals {
+		t.Errorf("%d of %d refusals told, want %d", n, many, maxRefusals)
+	}
+}
+
+func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
+	r := &sudoRuns{file: sudoers.Log{Path: "sudo.json"}}
+	for n := range maxSessions + 1 {
+		r.sessionStarted(sessions.Session{Service: "sudo", Asked: int64(n)})
+	}
+	if len(r.sessions) != maxSessions {
+		t.Errorf("%d sessions wait", len(r.sessions))
+	}
+}
+
+func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
+	a := newReportingHost(t)
+	a.WriteFile(a.sudoRuns.file.Path, strings.Repeat(" ", 8<<20+1), 0o600)
+	a.sudoRuns.poll()
+	a.save(newReport(statement.SessionRefused, 1))
+	if got := a.Reports()[0].Sequence; got != 2 {
+		t.Errorf("the first report has the number %d", got)
 	}
 }

@@ -1,0 +1,205 @@
+package hosttest
+
+import (
+	"bufio"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/wire"
+)
+
+// callerEnv makes this test binary one caller of the agent: its value is "REAL EFFECTIVE", the uids it takes.
+const callerEnv = "PIM_TEST_CALLER"
+
+// RunTests is the TestMain of a package whose tests use newCaller.
+func RunTests(m *testing.M) {
+	if uids := os.Getenv(callerEnv); uids != "" {
+		if err := runCaller(uids); err != nil {
+			fmt.Println("error", err)
+			os.Exit(1)
+		}
+		return
+	}
+	if signal.Ignored(syscall.SIGHUP) { // nohup make test: no shell that these tests start could trap it
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+	os.Exit(m.Run())
+}
+
+// runCaller takes its uids as a setuid program has them, and then asks what its parent writes: lines of socket and
+// question. It prints how many nanoseconds the answer took, and the answer. The last connection stays open: "line" and
+// a question write to it, "hang up" closes it.
+func runCaller(uids string) error {
+	var real, effective int
+	if _, err := fmt.Sscan(uids, &real, &effective); err != nil {
+		return err
+	}
+	if err := syscall.Setreuid(real, effective); err != nil {
+		return err
+	}
+	fmt.Println("ready")
+	var line io.ReadWriteCloser
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		socket, question, _ := strings.Cut(lines.Text(), " ")
+		q, err := hex.DecodeString(question)
+		var answer []byte
+		start := time.Now()
+		switch {
+		case socket == "hang":
+			err = line.Close()
+		case err != nil:
+		case socket == "line":
+			_, err = line.Write(q)
+		default:
+			if line != nil {
+				_ = line.Close()
+			}
+			line, answer, err = askSocket(socket, q)
+		}
+		if err != nil {
+			fmt.Println("error", err)
+			continue
+		}
+		fmt.Println(time.Since(start).Nanoseconds(), hex.EncodeToString(answer))
+	}
+	return nil
+}
+
+// askSocket asks a question and returns the connection, still open, and the answer. It waits in the kernel, as the C
+// module does: Go's runtime would wake a thread or two more.
+func askSocket(socket string, question []byte) (io.ReadWriteCloser, []byte, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	conn := os.NewFile(uintptr(fd), socket)
+	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: socket}); err != nil {
+		return conn, nil, err
+	}
+	if _, err := conn.Write(question); err != nil {
+		return conn, nil, err
+	}
+	answer, err := io.ReadAll(conn)
+	return conn, answer, err
+}
+
+// Caller is a process that runs runCaller.
+type Caller struct {
+	T   testing.TB
+	Cmd *exec.Cmd
+	in  io.Writer
+	out *bufio.Reader
+
+	took time.Duration // the last answer, seen from there
+}
+
+// NewCaller starts a process with these uids; it ends with the test. The process starts in a later clock tick than
+// everything that the test did before: the agent refuses a sudo that began in the tick in which rules changed, and
+// lastChange may round that tick up.
+func NewCaller(t testing.TB, real, effective int) *Caller {
+	t.Helper()
+	called := realBoot() / system.Tick
+	WaitFor(t, "a later clock tick", func() bool { return realBoot()/system.Tick > called+1 })
+	cmd := exec.Command("/proc/self/exe")
+	cmd.Env = []string{callerEnv + "=" + strconv.Itoa(real) + " " + strconv.Itoa(effective)}
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	c := &Caller{T: t, Cmd: cmd, in: in, out: bufio.NewReader(out)}
+	if line := c.readLine(); line != "ready" {
+		t.Fatalf("caller: %s", line)
+	}
+	return c
+}
+
+func (c *Caller) readLine() string {
+	c.T.Helper()
+	line, err := c.out.ReadString('\n')
+	if err != nil {
+		c.T.Fatalf("caller: %v", err)
+	}
+	return strings.TrimSpace(line)
+}
+
+// Ask asks a question and returns the answer; no answer at all is a denial, as the C module reads it.
+func (c *Caller) Ask(socket string, q wire.Question) wire.Answer {
+	c.T.Helper()
+	data, err := wire.EncodeQuestion(q)
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	if _, err := fmt.Fprintf(c.in, "%s %x\n", socket, data); err != nil {
+		c.T.Fatal(err)
+	}
+	took, reply, _ := strings.Cut(c.readLine(), " ")
+	if c.took, err = time.ParseDuration(took + "ns"); err != nil {
+		return wire.Answer{}
+	}
+	data, err = hex.DecodeString(reply)
+	if err != nil {
+		return wire.Answer{}
+	}
+	answer, err := wire.DecodeAnswer(data)
+	if err != nil {
+		return wire.Answer{}
+	}
+	return answer
+}
+
+// BeginSession writes on the caller's last connection that a session has begun.
+func (c *Caller) BeginSession(as string) { c.Ask("line", &wire.Begun{User: as}) }
+
+// CloseConnection closes the caller's last connection.
+func (c *Caller) CloseConnection() {
+	c.T.Helper()
+	if _, err := fmt.Fprintln(c.in, "hang up"); err != nil {
+		c.T.Fatal(err)
+	}
+	c.readLine()
+}
+
+// Cgroups returns the cgroups of the process, as /proc shows them.
+func (c *Caller) Cgroups() string {
+	c.T.Helper()
+	data, err := os.ReadFile("/proc/" + strconv.Itoa(c.Cmd.Process.Pid) + "/cgroup")
+	if err != nil {
+		return "gone"
+	}
+	return string(data)
+}
+
+// IsDead reports whether the process has ended.
+func (c *Caller) IsDead() bool { return c.Cgroups() == "gone" || c.isZombie() }
+
+func (c *Caller) isZombie() bool {
+	data, err := os.ReadFile("/proc/" + strconv.Itoa(c.Cmd.Process.Pid) + "/stat")
+	return err != nil || strings.Contains(string(data), ") Z ")
+}
+
+// Kill ends the process and waits for it.
+func (c *Caller) Kill() {
+	c.T.Helper()
+	_ = c.Cmd.Process.Kill()
+	_ = c.Cmd.Wait()
+}

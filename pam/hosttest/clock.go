@@ -1,0 +1,68 @@
+package hosttest
+
+import (
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/clock"
+)
+
+// FakeClock is both clocks: real ones plus what a test adds to each; or, once they are stopped, that alone.
+type FakeClock struct {
+	mu         sync.Mutex
+	wall, boot time.Duration
+	stopped    *clock.Moment
+}
+
+func realBoot() time.Duration {
+	var t unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
+		panic(err)
+	}
+	return time.Duration(t.Nano())
+}
+
+// Stop stops both clocks: only pass and set move them.
+func (c *FakeClock) Stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = &clock.Moment{Wall: time.Now(), Boot: realBoot()}
+}
+
+// Wall reads the wall clock.
+func (c *FakeClock) Wall() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped != nil {
+		return c.stopped.Wall.Add(c.wall)
+	}
+	return time.Now().Add(c.wall)
+}
+
+// Boot reads the clock that counts from boot.
+func (c *FakeClock) Boot() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopped != nil {
+		return c.stopped.Boot + c.boot
+	}
+	return realBoot() + c.boot
+}
+
+// Pass moves both clocks on.
+func (c *FakeClock) Pass(d time.Duration) { c.Set(d, d) }
+
+// Set moves each clock by its own duration.
+func (c *FakeClock) Set(wall, boot time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wall += wall
+	c.boot += boot
+}
+
+// Clock returns both clocks, with real timers.
+func (c *FakeClock) Clock() clock.Clock {
+	return clock.Clock{Wall: c.Wall, Boot: c.Boot, After: time.After}
+}

@@ -1,0 +1,202 @@
+package hosttest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/groups"
+	"pim-ssh/pam/spool"
+)
+
+// Machine is a host for tests: a real spool, real cgroups, real sudo parsers, and clocks that a test may set. Only PID
+// 1 is missing: cgroupUnits replaces systemd, which the tests in packaging/lab have for real.
+type Machine struct {
+	T          testing.TB
+	Deployment *brokertest.Deployment
+	Dir        string
+	Clock      *FakeClock
+	Units      *CgroupUnits
+	BootID     string
+	Log        *Journal
+}
+
+// The uids of the accounts on a Machine.
+const (
+	AliceUID    = 61001
+	ErinUID     = 61002
+	PostgresUID = 61010
+	HelperUID   = 61099
+)
+
+// Accounts is the user database of a Machine.
+var Accounts = map[statement.Account]uint32{"alice": AliceUID, "erin": ErinUID, "postgres": PostgresUID, "root": 0,
+	"toor": 0, "backup": 61020}
+
+// NewMachine enrols host db1 (tier=db) in the deployment.
+func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
+	t.Helper()
+	m := &Machine{T: t, Deployment: d, Dir: t.TempDir(), Clock: &FakeClock{}, BootID: "boot-1", Log: &Journal{}}
+	m.Units = NewCgroupUnits(t)
+	m.Units.Sudoers = filepath.Join(m.Dir, "run", "sudoers.d")
+	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), statement.HashOf([]byte("m1")),
+		rand.Reader); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// Spool opens the spool.
+func (m *Machine) Spool() *spool.Spool {
+	m.T.Helper()
+	s, err := spool.NewSpool(filepath.Join(m.Dir, "host"), m.Log.Logger(), m.Clock.Wall)
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return s
+}
+
+// LookupUID resolves one of Accounts.
+func LookupUID(a statement.Account) (uint32, error) {
+	uid, known := Accounts[a]
+	if !known {
+		return 0, errors.New("unknown account")
+	}
+	return uid, nil
+}
+
+// Enforce makes the machine enforce grants.
+func (m *Machine) Enforce() {
+	m.T.Helper()
+	if err := os.MkdirAll(filepath.Join(m.Dir, "enforcing"), 0o755); err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+// StoreDossier writes a dossier into the spool.
+func (m *Machine) StoreDossier(d broker.Dossier) broker.Stem {
+	m.T.Helper()
+	if err := m.Spool().PutDossier(d); err != nil {
+		m.T.Fatal(err)
+	}
+	return d.Stem()
+}
+
+// Present returns which parts of a grant are on the machine.
+func (m *Machine) Present(stem broker.Stem) (unit, sudoers, record bool) {
+	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
+	return m.Units.Has(stem), exists(filepath.Join(m.Dir, "run", "sudoers.d", stem.SudoersFile())),
+		exists(filepath.Join(m.Dir, "run", "open", string(stem)+".json"))
+}
+
+// WantPresent fails the test unless all parts of a grant are on the machine, or none.
+func (m *Machine) WantPresent(stem broker.Stem, want bool) {
+	m.T.Helper()
+	if u, s, r := m.Present(stem); u != want || s != want || r != want {
+		m.T.Errorf("%s: unit %v, sudoers %v, record %v: want all %v\n%s", stem, u, s, r, want, m.Log)
+	}
+}
+
+// WaitPresent does the same for an agent that serves: its loop may be opening or ending the grant just now.
+func (m *Machine) WaitPresent(stem broker.Stem, want bool) {
+	m.T.Helper()
+	WaitFor(m.T, string(stem)+" stands whole, or not at all", func() bool {
+		unit, sudoers, record := m.Present(stem)
+		return unit == want && sudoers == want && record == want
+	})
+}
+
+// WaitFor polls until holds is true. It waits for up to a minute, because the machine may be busy.
+func WaitFor(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	pause := 5 * time.Millisecond
+	for end := time.Now().Add(time.Minute); !holds(); <-time.After(pause) {
+		if time.Now().After(end) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+		pause = min(pause*5/4, 100*time.Millisecond) // what it asks is work, also for what it waits for
+	}
+}
+
+// HostKey is the key of the machine's sshd.
+const HostKey statement.Key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIO1YgDRqgTId2asJUWA4dtw+eLHqmJmcKFCNJMt4+/tj"
+
+// ReadHostKeys returns HostKey.
+func ReadHostKeys(context.Context) ([]statement.Key, error) {
+	return []statement.Key{HostKey}, nil
+}
+
+// Groups of the tests' machine; none of them is this machine's.
+const groupBase = "root:x:0:\nwww:x:61133:\nlogs:x:61134:\ndocker:x:61135:\nhelpers:x:61135:\nheaven:x:0:\n" +
+	"staff:x:61136:alice\n"
+
+// NameService returns a name service that follows records as libnss-systemd does, without being this machine's.
+func (m *Machine) NameService() groups.NameService {
+	m.T.Helper()
+	n := groups.NameService{Getent: filepath.Join(m.Dir, "getent"), ID: filepath.Join(m.Dir, "id"),
+		Switch: filepath.Join(m.Dir, "nsswitch.conf"),
+		Cache:  filepath.Join(m.Dir, "nscd"), Records: filepath.Join(m.Dir, "userdb")}
+	if _, err := os.Stat(n.ID); err == nil {
+		return n
+	}
+	groups := filepath.Join(m.Dir, "group")
+	m.WriteFile(groups, groupBase, 0o644)
+	m.WriteFile(n.Switch, "passwd: files systemd\ngroup:\tfiles systemd # by hand\n", 0o644)
+	m.WriteFile(n.Getent, "#!/bin/sh\ngrep \"^$2:\" "+groups+"\n", 0o755)
+	m.WriteFile(n.ID, fmt.Sprintf(`#!/bin/sh
+echo 61001
+while IFS=: read -r name _ gid users; do
+	case ,$users, in *,"$3",*) echo "$gid" ;; esac
+	[ -f "%s/$3:$name.membership" ] && echo "$gid"
+done <%s
+true
+`, n.Records, groups), 0o755)
+	return n
+}
+
+// WriteFile writes a file, or ends the test.
+func (m *Machine) WriteFile(path, text string, mode os.FileMode) {
+	m.T.Helper()
+	if err := os.WriteFile(path, []byte(text), mode); err != nil {
+		m.T.Fatal(err)
+	}
+}
+
+// Reports returns the reports that wait in the spool, in the order of their numbers.
+func (m *Machine) Reports() []statement.Report {
+	m.T.Helper()
+	files := m.Spool()
+	paths, _ := filepath.Glob(files.Path(spool.ReportDir, "[0-9]*.json")) // the pattern is well formed
+	var all []statement.Report
+	for _, path := range paths {
+		proof, err := files.ReadProof(spool.ReportDir, filepath.Base(path))
+		if err != nil {
+			m.T.Fatal(err)
+		}
+		opened, err := statement.Open(proof)
+		if err != nil {
+			m.T.Fatal(err)
+		}
+		all = append(all, opened.Body.(statement.Report))
+	}
+	return all
+}
+
+// FillReports makes the next agent find the spool's directory of reports full, but for some free places.
+func (m *Machine) FillReports(free int) {
+	m.T.Helper()
+	for n := range MaxReports - free {
+		m.WriteFile(filepath.Join(m.Dir, "host", spool.ReportDir, fmt.Sprintf("filler-%d", n)), "", 0o600)
+	}
+}
+
+// MaxReports is how many reports may wait in the spool.
+const MaxReports = 8192

@@ -1,0 +1,138 @@
+package hosttest
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+	"pim-ssh/pam/system"
+)
+
+// CgroupUnits runs processes in real cgroups without systemd. It has no timers, so tests end windows through the agent.
+type CgroupUnits struct {
+	T         testing.TB
+	Trees     []system.Hierarchy
+	Group     string
+	Sudoers   string // no file of a grant may stand here before its unit does
+	Mu        sync.Mutex
+	Windows   map[broker.Stem]system.Window
+	OpenError error // what Open says, when set
+}
+
+// NewCgroupUnits makes a cgroup that is removed with the test.
+func NewCgroupUnits(t testing.TB) *CgroupUnits {
+	t.Helper()
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := &CgroupUnits{T: t, Trees: trees, Group: fmt.Sprintf("/pim-test-%d-%d", os.Getpid(), time.Now().UnixNano()),
+		Windows: map[broker.Stem]system.Window{}}
+	for _, tree := range trees {
+		if err := os.Mkdir(string(tree)+u.Group, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Cleanup(func() {
+		for _, tree := range trees {
+			RemoveTree(t, string(tree)+u.Group)
+		}
+	})
+	return u
+}
+
+// RemoveTree kills what lives in a cgroup and removes it with all below.
+func RemoveTree(t testing.TB, dir string) {
+	if err := (system.Cgroup{Dirs: []string{dir}}).Kill(context.Background()); err != nil {
+		t.Error(err)
+	}
+	WaitFor(t, "cgroup gone: "+dir, func() bool {
+		var below []string
+		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err == nil && d.IsDir() {
+				below = append(below, path)
+			}
+			return nil // what is gone already is no matter
+		})
+		for _, path := range slices.Backward(below) { // the deepest first
+			_ = unix.Rmdir(path)
+		}
+		_, err := os.Stat(dir)
+		return os.IsNotExist(err)
+	})
+}
+
+func (u *CgroupUnits) path(stem broker.Stem) string { return u.Group + "/" + stem.Unit() }
+
+// Open makes the cgroup of a grant.
+func (u *CgroupUnits) Open(_ context.Context, w system.Window) (system.Cgroup, error) {
+	u.Mu.Lock()
+	defer u.Mu.Unlock()
+	if u.OpenError != nil {
+		return system.Cgroup{}, u.OpenError
+	}
+	if _, err := os.Stat(filepath.Join(u.Sudoers, w.Stem.SudoersFile())); err == nil && u.Windows[w.Stem].Stem == "" {
+		u.T.Errorf("%s: sudoers stood before the unit", w.Stem)
+	}
+	if w.Remaining <= 0 {
+		u.T.Errorf("%s: opened with %v remaining", w.Stem, w.Remaining)
+	}
+	for _, tree := range u.Trees {
+		if err := os.MkdirAll(string(tree)+u.path(w.Stem), 0o755); err != nil {
+			return system.Cgroup{}, err
+		}
+	}
+	u.Windows[w.Stem] = w
+	return system.FindCgroup(u.Trees, u.path(w.Stem))
+}
+
+// Cgroup finds the cgroup of a grant.
+func (u *CgroupUnits) Cgroup(stem broker.Stem) (system.Cgroup, bool) {
+	cgroup, err := system.FindCgroup(u.Trees, u.path(stem))
+	return cgroup, err == nil
+}
+
+// Close kills the processes of a grant and removes its cgroup.
+func (u *CgroupUnits) Close(ctx context.Context, stem broker.Stem) error {
+	u.Mu.Lock()
+	defer u.Mu.Unlock()
+	cgroup, err := system.FindCgroup(u.Trees, u.path(stem))
+	if err != nil {
+		return nil
+	}
+	if err := cgroup.Kill(ctx); err != nil {
+		return err
+	}
+	for _, dir := range cgroup.Dirs {
+		RemoveTree(u.T, dir)
+	}
+	delete(u.Windows, stem)
+	return nil
+}
+
+// Stems lists the grants that have a cgroup.
+func (u *CgroupUnits) Stems(context.Context) ([]broker.Stem, error) {
+	var stems []broker.Stem
+	entries, err := os.ReadDir(string(u.Trees[0]) + u.Group)
+	for _, e := range entries {
+		if stem, err := broker.ParseUnit(e.Name()); err == nil {
+			stems = append(stems, stem)
+		}
+	}
+	return stems, err
+}
+
+// Has reports whether a grant has a cgroup.
+func (u *CgroupUnits) Has(stem broker.Stem) bool {
+	_, err := system.FindCgroup(u.Trees, u.path(stem))
+	return err == nil
+}

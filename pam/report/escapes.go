@@ -1,0 +1,208 @@
+package report
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/system"
+)
+
+// escapeWatcher finds processes of a grant that left its unit; only root can move them out. It recognises them by
+// traces that root would have to remove deliberately: the process was in the unit when the units were sampled, or the
+// leader of its session was, or it has SUDO_UID in its environment. Processes that PID 1, cron or at started for
+// somebody have none of these. Their unit or job is reported instead.
+type escapeWatcher struct {
+	agent  Agent
+	clock  clock.Clock
+	bootID string
+	proc   string // /proc
+
+	mu   sync.Mutex                              // guards seen
+	seen map[broker.Stem]map[system.Process]bool // processes that were in the grant's unit at some sample
+}
+
+// samplePause is the time between two samples of the units.
+const samplePause = time.Second
+
+// maxSeen is how many processes are remembered for one grant.
+const maxSeen = 4096
+
+func newEscapeWatcher(c Config) *escapeWatcher {
+	return &escapeWatcher{clock: c.Clock, bootID: c.BootID, proc: "/proc", seen: map[broker.Stem]map[system.Process]bool{}}
+}
+
+// sample remembers the processes that are in a grant's unit now.
+func (w *escapeWatcher) sample(stem broker.Stem, cgroup system.Cgroup) {
+	pids, err := cgroup.PIDs()
+	if err != nil || len(pids) == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.seen[stem] == nil {
+		w.seen[stem] = map[system.Process]bool{}
+	}
+	if len(w.seen[stem])+len(pids) > maxSeen {
+		w.dropDead(stem)
+	}
+	for _, pid := range pids {
+		if len(w.seen[stem]) >= maxSeen {
+			return
+		}
+		if s, err := w.stat(pid); err == nil {
+			w.seen[stem][s.Process] = true
+		}
+	}
+}
+
+// dropDead removes processes that have exited, to make room. The caller holds mu.
+func (w *escapeWatcher) dropDead(stem broker.Stem) {
+	for p := range w.seen[stem] {
+		if s, err := w.stat(p.PID); err != nil || s.Process != p {
+			delete(w.seen[stem], p)
+		}
+	}
+}
+
+func (w *escapeWatcher) forget(stem broker.Stem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.seen, stem)
+}
+
+func (w *escapeWatcher) stat(pid int) (system.Stat, error) {
+	data, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "stat"))
+	if err != nil {
+		return system.Stat{}, err
+	}
+	return system.ParseStat(pid, data)
+}
+
+// realUID reads a process's real uid.
+func (w *escapeWatcher) realUID(pid int) (uint32, error) {
+	status, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "status"))
+	if err != nil {
+		return 0, err
+	}
+	return system.ParseRealUID(pid, status)
+}
+
+// run samples the units of all sessions once a second, until ctx ends.
+func (w *escapeWatcher) run(ctx context.Context) {
+	for {
+		for stem, cgroup := range w.agent.UnitsWithSessions() {
+			w.sample(stem, cgroup)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.clock.After(samplePause):
+		}
+	}
+}
+
+// find lists the processes of a grant that still run outside of every grant's unit.
+func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
+	if b.Boot != w.bootID {
+		return nil // no process survives a reboot
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	entries, err := os.ReadDir(w.proc)
+	if err != nil {
+		return []string{"unknown: processes: " + privileges.Printable(err.Error())}
+	}
+	var items []string
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil {
+			continue
+		}
+		s, err := w.stat(pid)
+		if err != nil || s.Started() < time.Duration(b.Since)-system.Tick {
+			continue
+		}
+		uid, err := w.realUID(pid)
+		if err != nil || uid != 0 && !slices.Contains(b.Uids, uid) {
+			continue
+		}
+		group := w.cgroup(pid)
+		// checked first: the rest is read from the memory of the process, which may be mapped from a file system that
+		// never answers
+		if group == "" || w.endsWithGrant(group) {
+			continue
+		}
+		why := w.reason(stem, b, s)
+		if why == "" {
+			continue
+		}
+		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
+			privileges.Printable(w.command(s)), uid, privileges.Printable(group), why))
+	}
+	return items
+}
+
+// endsWithGrant reports whether a cgroup is in the unit of a grant that has a window file, and so ends with that
+// grant. The file is checked because root may give another unit such a name.
+func (w *escapeWatcher) endsWithGrant(group string) bool {
+	return slices.ContainsFunc(strings.Split(group, "/"), func(part string) bool {
+		stem, err := broker.ParseUnit(part)
+		return err == nil && w.agent.HasWindowFile(stem)
+	})
+}
+
+// reason returns what connects a process to a grant; "" when nothing does.
+func (w *escapeWatcher) reason(stem broker.Stem, b baseline, s system.Stat) string {
+	if w.seen[stem][s.Process] {
+		return "it was in the grant's unit"
+	}
+	for p := range w.seen[stem] {
+		if p.PID == s.Session {
+			return "its session began in the grant's unit"
+		}
+	}
+	environ, err := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(s.PID), "environ"))
+	if err == nil && s.Name != "sudo" && slices.Contains(strings.Split(string(environ), "\x00"),
+		fmt.Sprintf("SUDO_UID=%d", b.Holder)) {
+		return "sudo began it for the holder"
+	}
+	return ""
+}
+
+// cgroup returns the cgroup of a process in the hierarchies that systemd uses for units. If the process is in a
+// grant's unit in any of them, that one is returned.
+func (w *escapeWatcher) cgroup(pid int) string {
+	// a process that has exited is in no cgroup
+	data, _ := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(pid), "cgroup"))
+	group := ""
+	for line := range strings.Lines(string(data)) {
+		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
+		if len(parts) != 3 || parts[0] != "0" && parts[1] != "name=systemd" {
+			continue
+		}
+		if group == "" || group == "/" || strings.Contains(parts[2], "/pim-g-") {
+			group = parts[2]
+		}
+	}
+	return group
+}
+
+func (w *escapeWatcher) command(s system.Stat) string {
+	line, _ := os.ReadFile(filepath.Join(w.proc, strconv.Itoa(s.PID), "cmdline")) // without it, the name is used
+	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
+	if len(line) == 0 {
+		words = []string{s.Name}
+	}
+	return text.Shorten(text.CommandLine(words), 120)
+}

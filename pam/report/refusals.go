@@ -1,0 +1,62 @@
+package report
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+)
+
+const (
+	refusalPause = time.Minute // the same refusal is reported at most this often
+	maxRefusals  = 10          // of one account that are reported within refusalPause
+)
+
+// putRefusal reports a refusal, unless there were too many like it.
+func (o *outbox) putRefusal(service string, account statement.Account, grant broker.Stem, why string) {
+	if !o.refusals.allow(account, service+"\x00"+why) {
+		return
+	}
+	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
+		Why: why}
+	if account != "" && !account.IsPlain() { // no policy need have the name, so brokers may be too old to read it
+		report.Account, report.Why = "", string(account)+": "+why
+	}
+	if grant != "" {
+		report.Grant = string(grant.Grant())
+	}
+	o.Put(report)
+}
+
+// refusalLimiter keeps refusals, which anybody can cause, from filling the record. It limits those of each account too,
+// because some quote what the person typed and so differ each time.
+type refusalLimiter struct {
+	clock clock.Clock
+	same  *clock.Throttle
+
+	mu       sync.Mutex                            // guards reported
+	reported map[statement.Account][]time.Duration // boottimes of an account's last refusals
+}
+
+// allow reports whether a refusal may be reported now, and then counts it.
+func (l *refusalLimiter) allow(account statement.Account, why string) bool {
+	if l.same.Recently(string(account)+"\x00"+why, refusalPause) {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reported == nil || len(l.reported) >= queueSize {
+		l.reported = map[statement.Account][]time.Duration{}
+	}
+	now := l.clock.Boot()
+	recent := slices.DeleteFunc(l.reported[account], func(at time.Duration) bool { return now-at >= refusalPause })
+	allowed := len(recent) < maxRefusals
+	if allowed {
+		recent = append(recent, now)
+	}
+	l.reported[account] = recent
+	return allowed
+}

@@ -1,0 +1,35 @@
+package report
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/agent"
+	"pim-ssh/pam/agent/agenttest"
+	"pim-ssh/pam/hosttest"
+)
+
+// reportingHost is a Reporter with its real agent. Nothing runs by itself: tests call the Reporter's steps.
+type reportingHost struct {
+	*Reporter
+	*hosttest.Machine
+	agent *agent.Agent
+}
+
+func newReportingHost(t *testing.T) *reportingHost {
+	return startReporter(hosttest.NewMachine(t, brokertest.New(t, nil)), Config{})
+}
+
+// startReporter starts an agent whose reporter has the sources that c names.
+func startReporter(m *hosttest.Machine, c Config) *reportingHost {
+	m.T.Helper()
+	h := &reportingHost{Machine: m}
+	h.agent = agenttest.New(m, func(a *agent.Agent) (_ agent.Observer, err error) {
+		c.Host, c.Identity, c.Spool, c.Clock, c.Log = a, a.Identity, a.Spool, a.Clock, a.Log
+		c.BootID, c.Lookup, c.SudoLog = m.BootID, hosttest.LookupUID, a.Spool.Path("sudo.json")
+		h.Reporter, err = New(c)
+		return h.Reporter, err
+	})
+	h.sudoRuns.agent, h.entries.agent, h.residue.agent, h.residue.escapes.agent = h.agent, h.agent, h.agent, h.agent
+	return h
+}

@@ -1,0 +1,72 @@
+package report
+
+import (
+	"slices"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/spool"
+)
+
+// reportedPrivileges is the last report about privileges that exist without a grant, and since when each is known.
+type reportedPrivileges struct {
+	Reported []string                  `json:"told"` // items, without times
+	At       statement.Time            `json:"at"`   // 0: never
+	Since    map[string]statement.Time `json:"since"`
+}
+
+func loadStanding(s *spool.Spool) (last reportedPrivileges) {
+	data, err := s.Read(spool.StandingPrivilegesFile)
+	if err == nil {
+		err = statement.DecodeStrict(data, &last)
+	}
+	if err != nil || last.Since == nil {
+		return reportedPrivileges{Since: map[string]statement.Time{}} // everything is reported again
+	}
+	return last
+}
+
+// reportStanding reports the standing privileges that a scan found, if they changed or the last report is a day old.
+func (w *residueWatcher) reportStanding(found privileges.Look) {
+	now := w.Clock.Now()
+	var texts, items []string
+	since := map[string]statement.Time{}
+	for _, item := range append(w.Accepted(), found.Standing...) {
+		text := item.Text()
+		texts = append(texts, text)
+		if since[text] = w.standing.Since[text]; since[text] == 0 {
+			since[text] = now
+		}
+		items = append(items, withDates(item, since[text]))
+	}
+	for _, why := range found.Failed {
+		texts, items = append(texts, why), append(items, "unknown: inventory: "+privileges.Printable(why))
+	}
+	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
+		now >= w.standing.At {
+		return
+	}
+	w.out.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: now,
+		Items: limitItems(items)})
+	w.out.Flush()
+	w.Log.Info("reported the standing privileges", "items", len(items))
+	w.standing = reportedPrivileges{Reported: texts, At: now, Since: since}
+	if err := w.Spool.PutJSON(w.standing, spool.StandingPrivilegesFile); err != nil {
+		w.Log.Error("cannot save the reported standing privileges; they are reported again after a restart", "error", err)
+	}
+}
+
+// withDates adds since when the item exists (the last change of its file, or else the first scan that found it) and
+// when it was last used. If the text is too long, the part before the dates is cut.
+func withDates(item privileges.StandingPrivilege, seen statement.Time) string {
+	dates := "; seen since " + seen.Std().UTC().Format(time.DateOnly)
+	if !item.Since.IsZero() {
+		dates = "; since " + item.Since.UTC().Format(time.DateOnly)
+	}
+	if !item.Used.IsZero() {
+		dates += "; used " + item.Used.UTC().Format(time.DateOnly)
+	}
+	return text.Shorten(item.Text(), statement.MaxItem-len(dates)) + dates
+}
