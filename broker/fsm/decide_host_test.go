@@ -221,7 +221,7 @@ func TestRefusedPolicies(t *testing.T) {
 			doc := dep.draftRevision(longer)
 			doc.Previous = statement.HashOf(nil).String()
 			return signPolicy(dep.t, doc, "dave")
-		}, broker.Conflict, "names another revision", false},
+		}, broker.Conflict, "follows a different revision", false},
 		"that is another first policy": {func(dep *deployment) statement.Proof {
 			doc := labPolicy(dep.t)
 			doc.Expires--

@@ -126,6 +126,7 @@ const (
 func (c *checker) checkAlerts() {
 	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
 		path, set := at("alerts", string(rule)), c.doc.Alerts[rule]
+		c.checkVersion(path, 4)
 		if !c.checkAlertRule(path, rule) {
 			continue
 		}
@@ -143,9 +144,6 @@ func (c *checker) checkAlerts() {
 }
 
 func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
-	if c.doc.V < 4 {
-		c.report(path, "needs a document of version 4, not %d", c.doc.V)
-	}
 	_, known := alertRules[rule]
 	if !known {
 		c.report(path, "pim-ssh-alerts(7) has no rule %.40q", rule)
@@ -156,14 +154,14 @@ func (c *checker) checkAlertRule(path []string, rule AlertRule) bool {
 func (c *checker) checkOnAlert(path []string, role Role) {
 	for _, rule := range slices.Sorted(maps.Keys(role.OnAlert)) {
 		severity := c.doc.Alerts[rule].Severity
-		switch path, action := below(path, "on_alert", string(rule)), role.OnAlert[rule]; {
+		switch path, action := below(path, string(rule)), role.OnAlert[rule]; {
 		case !c.checkAlertRule(path, rule):
 		case action != DemandReview && action != EndGrant:
 			c.report(path, "must be review or end, not %.40q", action)
 		case !alertRules[rule].ofGrant:
-			c.report(path, "a role cannot act on this rule: remove it")
+			c.report(path, "a role cannot act on this rule, because its alerts are not about one grant: remove it")
 		case action == EndGrant && (role.Emergency || rule == UnapprovedGrant || rule == FirstUse):
-			c.report(path, "end would lock people out of this role: say review")
+			c.report(path, "end would lock people out of this role: write review")
 		case severity == Off || severity == "" && alertRules[rule].offByDefault:
 			c.report(path, "the rule is off: give it a severity under alerts")
 		}

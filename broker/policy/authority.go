@@ -71,8 +71,7 @@ func (d *Document) authorize(next *Document, signers []statement.Signer) (author
 	case enoughCustodians && s.Needed == 0 && next.Revision > 1:
 		return byCustodians, nil
 	case enoughCustodians && s.Needed > 0:
-		return unsigned, fmt.Errorf(
-			"it changes breakglass, which custodians cannot do alone; %d of %d needed stewards signed: %w",
+		return unsigned, fmt.Errorf("it changes breakglass, which custodians cannot do alone; %d of %d needed stewards signed: %w",
 			len(s.Stewards), s.Threshold, ErrUnsigned)
 	}
 	return unsigned, fmt.Errorf("%d of %d needed stewards signed: %w", len(s.Stewards), s.Threshold, ErrUnsigned)
@@ -107,9 +106,9 @@ func (d *Document) Signatures(next *Document, signers []statement.Signer) (Signa
 		case isCustodian:
 			s.Custodians = append(s.Custodians, custodian)
 		case d.Breakglass == nil:
-			return Signatures{}, fmt.Errorf("key %s is no steward's: %w", signer.Key.Fingerprint(), ErrUnsigned)
+			return Signatures{}, fmt.Errorf("key %s belongs to no steward: %w", signer.Key.Fingerprint(), ErrUnsigned)
 		default:
-			return Signatures{}, fmt.Errorf("key %s is neither a steward's nor a custodian's: %w",
+			return Signatures{}, fmt.Errorf("key %s belongs to no steward and no custodian: %w",
 				signer.Key.Fingerprint(), ErrUnsigned)
 		}
 	}

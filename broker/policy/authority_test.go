@@ -57,13 +57,13 @@ func TestThreatBreakglassChangesNeedStewardsAndCustodians(t *testing.T) {
 		"two keys of one steward": {back, "dave dave-spare c1 c2", ErrUnsigned,
 			"1 of 2 needed stewards"},
 		"a custodian who was removed": {back, "carol dave c1 c3", ErrUnsigned,
-			"neither a steward's nor a custodian's"},
+			"no steward and no custodian"},
 		"a custodian whom the revision itself names": {back, "carol dave c3 c2", ErrUnsigned,
-			"neither a steward's nor a custodian's"},
+			"no steward and no custodian"},
 		"a steward in place of a custodian": {back, "carol dave frank c1", ErrUnsigned,
 			"1 of 2 needed custodians"},
 		"a person who is neither": {back, "carol dave c1 c2 alice", ErrUnsigned,
-			"neither a steward's nor a custodian's"},
+			"no steward and no custodian"},
 		"all custodians without a steward": {back, "c1 c2 c4", ErrUnsigned,
 			"custodians cannot do alone"},
 		"break-glass is removed by stewards alone": {unguarded, "carol dave", ErrUnsigned,
@@ -161,11 +161,11 @@ func TestThreatFirstOfTwoRevisionsBySignersOfBothKindsStays(t *testing.T) {
 		says  string
 	}{
 		"stewards overtook, then the custodians' is shown": {overtaken, custodians, ErrForeign,
-			"the stewards signed another"},
+			"the stewards signed a different revision"},
 		"the custodians' counted, then the stewards' is late": {replaced, stewards, ErrForeign,
-			"custodians signed another"},
+			"custodians signed a different revision"},
 		"custodians signed two": {replaced, others, ErrForeign,
-			"custodians signed another"},
+			"custodians signed a different revision"},
 		"stewards signed two": {overtaken, again, ErrFork, ""},
 	} {
 		t.Run(what, func(t *testing.T) {

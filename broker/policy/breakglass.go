@@ -88,8 +88,8 @@ func (c *checker) checkConsole() {
 	if written := c.doc.Console; written != ConsoleOpens && written != ConsoleRefuses {
 		c.report(at("console"), "must be refuse, or left out")
 	}
-	if c.doc.V < 4 && c.doc.Console != ConsoleOpens {
-		c.report(at("console"), "needs a document of version 4, not %d", c.doc.V)
+	if c.doc.Console != ConsoleOpens {
+		c.checkVersion(at("console"), 4)
 	}
 }
 
@@ -100,31 +100,24 @@ func (c *checker) checkBreakglass() {
 	if b == nil {
 		return
 	}
-	if c.doc.V < 4 {
-		c.report(path, "needs a document of version 4, not %d", c.doc.V)
-	}
+	c.checkVersion(path, 4)
 	switch number := len(b.Custodians); {
 	case number > MaxCustodians:
-		c.report(below(path, "custodians"), "are %d: at most %d, as sshd tries no more keys", number, MaxCustodians)
+		c.report(below(path, "custodians"), "has %d custodians: at most %d, because sshd limits how many keys one login may try", number, MaxCustodians)
 	case b.Needed < 2:
 		c.report(below(path, "needed"), "is %d, must be at least 2: one stolen key would open every host", b.Needed)
 	case b.Needed > number:
-		c.report(below(path, "needed"), "is %d of only %d: nobody could get in", b.Needed, number)
+		c.report(below(path, "needed"), "is %d, but custodians has only %d: nobody could log in", b.Needed, number)
 	}
 	if signatures := c.doc.Stewards.Threshold + b.Needed; signatures > statement.MaxSignatures {
-		c.report(below(path, "needed"),
-			"and the stewards' threshold are %d signatures, more than the %d a revision can carry", signatures,
+		c.report(below(path, "needed"), "together with stewards.threshold needs %d signatures, more than the %d a revision can carry", signatures,
 			statement.MaxSignatures)
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Custodians)) {
 		c.checkCustodian(below(path, "custodians", string(name)), name, b.Custodians[name])
 	}
-	if b.Longest < 1 || b.Longest > MaxWindow {
-		c.report(below(path, "longest"), "must be between 1s and 7d")
-	}
-	if b.Delay < 1 || b.Delay > MaxWindow {
-		c.report(below(path, "delay"), "must be between 1s and 7d")
-	}
+	c.checkDuration(below(path, "longest"), b.Longest)
+	c.checkDuration(below(path, "delay"), b.Delay)
 }
 
 // checkCustodian refuses a key that is used for anything but break-glass.
@@ -137,7 +130,7 @@ func (c *checker) checkCustodian(path []string, name CustodianName, key statemen
 		return
 	}
 	if owner, held := c.doc.KeyOwner(key); held {
-		c.report(path, "is a key that %s works with: make one for break-glass alone, with pim-ssh breakglass keygen %s",
+		c.report(path, "is a key of %s, and a custodian needs a key for break-glass only: pim-ssh breakglass keygen %s",
 			owner, name)
 	}
 	if other, taken := c.machineKeys[key]; taken {

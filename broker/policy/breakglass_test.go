@@ -41,15 +41,15 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		"no key is enough": {changeBreakglass(func(b *Breakglass) { b.Needed = 0 }),
 			"breakglass.needed: is 0, must be at least 2"},
 		"more needed than there are": {changeBreakglass(func(b *Breakglass) { b.Needed = 4 }),
-			"breakglass.needed: is 4 of only 3: nobody could get in"},
+			"breakglass.needed: is 4, but custodians has only 3"},
 		"no custodians": {changeBreakglass(func(b *Breakglass) { b.Custodians = nil }),
-			"breakglass.needed: is 2 of only 0"},
-		"more than sshd tries": {changeBreakglass(addCustodians), "breakglass.custodians: are 17: at most 16"},
+			"breakglass.needed: is 2, but custodians has only 0"},
+		"more than sshd tries": {changeBreakglass(addCustodians), "breakglass.custodians: has 17 custodians: at most 16"},
 		"more signatures than there is": {func(d *Document) { d.Stewards.Threshold = 63 },
 			"more than the 64 a revision can carry"},
 		"a key that somebody works with": {setCustodian("c1", key("alice")),
-			"is a key that alice works with: make one for break-glass alone, with pim-ssh breakglass keygen c1"},
-		"a steward's key": {setCustodian("c1", key("dave-spare")), "is a key that dave works with"},
+			"is a key of alice, and a custodian needs a key for break-glass only: pim-ssh breakglass keygen c1"},
+		"a steward's key": {setCustodian("c1", key("dave-spare")), "is a key of dave"},
 		"one key for two custodians": {setCustodian("c2", key("c1")),
 			"breakglass.custodians.c2: is already the key of custodian c1"},
 		"a broker's CA key": {setCustodian("c2", key("b1-ca")), "is already the ca of broker b1"},
@@ -74,9 +74,9 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 		"a role that gives it": {changingRole("root", func(r *Role) {
 			r.Accounts = []statement.Account{BreakglassAccount}
 		}),
-			"no role gives it"},
+			"no role may give it"},
 		"a role that runs as it": {changingRole("root", func(r *Role) { r.Sudo[0].As = BreakglassAccount }),
-			"no role gives it"},
+			"no role may give it"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := withBreakglass()

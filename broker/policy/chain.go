@@ -81,7 +81,7 @@ func Genesis(p statement.Proof) (Chain, error) {
 		return Chain{}, err
 	}
 	if doc.Revision != 1 {
-		return Chain{}, fmt.Errorf("policy revision %d: a chain starts at 1: %w", doc.Revision, ErrGap)
+		return Chain{}, fmt.Errorf("policy revision %d: a chain starts at revision 1: %w", doc.Revision, ErrGap)
 	}
 	if _, err := doc.authorize(doc, signers); err != nil {
 		return Chain{}, fmt.Errorf("policy revision 1: %w", err)
@@ -113,7 +113,7 @@ func (c Chain) Advance(p statement.Proof) (Chain, error) {
 // revision was in force here before, the replicated log says so, or the chain comes from a trusted source.
 func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 	if len(c.links) == 0 {
-		return Chain{}, fmt.Errorf("no first policy revision to follow: %w", ErrGap)
+		return Chain{}, fmt.Errorf("the chain has no first policy revision: %w", ErrGap)
 	}
 	doc, signers, err := open(p)
 	if err != nil {
@@ -136,14 +136,14 @@ func (c Chain) follows(doc *Document, signers []statement.Signer, p statement.Pr
 	case doc.Revision <= newest && c.links[doc.Revision-1].hash == p.Hash():
 		return unsigned, ErrKnown
 	case doc.Revision == 1:
-		return unsigned, fmt.Errorf("it is another deployment's first: %w", ErrForeign)
+		return unsigned, fmt.Errorf("it is the first revision of another deployment: %w", ErrForeign)
 	}
 	before := c.links[doc.Revision-2]
 	if doc.Previous != before.hash.String() {
-		return unsigned, fmt.Errorf("names another revision %d: %w", doc.Revision-1, ErrForeign)
+		return unsigned, fmt.Errorf("it follows a different revision %d than this chain has: %w", doc.Revision-1, ErrForeign)
 	}
 	if doc.V < before.doc.V {
-		return unsigned, fmt.Errorf("is a document of version %d after one of version %d, which has stricter rules: %w",
+		return unsigned, fmt.Errorf("it has policy version %d after version %d, and the version never goes down: %w",
 			doc.V, before.doc.V, ErrForeign)
 	}
 	by, err := before.doc.authorize(doc, signers)
@@ -161,9 +161,9 @@ func (l link) conflict(by authority, other statement.Proof) error {
 	case l.by == byStewards && by == byStewards:
 		return &Fork{Revision: l.doc.Revision, Known: l.proof, Other: other}
 	case l.by == byStewards:
-		return fmt.Errorf("the stewards signed another, which is in force: %w", ErrForeign)
+		return fmt.Errorf("the stewards signed a different revision of this number, which is in force: %w", ErrForeign)
 	}
-	return fmt.Errorf("custodians signed another, which is in force: %w", ErrForeign)
+	return fmt.Errorf("custodians signed a different revision of this number, which is in force: %w", ErrForeign)
 }
 
 // Deployment returns the hash of the first revision; zero for the zero Chain.
@@ -240,4 +240,14 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 		doc.Previous = c.links[len(c.links)-1].hash.String()
 	}
 	return doc
+}
+
+// LastOwner returns who holds a key in the newest revision that lists it, and that revision; 0 if none does.
+func (c Chain) LastOwner(key statement.Key) (statement.Person, uint64) {
+	for _, link := range slices.Backward(c.links) {
+		if owner, listed := link.doc.KeyOwner(key); listed {
+			return owner, link.doc.Revision
+		}
+	}
+	return "", 0
 }

@@ -68,10 +68,23 @@ func (c *checker) report(path []string, format string, args ...any) {
 	c.problems = append(c.problems, Problem{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
+// checkVersion reports something that only documents of a later version have.
+func (c *checker) checkVersion(path []string, since int) {
+	if since > OldestVersion && c.doc.V < since {
+		c.report(path, "needs a document of version %d, not %d", since, c.doc.V)
+	}
+}
+
+func (c *checker) checkDuration(path []string, d statement.Seconds) {
+	if d < 1 || d > MaxWindow {
+		c.report(path, "must be between 1s and 7d")
+	}
+}
+
 func (c *checker) checkHeader() {
 	d := c.doc
 	if d.V < OldestVersion || d.V > Version {
-		c.report(at("v"), "is %d, only %d to %d are understood", d.V, OldestVersion, Version)
+		c.report(at("v"), "is %d, but this build reads only versions %d to %d: upgrade it", d.V, OldestVersion, Version)
 	}
 	if d.Kind != statement.KindPolicy {
 		c.report(at("kind"), "is %q, not %q", d.Kind, statement.KindPolicy)
@@ -161,8 +174,8 @@ func (c *checker) checkOwnAccount(path []string, account statement.Account,
 func (c *checker) checkAccountName(path []string, account statement.Account) {
 	if _, err := statement.ParseAccount(string(account)); err != nil {
 		c.report(path, "%v", err)
-	} else if c.doc.V < 4 && !account.IsPlain() {
-		c.report(path, "account %s needs a document of version 4, not %d", account, c.doc.V)
+	} else if !account.IsPlain() {
+		c.checkVersion(path, 4)
 	}
 }
 
@@ -184,10 +197,10 @@ func (c *checker) checkGroups() {
 			c.report(path, "group %q must be lower-case letters, digits and -, starting with a letter", group)
 		}
 		if _, clash := c.doc.People[statement.Person(group)]; clash {
-			c.report(path, "%s is also a person: a name must mean one thing", group)
+			c.report(path, "%s is also a person: rename the group", group)
 		}
 		if len(c.doc.Groups[group]) == 0 {
-			c.report(path, "is empty: name its people or remove it")
+			c.report(path, "is empty: add people, or remove the group")
 		}
 		c.checkKnown(path, c.doc.Groups[group])
 	}
@@ -197,15 +210,14 @@ func (c *checker) checkStewards() {
 	people, threshold := c.doc.Stewards.People, c.doc.Stewards.Threshold
 	c.checkOffice(at("stewards", "people"), people)
 	if threshold < 1 {
-		c.report(at("stewards", "threshold"), "is %d, must be at least 1: nothing is valid unsigned", threshold)
+		c.report(at("stewards", "threshold"), "is %d, must be at least 1", threshold)
 	}
 	if threshold > statement.MaxSignatures {
 		c.report(at("stewards", "threshold"), "is %d, more signatures than the %d a revision can carry", threshold,
 			statement.MaxSignatures)
 	}
 	if len(people) > 0 && threshold > len(people) {
-		c.report(at("stewards", "threshold"), "is %d of only %d: nobody could change the policy again", threshold,
-			len(people))
+		c.report(at("stewards", "threshold"), "is %d, but people has only %d: nobody could change the policy again", threshold, len(people))
 	}
 }
 
@@ -222,7 +234,7 @@ func (c *checker) checkKnown(path []string, people []statement.Person) {
 	checkSet(c, path, people)
 	for _, person := range people {
 		if _, known := c.doc.People[person]; !known {
-			c.report(below(path, string(person)), "%q is not under people", person)
+			c.report(below(path, string(person)), "%q is not listed under people", person)
 		}
 	}
 }
@@ -240,4 +252,25 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 			c.report(below(path, member), "is out of order: lists are sorted")
 		}
 	}
+}
+
+// checkNames checks that a list of groups and people is a set of known names.
+func (c *checker) checkNames(path []string, names []Name) bool {
+	checkSet(c, path, names)
+	all := true
+	for _, name := range names {
+		all = c.checkName(below(path, string(name)), name) && all
+	}
+	return all
+}
+
+// checkName checks that the document has a group or a person of this name.
+func (c *checker) checkName(path []string, name Name) bool {
+	_, isGroup := c.doc.Groups[GroupName(name)]
+	_, isPerson := c.doc.People[statement.Person(name)]
+	if isGroup || isPerson {
+		return true
+	}
+	c.report(path, "%q is neither a group nor a person", name)
+	return false
 }

@@ -14,117 +14,123 @@ import (
 
 // Bounds of a role's conditions.
 const (
-	maxTicket  = 200  // characters of a pattern
-	maxProgram = 2000 // instructions of a pattern
-	maxSpans   = 50
-	maxWeek    = 7 * 24 * 60
-	maxEntries = 10_000
-	MaxPer     = 30 * statement.Day
+	maxTicket        = 200  // characters of a pattern
+	maxProgram       = 2000 // instructions of a pattern
+	maxSpans         = 50
+	maxWeek          = 7 * 24 * 60
+	maxEligibilities = 10_000
+	MaxPer           = 30 * statement.Day
 )
 
-// checkConditions checks the fields that came with version 2 of documents: who may ask until when, second factors,
-// reasons, tickets, budgets, hours, networks and hooks.
-func (c *checker) checkConditions(path []string, name statement.RoleName, role Role) {
-	c.checkEligibility(below(path, "eligible"), role.Dated, true)
-	c.checkEligibility(below(path, "active"), role.Active, false)
-	c.checkFactors(path, role)
-	if role.ReasonLeast < 0 || role.ReasonLeast > statement.MaxReason/4 {
-		c.report(below(path, "reason"), "must be 1 to %d characters", statement.MaxReason/4)
+func (c *checker) checkEligible(path []string, role Role) {
+	c.checkNames(path, role.Eligible)
+	if len(role.Eligible)+len(role.Dated)+len(role.Active) == 0 {
+		c.report(path, "names nobody who may ask")
 	}
-	c.checkTicket(below(path, "ticket"), role.Ticket)
-	if b := role.Budget; b != (Budget{}) && (b.Time < 1 || b.Per <= b.Time || b.Per > MaxPer) {
-		c.report(below(path, "budget"), "must be such as 8h per 7d: a time, then a longer one of at most 30d")
-	}
-	if b := role.Budget; b.Time > 0 && b.Time < role.Default {
-		c.report(below(path, "budget"),
-			"of %s is less than the default of %s: nobody who names no duration could get it", duration(b.Time),
-			duration(role.Default))
-	}
-	if role.Emergency && role.Approvals.None {
-		c.report(below(path, "emergency"), "needs approvals: the approvers review afterwards what was done")
-	}
-	if role.ApproverReason && role.NeedsNoApproval() {
-		c.report(below(path, "approver_reason"), "is for approvers, but nobody approves")
-	}
-	if role.PlainKey && !role.NeedsNoApproval() {
-		c.report(below(path, "plain_key"), "is only for roles that open without approval")
-	}
-	c.checkTouch(path, role)
-	c.checkHours(below(path, "hours"), role.Hours)
-	c.checkNetworks(below(path, "networks"), role.Networks)
-	c.checkHook(below(path, "hook"), role.Hook)
+	c.checkEligibility(path, role.Dated, true)
 }
 
-// checkEligibility checks dated or active entries: each needs a known name and a time span that is not empty.
-func (c *checker) checkEligibility(path []string, entries []Eligibility, dated bool) {
-	if len(entries) > maxEntries {
-		c.report(path, "has %d dated entries: at most %d; use groups", len(entries), maxEntries)
+// checkEligibility checks dated or active eligibilities: each needs a known name and a time span that is not empty.
+func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, dated bool) {
+	if len(eligibilities) > maxEligibilities {
+		c.report(path, "has %d items with dates or hosts: at most %d; use groups", len(eligibilities), maxEligibilities)
 		return
 	}
-	if !slices.IsSortedFunc(entries, compareEntries) {
+	if !slices.IsSortedFunc(eligibilities, compareEligibilities) {
 		c.report(path, "is out of order")
 	}
-	for i, e := range entries {
+	for i, e := range eligibilities {
 		one := below(path, e.String())
 		c.checkName(below(one, "who"), e.Who)
 		if dated && e.From == 0 && e.Until == 0 && e.Hosts == nil {
-			c.report(one, "has no limit: write the name alone")
+			c.report(one, "has no from, until or hosts: write the name alone")
 		}
 		if e.Until != 0 && e.Until <= e.From {
 			c.report(below(one, "until"), "ends before it begins")
 		}
-		if i > 0 && compareEntries(entries[i-1], e) == 0 {
+		if i > 0 && compareEligibilities(eligibilities[i-1], e) == 0 {
 			c.report(one, "is given twice")
 		}
 		if e.Hosts == nil {
 			continue
 		}
 		c.checkSelector(below(one, "hosts"), *e.Hosts)
-		if e.Hosts.Any || !dated && len(e.Hosts.Labels) > 0 {
-			c.report(below(one, "hosts"), "must be names%s, or be left out", map[bool]string{true: " or labels"}[dated])
+		if dated && e.Hosts.Any {
+			c.report(below(one, "hosts"), "must be names or labels, or be left out")
+		} else if !dated && (e.Hosts.Any || len(e.Hosts.Labels) > 0) {
+			c.report(below(one, "hosts"), "must be names, or be left out")
 		}
 	}
 }
 
 func (c *checker) checkFactors(path []string, role Role) {
-	at := below(path, "second_factor")
 	for _, kind := range []FactorKind{role.Factors.Ask, role.Factors.Approve} {
 		if kind != NoFactor && kind != SecurityKey && kind != TOTP {
-			c.report(at, "%q is not a second factor: write security-key or totp", kind)
+			c.report(path, "%q is not a second factor: write security-key or totp", kind)
 		}
 	}
 	if role.Factors.Approve != NoFactor && role.NeedsNoApproval() {
-		c.report(at, "asks approvers for one, but nobody approves")
+		c.report(path, "asks approvers for a second factor, but the role opens without approval")
 	}
 	if f := role.Factors; f.Fresh < 0 || f.Fresh > MaxWindow || f.Fresh > 0 && f.Ask != TOTP && f.Approve != TOTP {
-		c.report(below(at, "fresh"), "is how long one totp code can be used again: at most 7d, and only with totp")
+		c.report(below(path, "fresh"), "must be at most 7d, and needs ask: totp or approve: totp")
 	}
 	if role.Factors.Ask == SecurityKey {
-		c.checkSecurityKeys(at, role, "ask")
+		c.checkSecurityKeys(path, role, "ask")
+	} else if role.NeedsTouch() {
+		c.checkSecurityKeys(beside(path, "approvals"), role, "open it without approval")
 	}
 }
 
-// checkTouch checks that a role that opens only for a security key's touch has somebody with a security key.
-func (c *checker) checkTouch(path []string, role Role) {
-	if role.NeedsTouch() && role.Factors.Ask != SecurityKey {
-		c.checkSecurityKeys(below(path, "approvals"), role, "open it without approval")
-	}
-}
-
-func (c *checker) checkSecurityKeys(at []string, role Role, do string) {
+func (c *checker) checkSecurityKeys(path []string, role Role, do string) {
 	names := slices.Clone(role.Eligible)
 	for _, e := range role.Dated {
 		names = append(names, e.Who)
 	}
 	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
-		c.report(at, "needs a security key, and nobody who may %s has one: enrol sk- keys%s", do,
+		c.report(path, "needs a security key, and nobody who may %s has one: enrol sk- keys%s", do,
 			map[bool]string{true: ", or write plain_key: true"}[role.NeedsNoApproval()])
+	}
+}
+
+func (c *checker) checkReason(path []string, role Role) {
+	if role.ReasonLeast < 0 || role.ReasonLeast > statement.MaxReason/4 {
+		c.report(path, "must be 1 to %d characters", statement.MaxReason/4)
+	}
+}
+
+func (c *checker) checkApproverReason(path []string, role Role) {
+	if role.ApproverReason && role.NeedsNoApproval() {
+		c.report(path, "has no effect: the role opens without approval")
+	}
+}
+
+func (c *checker) checkBudget(path []string, role Role) {
+	b := role.Budget
+	if b != (Budget{}) && (b.Time < 1 || b.Per <= b.Time || b.Per > MaxPer) {
+		c.report(path, "must be a duration per a longer one of at most 30d, such as 8h per 7d")
+	}
+	if b.Time > 0 && b.Time < role.Default {
+		c.report(path, "allows %s, less than the default window of %s: raise budget, or lower default", duration(b.Time), duration(role.Default))
+	}
+}
+
+func (c *checker) checkEmergency(path []string, role Role) {
+	if role.Emergency && role.Approvals.None {
+		c.report(path, "needs approvals: the approvers review afterwards what was done")
+	}
+}
+
+func (c *checker) checkPlainKey(path []string, role Role) {
+	if role.PlainKey && !role.NeedsNoApproval() {
+		c.report(path, "is only for roles that open without approval")
 	}
 }
 
 // checkTicket refuses patterns that are slow (RE2 is fast only while a pattern repeats little) or that two builds may
 // read differently.
-func (c *checker) checkTicket(path []string, pattern string) {
+func (c *checker) checkTicket(path []string, role Role) {
+	pattern := role.Ticket
 	if len(pattern) > maxTicket {
 		c.report(path, "is %d characters long: at most %d", len(pattern), maxTicket)
 		return
@@ -138,12 +144,12 @@ func (c *checker) checkTicket(path []string, pattern string) {
 		c.report(path, "repeats too much to be matched quickly")
 	}
 	if strings.Contains(pattern, `\p`) || strings.Contains(pattern, `\P`) {
-		c.report(path,
-			"names a Unicode class, which two builds may read differently: write the letters, such as [A-Za-z]")
+		c.report(path, "names a Unicode class, which two builds may read differently: write the letters, such as [A-Za-z]")
 	}
 }
 
-func (c *checker) checkHours(path []string, hours *Hours) {
+func (c *checker) checkHours(path []string, role Role) {
+	hours := role.Hours
 	if hours == nil {
 		return
 	}
@@ -151,7 +157,7 @@ func (c *checker) checkHours(path []string, hours *Hours) {
 		c.report(below(path, "zone"), "%.40q is not the name of a time zone, such as Europe/Berlin", hours.Zone)
 	}
 	if len(hours.Weekly) == 0 || len(hours.Weekly) > maxSpans {
-		c.report(below(path, "weekly"), "names %d spans: want 1 to %d", len(hours.Weekly), maxSpans)
+		c.report(below(path, "weekly"), "has %d spans: it needs 1 to %d", len(hours.Weekly), maxSpans)
 	}
 	for i, span := range hours.Weekly {
 		one := below(path, "weekly", span.String())
@@ -169,9 +175,9 @@ var zone = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_+-]{0,31}(/[A-Za-z0-9_+-]{1,32}){0,2}$`)
 })
 
-func (c *checker) checkNetworks(path []string, networks []string) {
-	checkSet(c, path, networks)
-	for _, network := range networks {
+func (c *checker) checkNetworks(path []string, role Role) {
+	checkSet(c, path, role.Networks)
+	for _, network := range role.Networks {
 		prefix, err := netip.ParsePrefix(network)
 		if err != nil || prefix.Masked().String() != network || prefix.Addr().Is4In6() {
 			c.report(below(path, network), "%.50q is not a network such as 10.0.0.0/8 or 2001:db8::/32", network)
@@ -179,7 +185,8 @@ func (c *checker) checkNetworks(path []string, networks []string) {
 	}
 }
 
-func (c *checker) checkHook(path []string, hook *Hook) {
+func (c *checker) checkHook(path []string, role Role) {
+	hook := role.Hook
 	if hook == nil {
 		return
 	}

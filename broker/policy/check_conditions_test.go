@@ -18,7 +18,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		change func(*Document)
 		want   string
 	}{
-		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "only 2 to 5 are understood"},
+		"version 1, which no release signed":      {func(d *Document) { d.V = 1 }, "reads only versions 2 to 5"},
 		"version 2 with fields of later versions": {func(d *Document) { d.V = 2 }, "needs a document of version"},
 		"a part of nobody": {changingRole("root", func(r *Role) { r.And = []Part{{1, nil}} }),
 			"from names only 0 people"},
@@ -47,18 +47,18 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		}), "parts are out of order"},
 		"more approvals than judges count": {changingRole("root", func(r *Role) {
 			r.And = slices.Repeat([]Part{{1, []Name{"approvers"}}}, 25)
-		}), "is 26 in all: at most 20"},
+		}), "needs 26 approvals in all: at most 20"},
 		"a second factor of another kind": {changingRole("root", func(r *Role) { r.Factors.Ask = "sms" }),
 			`"sms" is not a second factor`},
 		"fresh below zero": {changingRole("root", func(r *Role) { r.Factors.Fresh = -1 }),
 			"second_factor.fresh"},
 		"a budget of all the time": {changingRole("root", func(r *Role) {
 			r.Budget = Budget{7 * statement.Day, 7 * statement.Day}
-		}), "must be such as 8h per 7d"},
+		}), "must be a duration per a longer one"},
 		"a budget below zero": {changingRole("root", func(r *Role) { r.Budget.Time = -1 }),
-			"must be such as 8h per 7d"},
+			"must be a duration per a longer one"},
 		"a budget that no default fits": {changingRole("root", func(r *Role) { r.Budget.Time = 60 }),
-			"is less than the default"},
+			"less than the default window"},
 		"a reason below zero": {changingRole("root", func(r *Role) { r.ReasonLeast = -1 }),
 			"must be 1 to 250"},
 		"a reason that no request could hold": {changingRole("root", func(r *Role) { r.ReasonLeast = 251 }),
@@ -66,7 +66,7 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 		"a ticket that is no pattern": {changingRole("root", func(r *Role) { r.Ticket = "(" }),
 			"is not a regular expression"},
 		"hours that are none": {changingRole("root", func(r *Role) { r.Hours.Weekly = nil }),
-			"names 0 spans"},
+			"has 0 spans"},
 		"hours before Monday": {changingRole("root", func(r *Role) {
 			r.Hours.Weekly = []Span{{-5000, -1}}
 		}), "must end after it begins"},
@@ -123,10 +123,10 @@ func TestThreatUnsafeConditionsAreRefused(t *testing.T) {
 			"only for roles that open without approval"},
 		"a reason of approvers without approvals": {changingRole("web-deploy", func(r *Role) {
 			r.ApproverReason = true
-		}), "nobody approves"},
+		}), "the role opens without approval"},
 		"a factor of approvers without approvals": {changingRole("db-admin", func(r *Role) {
 			r.Factors.Approve = TOTP
-		}), "nobody approves"},
+		}), "the role opens without approval"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			doc := withEveryField()
@@ -214,7 +214,7 @@ func TestThreatSlowOrAmbiguousTicketPatternsAreRefused(t *testing.T) {
 		"none of them":          {`\PN+`, false},
 	} {
 		c0 := &checker{doc: &Document{}}
-		c0.checkTicket(at("ticket"), c.pattern)
+		c0.checkTicket(at("ticket"), Role{Ticket: c.pattern})
 		if sound := len(c0.problems) == 0; sound != c.sound {
 			t.Errorf("%s: %v", name, c0.problems)
 		}

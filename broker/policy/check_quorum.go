@@ -11,14 +11,14 @@ const maxSlots = 20
 
 // checkQuorum checks that everybody who may ask for the role can get enough approvals. Nobody can approve their own
 // request.
-func (c *checker) checkQuorum(path []string, name statement.RoleName, role Role) {
-	need, at := role.Approvals, below(path, "approvals")
+func (c *checker) checkQuorum(path []string, role Role) {
+	need := role.Approvals
 	if need.None {
 		if need.Count != 0 || len(need.From) != 0 || len(role.And) > 0 {
-			c.report(at, "must be either none, or count and from")
+			c.report(path, "must be either none, or count and from")
 		}
 		if len(role.Fallback) > 0 {
-			c.report(below(path, "fallback"), "has no effect: the role needs no approval")
+			c.report(beside(path, "fallback"), "has no effect: the role needs no approval")
 		}
 		return
 	}
@@ -26,34 +26,34 @@ func (c *checker) checkQuorum(path []string, name statement.RoleName, role Role)
 	parts[0].Count = need.Count // ReviewQuorum has raised it to 1 or more
 	sound := slices.IsSortedFunc(parts, compareParts)
 	if !sound {
-		c.report(at, "parts are out of order")
+		c.report(path, "parts are out of order")
 	}
 	for _, part := range parts {
-		one := at
+		one := path
 		if len(parts) > 1 {
-			one = below(at, part.String())
+			one = below(path, part.String())
 		}
 		sound = c.checkPart(one, part) && sound
 	}
-	sound = c.checkFallback(path, role) && sound
+	sound = c.checkFallback(beside(path, "fallback"), role) && sound
 	if slots := Slots(parts); sound && slots > maxSlots {
-		c.report(below(at, "count"), "is %d in all: at most %d", slots, maxSlots)
+		c.report(below(path, "count"), "needs %d approvals in all: at most %d", slots, maxSlots)
 	} else if sound {
 		c.checkReachable(path, role, parts)
 	}
 }
 
-func (c *checker) checkPart(at []string, part Part) bool {
-	if !c.checkNames(below(at, "from"), part.From) {
+func (c *checker) checkPart(path []string, part Part) bool {
+	if !c.checkNames(below(path, "from"), part.From) {
 		return false
 	}
 	if part.Count < 1 {
-		c.report(below(at, "count"), "is %d, must be at least 1: write approvals: none if nobody needs to approve",
+		c.report(below(path, "count"), "is %d, must be at least 1: write approvals: none if nobody needs to approve",
 			part.Count)
 		return false
 	}
 	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count {
-		c.report(below(at, "count"), "is %d, but from names only %d people: nobody could ever be approved", part.Count,
+		c.report(below(path, "count"), "is %d, but from names only %d people: nobody could ever be approved", part.Count,
 			len(people))
 		return false
 	}
@@ -63,7 +63,7 @@ func (c *checker) checkPart(at []string, part Part) bool {
 func (c *checker) checkFallback(path []string, role Role) bool {
 	before := len(c.problems)
 	for i, f := range role.Fallback {
-		one := below(path, "fallback", f.String())
+		one := below(path, f.String())
 		if f.After < 1 || f.After >= role.Pending {
 			c.report(below(one, "after"), "is %s: must be at least 1s and less than pending, %s", duration(f.After),
 				duration(role.Pending))
@@ -82,9 +82,9 @@ func (c *checker) checkFallback(path []string, role Role) bool {
 // checkReachable reports each asker for whom the quorum can never be filled. It fills the quorum once with everybody
 // and then tries only the people who got a slot as askers: without anybody else the quorum is as full as before.
 func (c *checker) checkReachable(path []string, role Role, parts []Part) {
-	at, with, able := below(path, "approvals", "count"), "", anybody
+	at, with, able := below(path, "count"), "", anybody
 	if role.Factors.Approve == SecurityKey {
-		at, with, able = below(path, "second_factor"), " with security keys", c.doc.HasSecurityKey
+		at, with, able = beside(path, "second_factor"), " with security keys", c.doc.HasSecurityKey
 	}
 	fits := func(person statement.Person, part Part) bool {
 		return able(person) && c.doc.includes(part.From, person)
@@ -120,7 +120,7 @@ func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []s
 
 func anybody(statement.Person) bool { return true }
 
-// mayRequest reports whether the person may ask for the role. Active entries do not count, as they need no approval.
+// mayRequest reports whether the person may ask for the role. Active eligibilities do not count, as they need no approval.
 func (d *Document) mayRequest(person statement.Person, role Role) bool {
-	return d.includes(role.Eligible, person) || len(d.entriesOf(role.Dated, person)) > 0
+	return d.includes(role.Eligible, person) || len(d.eligibilitiesOf(role.Dated, person)) > 0
 }

@@ -1,25 +1,23 @@
 // Package policy is the signed document that says who may do what, and the chain of its revisions.
 //
-// It checks documents (Check), warns of probable mistakes (Warnings), describes what changes between two revisions
-// (Difference), answers who is a member, an approver or a steward (member.go), and verifies that a revision follows the
-// one before it (Chain). Whether a grant is valid is decided in package broker. The package never reads YAML (package
-// policyfile does), a clock, a disk or the network, and imports only statement and shellescape.
+// It is trusted code: it decodes a document strictly (Parse), decides whether it is valid (Check), verifies that a
+// revision follows the one before it (Chain), and answers who is a member, an approver or a steward. It assumes that
+// package statement verifies signatures, and that the caller of Genesis compares the first revision's hash with one that
+// it trusts. It reads no YAML, clock, disk or network. Whether a grant is valid is decided in package broker. What people
+// read and write is in policyfile, and warnings are in lint.
 //
 // The zero value denies, everywhere: a zero Document has no people, a zero Selector selects no host, a zero Chain has
 // no revision, and an empty list means nobody.
 //
-// Read document.go first, then check.go, then chain.go.
+// Read document.go and role.go first, then payload.go, check.go and chain.go.
 //
-// To add a field to a role:
+// # Adding a field to a role
 //
-//  1. document.go: add it to Role, with omitempty or omitzero. If older builds must not ignore it, raise Version and
-//     set it in MinVersion.
-//  2. check_conditions.go: add its rule. If it is a list, sort it in payload.go.
-//  3. difference_conditions.go: describe its changes.
-//  4. policyfile/fields_conditions.go: read it from policy.yaml.
-//  5. packaging/man/policy.yaml.5: document it.
-//  6. Enforce it: in broker if hosts can check it too (Judge), else in broker/fsm.
+//  1. role.go: add it to Role, with omitzero or omitempty, and give it a row in roleFields: the version that adds it,
+//     its check, and how to sort it. If Version is released, raise it first (see RulesFor).
+//  2. policyfile/rolefields.go: give it a row, from which it is read, written, diffed and explained.
+//  3. Enforce it: in package broker if hosts can check it from signed bytes, else in broker/fsm.
+//  4. Use it in withEveryField and in policyfile/testdata/good/every_field.yaml, and describe it in policy.yaml(5).
 //
-// These tests fail if a step is missing: TestFixtureHasEveryField (1), TestDifferenceCoversEveryField (3),
-// TestEveryFieldOfARoleCanBeWritten (4) and TestManualNamesEveryField (5).
+// The tests of this package and of policyfile fail until steps 1, 2 and 4 are done.
 package policy

@@ -22,7 +22,7 @@ func (e Eligibility) Covers(name statement.HostName, labels map[string]string, n
 	return now >= e.From && (e.Until == 0 || now < e.Until) && (e.Hosts == nil || e.Hosts.Selects(name, labels))
 }
 
-// String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". Two entries of a list never have the same text.
+// String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". Two eligibilities of a list never have the same text.
 func (e Eligibility) String() string {
 	text := string(e.Who)
 	if e.From != 0 {
@@ -37,36 +37,36 @@ func (e Eligibility) String() string {
 	return text
 }
 
-// EligibilityOf returns the entries of Eligible, Dated and Active that include the person, in that order.
+// EligibilityOf returns the eligibilities of Eligible, Dated and Active that include the person, in that order.
 func (d *Document) EligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
 	role := d.Roles[name]
-	var entries []Eligibility
+	var eligibilities []Eligibility
 	if d.includes(role.Eligible, person) {
-		entries = append(entries, Eligibility{Who: Name(person)})
+		eligibilities = append(eligibilities, Eligibility{Who: Name(person)})
 	}
-	return append(append(entries, d.entriesOf(role.Dated, person)...), d.ActiveEligibilityOf(person, name)...)
+	return append(append(eligibilities, d.eligibilitiesOf(role.Dated, person)...), d.ActiveEligibilityOf(person, name)...)
 }
 
-// ActiveEligibilityOf returns the entries of Active that include the person.
+// ActiveEligibilityOf returns the eligibilities of Active that include the person.
 func (d *Document) ActiveEligibilityOf(person statement.Person, name statement.RoleName) []Eligibility {
-	return d.entriesOf(d.Roles[name].Active, person)
+	return d.eligibilitiesOf(d.Roles[name].Active, person)
 }
 
-func (d *Document) entriesOf(all []Eligibility, person statement.Person) []Eligibility {
+func (d *Document) eligibilitiesOf(all []Eligibility, person statement.Person) []Eligibility {
 	return slices.DeleteFunc(slices.Clone(all), func(e Eligibility) bool { return !d.includes([]Name{e.Who}, person) })
 }
 
-// Preapproved reports whether the policy itself approves the whole request, by entries of Active.
+// Preapproved reports whether the policy itself approves the whole request, by eligibilities of Active.
 func (d *Document) Preapproved(r statement.Request) bool {
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())
 }
 
-// ActiveFor reports whether entries of Active cover the person on every one of the hosts at a time.
+// ActiveFor reports whether eligibilities of Active cover the person on every one of the hosts at a time.
 func (d *Document) ActiveFor(person statement.Person, name statement.RoleName, hosts []statement.HostName,
 	from statement.Time) bool {
-	entries := d.ActiveEligibilityOf(person, name)
+	eligibilities := d.ActiveEligibilityOf(person, name)
 	for _, host := range hosts {
-		if !slices.ContainsFunc(entries, func(e Eligibility) bool { return e.Covers(host, nil, from) }) {
+		if !slices.ContainsFunc(eligibilities, func(e Eligibility) bool { return e.Covers(host, nil, from) }) {
 			return false
 		}
 	}
@@ -96,7 +96,7 @@ func (d *Document) contains(people []statement.Person, person statement.Person) 
 	return held
 }
 
-func compareEntries(a, b Eligibility) int {
+func compareEligibilities(a, b Eligibility) int {
 	return cmp.Or(cmp.Compare(a.Who, b.Who), cmp.Compare(a.From, b.From), cmp.Compare(a.Until, b.Until),
 		strings.Compare(a.Hosts.text(), b.Hosts.text()))
 }

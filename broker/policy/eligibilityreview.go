@@ -32,13 +32,10 @@ func (d *Document) EligiblePeople(name statement.RoleName, now statement.Time) [
 	return d.Members(names)
 }
 
-func (c *checker) checkEligibilityReview(path []string, name statement.RoleName, review *EligibilityReview) {
+func (c *checker) checkEligibilityReview(path []string, role Role) {
+	review := role.Review
 	if review == nil {
 		return
-	}
-	path = below(path, "review")
-	if c.doc.V < 4 {
-		c.report(path, "needs a document of version 4, not %d", c.doc.V)
 	}
 	if review.Every < statement.Day || review.Every > 366*statement.Day {
 		c.report(below(path, "every"), "must be 1d to 366d")
@@ -51,8 +48,8 @@ func (c *checker) checkEligibilityReview(path []string, name statement.RoleName,
 	switch by := c.doc.Members(review.By); {
 	case len(by) == 0:
 		c.report(below(path, "by"), "names nobody")
-	case len(by) == 1 && c.doc.Eligible(by[0], name):
-		c.report(below(path, "by"), "%s is eligible, and needs another reviewer: add one", by[0])
+	case len(by) == 1 && c.doc.Eligible(by[0], roleAt(path)):
+		c.report(below(path, "by"), "%s is the only reviewer, and cannot review their own eligibility: add another reviewer", by[0])
 	}
 }
 

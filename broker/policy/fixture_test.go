@@ -3,7 +3,6 @@ package policy
 import (
 	"crypto/ed25519"
 	"crypto/sha256"
-	"reflect"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -143,26 +142,4 @@ func changeRole(d *Document, name statement.RoleName, change func(*Role)) {
 	role := d.Roles[name]
 	change(&role)
 	d.Roles[name] = role
-}
-
-// TestFixtureHasEveryField fails if withEveryField lacks a field of Role, so that the tests below cover new fields.
-func TestFixtureHasEveryField(t *testing.T) {
-	d := withEveryField()
-	if err := d.Check(); err != nil {
-		t.Fatal(err)
-	}
-	fieldsSet := map[string]bool{}
-	for _, role := range d.Roles {
-		value := reflect.ValueOf(role)
-		for i := range value.NumField() {
-			if !value.Field(i).IsZero() {
-				fieldsSet[value.Type().Field(i).Name] = true
-			}
-		}
-	}
-	for i := range reflect.TypeFor[Role]().NumField() {
-		if name := reflect.TypeFor[Role]().Field(i).Name; !fieldsSet[name] {
-			t.Errorf("no role of the fixture says %s", name)
-		}
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/go-json-experiment/json"
 
@@ -28,7 +27,7 @@ func Draft(doc Document) ([]byte, error) {
 		return nil, err
 	}
 	if len(payload) > statement.MaxPolicy {
-		return nil, fmt.Errorf("policy is %d bytes long, more than the %d it may be", len(payload), statement.MaxPolicy)
+		return nil, fmt.Errorf("the policy has %d bytes: at most %d", len(payload), statement.MaxPolicy)
 	}
 	return payload, nil
 }
@@ -110,84 +109,82 @@ func firstDifference(a, b []byte) int {
 func (d Document) Sorted() Document {
 	d.People, d.Groups, d.Roles, d.owners = maps.Clone(d.People), maps.Clone(d.Groups), maps.Clone(d.Roles), nil
 	for person, entry := range d.People {
-		entry.Keys = slices.Sorted(slices.Values(entry.Keys))
+		entry.Keys = sorted(entry.Keys)
 		d.People[person] = entry
 	}
 	for group, people := range d.Groups {
-		d.Groups[group] = slices.Sorted(slices.Values(people))
+		d.Groups[group] = sorted(people)
 	}
-	d.Stewards.People = slices.Sorted(slices.Values(d.Stewards.People))
-	d.Operators = slices.Sorted(slices.Values(d.Operators))
-	d.Auditors = slices.Sorted(slices.Values(d.Auditors))
+	d.Stewards.People = sorted(d.Stewards.People)
+	d.Operators = sorted(d.Operators)
+	d.Auditors = sorted(d.Auditors)
 	for name, role := range d.Roles {
-		d.Roles[name] = role.sorted()
+		for _, f := range roleFields {
+			if f.sort != nil {
+				f.sort(&role)
+			}
+		}
+		d.Roles[name] = role
 	}
 	return d
 }
 
-func (r Role) sorted() Role {
-	r.Hosts.Names = slices.Sorted(slices.Values(r.Hosts.Names))
-	r.Accounts = slices.Sorted(slices.Values(r.Accounts))
-	r.Permit = slices.Sorted(slices.Values(r.Permit))
-	r.Eligible = slices.Sorted(slices.Values(r.Eligible))
-	r.Approvals.From = slices.Sorted(slices.Values(r.Approvals.From))
+// sorted returns a sorted copy.
+func sorted[T cmp.Ordered](list []T) []T { return slices.Sorted(slices.Values(list)) }
+
+func sortSudo(r *Role) {
 	r.Sudo = slices.Clone(r.Sudo)
 	for i := range r.Sudo {
-		r.Sudo[i].Commands = slices.Sorted(slices.Values(r.Sudo[i].Commands))
+		r.Sudo[i].Commands = sorted(r.Sudo[i].Commands)
 	}
-	slices.SortStableFunc(r.Sudo, func(a, b SudoRule) int { return strings.Compare(string(a.As), string(b.As)) })
-	if r.Review != nil {
-		review := *r.Review
-		review.By = slices.Sorted(slices.Values(review.By))
-		r.Review = &review
-	}
-	return r.sortedConditions()
+	slices.SortStableFunc(r.Sudo, func(a, b SudoRule) int { return cmp.Compare(a.As, b.As) })
 }
 
-// sortedConditions sorts the lists of the fields that came with version 2. Of several parts of a quorum, the first in
-// order goes to Approvals.
-func (r Role) sortedConditions() Role {
-	r.Dated, r.Active = sortedEntries(r.Dated), sortedEntries(r.Active)
-	r.Groups = sortedGroups(r.Groups)
-	r.Networks = nilOrSorted(r.Networks)
+// sortQuorum puts the first part in order into Approvals, and the others into And.
+func sortQuorum(r *Role) {
+	parts := append([]Part{{r.Approvals.Count, r.Approvals.From}}, r.And...)
+	for i := range parts {
+		parts[i].From = sorted(parts[i].From)
+	}
+	slices.SortStableFunc(parts, compareParts)
+	r.Approvals.Count, r.Approvals.From = parts[0].Count, parts[0].From
+	if len(r.And) > 0 {
+		r.And = parts[1:]
+	}
+}
+
+func sortFallback(r *Role) {
 	r.Fallback = slices.Clone(r.Fallback)
 	for i := range r.Fallback {
-		r.Fallback[i].From = slices.Sorted(slices.Values(r.Fallback[i].From))
+		r.Fallback[i].From = sorted(r.Fallback[i].From)
 	}
 	slices.SortStableFunc(r.Fallback, func(a, b Fallback) int { return cmp.Compare(a.After, b.After) })
-	if len(r.And) > 0 {
-		parts := append([]Part{{r.Approvals.Count, r.Approvals.From}}, r.And...)
-		for i := range parts {
-			parts[i].From = slices.Sorted(slices.Values(parts[i].From))
-		}
-		slices.SortStableFunc(parts, compareParts)
-		r.Approvals.Count, r.Approvals.From, r.And = parts[0].Count, parts[0].From, parts[1:]
-	}
+}
+
+func sortHours(r *Role) {
 	if r.Hours != nil {
-		hours := *r.Hours
-		hours.Weekly = slices.Clone(hours.Weekly)
-		slices.SortStableFunc(hours.Weekly, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
-		r.Hours = &hours
+		r.Hours = &Hours{Zone: r.Hours.Zone, Weekly: slices.Clone(r.Hours.Weekly)}
+		slices.SortStableFunc(r.Hours.Weekly, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 	}
-	return r
 }
 
-func nilOrSorted(list []string) []string {
-	if list == nil {
-		return nil
+func sortReview(r *Role) {
+	if r.Review != nil {
+		review := *r.Review
+		review.By = sorted(review.By)
+		r.Review = &review
 	}
-	return slices.Sorted(slices.Values(list))
 }
 
-func sortedEntries(entries []Eligibility) []Eligibility {
-	entries = slices.Clone(entries)
-	for i, e := range entries {
+func sortedEligibilities(eligibilities []Eligibility) []Eligibility {
+	eligibilities = slices.Clone(eligibilities)
+	for i, e := range eligibilities {
 		if e.Hosts != nil {
 			hosts := *e.Hosts
-			hosts.Names = slices.Sorted(slices.Values(hosts.Names))
-			entries[i].Hosts = &hosts
+			hosts.Names = sorted(hosts.Names)
+			eligibilities[i].Hosts = &hosts
 		}
 	}
-	slices.SortStableFunc(entries, compareEntries)
-	return entries
+	slices.SortStableFunc(eligibilities, compareEligibilities)
+	return eligibilities
 }

@@ -23,11 +23,8 @@ func (c *checker) checkPermit(path []string, role Role) {
 	if len(role.Permit) == 0 {
 		return
 	}
-	if c.doc.V < 4 {
-		c.report(path, "needs a document of version 4, not %d", c.doc.V)
-	}
 	if len(role.Accounts) == 0 {
-		c.report(path, "is about logins, and this role has no accounts: remove it")
+		c.report(path, "has no effect, because the role has no accounts to log in to: remove it")
 	}
 	checkSet(c, path, role.Permit)
 	for _, p := range role.Permit {

@@ -58,8 +58,8 @@ func (d *Document) OperatorKey(key statement.Key) bool {
 }
 
 func (c *checker) checkPins() {
-	if len(c.doc.Pins) > 0 && c.doc.V < 5 {
-		c.report(at("pins"), "need a document of version 5, not %d", c.doc.V)
+	if len(c.doc.Pins) > 0 {
+		c.checkVersion(at("pins"), 5)
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.doc.Pins)) {
 		path := at("pins", string(key))

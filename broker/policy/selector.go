@@ -73,3 +73,26 @@ func (s Selector) Describe() string {
 	}
 	return strings.Join(parts, " and ")
 }
+
+func (c *checker) checkSelector(path []string, s Selector) {
+	switch {
+	case s.Any && len(s.Names)+len(s.Labels) > 0, len(s.Names) > 0 && len(s.Labels) > 0:
+		c.report(path, "must be exactly one of any, names and labels")
+	case !s.Any && len(s.Names)+len(s.Labels) == 0:
+		c.report(path, "selects no host: write any, names or labels")
+	}
+	checkSet(c, below(path, "names"), s.Names)
+	for _, host := range s.Names {
+		if _, err := statement.ParseHostName(string(host)); err != nil {
+			c.report(below(path, "names", string(host)), "%v", err)
+		}
+	}
+	if len(s.Labels) > statement.MaxLabels {
+		c.report(below(path, "labels"), "has %d labels: at most %d", len(s.Labels), statement.MaxLabels)
+	}
+	for _, label := range slices.Sorted(maps.Keys(s.Labels)) {
+		if err := statement.CheckLabels(map[string]string{label: s.Labels[label]}); err != nil {
+			c.report(below(path, "labels", label), "%v", err)
+		}
+	}
+}

@@ -9,14 +9,12 @@ import (
 
 // checkSudoFrom checks the shared account from which a role's sudo rules work. Roles that share it on a host must give
 // the same rules: sudo chooses a rule by the account alone, and PAM does not see which one it chose.
-func (c *checker) checkSudoFrom(path []string, name statement.RoleName, role Role) {
+func (c *checker) checkSudoFrom(path []string, role Role) {
 	switch {
 	case role.SudoFrom == "":
 		return
-	case c.doc.V < 5:
-		c.report(path, "needs a document of version 5, not %d", c.doc.V)
 	case len(role.Sudo) == 0:
-		c.report(path, "says from where sudo works, and the role has no sudo: add it, or remove sudo_from")
+		c.report(path, "has no effect, because the role has no sudo: add sudo rules, or remove sudo_from")
 	case role.SudoFrom == "root":
 		c.report(path, "is root, who needs no sudo: remove sudo_from")
 	case !slices.Contains(role.Accounts, role.SudoFrom):
@@ -25,7 +23,7 @@ func (c *checker) checkSudoFrom(path []string, name statement.RoleName, role Rol
 	sameRule := func(a, b SudoRule) bool { return a.As == b.As && slices.Equal(a.Commands, b.Commands) }
 	for _, otherName := range c.doc.RolesGiving(role.SudoFrom, role.Hosts) {
 		other := c.doc.Roles[otherName]
-		if otherName < name && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
+		if otherName < roleAt(path) && other.SudoFrom == role.SudoFrom && !slices.EqualFunc(role.Sudo, other.Sudo, sameRule) {
 			c.report(path, "%s gives %s other sudo rules on some of the same hosts, and sudo cannot tell their holders apart: give both roles the same rules, or different accounts", otherName, role.SudoFrom)
 			return
 		}

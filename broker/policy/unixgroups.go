@@ -55,43 +55,24 @@ func (g *UnixGroup) UnmarshalText(b []byte) error {
 	return err
 }
 
-// checkUnixGroups checks groups and root_equivalent, which need documents of version 3.
 func (c *checker) checkUnixGroups(path []string, role Role) {
-	if c.doc.V < 3 && role.givesUnixGroups() {
-		c.report(path, "needs a document of version 3, not %d", c.doc.V)
-	}
-	at := below(path, "groups")
 	if len(role.Groups) > maxUnixGroups {
-		c.report(at, "are %d: at most %d", len(role.Groups), maxUnixGroups)
+		c.report(path, "has %d groups: at most %d", len(role.Groups), maxUnixGroups)
 		return
 	}
-	checkSet(c, at, role.Groups)
-	rooted := false
+	checkSet(c, path, role.Groups)
 	for _, group := range role.Groups {
 		if _, err := ParseUnixGroup(string(group)); err != nil {
-			c.report(below(at, string(group)), "%v", err)
+			c.report(below(path, string(group)), "%v", err)
 		}
-		if how := RootEquivalent(group); how != "" {
-			rooted = true
-			if !role.RootEquivalent {
-				c.report(below(at, string(group)), "%s equals root: %s; write root_equivalent: true if that is meant",
-					group, how)
-			}
+		if how := RootEquivalent(group); how != "" && !role.RootEquivalent {
+			c.report(below(path, string(group)), "%s equals root: %s; write root_equivalent: true if that is meant", group, how)
 		}
-	}
-	if role.RootEquivalent && !rooted {
-		c.report(below(path, "root_equivalent"),
-			"is for groups that equal root, and none of this role's does: leave it out")
 	}
 }
 
-// givesUnixGroups reports whether the role uses a field of version 3.
-func (r Role) givesUnixGroups() bool { return len(r.Groups) > 0 || r.RootEquivalent }
-
-// sortedGroups leaves nil as it is, so that a document without groups has one encoding.
-func sortedGroups(groups []UnixGroup) []UnixGroup {
-	if groups == nil {
-		return nil
+func (c *checker) checkRootEquivalent(path []string, role Role) {
+	if role.RootEquivalent && !slices.ContainsFunc(role.Groups, func(g UnixGroup) bool { return RootEquivalent(g) != "" }) {
+		c.report(path, "has no effect, because none of the role's groups equals root: leave it out")
 	}
-	return slices.Sorted(slices.Values(groups))
 }

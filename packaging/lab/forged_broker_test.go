@@ -64,19 +64,19 @@ type forgedPolicy struct {
 var forgedPolicies = []forgedPolicy{
 	{"a policy signed by the broker", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.BrokerSigner())
-	}, "is no steward's", true},
+	}, "belongs to no steward", true},
 	{"a policy signed by the broker and the CA", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.BrokerSigner(), w.CA)
-	}, "is no steward's", false},
+	}, "belongs to no steward", false},
 	{"a policy signed by one steward of two", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicy(doc, "dave")
 	}, "1 of 2 needed stewards signed", true},
 	{"a policy signed by one steward and the broker", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicyWith(doc, w.Keys["dave"], w.BrokerSigner())
-	}, "is no steward's", false},
+	}, "belongs to no steward", false},
 	{"a policy signed by a steward and an approver", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		return w.SignPolicy(doc, "dave", "bob")
-	}, "is no steward's", false},
+	}, "belongs to no steward", false},
 	{"a policy with one steward's signature twice", func(w forger.Attacker, doc policy.Document) statement.Proof {
 		p := w.SignPolicy(doc, "dave")
 		return statement.Proof{Payload: p.Payload, Signatures: [][]byte{p.Signatures[0], p.Signatures[0]}}
@@ -85,7 +85,7 @@ var forgedPolicies = []forgedPolicy{
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
 			return w.SignPolicy(doc, "mallory")
-		}, "is no steward's", true},
+		}, "belongs to no steward", true},
 	{"a policy of two stewards, changed after they signed",
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			signed := w.SignPolicy(w.NextPolicy(nil), "dave", "frank")
@@ -105,7 +105,7 @@ var forgedPolicies = []forgedPolicy{
 		doc.Revision, doc.Previous = 1, ""
 		doc.Stewards = policy.Stewards{Threshold: 1, People: []statement.Person{"mallory"}}
 		return w.SignPolicy(doc, "mallory")
-	}, "it is another deployment's first", true},
+	}, "it is the first revision of another deployment", true},
 	{"two stewards' statement of another kind as a policy",
 		func(w forger.Attacker, doc policy.Document) statement.Proof {
 			payload := w.SignPolicy(doc, "dave", "frank")

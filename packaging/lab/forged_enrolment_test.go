@@ -87,7 +87,7 @@ var forgedTokens = []forgedToken{
 		f.Chain = append(f.Chain, c.deployment.SignPolicyWith(c.deployment.NextPolicy(makeMalloryRoot),
 			c.deployment.BrokerSigner()))
 		return f
-	}, "is no steward's"},
+	}, "belongs to no steward"},
 	{"the operator's token with a first policy that too few stewards signed",
 		func(c tokenAttempt) brokertest.TokenFile {
 			f := c.honestToken(nil)

@@ -1,6 +1,8 @@
 package policyfile
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"pim-ssh/broker/policy"
@@ -21,7 +23,10 @@ func TestRemoveEligibilityChangesOnlyThatRole(t *testing.T) {
 			"  r:\n    eligible:\n      - who: a\n        until: x\n      - who: c\n        until: x\n",
 	} {
 		e := NewEditor("policy.yaml", []byte(before))
-		e.RemoveEligibility(doc, "r", []statement.Person{"b"})
+		replaced := e.RemoveEligibility(doc, "r", []statement.Person{"b"})
+		if strings.Contains(before, shared) != slices.Equal(replaced, []policy.GroupName{"team"}) {
+			t.Errorf("the groups %v were replaced by names in\n%s", replaced, before)
+		}
 		if got, err := e.Text(); err != nil || string(got) != want {
 			t.Errorf("%v\n%s\nwant\n%s", err, got, want)
 		}

@@ -27,6 +27,9 @@ type entry struct {
 	value ast.Node
 }
 
+// whereFrom says for a missing key where its value comes from.
+var whereFrom = map[string]string{"brokers": ": append what pim-brokerd init prints on each broker"}
+
 // object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
 // keys in later, which are not enforced yet.
 func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
@@ -45,14 +48,14 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 		case known >= 0:
 			fields[known].read(e.value)
 		case slices.Contains(later, e.key):
-			r.report(e.at, "%s is not enforced yet: remove it, nothing would act on it", e.key)
+			r.report(e.at, "%s is not supported by this release: remove it", e.key)
 		default:
 			given = append(given, r.unknown(e, names))
 		}
 	}
 	for _, f := range fields {
 		if f.required && !slices.Contains(given, f.name) {
-			r.report(placeOf(n), "missing key %q in %s", f.name, what)
+			r.report(placeOf(n), "missing key %q in %s%s", f.name, what, whereFrom[f.name])
 		}
 	}
 }
@@ -64,7 +67,7 @@ func (r *reader) unknown(e entry, names []string) string {
 		r.report(e.at, "unknown key %q: did you mean %q?", shorten(e.key), name)
 		return name
 	}
-	r.report(e.at, "unknown key %q: known here are %s", shorten(e.key), strings.Join(names, ", "))
+	r.report(e.at, "unknown key %q: the keys allowed here are %s", shorten(e.key), strings.Join(names, ", "))
 	return ""
 }
 

@@ -24,6 +24,7 @@ func (r *reader) policy(root ast.Node) File {
 	file := File{Lifetime: Lifetime}
 	d := &file.Document
 	d.Kind = statement.KindPolicy
+	mergeBrokers(root)
 	r.object(root, "the policy", notYetInFile,
 		field{"version", true, r.version},
 		field{"expires", false, func(n ast.Node) { file.Lifetime = r.lifetime(n) }},
@@ -82,7 +83,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 func keyFrom(source string) func(string) (statement.Key, error) {
 	return func(written string) (statement.Key, error) {
 		if strings.HasSuffix(written, " …") {
-			return "", fmt.Errorf("%q is no key yet: put %s here", written, source)
+			return "", fmt.Errorf("%q is a placeholder: put %s here", written, source)
 		}
 		return parseKey(written)
 	}
@@ -92,11 +93,11 @@ func keyFrom(source string) func(string) (statement.Key, error) {
 func parseKey(written string) (statement.Key, error) {
 	_, _, options, _, err := ssh.ParseAuthorizedKey([]byte(written))
 	if err != nil {
-		return "", fmt.Errorf("%.40q is no public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…",
+		return "", fmt.Errorf("%.40q is not a public key: copy the whole line of a .pub file, such as ssh-ed25519 AAAA…",
 			written)
 	}
 	if len(options) > 0 {
-		return "", fmt.Errorf("key %.40q: remove the options before the key's type, nothing would enforce them",
+		return "", fmt.Errorf("key %.40q: remove the options before the key's type: pim-ssh does not enforce them",
 			written)
 	}
 	return statement.ParseKey(strings.Join(strings.Fields(written)[:2], " "))
@@ -117,6 +118,28 @@ func (r *reader) stewards(n ast.Node) policy.Stewards {
 		field{"people", true, func(n ast.Node) { stewards.People = textList(r, n, "people", statement.ParsePerson) }},
 	)
 	return stewards
+}
+
+// mergeBrokers joins the mappings of several top-level keys "brokers" into the first: pim-brokerd init prints the key
+// with each broker, and people append what it prints. A broker that is there twice stays a problem.
+func mergeBrokers(root ast.Node) {
+	top, is := root.(*ast.MappingNode)
+	if !is {
+		return
+	}
+	var first *ast.MappingNode
+	top.Values = slices.DeleteFunc(top.Values, func(pair *ast.MappingValueNode) bool {
+		brokers, is := pair.Value.(*ast.MappingNode)
+		if !is || !sameText(pair.Key, "brokers") {
+			return false
+		}
+		if first == nil {
+			first = brokers
+			return false
+		}
+		first.Values = append(first.Values, brokers.Values...)
+		return true
+	})
 }
 
 func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
@@ -157,7 +180,7 @@ func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 func (r *reader) console(n ast.Node) policy.ConsoleMode {
 	written, is := r.text(n, "console")
 	if is && policy.ConsoleMode(written) != policy.ConsoleRefuses {
-		r.report(placeOf(n), "console must be refuse, not %q: leave it out for a console that root's password opens",
+		r.report(placeOf(n), "console must be refuse, not %q: without console, root's password opens the console",
 			shorten(written))
 	}
 	return policy.ConsoleMode(written)

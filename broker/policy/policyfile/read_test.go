@@ -227,3 +227,30 @@ func TestGoodFilesGiveTheirDocument(t *testing.T) {
 		})
 	}
 }
+
+func TestBrokersMayStandSeveralTimes(t *testing.T) {
+	printed := func(name, keys string) string {
+		return fmt.Sprintf("brokers:\n  %s: {address: \"%s:7443\", identity: %q, ca: %q, log: %q}\n", name, keys,
+			key(keys), key(keys+" ca"), key(keys+" log"))
+	}
+	lab := string(content(t, "testdata/good/lab.yaml"))
+	three := lab + printed("b2", "b2") + printed("b3", "b3")
+	if doc, err := Read("p", []byte(three)); err != nil || len(doc.Brokers) != 3 {
+		t.Errorf("%d brokers, %v", len(doc.Brokers), err)
+	}
+	last := strings.Count(lab, "\n") + 2
+	for text, want := range map[string]string{
+		lab + printed("b1", "b2"):      fmt.Sprintf(`p:%d:3: "b1" is there twice`, last),
+		lab + printed("b2", "no host"): fmt.Sprintf(`p:%d:17: brokers.b2.address: `, last),
+		"version: 1\n":                 "append what pim-brokerd init prints",
+	} {
+		if _, err := Read("p", []byte(text)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	e := NewEditor("p", []byte(three))
+	e.RemovePerson("mallory")
+	if text, err := e.Text(); err != nil || strings.Count(string(text), "brokers:") != 3 {
+		t.Errorf("edited: %v\n%s", err, text)
+	}
+}

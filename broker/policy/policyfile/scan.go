@@ -23,7 +23,7 @@ const (
 // checkText refuses files that are too long, not UTF-8, or have invisible characters.
 func (r *reader) checkText(text []byte) bool {
 	if len(text) > maxFile {
-		r.report(place{1, 1}, "%d bytes: at most %d", len(text), maxFile)
+		r.report(place{1, 1}, "the file has %d bytes: at most %d", len(text), maxFile)
 		return false
 	}
 	for number, line := range bytes.Split(text, []byte("\n")) {
@@ -33,7 +33,7 @@ func (r *reader) checkText(text []byte) bool {
 			continue
 		}
 		if bytes.ContainsRune(line, '\r') {
-			r.report(place{number + 1, 1}, "a CR alone hides text on a terminal: save the file with LF or CRLF")
+			r.report(place{number + 1, 1}, "a CR without LF can hide text on a terminal: save the file with LF or CRLF")
 			continue
 		}
 		if at := bytes.IndexFunc(line, invisible); at >= 0 {
@@ -66,7 +66,7 @@ var refusedTokens = map[token.Type]string{
 // expanded.
 func (r *reader) checkTokens(tokens token.Tokens) bool {
 	if len(tokens) > maxTokens {
-		r.report(place{1, 1}, "%d words and signs: at most %d", len(tokens), maxTokens)
+		r.report(place{1, 1}, "the file has %d YAML tokens: at most %d", len(tokens), maxTokens)
 		return false
 	}
 	nested, headers := 0, 0
@@ -93,7 +93,7 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 			r.report(p, "not YAML: %s", t.Error)
 		case token.SequenceEntryType:
 			if t.Position.Column > maxIndent {
-				r.report(p, "nested too deep")
+				r.report(p, "lists and mappings are nested too deeply")
 				return false
 			}
 		case token.StringType, token.SingleQuoteType, token.DoubleQuoteType:
@@ -105,7 +105,7 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 			r.report(p, "%s", why)
 		}
 		if nested > maxNested {
-			r.report(p, "nested too deep")
+			r.report(p, "lists and mappings are nested too deeply")
 			return false
 		}
 	}

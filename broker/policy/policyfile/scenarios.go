@@ -112,7 +112,7 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 	read := Scenarios{Hosts: s.hosts, List: items(s.reader, list, "scenarios",
 		"{name: …, person: …, asks: …, hosts: […], then: …}", s.scenario)}
 	if len(read.List) > maxScenarios {
-		s.report(placeOf(list), "%d scenarios: at most %d", len(read.List), maxScenarios)
+		s.report(placeOf(list), "the file has %d scenarios: at most %d", len(read.List), maxScenarios)
 	}
 	return read
 }
@@ -228,11 +228,11 @@ func (s *scenarios) hostList(n ast.Node) []statement.HostName {
 	hosts := textList(s.reader, n, "hosts", statement.ParseHostName)
 	for _, host := range hosts {
 		if _, known := s.hosts[host]; !known {
-			s.report(placeOf(n), "host %q is not under hosts at the top%s", host, suggestKey(string(host), s.hosts))
+			s.report(placeOf(n), "host %q is not listed under hosts at the top of the file%s", host, suggestKey(string(host), s.hosts))
 		}
 	}
 	if _, is := n.(*ast.SequenceNode); is && len(hosts) == 0 {
-		s.report(placeOf(n), "hosts names none")
+		s.report(placeOf(n), "hosts is empty: it needs at least one host")
 	}
 	return hosts
 }

@@ -60,7 +60,9 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) {
 			to.Term.Warn("nobody would be left for %s, so it stays as it is: remove the role in an editor", role)
 		} else if len(people) > 0 {
-			c.editor.RemoveEligibility(&c.before, role, people)
+			for _, group := range c.editor.RemoveEligibility(&c.before, role, people) {
+				to.Term.Warn("warning: %s no longer names the group %s, only the members who stay: whoever joins %[2]s later is not eligible for %[1]s", role, group)
+			}
 			result = nil
 		}
 	}

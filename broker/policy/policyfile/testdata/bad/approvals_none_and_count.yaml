@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:7: unknown key "none": known here are count, from
+# want: policy.yaml:28:7: unknown key "none": the keys allowed here are count, from

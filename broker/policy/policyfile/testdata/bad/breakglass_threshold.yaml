@@ -30,5 +30,5 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:20:3: unknown key "threshold": known here are needed, custodians, longest, delay
+# want: policy.yaml:20:3: unknown key "threshold": the keys allowed here are needed, custodians, longest, delay
 # want: policy.yaml:20:3: missing key "needed" in breakglass

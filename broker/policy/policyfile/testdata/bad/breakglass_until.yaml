@@ -34,4 +34,4 @@ roles:
     approvals: {count: 1, from: [approvers]}
     longest: 4h
     default: 1h
-# want: policy.yaml:25:3: unknown key "until": known here are needed, custodians, longest, delay
+# want: policy.yaml:25:3: unknown key "until": the keys allowed here are needed, custodians, longest, delay

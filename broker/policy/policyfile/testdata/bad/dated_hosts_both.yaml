@@ -31,4 +31,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:28:20: roles.db-admin.eligible.bob on the hosts db1 and hosts with tier=db.hosts: is exactly one of any, names and labels
+# want: policy.yaml:28:20: roles.db-admin.eligible.bob on the hosts db1 and hosts with tier=db.hosts: must be exactly one of any, names and labels

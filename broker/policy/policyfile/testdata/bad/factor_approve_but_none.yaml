@@ -29,4 +29,4 @@ roles:
     second_factor: {approve: totp}
     longest: 4h
     default: 1h
-# want: policy.yaml:29:5: roles.db-admin.second_factor: asks approvers for one, but nobody approves
+# want: policy.yaml:29:5: roles.db-admin.second_factor: asks approvers for a second factor, but the role opens without approval

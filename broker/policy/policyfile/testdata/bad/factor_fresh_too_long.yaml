@@ -30,4 +30,4 @@ roles:
     second_factor: {ask: totp, fresh: 8d}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:39: roles.db-admin.second_factor.fresh: is how long one totp code can be used again: at most 7d, and only with totp
+# want: policy.yaml:30:39: roles.db-admin.second_factor.fresh: must be at most 7d, and needs ask: totp or approve: totp

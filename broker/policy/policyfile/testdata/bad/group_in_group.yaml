@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:8:9: groups.all.approvers: "approvers" is not under people
+# want: policy.yaml:8:9: groups.all.approvers: "approvers" is not listed under people

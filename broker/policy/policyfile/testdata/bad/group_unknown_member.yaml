@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:7:20: groups.approvers.karol: "karol" is not under people: did you mean "carol"?
+# want: policy.yaml:7:20: groups.approvers.karol: "karol" is not listed under people: did you mean "carol"?

@@ -30,4 +30,4 @@ roles:
     hook: {url: "https://hook.example.org/", key: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIE93SCGGTjIgpXanQ8d61F943MRZgZwqcKMkZcTM9Z8B", timeout: 3s}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:135: unknown key "timeout": known here are url, key
+# want: policy.yaml:30:135: unknown key "timeout": the keys allowed here are url, key

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:21:5: roles.db-admin.hosts: is exactly one of any, names and labels
+# want: policy.yaml:21:5: roles.db-admin.hosts: must be exactly one of any, names and labels

@@ -29,5 +29,5 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:24:9: unknown key "user": known here are as, commands
+# want: policy.yaml:24:9: unknown key "user": the keys allowed here are as, commands
 # want: policy.yaml:24:9: missing key "as" in a sudo rule

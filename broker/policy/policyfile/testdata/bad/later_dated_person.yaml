@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:3:11: until is not enforced yet: remove it, nothing would act on it
+# want: policy.yaml:3:11: until is not supported by this release: remove it

@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:19:1: notify is not enforced yet: remove it, nothing would act on it
+# want: policy.yaml:19:1: notify is not supported by this release: remove it

@@ -30,4 +30,4 @@ roles:
     reauthenticate: 15m
     longest: 4h
     default: 1h
-# want: policy.yaml:30:5: reauthenticate is not enforced yet: remove it, nothing would act on it
+# want: policy.yaml:30:5: reauthenticate is not supported by this release: remove it

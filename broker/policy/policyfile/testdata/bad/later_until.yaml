@@ -30,4 +30,4 @@ roles:
     until: 2027-01-31T00:00:00Z
     longest: 4h
     default: 1h
-# want: policy.yaml:30:5: until is not enforced yet: remove it, nothing would act on it
+# want: policy.yaml:30:5: until is not supported by this release: remove it

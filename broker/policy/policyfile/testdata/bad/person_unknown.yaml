@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:13: operators.carl: "carl" is not under people: did you mean "carol"?
+# want: policy.yaml:11:13: operators.carl: "carl" is not listed under people: did you mean "carol"?

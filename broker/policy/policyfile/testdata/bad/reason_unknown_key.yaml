@@ -31,4 +31,4 @@ roles:
     longest: 4h
     default: 1h
 # want: policy.yaml:30:13: missing key "least" in reason
-# want: policy.yaml:30:14: unknown key "min": known here are least
+# want: policy.yaml:30:14: unknown key "min": the keys allowed here are least

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:16:15: brokers.b1.identity: must be an ssh-ed25519 key, as TLS uses it
+# want: policy.yaml:16:15: brokers.b1.identity: must be an ssh-ed25519 key, because it is the broker's TLS key

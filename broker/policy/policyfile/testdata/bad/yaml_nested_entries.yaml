@@ -30,4 +30,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:12:101: nested too deep
+# want: policy.yaml:12:101: lists and mappings are nested too deeply

@@ -29,4 +29,4 @@ roles:
       from: [approvers]
     longest: 4h
     default: 1h
-# want: policy.yaml:11:28: nested too deep
+# want: policy.yaml:11:28: lists and mappings are nested too deeply

@@ -8,4 +8,4 @@ scenarios:
     hosts: [db1, db7]
     approved_by: [{who: bob, after: 5m}]
     then: granted
-# want: scenarios.yaml:8:12: host "db7" is not under hosts at the top: did you mean "db1"?
+# want: scenarios.yaml:8:12: host "db7" is not listed under hosts at the top of the file: did you mean "db1"?

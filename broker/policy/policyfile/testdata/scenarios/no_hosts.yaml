@@ -7,4 +7,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     then: granted
 # want: scenarios.yaml:1:1: missing key "hosts" in a scenario file
-# want: scenarios.yaml:6:12: host "db1" is not under hosts at the top
+# want: scenarios.yaml:6:12: host "db1" is not listed under hosts at the top of the file

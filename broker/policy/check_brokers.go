@@ -1,0 +1,83 @@
+package policy
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+)
+
+func (c *checker) checkBrokers() {
+	if len(c.doc.Brokers) == 0 {
+		c.report(at("brokers"), "names no broker: nobody could ask for anything")
+	}
+	c.machineKeys = map[statement.Key]string{}
+	addresses := map[string]statement.BrokerName{}
+	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
+		broker, path := c.doc.Brokers[name], at("brokers", string(name))
+		if _, err := statement.ParseBrokerName(string(name)); err != nil {
+			c.report(path, "%v", err)
+		}
+		if !dialable(broker.Address) {
+			c.report(below(path, "address"), "%q is not host:port, such as b1.example.org:7443", broker.Address)
+		}
+		if other, taken := addresses[broker.Address]; taken {
+			c.report(below(path, "address"), "is already the address of broker %s", other)
+		}
+		addresses[broker.Address] = name
+		c.checkMachineKey(below(path, "identity"), broker.Identity)
+		c.checkMachineKey(below(path, "ca"), broker.CA)
+		c.checkMachineKey(below(path, "log"), broker.Log)
+	}
+}
+
+// dialable reports whether the address is a host name or an IP address with a port.
+func dialable(address string) bool {
+	at := strings.LastIndexByte(address, ':')
+	if at < 0 {
+		return false
+	}
+	host, port := address[:at], address[at+1:]
+	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 ||
+		strconv.FormatUint(number, 10) != port {
+		return false
+	}
+	if inner, bracketed := strings.CutPrefix(host, "["); bracketed {
+		ip, err := netip.ParseAddr(strings.TrimSuffix(inner, "]"))
+		return err == nil && ip.Is6() && ip.Zone() == "" && host == "["+ip.String()+"]"
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.Is4()
+	}
+	_, err := statement.ParseHostName(host)
+	return err == nil
+}
+
+// checkMachineKey checks that a broker's key has one purpose: it is no other broker's, no CA's and no person's key.
+func (c *checker) checkMachineKey(path []string, key statement.Key) {
+	if _, err := statement.ParseKey(string(key)); err != nil {
+		c.report(path, "%v", err)
+		return
+	}
+	if path[2] == "identity" && key.Type() != ssh.KeyAlgoED25519 {
+		c.report(path, "must be an ssh-ed25519 key, because it is the broker's TLS key")
+	}
+	if path[2] == "log" && key.Type() != ssh.KeyAlgoED25519 {
+		c.report(path, "must be an ssh-ed25519 key, because it signs checkpoints")
+	}
+	if key.SecurityKey() {
+		c.report(path, "is a security key: a broker cannot use a key that needs a touch")
+	}
+	if owner, held := c.doc.KeyOwner(key); held {
+		c.report(path, "is a key of %s: people and brokers never share one", owner)
+	}
+	if other, taken := c.machineKeys[key]; taken {
+		c.report(path, "is already the %s: every key has one purpose", other)
+	}
+	c.machineKeys[key] = path[2] + " of broker " + path[1]
+}

@@ -1,0 +1,154 @@
+package policy
+
+import "pim-ssh/broker/statement"
+
+// Role says which hosts and accounts it opens, who may ask, who must approve, and for how long. Each field has a row
+// in roleFields.
+type Role struct {
+	Hosts     Selector            `json:"hosts"`
+	Accounts  []statement.Account `json:"accounts"` // SSH logins
+	Sudo      []SudoRule          `json:"sudo"`     // one rule for each account run as, sorted by it
+	Eligible  []Name              `json:"eligible"` // who may ask
+	Approvals Approvals           `json:"approvals"`
+	Longest   statement.Seconds   `json:"longest"` // no window is longer
+	Default   statement.Seconds   `json:"default"` // when a request names no duration
+	Pending   statement.Seconds   `json:"pending"` // a request without an answer expires after this
+	Offline   Offline             `json:"offline"`
+	Permit    []Permission        `json:"permit"` // what ssh may do beside a terminal; empty before version 4
+
+	// From here on, zero fields are left out.
+	Dated  []Eligibility `json:"dated,omitempty"`  // who else may ask: for a while, or on some hosts
+	Active []Eligibility `json:"active,omitempty"` // who needs neither approval nor second factor
+	And    []Part        `json:"and,omitempty"`    // further parts of the quorum, beside Approvals
+	// who may also decide once a request is old enough, the earliest first
+	Fallback       []Fallback `json:"fallback,omitempty"`
+	Factors        Factors    `json:"factors,omitzero"`         // second factors
+	ReasonLeast    int        `json:"reason_least,omitzero"`    // minimum length of a reason in characters
+	ApproverReason bool       `json:"approver_reason,omitzero"` // an approval without a reason does not count
+	// regular expression for the whole ticket; "": any ticket, or none
+	Ticket string `json:"ticket,omitzero"`
+	Budget Budget `json:"budget,omitzero"` // zero: no limit
+	// opens at once and raises an alarm; the approvers review it afterwards
+	Emergency bool `json:"emergency,omitzero"`
+	// without approval, a plain key opens it too, not only a security key
+	PlainKey bool   `json:"plain_key,omitzero"`
+	Hours    *Hours `json:"hours,omitzero"` // only brokers can check it
+	// where people may ask and decide from; only brokers can check it
+	Networks []string `json:"networks,omitempty"`
+	Hook     *Hook    `json:"hook,omitzero"` // only brokers can check it
+
+	// From version 3 on.
+	// the holder is a member on the hosts during the window
+	Groups         []UnixGroup `json:"groups,omitempty"`
+	RootEquivalent bool        `json:"root_equivalent,omitzero"` // confirms that one of Groups is as good as root
+
+	// From version 4 on.
+	OnFinding OnFinding                 `json:"on_finding,omitzero"`
+	OnAlert   map[AlertRule]AlertAction `json:"on_alert,omitempty"` // only brokers can check it
+	Review    *EligibilityReview        `json:"review,omitzero"`
+
+	// From version 5 on.
+	// one of Accounts, from which Sudo works in a login of the holder; "": from the holder's own account
+	SudoFrom statement.Account `json:"sudo_from,omitzero"`
+}
+
+// roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
+// for all that people read and write.
+type roleField struct {
+	key   string          // in policy.yaml, and in the paths of problems
+	since int             // the version of documents that added it; 0: the oldest
+	used  func(Role) bool // whether a role has it; only with since
+	sort  func(*Role)     // replaces its lists with sorted copies
+	check func(c *checker, path []string, r Role)
+}
+
+// version returns the oldest version of documents that can hold the field as the role has it.
+func (f roleField) version(r Role) int {
+	if f.since == 0 || !f.used(r) {
+		return 0
+	}
+	return f.since
+}
+
+// roleFields drives Sorted, MinVersion and Check. The rules of a released version never change.
+var roleFields = []roleField{
+	{key: "hosts", sort: func(r *Role) { r.Hosts.Names = sorted(r.Hosts.Names) },
+		check: func(c *checker, path []string, r Role) { c.checkSelector(path, r.Hosts) }},
+	{key: "accounts", sort: func(r *Role) { r.Accounts = sorted(r.Accounts) },
+		check: func(c *checker, path []string, r Role) { c.checkGivenAccounts(path, r.Accounts) }},
+	{key: "sudo", sort: sortSudo, check: (*checker).checkSudo},
+	{key: "eligible", sort: func(r *Role) { r.Eligible, r.Dated = sorted(r.Eligible), sortedEligibilities(r.Dated) },
+		check: (*checker).checkEligible},
+	{key: "active", sort: func(r *Role) { r.Active = sortedEligibilities(r.Active) },
+		check: func(c *checker, path []string, r Role) { c.checkEligibility(path, r.Active, false) }},
+	{key: "approvals", sort: sortQuorum, check: (*checker).checkQuorum},
+	{key: "fallback", sort: sortFallback}, // checkQuorum checks it
+	{key: "second_factor", check: (*checker).checkFactors},
+	{key: "reason", check: (*checker).checkReason},
+	{key: "approver_reason", check: (*checker).checkApproverReason},
+	{key: "ticket", check: (*checker).checkTicket},
+	{key: "budget", check: (*checker).checkBudget},
+	{key: "emergency", check: (*checker).checkEmergency},
+	{key: "plain_key", check: (*checker).checkPlainKey},
+	{key: "hours", sort: sortHours, check: (*checker).checkHours},
+	{key: "networks", sort: func(r *Role) { r.Networks = sorted(r.Networks) }, check: (*checker).checkNetworks},
+	{key: "hook", check: (*checker).checkHook},
+	{key: "longest", check: func(c *checker, path []string, r Role) { c.checkDuration(path, r.Longest) }},
+	{key: "default", check: (*checker).checkDefault},
+	{key: "pending", check: func(c *checker, path []string, r Role) { c.checkDuration(path, r.Pending) }},
+	{key: "offline", check: (*checker).checkOffline},
+
+	{key: "groups", since: 3, used: func(r Role) bool { return len(r.Groups) > 0 },
+		sort: func(r *Role) { r.Groups = sorted(r.Groups) }, check: (*checker).checkUnixGroups},
+	{key: "root_equivalent", since: 3, used: func(r Role) bool { return r.RootEquivalent },
+		check: (*checker).checkRootEquivalent},
+
+	{key: "permit", since: 4, used: func(r Role) bool { return len(r.Permit) > 0 },
+		sort: func(r *Role) { r.Permit = sorted(r.Permit) }, check: (*checker).checkPermit},
+	{key: "on_finding", since: 4, used: func(r Role) bool { return r.OnFinding != OnFindingContinue },
+		check: (*checker).checkOnFinding},
+	{key: "on_alert", since: 4, used: func(r Role) bool { return len(r.OnAlert) > 0 }, check: (*checker).checkOnAlert},
+	{key: "review", since: 4, used: func(r Role) bool { return r.Review != nil },
+		sort: sortReview, check: (*checker).checkEligibilityReview},
+
+	{key: "sudo_from", since: 5, used: func(r Role) bool { return r.SudoFrom != "" }, check: (*checker).checkSudoFrom},
+}
+
+// OnFinding says what happens to a role's grants on a host that has another way to get privileges.
+type OnFinding string
+
+// The closed set of reactions. By default grants continue, and operators are told of the finding.
+const (
+	OnFindingContinue OnFinding = ""
+	OnFindingWithhold OnFinding = "withhold" // grants end, and none starts until somebody closes or accepts the finding
+)
+
+// SudoRule lets the holder run Commands as the account As.
+type SudoRule struct {
+	As       statement.Account `json:"as"`
+	Commands []Command         `json:"commands"` // only ALL, or exact commands
+}
+
+// Approvals says what a request needs: either None, or Count distinct people of From. The asker never counts.
+// The zero value is neither, and no request can satisfy it.
+type Approvals struct {
+	None  bool   `json:"none"`
+	Count int    `json:"count"`
+	From  []Name `json:"from"`
+}
+
+// OfflineMode says how long a host without connection to a broker goes on starting sessions.
+type OfflineMode string
+
+// The closed set of offline modes. The zero value is none of them; judges treat it as OfflineStrict.
+const (
+	OfflineStrict OfflineMode = "strict" // nothing starts without a connection
+	OfflineGrace  OfflineMode = "grace"  // sessions start for Offline.Grace after the last contact
+	OfflineWindow OfflineMode = "window" // sessions start until the window ends
+)
+
+// Offline limits how old a host's last contact with a broker may be. Grace is set with OfflineGrace only.
+type Offline struct {
+	Mode  OfflineMode       `json:"mode"`
+	Grace statement.Seconds `json:"grace"`
+}
