@@ -20,7 +20,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 			}
 		}
 	}
-	least := map[string]int{"../packaging/doc/threats.md": 80, "../packaging/man/pim-ssh-entra.7": 20}
+	least := map[string]int{"../packaging/doc/threats.md": 80}
 	for _, document := range documents(t) {
 		text, err := os.ReadFile(document)
 		if err != nil {

@@ -1,6 +1,7 @@
 package policyfile
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -8,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 )
 
 // TestManualNamesEveryField checks that policy.yaml(5) has an entry with an example for each field, and for nothing
@@ -31,6 +35,18 @@ func TestManualNamesEveryField(t *testing.T) {
 		names = append(names, f.key)
 	}
 	sameNames(t, entries, names, 44)
+}
+
+// TestManualNamesTheVersionOfEachRoleField compares with the version that policy sign writes for the field.
+func TestManualNamesTheVersionOfEachRoleField(t *testing.T) {
+	entries := manualEntries(t, "DESCRIPTION")
+	for _, f := range roleFields {
+		doc := policy.Document{Roles: map[statement.RoleName]policy.Role{"r": usesOf(t, f)[0].alone}}
+		want := when(doc.MinVersion() > policy.OldestVersion, fmt.Sprintf("Policy version %d.", doc.MinVersion()))
+		if got := regexp.MustCompile(`Policy version \d+\.`).FindString(entries[f.key]); got != want {
+			t.Errorf("policy.yaml(5) says %q of %s, want %q", got, f.key, want)
+		}
+	}
 }
 
 func TestManualNamesEveryFieldOfScenarios(t *testing.T) {
