@@ -27,6 +27,6 @@ func (s *hostLab) leavesNothing(t *testing.T, host string, enter func(line strin
 		}
 	}
 	labtest.WaitFor(t, "root's job in the journal", timeout, func() bool {
-		return s.root(t, host, "journalctl -q -p alert -t pim-ssh | grep -q 'e-5 and outlive it: .*/atjobs/'").Code == 0
+		return s.root(t, host, "journalctl -q -p alert -t pim-ssh | grep -q 'e-5 and still run after it; review them: .*/atjobs/'").Code == 0
 	})
 }

@@ -2,7 +2,7 @@
  * breakglass.c: entries without a grant and without the agent; see host.h.
  *
  * sshd checks the custodians' keys, and login checks root's password. This file only starts a
- * program (enter.sh) before the shell. It records the entry and lets systemd create the unit that
+ * program (enter.sh) before the shell. It saves the entry and lets systemd create the unit that
  * ends a session of custodians.
  */
 #define _GNU_SOURCE
@@ -92,7 +92,9 @@ bool pim_enter_custodian(pam_handle_t *pamh)
 	set_loginuid(pamh);
 	run_enter(pamh, account, keys ? keys : "");
 	if (!pim_in_breakglass()) {
-		pam_syslog(pamh, LOG_ALERT, "a login as %s is refused: it is in no unit that ends it", account);
+		pam_syslog(pamh, LOG_ALERT,
+			   "refused the login as %s: cannot start its time limit; try: journalctl -t pim-ssh; journalctl -u 'pim-breakglass@*'",
+			   account);
 		_exit(1); /* sshd continues after a failed open_session, but not after this */
 	}
 	return true;

@@ -1,6 +1,6 @@
 #!/bin/bash
-# enter: records who enters this host without a grant, before their shell starts, and starts a unit with a fixed end for
-# sessions of custodians. It is installed as /usr/lib/pim-ssh/enter. It needs no agent, no D-Bus and no name service.
+# enter: writes down who enters this host without a grant, before their shell starts, and starts a unit with a fixed end
+# for sessions of custodians. It is installed as /usr/lib/pim-ssh/enter. It needs no agent, no D-Bus and no name service.
 #
 #   enter breakglass PID KEYS    from pam_pim.so in sshd: PID serves a login as breakglass by KEYS, as sshd lists them
 #   enter console PID TTY        from pam_pim.so in login: root logs in at TTY
@@ -23,25 +23,25 @@ breakglass() { # PID KEYS
   who=$(custodians "$2")
   names=$(cut -d ' ' -f 3 <<<"$who" | paste -sd ' ')
   if [ "$(grep -c . <<<"$who")" -lt "$(needed_keys)" ]; then
-    raise_alarm "somebody logged in as breakglass by other keys than custodians', and is refused"
+    raise_alarm "BREAK-GLASS: refused a login as breakglass: it did not use enough custodians' keys"
     return
   fi
-  read -r -t 3 number < <(record_entry "$1" sshd breakglass "custodian: ${who//$'\n'/$'\n'custodian: }") || number=0
-  raise_alarm "BREAK-GLASS: $names opened this host, and may do everything as root"
+  read -r -t 3 number < <(save_entry "$1" sshd breakglass "custodian: ${who//$'\n'/$'\n'custodian: }") || number=0
+  raise_alarm "BREAK-GLASS: $names logged in to this host with full root access"
   timeout 10 systemctl start "pim-breakglass@$number-$1.service"
   for file in $(processes_of "$number-$1"); do echo "$1" >"$file"; done
 }
 
 console() { # PID TTY
   local number
-  read -r -t 3 number < <(record_entry "$1" login root "tty: ${2#/dev/}") || number=0
+  read -r -t 3 number < <(save_entry "$1" login root "tty: ${2#/dev/}") || number=0
   raise_alarm "CONSOLE: root logged in at ${2#/dev/} of this host"
 }
 
 drilled() { # WHAT …
   local what failed=
   for what; do failed+="failed: $what"$'\n'; done
-  record_entry $$ pim-hostd '' "$failed" >/dev/null
+  save_entry $$ pim-hostd '' "$failed" >/dev/null
 }
 
 custodians() { # KEYS: prints "TYPE KEY NAME" for each custodian's key among them, once
@@ -59,8 +59,8 @@ processes_of() { # N-PID: prints the cgroup.procs files of a unit: two if the ma
   ls /sys/fs/cgroup/{,unified/,systemd/}"system.slice/pim-breakglass@$1.service/cgroup.procs" 2>/dev/null
 }
 
-# record_entry PID SERVICE ACCOUNT ITEMS: writes the file of an entry and prints its number
-record_entry() {
+# save_entry PID SERVICE ACCOUNT ITEMS: writes the file of an entry and prints its number
+save_entry() {
   local number text
   text="at: $(date +%s)
 boot: $(</proc/sys/kernel/random/boot_id)
@@ -101,7 +101,7 @@ raise_alarm() { # TEXT: to the journal, every terminal, and the host's alarm pro
   timeout 2 logger -p authpriv.alert -t pim-ssh -- "$1" &
   journal=$!
   timeout 2 wall "pim-ssh: $1" &
-  wait $journal $! # only for these two: record_entry may still hang on a broken disk
+  wait $journal $! # only for these two: save_entry may still hang on a broken disk
   [ ! -x "$alarm" ] || setsid timeout 60 "$alarm" "$1" &
 }
 
@@ -109,7 +109,7 @@ hold() { # N-PID SECONDS: background processes may still run after the login has
   local others=y file process second
   file=$(processes_of "$1" | head -n 1)
   for ((second = 0; ${#others}; second++)); do
-    [ $second != $(($2 > 600 ? $2 - 600 : 0)) ] || timeout 2 wall "pim-ssh: break-glass session e-${1%-*} ends within 10 minutes, with all that runs in it"
+    [ $second != $(($2 > 600 ? $2 - 600 : 0)) ] || timeout 2 wall "pim-ssh: break-glass session e-${1%-*} ends within 10 minutes; all its processes will be killed"
     sleep 1
     cut_recordings 5
     others=
@@ -125,7 +125,7 @@ left() { # N-PID
 recorded: $(recorded)"
   # cron and at never refuse root, and a job may be part of the repair. So such jobs are named, and not removed.
   jobs=$(timeout 0.5 find /var/spool/cron/{crontabs,atjobs} /etc/crontab /etc/cron.d -type f ! -name '.*' -newer "$spool/${1%-*}" 2>/dev/null | head -n 10 | paste -sd ' ')
-  [ -z "$jobs" ] || timeout 0.5 logger -p authpriv.alert -t pim-ssh -- "BREAK-GLASS: jobs changed during e-${1%-*} and outlive it: $jobs"
+  [ -z "$jobs" ] || timeout 0.5 logger -p authpriv.alert -t pim-ssh -- "BREAK-GLASS: cron or at jobs changed during e-${1%-*} and still run after it; review them: $jobs"
 }
 
 # cut_recordings SECONDS: keeps the first 1 MiB of what was piped through sudo, and the first 32 MiB of a terminal. sudo

@@ -162,7 +162,7 @@ static bool ask(pam_handle_t *pamh, const struct settings *s, char kind, struct 
 		struct pim_connection *connection)
 {
 	static const char no_answer[] =
-		"pim-ssh: refused: the agent gave no answer; next: tell an operator to run `pim-hostd doctor`";
+		"pim-ssh: refused: pim-hostd did not answer; ask an operator to run `pim-hostd doctor` on this host";
 	struct pim_question q = question(pamh, kind);
 
 	if (!pim_ask(s->socket, &q, a, connection))

@@ -261,7 +261,7 @@ func TestStandingSudoRuleHasNoEffect(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			start(t)
 			got := s.runAs(aliceUID, "sudo", "-n", "id")
-			if got.code != 1 || !strings.Contains(got.out, "the agent gave no answer") {
+			if got.code != 1 || !strings.Contains(got.out, "pim-hostd did not answer") {
 				t.Errorf("exit %d: %s", got.code, got.out)
 			}
 			if got := s.run("sudo", "-n", "-u", "postgres", "id", "-un"); got.code != 0 {
