@@ -18,6 +18,8 @@ func TestRevoke(t *testing.T) {
 	s := fullLab{labtest.Up(t)}
 	t.Run("revoked by an operator", s.revoked)
 	t.Run("revoked while a host is cut off", s.revokeWhileCutOff)
+	t.Run("root has no network", s.rootHasNoNetwork)
+	t.Run("revoked while the agent or its uplink is dead or stopped", s.revokedWhileDown)
 	t.Run("returned by its holder", s.returned)
 	t.Run("ended by a policy under which she may not ask", s.endedByPolicy)
 	t.Run("a blocked key no longer opens its own account", s.keyBlocked)

@@ -41,6 +41,9 @@ func atBoot(ctx context.Context, unit string) string {
 	return cmp.Or(state, "not installed")
 }
 
+// unmaskCommands undo the results of atBoot that mean a masked unit.
+var unmaskCommands = map[string]string{"masked": "systemctl unmask ", "masked-runtime": "systemctl unmask --runtime "}
+
 // checkConnections checks the agent, its uplink and the brokers. It leaves out an uplink that is down if the agent has
 // said so, or is down itself: the uplink stops with the agent.
 func checkConnections(ctx context.Context, p HostState) []Finding {
@@ -63,10 +66,16 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 				enable))
 		}
 	}
+	for _, unit := range []string{"pim-uplink.socket", "pim-uplink.service"} {
+		if unmask, masked := unmaskCommands[atBoot(ctx, unit)]; masked {
+			found = append(found, finding.New(finding.AgentNotEnabled, unit,
+				unit+" is masked, and without it the agent reaches no broker", unmask+unit+"; systemctl restart pim-hostd"))
+		}
+	}
 	status, err := askAgent(p.PAMSocket)
 	if err != nil {
 		return append(found, finding.New(finding.AgentSilent, p.PAMSocket,
-			"the agent gives no answer, so nothing starts under a grant: "+oneLine(err.Error()), enable+
+			"the agent does not answer, so nothing starts under a grant: "+oneLine(err.Error()), enable+
 				"; why: journalctl -u pim-hostd"))
 	}
 	if status.Removed {

@@ -42,11 +42,20 @@ type Broker struct {
 // beatEvery is faster than an honest broker's, so that tests need not wait.
 const beatEvery = time.Second
 
+// newBroker makes a broker that beats until the test ends, and listens nowhere yet.
+func (a Attacker) newBroker() *Broker {
+	b := &Broker{done: make(chan struct{}), key: a.BrokerKey, chain: a.Chain.Proofs(), streams: map[chan []byte]bool{},
+		conns: map[net.Conn]http.ConnState{}}
+	ctx, stop := context.WithCancel(context.Background())
+	a.T.Cleanup(stop)
+	go b.beat(ctx)
+	return b
+}
+
 // Serve runs an owned broker on a listener until the test ends.
 func (a Attacker) Serve(l net.Listener) *Broker {
 	a.T.Helper()
-	b := &Broker{done: make(chan struct{}), key: a.BrokerKey, chain: a.Chain.Proofs(), streams: map[chan []byte]bool{},
-		conns: map[net.Conn]http.ConnState{}}
+	b := a.newBroker()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/watch", b.watch)
 	mux.HandleFunc("POST /v1/statements", b.fileStatement)
@@ -54,14 +63,11 @@ func (a Attacker) Serve(l net.Listener) *Broker {
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{api.ProtocolHTTP},
 			ClientAuth:             tls.RequestClientCert,
 			SessionTicketsDisabled: true, GetCertificate: b.certificate}}
-	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer close(b.done)
 		_ = b.server.ServeTLS(l, "", "")
 	}()
-	go b.beat(ctx)
 	a.T.Cleanup(func() {
-		stop()
 		_ = b.server.Close()
 		<-b.done
 	})
@@ -137,9 +143,9 @@ func (b *Broker) Filed() []statement.Proof {
 	return slices.Clone(b.filed)
 }
 
-// watch sends the policies, everything shown so far and a beat, and then what comes.
-func (b *Broker) watch(w http.ResponseWriter, r *http.Request) {
-	lines := make(chan []byte, 1024)
+// openStream returns the lines of a new stream: the policies, everything shown so far, a beat, and then what comes.
+func (b *Broker) openStream() (lines chan []byte, end func()) {
+	lines = make(chan []byte, 1024)
 	b.mu.Lock()
 	for _, p := range b.chain {
 		lines <- line(api.Frame{Policy: &p})
@@ -152,11 +158,16 @@ func (b *Broker) watch(w http.ResponseWriter, r *http.Request) {
 	}
 	b.streams[lines] = true
 	b.mu.Unlock()
-	defer func() {
+	return lines, func() {
 		b.mu.Lock()
 		delete(b.streams, lines)
 		b.mu.Unlock()
-	}()
+	}
+}
+
+func (b *Broker) watch(w http.ResponseWriter, r *http.Request) {
+	lines, end := b.openStream()
+	defer end()
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	for {
 		select {

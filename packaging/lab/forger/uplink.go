@@ -1,0 +1,128 @@
+package forger
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/ed25519"
+	"errors"
+	"io"
+	"net"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/pam/link"
+)
+
+// Uplink is a pim-uplink that the attacker runs, on the socket at which a host's root agent calls. It asks no broker:
+// its streams have what its Broker is told to show.
+type Uplink struct {
+	*Broker
+
+	mu       sync.Mutex // guards the fields below
+	conns    map[net.Conn]bool
+	session  net.Conn // the newest one of the agent
+	identity ed25519.PublicKey
+	watches  int
+	instead  func(io.Writer) // writes each stream, when set
+}
+
+// ServeUplink runs a hostile uplink on a listener until the test ends.
+func (a Attacker) ServeUplink(l net.Listener) *Uplink {
+	u := &Uplink{Broker: a.newBroker(), conns: map[net.Conn]bool{}}
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go u.answer(conn)
+		}
+	}()
+	a.T.Cleanup(func() {
+		l.Close()
+		u.WriteStreams(nil)
+	})
+	return u
+}
+
+// answer leaves the connection of a session open, and closes others when they are done.
+func (u *Uplink) answer(conn net.Conn) {
+	var call link.Call
+	if _, body, err := link.Read(conn, 1<<20); err != nil || json.Unmarshal(body, &call) != nil {
+		conn.Close()
+		return
+	}
+	u.mu.Lock()
+	u.conns[conn] = true
+	if call.Identity != nil {
+		u.session, u.identity = conn, call.Identity
+	}
+	if call.Op == link.OpWatch {
+		u.watches++
+	}
+	instead := u.instead
+	u.mu.Unlock()
+	results := map[link.Op]string{link.OpOpen: `"s"`, link.OpSubmit: "1", link.OpClaimIdentity: "false"}
+	if link.Write(conn, link.KindDone, []byte(cmp.Or(results[call.Op], "null"))) != nil || call.Op == link.OpOpen {
+		return
+	}
+	defer conn.Close()
+	if call.Op != link.OpWatch {
+		return
+	}
+	hungUp := make(chan struct{})
+	go func() {
+		defer close(hungUp)
+		_, _ = io.Copy(io.Discard, conn)
+	}()
+	if instead != nil {
+		instead(conn)
+		<-hungUp
+		return
+	}
+	lines, end := u.openStream()
+	defer end()
+	for {
+		select {
+		case <-hungUp:
+			return
+		case line := <-lines:
+			_ = link.Write(conn, link.KindItem, bytes.TrimSuffix(line, []byte("\n"))) // hungUp follows an error
+		}
+	}
+}
+
+// WriteStreams has write produce the raw bytes of each stream from now on; nil: frames, as an honest uplink. It closes
+// all connections, so that the agent calls again.
+func (u *Uplink) WriteStreams(write func(io.Writer)) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.instead = write
+	for conn := range u.conns {
+		conn.Close()
+	}
+	clear(u.conns)
+}
+
+// Watches is how many streams the agent has asked for.
+func (u *Uplink) Watches() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.watches
+}
+
+// AskToSign asks the agent to sign bytes with the host's identity, whose public key it returns too.
+func (u *Uplink) AskToSign(data []byte) (identity ed25519.PublicKey, signature []byte, err error) {
+	u.mu.Lock()
+	session, identity := u.session, u.identity
+	u.mu.Unlock()
+	if session == nil {
+		return nil, nil, errors.New("the agent has opened no session")
+	}
+	if err := link.Write(session, link.KindAsk, data); err != nil {
+		return identity, nil, err
+	}
+	_, signature, err = link.Read(session, ed25519.SignatureSize)
+	return identity, signature, err
+}

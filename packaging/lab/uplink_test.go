@@ -1,0 +1,83 @@
+//go:build lab
+
+package lab
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// tryNetwork makes the agent's unit, and those that the agent starts, try to reach the broker before they start.
+const tryNetwork = `cd /run/systemd/system; mkdir pim-hostd.service.d pim-hostd-.service.d
+echo '[Service]
+ExecStartPre=-/bin/bash -c "{ : </dev/tcp/b1/7443 && echo connected; } >/run/tried-%N 2>&1"' |
+	tee pim-hostd.service.d/try.conf >pim-hostd-.service.d/try.conf
+systemctl daemon-reload; systemctl restart pim-hostd`
+
+func (s fullLab) rootHasNoNetwork(t *testing.T) {
+	root := func(line string) string { return s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0).Out }
+	sockets := root("ss -Htuwanp")
+	for line := range strings.Lines(sockets) {
+		if _, users, has := strings.Cut(line, "users:(("); has && !strings.HasPrefix(users, `"sshd`) && !strings.HasPrefix(users, `"pim-uplink"`) {
+			t.Errorf("an internet socket of neither sshd nor the uplink: %s", line)
+		}
+	}
+	if !strings.Contains(sockets, `"pim-uplink"`) {
+		t.Errorf("the uplink has no connection:\n%s", sockets)
+	}
+	const uplink = "pid=$(systemctl show -P MainPID pim-uplink); "
+	if got := root(uplink + "ps -o user:20= $pid; grep -E 'CapBnd|NoNewPrivs' /proc/$pid/status; stat -c '%U %a' /run/pim-ssh/uplink.sock"); got !=
+		"pim-uplink\nCapBnd:\t0000000000000000\nNoNewPrivs:\t1\nroot 600\n" {
+		t.Errorf("the uplink's account, capabilities and socket:\n%s", got)
+	}
+	if got := root(uplink + "ls -A /proc/$pid/root/var/lib/pim-ssh"); got != "" {
+		t.Errorf("the uplink sees the spool: %s", got)
+	}
+
+	root(tryNetwork)
+	for _, unit := range []string{"pim-hostd", "pim-hostd-holes", "pim-hostd-doctor", "pim-hostd-surface"} {
+		s.awaitSuccess(t, "db1", "root", "grep -q 'Address family not supported' /run/tried-"+unit)
+	}
+	root("rm -r /run/systemd/system/pim-hostd*.service.d; systemctl daemon-reload")
+}
+
+// revokedWhileDown revokes a grant while one of the host's two processes is down, and a report of it waits. The end
+// arrives, and so do both reports. Nobody helps a stopped uplink: its watchdog replaces it.
+func (s fullLab) revokedWhileDown(t *testing.T) {
+	root := func(line string) { s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0) }
+	for i, c := range []struct{ down, doctor, up string }{
+		{"systemctl kill -s STOP pim-uplink", "", "true"},
+		{"systemctl mask -q --runtime pim-uplink; systemctl kill -s KILL pim-uplink", "pim-uplink.service is masked",
+			"systemctl unmask -q --runtime pim-uplink; systemctl restart pim-uplink.socket"},
+		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s CONT pim-hostd"},
+		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s KILL pim-hostd"}, // with the end in its socket
+	} {
+		id, sleep := s.grant(t, "alice", "db-admin@db1", "10m", "bob"), fmt.Sprintf("sleep 793%d", i)
+		s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
+		// The report of this run is in the spool, or in the uplink, when one of the two goes down.
+		root("systemctl kill -s STOP pim-uplink")
+		s.ExecAs(t, "db1", "alice", "sh", "-c", "sudo -n -u postgres setsid -f "+sleep+" >/dev/null 2>&1").Want(t, 0)
+		s.awaitRunning(t, "db1", sleep)
+		root(c.down)
+		if strings.Contains(c.down, "pim-hostd") {
+			root("systemctl kill -s CONT pim-uplink")
+		}
+		s.pim(t, "dave", "revoke", id, "--why", "enough", "--no-wait").Want(t, 0)
+		if c.doctor != "" {
+			if got := s.Exec(t, "db1", "pim-hostd", "doctor", "--rest").Want(t, 1).Out; !strings.Contains(got, c.doctor) {
+				t.Errorf("%s: doctor does not say %q:\n%s", c.down, c.doctor, got)
+			}
+		}
+		root(c.up)
+		labtest.WaitFor(t, "the end and both reports after "+c.down+"; "+c.up, timeout, func() bool {
+			ended, _ := s.showJSON(t, "frank", id)["ended_on"].([]any)
+			return len(ended) == 1 && strings.Contains(s.pim(t, "frank", "show", id).Out, sleep)
+		})
+		if alive := s.running(t, "db1", sleep); len(alive) > 0 {
+			t.Errorf("%s: db1 reported the end, and %v live", c.down, alive)
+		}
+	}
+}
