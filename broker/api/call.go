@@ -28,7 +28,7 @@ func (c *Client) get(ctx context.Context, pathAndQuery string, into any) error {
 func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	encoded, err := json.Marshal(body)
 	if err != nil {
-		return &broker.Error{Kind: broker.Invalid, Msg: "the statement does not encode", Err: err}
+		return &broker.Error{Kind: broker.Invalid, Msg: "cannot encode the statement: " + err.Error(), Err: err}
 	}
 	return c.call(ctx, http.MethodPost, path, encoded, into)
 }
@@ -115,7 +115,7 @@ func (c *Client) newRequest(ctx context.Context, address, method, pathAndQuery s
 	error) {
 	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+pathAndQuery, body)
 	if err != nil {
-		return nil, fmt.Errorf("asking for %s: %w", pathAndQuery, err)
+		return nil, fmt.Errorf("cannot make the request for %s: %w", pathAndQuery, err)
 	}
 	if method == http.MethodGet && c.reader != nil {
 		headers, err := c.reader.Sign(method, pathAndQuery)
@@ -137,14 +137,14 @@ func readAnswer(response *http.Response, into any) error {
 	defer response.Body.Close()
 	limit := maxAnswer
 	if strings.HasPrefix(response.Request.URL.Path, "/v1/tile/entries/") {
-		limit = audit.Width * statement.MaxProof // each entry of a bundle may hold a policy
+		limit = audit.Width * statement.MaxProof // each event of a bundle may hold a policy
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
 	if err != nil {
-		return &broker.Error{Kind: broker.Unavailable, Msg: "the broker's answer broke off", Err: err}
+		return &broker.Error{Kind: broker.Unavailable, Msg: "cannot read the broker's answer: " + err.Error(), Err: err}
 	}
 	if len(data) > limit {
-		return &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is too large"}
+		return &broker.Error{Kind: broker.Invalid, Msg: fmt.Sprintf("the broker's answer is too large: the limit is %d bytes", limit)}
 	}
 	if response.StatusCode != http.StatusOK {
 		return problem(response.StatusCode, data)

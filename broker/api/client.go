@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ed25519"
@@ -49,7 +50,7 @@ type Config struct {
 	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
 	Reader   *Reader          // signs a person's reads; nil can only read what anyone may
 	Identity crypto.Signer    // a host's ed25519 key for TLS; nil for people
-	Skip     int              // begin with a later broker, because a host rejected the ones before
+	Skip     int              // begin with a later broker, because a host refused the ones before
 	Blocks   statement.Hash   // of a host: see HeaderBlocks
 
 	// Dial makes the connections below TLS; nil dials from here.
@@ -316,7 +317,7 @@ func (c *Client) AllHostReports(ctx context.Context, take func(HostReport) error
 	}
 }
 
-// Record reads a broker's record, for auditors; hosts may read all of it but the entries. What is not there is also
+// Record reads a broker's record, for auditors; hosts may read all of it but the events. What is not there is also
 // fs.ErrNotExist.
 func (c *Client) Record(ctx context.Context) audit.Source {
 	return c.record(func(path string, into any) error { return c.get(ctx, path, into) })
@@ -355,10 +356,11 @@ func (c *Client) Health(ctx context.Context) error {
 }
 
 // UnlistedCA is how brokers of all releases refuse to sign a certificate with a key that the policy does not list.
+// Released brokers say so only by this sentence, so it is part of their format; unreachable alone reads it.
 const UnlistedCA = "this broker's CA key is not in the policy"
 
-// UnlistedCAHint is the cure for UnlistedCA.
-const UnlistedCAHint = "ask an operator: pim-ssh cluster status names the broker and the cure"
+// UnlistedCAHint is the next step after UnlistedCA.
+const UnlistedCAHint = "ask an operator: pim-ssh cluster status names the broker and what to do"
 
 // unreachable is the error when no broker gave an answer.
 func (c *Client) unreachable(causes []error) error {
@@ -366,10 +368,12 @@ func (c *Client) unreachable(causes []error) error {
 		return &broker.Error{Kind: broker.Unavailable, Msg: "no broker issued a certificate: " + summarize(causes),
 			Hint: UnlistedCAHint, Err: errors.Join(causes...)}
 	}
-	return &broker.Error{
-		Kind: broker.Unavailable,
-		Msg:  fmt.Sprintf("no broker answered: %s", summarize(causes)),
-		Hint: "check the network, or set PIM_SSH_BROKER=HOST:PORT",
-		Err:  errors.Join(causes...),
+	all := errors.Join(causes...)
+	hint := "check the network, or set PIM_SSH_BROKER=HOST:PORT"
+	if answer, reached := errors.AsType[*broker.Error](all); reached {
+		hint = cmp.Or(answer.Hint, "try again in a moment; an operator finds the cause with pim-ssh cluster status")
+	} else if IsWrongBroker(all) {
+		hint = "check the broker's address; if brokers got new keys, ask a steward for the present chain and type pim-ssh join CHAINFILE"
 	}
+	return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + summarize(causes), Hint: hint, Err: all}
 }

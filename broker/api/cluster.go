@@ -91,11 +91,11 @@ func (p *Peers) Status(ctx context.Context, name statement.BrokerName, to policy
 	var answer PeerStatus
 	if err := json.Unmarshal(data, &answer); err != nil {
 		return PeerStatus{}, &broker.Error{Kind: broker.Invalid,
-			Msg: fmt.Sprintf("the answer of %s is not understood", name), Err: err}
+			Msg: fmt.Sprintf("cannot decode the status of broker %s: %v", name, err), Err: err}
 	}
 	if answer.Name != name {
-		return PeerStatus{}, broker.Refusef(broker.Invalid, "look at its address in the policy", "%.70q answers as %s",
-			answer.Name, name)
+		return PeerStatus{}, broker.Refusef(broker.Invalid, "check the brokers' addresses in the policy",
+			"broker %.70q answers at the address of %s", answer.Name, name)
 	}
 	return answer, nil
 }

@@ -31,7 +31,7 @@ type HostStates struct {
 // HostStateView is the newest state that any broker has of a host.
 type HostStateView struct {
 	Host statement.HostName `json:"host"`
-	// No broker has a state that still counts. State is the last known one, and its first condition says so.
+	// No broker has a state that still counts. State is the last known one, and its first finding says so.
 	Silent bool            `json:"silent,omitzero"`
 	State  hoststate.State `json:"state"`
 }
@@ -55,7 +55,7 @@ type HostRefusal struct {
 	Next string             `json:"next"` // what root does on the host
 }
 
-// HostStates returns the states of all hosts, with only those conditions that refuse something. If host is not empty,
+// HostStates returns the states of all hosts, with only those findings that refuse something. If host is not empty,
 // it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
 func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
 	path := "/v1/host-states"
@@ -71,7 +71,7 @@ func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]Hos
 const MaxNamedHosts = 100
 
 // HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
-// the conditions that refuse something. Unknown members of the answer are ignored: the broker may be a later build.
+// the findings that refuse something. Unknown members of the answer are ignored: the broker may be a later build.
 func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
 	path := "/v1/peer/host-states"
 	if len(hosts) > 0 {
@@ -87,7 +87,7 @@ func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []stat
 	}
 	var answer PeerHostStates
 	if err := json.Unmarshal(data, &answer); err != nil {
-		return nil, &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is not understood", Err: err}
+		return nil, &broker.Error{Kind: broker.Invalid, Msg: "cannot decode the other broker's states of hosts: " + err.Error(), Err: err}
 	}
 	return answer.Hosts, nil
 }

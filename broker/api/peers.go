@@ -31,7 +31,7 @@ const (
 type Peers struct {
 	own *tls.Certificate
 
-	mu sync.Mutex
+	mu sync.Mutex // guards by
 	by map[statement.Key]*http.Client
 }
 
@@ -81,7 +81,7 @@ type Forwarded struct {
 func (p *Peers) Forward(ctx context.Context, to policy.Broker, r *http.Request, body []byte) (Forwarded, error) {
 	passed, err := http.NewRequestWithContext(ctx, r.Method, "https://"+to.Address+r.RequestURI, bytes.NewReader(body))
 	if err != nil {
-		return Forwarded{}, fmt.Errorf("forwarding: %w", err)
+		return Forwarded{}, fmt.Errorf("cannot forward the request: %w", err)
 	}
 	passed.Header = r.Header.Clone()
 	passed.Header.Set(HeaderPassed, "1")
@@ -96,7 +96,7 @@ func (p *Peers) Forward(ctx context.Context, to policy.Broker, r *http.Request, 
 	defer answer.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
 	if err != nil {
-		return Forwarded{}, fmt.Errorf("its answer broke off: %w", err)
+		return Forwarded{}, fmt.Errorf("cannot read the other broker's answer: %w", err)
 	}
 	return Forwarded{answer.StatusCode, answer.Header, data}, nil
 }
@@ -126,7 +126,7 @@ func (p *Peers) Close() {
 func (p *Peers) get(ctx context.Context, to policy.Broker, pathAndQuery string, into any) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+to.Address+pathAndQuery, nil)
 	if err != nil {
-		return fmt.Errorf("asking %s: %w", to.Address, err)
+		return fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
 	}
 	response, err := p.client(to.Identity).Do(request)
 	if err != nil {

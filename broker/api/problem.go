@@ -14,8 +14,8 @@ import (
 func ProblemOf(err error) (status int, problem Problem) {
 	var known *broker.Error
 	if !errors.As(err, &known) {
-		known = &broker.Error{Kind: broker.Unavailable, Msg: "the broker could not answer",
-			Hint: "try again in a moment"}
+		known = &broker.Error{Kind: broker.Unavailable, Msg: "the broker failed with an internal error",
+			Hint: "try again in a moment; an operator finds the cause in the broker's journal"}
 	}
 	return known.Kind.HTTPStatus(), Problem{Kind: string(known.Kind), Message: known.Msg, Hint: known.Hint}
 }

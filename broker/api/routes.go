@@ -53,7 +53,7 @@ func (w Who) String() string {
 	}
 }
 
-// RouteName names a route. Package edge maps these names to its handlers.
+// RouteName names a route. Package server maps these names to its handlers.
 type RouteName string
 
 // All routes.
@@ -117,7 +117,7 @@ const (
 
 // Routes returns all routes. A broker answers no other.
 func Routes() []Route {
-	return append([]Route{
+	return []Route{
 		{RoutePolicy, http.MethodGet, "/v1/policy", []string{"after"}, Anyone, 0,
 			"the signed policy chain, revisions greater than after"},
 		{RouteStatements, http.MethodPost, "/v1/statements", nil, Anyone, MaxPolicyBody,
@@ -163,7 +163,7 @@ func Routes() []Route {
 		{RouteCheckpoint, http.MethodGet, "/v1/checkpoint", nil, OperatorAuditorOrHost, 0,
 			"the newest signed checkpoint of this broker's record"},
 		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,
-			"a tile of the record; bundles of entries not for hosts"},
+			"a tile of the record; bundles of events not for hosts"},
 		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorAuditorOrSteward, 0,
 			"the brokers: who leads, who votes, who answers, and how far behind"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
@@ -175,16 +175,12 @@ func Routes() []Route {
 			"the indexes of the events by or about a person"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
 			"how far the leader has served each address of broker.yaml"},
-	}, peerRoutes()...)
-}
 
-// peerRoutes are those on which brokers call each other.
-func peerRoutes() []Route {
-	return []Route{
+		// Brokers call each other on these.
 		{RoutePeerHostStates, http.MethodGet, "/v1/peer/host-states", []string{"hosts"}, Broker, 0,
 			"the states that hosts sent to this broker: those of some, or of all"},
 		{RoutePeerDeliveries, http.MethodGet, "/v1/peer/deliveries", nil, Broker, 0,
-			"the same, as this broker knows it"},
+			"how far each address of broker.yaml is served, as this broker knows it"},
 		{RoutePeerIndex, http.MethodGet, "/v1/peer/index", nil, Broker, 0,
 			"how many events there are; only from the broker that leads"},
 		{RoutePeerEvents, http.MethodGet, "/v1/peer/events", []string{"from"}, Broker, 0,

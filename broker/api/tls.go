@@ -95,7 +95,7 @@ var errWrongBroker = errors.New("the broker's key is not in the policy")
 
 func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key) error {
 	if state.NegotiatedProtocol != protocol {
-		return fmt.Errorf("the other side does not use %s", protocol)
+		return fmt.Errorf("the TLS peer does not speak %s: it may be no broker", protocol)
 	}
 	key, shown := PeerKey(state)
 	if !shown || !slices.Contains(pins, key) {
@@ -105,7 +105,7 @@ func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key)
 }
 
 // ServerTLS serves both protocols with one identity. Callers of raft must have one of the keys that brokers returns at
-// that time. HTTP callers may show a key or not; package edge looks it up.
+// that time. HTTP callers may show a key or not; package server looks it up.
 func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -120,7 +120,7 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 			case ProtocolRaft:
 				return checkPeer(state, ProtocolRaft, brokers())
 			default:
-				return errors.New("no protocol agreed")
+				return errors.New("the TLS client offered no ALPN protocol of ours")
 			}
 		},
 	}

@@ -20,7 +20,6 @@ type (
 
 	BlocksFrame  = watch.BlocksFrame
 	KeyStatement = watch.KeyStatement
-	BadFrame     = watch.BadFrame
 )
 
 // The limits of a stream, under the names that released programs use.
