@@ -118,7 +118,7 @@ func endless(w io.Writer) {
 
 func (g hostileUplink) garbage(t *testing.T) {
 	agent := g.run(t, "systemctl show -P MainPID pim-hostd")
-	for _, c := range []struct {
+	for i, c := range []struct {
 		write func(io.Writer)
 		why   string
 	}{
@@ -131,7 +131,11 @@ func (g hostileUplink) garbage(t *testing.T) {
 		{func(io.Writer) {}, "pim-uplink does not work: it hangs"},
 	} {
 		since := g.journalEnd(t)
-		g.uplink.WriteStreams(c.write)
+		g.uplink.WriteStreams(func(w io.Writer) {
+			// After a frame with an index the agent dials again soon.
+			_ = link.Write(w, link.KindItem, fmt.Appendf(nil, `{"index":%d,"beat":"%s"}`, i, brokertest.Now()))
+			c.write(w)
+		})
 		g.wantJournal(t, since, c.why)
 		if out := g.sudo(t, "alice", "postgres"); strings.Contains(out, "uid=") {
 			t.Errorf("SUDO for alice after %q:\n%s", c.why, out)

@@ -50,20 +50,21 @@ func (s fullLab) revokedWhileDown(t *testing.T) {
 	root := func(line string) { s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0) }
 	for i, c := range []struct{ down, doctor, up string }{
 		{"systemctl kill -s STOP pim-uplink", "", "true"},
-		{"systemctl mask -q --runtime pim-uplink; systemctl kill -s KILL pim-uplink", "pim-uplink.service is masked",
+		{"systemctl mask -q --runtime pim-uplink; systemctl kill -s KILL pim-uplink || true", "pim-uplink.service is masked",
 			"systemctl unmask -q --runtime pim-uplink; systemctl restart pim-uplink.socket"},
 		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s CONT pim-hostd"},
 		{"systemctl kill -s STOP pim-hostd", "", "systemctl kill -s KILL pim-hostd"}, // with the end in its socket
 	} {
 		id, sleep := s.grant(t, "alice", "db-admin@db1", "10m", "bob"), fmt.Sprintf("sleep 793%d", i)
 		s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-		// The report of this run is in the spool, or in the uplink, when one of the two goes down.
+		// The report of this run is in the spool, and under way, when one of the two goes down.
 		root("systemctl kill -s STOP pim-uplink")
 		s.ExecAs(t, "db1", "alice", "sh", "-c", "sudo -n -u postgres setsid -f "+sleep+" >/dev/null 2>&1").Want(t, 0)
 		s.awaitRunning(t, "db1", sleep)
+		s.awaitSuccess(t, "db1", "root", "journalctl -u pim-hostd | grep -q 'sudo ran.*"+sleep+"' && test ! -s /var/lib/pim-ssh/host/sudo.json")
 		root(c.down)
 		if strings.Contains(c.down, "pim-hostd") {
-			root("systemctl kill -s CONT pim-uplink")
+			root("systemctl kill -s CONT pim-uplink || true")
 		}
 		s.pim(t, "dave", "revoke", id, "--why", "enough", "--no-wait").Want(t, 0)
 		if c.doctor != "" {
