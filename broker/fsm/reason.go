@@ -8,8 +8,11 @@ func (t *transition) reasonFor(err error) broker.Reason {
 	if t.rules > 4 {
 		return codesOnly(why)
 	}
-	return broker.Reason{Text: why.WordedBy(4, rules4Wordings).Text}
+	return broker.Reason{Text: Rules4Text(why)}
 }
+
+// Rules4Text returns a reason in the frozen words of rules 4.
+func Rules4Text(why broker.Reason) string { return why.WordedBy(4, rules4Wordings).Text }
 
 // hintFor returns the hint that stands in the record beside an error's reason. Only rules 4 write one.
 func (t *transition) hintFor(err error) *string {

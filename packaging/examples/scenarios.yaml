@@ -46,7 +46,7 @@ scenarios:
       - {who: bob, why: "it is urgent", key: security-key}
       - {who: heidi, why: "agreed", key: security-key}
     then: pending
-    because: nobody decides a request of their own
+    because: decision-own
   - {name: "root is not asked for with a plain key", person: bob, asks: root, hosts: [db1], ticket: INC-42, key: plain, then: refused, because: security key}
   - name: root is not approved with a plain key
     person: bob
@@ -78,7 +78,7 @@ scenarios:
   - {name: "not at night", person: alice, asks: db-admin, hosts: [db1], at: 2026-12-01T22:00:00Z, then: refused, because: "Tue 23:00"}
   - {name: "asked today for tomorrow morning", person: alice, asks: db-admin, hosts: [db1], starts: 2026-12-02T08:00:00Z, approved_by: [bob], then: granted, until: 2026-12-02T09:00:00Z}
   - {name: "not from a network of somebody else's", person: alice, asks: db-admin, hosts: [db1], from: 192.0.2.7, then: refused, because: 192.0.2.7}
-  - {name: "security may not answer at first", person: alice, asks: db-admin, hosts: [db1], approved_by: [{who: heidi, after: 30m}], then: pending, because: heidi is no approver}
+  - {name: "security may not answer at first", person: alice, asks: db-admin, hosts: [db1], approved_by: [{who: heidi, after: 30m}], then: pending, because: decision-not-approver}
   - {name: "security stands in after an hour", person: alice, asks: db-admin, hosts: [db1], approved_by: [{who: heidi, after: 61m}], then: granted}
   - {name: "gwen is a database admin until April", person: gwen, asks: db-admin, hosts: [db1], at: 2027-03-31T09:00:00Z, approved_by: [bob], then: granted}
   - {name: "and no longer", person: gwen, asks: db-admin, hosts: [db1], at: 2027-04-01T09:00:00Z, then: refused, because: not eligible}

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,30 @@ type Result struct {
 	Closes       statement.Time
 	Explanation  string   // why the request is refused or pending, and which approvals did not count
 	NotSimulated []string // conditions of the role that were taken as met
+
+	refusals []broker.Reason // those in Explanation
+}
+
+// refusal notes an error, and returns its text for Explanation.
+func (p *Result) refusal(err error) string {
+	if why := broker.ReasonOf(err); why.Code != "" {
+		p.refusals = append(p.refusals, why)
+	}
+	return err.Error()
+}
+
+// wordings020 are the refusals of a scenario that release 0.2.0 words differently from both rules 4 and today.
+var wordings020 = map[broker.Code]broker.Wording{
+	"hours-outside": {Text: "role {role} is only available at its hours, and it is {local} in {zone}"},
+}
+
+// hasBecause reports whether the scenario's because is a refusal's code, or part of the explanation. People wrote
+// their scenarios against the texts of released versions, so those count too.
+func (p Result) hasBecause() bool {
+	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
+		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
+			strings.Contains(why.WordedBy(5, wordings020).Text, p.Because)
+	})
 }
 
 // Matches reports whether the outcome is the one that the scenario expects.
@@ -42,8 +67,12 @@ func (p Result) Differences() []Difference {
 	if p.Until != 0 && p.Closes != p.Until {
 		found = append(found, Difference{"until", p.Until.String(), p.Closes.String()})
 	}
-	if !strings.Contains(p.Explanation, p.Because) {
-		found = append(found, Difference{"because", p.Because, p.Explanation})
+	if !p.hasBecause() {
+		got := p.Explanation
+		for _, why := range p.refusals {
+			got += fmt.Sprintf(" (code %s)", why.Code)
+		}
+		found = append(found, Difference{"because", p.Because, got})
 	}
 	return found
 }
@@ -65,12 +94,12 @@ func (d *deployment) run(s policyfile.Scenario) Result {
 	p, state, role := Result{Scenario: s, NotSimulated: d.notSimulated(s)}, d.state(), d.doc.Roles[s.Role]
 	proof, err := d.request(s, role)
 	if err != nil { // pim-ssh request refuses to sign it, too
-		p.Got, p.Explanation = policyfile.Refused, err.Error()
+		p.Got, p.Explanation = policyfile.Refused, p.refusal(err)
 		return p
 	}
 	if err := apply(state, proof, s.At, d.brokerChecks(role, s.From.String(), s.From.IsValid(),
 		max(s.At, s.Starts))); err != nil {
-		p.Got, p.Explanation = policyfile.Refused, err.Error()
+		p.Got, p.Explanation = policyfile.Refused, p.refusal(err)
 		return p
 	}
 	now, id := s.At, broker.StemOf(proof.Hash()).Request()
@@ -89,7 +118,7 @@ func (d *deployment) run(s policyfile.Scenario) Result {
 				max(now, s.Starts)))
 		}
 		if err != nil {
-			ignored = append(ignored, fmt.Sprintf("%s's approval: %v", a.Person, err))
+			ignored = append(ignored, fmt.Sprintf("%s's approval: %s", a.Person, p.refusal(err)))
 		}
 	}
 	advance(state, max(now, s.Starts))
@@ -139,7 +168,7 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 			err = g.LiveOn(h, r.Grant.From)
 		}
 		if err != nil {
-			p.Got, p.Opens, p.Closes, p.Explanation = policyfile.Refused, 0, 0, fmt.Sprintf("%s refuses: %v", host, err)
+			p.Got, p.Opens, p.Closes, p.Explanation = policyfile.Refused, 0, 0, fmt.Sprintf("%s refuses: %s", host, p.refusal(err))
 			return
 		}
 		p.Closes = min(p.Closes, g.Until)

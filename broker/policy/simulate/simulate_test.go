@@ -136,7 +136,7 @@ scenarios:
 	for i, want := range [][]Difference{
 		{{"until", "2026-12-01T13:00:00Z", "2026-12-01T12:00:00Z"}},
 		{{"then", "granted", "pending"}},
-		{{"because", "not a member", "bob is not eligible for role db-admin"}},
+		{{"because", "not a member", "bob is not eligible for role db-admin (code not-eligible)"}},
 		nil,
 		nil,
 		nil,
@@ -158,5 +158,25 @@ func TestThreatSimulationDoesNotChangeThePolicy(t *testing.T) {
 	play(t, doc, string(read(t, "scenarios.yaml")))
 	if lines := policyfile.Difference(&again, &doc); len(lines) > 0 {
 		t.Errorf("the policy was changed: %v", lines)
+	}
+}
+
+func TestBecauseMatchesCodesAndReleasedTexts(t *testing.T) {
+	const own, night = "approved_by: [alice], then: pending", "at: 2026-12-01T22:00:00Z, then: refused"
+	for _, c := range []struct {
+		scenario, because string
+		matches           bool
+	}{
+		{own, "decision-own", true},
+		{own, "nobody decides a request of their own", true},
+		{own, "decision-not-approver", false},
+		{own, "decision", false},
+		{night, "is only available at its hours", true},
+	} {
+		p := play(t, example(t), "at: 2026-12-01T11:00:00Z\nhosts: {db1: {tier: db}}\nscenarios:\n"+
+			"  - {name: x, person: alice, asks: db-admin, hosts: [db1], "+c.scenario+", because: "+c.because+"}\n")[0]
+		if p.Matches() != c.matches {
+			t.Errorf("because: %s: %v", c.because, p.Differences())
+		}
 	}
 }
