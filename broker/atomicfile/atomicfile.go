@@ -47,8 +47,8 @@ func WriteNoDirSync(path string, data []byte, mode fs.FileMode) error {
 	return replace(path, bytesOf(data), mode, nil)
 }
 
-// WriteNoSync is Write without any sync, for files that one process alone writes. Its temporary file has one name for
-// each path, so that the next write takes away what an interrupted one left.
+// WriteNoSync is Write without any sync, for files of mode 0600 that one process alone writes. Its temporary file has
+// one name for each path, so that the next write removes what an interrupted one left.
 func WriteNoSync(path string, data []byte) error {
 	temp := filepath.Join(filepath.Dir(path), tempPrefix+filepath.Base(path)+"~")
 	if err := os.WriteFile(temp, data, 0o600); err != nil {
@@ -82,8 +82,10 @@ func replace(path string, fill func(io.Writer) error, mode fs.FileMode, to *owne
 	if to != nil {
 		err = errors.Join(err, f.Chown(to.uid, to.gid))
 	}
-	err = errors.Join(err, f.Chmod(mode), f.Sync())
-	if err = errors.Join(err, f.Close()); err == nil {
+	if mode != 0o600 { // which it has already; the file system of a USB stick may refuse any chmod
+		err = errors.Join(err, f.Chmod(mode))
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

@@ -1,6 +1,9 @@
 package atomicfile
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,5 +22,20 @@ func TestNextWriteRemovesWhatAnInterruptedOneLeft(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil || len(entries) != 1 || entries[0].Name() != "s-1.json" {
 		t.Errorf("%v, %v", entries, err)
+	}
+}
+
+func TestFailedStreamLeavesTheOldFileAlone(t *testing.T) {
+	path, broken := filepath.Join(t.TempDir(), "backup"), errors.New("broken")
+	for _, want := range []error{nil, broken} {
+		err := WriteStream(path, 0o600, func(w io.Writer) error {
+			fmt.Fprint(w, want)
+			return want
+		})
+		text, _ := os.ReadFile(path)
+		files, _ := os.ReadDir(filepath.Dir(path))
+		if !errors.Is(err, want) || string(text) != "<nil>" || len(files) != 1 {
+			t.Errorf("%v: %q among %v", err, text, files)
+		}
 	}
 }

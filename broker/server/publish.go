@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
@@ -34,12 +35,10 @@ type EventLog interface {
 // Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
 const (
 	publishEvery = 200 * time.Millisecond
-	publishBusy  = time.Second        // the pause grows to this while publishing takes long
-	publishRetry = 5 * time.Second    // after a failure
-	publishBatch = 16 * audit.Width   // events appended at once
-	recordMode   = fs.FileMode(0o600) // readers ask the broker
-	tileDir      = "tile"             // has all files but the checkpoint
-	tempSuffix   = ".tmp"             // of a file being written
+	publishBusy  = time.Second      // the pause grows to this while publishing takes long
+	publishRetry = 5 * time.Second  // after a failure
+	publishBatch = 16 * audit.Width // events appended at once
+	tileDir      = "tile"           // has all files but the checkpoint
 )
 
 // Publisher publishes the events as files that nobody can change unnoticed: tiles, and a signed checkpoint over them.
@@ -300,10 +299,7 @@ func (r *Publisher) write(name string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+tempSuffix, data, recordMode); err != nil {
-		return err
-	}
-	return os.Rename(path+tempSuffix, path)
+	return atomicfile.WriteNoSync(path, data)
 }
 
 // removePartials removes the partial tiles of a smaller record: wider ones have replaced them.
@@ -337,9 +333,14 @@ func (r *Publisher) removeLeftovers() error {
 			return err
 		}
 		name = filepath.ToSlash(name)
-		if !strings.Contains(name, ".p/") && !strings.HasSuffix(name, tempSuffix) || slices.Contains(current, name) {
+		if !strings.Contains(name, ".p/") && !isUnfinished(entry.Name()) || slices.Contains(current, name) {
 			return nil
 		}
 		return os.Remove(path)
 	})
+}
+
+// isUnfinished reports whether an interrupted write left a file. Up to 0.2.0 such names ended in .tmp.
+func isUnfinished(name string) bool {
+	return atomicfile.IsTemporary(name) || strings.HasSuffix(name, ".tmp")
 }

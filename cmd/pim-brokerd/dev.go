@@ -15,6 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -208,9 +209,5 @@ func (d *deployment) enrolAndPrint(ctx context.Context) error {
 	if _, err := stdout.Write(said.Bytes()); err != nil {
 		return err
 	}
-	ready := filepath.Join(d.dir, "ready")
-	if err := os.WriteFile(ready+".tmp", said.Bytes(), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(ready+".tmp", ready)
+	return atomicfile.WriteNoSync(filepath.Join(d.dir, "ready"), said.Bytes())
 }

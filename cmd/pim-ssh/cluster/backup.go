@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/event"
@@ -130,25 +131,16 @@ func warnOfFuture(env *cli.Env, newest statement.Time) {
 // replace none for certain takes a hard link, which the file system of a USB stick does not have.
 func writeEncrypted(path string, kind backup.Kind, head []byte, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
-	temporary, err := os.CreateTemp(filepath.Dir(path), ".tmp-*") // 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name())
-	out, err := backup.NewWriter(temporary, kind, head, keys...)
-	if err == nil {
-		err = fill(out)
-	}
-	if err == nil {
-		err = out.Close()
-	}
-	if err := errors.Join(err, temporary.Sync(), temporary.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(temporary.Name(), path); err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
-	}
-	return nil
+	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {
+		out, err := backup.NewWriter(file, kind, head, keys...)
+		if err != nil {
+			return err
+		}
+		if err := fill(out); err != nil {
+			return err
+		}
+		return out.Close()
+	})
 }
 
 func printBackup(env *cli.Env, r audit.Record, epoch uint64, path string) error {
