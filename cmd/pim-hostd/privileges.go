@@ -19,7 +19,6 @@ import (
 	"pim-ssh/pam/inventory"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/system"
 )
 
 // scanLimit limits the time of a scan for privileges, and scanProperties its load. A scan runs outside of the agent's
@@ -95,7 +94,7 @@ func printInventory(ctx context.Context) error {
 }
 
 func thisMachine() privileges.Machine {
-	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Run: system.Run}
+	m := privileges.Machine{Root: "/", Now: time.Now, Limits: privileges.DefaultLimits(), Platform: platform}
 	m.Limits.Time = scanTime
 	m.Hostname, _ = os.Hostname() // it cannot fail on Linux
 	return m

@@ -1,11 +1,11 @@
-# /etc/pim-ssh/host.yaml: everything is optional; what stands here is what you get without it.
+# /etc/pim-ssh/host.yaml, see host.yaml(5). Everything is optional; these are the defaults.
 
 exempt: []          # service accounts that may run named commands without a grant; no role may reach them. For example:
 #  - account: backup
 #    as: root                                      # root when absent
 #    commands: ["/usr/bin/rsync --server"]         # exactly these words; never ALL
 
-accept: []          # other ways to privilege that are meant, as pim-hostd doctor names them, so that they ring no alarm. For example:
+accept: []          # findings that are intended here, as pim-hostd doctor names them, so that they raise no alarm. For example:
 #  - "sshd_not_included /etc/ssh/sshd_backup"
 
 broker: ""          # host:port to dial in place of the addresses in the policy, a forwarder for example; the keys stay pinned

@@ -65,7 +65,7 @@ func TestUnitAndTimers(t *testing.T) {
 	s.KillMachine(t, host)
 	s.Start(t, host)
 	labtest.WaitFor(t, "the reason in the journal", timeout, func() bool {
-		return strings.Contains(s.Journal(t, host, "pim-hostd"), "a drop-in changes it")
+		return strings.Contains(s.Journal(t, host, "pim-hostd"), "look for a drop-in")
 	})
 	s.root(t, host, "test -e /run/pim-ssh/sudoers.d/"+grant.Stem.SudoersFile()).Refused(t)
 	s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Refused(t)

@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pim-ssh/cmd/program"
 )
 
 // top is the repository's top folder.
@@ -117,7 +119,7 @@ var others = map[string][]string{
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
 	"pim-ssh-host": {"/usr/lib/systemd/system/pim-hostd.service", "/usr/lib/systemd/system/pim-hostd.socket",
 		"/usr/lib/systemd/system/pim-uplink.service", "/usr/lib/systemd/system/pim-uplink.socket",
-		"/usr/lib/sysusers.d/pim-ssh-host.conf",
+		"/usr/lib/sysusers.d/pim-ssh-host.conf", "/usr/share/man/man5/host.yaml.5.gz",
 		"/usr/lib/tmpfiles.d/pim-ssh-host.conf", "/usr/share/pam-configs/pim-ssh",
 		"/usr/share/pam-configs/systemd+pim-ssh",
 		"/usr/share/doc/pim-ssh-host/examples/host.yaml"},

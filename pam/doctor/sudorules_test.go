@@ -136,3 +136,9 @@ func TestIneffectiveRules(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestOnlyPrincipalKeywordsWithholdLogins(t *testing.T) {
+	if aboutKeyword("AuthorizedPrincipalsFile") != finding.AboutPrincipals || aboutKeyword("AuthorizedKeysFile") != "" {
+		t.Error("the keywords by which sshd asks the agent are not told from the others")
+	}
+}

@@ -32,7 +32,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case SudoersNoDeny:
 		return Written, Sudo // an old rule would let the holder of any grant run more
 
-	case BreakglassAccount, BreakglassEntries, BreakglassKeys, BreakglassPAM, BreakglassUnit:
+	case BreakglassEntries, BreakglassKeys, BreakglassPAM:
+		return Mended, ""
+	case BreakglassAccount, BreakglassUnit:
 		if about == AboutOthersFiles {
 			return Unfit, ""
 		}

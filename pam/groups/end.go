@@ -20,7 +20,7 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Two scripts for Debian's own sh, grep and id end a membership. systemd's timers run them even when none of our
+// Two scripts for the system's own sh, grep and id end a membership. systemd's timers run them even when none of our
 // programs runs and our package may be removed, so the scripts are in /run. They are files, because systemd 252 does
 // not read back `;` and `$` in an argument as it wrote them. The scripts of a later build must accept the arguments
 // of timers that an older build started.
@@ -65,8 +65,8 @@ func (r *Records) KillCommand(m Membership) []string {
 }
 
 // KillOutsideUnits kills processes that have a membership's groups outside of every grant's unit. Such a process
-// comes from a login that read its groups just after the record appeared, but had asked the agent before. While a
-// record exists, only processes in a unit end with the grant.
+// comes from a login that read its groups just after the userdb file appeared, but had asked the agent before. While
+// that file exists, only processes in a unit end with the grant.
 func (r *Records) KillOutsideUnits(m Membership) {
 	for _, p := range carriers(m) {
 		held, err := unix.PidfdOpen(p, 0)
@@ -74,10 +74,10 @@ func (r *Records) KillOutsideUnits(m Membership) {
 			continue // gone
 		}
 		if m.carries(p) && !inUnit(p) { // checked again: the pid may belong to another process by now
-			r.Log.Warn("a process that took a group at the moment it was given, ended: log in again", "pid", p,
+			r.Log.Warn("killing a process that got a grant's group outside of its unit; its owner must log in again", "pid", p,
 				"account", m.Account)
 			if err := unix.PidfdSendSignal(held, unix.SIGKILL, nil, 0); err != nil {
-				r.Log.Warn("it goes on, or was gone", "pid", p, "error", err)
+				r.Log.Warn("SIGKILL failed", "pid", p, "error", err)
 			}
 		}
 		_ = unix.Close(held)
@@ -137,13 +137,13 @@ func Run(ctx context.Context, command []string) error {
 // FindMembership finds the account and the groups of a grant by its files in the members directory.
 func (r *Records) FindMembership(ctx context.Context, stem broker.Stem) Membership {
 	var m Membership
-	words, _ := filepath.Glob(filepath.Join(r.RunDir, MembersDir, "*", "*", string(stem))) // the pattern is well formed
-	for _, path := range words {
+	paths, _ := filepath.Glob(filepath.Join(r.RunDir, MembersDir, "*", "*", string(stem))) // the pattern is well formed
+	for _, path := range paths {
 		m.Account = statement.Account(filepath.Base(filepath.Dir(filepath.Dir(path))))
 		group := policy.UnixGroup(filepath.Base(filepath.Dir(path)))
 		gid, err := r.Names.gid(ctx, group)
 		if err != nil {
-			r.Log.Error("a membership of nobody's, taken back all the same", "file", path, "error", err)
+			r.Log.Error("cannot find the gid of a group; removing the membership anyway", "file", path, "error", err)
 		}
 		m.Groups = append(m.Groups, Group{group, gid})
 	}

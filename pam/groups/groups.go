@@ -22,8 +22,8 @@ import (
 )
 
 // A grant's Unix groups go to the person's own account only. The accounts of a role are shared, and somebody who logs
-// in to one under another role never asked for the group. Records for userdb make the account a member. A session
-// that begins while a record exists is in the unit of every grant that gives the group. At the end every process that
+// in to one under another role never asked for the group. Userdb files make the account a member. A session
+// that begins while such a file exists is in the unit of every grant that gives the group. At the end every process that
 // has the group is killed, wherever it is (end.go).
 
 // Membership is the groups that a grant gives to one account on this host. The zero Membership gives none.
@@ -48,11 +48,11 @@ func (m Membership) Without(n Membership) Membership {
 	return m
 }
 
-// NameService is how this machine looks up accounts and groups, and where records for it are written. All fields are
+// NameService is how this machine looks up accounts and groups, and where userdb files are written. All fields are
 // absolute paths.
 type NameService struct {
-	Getent  string // /usr/bin/getent
-	ID      string // /usr/bin/id
+	Getent  string
+	ID      string
 	Switch  string // /etc/nsswitch.conf
 	Cache   string // nscd's socket, /run/nscd/socket: nscd would still list members after the end
 	Records string // /run/userdb
@@ -71,12 +71,12 @@ type Records struct {
 func (n NameService) gid(ctx context.Context, group policy.UnixGroup) (uint32, error) {
 	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, n.Getent, "group", string(group))
 	if err != nil {
-		return 0, fmt.Errorf("there is no group %s here: groupadd --system %s, or take it out of the role", group,
+		return 0, fmt.Errorf("there is no group %s here: groupadd --system %s, or remove it from the role", group,
 			group)
 	}
 	fields := strings.Split(strings.TrimSpace(string(out)), ":")
 	if len(fields) < 3 || fields[0] != string(group) {
-		return 0, fmt.Errorf("group %s reads as %.80q: look at /etc/group", group, out)
+		return 0, fmt.Errorf("getent group %s prints %.80q, which is not that group: check /etc/group", group, out)
 	}
 	gid, err := strconv.ParseUint(fields[2], 10, 32)
 	return uint32(gid), err
@@ -99,14 +99,14 @@ func (n NameService) groupsOf(ctx context.Context, account statement.Account) ([
 	return gids, nil
 }
 
-// check returns an error if a record would have no effect, or would still have one after it is removed.
+// check returns an error if a userdb file would have no effect, or would still have one after it is removed.
 func (n NameService) check() error {
 	if _, err := os.Lstat(n.Cache); !errors.Is(err, fs.ErrNotExist) {
-		return errors.New("nscd keeps memberships that are over: systemctl disable --now nscd")
+		return errors.New("nscd would cache a membership after its grant has ended: systemctl disable --now nscd")
 	}
 	text, err := os.ReadFile(n.Switch)
 	if err != nil {
-		return fmt.Errorf("no groups by grant: %w", err)
+		return fmt.Errorf("cannot tell whether the name service reads userdb files: %w", err)
 	}
 	for line := range strings.Lines(string(text)) {
 		line, _, _ = strings.Cut(line, "#")
@@ -115,7 +115,7 @@ func (n NameService) check() error {
 			continue
 		}
 		if !slices.Contains(words, "systemd") {
-			return fmt.Errorf("%s: %q does not ask systemd: apt install libnss-systemd, and write there %s files systemd", n.Switch, strings.Join(words, " "), words[0])
+			return fmt.Errorf("%s: %q does not name systemd: install nss-systemd, and change the line to: %s files systemd", n.Switch, strings.Join(words, " "), words[0])
 		}
 	}
 	return nil
@@ -129,16 +129,18 @@ func (r *Records) Resolve(ctx context.Context, g broker.Grant) (Membership, erro
 		return Membership{}, nil
 	}
 	if _, err := statement.ParseAccount(string(g.Account)); err != nil || r.IsShared(g.Account) {
-		return Membership{}, fmt.Errorf("%q is an account that roles reach here: groups are for a person's own",
+		return Membership{}, fmt.Errorf("%q is shared through a role here, and groups go only to a person's own account",
 			g.Account)
 	}
 	if err := r.Names.check(); err != nil {
 		return Membership{}, err
 	}
 	uid, err := r.Lookup(g.Account)
-	if err != nil || uid == 0 {
-		return Membership{}, fmt.Errorf("%s has no account %s here, or it is root's (%v): adduser %s", g.Person,
-			g.Account, err, g.Account)
+	if err != nil {
+		return Membership{}, fmt.Errorf("%s has no account %s here (%w): useradd -m %[2]s", g.Person, g.Account, err)
+	}
+	if uid == 0 {
+		return Membership{}, fmt.Errorf("the account %s has uid 0, which gets no groups by grant", g.Account)
 	}
 	has, err := r.Names.groupsOf(ctx, g.Account)
 	if err != nil {
@@ -172,18 +174,18 @@ func (r *Records) resolveGroup(ctx context.Context, g broker.Grant, name policy.
 	}
 	how := policy.RootEquivalent(name)
 	if gid == 0 {
-		how = "it is root's own by its number"
+		how = "its gid is 0"
 	}
 	for _, other := range policy.RootEquivalents() {
 		if how != "" {
 			break
 		}
 		if same, err := r.Names.gid(ctx, other); err == nil && same == gid {
-			how = fmt.Sprintf("it is %s by its number: %s", other, policy.RootEquivalent(other))
+			how = fmt.Sprintf("it has the gid of %s: %s", other, policy.RootEquivalent(other))
 		}
 	}
 	if how != "" {
-		return 0, fmt.Errorf("group %s equals root here, and the role does not say root_equivalent: %s: take it out of the role, or groupmod --gid here", name, how)
+		return 0, fmt.Errorf("group %s equals root here, and the role lacks root_equivalent (%s): remove it from the role, or give it another gid with groupmod --gid", name, how)
 	}
 	return gid, nil
 }
@@ -192,7 +194,7 @@ func (r *Records) resolveGroup(ctx context.Context, g broker.Grant, name policy.
 const MembersDir = "members"
 
 // grantsDir is the directory with a file for each grant that puts an account into a group. The PAM module asks the
-// agent about a session of an account if the parent directory exists. So it is made before the record and removed
+// agent about a session of an account if the parent directory exists. So it is made before the userdb file and removed
 // after it.
 func (r *Records) grantsDir(account statement.Account, group policy.UnixGroup) string {
 	return filepath.Join(r.RunDir, MembersDir, string(account), string(group))
@@ -204,21 +206,21 @@ func (r *Records) isGiven(account statement.Account, group policy.UnixGroup) boo
 	return err == nil
 }
 
-func (n NameService) recordPath(account statement.Account, group policy.UnixGroup) string {
+func (n NameService) userDBFile(account statement.Account, group policy.UnixGroup) string {
 	return filepath.Join(n.Records, string(account)+":"+string(group)+".membership")
 }
 
-// RecordsExist reports whether every userdb record of a membership exists as a regular file.
+// RecordsExist reports whether every userdb file of a membership exists as a regular file.
 func (r *Records) RecordsExist(m Membership) bool {
 	return !slices.ContainsFunc(m.Groups, func(g Group) bool {
-		info, err := os.Lstat(r.Names.recordPath(m.Account, g.Name))
+		info, err := os.Lstat(r.Names.userDBFile(m.Account, g.Name))
 		return err != nil || !info.Mode().IsRegular()
 	})
 }
 
 // Add puts the account into the groups, and checks that the machine lists it as a member.
 func (r *Records) Add(ctx context.Context, stem broker.Stem, m Membership) error {
-	if err := r.checkRecordsDir(); err != nil {
+	if err := r.checkUserDBDir(); err != nil {
 		return err
 	}
 	for _, g := range m.Groups {
@@ -237,7 +239,7 @@ func (r *Records) Add(ctx context.Context, stem broker.Stem, m Membership) error
 		if err != nil {
 			return err
 		}
-		if err := atomicfile.Write(r.Names.recordPath(m.Account, g.Name), text, 0o644); err != nil {
+		if err := atomicfile.Write(r.Names.userDBFile(m.Account, g.Name), text, 0o644); err != nil {
 			return err
 		}
 	}
@@ -247,7 +249,7 @@ func (r *Records) Add(ctx context.Context, stem broker.Stem, m Membership) error
 	}
 	for _, g := range m.Groups {
 		if !slices.Contains(has, g.GID) {
-			return fmt.Errorf("the record of %s in %s is not obeyed: in %s, group: files systemd, and apt install libnss-systemd", m.Account, g.Name, r.Names.Switch)
+			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd, and write into %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
 		}
 	}
 	return nil
@@ -260,8 +262,8 @@ func makeDir(path string) error {
 	return os.Chmod(path, 0o755)
 }
 
-// checkRecordsDir refuses a records directory that somebody other than root could write or replace.
-func (r *Records) checkRecordsDir() error {
+// checkUserDBDir refuses a userdb directory that somebody other than root could write or replace.
+func (r *Records) checkUserDBDir() error {
 	err := os.Mkdir(r.Names.Records, 0o755)
 	if err == nil {
 		return os.Chmod(r.Names.Records, 0o755)
@@ -271,7 +273,7 @@ func (r *Records) checkRecordsDir() error {
 		return err
 	}
 	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 || !isOurs(info) {
-		return fmt.Errorf("%s is not root's own directory: rm -r %s", r.Names.Records, r.Names.Records)
+		return fmt.Errorf("%s must be a directory that only root can write: rm -r %s", r.Names.Records, r.Names.Records)
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 		f.Next = "make room on the disk of /var/lib/pim-ssh, or mount it for writing"
 	case s.Halt != nil:
 	case s.Unfit != nil && errors.Is(err, s.Unfit):
-		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "apt-get install sudo"
+		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"
 	case s.Now() >= s.Chain.Current().Expires:
 		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy sign"
 	case skewed >= 0:

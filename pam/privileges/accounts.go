@@ -8,36 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"pim-ssh/pam/system"
 )
-
-// Account is a line of /etc/passwd.
-type Account struct {
-	Name  string
-	UID   uint32
-	GID   uint32
-	Home  string
-	Shell string
-}
-
-// ParsePasswd reads the lines of passwd in order. Like libc, it skips malformed lines and the second line of a name.
-func ParsePasswd(text string) []Account {
-	var accounts []Account
-	seen := map[string]bool{}
-	for line := range strings.Lines(text) {
-		f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
-		if len(f) != 7 || f[0] == "" || seen[f[0]] {
-			continue
-		}
-		uid, errUID := strconv.ParseUint(f[2], 10, 32)
-		gid, errGID := strconv.ParseUint(f[3], 10, 32)
-		if errUID != nil || errGID != nil {
-			continue
-		}
-		seen[f[0]] = true
-		accounts = append(accounts, Account{Name: f[0], UID: uint32(uid), GID: uint32(gid), Home: f[5], Shell: f[6]})
-	}
-	return accounts
-}
 
 // Group is a line of /etc/group.
 type Group struct {
@@ -92,9 +65,8 @@ func ParseShadow(text string) map[string]Password {
 }
 
 // Accounts reads /etc/passwd. It has no accounts from directories such as LDAP.
-func (m Machine) Accounts() ([]Account, error) {
-	text, err := os.ReadFile(m.path("/etc/passwd"))
-	return ParsePasswd(string(text)), err
+func (m Machine) Accounts() ([]system.Account, error) {
+	return system.ReadPasswd(m.path(system.PasswdFile))
 }
 
 // Groups reads /etc/group.

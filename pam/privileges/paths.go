@@ -1,19 +1,32 @@
 package privileges
 
-import "regexp"
+import (
+	"regexp"
 
-// watched are the paths that can give privileges, except for homes and programs. Each is a file, a tree or a pattern.
-var watched = []struct {
+	"pim-ssh/pam/plan"
+)
+
+// watchedPaths are files, trees or patterns of one kind.
+type watchedPaths struct {
 	kind  Kind
 	paths []string
-}{
+}
+
+// watched returns the paths that can give privileges, except for homes and programs.
+func watched(platform plan.Platform) []watchedPaths {
+	return append([]watchedPaths{
+		{"PAM", []string{platform.PAM.ModuleDir, platform.PAM.ProfileDir}},
+		{"root's hook", platform.Packages.HookDirs},
+	}, watchedEverywhere...)
+}
+
+var watchedEverywhere = []watchedPaths{
 	{"sudo rules", []string{"/etc/sudoers", "/etc/sudoers.d", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf",
 		"/run/pim-ssh/sudoers.d", "/etc/doas.conf", "/etc/doas.d"}},
 	{"polkit", []string{"/etc/polkit-1", "/usr/share/polkit-1/rules.d", "/usr/share/polkit-1/actions",
 		"/usr/local/share/polkit-1", "/run/polkit-1/rules.d"}},
 	{"ssh", []string{"/etc/ssh", "/etc/hosts.equiv"}},
-	{"PAM", []string{"/etc/pam.d", "/etc/pam.conf", "/etc/security", "/usr/lib/security", "/usr/lib/*/security",
-		"/lib/security", "/usr/share/pam-configs"}},
+	{"PAM", []string{"/etc/pam.d", "/etc/pam.conf", "/etc/security", "/usr/lib/security", "/lib/security"}},
 	{"names", []string{"/etc/nsswitch.conf", "/etc/userdb"}},
 	{"loader", []string{"/etc/ld.so.preload", "/etc/ld.so.conf", "/etc/ld.so.conf.d"}},
 	{"cron", []string{"/etc/crontab", "/etc/anacrontab", "/etc/cron.d", "/etc/cron.hourly", "/etc/cron.daily",
@@ -29,7 +42,7 @@ var watched = []struct {
 		"/etc/udev", "/etc/binfmt.d", "/etc/tmpfiles.d",
 		"/etc/initramfs-tools", "/etc/kernel", "/etc/default", "/proc/sys/kernel/core_pattern",
 		"/proc/sys/kernel/modprobe", "/proc/sys/fs/binfmt_misc"}},
-	{"root's hook", []string{"/etc/apt", "/etc/dpkg", "/etc/logrotate.conf", "/etc/logrotate.d", "/etc/network",
+	{"root's hook", []string{"/etc/logrotate.conf", "/etc/logrotate.d", "/etc/network",
 		"/etc/dhcp", "/etc/ppp", "/etc/NetworkManager",
 		"/etc/networkd-dispatcher", "/etc/dbus-1", "/usr/share/dbus-1/system-services",
 		"/etc/letsencrypt/renewal-hooks", "/etc/pim-ssh", "/var/lib/pim-ssh/enforcing"}},

@@ -139,9 +139,9 @@ func capabilityOf(path string) string {
 	return fmt.Sprintf("%x", value[:n])
 }
 
-// packageFiles returns the files that belong to a package, by dpkg's lists.
+// packageFiles returns the files that belong to a package, by the package tool's lists.
 func (m Machine) packageFiles() (map[string]bool, error) {
-	lists, err := filepath.Glob(m.path("/var/lib/dpkg/info/*.list"))
+	lists, err := filepath.Glob(m.path(m.Platform.Packages.FileLists))
 	if err != nil || len(lists) == 0 {
 		return nil, errors.Join(err, errors.New("no lists of packages' files"))
 	}

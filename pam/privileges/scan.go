@@ -15,6 +15,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // scan collects the entries of one snapshot.
@@ -207,7 +209,7 @@ func unixMode(m fs.FileMode) uint32 {
 }
 
 // homes adds the keys of every account, and the shell start files of privileged accounts.
-func (l *scan) homes(ctx context.Context, accounts []Account) {
+func (l *scan) homes(ctx context.Context, accounts []system.Account) {
 	seen := map[string]bool{}
 	for _, a := range accounts {
 		if !strings.HasPrefix(a.Home, "/") || a.Home == "/" {

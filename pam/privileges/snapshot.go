@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"pim-ssh/pam/plan"
 )
 
 // Machine is the machine that is read. Root is "/" except in tests. All fields are required.
@@ -16,8 +18,7 @@ type Machine struct {
 	GrantOnly []string // accounts that only a grant opens: their shell start files are watched too
 	Now       func() time.Time
 	Limits    Limits
-	// Run runs one of the machine's tools with input and returns its output.
-	Run func(ctx context.Context, input []byte, tool string, args ...string) ([]byte, error)
+	Platform  plan.Platform
 }
 
 // Limits limit one scan.
@@ -67,7 +68,7 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	l.accounts()
-	for _, w := range watched {
+	for _, w := range watched(m.Platform) {
 		for _, path := range w.paths {
 			l.paths(ctx, w.kind, path, m.Limits.Files)
 		}

@@ -1,22 +1,22 @@
 package privileges
 
 import (
-	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/pam/plan"
 )
 
 // testMachine is a small machine in a directory.
 func testMachine(t *testing.T) Machine {
 	t.Helper()
 	m := Machine{Root: t.TempDir(), GrantOnly: []string{"postgres"}, Now: time.Now, Limits: DefaultLimits(),
-		Run: runTool}
+		Platform: plan.Debian()}
 	for path, text := range map[string]string{
 		"/etc/passwd": "root:x:0:0:root:/root:/bin/bash\npostgres:x:110:110::/home/postgres:/bin/bash\n" +
 			"alice:x:1000:1000::/home/alice:/bin/bash\n",
@@ -53,12 +53,6 @@ func writeFile(t *testing.T, m Machine, path, text string, mode os.FileMode) {
 	if err := os.Chmod(m.path(path), mode); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func runTool(ctx context.Context, input []byte, name string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Stdin = strings.NewReader(string(input))
-	return cmd.Output()
 }
 
 func takeSnapshot(t *testing.T, m Machine) Snapshot {

@@ -16,6 +16,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/pam/inventory"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
 )
 
 // StandingPrivilege is one privilege that needs no grant.
@@ -47,7 +50,7 @@ type collector struct {
 	Machine
 	Configuration
 	items      []StandingPrivilege
-	accounts   []Account
+	accounts   []system.Account
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
 }
@@ -81,10 +84,10 @@ func (n *collector) add(i StandingPrivilege) {
 	n.items = append(n.items, i)
 }
 
-func (n *collector) account(name string) (Account, bool) {
-	i := slices.IndexFunc(n.accounts, func(a Account) bool { return a.Name == name })
+func (n *collector) account(name string) (system.Account, bool) {
+	i := slices.IndexFunc(n.accounts, func(a system.Account) bool { return a.Name == name })
 	if i < 0 {
-		return Account{}, false
+		return system.Account{}, false
 	}
 	return n.accounts[i], true
 }
@@ -217,7 +220,7 @@ func (n *collector) addKeysAndPasswords(ctx context.Context) {
 }
 
 // addKeys adds the keys that sshd accepts for the account.
-func (n *collector) addKeys(ctx context.Context, a Account, by string) {
+func (n *collector) addKeys(ctx context.Context, a system.Account, by string) {
 	n.eachKey(ctx, a, func(key ssh.PublicKey, line inventory.Key, changed time.Time) {
 		detail := fmt.Sprintf("%s %s %s, in %s; %s", key.Type(), ssh.FingerprintSHA256(key), line.Comment,
 			line.File, by)
@@ -225,7 +228,7 @@ func (n *collector) addKeys(ctx context.Context, a Account, by string) {
 	})
 }
 
-func (n *collector) eachKey(ctx context.Context, a Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
+func (n *collector) eachKey(ctx context.Context, a system.Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
 	files, err := n.keyFiles(ctx, a)
 	if err != nil {
 		n.failed = append(n.failed, err)
@@ -265,31 +268,25 @@ func (n *collector) text(path string) ([]byte, fs.FileInfo, error) {
 }
 
 // keyFiles asks sshd where an account's keys are. Without sshd no key opens anything.
-func (n *collector) keyFiles(ctx context.Context, a Account) ([]string, error) {
+func (n *collector) keyFiles(ctx context.Context, a system.Account) ([]string, error) {
 	if _, err := os.Stat(n.path("/etc/ssh/sshd_config")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	out, err := n.Run(ctx, nil, "sshd", "-f", n.path("/etc/ssh/sshd_config"), "-T", "-C", "user="+a.Name+
-		",host=localhost,addr=127.0.0.1,laddr=127.0.0.1,lport=22")
+	server := sshd.Server{SSH: n.Platform.SSH, Args: []string{"-f", n.path(plan.SSHDConfig)}}
+	settings, err := server.Settings(ctx, a.Name, sshd.Local())
 	if err != nil {
 		return nil, fmt.Errorf("keys of %s: %w", a.Name, err)
 	}
 	var files []string
-	for line := range strings.Lines(string(out)) {
-		words := strings.Fields(line)
-		if len(words) < 2 || words[0] != "authorizedkeysfile" {
+	for _, pattern := range strings.Fields(settings.Get("AuthorizedKeysFile")) {
+		if pattern == "none" {
 			continue
 		}
-		for _, pattern := range words[1:] {
-			if pattern == "none" {
-				continue
-			}
-			path := strings.NewReplacer("%%", "%", "%h", a.Home, "%u", a.Name, "%U", fmt.Sprint(a.UID)).Replace(pattern)
-			if !filepath.IsAbs(path) {
-				path = filepath.Join(a.Home, path)
-			}
-			files = append(files, path)
+		path := strings.NewReplacer("%%", "%", "%h", a.Home, "%u", a.Name, "%U", fmt.Sprint(a.UID)).Replace(pattern)
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(a.Home, path)
 		}
+		files = append(files, path)
 	}
 	return files, nil
 }
@@ -313,7 +310,7 @@ func (n *collector) addUnpackaged(p Snapshot) {
 }
 
 // lastUsed returns when an account last logged in (by lastlog) or last used sudo in this boot (by sudo's timestamps).
-func (n *collector) lastUsed(a Account) time.Time {
+func (n *collector) lastUsed(a system.Account) time.Time {
 	var last time.Time
 	if info, err := os.Stat(n.path("/run/sudo/ts/" + a.Name)); err == nil {
 		last = info.ModTime()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 // Rule is one sudo rule as cvtsudoers reads it, with the file that has it.
@@ -111,7 +112,7 @@ func (m Machine) Rules(ctx context.Context) ([]Rule, error) {
 		// A marker rule before each file: cvtsudoers keeps the order of rules but not their files.
 		fmt.Fprintf(&text, "%s%d ALL=(root) /bin/true\n%s", fileMarker, i, f.text)
 	}
-	out, err := m.Run(ctx, text.Bytes(), "cvtsudoers", "-c", "/dev/null", "-e", "-f", "json", "-")
+	out, err := system.Run(ctx, text.Bytes(), m.Platform.Sudo.Cvtsudoers, "-c", "/dev/null", "-e", "-f", "json", "-")
 	if err != nil {
 		return nil, fmt.Errorf("cvtsudoers: %w", err)
 	}

@@ -51,7 +51,7 @@ func (l Log) Take() (text []byte, lost int64, err error) {
 		return nil, 0, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, 0, fmt.Errorf("%s is not a file", l.Path)
+		return nil, 0, fmt.Errorf("sudo's log %s is not a regular file", l.Path)
 	}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err != nil {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
@@ -124,7 +124,7 @@ func ParseLog(text []byte) ([]LogEntry, error) {
 		case token.Kind() == '{', token.Kind() == '}':
 			continue
 		case token.Kind() != '"' || d.StackDepth() != 1:
-			return entries, fmt.Errorf("sudo's log: %s where an entry's kind should be", token)
+			return entries, fmt.Errorf("sudo's log has %s where the name of an event should be", token)
 		}
 		kind := token.String()
 		var e jsonEntry

@@ -66,7 +66,7 @@ func (r Rule) check() error {
 	_, errCommand := policy.ParseCommand(string(r.Command))
 	_, errTime := time.Parse("20060102150405Z", r.NotAfter)
 	if err := errors.Join(errAccount, errAs, errCommand, errTime); err != nil {
-		return fmt.Errorf("sudo rule: %w", err)
+		return fmt.Errorf("invalid sudo rule: %w", err)
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func readBack(data []byte, log string) ([]Rule, error) {
 		}}
 	}
 	if !slices.EqualFunc(file.Defaults, want, func(a, b Defaults) bool { return reflect.DeepEqual(a, b) }) {
-		return nil, fmt.Errorf("reads with the defaults %+v", file.Defaults)
+		return nil, fmt.Errorf("unexpected Defaults %+v", file.Defaults)
 	}
 	return rules, nil
 }
@@ -107,7 +107,7 @@ func (s Spec) rule() (r Rule, err error) {
 		return r, err
 	}
 	if host != "ALL" || len(s.Commands) != 1 || s.Commands[0].Groups != nil {
-		return r, fmt.Errorf("reads as %+v", s)
+		return r, fmt.Errorf("unexpected rule %+v", s)
 	}
 	c := s.Commands[0]
 	as, errAs := single(c.Users, "username")
@@ -119,7 +119,7 @@ func (s Spec) rule() (r Rule, err error) {
 	if path, bare := strings.CutSuffix(command, ` ""`); bare {
 		r.Command = policy.Command(path)
 	} else if r.Command != policy.All && !strings.Contains(command, " ") {
-		return r, fmt.Errorf("%q reads as any arguments at all", command)
+		return r, fmt.Errorf("%q would allow any arguments", command)
 	}
 	r.NotAfter, err = notAfterOf(c.Options, r.Command == policy.All)
 	return r, err
@@ -132,7 +132,7 @@ func single(items []Item, kind string) (string, error) {
 			return value, nil
 		}
 	}
-	return "", fmt.Errorf("reads as %v, not as one %s", items, kind)
+	return "", fmt.Errorf("got %v, want one %s", items, kind)
 }
 
 // notAfterOf returns the end of a command. It refuses options other than those of our rules: an end, no password, and
@@ -151,40 +151,41 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 			password = value != false
 		case "setenv":
 			if value != all {
-				return "", errors.New("reads with another environment than was meant")
+				return "", errors.New("unexpected value of the option setenv")
 			}
 		default:
-			return "", fmt.Errorf("reads with the option %s, which was not meant", name)
+			return "", fmt.Errorf("unexpected option %s", name)
 		}
 	}
 	if password {
-		return "", errors.New("reads as asking for a password")
+		return "", errors.New("the rule would ask for a password")
 	}
 	return notAfter, nil
 }
 
 // Tools are the programs that read sudoers, and the log that sudo writes: absolute paths without special characters.
 type Tools struct {
-	Visudo     string // /usr/sbin/visudo
-	Cvtsudoers string // /usr/bin/cvtsudoers
+	Visudo     string
+	Cvtsudoers string
 	Log        string // where sudo logs what runs under a grant, on a persistent disk; empty: sudo logs nothing there
 }
 
 // verify has sudo's own parsers read the text, and compares the result with the intended rules.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
-	if _, err := (system.Runner{Stdin: text, Timeout: system.AgentTimeout}).Run(ctx, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
+	runner := system.Runner{Stdin: text, Timeout: system.AgentTimeout}
+	if _, err := runner.Run(ctx, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
 		return err
 	}
-	parsed, err := (system.Runner{Stdin: text, Timeout: system.AgentTimeout}).Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
+	parsed, err := runner.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err
 	}
 	got, err := readBack(parsed, t.Log)
 	if err != nil {
-		return fmt.Errorf("%s: %w", t.Cvtsudoers, err)
+		return fmt.Errorf("%s reads our rules back differently: %w", t.Cvtsudoers, err)
 	}
 	if !slices.Equal(got, want) {
-		return fmt.Errorf("%s understands %v, meant was %v", t.Cvtsudoers, got, want)
+		return fmt.Errorf("%s reads our rules back as %v, want %v", t.Cvtsudoers, got, want)
 	}
 	return nil
 }
@@ -207,7 +208,7 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 		text = append([]byte(logDefaults(g.SudoCaller(), t.Log)), text...)
 	}
 	if err := t.verify(ctx, text, rules); err != nil {
-		return fmt.Errorf("sudoers of %s: %w", g.ID, err)
+		return fmt.Errorf("cannot write the sudo rules of %s: %w", g.ID, err)
 	}
 	return atomicfile.Write(dir+"/"+g.Stem.SudoersFile(), text, sudoersMode)
 }

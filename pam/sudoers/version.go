@@ -17,7 +17,7 @@ var oldestSudo = [3]int{1, 9, 13}
 var sudoVersion = regexp.MustCompile(`^visudo version (\d{1,3})\.(\d{1,3})(?:\.(\d{1,3}))?`)
 
 // ErrVersionUnknown means that visudo does not run, for example during an upgrade.
-var ErrVersionUnknown = errors.New("the version of sudo is not known")
+var ErrVersionUnknown = errors.New("cannot read the version of sudo")
 
 // CheckVersion returns an error if this machine's sudo is too old. It asks visudo, which comes from the same build:
 // sudo itself does not start in a process that, like ours, may not change its uid.
@@ -41,7 +41,7 @@ func checkVersion(output string) error {
 			return nil
 		}
 		if got < floor {
-			return fmt.Errorf("sudo is %s, at least %d.%d.%d is needed: apt-get install sudo",
+			return fmt.Errorf("sudo is %s, at least %d.%d.%d is needed",
 				m[0][len("visudo version "):], oldestSudo[0], oldestSudo[1], oldestSudo[2])
 		}
 	}

@@ -41,7 +41,7 @@ type Cgroup struct {
 // FindCgroup finds a unit's control group ("/system.slice/x.service", as systemd names it).
 func FindCgroup(trees []Hierarchy, group string) (Cgroup, error) {
 	if !filepath.IsAbs(group) || filepath.Clean(group) != group || group == "/" {
-		return Cgroup{}, fmt.Errorf("control group %q is not a unit's", group)
+		return Cgroup{}, fmt.Errorf("%q is not the cgroup of a unit", group)
 	}
 	var c Cgroup
 	for _, tree := range trees {
@@ -51,7 +51,7 @@ func FindCgroup(trees []Hierarchy, group string) (Cgroup, error) {
 		}
 	}
 	if len(c.Dirs) == 0 {
-		return Cgroup{}, fmt.Errorf("control group %s is in no hierarchy", group)
+		return Cgroup{}, fmt.Errorf("cgroup %s does not exist", group)
 	}
 	return c, nil
 }
@@ -119,7 +119,7 @@ func (o *OpenCgroup) Add(pid int) error {
 	var buffer [4096]byte
 	for i, fd := range o.fds {
 		if _, err := unix.Write(fd, strconv.AppendInt(buffer[:0], int64(pid), 10)); err != nil {
-			return fmt.Errorf("process %d to %s: %w", pid, o.cgroup.Dirs[i], err)
+			return fmt.Errorf("cannot move process %d to %s: %w", pid, o.cgroup.Dirs[i], err)
 		}
 		n, err := unix.Pread(fd, buffer[:], 0)
 		if err != nil {
@@ -240,7 +240,7 @@ func (c Cgroup) Kill(ctx context.Context) error {
 		c.Signal(pids, unix.SIGKILL)
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d processes of %s did not die: %w", len(pids), c.Dirs[0], ctx.Err())
+			return fmt.Errorf("%d processes of %s still run after SIGKILL: %w", len(pids), c.Dirs[0], ctx.Err())
 		case <-time.After(2 * time.Millisecond):
 		}
 	}

@@ -1,9 +1,9 @@
-// Package system reads and moves processes of this machine: which process is at the other end of a socket, when a
-// process started, and which cgroup it is in.
+// Package system is how the agent acts on its machine: processes, cgroups, the systemd units and timers of grants,
+// accounts, and other programs.
 //
-// The kernel reuses pids, so a process is identified by its pid and start time, and after every step that used only
-// the pid the package checks the process's pidfd. It never decides anything about grants and imports no other package
-// of the project.
+// It decides nothing about grants. The kernel reuses pids, so a process is identified by its pid and start time, and
+// after every step that used only the pid the package checks the process's pidfd.
 //
-// Read cgroup.go first, then peer.go and stat.go.
+// Read systemd.go and windowend.go first (how a window ends without us), then cgroup.go and peer.go. tool.go runs every
+// other program on a host, and passwd.go reads its accounts.
 package system

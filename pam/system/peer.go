@@ -33,7 +33,7 @@ func SocketPeer(fd int) (*Peer, error) {
 		return nil, err
 	}
 	if cred.Pid <= 0 {
-		return nil, errors.New("no pid: the caller lives in another pid namespace")
+		return nil, errors.New("the caller has no pid here, because it is in another pid namespace")
 	}
 	pidfd, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEERPIDFD)
 	if err != nil { // Linux before 6.5
@@ -79,7 +79,7 @@ func (p *Peer) Process() (Process, error) {
 // no other process. Callers check this after everything that they read or did by the pid.
 func (p *Peer) CheckAlive() error {
 	if err := unix.PidfdSendSignal(p.Pidfd, 0, nil, 0); err != nil {
-		return fmt.Errorf("process %d is gone: %w", p.PID, err)
+		return fmt.Errorf("process %d has exited: %w", p.PID, err)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func ParseRealUID(pid int, status []byte) (uint32, error) {
 		uid, err := strconv.ParseUint(fields[1], 10, 32)
 		return uint32(uid), err
 	}
-	return 0, fmt.Errorf("process %d: no Uid in its status", pid)
+	return 0, fmt.Errorf("/proc/%d/status has no Uid line", pid)
 }
 
 // Cmdline returns the first 4 KiB of the process's arguments, each followed by a NUL; "" if it is gone.

@@ -39,7 +39,7 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	fields := strings.Fields(string(data[end+1:]))
 	const state = 3 // the first field behind the name, as proc(5) counts them
 	if open < 0 || end < open || len(fields) <= 22-state {
-		return Stat{}, fmt.Errorf("process %d: its stat is cut short", pid)
+		return Stat{}, fmt.Errorf("/proc/%d/stat is truncated", pid)
 	}
 	s := Stat{Process: Process{PID: pid}, Name: string(data[open+1 : end])}
 	var errs [4]error
@@ -50,7 +50,7 @@ func ParseStat(pid int, data []byte) (Stat, error) {
 	s.Start, errs[3] = strconv.ParseUint(fields[22-state], 10, 64)
 	for _, err := range errs {
 		if err != nil {
-			return Stat{}, fmt.Errorf("process %d: %w", pid, err)
+			return Stat{}, fmt.Errorf("/proc/%d/stat: %w", pid, err)
 		}
 	}
 	return s, nil

@@ -35,12 +35,19 @@ type Window struct {
 type Systemd struct {
 	Hierarchies []Hierarchy
 	Monotonic   func() time.Duration // CLOCK_MONOTONIC, which timers count
-	Sleep       string               // /usr/bin/sleep
-	Systemctl   string               // /usr/bin/systemctl
-	Rm          string               // /usr/bin/rm
+
+	Sleep, Systemctl, Rm string // the absolute paths of these programs
 }
 
 const timeout = 5 * time.Second
+
+func connect(ctx context.Context) (*sd.Conn, error) {
+	c, err := sd.NewSystemdConnectionContext(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot connect to systemd: %w", err)
+	}
+	return c, nil
+}
 
 func property(name string, value any) sd.Property {
 	return sd.Property{Name: name, Value: dbus.MakeVariant(value)}
@@ -53,9 +60,9 @@ func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 func (s Systemd) Open(ctx context.Context, w Window) (Cgroup, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, err := sd.NewSystemdConnectionContext(ctx)
+	c, err := connect(ctx)
 	if err != nil {
-		return Cgroup{}, fmt.Errorf("systemd: %w", err)
+		return Cgroup{}, err
 	}
 	defer c.Close()
 	if err := s.startUnit(ctx, c, w); err != nil {
@@ -105,11 +112,9 @@ func (s Systemd) checkUnit(ctx context.Context, c *sd.Conn, w Window) (Cgroup, e
 		return Cgroup{}, fmt.Errorf("%s: %w", unit, err)
 	}
 	if state != "active" || got["KillMode"] != "control-group" || got["TimeoutStopUSec"] != micro(time.Second) ||
-		got["Delegate"] != true ||
-		got["SendSIGKILL"] != true {
-		return Cgroup{}, fmt.Errorf("%s is %s, KillMode %v, TimeoutStopUSec %v, Delegate %v: a drop-in changes it",
-			unit, state, got["KillMode"],
-			got["TimeoutStopUSec"], got["Delegate"])
+		got["Delegate"] != true || got["SendSIGKILL"] != true {
+		return Cgroup{}, fmt.Errorf("%s differs from what we started (%s, KillMode %v, TimeoutStopUSec %v, Delegate %v, SendSIGKILL %v); look for a drop-in: systemctl cat %[1]s",
+			unit, state, got["KillMode"], got["TimeoutStopUSec"], got["Delegate"], got["SendSIGKILL"])
 	}
 	group, _ := got["ControlGroup"].(string)
 	cgroup, err := FindCgroup(s.Hierarchies, group)
@@ -130,14 +135,14 @@ func (s Systemd) Close(ctx context.Context, stem broker.Stem) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	// First through the cgroup: PID 1 may be busy for seconds with a daemon-reload, or not answer at all.
-	if cgroup, stands := s.Cgroup(stem); stands {
+	if cgroup, exists := s.Cgroup(stem); exists {
 		if err := cgroup.Kill(ctx); err != nil {
 			return err
 		}
 	}
-	c, err := sd.NewSystemdConnectionContext(ctx)
+	c, err := connect(ctx)
 	if err != nil {
-		return fmt.Errorf("systemd: %w", err)
+		return err
 	}
 	defer c.Close()
 	if err := s.killUnit(ctx, c, stem.Unit()); err != nil {
@@ -181,14 +186,14 @@ func (s Systemd) killUnit(ctx context.Context, c *sd.Conn, unit string) error {
 func (s Systemd) Stems(ctx context.Context) ([]broker.Stem, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c, err := sd.NewSystemdConnectionContext(ctx)
+	c, err := connect(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("systemd: %w", err)
+		return nil, err
 	}
 	defer c.Close()
 	units, err := c.ListUnitsByPatternsContext(ctx, nil, []string{"pim-g-*"})
 	if err != nil {
-		return nil, fmt.Errorf("systemd: %w", err)
+		return nil, fmt.Errorf("cannot list the units of grants: %w", err)
 	}
 	var stems []broker.Stem
 	for _, u := range units {
@@ -242,10 +247,10 @@ func waitForJob(ctx context.Context, unit string, done <-chan string) error {
 	select {
 	case result := <-done:
 		if result != "done" {
-			return fmt.Errorf("%s: systemd's job ended as %s", unit, result)
+			return fmt.Errorf("systemd's job for %s ended with %q; see: systemctl status %[1]s", unit, result)
 		}
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%s: %w", unit, ctx.Err())
+		return fmt.Errorf("systemd did not finish its job for %s: %w", unit, ctx.Err())
 	}
 }

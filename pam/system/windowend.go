@@ -116,16 +116,15 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w Window) 
 	stopwatch, _ := got["NextElapseUSecMonotonic"].(uint64)
 	if state != "active" || got["Unit"] != service || got["NextElapseUSecRealtime"] != uint64(w.Until)*1e6 ||
 		stopwatch == 0 || stopwatch > latest {
-		return fmt.Errorf("%s is %s, starts %v at %v and after %d, want %s at %d and before %d", timer, state,
-			got["Unit"],
-			got["NextElapseUSecRealtime"], stopwatch, service, uint64(w.Until)*1e6, latest)
+		return fmt.Errorf("%s is not armed as we asked: it is %s and starts %v at realtime %v and monotonic %d; want %s at %d and by %d",
+			timer, state, got["Unit"], got["NextElapseUSecRealtime"], stopwatch, service, uint64(w.Until)*1e6, latest)
 	}
 	runs, err := c.GetUnitTypePropertiesContext(ctx, service, "Service")
 	if err != nil {
 		return fmt.Errorf("%s: %w", service, err)
 	}
 	if lines := execLines(runs["ExecStart"]); !slices.EqualFunc(lines, s.commands(w), slices.Equal) {
-		return fmt.Errorf("%s runs %q", service, lines)
+		return fmt.Errorf("%s does not run the commands that we asked for, but %q", service, lines)
 	}
 	return nil
 }

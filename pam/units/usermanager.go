@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"pim-ssh/pam/privileges"
+	"pim-ssh/broker/text"
 )
 
 // LingerDir has an empty file for each account whose user manager starts at boot.
@@ -81,7 +81,7 @@ func runningServices(cgroup string) []string {
 		case strings.HasSuffix(d.Name(), ".slice"):
 			return nil
 		case !strings.HasSuffix(d.Name(), ".socket") && isPopulated(dir):
-			found = append(found, privileges.Printable(d.Name()))
+			found = append(found, text.Printable(d.Name()))
 		}
 		return fs.SkipDir
 	})

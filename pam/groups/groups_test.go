@@ -1,0 +1,169 @@
+package groups
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+const groupFile = "root:x:0:\nwww:x:61133:\ndocker:x:61135:\nhelpers:x:61135:\nheaven:x:0:\nstaff:x:61136:alice\n"
+
+const aliceUID = 61501
+
+func write(t *testing.T, path, text string, mode os.FileMode) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), mode); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newMachine returns memberships in a directory, with a name service that follows userdb files as nss-systemd does.
+func newMachine(t *testing.T) *Records {
+	t.Helper()
+	dir := t.TempDir()
+	n := NameService{Getent: dir + "/getent", ID: dir + "/id", Switch: dir + "/nsswitch.conf", Cache: dir + "/nscd",
+		Records: dir + "/userdb"}
+	write(t, dir+"/group", groupFile, 0o644)
+	write(t, n.Switch, "passwd: files systemd\ngroup:\tfiles systemd # by hand\n", 0o644)
+	write(t, n.Getent, "#!/bin/sh\ngrep \"^$2:\" "+dir+"/group\n", 0o755)
+	write(t, n.ID, fmt.Sprintf(`#!/bin/sh
+while IFS=: read -r name _ gid users; do
+	case ,$users, in *,"$3",*) echo "$gid" ;; esac
+	[ -f "%s/$3:$name.membership" ] && echo "$gid"
+done <%s/group
+true
+`, n.Records, dir), 0o755)
+	r := &Records{RunDir: dir, Names: n, Log: slog.New(slog.DiscardHandler),
+		Lookup:   func(statement.Account) (uint32, error) { return aliceUID, nil },
+		IsShared: func(account statement.Account) bool { return account == "postgres" }}
+	if err := r.Prepare(); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// members lists the userdb files as ACCOUNT:GROUP.
+func members(r *Records) string {
+	files, _ := filepath.Glob(r.Names.Records + "/*")
+	return strings.NewReplacer(r.Names.Records+"/", "", ".membership", "").Replace(strings.Join(files, " "))
+}
+
+func TestGroupsThatAHostRefuses(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		groups         []policy.UnixGroup
+		account        statement.Account
+		rootEquivalent bool
+		spoil          func(NameService) error
+		want, given    string
+	}{
+		"a group that is missing":          {groups: []policy.UnixGroup{"gone", "www"}, want: "there is no group gone here", given: "alice:www"},
+		"gid 0 by another name":            {groups: []policy.UnixGroup{"heaven", "www"}, want: "heaven equals root here", given: "alice:www"},
+		"docker's gid by another name":     {groups: []policy.UnixGroup{"helpers"}, want: "it has the gid of docker"},
+		"one that equals root, as meant":   {groups: []policy.UnixGroup{"docker"}, rootEquivalent: true, given: "alice:docker"},
+		"one that the account has already": {groups: []policy.UnixGroup{"staff", "www"}, want: "gpasswd --delete alice staff", given: "alice:www"},
+		"a shared account":                 {account: "postgres", want: "is shared through a role"},
+		"a name service without systemd": {want: "install nss-systemd",
+			spoil: func(n NameService) error { return os.WriteFile(n.Switch, []byte("group: files\n"), 0) }},
+		"another line for initgroups": {want: "initgroups: files", spoil: func(n NameService) error {
+			return os.WriteFile(n.Switch, []byte("group: files systemd\ninitgroups: files\n"), 0)
+		}},
+		"a name service that ignores userdb": {want: "ignores the userdb file", given: "alice:www", // the caller removes it
+			spoil: func(n NameService) error { return os.WriteFile(n.ID, []byte("#!/bin/sh\n"), 0) }},
+		"a cache that would remember": {want: "systemctl disable --now nscd",
+			spoil: func(n NameService) error { return os.WriteFile(n.Cache, nil, 0o600) }},
+		"a directory that others can write": {want: "only root can write",
+			spoil: func(n NameService) error { return errors.Join(os.Mkdir(n.Records, 0o777), os.Chmod(n.Records, 0o777)) }},
+		"a link in the directory's place": {want: "only root can write",
+			spoil: func(n NameService) error { return os.Symlink(t.TempDir(), n.Records) }},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			r := newMachine(t)
+			if c.spoil != nil {
+				if err := c.spoil(r.Names); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if c.groups == nil {
+				c.groups = []policy.UnixGroup{"www"}
+			}
+			m, err := r.Resolve(t.Context(), broker.Grant{Account: cmp.Or(c.account, "alice"), Groups: c.groups,
+				RootEquivalent: c.rootEquivalent})
+			if len(m.Groups) > 0 {
+				err = errors.Join(err, r.Add(t.Context(), "one", m))
+			}
+			if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) || members(r) != c.given {
+				t.Errorf("%v, members %q; want %q, members %q", err, members(r), c.want, c.given)
+			}
+		})
+	}
+}
+
+var www = Membership{Account: "alice", UID: aliceUID, Groups: []Group{{"www", 61133}}}
+
+func TestMembershipEndsWithItsLastGrant(t *testing.T) {
+	r := newMachine(t)
+	if err := errors.Join(r.Add(t.Context(), "one", www), r.Add(t.Context(), "two", www)); err != nil {
+		t.Fatal(err)
+	}
+	if err := Run(t.Context(), r.RemoveCommand("one", www)); err != nil || members(r) != "alice:www" {
+		t.Errorf("after the first: %q, %v", members(r), err)
+	}
+	if err := Run(t.Context(), r.RemoveCommand("two", www)); err != nil || members(r) != "" {
+		t.Errorf("after the last: %q, %v", members(r), err)
+	}
+}
+
+// The file behind a link in the place of a userdb file stays as it is.
+func TestLinkInPlaceOfAUserDBFileIsReplaced(t *testing.T) {
+	r := newMachine(t)
+	other := filepath.Join(t.TempDir(), "other")
+	write(t, other, "theirs", 0o600)
+	if err := errors.Join(os.Mkdir(r.Names.Records, 0o755), os.Symlink(other, r.Names.userDBFile("alice", "www"))); err != nil {
+		t.Fatal(err)
+	}
+	if r.RecordsExist(www) {
+		t.Error("a link counts as our file")
+	}
+	err := r.Add(t.Context(), "one", www)
+	if text, _ := os.ReadFile(other); err != nil || string(text) != "theirs" || !r.RecordsExist(www) {
+		t.Errorf("%q, %v", text, err)
+	}
+}
+
+// The command of the timers kills every process of the account with the group, and no other process.
+func TestKillCommandKillsOnlyProcessesWithTheGroup(t *testing.T) {
+	start := func(uid uint32, groups ...uint32) *exec.Cmd {
+		cmd := exec.Command("sleep", "600")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid, Groups: groups}}
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		return cmd
+	}
+	want := map[*exec.Cmd]syscall.Signal{start(aliceUID, 61132, 61133): syscall.SIGKILL,
+		start(aliceUID+1, 61133): syscall.SIGTERM, start(aliceUID, 6113, 611330): syscall.SIGTERM}
+	command := newMachine(t).KillCommand(www)
+	if _, err := system.Run(t.Context(), nil, command[0], command[1:]...); err != nil {
+		t.Fatal(err)
+	}
+	for cmd, signal := range want {
+		_ = cmd.Process.Signal(syscall.SIGTERM) // ends those that were spared
+		_ = cmd.Wait()
+		if got := cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != signal {
+			t.Errorf("%+v ended by %v, want %v", cmd.SysProcAttr.Credential, got, signal)
+		}
+	}
+}

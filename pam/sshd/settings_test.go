@@ -1,0 +1,42 @@
+package sshd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestSettingsTakeKeywordsInAnyCase(t *testing.T) {
+	s := ParseSettings("UsePAM yes\nhostkey /a\nHostKey /B\n\nforcecommand /bin/x  -y\nPermitRootLogin without-password\n")
+	if s.Get("usepam") != "yes" || s.Get("HOSTKEY") != "/a" || !slices.Equal(s.All("HostKey"), []string{"/a", "/B"}) ||
+		s.Get("ForceCommand") != "/bin/x  -y" || s.Get("Missing") != "" {
+		t.Errorf("%q", s)
+	}
+	if !SameValue(s.Get("PermitRootLogin"), "prohibit-password") || !SameValue("", "none") || SameValue("", "no") {
+		t.Error("values are not compared as sshd prints them")
+	}
+}
+
+// No line is lost, and the case of a keyword changes nothing.
+func FuzzParseSettings(f *testing.F) {
+	f.Add("port 22\nAllowUsers a\nallowusers b c\n\n \nbare\r\n")
+	f.Fuzz(func(t *testing.T, output string) {
+		settings, values := ParseSettings(output), 0
+		for _, all := range settings {
+			values += len(all)
+		}
+		for line := range strings.Lines(output) {
+			keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+			if keyword == "" {
+				continue
+			}
+			values--
+			if !slices.Contains(settings.All(keyword), value) || !slices.Contains(settings[strings.ToLower(keyword)], value) {
+				t.Errorf("%q is missing from %q", line, settings)
+			}
+		}
+		if values != 0 {
+			t.Errorf("%d values come from no line", values)
+		}
+	})
+}

@@ -1,0 +1,153 @@
+package system
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// newCgroup makes a real cgroup, and removes it with its sessions after the test.
+func newCgroup(t *testing.T) Cgroup {
+	t.Helper()
+	trees, err := Hierarchies("/sys/fs/cgroup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var c Cgroup
+	for _, tree := range trees {
+		c.Dirs = append(c.Dirs, fmt.Sprintf("%s/pim-test-%d-%d", tree, os.Getpid(), time.Now().UnixNano()))
+	}
+	if err := c.Make(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.Kill(context.Background()); err != nil {
+			t.Error(err)
+		}
+		for _, name := range c.SessionNames() {
+			waitFor(t, name+" removed", c.Child(name).Remove)
+		}
+		waitFor(t, "the cgroup removed", c.Remove)
+	})
+	return c
+}
+
+func waitFor(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !done(); <-time.After(2 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("timed out waiting for " + what)
+		}
+	}
+}
+
+// moveProcess moves one process into a cgroup.
+func moveProcess(p Cgroup, pid int) error {
+	s, err := p.Open()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return s.Add(pid)
+}
+
+// startShell starts a shell in the background; it ends with the test, and so does what it started.
+func startShell(t *testing.T, line string) *exec.Cmd {
+	t.Helper()
+	c := exec.Command("/bin/sh", "-c", line)
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() { _ = c.Wait(); close(done) }()
+	t.Cleanup(func() { _ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL); <-done })
+	return c
+}
+
+func TestSessionIsKilledAlone(t *testing.T) {
+	unit := newCgroup(t)
+	one, two := startShell(t, "sleep 600; true"), startShell(t, "sleep 600; true")
+	for name, c := range map[string]*exec.Cmd{"s-1": one, "s-2": two} {
+		if err := moveProcess(unit.Child(name), c.Process.Pid); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if unit.Child("s-1").Remove() {
+		t.Error("a cgroup with a process in it was removed")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := unit.Child("s-1").Kill(ctx); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, "s-1 removed", unit.Child("s-1").Remove)
+	if pids, err := unit.Child("s-2").PIDs(); err != nil || len(pids) == 0 {
+		t.Errorf("the other session went too: %v, %v", pids, err)
+	}
+}
+
+// What forks while the kill walks the tree must not survive it.
+func TestProcessesForkedDuringTheKillDie(t *testing.T) {
+	for sentence, trees := range map[string]int{"by cgroup.kill and by sweeping": 0,
+		"by sweeping the last tree alone": 1} {
+		t.Run(sentence, func(t *testing.T) {
+			unit := newCgroup(t)
+			if trees == 1 {
+				unit.Dirs = unit.Dirs[len(unit.Dirs)-1:] // on a hybrid machine: v1, which has no cgroup.kill
+			}
+			session := unit.Child("s-1")
+			forker := startShell(t, `trap "" TERM HUP; until grep -q s-1 /proc/$$/cgroup; do sleep 0.01; done # nothing is forked outside
+				while :; do (setsid sleep 600 &) ; sleep 0.005; done`)
+			if err := moveProcess(session, forker.Process.Pid); err != nil {
+				t.Fatal(err)
+			}
+			waitFor(t, "twenty processes", func() bool {
+				pids, err := session.PIDs()
+				return err == nil && len(pids) > 20
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			start := time.Now()
+			if err := unit.Kill(ctx); err != nil {
+				t.Fatal(err)
+			}
+			t.Logf("killed in %v", time.Since(start).Round(time.Millisecond))
+			if pids, err := unit.PIDs(); err != nil || len(pids) != 0 {
+				t.Errorf("alive: %v, %v", pids, err)
+			}
+			waitFor(t, "the session's cgroup stays empty", session.Remove)
+		})
+	}
+}
+
+func TestDeadProcessIsNotMoved(t *testing.T) {
+	unit := newCgroup(t)
+	c := exec.Command("/bin/true")
+	if err := c.Run(); err != nil {
+		t.Fatal(err)
+	}
+	if err := moveProcess(unit.Child("s-1"), c.Process.Pid); err == nil {
+		t.Error("a dead process was placed")
+	}
+	if err := moveProcess(Cgroup{}, 1); err == nil {
+		t.Error("a process was placed nowhere")
+	}
+}
+
+func TestFindCgroupRefusesOtherPaths(t *testing.T) {
+	trees, err := Hierarchies("/sys/fs/cgroup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, group := range []string{"", "/", "/..", "/a/../..", "system.slice/x", "/system.slice//x",
+		"/no-such-group-anywhere"} {
+		if p, err := FindCgroup(trees, group); err == nil {
+			t.Errorf("%q is %v", group, p)
+		}
+	}
+}
