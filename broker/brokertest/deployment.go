@@ -61,24 +61,32 @@ func (d *Deployment) SignPolicy(doc policy.Document, stewards ...statement.Perso
 	return d.SignPolicyWith(doc, signers...)
 }
 
-// defaultPolicy has the roles db-admin, root and web-deploy, and one broker, b1.
+// defaultPolicy makes everybody's keys, and returns Policy with them.
 func (d *Deployment) defaultPolicy() policy.Document {
-	identity, err := ssh.NewSignerFromSigner(d.BrokerKey)
-	d.must(err)
+	signers := map[string]ssh.Signer{"b1 identity": d.BrokerSigner(), "b1 ca": d.CA, "b1 log": d.LogKey}
+	for _, p := range Everybody {
+		d.PrivateKeys[p], d.Keys[p] = PrivateKey(d.T)
+		signers[string(p)] = d.Keys[p]
+	}
+	return Policy(Now(), func(name string) statement.Key { return d.keyOf(signers[name]) })
+}
+
+// Policy is the first policy of a deployment, valid for 90 days from a time. It has the people of Everybody, the roles
+// db-admin, root and web-deploy, and one broker, b1. keyOf gives the key of a person, and of "b1 identity", "b1 ca" and
+// "b1 log". Tests whose bytes must repeat call it with keys and a time of their own.
+func Policy(from statement.Time, keyOf func(name string) statement.Key) policy.Document {
 	doc := policy.Document{
-		V: 2, Kind: statement.KindPolicy, Revision: 1, Expires: Now() + 90*24*3600,
+		V: 2, Kind: statement.KindPolicy, Revision: 1, Expires: from.Add(90 * statement.Day),
 		People: map[statement.Person]policy.PersonEntry{},
 		Groups: map[policy.GroupName][]statement.Person{"approvers": {"bob", "carol", "gwen"},
 			"engineers": {"alice", "erin"}},
 		Stewards:  policy.Stewards{Threshold: 1, People: []statement.Person{"dave"}},
 		Operators: []statement.Person{"dave"}, Auditors: []statement.Person{"frank"},
-		Brokers: map[statement.BrokerName]policy.Broker{"b1": {Address: "b1:7443", Identity: d.keyOf(identity),
-			CA:  d.keyOf(d.CA),
-			Log: d.keyOf(d.LogKey)}},
+		Brokers: map[statement.BrokerName]policy.Broker{"b1": {Address: "b1:7443", Identity: keyOf("b1 identity"),
+			CA: keyOf("b1 ca"), Log: keyOf("b1 log")}},
 	}
 	for _, p := range Everybody {
-		d.PrivateKeys[p], d.Keys[p] = PrivateKey(d.T)
-		doc.People[p] = policy.PersonEntry{Keys: []statement.Key{d.keyOf(d.Keys[p])}, Account: statement.Account(p)}
+		doc.People[p] = policy.PersonEntry{Keys: []statement.Key{keyOf(string(p))}, Account: statement.Account(p)}
 	}
 	one := policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 	role := policy.Role{Longest: 4 * 3600, Default: 3600, Pending: 24 * 3600,

@@ -58,14 +58,20 @@ func (f TokenFile) File(t testing.TB) []byte {
 // Enrolment is the statement by which a host joins, with a token of dave's.
 func (d *Deployment) Enrolment(name statement.HostName, tier string, identity ssh.Signer) statement.Proof {
 	d.T.Helper()
-	once := Key(d.T)
-	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: name,
-		Labels: map[string]string{"tier": tier}, Addresses: []string{string(name)}, Key: d.keyOf(once),
-		Expires: Now() + 3600}, "dave")
-	head := d.Head(statement.KindEnrolment, "")
-	head.Host = name
-	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
-		Identity: d.keyOf(identity), HostKeys: []statement.Key{d.keyOf(identity)}}, once, identity)
+	token := d.HostTokenBy("dave", d.Keys["dave"], name, map[string]string{"tier": tier}, nil)
+	body, signers := d.DraftEnrolment(token, name, identity)
+	p, err := statement.Sign(body, signers...)
 	d.must(err)
 	return p
+}
+
+// DraftEnrolment returns what a machine signs when it enrols under a token, and the two keys that sign it.
+func (d *Deployment) DraftEnrolment(token TokenFile, name statement.HostName, identity ssh.Signer) (statement.Enrolment, []ssh.Signer) {
+	d.T.Helper()
+	once, err := ssh.NewSignerFromSigner(token.Secret)
+	d.must(err)
+	head := d.Head(statement.KindEnrolment, "")
+	head.Host = name
+	return statement.Enrolment{Head: head, Token: token.Token, MachineID: statement.HashOf([]byte(name)),
+		Identity: d.keyOf(identity), HostKeys: []statement.Key{d.keyOf(identity)}}, []ssh.Signer{once, identity}
 }

@@ -31,24 +31,12 @@ func enrolment(t *testing.T, d *brokertest.Deployment, operator statement.Person
 func enrolmentOf(t *testing.T, d *brokertest.Deployment, token brokertest.TokenFile,
 	name statement.HostName) ([]byte, []ssh.Signer) {
 	t.Helper()
-	once, err := ssh.NewSignerFromSigner(token.Secret)
+	body, signers := d.DraftEnrolment(token, name, brokertest.Key(t))
+	payload, err := statement.Encode(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	private, identity := brokertest.PrivateKey(t)
-	key, err := PublicKey(private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	head := d.Head(statement.KindEnrolment, "")
-	head.Host = name
-	payload, err := statement.Encode(statement.Enrolment{Head: head, Token: token.Token,
-		MachineID: statement.HashOf([]byte(name)),
-		Identity:  key, HostKeys: []statement.Key{key}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return payload, []ssh.Signer{once, identity}
+	return payload, signers
 }
 
 // checkEnrolment returns why a client that just joined leaves a host out.

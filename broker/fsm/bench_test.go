@@ -22,7 +22,7 @@ const askers = 1000
 func newCrowd(b *testing.B, hosts, people, roles int) *deployment {
 	b.Helper()
 	dep := &deployment{t: b, state: NewState(), now: startTime, skipDigests: true}
-	doc := labPolicy(b)
+	doc := labPolicy()
 	dep.accept(signPolicy(b, doc, "dave"))
 	for i := range people {
 		name := statement.Person(fmt.Sprintf("p%d", i))

@@ -239,7 +239,7 @@ func TestTheFirstEventNamesTheFoundingPolicy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dep := &deployment{t: t, state: NewState(), now: startTime}
-			first := dep.command(signPolicy(t, labPolicy(t), "dave"))
+			first := dep.command(signPolicy(t, labPolicy(), "dave"))
 			first.Founding = c.founding
 			if _, err := dep.apply(first); err != nil {
 				t.Fatal(err)

@@ -72,7 +72,7 @@ func TestACompromisedLeaderCannotForgeStatements(t *testing.T) {
 			})), "mallory"))
 		},
 		"by another deployment's first policy": func(dep *deployment) Command {
-			doc := labPolicy(dep.t)
+			doc := labPolicy()
 			doc.Stewards.People = []statement.Person{"mallory"}
 			return dep.command(signPolicy(dep.t, doc, "mallory"))
 		},

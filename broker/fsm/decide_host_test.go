@@ -223,7 +223,7 @@ func TestRefusedPolicies(t *testing.T) {
 			return signPolicy(dep.t, doc, "dave")
 		}, broker.Conflict, "follows a different revision", false},
 		"that is another first policy": {func(dep *deployment) statement.Proof {
-			doc := labPolicy(dep.t)
+			doc := labPolicy()
 			doc.Expires--
 			return signPolicy(dep.t, doc, "dave")
 		}, broker.Conflict, "another deployment", false},

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -52,58 +53,19 @@ var keys sync.Map // of names to signtest.Key
 
 func publicKeyOf(name string) statement.Key { return signtest.Public(key(name)) }
 
-func labPolicy(t tester) policy.Document {
-	entry := func(person statement.Person, extra ...string) policy.PersonEntry {
-		e := policy.PersonEntry{Account: statement.Account(person), Keys: []statement.Key{publicKeyOf(string(person))}}
-		for _, name := range extra {
-			e.Keys = append(e.Keys, publicKeyOf(name))
-		}
-		return e
+// labPolicy is brokertest's policy with second keys for alice and bob, and a role for each offline mode. The frozen logs
+// begin with it.
+func labPolicy() policy.Document {
+	doc := brokertest.Policy(startTime, publicKeyOf)
+	for _, name := range []statement.Person{"alice", "bob"} {
+		person := doc.People[name]
+		person.Keys = append(person.Keys, publicKeyOf(string(name)+" 2"))
+		doc.People[name] = person
 	}
-	broker := func(name string) policy.Broker {
-		return policy.Broker{Address: name + ":7443", Identity: publicKeyOf(name + " identity"),
-			CA:  publicKeyOf(name + " ca"),
-			Log: publicKeyOf(name + " log")}
-	}
-	return policy.Document{
-		V: 2, Kind: statement.KindPolicy, Revision: 1, Expires: startTime.Add(90 * statement.Day),
-		People: map[statement.Person]policy.PersonEntry{
-			"alice": entry("alice", "alice 2"), "erin": entry("erin"), "bob": entry("bob", "bob 2"),
-			"carol": entry("carol"),
-			"gwen":  entry("gwen"), "dave": entry("dave"), "frank": entry("frank"), "mallory": entry("mallory"),
-		},
-		Groups: map[policy.GroupName][]statement.Person{
-			"engineers": {"alice", "erin"}, "approvers": {"bob", "carol", "gwen"},
-		},
-		Stewards:  policy.Stewards{Threshold: 1, People: []statement.Person{"dave"}},
-		Operators: []statement.Person{"dave"}, Auditors: []statement.Person{"frank"},
-		Brokers: map[statement.BrokerName]policy.Broker{"b1": broker("b1")},
-		Roles: map[statement.RoleName]policy.Role{
-			"db-admin": {
-				Hosts:    policy.Selector{Labels: map[string]string{"tier": "db"}},
-				Accounts: []statement.Account{"postgres"},
-				Sudo: []policy.SudoRule{{As: "postgres", Commands: []policy.Command{"ALL"}},
-					{As: "root", Commands: []policy.Command{"/usr/bin/systemctl restart postgresql"}}},
-				Eligible: []policy.Name{"engineers"}, Approvals: policy.Approvals{Count: 1,
-					From: []policy.Name{"approvers"}},
-				Longest: 4 * 3600, Default: 3600, Pending: statement.Day,
-				Offline: policy.Offline{Mode: policy.OfflineGrace, Grace: 900},
-			},
-			"root": {
-				Hosts: policy.Selector{Any: true}, Accounts: []statement.Account{"root"},
-				Sudo:      []policy.SudoRule{{As: "root", Commands: []policy.Command{"ALL"}}},
-				Eligible:  []policy.Name{"alice", "bob"},
-				Approvals: policy.Approvals{Count: 2, From: []policy.Name{"approvers"}},
-				Longest:   3600, Default: 1800, Pending: 3600, Offline: policy.Offline{Mode: policy.OfflineStrict},
-			},
-			"web-deploy": {
-				Hosts:    policy.Selector{Labels: map[string]string{"tier": "web"}},
-				Accounts: []statement.Account{"deploy"},
-				Eligible: []policy.Name{"engineers"}, Approvals: policy.Approvals{None: true}, PlainKey: true,
-				Longest: 8 * 3600, Default: 3600, Pending: 3600, Offline: policy.Offline{Mode: policy.OfflineWindow},
-			},
-		},
-	}
+	changeRole("db-admin", func(r *policy.Role) { r.Offline = policy.Offline{Mode: policy.OfflineGrace, Grace: 900} })(&doc)
+	changeRole("root", func(r *policy.Role) { r.Default, r.Pending, r.Offline.Mode = 1800, 3600, policy.OfflineStrict })(&doc)
+	changeRole("web-deploy", func(r *policy.Role) { r.Pending = 3600 })(&doc)
+	return doc
 }
 
 // signPolicy drafts a policy and has people sign it.
@@ -134,7 +96,7 @@ func newDeployment(t tester) *deployment {
 func newDeploymentUnder(t tester, rules int) *deployment {
 	t.Helper()
 	dep := &deployment{t: t, state: NewState(), now: startTime, rules: rules}
-	dep.accept(signPolicy(t, labPolicy(t), "dave"))
+	dep.accept(signPolicy(t, labPolicy(), "dave"))
 	dep.accept(dep.signEnrolment("db1", "db"))
 	dep.accept(dep.signEnrolment("db2", "db"))
 	dep.accept(dep.signEnrolment("web1", "web"))

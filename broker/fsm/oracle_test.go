@@ -195,7 +195,7 @@ func TestRandomPoliciesAndRequestsAgreeWithAnOracle(t *testing.T) {
 		r := rand.New(rand.NewPCG(uint64(seed), 5))
 		o := drawRole(r)
 		a := drawRequest(r, o.Roles["db-admin"])
-		doc := labPolicy(t)
+		doc := labPolicy()
 		doc.V = 2
 		changeRole("web-deploy", func(r *policy.Role) { r.PlainKey = true })(&doc)
 		changeRole("db-admin", func(r *policy.Role) { written(o, &doc, r) })(&doc)
