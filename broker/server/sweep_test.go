@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
@@ -16,7 +15,6 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/statement/signtest"
 	"pim-ssh/cluster"
 )
 
@@ -41,7 +39,7 @@ func TestSweepRecordsOnlyWhatHasEnded(t *testing.T) {
 	ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) {
 		r.Expires = now + 100
 	})
-	for _, proof := range []statement.Proof{enrolment(t, d), ask} {
+	for _, proof := range []statement.Proof{d.Enrolment("db1", "db", brokertest.Key(t)), ask} {
 		command, err := fsm.CommandFor(proof, now)
 		must(err)
 		_, err = node.Propose(t.Context(), command)
@@ -113,7 +111,7 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 			doc.Roles["db-admin"] = role
 		})
 		log := newTestLog(t, d)
-		log.enrol(d, "db1")
+		log.file(d.Enrolment("db1", "web", brokertest.Key(t)))
 		ask := d.Ask("alice", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })
 		for _, p := range []statement.Proof{ask,
 			d.Ask("erin", "db-admin", "db1", 60, brokertest.Key(t), func(r *statement.Request) { r.At = start })} {
@@ -142,41 +140,6 @@ func TestSweepChecksTheHoursOfAScheduledStart(t *testing.T) {
 			}
 		}
 	}
-}
-
-// enrolment enrols db1.
-func enrolment(t *testing.T, d *brokertest.Deployment) statement.Proof {
-	t.Helper()
-	once, identity := brokertest.Key(t), brokertest.Key(t)
-	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: "db1",
-		Labels:    map[string]string{"tier": "db"},
-		Addresses: []string{"db1"}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := d.Head(statement.KindEnrolment, "")
-	head.Host = "db1"
-	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: token,
-		MachineID: statement.HashOf([]byte("db1")), Identity: signtest.Public(identity),
-		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return proof
-}
-
-// enrol enrols a host and returns its identity key.
-func (g *testLog) enrol(d *brokertest.Deployment, name statement.HostName) ssh.Signer {
-	g.t.Helper()
-	once, identity := brokertest.Key(g.t), brokertest.Key(g.t)
-	token := d.Sign(statement.HostToken{Head: d.Head(statement.KindHostToken, "dave"), Name: name,
-		Labels:    map[string]string{"tier": "web"},
-		Addresses: []string{string(name)}, Key: signtest.Public(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := d.Head(statement.KindEnrolment, "")
-	head.Host = name
-	p, err := statement.Sign(statement.Enrolment{Head: head, Token: token, MachineID: statement.HashOf([]byte(name)),
-		Identity: signtest.Public(identity),
-		HostKeys: []statement.Key{signtest.Public(identity)}}, once, identity)
-	must(g.t, err)
-	g.file(p)
-	return identity
 }
 
 // fileJudged files a statement with the results of the proposer's checks.

@@ -69,22 +69,7 @@ func (h *host) identity() broker.Host {
 
 // enrol makes the machine a host.
 func (h *host) enrol(ctx context.Context) error {
-	w := h.run.world()
-	once, key := brokertest.Key(w.T), func(s ssh.Signer) statement.Key {
-		k, _ := statement.KeyOf(s.PublicKey()) // of a key just made
-		return k
-	}
-	token := w.Sign(statement.HostToken{Head: w.Head(statement.KindHostToken, "dave"), Name: h.machine.Name,
-		Labels:    h.machine.Labels,
-		Addresses: []string{string(h.machine.Name)}, Key: key(once), Expires: brokertest.Now() + 3600}, "dave")
-	head := w.Head(statement.KindEnrolment, "")
-	head.Host = h.machine.Name
-	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: token,
-		MachineID: statement.HashOf([]byte(h.machine.Name)), Identity: key(h.signer),
-		HostKeys: []statement.Key{key(h.signer)}}, once, h.signer)
-	if err != nil {
-		return err
-	}
+	proof := h.run.world().Enrolment(h.machine.Name, h.machine.Labels["tier"], h.signer)
 	desk := &client{run: h.run, dice: h.dice}
 	for ctx.Err() == nil {
 		heard, err := desk.once(ctx, h.run.cluster.Names[0], proof)

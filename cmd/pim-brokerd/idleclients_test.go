@@ -191,7 +191,7 @@ func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 
 func (p *process) measureWork(t testing.TB, times int) (took []time.Duration) {
 	client, reader, failed := p.as("alice"), p.as("erin"), 0
 	for range times {
-		proof, err := p.ask("alice")
+		proof, err := p.ask("alice", 600)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
@@ -125,17 +127,14 @@ func (p *process) as(person statement.Person) *api.Client {
 	return client
 }
 
-func (p *process) ask(person statement.Person) (statement.Proof, error) {
+// ask signs a request that becomes a grant at once, with a key that pim-brokerd dev made.
+func (p *process) ask(person statement.Person, duration statement.Seconds) (statement.Proof, error) {
 	key, err := signer.Open(filepath.Join(p.dir, "keys", string(person)))
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	now := brokertest.Now()
-	return statement.Sign(statement.Request{Head: statement.Head{V: statement.Version, Kind: statement.KindRequest,
-		Deployment: p.chain.Deployment(),
-		Policy:     p.chain.Ref(), Person: person, Nonce: brokertest.Nonce(), Created: now, NotAfter: now + 60},
-		Role: "web-deploy", Hosts: []statement.HostName{"web1"}, Duration: 600, Reason: "kill", Expires: now + 600},
-		key)
+	d := brokertest.Deployment{T: p.t, Chain: p.chain, Keys: map[statement.Person]ssh.Signer{person: key}}
+	return d.Ask(person, "web-deploy", "web1", duration, key, func(r *statement.Request) { r.Keys = nil }), nil
 }
 
 // acknowledged is what the broker said it had, by the statement.
@@ -165,7 +164,7 @@ func TestKillNineLosesNothingAcknowledged(t *testing.T) {
 			client := p.as(person)
 			filing.Go(func() {
 				for ctx.Err() == nil {
-					proof, err := p.ask(person)
+					proof, err := p.ask(person, 600)
 					if err != nil {
 						t.Error(err)
 						return
@@ -282,15 +281,7 @@ func TestALapseIsRecordedByTheSweep(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
-	key, err := signer.Open(filepath.Join(p.dir, "keys", "alice"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	now := brokertest.Now()
-	proof, err := statement.Sign(statement.Request{Head: statement.Head{V: statement.Version,
-		Kind: statement.KindRequest, Deployment: p.chain.Deployment(),
-		Policy: p.chain.Ref(), Person: "alice", Nonce: brokertest.Nonce(), Created: now, NotAfter: now + 60},
-		Role: "web-deploy", Hosts: []statement.HostName{"web1"}, Duration: 1, Reason: "short", Expires: now + 600}, key)
+	proof, err := p.ask("alice", 1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,9 +22,10 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// deployment has the signed policy of a deployment, and every private key of it.
+// deployment is one of brokertest whose statements get their heads from the real client.
 type deployment struct {
 	t          testing.TB
+	base       *brokertest.Deployment // signs policies
 	keys       map[statement.Person]ed25519.PrivateKey
 	identity   ed25519.PrivateKey // of the one broker
 	ca, log    ssh.Signer         // of the one broker
@@ -48,7 +49,7 @@ func newDeployment(t testing.TB, address string) *deployment {
 func newDeploymentWith(t testing.TB, edit func(*policy.Document)) *deployment {
 	t.Helper()
 	d := brokertest.New(t, edit)
-	s := &deployment{t: t, keys: d.PrivateKeys, identity: d.BrokerKey, ca: d.CA, log: d.LogKey, chain: d.Chain,
+	s := &deployment{t: t, base: d, keys: d.PrivateKeys, identity: d.BrokerKey, ca: d.CA, log: d.LogKey, chain: d.Chain,
 		hostKey: newKey(t), machines: map[statement.HostName]ed25519.PrivateKey{}}
 	s.enrolments = []statement.Proof{s.enrol("db1", map[string]string{"tier": "db"}),
 		s.enrol("web1", map[string]string{"tier": "web"})}
@@ -60,16 +61,7 @@ func (s *deployment) revise(chain policy.Chain, change func(*policy.Document)) s
 	s.t.Helper()
 	doc := *chain.Current()
 	change(&doc)
-	return s.signPolicy(chain.Next(doc, doc.Expires))
-}
-
-func (s *deployment) signPolicy(doc policy.Document) statement.Proof {
-	s.t.Helper()
-	payload, err := policy.Draft(doc)
-	s.must(err)
-	proof, err := statement.SignPayload(statement.KindPolicy, payload, s.signer(s.keys["dave"]))
-	s.must(err)
-	return proof
+	return s.base.SignPolicy(chain.Next(doc, doc.Expires), "dave")
 }
 
 func (s *deployment) must(err error) {
@@ -79,14 +71,11 @@ func (s *deployment) must(err error) {
 	}
 }
 
-func (s *deployment) now() statement.Time { return statement.TimeOf(time.Now()) }
+func (s *deployment) now() statement.Time { return brokertest.Now() }
 
 func newKey(t testing.TB) ed25519.PrivateKey {
 	t.Helper()
-	_, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	private, _ := brokertest.PrivateKey(t)
 	return private
 }
 
