@@ -104,7 +104,7 @@ func Open(config Config) (*Node, error) {
 	disk.Fail = node.machine.fail
 	node.leaderIndex.ask = node.readIndex
 	if err := node.start(config, mark, store); err != nil {
-		return nil, errors.Join(err, node.closeAll())
+		return nil, errors.Join(err, node.Close())
 	}
 	return node, nil
 }
@@ -211,9 +211,7 @@ func (n *Node) Err() error {
 }
 
 // Close stops the node and closes its disk.
-func (n *Node) Close() error { return n.closeAll() }
-
-func (n *Node) closeAll() error {
+func (n *Node) Close() error {
 	var all []error
 	for _, closeOne := range n.closers {
 		all = append(all, closeOne())

@@ -19,8 +19,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 	var open []fsm.Entry
 	if _, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
-			return nil, broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
-				a.person)
+			return nil, a.refuseAllHosts()
 		}
 		after := uint64(0)
 		if typed := a.request.URL.Query().Get("after"); typed != "" {

@@ -19,6 +19,11 @@ func (a personRead) seesAllHosts() bool {
 	return a.doc.Operator(a.person) || a.doc.Auditor(a.person) || a.doc.Steward(a.person)
 }
 
+// refuseAllHosts is the answer to a caller for whom seesAllHosts is false.
+func (a personRead) refuseAllHosts() error {
+	return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward", a.person)
+}
+
 // hostReports answers GET /v1/standing: the newest reports of hosts. The state has only their indexes in the log. The
 // log is read after the state is released.
 func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -26,8 +31,7 @@ func (s *Server) hostReports(w http.ResponseWriter, r *http.Request) (any, error
 	var hosts []fsm.EnrolledHost
 	if _, err := s.read(func(a personRead) (any, error) {
 		if !a.seesAllHosts() {
-			return nil, broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
-				a.person)
+			return nil, a.refuseAllHosts()
 		}
 		var err error
 		hosts, err = a.hostPage()

@@ -146,8 +146,7 @@ func (s *Server) hostStatesAnswer(w http.ResponseWriter, r *http.Request) (any, 
 	if _, err := s.read(func(a personRead) (_ any, err error) {
 		switch doc = a.doc; {
 		case !a.seesAllHosts():
-			err = broker.Refusef(broker.Denied, "ask an auditor", "%s is neither operator, auditor nor steward",
-				a.person)
+			err = a.refuseAllHosts()
 		case one:
 			hosts, err = a.hostPage()
 		default:

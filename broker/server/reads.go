@@ -166,9 +166,15 @@ func roles(a personRead) (any, error) {
 		role := a.doc.Roles[name]
 		view := api.RoleView{
 			Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Longest: role.Longest, Default: role.Default,
-			Eligible: a.doc.Eligible(a.person, name), SudoFrom: role.SudoFrom,
+			Eligible: a.doc.Eligible(a.person, name), EligibleUntil: fsm.EligibleUntil(a.doc, a.person, name),
+			SudoFrom: role.SudoFrom, Groups: role.Groups, RootEquivalent: role.RootEquivalent, Fallback: role.Fallback,
+			Factors: role.Factors, ReasonLeast: role.ReasonLeast, ApproverReason: role.ApproverReason, Ticket: role.Ticket,
+			Emergency: role.Emergency, PlainKey: role.PlainKey, Hours: role.Hours, Networks: role.Networks,
+			Hook: role.Hook != nil, Budget: a.budget(a.person, name),
 		}
-		a.addLimits(&view, role)
+		if parts := role.Quorum(); len(parts) > 1 {
+			view.Parts = parts
+		}
 		if parts := role.Quorum(); len(parts) > 0 {
 			view.Approvals = parts[0].Count
 			view.Approvers = slices.DeleteFunc(a.doc.Approvers(name), func(p statement.Person) bool {
@@ -183,20 +189,6 @@ func roles(a personRead) (any, error) {
 		answer.Roles = append(answer.Roles, view)
 	}
 	return answer, nil
-}
-
-// addLimits adds the settings that came with version 2 of the policy.
-func (a personRead) addLimits(view *api.RoleView, role policy.Role) {
-	if parts := role.Quorum(); len(parts) > 1 {
-		view.Parts = parts
-	}
-	view.Fallback, view.Factors, view.ReasonLeast, view.ApproverReason, view.Ticket = role.Fallback, role.Factors,
-		role.ReasonLeast, role.ApproverReason, role.Ticket
-	view.Emergency, view.PlainKey, view.Hours, view.Networks, view.Hook = role.Emergency, role.PlainKey, role.Hours,
-		role.Networks, role.Hook != nil
-	view.Budget = a.budget(a.person, view.Role)
-	view.Groups, view.RootEquivalent = role.Groups, role.RootEquivalent
-	view.EligibleUntil = fsm.EligibleUntil(a.doc, a.person, view.Role)
 }
 
 // hosts lists the enrolled hosts and the removals of former ones. A host was last seen at its last report in the log,

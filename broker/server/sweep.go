@@ -47,12 +47,6 @@ func (s *Sweep) Run(ctx context.Context) {
 	}
 }
 
-// checkHours checks the hours of a scheduled start as the request's were, by the requested time.
-func (s *Sweep) checkHours(start fsm.Start) (j broker.ProposerChecks) {
-	j.Hours, j.Local = start.Hours.At(start.From, time.LoadLocation)
-	return j
-}
-
 // once proposes a Tick when there is something to record, or enough events to compare states.
 func (s *Sweep) once(ctx context.Context) {
 	var tick *fsm.Command
@@ -60,8 +54,9 @@ func (s *Sweep) once(ctx context.Context) {
 		if state.Due(s.Now()) || state.Index() >= s.compared+compareAfter {
 			command := fsm.TickAt(s.Now(), &fsm.StateAt{Index: state.Index(), Digest: state.Digest()})
 			for _, start := range state.Starts(s.Now()) {
-				command.Starts = append(command.Starts, event.StartCheck{Grant: start.Grant,
-					Checks: s.checkHours(start)})
+				within, local := start.Hours.At(start.From, time.LoadLocation) // by the requested time, as the request was
+				command.Starts = append(command.Starts,
+					event.StartCheck{Grant: start.Grant, Checks: broker.ProposerChecks{Hours: within, Local: local}})
 			}
 			s.compared, tick = state.Index(), &command
 		}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/brokertest"
