@@ -85,7 +85,7 @@ func TestManualListsEveryMetricOnce(t *testing.T) {
 		listed = append(listed, item[1])
 	}
 	slices.Sort(listed)
-	if diff := cmp.Diff(allMatches(string(source), `"(pim_(?:broker|host|uplink)_\w+)"`), listed); diff != "" {
+	if diff := cmp.Diff(allMatches(string(source), `"(pim_(?:broker|host|uplink|process)_\w+)"`), listed); diff != "" {
 		t.Errorf("pim-ssh-alerts(7) differs from the metrics (-code +manual):\n%s", diff)
 	}
 }
