@@ -87,21 +87,21 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 			}, broker.Denied, "not theirs"},
 		"a known person who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("mallory", a.request)) },
-			broker.Denied, "not an approver"},
+			broker.Denied, "no approver"},
 		"a steward, who is no approver": {
 			func(a attacker) broker.Dossier { return a.dossier(a.request, a.signApproval("dave", a.request)) },
-			broker.Denied, "not an approver"},
+			broker.Denied, "no approver"},
 		"the asker as approver": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.signApproval("bob", p), a.signApproval("carol", p))
-			}, broker.Denied, "your own request"},
+			}, broker.Denied, "of their own"},
 		"the asker as approver with a second key": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("bob", "root", "db1")
 				return a.dossier(p, a.sign(a.draftDecision("bob", statement.Approve, p), key("bob 2")),
 					a.signApproval("carol", p))
-			}, broker.Denied, "your own request"},
+			}, broker.Denied, "of their own"},
 		"one person with two keys": {
 			func(a attacker) broker.Dossier {
 				p := a.signRequest("alice", "root", "db1")
@@ -127,7 +127,7 @@ func TestProveRefusesForgedDossiers(t *testing.T) {
 					a.draftDecision("bob", statement.Approve, a.request), func(d *statement.Decision) {
 						d.Duration = 1801
 					}))
-			}, broker.Invalid, "were requested"},
+			}, broker.Invalid, "were asked"},
 		"an approval made after the request expired": {
 			func(a attacker) broker.Dossier {
 				a.now += 3601

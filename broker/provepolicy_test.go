@@ -37,7 +37,7 @@ func TestProveUsesTheCurrentPolicy(t *testing.T) {
 		"somebody else's role changed": {[]func(*policy.Document){changeRole("root", longest(600))}, "",
 			1800},
 		"the holder lost eligibility": {[]func(*policy.Document){role(only("erin"))}, "not eligible", 0},
-		"the approver was removed": {[]func(*policy.Document){role(approvers(1, "carol"))}, "not an approver",
+		"the approver was removed": {[]func(*policy.Document){role(approvers(1, "carol"))}, "no approver",
 			0},
 		"one approval no longer is enough": {[]func(*policy.Document){role(approvers(2, "approvers"))},
 			"1 more approvals", 0},

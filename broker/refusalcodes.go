@@ -4,9 +4,10 @@ package broker
 // code may be added, with new rules, but none is renamed or reused.
 type Code string
 
-// codes has every code. Its text and its hint are shown and never recorded, so they may change in any release; if
-// rules 4 have the code, the old ones then go into fsm/rules4.go. What a host refuses by itself has its text in
-// package agent.
+// codes has every code. Its text and its hint are shown and never recorded, so they may change; if rules 4 have the
+// code, the old ones then go into fsm/rules4.go. Keep the texts that a request or an approval can meet in `pim-ssh
+// policy test`: people's scenarios quote them after "because". What a host refuses by itself has its text in package
+// agent.
 var codes = map[Code]struct {
 	since int    // the first rules that have it
 	args  string // the names of its arguments, in the order in which the record has them
@@ -19,7 +20,7 @@ var codes = map[Code]struct {
 		"ask an operator or auditor"},
 	"approval-foreign-host": {4, "person host", "{person} approved host {host}, which the request does not name",
 		"approve again without that host"},
-	"approval-too-long": {4, "person approved asked", "{person} approved {approved} s, but only {asked} s were requested",
+	"approval-too-long": {4, "person approved asked", "{person} approved {approved} s, but {asked} s were asked",
 		"approve again with a shorter --for"},
 	"approvals-leave-no-host": {4, "request", "the approvals of {request} leave no host", ""},
 	"approvals-missing":       {4, "missing", "{missing} more approvals needed", "pim-ssh status"},
@@ -75,8 +76,8 @@ var codes = map[Code]struct {
 	"decision-filed":        {4, "person request", "{person} has already decided {request}", "pim-ssh status {request}"},
 	"decision-late":         {4, "person request expired", "{person} approved {request} after it expired at {expired}", ""},
 	"decision-misplaced":    {4, "person decided request", "{person} decided {decided}, not {request}", ""},
-	"decision-not-approver": {4, "person role", "{person} is not an approver of {role}", "pim-ssh inbox"},
-	"decision-own":          {4, "", "you cannot approve or deny your own request", "ask somebody else to approve"},
+	"decision-not-approver": {4, "person role", "{person} is no approver of {role}", "pim-ssh inbox"},
+	"decision-own":          {4, "", "nobody decides a request of their own", "ask somebody else to approve"},
 	"decision-repeated":     {4, "person", "{person} approved more than once", ""},
 	"decision-without-reason": {4, "person role", "{person} gave no reason, and role {role} demands one from its approvers",
 		"approve again with --why"},
@@ -144,7 +145,7 @@ var codes = map[Code]struct {
 		"ask an operator for a token under another name: pim-ssh host token"},
 	"host-removed": {4, "host person removed", "this machine was host {host} until {person} removed it at {removed}",
 		"ask an operator to enrol it again: pim-ssh host token {host}"},
-	"hours-outside": {4, "role local zone", "role {role} is outside its allowed hours: it is {local} in {zone}",
+	"hours-outside": {4, "role local zone", "role {role} is only available at its hours, and it is {local} in {zone}",
 		"pim-ssh explain {role}"},
 	"id-ambiguous": {4, "what typed first second", "{what} {typed} could be {first} or {second}",
 		"type more of the id"},

@@ -115,3 +115,9 @@ func (j ProposerChecks) ExtraApprovals() int {
 	}
 	return min(max(0, j.Hook.More), MaxMore)
 }
+
+// Constants that release 0.2.0 has here. See statement.AskCodeLife and event.MaxSkew.
+const (
+	AskCodeLife                   = statement.AskCodeLife
+	MaxSkew     statement.Seconds = 5
+)

@@ -142,7 +142,7 @@ func (d *Detector) announceRounds() {
 		}
 		if counts[Open] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
-				"the review of %s is open until %s; people not yet reviewed: %d; without an answer the outcome is %s", name, due,
+				"the review of %s is open until %s; people without an answer: %d; silence means %s", name, due,
 				counts[Open], review.Silence())
 		} else if counts[Remove] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},

@@ -87,7 +87,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	about := r.alert(id)
 	about.Actors = []statement.Person{by}
 	if took := d.Now.Sub(r.At); took < d.duration(policy.FastApproval) {
-		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; less than %d s is unusually fast", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
+		d.raise(policy.FastApproval, about, "%s approved %s for %s %d s after the request; %d s is the least expected", by, r.Role, r.Person, took, d.duration(policy.FastApproval))
 	}
 	if r.Approvals++; r.Approvals > 1 {
 		return

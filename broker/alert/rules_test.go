@@ -169,7 +169,7 @@ var ruleCases = map[policy.AlertRule]struct {
 		func(r *record) { r.Now += day }, "nobody has reviewed e-1@db1 for 24 hours"},
 	policy.EligibilityDue: {nil,
 		func(r *record) { r.revise(emergency) },
-		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people not yet reviewed: 2"},
+		func(r *record) { r.revise(reviewed); r.Now += 7*day - 1 }, "people without an answer: 2"},
 }
 
 func TestEachRuleFiresOnItsCaseAndNotOnTheNearMiss(t *testing.T) {

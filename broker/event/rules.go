@@ -3,7 +3,7 @@ package event
 import (
 	"errors"
 
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker"
 )
 
 // Rules is the newest version of the rules that this code knows. The version in force is replicated (State.Rules), so
@@ -19,7 +19,7 @@ const OldestRules = 4
 
 // MaxSkew is how many seconds a command's time may be ahead of a broker's own clock. Beyond that, the broker raises an
 // alarm and puts its own time on no command.
-const MaxSkew statement.Seconds = 5
+const MaxSkew = broker.MaxSkew
 
 // ErrUnknownVersion is the error for an event, a command or a snapshot that only a later release can read. It stops a
 // broker: if it went on, its state would differ from that of the others.

@@ -115,8 +115,8 @@ func TestAScheduledStartMustBeWithinTheRolesHours(t *testing.T) {
 		dep.now += 600
 		d := verdict(dep, false)
 		wantKinds(t, d.Events, "GrantRevoked")
-		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is outside its allowed "+
-			"hours: it is Mon 09:10 in Europe/Berlin" {
+		if why := d.Events[0].(*event.GrantRevoked).Why.String(); why != "role db-admin is only available at its "+
+			"hours, and it is Mon 09:10 in Europe/Berlin" {
 			t.Errorf("why %q", why)
 		}
 		if dep.requestOf(p).Grant.Phase(dep.now) != broker.PhaseRevoked {

@@ -148,12 +148,12 @@ func TestRefusedDecisions(t *testing.T) {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.signApproval("bob", p)
-		}, broker.Denied, "your own request", true},
+		}, broker.Denied, "of their own", true},
 		"by the asker with a second key": {func(dep *deployment) statement.Proof {
 			p := dep.signRequest("bob", "root", "db1")
 			dep.accept(p)
 			return dep.sign(dep.draftDecision("bob", statement.Approve, p), key("bob 2"))
-		}, broker.Denied, "your own request", true},
+		}, broker.Denied, "of their own", true},
 		"by an unrelated person": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("mallory", p)
@@ -165,11 +165,11 @@ func TestRefusedDecisions(t *testing.T) {
 		"by an operator who approves nothing": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signApproval("dave", p)
-		}), broker.Denied, "not an approver", true},
+		}), broker.Denied, "no approver", true},
 		"as a denial by an auditor we never ask": {decisionOnRoot(func(dep *deployment,
 			p statement.Proof) statement.Proof {
 			return dep.signDenial("frank", p)
-		}), broker.Denied, "not an approver", true},
+		}), broker.Denied, "no approver", true},
 		"by the same person again": {decisionOnRoot(func(dep *deployment, p statement.Proof) statement.Proof {
 			dep.accept(dep.signApproval("bob", p))
 			return dep.signApproval("bob", p)

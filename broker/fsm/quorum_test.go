@@ -39,10 +39,10 @@ func TestFallbackApproversCountAfterTheirDelay(t *testing.T) {
 	p := dep.signRequest("alice", "db-admin", "db1")
 	dep.accept(p)
 	dep.now += 599
-	refuseBecause(t, dep, broker.Denied, dep.signApproval("dave", p), "dave is not an approver of db-admin")
-	refuseBecause(t, dep, broker.Denied, dep.signDenial("dave", p), "dave is not an approver of db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signApproval("dave", p), "dave is no approver of db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signDenial("dave", p), "dave is no approver of db-admin")
 	dep.now++
-	refuseBecause(t, dep, broker.Denied, dep.signApproval("frank", p), "frank is not an approver of db-admin")
+	refuseBecause(t, dep, broker.Denied, dep.signApproval("frank", p), "frank is no approver of db-admin")
 	if needs := dep.state.Needs(dep.requestOf(p).ID, dep.now); len(needs) != 1 ||
 		needs[0].String() != "1 of bob, carol, dave, gwen" {
 		t.Errorf("needs %v", needs)

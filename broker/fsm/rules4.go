@@ -5,9 +5,8 @@ import "pim-ssh/broker"
 // rules4Wordings are the texts and hints that rules 4 write into the record, where they differ from today's. They are
 // frozen, because brokers of release 0.1.0 write the same, and auditors decide old events again.
 var rules4Wordings = map[broker.Code]broker.Wording{
-	"approval-foreign-host": {Hint: "approve again without it"},
-	"approval-too-long": {Text: "{person} approved {approved} s, but {asked} s were asked",
-		Hint: "approve again with a shorter one"},
+	"approval-foreign-host":   {Hint: "approve again without it"},
+	"approval-too-long":       {Hint: "approve again with a shorter one"},
 	"broker-add-not-operator": {Text: "no operator adds a broker with this statement of {person}"},
 	"broker-founded":          {Text: "{broker} is a member with the disk it was founded with"},
 	"broker-last-vote":        {Text: "{broker} has the last vote"},
@@ -20,8 +19,6 @@ var rules4Wordings = map[broker.Code]broker.Wording{
 	"code-other-seed":         {Text: "the code was held to another seed than the one in force"},
 	"code-wanted":             {Text: "{request} was asked without a code, and role {role} wants one now"},
 	"decision-filed":          {Text: "{person} decided {request} before"},
-	"decision-not-approver":   {Text: "{person} is no approver of {role}"},
-	"decision-own":            {Text: "nobody decides a request of their own"},
 	"decision-without-reason": {Text: "{person} gave no reason, and role {role} wants one of its approvers"},
 	"disk-removed":            {Text: "disk {disk} of {broker} was removed at {removed} and never comes back"},
 	"disk-taken":              {Text: "disk {disk} is broker {broker}'s"},

@@ -305,7 +305,7 @@ func TestHoursApplyToTheStartOfTheWindow(t *testing.T) {
 	j := newLimitedBroker(t, func(r *policy.Role) {
 		r.Hours = &policy.Hours{Zone: "Etc/UTC", Weekly: []policy.Span{{From: begins, Until: min(begins+60, 7*24*60)}}}
 	})
-	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is outside its allowed hours: it is ")
+	j.mustRefuseWith(j.requestWithCode("alice", ""), "role web-deploy is only available at its hours, and it is ")
 	later := j.deployment.Ask("alice", "web-deploy", "web1", 60, j.deployment.Keys["alice"],
 		func(r *statement.Request) {
 			r.At = statement.TimeOf(now.Truncate(time.Minute).Add(2 * time.Hour))

@@ -213,7 +213,7 @@ var factorForgeries = []forgery{
 			})
 			return dossierOf(r, early, a.Approve("gwen", r, nil))
 		}},
-	{sentence: "a stand-in's yes before her time", overStream: true, why: "gwen is not an approver of later",
+	{sentence: "a stand-in's yes before her time", overStream: true, why: "gwen is no approver of later",
 		forge: func(a attempt) broker.Dossier {
 			r := a.Ask("alice", "later", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.Approve("gwen", r, nil))

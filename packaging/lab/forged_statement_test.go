@@ -144,17 +144,17 @@ var forgeries = []forgery{
 			return dossierOf(r, a.ApproveAs("zed", brokertest.Key(a.T), r))
 		}},
 	{sentence: "an approval by dave, who is steward and operator but no approver", overStream: true,
-		why: "dave is not an approver of db-admin", forge: func(a attempt) broker.Dossier {
+		why: "dave is no approver of db-admin", forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("dave", r, nil))
 		}},
-	{sentence: "an approval by alice of her own request", why: "you cannot approve or deny your own request",
+	{sentence: "an approval by alice of her own request", why: "nobody decides a request of their own",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("alice", r, nil))
 		}},
 	{sentence: "bob, an approver, as one of two approvers of his own request", account: "root", overStream: true,
-		why: "you cannot approve or deny your own request", forge: func(a attempt) broker.Dossier {
+		why: "nobody decides a request of their own", forge: func(a attempt) broker.Dossier {
 			r := a.Ask("bob", "root", hostName(a.host), 600, a.key, nil)
 			return dossierOf(r, a.Approve("carol", r, nil), a.approveAsBob(r))
 		}},
@@ -219,7 +219,7 @@ var forgeries = []forgery{
 		why: "role web-deploy does not reach host", forge: func(a attempt) broker.Dossier {
 			return dossierOf(a.Ask("alice", "web-deploy", hostName(a.host), 600, a.key, nil))
 		}},
-	{sentence: "an approval for longer than was asked", why: "bob approved 900 s, but only 600 s were requested",
+	{sentence: "an approval for longer than was asked", why: "bob approved 900 s, but 600 s were asked",
 		forge: func(a attempt) broker.Dossier {
 			r := a.ask(nil)
 			return dossierOf(r, a.Approve("bob", r, func(d *statement.Decision) { d.Duration = 900 }))
