@@ -57,7 +57,7 @@ func parseConfig(path string, data []byte) (config, error) {
 	c := config{Broker: w.Broker, Metrics: w.Metrics}
 	for _, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
-			return config{}, fmt.Errorf("%s: accept %q: want \"ID WHERE\", as pim-hostd doctor says it", path, name)
+			return config{}, fmt.Errorf("%s: accept %q: want \"ID WHERE\", as pim-hostd doctor prints it", path, name)
 		}
 		c.Accept = append(c.Accept, name)
 	}
@@ -67,9 +67,8 @@ func parseConfig(path string, data []byte) (config, error) {
 			return config{}, fmt.Errorf("%s: exempt %d: %w", path, i+1, err)
 		}
 		if account == policy.BreakglassAccount {
-			return config{}, fmt.Errorf("%s: exempt %d: custodians need no exemption for %s, and nobody else has it",
-				path,
-				i+1, account)
+			return config{}, fmt.Errorf("%s: exempt %d: custodians need no exemption, and only they use %s: remove it",
+				path, i+1, account)
 		}
 		if e.As == "" {
 			e.As = "root"

@@ -29,7 +29,7 @@ var errFindings = errors.New("findings")
 // doctorOptions are the options of `pim-hostd doctor`.
 type doctorOptions struct {
 	json        bool
-	enforcement bool // only the ways past the grants, for the agent
+	enforcement bool // only doctor.CheckEnforcement, for the agent
 	rest        bool // everything else
 	logins      bool // with enforcement: also what makes logins fail, which rest has too
 	trial       bool // only what enforce would refuse, for the agent
@@ -85,7 +85,7 @@ func runDoctor(ctx context.Context, args []string) error {
 	return err
 }
 
-// check holds the lock on /etc only while it looks for ways past the grants, or tries enforce.
+// check holds the lock on /etc only while it checks the enforcement, or tries enforce.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
 		return doctor.CheckHealth(ctx, p), nil
@@ -154,7 +154,7 @@ const configFileHint = configFile + " (after mkdir -p /etc/pim-ssh)"
 // printAccept prints the line of host.yaml that accepts a finding, if it can be accepted.
 func printAccept(w io.Writer, f finding.Finding) {
 	if f.IsAcceptable() {
-		fmt.Fprintf(w, "  or, if it is meant, in %s: accept: [%q]\n", configFileHint, f.Name())
+		fmt.Fprintf(w, "  or, if it is intended, in %s: accept: [%q]\n", configFileHint, f.Name())
 	}
 }
 

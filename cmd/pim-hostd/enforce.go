@@ -35,8 +35,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	}
 	left, err := host.Apply(ctx, doctor.Findings)
 	for _, found := range left {
-		fmt.Fprintf(os.Stderr, "pim-hostd: found, but not repaired by pim-ssh: %s: %s\n  try: %s\n", found.ID, found.What,
-			found.Next)
+		fmt.Fprintf(os.Stderr, "pim-hostd: enforce cannot repair %s: %s\n  try: %s\n", found.ID, found.What, found.Next)
 	}
 	if err != nil {
 		return err

@@ -89,7 +89,7 @@ func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int
 			strings.Join(people[:min(len(people), maxShown)], "\n"))
 	}
 	if len(exempt) > 0 {
-		fmt.Fprintf(w, "\nservice accounts ran what is refused %s; to let them, write into %s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
+		fmt.Fprintf(w, "\nservice accounts ran commands that are refused %s; to allow them, write into %s:\nexempt:\n%s\n", when, configFileHint, strings.Join(exempt[:min(len(exempt), maxShown)], "\n"))
 	}
 }
 

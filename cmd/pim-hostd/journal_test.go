@@ -39,7 +39,7 @@ seen here, and refused from now on without a grant:
   alice as root, once: /usr/bin/systemctl restart nginx
   ssh as root, once
 
-service accounts ran what is refused from now on; to let them, write into /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
+service accounts ran commands that are refused from now on; to allow them, write into /etc/pim-ssh/host.yaml (after mkdir -p /etc/pim-ssh):
 exempt:
   - {account: backup, as: root, commands: ["/usr/bin/rsync --server"]}  # 2 times
 `

@@ -73,7 +73,7 @@ func (e *exemptions) read() {
 	e.seen = system.StateOf(e.path)
 	c, why := currentConfig(e.path, e.last)
 	if why != nil {
-		e.log.Error("host.yaml cannot be read, and its last valid content still counts", "error", why)
+		e.log.Error("cannot read host.yaml; its last valid content still counts", "error", why)
 		if !first {
 			return
 		}

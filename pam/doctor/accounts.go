@@ -43,7 +43,8 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 			why, next = p.pamRefusal(name)
 		}
 		if why != "" && ctx.Err() == nil {
-			found = append(found, finding.New(finding.AccountUnusable, name, "no grant can log in as "+name+": "+why, next))
+			found = append(found, finding.New(finding.AccountUnusable, name, "no grant can log in as "+name+": "+why,
+				next))
 		}
 	}
 	return found

@@ -16,8 +16,8 @@ var checkedByDoctor = []finding.ID{finding.BrokersUnheard, finding.ClockSkew, fi
 func withAgentFindings(p HostState, found []Finding) []Finding {
 	own, err := health.ReadOwnFindings(p.RunDir)
 	if err != nil {
-		return append(found, finding.New(finding.Unreadable, "agent", "cannot read the agent's findings: "+oneLine(err.Error()),
-			"df /run; journalctl -u pim-hostd -p err"))
+		return append(found, finding.New(finding.Unreadable, "agent",
+			"cannot read the agent's findings: "+oneLine(err.Error()), "df /run; journalctl -u pim-hostd -p err"))
 	}
 	isUnheard := func(f Finding) bool { return f.ID == finding.BrokersUnheard }
 	if slices.ContainsFunc(own, func(f Finding) bool {

@@ -36,7 +36,8 @@ func (p checker) verifyCustodianLogin(ctx context.Context, servers []sshd.Server
 }
 
 func custodiansRefused(why string, s sshd.Server, c sshd.Connection) []Finding {
-	return []Finding{finding.New(finding.BreakglassSSHD, "sshd", "custodians cannot enter by ssh, only at the machine's own console: "+why,
+	return []Finding{finding.New(finding.BreakglassSSHD, "sshd",
+		"custodians cannot enter by ssh, only at the machine's own console: "+why,
 		"see what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(string(policy.BreakglassAccount), c))}
 }
 
@@ -102,8 +103,8 @@ func (p checker) verifyCustodiansRule(rules []sudoers.Spec) []Finding {
 		return nil
 	}
 	found := func(what, next string) []Finding {
-		return []Finding{finding.New(finding.BreakglassSudo, plan.SudoersFile, "custodians could enter but not become root: "+what,
-			next)}
+		return []Finding{finding.New(finding.BreakglassSudo, plan.SudoersFile,
+			"custodians could enter but not become root: "+what, next)}
 	}
 	ours := -1
 	for i, rule := range rules {

@@ -62,7 +62,7 @@ type Report struct {
 	Findings      []Finding          `json:"findings"` // never null
 }
 
-// CheckHealth checks everything except the ways past the grants.
+// CheckHealth checks everything that CheckEnforcement does not.
 func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
@@ -73,8 +73,8 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	return r
 }
 
-// CheckEnforcement finds the ways past the grants, and settings that cannot be read. A host that only observes has no
-// ways past the grants, because it refuses nothing.
+// CheckEnforcement returns Findings, and checks that settings and enrolment can be read. On a host that only observes
+// nothing can bypass a grant, because it refuses nothing.
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
 	if p.Settings != nil {
@@ -129,7 +129,10 @@ func (p HostState) host() enforce.Host {
 }
 
 // failsWithout has the parts of grants that need a file of ours.
-var failsWithout = map[string]finding.Parts{"pim-principals": finding.Parts(finding.Logins), "pam_pim.so": finding.EveryPart}
+var failsWithout = map[string]finding.Parts{
+	"pim-principals": finding.Parts(finding.Logins),
+	"pam_pim.so":     finding.EveryPart,
+}
 
 // finished makes each text one line, because it may quote another program. It also says which parts of grants fail
 // although the agent allows them.
@@ -174,13 +177,14 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	}
 	const near = 14 * statement.Day
 	now, expires := statement.TimeOf(p.Now()), p.Chain.Current().Expires
-	what := fmt.Sprintf("policy revision %d expires at %s", p.Chain.Ref().Revision, expires)
+	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy sign"
 	switch {
 	case now >= expires:
-		return []Finding{finding.New(finding.PolicyExpired, "policy", fmt.Sprintf("policy revision %d expired at %s, so nothing new starts", p.Chain.Ref().Revision, expires),
-			"ask a steward: pim-ssh policy sign")}
+		return []Finding{finding.New(finding.PolicyExpired, "policy",
+			fmt.Sprintf("policy revision %d expired at %s, so nothing new starts", revision, expires), next)}
 	case now.Add(near) >= expires:
-		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy", what, "ask a steward: pim-ssh policy sign")}
+		return []Finding{finding.New(finding.PolicyExpiresSoon, "policy",
+			fmt.Sprintf("policy revision %d expires at %s", revision, expires), next)}
 	}
 	return nil
 }

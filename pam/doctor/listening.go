@@ -45,9 +45,9 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		return nil
 	}
 	known := strings.Join(p.Addresses, ",")
-	f := finding.New(finding.SSHDPort, known, fmt.Sprintf("this host is enrolled with the address %s (port 22 unless it names one), but sshd listens at %v", known, at),
-		"let sshd listen there too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+
-			" --address [HOST]:PORT")
+	f := finding.New(finding.SSHDPort, known,
+		fmt.Sprintf("this host is enrolled with the address %s (port 22 unless it names one), but sshd listens at %v", known, at),
+		"let sshd listen there too, or enrol this host again: pim-ssh host token "+string(p.Host.Name)+" --address [HOST]:PORT")
 	if p.host().Accepts(f) {
 		return nil // a gateway forwards the port, which is no privilege that operators must see
 	}

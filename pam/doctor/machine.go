@@ -22,7 +22,8 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 	var found []Finding
 	if libraries, _ := filepath.Glob(p.Platform.NSSSystemd); len(libraries) == 0 { // the pattern is valid
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
-			packages.NSSSystemd+" is not installed, so grants cannot give Unix groups", packages.Install(packages.NSSSystemd)))
+			packages.NSSSystemd+" is not installed, so grants cannot give Unix groups",
+			packages.Install(packages.NSSSystemd)))
 	}
 	text, err := os.ReadFile(conf)
 	if err != nil {
@@ -42,8 +43,8 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 		}
 		return found
 	}
-	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group", "write into "+conf+
-		": group: files systemd"))
+	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group",
+		"write into "+conf+": group: files systemd"))
 }
 
 // checkPackageFiles lets the package tool compare our programs and the PAM module with the installed package.
@@ -63,7 +64,8 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 			packages.Reinstall(packages.Host)))
 	}
 	if err != nil && len(found) == 0 && len(out) > 0 {
-		found = append(found, finding.New(finding.PackageUnknown, packages.Host, string(out), packages.Install(packages.Host)))
+		found = append(found, finding.New(finding.PackageUnknown, packages.Host, string(out),
+			packages.Install(packages.Host)))
 	}
 	return found
 }

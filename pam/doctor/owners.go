@@ -104,14 +104,15 @@ func verifyOwner(path string, info fs.FileInfo) []Finding {
 	case stat.Uid == 0 && path == askSocket && mode&fs.ModeSocket != 0:
 		return nil
 	case stat.Uid != 0:
-		return []Finding{finding.New(finding.FileOwner, path, fmt.Sprintf("%s belongs to uid %d, who can rewrite it", path, stat.Uid),
-			"chown root "+path)}
+		return []Finding{finding.New(finding.FileOwner, path,
+			fmt.Sprintf("%s belongs to uid %d, who can rewrite it", path, stat.Uid), "chown root "+path)}
 	case mode&fs.ModeSymlink != 0:
 		return nil
 	case mode.Perm()&0o002 != 0 && mode&fs.ModeSticky == 0, mode.Perm()&0o020 != 0 && stat.Gid != 0 &&
 		!isPrincipalsSocket(path, stat.Gid):
-		return []Finding{finding.New(finding.FileMode, path, fmt.Sprintf("%s has mode %04o, so accounts other than root can write to it", path,
-			mode.Perm()), "chmod go-w "+path)}
+		return []Finding{finding.New(finding.FileMode, path,
+			fmt.Sprintf("%s has mode %04o, so accounts other than root can write to it", path, mode.Perm()),
+			"chmod go-w "+path)}
 	}
 	return nil
 }

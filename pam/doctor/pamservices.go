@@ -74,7 +74,8 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 		}
 	}
 	file := "/etc/pam.d/" + service
-	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file, file+" does not call pam_pim.so in its "+phase+" phase",
+	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file,
+		file+" does not call pam_pim.so in its "+phase+" phase",
 		"put this line back into "+file+": "+pam.Include+" "+pam.SharedStack(phase))}
 }
 

@@ -27,7 +27,8 @@ func (p checker) readSSHDConfigs(ctx context.Context) (worth []sshd.Server, shar
 		found = append(found, enforce.Unreadable("/proc", servers.ProcessesErr)...)
 	}
 	if servers.ServicesErr != nil {
-		found = append(found, finding.New(finding.Unreadable, "systemd", servers.ServicesErr.Error(), "systemctl status"))
+		found = append(found, finding.New(finding.Unreadable, "systemd", servers.ServicesErr.Error(),
+			"systemctl status"))
 	}
 	for _, s := range servers.Servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
@@ -107,10 +108,10 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 			if err != nil {
 				return append(found, sshdRefuses(s, err))
 			}
-			if p.hasOurCA(have.Get("trustedusercakeys")) {
-				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name, s.String()+": "+name+
-					" accepts certificates of our CA, but no role gives that account here", "find what overrules "+plan.SSHDDropIn+": "+
-					s.SettingsCommand(name, c)))
+			if p.hasOurCA(have.Get("TrustedUserCAKeys")) {
+				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,
+					s.String()+": "+name+" accepts certificates of our CA, but no role gives that account here",
+					"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(name, c)))
 				break
 			}
 		}
@@ -119,8 +120,8 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 }
 
 func sshdRefuses(s sshd.Server, err error) Finding {
-	return finding.New(finding.SSHDRefuses, s.String(), err.Error(), "repair "+s.ConfigFile()+"; to see what is wrong: "+s.String()+
-		" -t")
+	return finding.New(finding.SSHDRefuses, s.String(), err.Error(),
+		"repair "+s.ConfigFile()+"; to see what is wrong: "+s.String()+" -t")
 }
 
 // verifyGrantOnly compares sshd's settings for a grant-only account with our keywords. UsePAM holds for the whole
@@ -129,19 +130,20 @@ func (p checker) verifyGrantOnly(s sshd.Server, account string, c sshd.Connectio
 	var found []Finding
 	for _, want := range p.GrantOnlySettings() {
 		if got := have.Get(want.Keyword); !sshd.SameValue(got, want.Value) {
-			found = append(found, finding.NewAbout(aboutKeyword(want.Keyword), finding.SSHDOverruled, s.String()+" "+want.Keyword+" "+account,
+			found = append(found, finding.NewAbout(aboutKeyword(want.Keyword), finding.SSHDOverruled,
+				s.String()+" "+want.Keyword+" "+account,
 				fmt.Sprintf("%s: %s for %s is %q, not %q", s, want.Keyword, account, got, want.Value),
 				"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(account, c)))
 		}
 	}
-	if have.Get("usepam") != "yes" {
-		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(), s.String()+
-			": UsePAM is off, so sessions would not end with their window",
+	if have.Get("UsePAM") != "yes" {
+		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
+			s.String()+": UsePAM is off, so sessions would not end with their window",
 			"set UsePAM yes in "+s.ConfigFile()+", and remove UsePAM from sshd's command line"))
 	}
-	if service := have.Get("pamservicename"); service != "" && service != "sshd" { // since OpenSSH 9.8
-		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(), s.String()+": PAMServiceName is "+service+
-			", not sshd, so sessions would not end with their window",
+	if service := have.Get("PAMServiceName"); service != "" && service != "sshd" { // since OpenSSH 9.8
+		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
+			s.String()+": PAMServiceName is "+service+", not sshd, so sessions would not end with their window",
 			"remove PAMServiceName from "+s.ConfigFile()+" and from sshd's command line"))
 	}
 	return found
@@ -177,8 +179,9 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 	for _, d := range all {
 		switch want, cares := ours[d.Keyword]; {
 		case d.File == plan.SSHDDropIn && d.Match != "" && !strings.EqualFold(d.Match, "all"):
-			return append(found, finding.New(finding.SSHDIncludedForSome, config, config+" includes "+plan.SSHDDropIn+
-				" for some connections only", "move its Include line before the first Match"))
+			return append(found, finding.New(finding.SSHDIncludedForSome, config,
+				config+" includes "+plan.SSHDDropIn+" for some connections only",
+				"move its Include line before the first Match"))
 		case d.File == plan.SSHDDropIn:
 			return found
 		case cares && d.Match != "" && !sshd.SameValue(d.Value, want):
@@ -198,8 +201,8 @@ func (p checker) verifyCA(all sshd.Config) []Finding {
 	var found []Finding
 	for _, d := range all {
 		if d.Keyword == "trustedusercakeys" && d.File != plan.SSHDDropIn && p.hasOurCA(d.Value) {
-			found = append(found, finding.New(finding.SSHDCAElsewhere, d.Where(), d.Where()+": TrustedUserCAKeys "+d.Value+
-				" lets certificates of our CA open accounts that no role gives here",
+			found = append(found, finding.New(finding.SSHDCAElsewhere, d.Where(),
+				d.Where()+": TrustedUserCAKeys "+d.Value+" lets certificates of our CA open accounts that no role gives here",
 				"remove the line from "+d.File+", or our key from "+d.Value))
 		}
 	}

@@ -69,10 +69,10 @@ func refusalOfAccount(have sshd.Settings, account string, groups []string) (why,
 	hasGroup := func(pattern string) bool {
 		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })
 	}
-	if have.Get("refuseconnection") == "yes" { // since OpenSSH 9.9
+	if have.Get("RefuseConnection") == "yes" { // since OpenSSH 9.9
 		return "sshd's RefuseConnection keeps it out", ""
 	}
-	for _, pattern := range have.All("denyusers") {
+	for _, pattern := range have.All("DenyUsers") {
 		switch hosts, named := hostsOfUser(pattern, account); {
 		case named && hosts == "*":
 			return "sshd's DenyUsers " + pattern + " keeps it out", ""
@@ -80,16 +80,16 @@ func refusalOfAccount(have sshd.Settings, account string, groups []string) (why,
 			partly = "sshd's DenyUsers " + pattern + " keeps it out"
 		}
 	}
-	if allowed := have.All("allowusers"); len(allowed) > 0 && !slices.ContainsFunc(allowed, func(pattern string) bool {
+	if allowed := have.All("AllowUsers"); len(allowed) > 0 && !slices.ContainsFunc(allowed, func(pattern string) bool {
 		hosts, named := hostsOfUser(pattern, account)
 		return named && !sshd.IsLoopback(hosts)
 	}) {
 		return "sshd's AllowUsers does not name it", ""
 	}
-	if i := slices.IndexFunc(have.All("denygroups"), hasGroup); i >= 0 {
-		return "sshd's DenyGroups " + have.All("denygroups")[i] + " keeps it out", ""
+	if i := slices.IndexFunc(have.All("DenyGroups"), hasGroup); i >= 0 {
+		return "sshd's DenyGroups " + have.All("DenyGroups")[i] + " keeps it out", ""
 	}
-	if allowed := have.All("allowgroups"); len(allowed) > 0 && !slices.ContainsFunc(allowed, hasGroup) {
+	if allowed := have.All("AllowGroups"); len(allowed) > 0 && !slices.ContainsFunc(allowed, hasGroup) {
 		return "sshd's AllowGroups names none of its groups", ""
 	}
 	return "", partly
@@ -113,23 +113,23 @@ func matchesPattern(pattern, name string) bool {
 // refusalOfCertificates returns the setting that keeps a certificate of our CAs from starting a session.
 func (p checker) refusalOfCertificates(have sshd.Settings) string {
 	accepted := func(ca statement.Key) bool { // of an RSA key, the algorithms have other names than the key
-		return ca.Type() == "ssh-rsa" || slices.Contains(strings.Split(have.Get("casignaturealgorithms"), ","), ca.Type())
+		return ca.Type() == "ssh-rsa" || slices.Contains(strings.Split(have.Get("CASignatureAlgorithms"), ","), ca.Type())
 	}
 	unreadable := func(file string) bool {
 		_, err := os.Stat(file)
 		return file != "none" && err != nil
 	}
 	switch {
-	case !strings.Contains(have.Get("pubkeyacceptedalgorithms"), "-cert-"):
+	case !strings.Contains(have.Get("PubkeyAcceptedAlgorithms"), "-cert-"):
 		return "sshd's PubkeyAcceptedAlgorithms has no algorithm for certificates"
 	case len(p.CAs) > 0 && !slices.ContainsFunc(p.CAs, accepted):
 		return "sshd's CASignatureAlgorithms does not have " + p.CAs[0].Type()
-	case slices.ContainsFunc(strings.Fields(have.Get("revokedkeys")), unreadable):
-		return "sshd's RevokedKeys " + have.Get("revokedkeys") + " is missing, so sshd refuses every key"
-	case have.Get("maxsessions") == "0":
+	case slices.ContainsFunc(strings.Fields(have.Get("RevokedKeys")), unreadable):
+		return "sshd's RevokedKeys " + have.Get("RevokedKeys") + " is missing, so sshd refuses every key"
+	case have.Get("MaxSessions") == "0":
 		return "sshd's MaxSessions is 0"
-	case privileges.RefusesLogins(have.Get("forcecommand")):
-		return "sshd's ForceCommand is " + have.Get("forcecommand")
+	case privileges.RefusesLogins(have.Get("ForceCommand")):
+		return "sshd's ForceCommand is " + have.Get("ForceCommand")
 	}
 	return ""
 }

@@ -28,8 +28,9 @@ func verifySudoers() []Finding {
 		}
 	}
 	if !slices.Contains([]string{"@includedir /etc/sudoers.d", "#includedir /etc/sudoers.d"}, last) {
-		found = append(found, finding.New(finding.SudoersLastLine, plan.SudoersFile, plan.SudoersFile+": its last line is "+last+
-			", which could override the rule that denies everything", "make @includedir /etc/sudoers.d its last line"))
+		found = append(found, finding.New(finding.SudoersLastLine, plan.SudoersFile,
+			plan.SudoersFile+": its last line is "+last+", which could override the rule that denies everything",
+			"make @includedir /etc/sudoers.d its last line"))
 	}
 	entries, err := os.ReadDir(filepath.Dir(plan.SudoersDropIn))
 	if err != nil {
@@ -40,7 +41,8 @@ func verifySudoers() []Finding {
 		read := !strings.Contains(name, ".") && !strings.HasSuffix(name, "~")
 		if read && name > filepath.Base(plan.SudoersDropIn) {
 			path := filepath.Join(filepath.Dir(plan.SudoersDropIn), name)
-			found = append(found, finding.New(finding.SudoersAfterOurs, path, path+" is read after zz-pim-ssh and could override it",
+			found = append(found, finding.New(finding.SudoersAfterOurs, path,
+				path+" is read after zz-pim-ssh and could override it",
 				"rename it so that it sorts before zz-pim-ssh"))
 		}
 	}
@@ -72,8 +74,8 @@ func verifySudoSource(nsswitch string, sources [][]string) []Finding {
 		list, ours := strings.CutPrefix(strings.ToLower(line), "sudoers:")
 		if last := strings.Fields(list); ours &&
 			(len(last) == 0 || last[len(last)-1] != "files" || strings.Contains(list, "[")) {
-			found = append(found, finding.New(finding.SudoersSources, nsswitch, nsswitch+": \""+line+
-				"\" lets rules from another source override the rule that denies everything",
+			found = append(found, finding.New(finding.SudoersSources, nsswitch,
+				nsswitch+": \""+line+"\" lets rules from another source override the rule that denies everything",
 				"write into /etc/nsswitch.conf: sudoers: files"))
 		}
 	}
@@ -87,12 +89,13 @@ func verifySudoPlugins(conf string, plugins [][]string) []Finding {
 		keyword := strings.ToLower(words[0])
 		switch {
 		case strings.HasSuffix(line, "\\"), keyword == "plugin" && !isSudoPlugin(words[1:]):
-			found = append(found, finding.New(finding.SudoConfPlugin, conf, conf+": \""+line+
-				"\" could make sudo ignore our rules",
+			found = append(found, finding.New(finding.SudoConfPlugin, conf,
+				conf+": \""+line+"\" could make sudo ignore our rules",
 				"write into /etc/sudo.conf: Plugin sudoers_policy sudoers.so"))
 		case keyword == "path" && len(words) > 1 && strings.EqualFold(words[1], "plugin_dir"):
-			found = append(found, finding.New(finding.SudoConfPluginDir, conf, conf+": \""+line+
-				"\" makes sudo load plugins from another directory", "remove the line from /etc/sudo.conf"))
+			found = append(found, finding.New(finding.SudoConfPluginDir, conf,
+				conf+": \""+line+"\" makes sudo load plugins from another directory",
+				"remove the line from /etc/sudo.conf"))
 		}
 	}
 	return found

@@ -26,7 +26,8 @@ const openWindows = "/run/pim-ssh/open"
 // denies everything.
 func (p checker) verifySudoRules(ctx context.Context) []Finding {
 	if err := enforce.CheckSudoers(ctx, p.Platform.Sudo, plan.SudoersFile); err != nil {
-		return []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(), "repair that line; then: visudo -c")}
+		return []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(),
+			"repair that line; then: visudo -c")}
 	}
 	all, err := allSudoers(ctx, p.Platform.Sudo)
 	if err != nil {
@@ -89,15 +90,15 @@ func (p checker) verifyOrder(rules []sudoers.Spec) []Finding {
 	}
 	if deny < 0 {
 		return []Finding{finding.New(finding.SudoersNoDeny, plan.SudoersFile,
-			"sudo does not read "+plan.SudoersDropIn+", so the rule that denies everything is missing", enforce.RunEnforce)}
+			"sudo does not read "+plan.SudoersDropIn+", so the rule that denies everything is missing",
+			enforce.RunEnforce)}
 	}
 	var found []Finding
 	for _, rule := range rules[deny+1:] {
 		if !rule.HasNotAfter() && !p.exempts(rule) {
 			found = append(found, finding.NewAbout(p.ruleAbout(rule), finding.SudoersRuleBehindDeny, plan.SudoersFile,
 				"a sudo rule for "+rule.UserNames()+" comes after the rule that denies everything, and has no end",
-				"find it and remove it: grep -rn "+rule.UserNames()+
-					" /etc/sudoers /etc/sudoers.d /run/pim-ssh/sudoers.d"))
+				"find it and remove it: grep -rn "+rule.UserNames()+" /etc/sudoers /etc/sudoers.d /run/pim-ssh/sudoers.d"))
 		}
 	}
 	return found
@@ -198,8 +199,8 @@ func verifyRuleFiles(rules, windows string) []Finding {
 			hasWindowFile(path, filepath.Join(windows, stem+".json")) {
 			continue
 		}
-		found = append(found, finding.New(finding.SudoersOfNoGrant, path, path+
-			" belongs to no open grant, and sudo reads it after the rule that denies everything", "rm "+path))
+		found = append(found, finding.New(finding.SudoersOfNoGrant, path,
+			path+" belongs to no open grant, and sudo reads it after the rule that denies everything", "rm "+path))
 	}
 	return found
 }

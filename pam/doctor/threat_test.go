@@ -13,8 +13,8 @@ import (
 	"pim-ssh/pam/sshd"
 )
 
-// Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would end
-// everybody's sessions.
+// Grants end while the host is checked. A rule file whose window file is gone meanwhile is no finding; a finding would
+// end everybody's sessions.
 func TestThreatGrantsThatEndDuringACheckAreNoFinding(t *testing.T) {
 	rules, records := t.TempDir(), t.TempDir()
 	file := func(n int) string { return filepath.Join(rules, fmt.Sprintf("g-%04d", n)) }

@@ -39,7 +39,8 @@ func minVersions(platform plan.Platform) []minVersion {
 func checkVersions(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	if err := p.Tools.CheckVersion(ctx); err != nil {
-		found = append(found, finding.New(finding.VersionSudo, "sudo", oneLine(err.Error()), p.Platform.Packages.Install(p.Platform.Packages.Sudo)))
+		found = append(found, finding.New(finding.VersionSudo, "sudo", oneLine(err.Error()),
+			p.Platform.Packages.Install(p.Platform.Packages.Sudo)))
 	}
 	for _, f := range minVersions(p.Platform) {
 		output, err := f.version(ctx)

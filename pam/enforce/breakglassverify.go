@@ -26,8 +26,8 @@ func (h Host) verifyCustodianKeys() []finding.Finding {
 	text, err := os.ReadFile(plan.CustodianKeysFile)
 	switch {
 	case err != nil:
-		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile, "cannot read the custodians' keys: "+err.Error(),
-			RunEnforce)}
+		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile,
+			"cannot read the custodians' keys: "+err.Error(), RunEnforce)}
 	case string(text) != h.CustodianKeys():
 		return []finding.Finding{finding.New(finding.BreakglassKeys, plan.CustodianKeysFile,
 			plan.CustodianKeysFile+" does not have the custodians' keys of the policy", RunEnforce)}
@@ -41,8 +41,7 @@ func (h Host) verifyEntryFiles() []finding.Finding {
 	enter, packages := h.Platform.EnterProgram(), h.Platform.Packages
 	if info, err := os.Stat(enter); err != nil || info.Mode()&0o100 == 0 {
 		found = append(found, finding.New(finding.BreakglassProgram, enter,
-			enter+" is missing or cannot be run, so custodians cannot enter",
-			packages.Reinstall(packages.Host)))
+			enter+" is missing or cannot be run, so custodians cannot enter", packages.Reinstall(packages.Host)))
 	}
 	for _, dir := range []string{plan.EntriesDir, plan.RecordingsDir} {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
@@ -72,9 +71,10 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	}
 	additions, _ := unit["DropInPaths"].([]string)
 	if unit["FragmentPath"] != plan.BreakglassUnitFile || len(additions) > 0 || unit["NeedDaemonReload"] != false {
-		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit, plan.BreakglassUnitFile,
-			fmt.Sprintf("systemd has not loaded %s as we wrote it: unit file %v, drop-ins [%s], reload needed: %v", plan.BreakglassUnitFile,
-				unit["FragmentPath"], strings.Join(additions, " "), unit["NeedDaemonReload"]),
+		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit,
+			plan.BreakglassUnitFile,
+			fmt.Sprintf("systemd has not loaded %s as we wrote it: unit file %v, drop-ins [%s], reload needed: %v",
+				plan.BreakglassUnitFile, unit["FragmentPath"], strings.Join(additions, " "), unit["NeedDaemonReload"]),
 			"remove the other files; then: systemctl daemon-reload")}
 	}
 	return nil

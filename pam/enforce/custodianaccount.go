@@ -76,8 +76,8 @@ func (h Host) verifyAccount() []finding.Finding {
 		return []finding.Finding{finding.New(finding.BreakglassAccount, name,
 			"there is no account "+name+" here, so custodians cannot enter", RunEnforce)}
 	case account.Shell != accountShell:
-		return []finding.Finding{finding.New(finding.BreakglassAccount, name, "the shell of "+name+" is "+account.Shell+", not "+accountShell,
-			RunEnforce)}
+		return []finding.Finding{finding.New(finding.BreakglassAccount, name,
+			"the shell of "+name+" is "+account.Shell+", not "+accountShell, RunEnforce)}
 	}
 	return nil
 }

@@ -263,8 +263,8 @@ func readUndo() (undo, error) {
 		return u, err
 	}
 	if err := statement.DecodeStrict(text, &u); err != nil {
-		return u, withHint(undoFile+": "+err.Error(), "restore it from a backup, or undo by hand: "+
-			strings.Join(denyFiles, ", "))
+		return u, withHint(undoFile+": "+err.Error(),
+			"restore it from a backup, or undo by hand: "+strings.Join(denyFiles, ", "))
 	}
 	return u, nil
 }
@@ -291,18 +291,18 @@ func (h Host) verifySchedulers() []finding.Finding {
 			found = append(found, h.verifyManager(unit, string(a))...)
 		}
 	}
-	return append(found, h.UserServices()...)
+	return append(found, h.userServices()...)
 }
 
-// VerifyLinger finds grant-only accounts that linger while their user managers are masked. This is no way past the
-// plan, as nothing starts by it. Anybody in a session of such an account can make it linger at any time.
+// VerifyLinger finds grant-only accounts that linger while their user managers are masked. This opens nothing, because
+// nothing starts by it. Anybody in a session of such an account can make it linger at any time.
 func (h Host) VerifyLinger() []finding.Finding {
 	var found []finding.Finding
 	kept := h.keptManagers()
 	for _, a := range h.GrantOnly {
 		if _, err := os.Lstat(filepath.Join(units.LingerDir, string(a))); err == nil && !kept[h.managerUnit(string(a))] {
-			found = append(found, finding.New(finding.Linger, string(a), string(a)+
-				" has lingering enabled, which has no effect while this host enforces", RunEnforce))
+			found = append(found, finding.New(finding.Linger, string(a),
+				string(a)+" has lingering enabled, which has no effect while this host enforces", RunEnforce))
 		}
 	}
 	return found
@@ -316,8 +316,8 @@ func verifyDenied(deny, account string) []finding.Finding {
 	allow := strings.TrimSuffix(deny, ".deny") + ".allow"
 	if text, err := os.ReadFile(allow); err == nil {
 		if slices.Contains(strings.Fields(string(text)), account) {
-			return []finding.Finding{finding.New(finding.SchedulerAllows, allow+" "+account, allow+" lets "+account+
-				" schedule jobs that outlive a window", "remove "+account+" from "+allow)}
+			return []finding.Finding{finding.New(finding.SchedulerAllows, allow+" "+account,
+				allow+" lets "+account+" schedule jobs that outlive a window", "remove "+account+" from "+allow)}
 		}
 		return nil
 	}
@@ -326,8 +326,8 @@ func verifyDenied(deny, account string) []finding.Finding {
 		return nil
 	}
 	if err != nil || !slices.Contains(strings.Fields(string(text)), account) {
-		return []finding.Finding{finding.New(finding.SchedulerOpen, deny+" "+account, deny+" does not name "+account+
-			", who could schedule jobs that outlive a window", RunEnforce)}
+		return []finding.Finding{finding.New(finding.SchedulerOpen, deny+" "+account,
+			deny+" does not name "+account+", who could schedule jobs that outlive a window", RunEnforce)}
 	}
 	return nil
 }

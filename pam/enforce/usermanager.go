@@ -73,11 +73,12 @@ func (h Host) verifyManager(unit, account string) []finding.Finding {
 	case unit == "":
 		return nil
 	case !units.IsMasked(unit):
-		return []finding.Finding{finding.New(finding.UserManager, unit, unit+" is not masked, so processes that it starts for "+account+
-			" would outlive a window", RunEnforce)}
+		return []finding.Finding{finding.New(finding.UserManager, unit,
+			unit+" is not masked, so processes that it starts for "+account+" would outlive a window", RunEnforce)}
 	case units.ManagerRuns(unit) && !h.trial: // a trial stops nothing
-		return []finding.Finding{finding.New(finding.UserManager, unit, unit+" is masked but still running, so processes that it starts for "+account+
-			" would outlive a window", RunEnforce)}
+		return []finding.Finding{finding.New(finding.UserManager, unit,
+			unit+" is masked but still running, so processes that it starts for "+account+" would outlive a window",
+			RunEnforce)}
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ func (h Host) keptManagers() map[string]bool {
 	return kept
 }
 
-// UserServices returns a finding for each grant-only account that keeps its user manager.
-func (h Host) UserServices() []finding.Finding {
+// userServices returns a finding for each grant-only account that keeps its user manager.
+func (h Host) userServices() []finding.Finding {
 	h, _ = h.WithAccounts() // without passwd, the name service is asked
 	kept := h.keptManagers()
 	var found []finding.Finding
@@ -57,7 +57,7 @@ func (h Host) UserServices() []finding.Finding {
 // ManagersInUse says for people what StopServices would stop, one line for each account.
 func (h Host) ManagersInUse() []string {
 	var lines []string
-	for _, f := range h.UserServices() {
+	for _, f := range h.userServices() {
 		if !f.Accepted {
 			lines = append(lines, describeManager(f.Where, h.managerUnit(f.Where)))
 		}

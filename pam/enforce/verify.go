@@ -38,8 +38,8 @@ func (h Host) Verify() []finding.Finding {
 		if err != nil {
 			found = append(found, finding.New(finding.FileGone, file.path, err.Error(), RunEnforce))
 		} else if string(text) != file.content {
-			found = append(found, finding.New(finding.FileChanged, file.path, file.path+" differs from what the policy needs",
-				RunEnforce))
+			found = append(found, finding.New(finding.FileChanged, file.path,
+				file.path+" differs from what the policy needs", RunEnforce))
 		}
 	}
 	marker := filepath.Join(plan.EnforcingDir, plan.ConsoleRefused)
@@ -74,7 +74,8 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 		for i, line := range lines {
 			if plan.CallsSystemd(line) && (i == 0 || lines[i-1] != plan.InsideLine) {
 				found = append(found, finding.New(finding.PAMMovesSessions, path,
-					path+" lacks our line before pam_systemd, which would move a session out of its grant's unit", RunEnforce))
+					path+" lacks our line before pam_systemd, which would move a session out of its grant's unit",
+					RunEnforce))
 			}
 		}
 	}

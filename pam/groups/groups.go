@@ -22,9 +22,9 @@ import (
 )
 
 // A grant's Unix groups go to the person's own account only. The accounts of a role are shared, and somebody who logs
-// in to one under another role never asked for the group. Userdb files make the account a member. A session
-// that begins while such a file exists is in the unit of every grant that gives the group. At the end every process that
-// has the group is killed, wherever it is (end.go).
+// in to one under another role never asked for the group. Userdb files make the account a member. A session that begins
+// while such a file exists is in the unit of every grant that gives the group. At the end every process that has the
+// group is killed, wherever it is (end.go).
 
 // Membership is the groups that a grant gives to one account on this host. The zero Membership gives none.
 type Membership struct {

@@ -1,12 +1,12 @@
-# seek.sh RECORDS ACCOUNT UID NAME:GID...: kills whatever carries one of these groups that neither a record nor anything else gives to
+# seek.sh USERDB ACCOUNT UID NAME:GID...: kills whatever carries one of these groups that neither a userdb file nor anything else gives to
 # ACCOUNT any more. It goes by the credential, not by where a process lives: a person may have PID 1 move processes of theirs into
 # their own user manager. Those that run under a uid of theirs by /etc/subuid are found in their slice, which is frozen meanwhile: a
 # process that forks and exits for ever is never where /proc was read. However many there are, xargs hands them on.
-records=$1 account=$2 uid=$3 gids=
+userdb=$1 account=$2 uid=$3 gids=
 shift 3
 has=" $(timeout 1 id -G -- "$account") "
 for g; do
-	[ -e "$records/$account:${g%:*}.membership" ] && continue
+	[ -e "$userdb/$account:${g%:*}.membership" ] && continue
 	case $has in *" ${g##*:} "*) continue ;; esac
 	gids="$gids|${g##*:}"
 done

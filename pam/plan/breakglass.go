@@ -93,8 +93,8 @@ func (p Plan) custodiansRule() string {
 		", iolog_file=\"%{seq}\", iolog_user=root, !requiretty, !noexec\n"
 }
 
-// BreakglassUnit returns the unit that holds a session of custodians. systemd ends it, whichever of our processes run. It
-// depends on no other unit, so that it starts on a machine that has not finished booting. Tools cannot stop it:
+// BreakglassUnit returns the unit that holds a session of custodians. systemd ends it, whichever of our processes run.
+// It depends on no other unit, so that it starts on a machine that has not finished booting. Tools cannot stop it:
 // otherwise needrestart would, during an upgrade that custodians run in it.
 func (p Plan) BreakglassUnit() string {
 	longest := fmt.Sprint(int64(p.Breakglass.Longest))
