@@ -18,8 +18,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"pim-ssh/cmd/program"
 )
 
 // top is the repository's top folder.
