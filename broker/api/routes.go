@@ -74,6 +74,7 @@ const (
 	RouteActivity       RouteName = "activity"
 	RouteUnready        RouteName = "unready"
 	RouteRenewals       RouteName = "renewals"
+	RouteProposals      RouteName = "proposals"
 	RouteHosts          RouteName = "hosts"
 	RouteHostReports    RouteName = "standing"
 	RouteAsk            RouteName = "ask"
@@ -145,6 +146,8 @@ func Routes() []Route {
 			"who entered a host by break-glass or at its console, until somebody reviewed it: those after an event"},
 		{RouteRenewals, http.MethodGet, "/v1/renewals", nil, PersonConcerned, 0,
 			"requests for a later end of an eligibility: the caller's own; all for stewards"},
+		{RouteProposals, http.MethodGet, "/v1/proposals", nil, OperatorAuditorOrSteward, 0,
+			"the policy revision that waits for stewards' signatures"},
 		{RouteBlockedKeys, http.MethodGet, "/v1/blocked-keys", nil, PersonConcerned, 0,
 			"blocked keys: the caller's own; all for operators, auditors and stewards"},
 		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0, "the enrolled hosts with their enrolment proofs"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -127,6 +128,27 @@ func (c *Client) followBrokers(ctx context.Context) error {
 			c.announced = nil // a restore drops an announcement
 		}
 		return c.noteAnnounced(shown.Announced, false)
+	}
+}
+
+// NewerChain returns the client's chain with the revisions that brokers have after it. It follows and saves nothing, so
+// it may be called before Pin. It stops with an error at a revision that custodians signed: that one counts only from a
+// file, or after its delay.
+func (c *Client) NewerChain(ctx context.Context) (policy.Chain, error) {
+	brokers, err := c.brokers()
+	if err != nil {
+		return policy.Chain{}, err
+	}
+	for chain := c.chain; ; {
+		shown, err := brokers.Policies(ctx, chain.Ref().Revision)
+		if err != nil || len(shown.Policies) == 0 {
+			return chain, err
+		}
+		for _, proof := range shown.Policies {
+			if chain, err = chain.Advance(proof); err != nil {
+				return policy.Chain{}, fmt.Errorf("cannot follow the brokers' policy: %w", err)
+			}
+		}
 	}
 }
 

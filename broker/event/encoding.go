@@ -95,6 +95,9 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"PolicyAdopted":       newEvent[PolicyAdopted],
 	"PolicyAnnounced":     newEvent[PolicyAnnounced],
 	"PolicyForked":        newEvent[PolicyForked],
+	"RevisionProposed":    newEvent[RevisionProposed],
+	"RevisionSigned":      newEvent[RevisionSigned],
+	"RevisionDeclined":    newEvent[RevisionDeclined],
 	"HostEnrolled":        newEvent[HostEnrolled],
 	"HostReported":        newEvent[HostReported],
 	"BrokerAdded":         newEvent[BrokerAdded],
@@ -195,6 +198,12 @@ func ProofOf(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *PolicyForked:
 		return e.Proof, true
+	case *RevisionProposed:
+		return e.Proof, true
+	case *RevisionSigned:
+		return e.Proof, true
+	case *RevisionDeclined:
+		return e.Proof, true
 	case *HostEnrolled:
 		return e.Proof, true
 	case *HostReported:
@@ -249,13 +258,13 @@ func statementKind(e Event) statement.Kind {
 	switch e := e.(type) {
 	case *RequestFiled:
 		return statement.KindRequest
-	case *DecisionFiled:
+	case *DecisionFiled, *RevisionDeclined:
 		return statement.KindDecision
 	case *RequestWithdrawn, *GrantReturned, *GrantRevoked:
 		return statement.KindEnd
 	case *CertificateIssued:
 		return statement.KindCertificate
-	case *PolicyAdopted, *PolicyAnnounced, *PolicyForked:
+	case *PolicyAdopted, *PolicyAnnounced, *PolicyForked, *RevisionProposed, *RevisionSigned:
 		return statement.KindPolicy
 	case *HostEnrolled:
 		return statement.KindEnrolment

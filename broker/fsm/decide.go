@@ -187,6 +187,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	case statement.Request:
 		return t.fileRequest(body, o, p)
 	case statement.Decision:
+		if t.declineProposal(body, p) {
+			return nil
+		}
 		return t.fileDecision(body, o, p)
 	case statement.End:
 		return t.endAccess(body, p)

@@ -34,6 +34,12 @@ func (s *State) apply(e event.Event) {
 		s.adoptPolicy(e)
 	case *event.PolicyAnnounced:
 		s.announced = &Announced{Revision: e.Revision, Index: e.Index, From: e.From, Proof: e.Proof}
+	case *event.RevisionProposed:
+		s.addProposal(e)
+	case *event.RevisionSigned:
+		s.setProposalProof(&e.Proof)
+	case *event.RevisionDeclined:
+		s.setProposalProof(nil)
 	case *event.PolicyForked:
 		s.forked = e.Revision
 	case *event.HostEnrolled:
@@ -279,7 +285,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 		return // Decide never adopts such a policy: the old one stays in force
 	}
 	before := s.chain.Current()
-	s.chain, s.forked, s.announced = next, 0, nil
+	s.chain, s.forked, s.announced, s.proposals = next, 0, nil, nil
 	s.adopted = append(s.adopted, e.Index)
 	if e.Index == 0 {
 		s.cluster.Rules, s.cluster.Founding = e.Rules, e.Founding
@@ -368,7 +374,7 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 // recordOutcome keeps the first outcome of a statement. Hosts and policies keep their own.
 func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	switch e.(type) {
-	case *event.HostReported, *event.HostEnrolled, *event.PolicyAdopted:
+	case *event.HostReported, *event.HostEnrolled, *event.PolicyAdopted, *event.RevisionProposed, *event.RevisionSigned:
 		return
 	}
 	first := &firstOutcome{Hash: hash, At: s.now, Outcome: outcomeOf(hash, []event.Event{e})}

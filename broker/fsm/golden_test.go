@@ -40,6 +40,7 @@ func everyKind(t *testing.T) *deployment {
 	if _, err := dep.reseal(dep.resealed("erin")); err != nil {
 		t.Fatal(err)
 	}
+	addProposals(t, dep)
 	return dep
 }
 
@@ -386,8 +387,9 @@ func TestRules6AreFrozen(t *testing.T) {
 	dep.accept(signPolicy(t, dep.draftRevision(changeRole("web-deploy", func(r *policy.Role) {
 		r.Sudo, r.SudoFrom = []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}, "deploy"
 		r.Hook, r.Hours, r.Networks = nil, nil, nil
-	})), "carol"))
+	})), "dave", "frank", "gwen"))
 	dep.accept(dep.signRequest("erin", "web-deploy", "web1"))
+	dep.accept(signPolicy(t, dep.draftRenewed(30), "gwen")) // it waits in the state
 	files := dep.recordAndState()
 	raised := bytes.LastIndex(files["log.ndjson"], []byte(`"kind":"RulesRaised"`)) // rules5/ has the events before
 	files["log.ndjson"] = files["log.ndjson"][bytes.LastIndexByte(files["log.ndjson"][:raised], '\n')+1:]

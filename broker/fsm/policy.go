@@ -32,6 +32,9 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 	if errors.As(err, &fork) {
 		return t.recordFork(fork, p)
 	}
+	if t.rules >= 6 && errors.Is(err, policy.ErrUnsigned) {
+		return t.propose(p, err)
+	}
 	if err != nil {
 		return Outcome{}, policyRefusal(err)
 	}

@@ -117,7 +117,8 @@ func (s *State) beginEpoch(e *event.EpochBegun) {
 		s.putFactor(&f)
 	}
 	clear(s.asks)
-	s.announced = nil // its delay was measured with a clock that may have been wrong
+	s.announced = nil       // its delay was measured with a clock that may have been wrong
+	s.setProposalProof(nil) // it may have been declined since the backup
 	s.raiseRules(e.Rules)
 	s.cluster.Founding = s.chain.Ref().Revision
 	s.cluster.Epoch = &Epoch{Number: e.Epoch, Begun: body.Created, Person: e.Person, Index: e.Index, Proof: e.Proof}

@@ -40,6 +40,7 @@ var rules4Wordings = map[broker.Code]broker.Wording{
 	"network-outside":      {Text: "role {role} is for people in {networks}; this came from {source}"},
 	"not-operator":         {Text: "{person} is no operator"},
 	"policy-behind":        {Text: "behind: the {statement} statement was made under policy revision {revision}, newest here is {newest}"},
+	"policy-expired":       {Hint: "ask a steward for a new revision: pim-ssh policy sign"},
 	"policy-foreign":       {Text: "the {statement} statement names a foreign policy revision {revision}"},
 	"policy-signed-twice":  {Text: "policy revision {revision} was signed twice, with different words"},
 	"policy-without-voter": {Text: "the policy lists no broker that has a vote ({voters} has)",

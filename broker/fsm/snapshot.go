@@ -41,6 +41,7 @@ type snapshot struct {
 	Announced *Announced          `json:"announced,omitzero"`
 	Entries   []Entry             `json:"entries,omitempty"`
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
+	Proposals []Proposal          `json:"proposals,omitempty"`
 }
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
@@ -67,6 +68,9 @@ func (s *State) Digest() statement.Hash {
 	if len(s.blocked) > 0 {
 		parts = append(parts, s.BlockedKeys())
 	}
+	if len(s.proposals) > 0 {
+		parts = append(parts, s.proposals)
+	}
 	return digestOf(parts)
 }
 
@@ -87,7 +91,7 @@ func EncodeState(s *State) ([]byte, error) {
 	form := snapshot{V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted,
 		Forked: s.forked, Cluster: s.cluster, Reviews: s.Reviews(), Renewals: s.Renewals(),
 		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries(),
-		Blocked: s.BlockedKeys()}
+		Blocked: s.BlockedKeys(), Proposals: s.proposals}
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
@@ -142,7 +146,7 @@ func DecodeState(data []byte) (*State, error) {
 func (form snapshot) state() (*State, error) {
 	s := NewState()
 	s.index, s.now, s.adopted, s.forked, s.cluster = form.Index, form.Now, form.Adopted, form.Forked, form.Cluster
-	s.announced = form.Announced
+	s.announced, s.proposals = form.Announced, form.Proposals
 	if err := form.Cluster.validate(form.Index); err != nil {
 		return nil, err
 	}

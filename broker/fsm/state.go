@@ -33,6 +33,7 @@ type State struct {
 	asks         map[statement.AskCode]Ask
 
 	announced *Announced               // nil: none
+	proposals []Proposal               // since the newest revision; only the last can wait
 	entries   map[statement.Hash]entry // by the report
 	blocked   map[statement.Key]broker.BlockedKey
 

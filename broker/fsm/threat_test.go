@@ -140,9 +140,9 @@ func TestThreatStewardsOneWithTwoKeys(t *testing.T) {
 		doc.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"dave", "frank"}}
 	}))
 	next := dep.draftRevision(changeRole("root", func(r *policy.Role) { r.Longest = 7200 }))
-	dep.refuse(broker.Denied, signPolicy(t, next, "dave"))
-	dep.refuse(broker.Denied, signPolicy(t, next, "dave", "dave 2"))
-	dep.accept(signPolicy(t, next, "dave", "frank"))
+	dep.fileFor(signPolicy(t, next, "dave", "dave 2"), "RevisionProposed")
+	dep.fileFor(signPolicy(t, next, "dave 2"))
+	dep.fileFor(signPolicy(t, next, "dave", "frank"), "PolicyAdopted")
 }
 
 func TestThreatRollbackOfPolicyByReplay(t *testing.T) {

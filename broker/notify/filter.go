@@ -23,10 +23,17 @@ const (
 
 const kindTest broker.EventKind = "NotifyTested"
 
+// kindProposed and kindDeclined are about a policy revision that waits for stewards.
+const (
+	kindProposed broker.EventKind = "RevisionProposed"
+	kindDeclined broker.EventKind = "RevisionDeclined"
+)
+
 var topics = map[broker.EventKind]string{
 	"RequestFiled": requests,
 	"GrantOpened":  outcomes, "RequestDenied": outcomes, "RequestWithdrawn": outcomes, "RequestExpired": outcomes,
 	"GrantRevoked": ends, "GrantReturned": ends, "GrantLapsed": ends,
+	kindProposed: requests, kindDeclined: outcomes,
 	summary.KindAlert: alerts,
 }
 
@@ -67,9 +74,11 @@ func (f filter) messages(doc *policy.Document, row summary.Event, before history
 	if !f.wants(row, len(approvers) > 0) {
 		return nil
 	}
-	if topics[row.Kind] == requests && len(approvers) > 0 {
+	if row.Kind == kindProposed {
+		row.Next = "pim-ssh policy approve"
+	} else if topics[row.Kind] == requests && len(approvers) > 0 {
 		row.Next = "pim-ssh approve " + string(row.Request)
-	} else if topics[row.Kind] == outcomes {
+	} else if topics[row.Kind] == outcomes && row.Request != "" {
 		row.Next = "pim-ssh show " + string(row.Request)
 	}
 	if !f.perPerson {
@@ -102,6 +111,9 @@ func (f filter) wants(row summary.Event, needsApproval bool) bool {
 
 // approversOf returns who decides the request of a row; nobody if it opens by itself.
 func approversOf(doc *policy.Document, row summary.Event) []statement.Person {
+	if row.Kind == kindProposed || row.Kind == kindDeclined {
+		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == row.Actor })
+	}
 	if row.Role == "" || doc.Roles[row.Role].NeedsNoApproval() ||
 		doc.ActiveFor(row.Person, row.Role, row.Hosts, row.At) {
 		return nil

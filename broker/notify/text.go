@@ -64,6 +64,8 @@ func (m message) title() string {
 	switch topic := topics[m.Kind]; {
 	case m.Kind == kindTest:
 		return "test by " + m.Actor
+	case m.Kind == kindProposed || m.Kind == kindDeclined:
+		return m.Sentence()
 	case topic == alerts:
 		about := cmp.Or(string(m.Person), hosts, string(m.Role))
 		return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")

@@ -238,6 +238,9 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteRenewals:
 		all, err := c.client.Renewals(ctx)
 		return okCount(len(all)), err
+	case api.RouteProposals:
+		_, err := c.client.Proposals(ctx)
+		return "ok", err
 	case api.RouteBlockedKeys:
 		all, err := c.client.BlockedKeys(ctx)
 		return okCount(len(all)), err

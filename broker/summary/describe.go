@@ -40,6 +40,15 @@ func Describe(ev event.Event) Description {
 				e.From)}
 	case *event.PolicyForked:
 		return Description{"", "", fmt.Sprintf("a second, different policy was signed as revision %d", e.Revision)}
+	case *event.RevisionProposed:
+		return Description{string(e.Person), "", fmt.Sprintf("proposes policy revision %d", e.Revision)}
+	case *event.RevisionSigned:
+		return Description{"", "", fmt.Sprintf("the proposed policy revision %d has %d signatures", e.Revision, len(e.Proof.Signatures))}
+	case *event.RevisionDeclined:
+		if e.Withdrawn {
+			return Description{string(e.Person), "", fmt.Sprintf("withdraws the proposed policy revision %d", e.Revision)}
+		}
+		return Description{string(e.Person), "", fmt.Sprintf("declines the proposed policy revision %d", e.Revision)}
 	case *event.HostEnrolled:
 		return Description{string(e.Host), "", "joins"}
 	case *event.HostRemoved:

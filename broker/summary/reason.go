@@ -12,6 +12,8 @@ func Reason(ev event.Event) string {
 		return Body[statement.Request](e.Proof).Reason
 	case *event.DecisionFiled:
 		return Body[statement.Decision](e.Proof).Reason
+	case *event.RevisionDeclined:
+		return Body[statement.Decision](e.Proof).Reason
 	case *event.GrantReviewed:
 		return Body[statement.Review](e.Proof).Reason
 	case *event.EntryReviewed:

@@ -33,6 +33,7 @@ type hostileBroker struct {
 	removed     []statement.Proof
 	standing    []api.HostReport
 	states      []api.HostStateView
+	proposals   *api.Proposals // nil: no such route, as in release 0.2.0
 	submit      func(statement.Proof) (any, int)
 	approvers   []statement.Person // approve every request
 	decided     map[statement.Hash]broker.Dossier
@@ -85,6 +86,14 @@ func (o *hostileBroker) routes() http.Handler {
 	mux.HandleFunc("GET /v1/host-states", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, api.HostStates{Hosts: o.states}, 200)
 	})
+	mux.HandleFunc("GET /v1/proposals", func(w http.ResponseWriter, r *http.Request) {
+		if o.proposals == nil {
+			answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+			return
+		}
+		answer(w, o.proposals, 200)
+	})
+	mux.HandleFunc("GET /v1/blocked-keys", func(w http.ResponseWriter, r *http.Request) { answer(w, struct{}{}, 200) })
 	mux.HandleFunc("POST /v1/statements", o.statements)
 	mux.HandleFunc("GET /v1/requests/{id}", func(w http.ResponseWriter, r *http.Request) {
 		answer(w, o.showRequest(o.dossier()), 200)

@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -21,10 +24,10 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "inbox",
-		Short: "list what waits for you: requests, reviews, renewals",
+		Short: "list what waits for you: requests, reviews, renewals, revisions",
 		Long: "Lists the requests you can decide now; emergency grants that wait for your review; and, for\n" +
-			"stewards, what people ask of them about their eligibility. With --watch it goes on, and prints\n" +
-			"each item once, when it comes.",
+			"stewards, a policy revision that needs their signature, and what people ask of them about their\n" +
+			"eligibility. With --watch it goes on, and prints each item once, when it comes.",
 		Args: cli.NoArgs("pim-ssh inbox"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -178,6 +181,9 @@ func inboxItems(ctx context.Context, c *cli.Connection) ([]inboxItem, error) {
 	if err != nil && ctx.Err() == nil {
 		c.Term.Warn("reviews and renewals are left out: %s", err)
 	}
+	if c.Policy().Steward(c.Person()) {
+		more = append(more, proposalItems(ctx, c)...)
+	}
 	return append(items, more...), nil
 }
 
@@ -263,8 +269,40 @@ func renewalItems(ctx context.Context, c *cli.Connection, brokers *api.Client) (
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
 			row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			next: "answer a renewal with a revision of the policy: pim-ssh policy show -o yaml, then pim-ssh policy sign FILE",
+			next: "answer a renewal with a revision of the policy: pim-ssh policy show >policy.yaml, edit it, then pim-ssh policy propose",
 		})
 	}
 	return items, err
+}
+
+// proposalJSON is what `inbox -o json` prints for a policy revision that waits for the steward's signature.
+type proposalJSON struct {
+	Revision uint64             `json:"revision"`
+	Hash     statement.Hash     `json:"hash"`
+	Person   statement.Person   `json:"person"`
+	Signers  []statement.Person `json:"signers"`
+	Needed   int                `json:"needed"`
+	At       statement.Time     `json:"at"`
+	Until    statement.Time     `json:"until"`
+	Changes  []string           `json:"changes"`
+}
+
+// proposalItems returns the policy revision that waits, unless the steward has signed it.
+func proposalItems(ctx context.Context, c *cli.Connection) []inboxItem {
+	p, err := c.Proposal(ctx)
+	if err != nil && !errors.Is(err, client.ErrNoProposals) && ctx.Err() == nil {
+		c.Term.Warn("proposed revisions are left out: %s", err)
+	}
+	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
+		return nil
+	}
+	hash, changes := p.Proof.Hash(), policyfile.Difference(c.Policy(), p.Next)
+	return []inboxItem{{
+		key:  "revision " + hash.String(),
+		json: proposalJSON{p.Next.Revision, hash, p.By, p.Signed.Stewards, p.Signed.Threshold, p.At, p.Until, changes},
+		row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
+			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
+			fmt.Sprintf("%s; %d of %d stewards have signed", cli.Count(len(changes), "change"), len(p.Signed.Stewards), p.Signed.Threshold)},
+		next: "read and sign the revision with: pim-ssh policy approve; or: pim-ssh policy decline --why …",
+	}}
 }

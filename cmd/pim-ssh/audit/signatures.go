@@ -41,7 +41,7 @@ func signatures(e replay.Event, failed uint64) (text string, holds bool) {
 
 func openSigners(proof statement.Proof, e event.Event) ([]statement.Signer, error) {
 	switch e.(type) {
-	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked:
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.RevisionProposed, *event.RevisionSigned:
 		return statement.OpenPayload(statement.KindPolicy, proof)
 	}
 	o, err := statement.Open(proof)

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -23,6 +22,7 @@ type personChange struct {
 	path, account       string
 	addKeys, removeKeys []string
 	join, leave         []string
+	propose, yes        bool
 
 	person statement.Person
 	before policy.Document
@@ -54,7 +54,14 @@ func personCommand(env *cli.Env) *cobra.Command {
 func (c *personChange) command(env *cli.Env, edit func() error, use, short, example string) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Example: example,
 		Args: cli.OneArg("NAME", "pim-ssh policy person add --help"),
-		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd.Context(), env, args[0], edit) }}
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if c.propose && cmd.Flags().Changed("policy") {
+				return cli.Usage("the same without --propose, then: pim-ssh policy propose "+c.path, "--propose changes the policy in force, and no file")
+			}
+			return c.run(cmd.Context(), env, args[0], edit)
+		}}
+	cmd.Flags().BoolVar(&c.propose, "propose", false, "change the policy in force instead of a file, as pim-ssh policy propose does")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "with --propose: sign without asking")
 	cmd.Flags().StringVar(&c.path, "policy", "policy.yaml", "the `FILE` to change")
 	return cmd
 }
@@ -69,6 +76,9 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	if c.person, err = statement.ParsePerson(name); err != nil {
 		return cli.Usage("a plain name, and the login with --account", "%v", err)
 	}
+	if c.propose {
+		return c.proposeChange(ctx, env, edit)
+	}
 	if err := c.editFile(env, edit); err != nil || len(removedKeys(&c.before, &c.after)) == 0 {
 		return err
 	}
@@ -77,20 +87,35 @@ func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit 
 	return nil
 }
 
+// proposeChange changes the policy in force, and proposes the result.
+func (c *personChange) proposeChange(ctx context.Context, env *cli.Env, edit func() error) error {
+	to, err := env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	c.path = fmt.Sprintf("revision %d", to.Chain().Ref().Revision)
+	if _, _, err := c.change([]byte(policyfile.Write(to.Policy())), edit); err != nil {
+		return err
+	}
+	return propose(ctx, to, policyfile.File{Document: c.after, Lifetime: policyfile.Lifetime}, signFlags{yes: c.yes})
+}
+
 func (c *personChange) editFile(env *cli.Env, edit func() error) error {
-	text, err := cli.ReadFile(c.path, 2*statement.MaxPolicy)
+	before, err := cli.ReadFile(c.path, 2*statement.MaxPolicy)
 	if err != nil {
 		return cli.Invalid("--policy FILE, or: pim-ssh policy show -o yaml >policy.yaml", "%v", err)
 	}
-	if c.before, err = policyfile.Read(c.path, text); err != nil {
-		return err
-	}
-	c.editor = policyfile.NewEditor(c.path, text)
-	if err := edit(); err != nil {
-		return err
-	}
-	changes, err := c.save(env, bytes.Contains(text, []byte("\r")))
+	text, changes, err := c.change(before, edit)
 	if err != nil {
+		return err
+	}
+	for _, warning := range newWarnings(&c.before, &c.after, env.Clock()) {
+		env.Term.Warn("warning: %s", warning)
+	}
+	if bytes.Contains(before, []byte("\r")) {
+		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
+	}
+	if err := cli.RewriteFile(c.path, text); err != nil {
 		return err
 	}
 	if env.JSON() {
@@ -99,37 +124,32 @@ func (c *personChange) editFile(env *cli.Env, edit func() error) error {
 	for _, change := range changes {
 		env.Term.Result("%s", change)
 	}
-	env.Term.Info("%s is changed; go on with: pim-ssh policy sign %s", c.path, c.path)
+	env.Term.Info("%s is changed; go on with: pim-ssh policy propose %s", c.path, c.path)
 	return nil
 }
 
-// save writes the file if it is still a sound policy, and returns what changed in words.
-func (c *personChange) save(env *cli.Env, crlf bool) ([]string, error) {
-	text, err := c.editor.Text()
-	if err != nil {
-		return nil, cli.Invalid("make this change in an editor", "%v", err)
+// change edits the text of a policy. It returns the new text if that is still a sound policy, and what changed in words.
+func (c *personChange) change(before []byte, edit func() error) (text []byte, changes []string, err error) {
+	if c.before, err = policyfile.Read(c.path, before); err != nil {
+		return nil, nil, err
 	}
-	after, err := policyfile.Read(c.path, text)
+	c.editor = policyfile.NewEditor(c.path, before)
+	if err := edit(); err != nil {
+		return nil, nil, err
+	}
+	if text, err = c.editor.Text(); err != nil {
+		return nil, nil, cli.Invalid("make this change in an editor", "%v", err)
+	}
+	c.after, err = policyfile.Read(c.path, text)
 	var mistakes policyfile.Errors
 	if errors.As(err, &mistakes) {
-		return nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor",
-			mistakes[0].Line), "%s is not changed, because then %s", c.path, mistakes[0].Msg)
+		return nil, nil, cli.Invalid(fmt.Sprintf("see near line %d, and make this change in an editor", mistakes[0].Line),
+			"%s is not changed, because then %s", c.path, mistakes[0].Msg)
 	}
-	c.after = after
-	changes := policyfile.Difference(&c.before, &after)
-	if len(changes) == 0 {
-		return nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
+	if changes = policyfile.Difference(&c.before, &c.after); len(changes) == 0 {
+		return nil, nil, cli.Usage("pim-ssh policy person add --help", "that changes nothing in %s", c.path)
 	}
-	known := lint.Warnings(&c.before, env.Clock())
-	for _, warning := range lint.Warnings(&after, env.Clock()) {
-		if !slices.ContainsFunc(known, func(old policy.Problem) bool { return old.Error() == warning.Error() }) {
-			env.Term.Warn("warning: %s", warning.Error())
-		}
-	}
-	if crlf {
-		text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
-	}
-	return changes, cli.RewriteFile(c.path, text)
+	return text, changes, err
 }
 
 func (c *personChange) add() error {

@@ -15,7 +15,8 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "policy", Short: "write, sign and publish who may what"}
 	cmd.AddCommand(initCommand(env), checkCommand(env), diffCommand(env), testCommand(env), signCommand(env),
-		applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env))
+		proposeCommand(env), renewCommand(env), approveCommand(env), declineCommand(env), withdrawCommand(env),
+		chainCommand(env), applyCommand(env), showCommand(env), logCommand(env), personCommand(env), draftCommand(env), pruneCommand(env))
 	return cli.Group(cmd)
 }
 

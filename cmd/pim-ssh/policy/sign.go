@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -24,7 +25,15 @@ import (
 // partialSuffix marks a chain file whose last revision still lacks signatures.
 const partialSuffix = ".partial"
 
-// signFlags are those of policy sign, and its argument.
+// Help texts of the flags that several commands have.
+const (
+	keyUsage        = "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent"
+	custodianUsage  = "sign as the custodian `NAME`, with their break-glass key"
+	unreadableUsage = "sign a newer policy version although hosts or brokers may not be able to read it"
+	pinHostsUsage   = "list the hosts that former operators enrolled, so that their keys can add none (policy version 5)"
+)
+
+// signFlags are those of policy sign, and its argument. The commands that propose and approve have some of them.
 type signFlags struct {
 	file, out, chain, person, custodian, key string
 	first, yes, pinHosts, unreadable         bool
@@ -52,7 +61,7 @@ func signCommand(env *cli.Env) *cobra.Command {
 		Long: "Reads FILE strictly, shows what changes, signs the compiled policy with your steward's key and\n" +
 			"writes the chain file that `policy apply` and `join` read. While more stewards must sign, the file\n" +
 			"ends in .partial: the next one runs `pim-ssh policy sign FILE.partial`, sees the same change and is\n" +
-			"asked.\n\n" +
+			"asked. Once brokers run, `pim-ssh policy propose` does the same without a file.\n\n" +
 			"What changes breakglass needs custodians too, who sign the same file with --custodian. When stewards\n" +
 			"are lost, as many custodians as open a host sign in their place: that counts after the policy's delay.",
 		Example: "  pim-ssh policy sign policy.yaml --first -o chain      # a new deployment\n" +
@@ -69,13 +78,11 @@ func signCommand(env *cli.Env) *cobra.Command {
 	set.StringVar(&flags.chain, "chain", "", "the `CHAINFILE` to follow (default: the joined deployment's)")
 	set.StringVar(&flags.person, "person", "",
 		"the `PERSON` who signs, a steward (default: who joined, else whose key the ssh-agent holds)")
-	set.StringVar(&flags.custodian, "custodian", "", "sign as the custodian `NAME`, with their break-glass key")
-	set.StringVar(&flags.key, "key", "", "the `KEY` to sign with: a file, or SHA256:… in the ssh-agent")
+	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
+	set.StringVar(&flags.key, "key", "", keyUsage)
 	set.BoolVarP(&flags.yes, "yes", "y", false, "do not ask before adding to another steward's revision")
-	set.BoolVar(&flags.unreadable, "allow-unreadable", false,
-		"sign a newer policy version although hosts or brokers may not be able to read it")
-	set.BoolVar(&flags.pinHosts, "pin-hosts", false,
-		"list the hosts that former operators enrolled, so that their keys can add none (policy version 5)")
+	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
+	set.BoolVar(&flags.pinHosts, "pin-hosts", false, pinHostsUsage)
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.out}, "output", "o",
 		"the chain file to write (default: policy.chain); json or text: how to print the result")
 	return cmd
@@ -86,7 +93,7 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
-	if bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`)) {
+	if isChainFile(data) {
 		return cosign(ctx, env, flags, data)
 	}
 	chain, j, err := chainToFollow(ctx, env, flags)
@@ -97,29 +104,41 @@ func sign(ctx context.Context, env *cli.Env, flags signFlags) error {
 	if err != nil {
 		return err
 	}
+	r, err := j.draft(ctx, env, chain, file, flags)
+	if err != nil {
+		return err
+	}
+	return j.signToFile(ctx, env, flags, r)
+}
+
+func isChainFile(data []byte) bool {
+	return bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte(`{"payload"`))
+}
+
+// draft compiles a file as the revision after a chain, and applies the guards and warnings of a first signature.
+func (j joined) draft(ctx context.Context, env *cli.Env, chain policy.Chain, file policyfile.File, flags signFlags) (revision, error) {
 	next := chain.Next(file.Document, env.Clock().Add(file.Lifetime))
 	if err := j.pinHosts(ctx, env, chain, &next, flags.pinHosts); err != nil {
-		return err
+		return revision{}, err
 	}
 	payload, err := policy.Draft(next)
 	if err != nil {
-		return err
+		return revision{}, err
 	}
 	doc, err := policy.Parse(payload)
 	if err != nil {
-		return err
+		return revision{}, err
 	}
 	r := revision{before: chain, doc: doc, proof: statement.Proof{Payload: payload}}
 	if err := j.checkNumberIsFree(ctx, r); err != nil {
-		return err
+		return revision{}, err
 	}
 	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
-		return err
+		return revision{}, err
 	}
-	warnOfUndoing(env, chain, doc)
-	warnOfReturningKeys(env, chain, doc)
-	warnOfRemovedKeys(ctx, env, j.connection(), chain.Current(), doc)
-	return addSignature(ctx, env, flags, r)
+	j.warnOfChanges(ctx, env, r)
+	_, err = j.warnOfSecondSignature(r)
+	return r, err
 }
 
 // chainToFollow returns the chain that the new revision follows, and what the person joined if that is the same
@@ -173,6 +192,38 @@ func (r revision) signedBy() *policy.Document {
 	return r.before.Current()
 }
 
+func (r revision) ref() statement.PolicyRef {
+	return statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}
+}
+
+// proofs returns the chain up to and with the revision.
+func (r revision) proofs() []statement.Proof { return append(r.before.Proofs(), r.proof) }
+
+// review is change, with what else a steward should know before signing: the warnings that the revision brings, and
+// who has signed it.
+func (r revision) review(now statement.Time) (term.Card, error) {
+	have, err := r.signatures()
+	return r.change().With([]term.Field{
+		{Label: "warnings", Lines: newWarnings(r.before.Current(), r.doc, now)},
+		{Label: "signed by", Lines: cli.Strings(have.Stewards)},
+		{Label: "custodians", Lines: cli.Strings(have.Custodians)},
+	}), err
+}
+
+// newWarnings returns what policy check says of one document, and did not say of the one before it.
+func newWarnings(before, after *policy.Document, now statement.Time) (lines []string) {
+	known := map[string]bool{}
+	for _, warning := range lint.Warnings(before, now) {
+		known[warning.Error()] = true
+	}
+	for _, warning := range lint.Warnings(after, now) {
+		if !known[warning.Error()] {
+			lines = append(lines, warning.Error())
+		}
+	}
+	return lines
+}
+
 // change shows what the revision changes.
 func (r revision) change() term.Card {
 	lines := append(policyfile.Difference(r.before.Current(), r.doc), policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
@@ -216,8 +267,15 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if err := j.checkReadable(ctx, env, r, flags.unreadable); err != nil {
 		return err
 	}
+	if _, err := j.warnOfSecondSignature(r); err != nil {
+		return err
+	}
 	if !flags.yes {
-		agreed, err := env.Term.Confirm(ctx, r.change(), "add your signature to this revision?")
+		card, err := r.review(env.Clock())
+		if err != nil {
+			return err
+		}
+		agreed, err := env.Term.Confirm(ctx, card, "add your signature to this revision?")
 		if err != nil {
 			return err
 		}
@@ -228,7 +286,7 @@ func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) err
 	if flags.out == "" {
 		flags.out = strings.TrimSuffix(flags.file, partialSuffix)
 	}
-	return addSignature(ctx, env, flags, r)
+	return j.signToFile(ctx, env, flags, r)
 }
 
 // checkBrokers refuses a revision that keeps none of the brokers' names. Nobody in it would have a vote, so brokers
@@ -247,8 +305,8 @@ func (r revision) checkBrokers() error {
 
 var errNotSigned = errors.New("nothing was signed")
 
-// addSignature signs, and writes the chain file: whole, or partial while stewards are missing.
-func addSignature(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {
+// signToFile signs, and writes the chain file: whole, or partial while stewards are missing.
+func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r revision) error {
 	if err := r.checkBrokers(); err != nil {
 		return err
 	}
@@ -259,11 +317,9 @@ func addSignature(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	if err != nil {
 		return err
 	}
-	signed, err := client.SignPayload(ctx, statement.KindPolicy, r.proof.Payload, signer)
-	if err != nil {
+	if err := j.addSignature(ctx, &r, signer); err != nil {
 		return err
 	}
-	r.proof = r.proof.Add(signed.Signatures...)
 	announced, complete, err := r.complete()
 	if err != nil {
 		return err
@@ -275,7 +331,7 @@ func addSignature(ctx context.Context, env *cli.Env, flags signFlags, r revision
 	if !complete {
 		path += partialSuffix
 	}
-	data, err := client.FormatChainFile(append(r.before.Proofs(), r.proof))
+	data, err := client.FormatChainFile(r.proofs())
 	if err != nil {
 		return err
 	}

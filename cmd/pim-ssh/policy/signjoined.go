@@ -3,6 +3,8 @@ package policy
 import (
 	"context"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
@@ -28,7 +30,7 @@ func update(ctx context.Context, c *cli.Connection) joined {
 
 // knowsAnother reports whether the joined chain has another revision of this number.
 func (j joined) knowsAnother(r revision) bool {
-	return j.c.Chain().Place(statement.PolicyRef{Revision: r.doc.Revision, Hash: r.proof.Hash()}) == policy.Foreign
+	return j.c.Chain().Place(r.ref()) == policy.Foreign
 }
 
 // checkFollows refuses somebody else's revision that does not follow the newest one of the joined deployment.
@@ -69,4 +71,39 @@ func (j joined) checkNumberIsFree(ctx context.Context, r revision) error {
 		j.c.Term.Info("if stewards sign and apply this before the brokers follow the custodians' revision %d, that one never counts; to accept it, sign the custodians' file", a.Revision)
 	}
 	return nil
+}
+
+// warnOfChanges names the changes that may be mistakes: what comes back from an old copy, and keys that leave.
+func (j joined) warnOfChanges(ctx context.Context, env *cli.Env, r revision) {
+	warnOfUndoing(env, r.before, r.doc)
+	warnOfReturningKeys(env, r.before, r.doc)
+	warnOfRemovedKeys(ctx, env, j.connection(), r.before.Current(), r.doc)
+}
+
+// warnOfSecondSignature warns, and reports, if this account has signed another revision of the same number.
+func (j joined) warnOfSecondSignature(r revision) (second bool, err error) {
+	if j.c == nil {
+		return false, nil
+	}
+	signed, err := j.c.SignedRevisions()
+	for _, other := range signed {
+		if other.Revision == r.doc.Revision && other != r.ref() {
+			second = true
+			j.c.Term.Warn("you signed another revision %d, %s. That signature stays valid: if stewards complete both, the policy forks", other.Revision, other.Hash)
+		}
+	}
+	return second, err
+}
+
+// addSignature signs a revision, and notes that this account did.
+func (j joined) addSignature(ctx context.Context, r *revision, signer ssh.Signer) error {
+	signed, err := client.SignPayload(ctx, statement.KindPolicy, r.proof.Payload, signer)
+	if err != nil {
+		return err
+	}
+	r.proof = r.proof.Add(signed.Signatures...)
+	if j.c == nil {
+		return nil
+	}
+	return j.c.NoteSigned(r.ref())
 }

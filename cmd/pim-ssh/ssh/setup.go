@@ -30,7 +30,7 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 			if remove {
 				return removeSetup(env)
 			}
-			return setup(cmd.Context(), env, agent)
+			return Setup(cmd.Context(), env, agent)
 		},
 	}
 	cmd.Flags().BoolVar(&remove, "remove", false, "take the Include out again")
@@ -45,7 +45,8 @@ type setupJSON struct {
 	Keys    string `json:"keys"` // the directory of ACCOUNT@HOST and ACCOUNT@HOST-cert.pub
 }
 
-func setup(ctx context.Context, env *cli.Env, agent bool) error {
+// Setup makes ssh use the person's grants. With agent, certificates go into the ssh-agent too.
+func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 	c, err := env.ConnectOrOffline(ctx)
 	if err != nil {
 		return err

@@ -1,0 +1,28 @@
+package api
+
+import (
+	"context"
+
+	"pim-ssh/broker/statement"
+)
+
+// Proposals is the answer of GET /v1/proposals.
+type Proposals struct {
+	Rules   int           `json:"rules"` // in force; revisions can wait from rules 6 on
+	Waiting *ProposalView `json:"waiting,omitzero"`
+}
+
+// ProposalView is the policy revision that waits for signatures. Only the proof can be verified.
+type ProposalView struct {
+	Proof statement.Proof  `json:"proof"` // with all signatures so far
+	By    statement.Person `json:"by"`
+	At    statement.Time   `json:"at"`
+	Until statement.Time   `json:"until"`
+}
+
+// Proposals returns the policy revision that waits for signatures. Brokers of release 0.2.0 answer broker.Missing.
+func (c *Client) Proposals(ctx context.Context) (Proposals, error) {
+	var answer Proposals
+	err := c.get(ctx, "/v1/proposals", &answer)
+	return answer, err
+}

@@ -1,0 +1,155 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Proposal is the next policy revision while it waits at the brokers for signatures. It follows the client's own chain,
+// and at least one steward has signed it. Times, and which signer proposed it, are the brokers' word.
+type Proposal struct {
+	api.ProposalView
+	Next   *policy.Document // what Proof says
+	Signed policy.Signatures
+	Keys   []statement.Key // that signed
+}
+
+// ErrNoProposals says that the brokers cannot hold a revision that lacks signatures.
+var ErrNoProposals = errors.New("revisions cannot wait at these brokers: that needs version 0.3.0 and rules 6")
+
+// proposalRules is the version of the rules from which brokers hold such revisions.
+const proposalRules = 6
+
+// Proposal returns the revision that waits for signatures, or nil. Stewards, operators and auditors may ask.
+func (c *Client) Proposal(ctx context.Context) (*Proposal, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shown, err := brokers.Proposals(ctx)
+	switch {
+	case broker.KindOf(err) == broker.Missing, err == nil && shown.Rules < proposalRules:
+		return nil, ErrNoProposals
+	case err != nil || shown.Waiting == nil:
+		return nil, err
+	}
+	p, err := c.verifyProposal(*shown.Waiting)
+	if err != nil {
+		return nil, broker.Refusef(broker.Denied, "pim-ssh policy log; if that shows nothing new, tell the other stewards and an operator",
+			"a broker shows a proposed revision that does not verify against revision %d: %w", c.chain.Ref().Revision, err)
+	}
+	return p, nil
+}
+
+func (c *Client) verifyProposal(view api.ProposalView) (*Proposal, error) {
+	switch _, err := c.chain.Adopt(view.Proof); {
+	case err == nil:
+		return nil, errors.New("it has all its signatures, and is not published")
+	case !errors.Is(err, policy.ErrUnsigned):
+		return nil, err
+	}
+	next, err := policy.Parse(view.Proof.Payload)
+	if err != nil {
+		return nil, err
+	}
+	if next.Revision != c.chain.Ref().Revision+1 {
+		return nil, fmt.Errorf("it has the number %d", next.Revision)
+	}
+	signers, err := statement.OpenPayload(statement.KindPolicy, view.Proof)
+	if err != nil {
+		return nil, err
+	}
+	p := &Proposal{ProposalView: view, Next: next}
+	if p.Signed, err = c.Policy().Signatures(next, signers); err != nil {
+		return nil, err
+	}
+	if !slices.Contains(p.Signed.Stewards, view.By) {
+		return nil, fmt.Errorf("%s is said to have proposed it, and has not signed it", view.By)
+	}
+	for _, signer := range signers {
+		p.Keys = append(p.Keys, signer.Key)
+	}
+	return p, nil
+}
+
+// Propose files the next revision with the signatures that it has so far. Brokers add them to those they hold, and
+// publish the revision when they are enough; the client then follows it.
+func (c *Client) Propose(ctx context.Context, proof statement.Proof) error {
+	brokers, err := c.brokers()
+	if err != nil {
+		return err
+	}
+	if _, err := brokers.Submit(ctx, proof); err != nil {
+		return err
+	}
+	return c.Update(ctx)
+}
+
+// Decline ends the wait of a proposal. Any steward can. Its signatures stay valid: see SignedRevisions.
+func (c *Client) Decline(ctx context.Context, p *Proposal, reason string) error {
+	head, err := c.Head(statement.KindDecision, FilingLife)
+	if err != nil {
+		return err
+	}
+	_, err = c.Submit(ctx, statement.Decision{Head: head, Request: p.Proof.Hash(), Verdict: statement.Deny, Reason: reason})
+	if broker.KindOf(err) == broker.Missing { // brokers took it for the denial of a request
+		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "revision %d no longer waits", p.Next.Revision)
+	}
+	return err
+}
+
+// signedFile, in Config.Dir, lists the newest policy revisions that this account signed.
+const signedFile = "signed"
+
+// maxSigned is how many revisions signedFile lists.
+const maxSigned = 64
+
+// SignedRevisions returns the policy revisions that NoteSigned was told of, the oldest first. A signature cannot be
+// taken back, and a lying broker can show each steward another proposal. So a steward who is about to sign a second
+// revision of one number learns it from here, not from the brokers.
+func (c *Client) SignedRevisions() ([]statement.PolicyRef, error) {
+	path := filepath.Join(c.config.Dir, signedFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var signed []statement.PolicyRef
+	if err == nil {
+		err = statement.DecodeStrict(data, &signed)
+	}
+	if err != nil {
+		return nil, broker.Refusef(broker.Invalid, "rm "+path, "cannot read which revisions this account signed: %w", err)
+	}
+	return signed, nil
+}
+
+// NoteSigned saves that this account signed a revision. Call it before the signature leaves the program.
+func (c *Client) NoteSigned(revision statement.PolicyRef) error {
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	signed, err := c.SignedRevisions()
+	if err != nil || slices.Contains(signed, revision) {
+		return err
+	}
+	signed = append(signed, revision)
+	data, err := json.Marshal(signed[max(0, len(signed)-maxSigned):])
+	if err != nil {
+		return err
+	}
+	return c.write(signedFile, append(data, '\n'))
+}

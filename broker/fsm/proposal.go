@@ -1,0 +1,141 @@
+package fsm
+
+import (
+	"errors"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	// proposalLife is how long a revision waits for signatures.
+	proposalLife = 7 * statement.Day
+	// maxProposals is how many revisions of one number a steward can propose.
+	maxProposals = 16
+)
+
+// Proposal is the next policy revision while it lacks signatures. Only one waits at a time, so honest brokers never ask
+// stewards to sign two revisions of one number. The state remembers those that ended, without their bytes, until the
+// next revision is adopted: otherwise anybody who read the record could file them again.
+type Proposal struct {
+	Hash  statement.Hash   `json:"hash"`
+	By    statement.Person `json:"by"`
+	Index uint64           `json:"index"` // of its RevisionProposed
+	At    statement.Time   `json:"at"`
+	Until statement.Time   `json:"until"`
+	Proof *statement.Proof `json:"proof,omitzero"` // with all signatures so far; nil once it has ended
+}
+
+// Proposal returns the revision that waits for signatures at now, if there is one.
+func (s *State) Proposal(now statement.Time) (Proposal, bool) {
+	if len(s.proposals) == 0 {
+		return Proposal{}, false
+	}
+	last := s.proposals[len(s.proposals)-1]
+	if last.Proof == nil || now >= last.Until {
+		return Proposal{}, false
+	}
+	return last, true
+}
+
+// propose decides a policy that the chain refused with unsigned, an ErrUnsigned. It begins to wait, or its signatures
+// are added to those that the same revision has. When those are enough, it is decided like any signed policy.
+func (t *transition) propose(p statement.Proof, unsigned error) (Outcome, error) {
+	next, err := policy.Parse(p.Payload)
+	if err != nil || next.Revision == 1 || next.Revision != t.chain.Ref().Revision+1 {
+		return Outcome{}, policyRefusal(unsigned)
+	}
+	waiting, waits := t.state.Proposal(t.now)
+	joins := waits && waiting.Hash == p.Hash()
+	if joins {
+		p = waiting.Proof.Add(p.Signatures...)
+	}
+	p, stewards, err := t.countingSignatures(next, p)
+	switch {
+	case err != nil:
+		return Outcome{}, err
+	case len(stewards) == 0:
+		return Outcome{}, policyRefusal(unsigned)
+	case joins && len(p.Signatures) == len(waiting.Proof.Signatures):
+		return Outcome{Index: waiting.Index}, nil
+	case joins:
+		if _, err := t.chain.Adopt(p); !errors.Is(err, policy.ErrUnsigned) {
+			return t.adoptPolicy(Command{Proof: p})
+		}
+		t.addEvent(&event.RevisionSigned{Revision: next.Revision, Proof: p})
+	case waits:
+		return Outcome{}, broker.Refuse(broker.Conflict, "proposal-waits", next.Revision, waiting.By)
+	case next.Expires <= t.now || slices.ContainsFunc(t.state.proposals, func(old Proposal) bool { return old.Hash == p.Hash() }):
+		return Outcome{}, broker.Refuse(broker.Conflict, "proposal-ended", next.Revision)
+	case t.state.proposalsBy(stewards[0]) >= maxProposals:
+		return Outcome{}, broker.Refuse(broker.Conflict, "proposals-too-many", stewards[0], next.Revision)
+	default:
+		t.addEvent(&event.RevisionProposed{Revision: next.Revision, Person: stewards[0],
+			Until: min(t.now.Add(proposalLife), next.Expires), Proof: p})
+	}
+	return outcomeOf(p.Hash(), t.events), nil
+}
+
+// countingSignatures returns the proof with the first signature of each steward and custodian, and those stewards in
+// order. So nobody fills the proof with signatures of their many keys. It refuses a blocked key and a stranger's.
+func (t *transition) countingSignatures(next *policy.Document, p statement.Proof) (statement.Proof, []statement.Person, error) {
+	counting := statement.Proof{Payload: p.Payload}
+	var stewards []statement.Person
+	var custodians []policy.CustodianName
+	for _, signature := range p.Signatures {
+		signers, err := statement.OpenPayload(statement.KindPolicy, statement.Proof{Payload: p.Payload}.Add(signature))
+		if err != nil {
+			return statement.Proof{}, nil, policyRefusal(err)
+		}
+		one, err := t.chain.Current().Signatures(next, signers)
+		if err != nil {
+			return statement.Proof{}, nil, policyRefusal(err)
+		}
+		if err := t.state.CheckNotBlocked(signers[0].Key); err != nil {
+			return statement.Proof{}, nil, err
+		}
+		switch {
+		case len(one.Stewards) == 1 && !slices.Contains(stewards, one.Stewards[0]):
+			stewards, counting = append(stewards, one.Stewards[0]), counting.Add(signature)
+		case len(one.Custodians) == 1 && !slices.Contains(custodians, one.Custodians[0]):
+			custodians, counting = append(custodians, one.Custodians[0]), counting.Add(signature)
+		}
+	}
+	return counting, stewards, nil
+}
+
+func (s *State) proposalsBy(steward statement.Person) (n int) {
+	for _, p := range s.proposals {
+		if p.By == steward {
+			n++
+		}
+	}
+	return n
+}
+
+// declineProposal decides a steward's denial that names the waiting revision. It reports false for any other decision.
+func (t *transition) declineProposal(d statement.Decision, p statement.Proof) bool {
+	waiting, waits := t.state.Proposal(t.now)
+	if !waits || waiting.Hash != d.Request || d.Verdict != statement.Deny || !t.chain.Current().Steward(d.Person) {
+		return false
+	}
+	t.addEvent(&event.RevisionDeclined{Revision: t.chain.Ref().Revision + 1, Person: d.Person,
+		Withdrawn: d.Person == waiting.By, Proof: p})
+	return true
+}
+
+func (s *State) addProposal(e *event.RevisionProposed) {
+	s.setProposalProof(nil) // of one that lapsed
+	s.proposals = append(s.proposals,
+		Proposal{Hash: e.Proof.Hash(), By: e.Person, Index: e.Index, At: e.At, Until: e.Until, Proof: &e.Proof})
+}
+
+// setProposalProof replaces the signatures of the newest proposal. nil ends it.
+func (s *State) setProposalProof(p *statement.Proof) {
+	if len(s.proposals) > 0 {
+		s.proposals[len(s.proposals)-1].Proof = p
+	}
+}

@@ -1,0 +1,168 @@
+package policy
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+func approveCommand(env *cli.Env) *cobra.Command {
+	var flags signFlags
+	var second bool
+	cmd := &cobra.Command{
+		Use:   "approve [HASH]",
+		Short: "read the revision that another steward proposed, and sign it",
+		Long: "Verifies the revision that waits against the chain that you joined, shows all that it changes and who\n" +
+			"has signed, and asks. The last signature publishes it. With HASH it signs only that revision; --yes\n" +
+			"needs the whole hash, because nobody reads what is signed then.",
+		Args: cli.AtMostOneArg("HASH", "pim-ssh policy approve"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hash := strings.Join(args, "")
+			if _, err := statement.ParseHash(hash); err != nil && flags.yes {
+				return cli.Usage("pim-ssh policy approve, which shows the revision and asks", "--yes needs the whole hash of the revision")
+			}
+			c, p, err := connectToProposal(cmd.Context(), env, hash)
+			if err != nil {
+				return err
+			}
+			return approve(cmd.Context(), c, p, flags, second)
+		},
+	}
+	set := cmd.Flags()
+	set.BoolVarP(&flags.yes, "yes", "y", false, "sign without asking")
+	set.StringVar(&flags.key, "key", "", keyUsage)
+	set.StringVar(&flags.custodian, "custodian", "", custodianUsage)
+	set.BoolVar(&flags.unreadable, "allow-unreadable", false, unreadableUsage)
+	set.BoolVar(&second, "allow-second", false, "with --yes: sign although you signed another revision of this number")
+	return cmd
+}
+
+// connectToProposal returns the revision that waits, whose hash must begin as typed.
+func connectToProposal(ctx context.Context, env *cli.Env, hash string) (*cli.Connection, *client.Proposal, error) {
+	c, err := env.Connect(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, err := c.Proposal(ctx)
+	switch {
+	case errors.Is(err, client.ErrNoProposals):
+		return nil, nil, cli.Invalid("ask the steward for the file, and sign it: pim-ssh policy sign FILE", "%v", err)
+	case err != nil:
+		return nil, nil, err
+	case p == nil:
+		return nil, nil, cli.Missing("pim-ssh policy log", "no revision waits for signatures; revision %d is in force", c.Chain().Ref().Revision)
+	case !strings.HasPrefix(p.Proof.Hash().String(), hash):
+		return nil, nil, cli.Missing("pim-ssh inbox", "%s does not wait; the revision that waits is %s, which %s proposed", hash, p.Proof.Hash(), p.By)
+	}
+	return c, p, nil
+}
+
+// approve applies the guards that a revision in a file meets, and signs.
+func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags signFlags, allowSecond bool) error {
+	j, r := joined{c, true}, revision{before: c.Chain(), doc: p.Next, proof: p.Proof}
+	if p.Next.Expires <= c.Clock() {
+		return cli.Denied(declineIt, "the proposed revision %d expired at %s", p.Next.Revision, p.Next.Expires)
+	}
+	if err := checkNoSignerIsBlocked(ctx, c, p); err != nil {
+		return err
+	}
+	if err := j.checkNumberIsFree(ctx, r); err != nil {
+		return err
+	}
+	if err := j.checkReadable(ctx, c.Env, r, flags.unreadable); err != nil {
+		return err
+	}
+	j.warnOfChanges(ctx, c.Env, r)
+	second, err := j.warnOfSecondSignature(r)
+	if err != nil {
+		return err
+	}
+	if second && flags.yes && !allowSecond {
+		return broker.Refusef(broker.Conflict, "ask the other stewards whether they will sign the other one; if not, add --allow-second",
+			"this would be your second signature on a revision %d", r.doc.Revision)
+	}
+	return signAndSend(ctx, c, r, flags)
+}
+
+const declineIt = "pim-ssh policy decline --why \"…\""
+
+// checkNoSignerIsBlocked refuses a revision that a key signed which was blocked afterwards: a thief may have proposed it.
+func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Proposal) error {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	blocked, err := brokers.BlockedKeys(ctx)
+	for _, b := range blocked {
+		if slices.Contains(p.Keys, b.Key) {
+			return cli.Denied(declineIt, "key %s of %s signed the proposed revision %d, and is blocked", b.Key.Fingerprint(), b.Of, p.Next.Revision)
+		}
+	}
+	return err
+}
+
+func declineCommand(env *cli.Env) *cobra.Command {
+	var why string
+	cmd := &cobra.Command{
+		Use:   "decline [HASH] --why TEXT",
+		Short: "end the wait of a proposed revision",
+		Args:  cli.AtMostOneArg("HASH", declineIt),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if strings.TrimSpace(why) == "" {
+				return cli.Usage(declineIt, "tell the other stewards why, with --why")
+			}
+			c, p, err := connectToProposal(cmd.Context(), env, strings.Join(args, ""))
+			if err != nil {
+				return err
+			}
+			return decline(cmd.Context(), c, p, why)
+		},
+	}
+	cmd.Flags().StringVar(&why, "why", "", "the reason, as `TEXT` for the record and the other stewards")
+	return cmd
+}
+
+func withdrawCommand(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "withdraw",
+		Short: "take back the revision that you proposed",
+		Args:  cli.NoArgs("pim-ssh policy withdraw"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, p, err := connectToProposal(cmd.Context(), env, "")
+			if err != nil {
+				return err
+			}
+			if p.By != c.Person() {
+				return cli.Denied(declineIt, "%s proposed revision %d, not you", p.By, p.Next.Revision)
+			}
+			return decline(cmd.Context(), c, p, "")
+		},
+	}
+}
+
+func decline(ctx context.Context, c *cli.Connection, p *client.Proposal, why string) error {
+	if err := checkSteward(c); err != nil {
+		return err
+	}
+	if err := c.Decline(ctx, p, why); err != nil {
+		return err
+	}
+	if a := c.Announced(); a != nil && a.Proof.Hash() == p.Proof.Hash() {
+		c.Term.Warn("custodians signed it too, so it still comes into force, unless the stewards publish another revision %d first", a.Revision)
+	}
+	if c.JSON() {
+		return c.Term.JSON(proposedJSON{p.Next.Revision, p.Proof.Hash(), "declined", len(p.Signed.Stewards), p.Signed.Threshold,
+			len(p.Signed.Custodians), p.Signed.Needed})
+	}
+	c.Term.Result("%s", p.Proof.Hash())
+	c.Term.Info("revision %d, which %s proposed, no longer waits", p.Next.Revision, p.By)
+	return nil
+}

@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// chainJSON is what policy chain prints with -o json.
+type chainJSON struct {
+	File       string              `json:"file"`
+	Deployment statement.Hash      `json:"deployment"`
+	Policy     statement.PolicyRef `json:"policy"`
+}
+
+func chainCommand(env *cli.Env) *cobra.Command {
+	var path string
+	var proposed bool
+	cmd := &cobra.Command{
+		Use:   "chain",
+		Short: "write the present chain file, for a newcomer or a new broker",
+		Long: "Writes every revision up to the one in force, as `pim-ssh join` reads it. The file is no secret. Tell\n" +
+			"the newcomer the deployment's id by another way, so that they can compare it.",
+		Example: "  pim-ssh policy chain -o chain",
+		Args:    cli.NoArgs("pim-ssh policy chain -o chain"),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return writeChain(cmd.Context(), env, path, proposed) },
+	}
+	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &path}, "output", "o",
+		"the file to write (default: stdout); json or text: how to print the result")
+	cmd.Flags().BoolVar(&proposed, "proposed", false, "add the revision that waits for signatures, for custodians who sign a file")
+	return cmd
+}
+
+func writeChain(ctx context.Context, env *cli.Env, path string, proposed bool) (err error) {
+	var c *cli.Connection
+	var waiting *client.Proposal
+	if proposed {
+		c, waiting, err = connectToProposal(ctx, env, "")
+	} else {
+		c, err = env.ConnectOrOffline(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	proofs := c.Chain().Proofs()
+	if proposed {
+		proofs = append(proofs, waiting.Proof)
+	}
+	data, err := client.FormatChainFile(proofs)
+	if err != nil {
+		return err
+	}
+	if path == "" {
+		env.Term.Bytes(data)
+		return nil
+	}
+	if err := cli.WriteFile(path, data, 0o644); err != nil {
+		return err
+	}
+	if env.JSON() {
+		return env.Term.JSON(chainJSON{path, c.Chain().Deployment(), c.Chain().Ref()})
+	}
+	env.Term.Result("%s", path)
+	if proposed {
+		env.Term.Info("whoever is missing signs it with: pim-ssh policy sign %s", path)
+		return nil
+	}
+	env.Term.Info("it holds revisions 1 to %d; the newcomer types: pim-ssh join %s --setup", c.Chain().Ref().Revision, path)
+	env.Term.Info("tell them the deployment's id by another way: %s", c.Chain().Deployment())
+	return nil
+}

@@ -1,0 +1,226 @@
+package policy
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// signAFile is the hint for a revision that cannot wait at the brokers.
+const signAFile = "use a file: pim-ssh policy sign policy.yaml (pim-ssh policy show >policy.yaml writes one); the next steward signs the file that it names"
+
+func proposeCommand(env *cli.Env) *cobra.Command {
+	var flags signFlags
+	cmd := &cobra.Command{
+		Use:   "propose [FILE]",
+		Short: "sign a policy.yaml and publish it, or put it in the other stewards' inbox",
+		Long: "Reads FILE (default: policy.yaml), shows what changes, asks, signs it with your steward's key and\n" +
+			"hands it to the brokers. If your signature is enough, it is in force at once. Otherwise it waits in\n" +
+			"the other stewards' inbox, for 7 days at most, and they sign it with `pim-ssh policy approve`.",
+		Example: "  pim-ssh policy show >policy.yaml && $EDITOR policy.yaml && pim-ssh policy propose",
+		Args:    cli.AtMostOneArg("FILE", "pim-ssh policy propose policy.yaml"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := "policy.yaml"
+			if len(args) > 0 {
+				path = args[0]
+			}
+			data, err := cli.ReadFile(path, 2*statement.MaxPolicy)
+			if err != nil {
+				return cli.Invalid("pim-ssh policy show >"+path+" writes the policy in force", "%v", err)
+			}
+			if isChainFile(data) {
+				return cli.Invalid("pim-ssh policy sign "+path+", or pim-ssh policy apply "+path, "%s is a signed chain, not a policy.yaml", path)
+			}
+			file, err := policyfile.Parse(path, data)
+			if err != nil {
+				return err
+			}
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return propose(cmd.Context(), c, file, flags)
+		},
+	}
+	flags.addProposeFlags(cmd)
+	return cmd
+}
+
+func renewCommand(env *cli.Env) *cobra.Command {
+	var flags signFlags
+	var expires string
+	cmd := &cobra.Command{
+		Use:   "renew",
+		Short: "propose the policy in force again, with a new expiry",
+		Long:  "Does what `pim-ssh policy propose` does, and changes nothing but the expiry. It also works once the\npolicy has expired.",
+		Args:  cli.NoArgs("pim-ssh policy renew"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			lifetime, err := cli.ParseDuration(expires)
+			if err != nil {
+				return err
+			}
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			file := policyfile.File{Document: *c.Policy(), Lifetime: lifetime}
+			file.Document.Pins = nil // those of earlier revisions stay in force
+			return propose(cmd.Context(), c, file, flags)
+		},
+	}
+	cmd.Flags().StringVar(&expires, "expires", text.DurationInOneUnit(policyfile.Lifetime), "the policy lasts for this `DURATION` from now")
+	flags.addProposeFlags(cmd)
+	return cmd
+}
+
+func (f *signFlags) addProposeFlags(cmd *cobra.Command) {
+	set := cmd.Flags()
+	set.BoolVarP(&f.yes, "yes", "y", false, "sign without asking")
+	set.StringVar(&f.key, "key", "", keyUsage)
+	set.BoolVar(&f.unreadable, "allow-unreadable", false, unreadableUsage)
+	set.BoolVar(&f.pinHosts, "pin-hosts", false, pinHostsUsage)
+}
+
+// propose signs a file as the next revision and hands it to the brokers. It refuses before anything is signed what the
+// brokers would not take.
+func propose(ctx context.Context, c *cli.Connection, file policyfile.File, flags signFlags) error {
+	if err := checkSteward(c); err != nil {
+		return err
+	}
+	j := joined{c, true}
+	r, err := j.draft(ctx, c.Env, c.Chain(), file, flags)
+	if err != nil {
+		return err
+	}
+	need, err := r.signatures()
+	if err != nil {
+		return err
+	}
+	switch waiting, err := c.Proposal(ctx); {
+	case errors.Is(err, client.ErrNoProposals):
+		if need.Threshold > 1 || need.Needed > 0 {
+			return cli.Invalid(signAFile, "revision %d needs more signatures than yours, and %v", r.doc.Revision, err)
+		}
+	case err != nil:
+		return err
+	case waiting != nil && waiting.By == c.Person():
+		return broker.Refusef(broker.Conflict, "pim-ssh policy withdraw, then the same again",
+			"your earlier revision %d still waits for signatures", waiting.Next.Revision)
+	case waiting != nil:
+		return broker.Refusef(broker.Conflict, "pim-ssh policy approve; or pim-ssh policy decline --why \"…\"; then the same again",
+			"%s has proposed another revision %d, which waits for signatures", waiting.By, waiting.Next.Revision)
+	}
+	return signAndSend(ctx, c, r, flags)
+}
+
+func checkSteward(c *cli.Connection) error {
+	if doc := c.Policy(); !doc.Steward(c.Person()) {
+		return cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is no steward", c.Person())
+	}
+	return nil
+}
+
+// proposedJSON is what policy propose, renew and approve print with -o json.
+type proposedJSON struct {
+	Revision   uint64         `json:"revision"`
+	Hash       statement.Hash `json:"hash"`
+	State      string         `json:"state"` // waiting, announced, in-force or declined
+	Signatures int            `json:"signatures"`
+	Needed     int            `json:"needed"`
+
+	Custodians       int `json:"custodians,omitzero"`
+	CustodiansNeeded int `json:"custodians_needed,omitzero"`
+}
+
+// signAndSend shows a revision, asks, signs, and publishes it or lets it wait for more signatures.
+func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signFlags) error {
+	j := joined{c, true}
+	if err := r.checkBrokers(); err != nil {
+		return err
+	}
+	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {
+		return err
+	}
+	signer, err := findSigner(ctx, c.Env, flags, r)
+	if err != nil {
+		return err
+	}
+	card, err := r.review(c.Clock())
+	if err != nil {
+		return err
+	}
+	if flags.yes {
+		c.Term.StderrCard(card)
+	} else if agreed, err := c.Term.Confirm(ctx, card, "sign this revision?"); err != nil {
+		return err
+	} else if !agreed {
+		return errNotSigned
+	}
+	// The person may have read for a long time.
+	if err := c.Update(ctx); err != nil {
+		return err
+	}
+	if j.knowsAnother(r) {
+		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published meanwhile; nothing was signed", r.doc.Revision)
+	}
+	if err := j.addSignature(ctx, &r, signer); err != nil {
+		return err
+	}
+	_, complete, err := r.complete()
+	if err != nil {
+		return err
+	}
+	if complete {
+		if err = checkPinsAreComplete(ctx, c, r.proofs()); err == nil {
+			_, _, err = c.PublishPolicy(ctx, r.proofs())
+		}
+	} else {
+		err = c.Propose(ctx, r.proof)
+	}
+	if err != nil {
+		return err
+	}
+	return printProposed(c, r)
+}
+
+func printProposed(c *cli.Connection, r revision) error {
+	have, err := r.signatures()
+	if err != nil {
+		return err
+	}
+	state, announced := "waiting", c.Announced()
+	if announced != nil && announced.Proof.Hash() == r.proof.Hash() {
+		state = "announced"
+	} else if c.Chain().Until(r.doc.Revision).Ref() == r.ref() {
+		state = "in-force"
+	}
+	if c.JSON() {
+		return c.Term.JSON(proposedJSON{r.doc.Revision, r.proof.Hash(), state, len(have.Stewards), have.Threshold,
+			len(have.Custodians), have.Needed})
+	}
+	c.Term.Result("%s", r.proof.Hash())
+	switch state {
+	case "in-force":
+		c.Term.Info("revision %d is in force", r.doc.Revision)
+	case "announced":
+		c.Term.Info("the brokers announce revision %d, and follow it after %s", r.doc.Revision, text.DurationInOneUnit(announced.Delay))
+	default:
+		c.Term.Info("revision %d waits in the stewards' inbox: %d of %d stewards have signed", r.doc.Revision, len(have.Stewards), have.Threshold)
+		if missing := have.Threshold - len(have.Stewards); missing > 0 {
+			c.Term.Info("%s: pim-ssh policy approve", cli.SomeOf(missing, without(r.signedBy().Stewards.People, have.Stewards)))
+		}
+		if missing := have.Needed - len(have.Custodians); missing > 0 {
+			c.Term.Info("it changes breakglass, so %s must sign too. At a steward's desk: pim-ssh policy approve --custodian NAME --key FILE", cli.Count(missing, "more custodian"))
+			c.Term.Info("elsewhere they sign a file, which this writes: pim-ssh policy chain --proposed -o chain.partial")
+		}
+	}
+	return nil
+}
