@@ -44,7 +44,7 @@ func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
 		"a policy revision yet to come": {broker.Dossier{
 			Request: ask(d, func(r *statement.Request) { r.Policy.Revision = 9 })}, "ahead"},
 		"a policy revision of another chain": {broker.Dossier{
-			Request: ask(d, func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })}, "differs from the one known"},
+			Request: ask(d, func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })}, "foreign"},
 		"an approval of another request": {approved(d.Approve("bob", ask(d, nil), nil)), "another request"},
 		"an approval signed by another person": {approved(signedBy("mallory", d.Approve("bob", honest, nil))),
 			"not bob's"},
