@@ -3,7 +3,6 @@ package statement
 import (
 	"errors"
 	"fmt"
-	"strings"
 )
 
 // AskCode confirms a request for a command that a host received without a key: eight of 0-9 a-z without i l o u, which
@@ -47,16 +46,6 @@ func ParseAskCode(s string) (AskCode, error) {
 		return "", fmt.Errorf("code %.20q: want eight letters and digits such as k7m2-9qxt", s)
 	}
 	return AskCode(s), nil
-}
-
-// ReadAskCode reads a code as people type it: capitals, dashes and blanks anywhere, o for 0, and i or l for 1.
-func ReadAskCode(typed string) (AskCode, error) {
-	code, err := ParseAskCode(strings.NewReplacer("-", "", " ", "", "o", "0", "i", "1", "l",
-		"1").Replace(strings.ToLower(typed)))
-	if err != nil {
-		return "", fmt.Errorf("code %.20q: want eight letters and digits such as k7m2-9qxt", typed)
-	}
-	return code, nil
 }
 
 // Display returns the code with a dash, as people read it.

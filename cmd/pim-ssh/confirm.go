@@ -41,7 +41,7 @@ func confirmCommand(env *cli.Env) *cobra.Command {
 type hostRequest struct{ statement.Report }
 
 func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags requestFlags, yes bool) error {
-	code, err := statement.ReadAskCode(typed)
+	code, err := readAskCode(typed)
 	if err != nil {
 		return cli.Usage("pim-ssh confirm k7m2-9qxt", "%v", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
@@ -185,7 +186,7 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		r.Duration = rule.Default
 	}
 	if r.Duration > rule.Longest {
-		return "--for " + formatDuration(rule.Longest), fmt.Errorf("%s is for %s at most", role, formatDuration(rule.Longest))
+		return "--for " + text.Duration(rule.Longest), fmt.Errorf("%s is for %s at most", role, text.Duration(rule.Longest))
 	}
 	if s.Halt != nil {
 		return "", fmt.Errorf("granting has stopped on this host: %w", s.Halt)
@@ -198,14 +199,6 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 		return ledger.StaleHint, fmt.Errorf("%s is cut off from the brokers: no approver would see the request", s.Host.Name)
 	}
 	return "", nil
-}
-
-// formatDuration is a duration as --for takes it.
-func formatDuration(d statement.Seconds) string {
-	if d%60 == 0 {
-		return fmt.Sprintf("%dm", d/60)
-	}
-	return fmt.Sprintf("%ds", d)
 }
 
 // roleFor finds the role that fits best: one that names the command before one that allows all, then by name. It never

@@ -150,7 +150,7 @@ func TestIneligibleRequestIsNotReported(t *testing.T) {
 		"root": {0, 0, &wire.Ask{User: "root", As: "root", Command: restart}, "uid 0"},
 		"longer than the role allows": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart, For: "99999"},
-			"db-admin is for 240m at most; try: --for 240m"},
+			"db-admin is for 4h at most; try: --for 4h"},
 		"no duration": {hosttest.AliceUID, hosttest.AliceUID,
 			&wire.Ask{User: "alice", As: "root", Command: restart, For: "-1"}, "not a positive number of seconds"},
 		"a command without its path": {hosttest.AliceUID, hosttest.AliceUID,

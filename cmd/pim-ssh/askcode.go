@@ -1,0 +1,18 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// readAskCode reads a code as people type it: capitals, dashes and blanks anywhere, o for 0, and i or l for 1.
+func readAskCode(typed string) (statement.AskCode, error) {
+	lookalikes := strings.NewReplacer("-", "", " ", "", "o", "0", "i", "1", "l", "1")
+	code, err := statement.ParseAskCode(lookalikes.Replace(strings.ToLower(typed)))
+	if err != nil {
+		return "", fmt.Errorf("code %.20q: want eight letters and digits such as k7m2-9qxt", typed)
+	}
+	return code, nil
+}
