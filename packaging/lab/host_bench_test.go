@@ -143,8 +143,9 @@ func BenchmarkAgent(b *testing.B) {
 		}
 		return n
 	}
+	const sum = ` | awk '{ n += $1 } END { printf "%.0f", n }'` // of the agent and its uplink
 	resident := func() float64 {
-		return number("awk '/^VmRSS/ { print $2 }' /proc/$(systemctl show -P MainPID pim-hostd)/status") / 1024
+		return number("ps -o rss= $(systemctl show -P MainPID pim-hostd pim-uplink)"+sum) / 1024
 	}
 	idle := resident()
 	for range 10 {
@@ -164,9 +165,9 @@ func BenchmarkAgent(b *testing.B) {
 	})
 	var used float64
 	for b.Loop() {
-		before := number("systemctl show -P CPUUsageNSec pim-hostd")
+		before := number("systemctl show -P CPUUsageNSec pim-hostd pim-uplink" + sum)
 		<-time.After(10 * time.Second)
-		used = (number("systemctl show -P CPUUsageNSec pim-hostd") - before) / 1e6
+		used = (number("systemctl show -P CPUUsageNSec pim-hostd pim-uplink"+sum) - before) / 1e6
 	}
 	b.ReportMetric(idle, "idle-MB")
 	b.ReportMetric(resident(), "busy-MB")

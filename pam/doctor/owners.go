@@ -22,7 +22,8 @@ func requiredFiles(platform plan.Platform) []string {
 	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
 	return []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", pam.ProfileDir + "/" + pam.ObserveProfile,
-		pam.ProfileDir + "/" + pam.EnforceProfile, spoolDir}
+		pam.ProfileDir + "/" + pam.EnforceProfile, spoolDir,
+		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket"}
 }
 
 // writableByRootOnly returns the files that only root may write: ours, and those that sshd, sudo, PAM and systemd rely
