@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -109,7 +110,7 @@ func (d *Detector) checkClock(h *host, about Alert, report statement.Report) {
 func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []string) {
 	var hashes []uint64
 	var appeared []string
-	for _, privilege := range summary.EffectivePrivileges(items) {
+	for _, privilege := range inventory.Effective(items) {
 		hash := statement.HashOf([]byte(privilege))
 		hashes = append(hashes, binary.BigEndian.Uint64(hash[:]))
 		if h.Listed && !slices.Contains(h.Privileges, hashes[len(hashes)-1]) {

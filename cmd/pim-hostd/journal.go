@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/system"
 )
 
@@ -34,8 +34,8 @@ func countSudoCommands(journal string) map[sudoCommand]int {
 		if m == nil || m[1] == "root" {
 			continue
 		}
-		seen[sudoCommand{statement.Account(privileges.Printable(m[1])), statement.Account(privileges.Printable(m[2])),
-			privileges.Printable(m[3])}]++
+		seen[sudoCommand{statement.Account(inventory.Printable(m[1])), statement.Account(inventory.Printable(m[2])),
+			inventory.Printable(m[3])}]++
 	}
 	return seen
 }
@@ -47,7 +47,7 @@ func countLogins(journal string) map[statement.Account]int {
 	seen := map[statement.Account]int{}
 	for line := range strings.Lines(journal) {
 		if m := sshdAccepted.FindStringSubmatch(line); m != nil {
-			seen[statement.Account(privileges.Printable(m[1]))]++
+			seen[statement.Account(inventory.Printable(m[1]))]++
 		}
 	}
 	return seen

@@ -13,10 +13,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/inventory"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
 )
@@ -32,8 +32,8 @@ var scanProperties = []string{"--nice=10", "--property=CPUWeight=20", "--propert
 	"--property=NoNewPrivileges=yes"}
 
 // scanInUnit runs `pim-hostd surface` in a unit of its own and reads its output.
-func scanInUnit(ctx context.Context) (privileges.Look, error) {
-	var found privileges.Look
+func scanInUnit(ctx context.Context) (privileges.Scan, error) {
+	var found privileges.Scan
 	out, err := runScanInUnit(ctx, "pim-hostd-surface", scanLimit, scanProperties, platform.Programs.Hostd, "surface")
 	if err == nil {
 		err = json.Unmarshal(out, &found)
@@ -61,10 +61,10 @@ func standingHere(ctx context.Context) error {
 		return err
 	}
 	for _, item := range found.Standing {
-		fmt.Fprintln(stdout, item.Text())
+		fmt.Fprintln(stdout, item)
 	}
 	for _, why := range append(found.Failed, found.Snapshot.LeftOut...) {
-		fmt.Fprintln(os.Stderr, "pim-hostd: not known:", why)
+		fmt.Fprintln(os.Stderr, "pim-hostd: not scanned:", why)
 	}
 	return nil
 }
@@ -80,8 +80,8 @@ func printInventory(ctx context.Context) error {
 		host.Unknown = append(host.Unknown, err.Error())
 	}
 	for _, item := range found.Standing {
-		host.Standing = append(host.Standing, inventory.Standing{What: item.What, Subject: item.Subject,
-			Detail: item.Detail})
+		item.Since, item.Used = time.Time{}, time.Time{} // so that the output changes only with the host
+		host.Standing = append(host.Standing, item)
 	}
 	_, enrolled, err := enrolmentHere()
 	if err != nil {
@@ -100,10 +100,10 @@ func thisMachine() privileges.Machine {
 	return m
 }
 
-func scan(ctx context.Context) (privileges.Look, error) {
+func scan(ctx context.Context) (privileges.Scan, error) {
 	config, why := currentConfig(configFile, lastConfig)
 	m := thisMachine()
-	d := privileges.Configuration{Enforcing: enforce.Enforcing(), BreakGlass: []string{"breakglass"},
+	d := privileges.Configuration{Enforcing: enforce.Enforcing(), BreakGlass: []string{string(policy.BreakglassAccount)},
 		EqualsRoot: func(group string) bool {
 			return policy.RootEquivalent(policy.UnixGroup(group)) != ""
 		}}
@@ -112,18 +112,18 @@ func scan(ctx context.Context) (privileges.Look, error) {
 	}
 	grantOnly, err := grantOnlyHere()
 	if err != nil {
-		return privileges.Look{}, err
+		return privileges.Scan{}, err
 	}
 	m.GrantOnly = grantOnly
 	p, err := m.TakeSnapshot(ctx)
 	if err != nil {
-		return privileges.Look{}, err
+		return privileges.Scan{}, err
 	}
 	items, err := m.StandingPrivileges(ctx, d, p)
-	found := privileges.Look{Enforcing: d.Enforcing, Snapshot: p, Standing: items}
+	found := privileges.Scan{Enforcing: d.Enforcing, Snapshot: p, Standing: items}
 	for _, err := range []error{err, why} {
 		if err != nil {
-			found.Failed = append(found.Failed, privileges.Printable(err.Error()))
+			found.Failed = append(found.Failed, inventory.Printable(err.Error()))
 		}
 	}
 	return found, nil

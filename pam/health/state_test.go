@@ -21,7 +21,7 @@ func TestReadinessIsReportedOnChangeAndDaily(t *testing.T) {
 		Accepted: true}})
 	h.wantNoReport()
 	if items := AcceptedPrivileges(h.Snapshot().Findings.All); len(items) != 1 ||
-		items[0].Text() != "accepted: mode: of mode 0666, at /etc/sudoers" {
+		items[0].String() != "accepted: mode: of mode 0666, at /etc/sudoers" {
 		t.Errorf("operators do not see what is accepted: %+v", items)
 	}
 	h.SetFindings(wayPast)

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/privileges"
 )
 
 // accessWatch runs Checks.Access. A host that enforces may stop doing so unnoticed: somebody edits sshd_config, or
@@ -129,12 +129,12 @@ func (m *Monitor) logNew(found []finding.Finding) {
 }
 
 // AcceptedPrivileges returns those findings that root accepts, as standing privileges.
-func AcceptedPrivileges(findings []finding.Finding) []privileges.StandingPrivilege {
-	var items []privileges.StandingPrivilege
+func AcceptedPrivileges(findings []finding.Finding) []inventory.Privilege {
+	var items []inventory.Privilege
 	for _, f := range findings {
 		if f.Accepted {
-			items = append(items, privileges.StandingPrivilege{What: "accepted", Subject: string(f.ID),
-				Detail: privileges.Printable(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
+			items = append(items, inventory.Privilege{Kind: inventory.KindAccepted, Subject: string(f.ID),
+				Detail: inventory.Printable(strings.TrimPrefix(f.What, f.Where+": ") + ", at " + f.Where)})
 		}
 	}
 	return items

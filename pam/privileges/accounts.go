@@ -12,16 +12,16 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Group is a line of /etc/group.
-type Group struct {
+// unixGroup is a line of /etc/group.
+type unixGroup struct {
 	Name    string
 	GID     uint32
 	Members []string
 }
 
-// ParseGroup reads the lines of group in order.
-func ParseGroup(text string) []Group {
-	var groups []Group
+// parseGroup reads the lines of group in order.
+func parseGroup(text string) []unixGroup {
+	var groups []unixGroup
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
 		if len(f) != 4 || f[0] == "" {
@@ -31,23 +31,23 @@ func ParseGroup(text string) []Group {
 		if err != nil {
 			continue
 		}
-		groups = append(groups, Group{Name: f[0], GID: uint32(gid),
+		groups = append(groups, unixGroup{Name: f[0], GID: uint32(gid),
 			Members: strings.FieldsFunc(f[3], func(r rune) bool { return r == ',' })})
 	}
 	return groups
 }
 
-// Password is an account's entry in shadow: whether a password opens the account, and when it last changed.
-type Password struct {
+// shadowLine is an account's line in shadow: whether a password opens the account, and when it last changed.
+type shadowLine struct {
 	Usable  bool
 	Empty   bool      // anybody can log in
 	Changed int       // days since 1970; 0: unknown
 	Expires time.Time // the account; zero: never
 }
 
-// ParseShadow reads the lines of shadow by account.
-func ParseShadow(text string) map[string]Password {
-	passwords := map[string]Password{}
+// parseShadow reads the lines of shadow by account.
+func parseShadow(text string) map[string]shadowLine {
+	passwords := map[string]shadowLine{}
 	for line := range strings.Lines(text) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), ":")
 		if len(f) < 3 || f[0] == "" {
@@ -58,32 +58,32 @@ func ParseShadow(text string) map[string]Password {
 		if day, err := strconv.ParseUint(field(f, 7), 10, 31); err == nil {
 			expires = time.Unix(int64(day)*86400, 0)
 		}
-		passwords[f[0]] = Password{Usable: f[1] == "" || strings.HasPrefix(f[1], "$") || len(f[1]) == 13 &&
+		passwords[f[0]] = shadowLine{Usable: f[1] == "" || strings.HasPrefix(f[1], "$") || len(f[1]) == 13 &&
 			!strings.ContainsAny(f[1], "!*"), Empty: f[1] == "", Changed: days, Expires: expires}
 	}
 	return passwords
 }
 
-// Accounts reads /etc/passwd. It has no accounts from directories such as LDAP.
-func (m Machine) Accounts() ([]system.Account, error) {
+// readAccounts reads /etc/passwd. It has no accounts from directories such as LDAP.
+func (m Machine) readAccounts() ([]system.Account, error) {
 	return system.ReadPasswd(m.path(system.PasswdFile))
 }
 
-// Groups reads /etc/group.
-func (m Machine) Groups() ([]Group, error) {
+// readGroups reads /etc/group.
+func (m Machine) readGroups() ([]unixGroup, error) {
 	text, err := os.ReadFile(m.path("/etc/group"))
-	return ParseGroup(string(text)), err
+	return parseGroup(string(text)), err
 }
 
 // passwords reads /etc/shadow.
-func (m Machine) passwords() (map[string]Password, error) {
+func (m Machine) passwords() (map[string]shadowLine, error) {
 	text, err := os.ReadFile(m.path("/etc/shadow"))
-	return ParseShadow(string(text)), err
+	return parseShadow(string(text)), err
 }
 
-// accounts adds each line of the account files as an entry of its own, so that a difference names the account. No
+// accounts adds each line of the account files as a state of its own, so that a difference names the account. No
 // password hash is stored.
-func (l *scan) accounts() {
+func (s *scanner) accounts() {
 	for _, file := range []struct {
 		path   string
 		kind   Kind
@@ -93,35 +93,35 @@ func (l *scan) accounts() {
 			return fmt.Sprintf("uid %s, gid %s, home %s, shell %s", field(f, 2), field(f, 3), field(f, 5), field(f, 6))
 		}},
 		{"/etc/shadow", "password", func(f []string) string {
-			return ParseShadow(strings.Join(f, ":") + "\n")[f[0]].description()
+			return parseShadow(strings.Join(f, ":") + "\n")[f[0]].description()
 		}},
 		{"/etc/group", "group", func(f []string) string {
 			return fmt.Sprintf("gid %s, members %s", field(f, 2), field(f, 3))
 		}},
 		{"/etc/gshadow", "group password", func([]string) string { return "" }},
 	} {
-		text, err := os.ReadFile(l.path(file.path))
+		text, err := os.ReadFile(s.path(file.path))
 		if err != nil {
-			l.omit("%s: %v", file.path, err)
+			s.omit("%s: %v", file.path, err)
 			continue
 		}
-		l.add(file.kind, l.path(file.path))
-		whole := l.entries[file.path]
-		info, err := os.Lstat(l.path(file.path))
+		s.add(file.kind, s.path(file.path))
+		whole := s.states[file.path]
+		info, err := os.Lstat(s.path(file.path))
 		if err == nil {
-			whole.Mark = modeAndOwner(info) // the content is in the entries of the lines
-			l.entries[file.path] = whole
+			whole.Mark = modeAndOwner(info) // the content is in the states of the lines
+			s.states[file.path] = whole
 		}
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Split(strings.TrimSuffix(line, "\n"), ":")
 			sum := sha256.Sum256([]byte(line))
-			l.entries[file.path+":"+fields[0]] = Entry{Kind: file.kind, Mark: hex.EncodeToString(sum[:12]),
+			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: hex.EncodeToString(sum[:12]),
 				Detail: file.detail(fields)}
 		}
 	}
 }
 
-func (p Password) description() string {
+func (p shadowLine) description() string {
 	switch {
 	case p.Empty:
 		return "empty: anybody is let in"

@@ -9,18 +9,18 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/pam/inventory"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/sudoers"
 )
 
 // Inventory returns all accounts with their keys and all sudo rules. If something cannot be read, it returns the rest
 // with an error.
 func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
-	accounts, errAccounts := m.Accounts()
-	groups, errGroups := m.Groups()
-	rules, errRules := m.Rules(ctx)
+	accounts, errAccounts := m.readAccounts()
+	groups, errGroups := m.readGroups()
+	rules, errRules := m.readSudoRules(ctx)
 	passwords, errShadow := m.passwords()
-	n := &collector{Machine: m, failed: []error{errAccounts, errGroups, errRules, errShadow}}
+	c := &collector{Machine: m, failed: []error{errAccounts, errGroups, errRules, errShadow}}
 	host := inventory.Host{Host: strings.ToLower(m.Hostname)}
 	for _, a := range accounts {
 		expires := passwords[a.Name].Expires
@@ -31,7 +31,7 @@ func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
 			}
 		}
 		if !RefusesLogins(a.Shell) {
-			n.eachKey(ctx, a, func(_ ssh.PublicKey, key inventory.Key, _ time.Time) {
+			c.eachKey(ctx, a, func(_ ssh.PublicKey, key inventory.Key, _ time.Time) {
 				account.Keys = append(account.Keys, key)
 			})
 		}
@@ -43,7 +43,7 @@ func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
 				Commands: itemTexts(r.part.Commands), Password: r.Password, Limits: m.limitsOf(r)})
 		}
 	}
-	return host, errors.Join(n.failed...)
+	return host, errors.Join(c.failed...)
 }
 
 // RefusesLogins reports whether a shell is one that runs nothing.
@@ -59,7 +59,7 @@ func itemTexts(items []sudoers.Item) []string {
 	return texts
 }
 
-func (m Machine) limitsOf(r Rule) []string {
+func (m Machine) limitsOf(r sudoRule) []string {
 	var limits []string
 	short, _, _ := strings.Cut(m.Hostname, ".")
 	here := func(host string) bool { return host == "ALL" || host == short || host == m.Hostname }

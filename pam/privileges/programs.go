@@ -28,11 +28,11 @@ var foreignFileSystems = map[int64]bool{
 
 // programs finds setuid and setgid files, files with capabilities, device nodes, and every program in root's search
 // path.
-func (l *scan) programs(ctx context.Context) {
+func (s *scanner) programs(ctx context.Context) {
 	tops := map[string]bool{}
 	var order []string
 	for _, top := range slices.Concat(programDirs, setuidDirs) {
-		real, err := filepath.EvalSymlinks(l.path(top))
+		real, err := filepath.EvalSymlinks(s.path(top))
 		if err != nil || tops[real] {
 			continue
 		}
@@ -40,44 +40,44 @@ func (l *scan) programs(ctx context.Context) {
 		order = append(order, real)
 	}
 	for _, top := range order {
-		l.walk(ctx, top, tops)
+		s.walk(ctx, top, tops)
 	}
 }
 
 // walk searches one tree. It skips trees that are searched separately and foreign file systems.
-func (l *scan) walk(ctx context.Context, top string, tops map[string]bool) {
+func (s *scanner) walk(ctx context.Context, top string, tops map[string]bool) {
 	inPath := slices.ContainsFunc(programDirs, func(dir string) bool {
-		real, err := filepath.EvalSymlinks(l.path(dir))
+		real, err := filepath.EvalSymlinks(s.path(dir))
 		return err == nil && real == top
 	})
 	_ = filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 		switch {
-		case l.stop(ctx):
+		case s.stop(ctx):
 			return fs.SkipAll
 		case err != nil:
 			if !errors.Is(err, fs.ErrNotExist) {
-				l.omit("%s: %v", l.machinePath(path), err)
+				s.omit("%s: %v", s.machinePath(path), err)
 			}
 			return nil
-		case d.IsDir() && (path != top && tops[path] || l.isForeign(path)):
+		case d.IsDir() && (path != top && tops[path] || s.isForeign(path)):
 			return fs.SkipDir
 		case d.IsDir() && path != top, d.Type()&fs.ModeSymlink != 0 && !inPath:
 			return nil
 		}
 		if info, err := d.Info(); err == nil {
-			l.program(path, info, inPath)
+			s.program(path, info, inPath)
 		}
 		return nil
 	})
 }
 
-func (l *scan) isForeign(dir string) bool {
+func (s *scanner) isForeign(dir string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(dir, &st) == nil && foreignFileSystems[int64(st.Type)]
 }
 
 // program adds a file if it can give privileges.
-func (l *scan) program(path string, info fs.FileInfo, inPath bool) {
+func (s *scanner) program(path string, info fs.FileInfo, inPath bool) {
 	mode := info.Mode()
 	capability := ""
 	if mode.IsRegular() && mode.Perm()&0o111 != 0 {
@@ -85,19 +85,19 @@ func (l *scan) program(path string, info fs.FileInfo, inPath bool) {
 	}
 	switch {
 	case mode.IsRegular() && mode&(fs.ModeSetuid|fs.ModeSetgid) != 0:
-		if l.countSetuid(info) {
-			l.add("setuid", path)
+		if s.countSetuid(info) {
+			s.add(setuidFile, path)
 		}
 	case capability != "":
-		l.add("capability", path)
-		e := l.entries[l.machinePath(path)]
+		s.add(capabilityFile, path)
+		e := s.states[s.machinePath(path)]
 		e.Mark, e.Detail = e.Mark+capability, e.Detail+", capabilities "+capability
-		l.entries[l.machinePath(path)] = e
-	case deviceNumber(info) != 0 && !strings.HasPrefix(l.machinePath(path), "/dev/"):
-		l.add("device", path)
+		s.states[s.machinePath(path)] = e
+	case deviceNumber(info) != 0 && !strings.HasPrefix(s.machinePath(path), "/dev/"):
+		s.add("device", path)
 	case inPath:
 		sum := sha256.Sum256([]byte(modeAndOwner(info) + sizeAndTimes(info)))
-		l.entries[l.machinePath(path)] = Entry{Kind: "program", Mark: hex.EncodeToString(sum[:12]),
+		s.states[s.machinePath(path)] = State{Kind: "program", Mark: hex.EncodeToString(sum[:12]),
 			Detail: describeMode(info)}
 	}
 }
@@ -116,15 +116,15 @@ func deviceNumber(info fs.FileInfo) uint64 {
 const maxSetuid = 10
 
 // countSetuid counts a setuid file and reports whether it is below the limit.
-func (l *scan) countSetuid(info fs.FileInfo) bool {
+func (s *scanner) countSetuid(info fs.FileInfo) bool {
 	uid, gid := owner(info)
 	if uid == 0 {
 		return true
 	}
 	who := fmt.Sprintf("%d:%d", uid, gid)
-	l.setuid[who]++
-	if l.setuid[who] > maxSetuid {
-		l.omit("more than %d setuid files of %s", maxSetuid, who)
+	s.setuid[who]++
+	if s.setuid[who] > maxSetuid {
+		s.omit("more than %d setuid files of %s", maxSetuid, who)
 		return false
 	}
 	return true
@@ -143,7 +143,7 @@ func capabilityOf(path string) string {
 func (m Machine) packageFiles() (map[string]bool, error) {
 	lists, err := filepath.Glob(m.path(m.Platform.Packages.FileLists))
 	if err != nil || len(lists) == 0 {
-		return nil, errors.Join(err, errors.New("no lists of packages' files"))
+		return nil, errors.Join(err, errors.New("cannot tell which files belong to packages: the package database has no file lists"))
 	}
 	files := map[string]bool{}
 	for _, list := range lists {

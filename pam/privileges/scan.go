@@ -16,21 +16,22 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/system"
 )
 
-// scan collects the entries of one snapshot.
-type scan struct {
+// scanner collects the states of one snapshot.
+type scanner struct {
 	Machine
-	entries map[string]Entry
+	states  map[string]State
 	leftOut []string
 	files   int
 	setuid  map[string]int // setuid files by owner and group
 	stopped bool           // after too many files, or too much time
 }
 
-func (m Machine) newScan() *scan {
-	return &scan{Machine: m, entries: map[string]Entry{}, setuid: map[string]int{}}
+func (m Machine) newScanner() *scanner {
+	return &scanner{Machine: m, states: map[string]State{}, setuid: map[string]int{}}
 }
 
 // path returns where a path of the machine is for this process. machinePath is the inverse.
@@ -39,53 +40,53 @@ func (m Machine) machinePath(path string) string {
 	return "/" + strings.TrimPrefix(strings.TrimPrefix(path, filepath.Clean(m.Root)), "/")
 }
 
-func (l *scan) omit(format string, args ...any) {
-	if text := Printable(fmt.Sprintf(format, args...)); len(l.leftOut) < 20 && !slices.Contains(l.leftOut, text) {
-		l.leftOut = append(l.leftOut, text)
+func (s *scanner) omit(format string, args ...any) {
+	if text := inventory.Printable(fmt.Sprintf(format, args...)); len(s.leftOut) < 20 && !slices.Contains(s.leftOut, text) {
+		s.leftOut = append(s.leftOut, text)
 	}
 }
 
 // stop reports whether the scan must end here, and notes it once.
-func (l *scan) stop(ctx context.Context) bool {
-	l.files++
-	if !l.stopped && (ctx.Err() != nil || l.files > l.Limits.Files) {
-		l.stopped = true
-		l.omit("after %d files the rest was not looked at", l.files)
+func (s *scanner) stop(ctx context.Context) bool {
+	s.files++
+	if !s.stopped && (ctx.Err() != nil || s.files > s.Limits.Files) {
+		s.stopped = true
+		s.omit("the scan stopped after %d files: it reached its limit of files or time", s.files)
 	}
-	return l.stopped
+	return s.stopped
 }
 
 // maxHomeFiles limits the files of one pattern in a home. Nobody can end the scan early by filling their home.
 const maxHomeFiles = 50
 
 // paths adds every file and link of a path, tree or pattern, at most most.
-func (l *scan) paths(ctx context.Context, kind Kind, pattern string, most int) {
-	found, _ := filepath.Glob(l.path(pattern)) // the patterns are valid
+func (s *scanner) paths(ctx context.Context, kind Kind, pattern string, most int) {
+	found, _ := filepath.Glob(s.path(pattern)) // the patterns are valid
 	for _, top := range found {
-		had := l.files
+		had := s.files
 		_ = filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 			switch {
-			case l.stop(ctx):
+			case s.stop(ctx):
 				return fs.SkipAll
-			case l.files-had > most:
-				l.omit("%s: after %d files the rest was not looked at", l.machinePath(top), most)
+			case s.files-had > most:
+				s.omit("%s: only the first %d files were scanned", s.machinePath(top), most)
 				return fs.SkipAll
-			case errors.Is(err, fs.ErrNotExist), l.isTemporary(path):
+			case errors.Is(err, fs.ErrNotExist), s.isTemporary(path):
 				return nil
 			case err != nil:
-				l.omit("%s: %v", l.machinePath(path), err)
+				s.omit("%s: %v", s.machinePath(path), err)
 				return nil
 			}
-			l.add(kind, path)
+			s.add(kind, path)
 			return nil
 		})
 	}
 }
 
-func (l *scan) isTemporary(path string) bool {
-	name := l.machinePath(path)
+func (s *scanner) isTemporary(path string) bool {
+	name := s.machinePath(path)
 	if grant := grantFiles.FindStringSubmatch(name); grant != nil {
-		_, err := os.Lstat(l.path("/run/pim-ssh/open/" + grant[1] + ".json"))
+		_, err := os.Lstat(s.path("/run/pim-ssh/open/" + grant[1] + ".json"))
 		return err == nil
 	}
 	return slices.ContainsFunc(temporaryUnits, func(pattern string) bool {
@@ -95,20 +96,20 @@ func (l *scan) isTemporary(path string) bool {
 }
 
 // dropEndedGrants drops the files of grants that ended during the scan: the unit that ends a grant disappears shortly
-// after the grant's record.
-func (l *scan) dropEndedGrants() {
-	for name := range l.entries {
+// after the grant's window file.
+func (s *scanner) dropEndedGrants() {
+	for name := range s.states {
 		if !grantFiles.MatchString(name) {
 			continue
 		}
-		if _, err := os.Lstat(l.path(name)); errors.Is(err, fs.ErrNotExist) {
-			delete(l.entries, name)
+		if _, err := os.Lstat(s.path(name)); errors.Is(err, fs.ErrNotExist) {
+			delete(s.states, name)
 		}
 	}
 }
 
 // add adds one path. Its mark covers mode and owner, the content of a file, and the target of a link.
-func (l *scan) add(kind Kind, path string) {
+func (s *scanner) add(kind Kind, path string) {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return
@@ -122,27 +123,27 @@ func (l *scan) add(kind Kind, path string) {
 		fmt.Fprintln(mark, target)
 		detail = "link to " + target
 		if to, err := os.Stat(path); err == nil && to.Mode().IsRegular() {
-			l.content(mark, path, to)
+			s.content(mark, path, to)
 		}
 	case info.Mode().IsRegular():
-		l.content(mark, path, info)
+		s.content(mark, path, info)
 	}
-	l.entries[l.machinePath(path)] = Entry{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail}
+	s.states[s.machinePath(path)] = State{Kind: kind, Mark: hex.EncodeToString(mark.Sum(nil)[:12]), Detail: detail}
 }
 
 // content adds a file's content to the mark, or size and times if the file is large.
-func (l *scan) content(mark io.Writer, path string, info fs.FileInfo) {
-	if info.Size() > l.Limits.Bytes {
+func (s *scanner) content(mark io.Writer, path string, info fs.FileInfo) {
+	if info.Size() > s.Limits.Bytes {
 		fmt.Fprintln(mark, sizeAndTimes(info))
 		return
 	}
 	f, _, err := openFile(path)
 	if err != nil {
-		l.omit("%s: %v", l.machinePath(path), err)
+		s.omit("%s: %v", s.machinePath(path), err)
 		return
 	}
 	defer f.Close()
-	_, _ = io.Copy(mark, io.LimitReader(f, l.Limits.Bytes)) // a file that ends early has another mark
+	_, _ = io.Copy(mark, io.LimitReader(f, s.Limits.Bytes)) // a file that ends early has another mark
 }
 
 // openFile opens regular files only, and checks that before it opens them. The owner of the directory could put a pipe
@@ -159,7 +160,7 @@ func openFile(path string) (*os.File, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, nil, errors.New("it is no file")
+		return nil, nil, errors.New("not a regular file")
 	}
 	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", fd))
 	return f, info, err
@@ -209,20 +210,20 @@ func unixMode(m fs.FileMode) uint32 {
 }
 
 // homes adds the keys of every account, and the shell start files of privileged accounts.
-func (l *scan) homes(ctx context.Context, accounts []system.Account) {
+func (s *scanner) homes(ctx context.Context, accounts []system.Account) {
 	seen := map[string]bool{}
 	for _, a := range accounts {
 		if !strings.HasPrefix(a.Home, "/") || a.Home == "/" {
 			continue
 		}
 		files := keyFiles
-		if a.UID == 0 || slices.Contains(l.GrantOnly, a.Name) {
+		if a.UID == 0 || slices.Contains(s.GrantOnly, a.Name) {
 			files = append(slices.Clone(keyFiles), startFiles...)
 		}
 		for _, file := range files {
 			if path := filepath.Join(a.Home, file); !seen[path] {
 				seen[path] = true
-				l.paths(ctx, homeKind(file), path, maxHomeFiles)
+				s.paths(ctx, homeKind(file), path, maxHomeFiles)
 			}
 		}
 	}

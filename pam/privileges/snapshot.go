@@ -2,12 +2,11 @@ package privileges
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/plan"
 )
 
@@ -31,8 +30,8 @@ type Limits struct {
 // DefaultLimits are enough for a machine with half a million files.
 func DefaultLimits() Limits { return Limits{Files: 600_000, Bytes: 1 << 20, Time: 2 * time.Minute} }
 
-// Entry is the state of one path or line. Equal marks mean equal states.
-type Entry struct {
+// State is the state of one path or line. Equal marks mean equal states.
+type State struct {
 	Kind   Kind   `json:"k"`
 	Mark   string `json:"m"`           // a hash, which does not reveal the content
 	Detail string `json:"d,omitempty"` // in words
@@ -41,20 +40,26 @@ type Entry struct {
 // Kind says why something is watched.
 type Kind string
 
-// Snapshot is the state of everything that can give privileges. The key of an entry is a path, or a path and the name
+// The kinds that are standing privileges too, unless the file belongs to a package.
+const (
+	setuidFile     = Kind(inventory.KindSetuid)
+	capabilityFile = Kind(inventory.KindCapability)
+)
+
+// Snapshot is the state of everything that can give privileges. The key of a state is a path, or a path and the name
 // of a line in it.
 type Snapshot struct {
 	At      time.Time        `json:"at"`
-	Entries map[string]Entry `json:"entries"`
+	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
 }
 
-// Look is the result of one scan.
-type Look struct {
-	Enforcing bool                `json:"enforcing"` // when the scan began
-	Snapshot  Snapshot            `json:"print"`
-	Standing  []StandingPrivilege `json:"standing"`
-	Failed    []string            `json:"failed,omitempty"` // errors of StandingPrivileges
+// Scan is the result of one scan, as `pim-hostd surface` prints it.
+type Scan struct {
+	Enforcing bool                  `json:"enforcing"` // when the scan began
+	Snapshot  Snapshot              `json:"print"`
+	Standing  []inventory.Privilege `json:"standing"`
+	Failed    []string              `json:"failed,omitempty"` // errors of StandingPrivileges
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is
@@ -62,66 +67,53 @@ type Look struct {
 func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 	ctx, stop := context.WithTimeout(ctx, m.Limits.Time)
 	defer stop()
-	l := m.newScan()
-	accounts, err := m.Accounts()
+	s := m.newScanner()
+	accounts, err := m.readAccounts()
 	if err != nil {
 		return Snapshot{}, err
 	}
-	l.accounts()
+	s.accounts()
 	for _, w := range watched(m.Platform) {
 		for _, path := range w.paths {
-			l.paths(ctx, w.kind, path, m.Limits.Files)
+			s.paths(ctx, w.kind, path, m.Limits.Files)
 		}
 	}
-	l.homes(ctx, accounts)
-	l.programs(ctx)
-	l.dropEndedGrants()
-	return Snapshot{At: m.Now().UTC().Truncate(time.Second), Entries: l.entries, LeftOut: l.leftOut}, nil
+	s.homes(ctx, accounts)
+	s.programs(ctx)
+	s.dropEndedGrants()
+	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: s.leftOut}, nil
 }
 
 // Diff returns the differences of two snapshots as lines "planted|changed|removed: subject: detail", sorted by subject.
 func Diff(before, after Snapshot) []string {
 	subjects := map[string]bool{}
-	for s := range before.Entries {
+	for s := range before.States {
 		subjects[s] = true
 	}
-	for s := range after.Entries {
+	for s := range after.States {
 		subjects[s] = true
 	}
 	var lines []string
 	for _, s := range slices.Sorted(maps.Keys(subjects)) {
-		old, had := before.Entries[s]
-		now, has := after.Entries[s]
+		old, had := before.States[s]
+		now, has := after.States[s]
 		switch {
 		case !had:
-			lines = append(lines, formatLine("planted", s, now.description()))
+			lines = append(lines, inventory.Line("planted", s, now.description()))
 		case !has:
-			lines = append(lines, formatLine("removed", s, old.description()))
+			lines = append(lines, inventory.Line("removed", s, old.description()))
 		case old.Mark != now.Mark && old.Detail == now.Detail:
-			lines = append(lines, formatLine("changed", s, now.description()))
+			lines = append(lines, inventory.Line("changed", s, now.description()))
 		case old.Mark != now.Mark:
-			lines = append(lines, formatLine("changed", s, now.description()+", was "+old.Detail))
+			lines = append(lines, inventory.Line("changed", s, now.description()+", was "+old.Detail))
 		}
 	}
 	return lines
 }
 
-func (e Entry) description() string {
+func (e State) description() string {
 	if e.Detail == "" {
 		return string(e.Kind)
 	}
 	return string(e.Kind) + ", " + e.Detail
 }
-
-func formatLine(what, subject, detail string) string {
-	return what + ": " + printableField(subject) + ": " + Printable(detail)
-}
-
-// Printable escapes everything that is not printable, so that foreign text fits on one line.
-func Printable(text string) string {
-	quoted := fmt.Sprintf("%q", text)
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
-}
-
-// printableField is Printable for a field before another field: it also escapes the separator.
-func printableField(text string) string { return strings.ReplaceAll(Printable(text), ": ", `:\x20`) }

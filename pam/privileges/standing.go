@@ -15,24 +15,11 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/pam/inventory"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
-
-// StandingPrivilege is one privilege that needs no grant.
-type StandingPrivilege struct {
-	// a closed set: uid 0, sudo rule, polkit rule, exempt, group, key, password, setuid, capability, break-glass
-	What    string    `json:"what"`
-	Subject string    `json:"subject"`        // an account, a group or a path
-	Detail  string    `json:"detail"`         // in words
-	Since   time.Time `json:"since,omitzero"` // last change of the file that gives it; zero: unknown
-	Used    time.Time `json:"used,omitzero"`  // when the account last logged in or used sudo; zero: unknown
-}
-
-// Text returns "what: subject: detail". It stays the same as long as the privilege exists.
-func (i StandingPrivilege) Text() string { return formatLine(i.What, i.Subject, i.Detail) }
 
 // Configuration says what the host's policy and host.yaml mean for privileges.
 type Configuration struct {
@@ -42,14 +29,11 @@ type Configuration struct {
 	BreakGlass []string                // accounts that custodians enter by: they are listed as break-glass
 }
 
-// IneffectiveNote marks a privilege that has no effect while this host enforces.
-const IneffectiveNote = "void while this host enforces"
-
 // collector collects the standing privileges.
 type collector struct {
 	Machine
 	Configuration
-	items      []StandingPrivilege
+	items      []inventory.Privilege
 	accounts   []system.Account
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
@@ -57,54 +41,52 @@ type collector struct {
 
 // StandingPrivileges lists who and what is privileged without a grant. If something cannot be read, it returns the rest
 // with an error.
-func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]StandingPrivilege, error) {
-	n := &collector{Machine: m, Configuration: d, privileged: map[string]string{}}
+func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snapshot) ([]inventory.Privilege, error) {
+	c := &collector{Machine: m, Configuration: d, privileged: map[string]string{}}
 	var err error
-	if n.accounts, err = m.Accounts(); err != nil {
+	if c.accounts, err = m.readAccounts(); err != nil {
 		return nil, err
 	}
-	n.addRootAccounts()
-	n.addGroups()
-	n.addSudoRules(ctx)
-	n.addPolkitRules()
-	n.addKeysAndPasswords(ctx)
-	n.addUnpackaged(p)
-	slices.SortStableFunc(n.items, func(a, b StandingPrivilege) int { return strings.Compare(a.Text(), b.Text()) })
-	return slices.CompactFunc(n.items, func(a, b StandingPrivilege) bool { return a.Text() == b.Text() }),
-		errors.Join(n.failed...)
+	c.addRootAccounts()
+	c.addGroups()
+	c.addSudoRules(ctx)
+	c.addPolkitRules()
+	c.addKeysAndPasswords(ctx)
+	c.addUnpackaged(p)
+	slices.SortStableFunc(c.items, func(a, b inventory.Privilege) int { return strings.Compare(a.String(), b.String()) })
+	return slices.CompactFunc(c.items, func(a, b inventory.Privilege) bool { return a.String() == b.String() }),
+		errors.Join(c.failed...)
 }
 
-func (n *collector) add(i StandingPrivilege) {
-	if slices.Contains(n.BreakGlass, i.Subject) {
-		i.What, i.Detail = "break-glass", i.What+": "+i.Detail
+func (c *collector) add(i inventory.Privilege) {
+	i.BreakGlass = slices.Contains(c.BreakGlass, i.Subject)
+	if a, found := c.account(i.Subject); found && i.Used.IsZero() {
+		i.Used = c.lastUsed(a)
 	}
-	if a, found := n.account(i.Subject); found && i.Used.IsZero() {
-		i.Used = n.lastUsed(a)
-	}
-	n.items = append(n.items, i)
+	c.items = append(c.items, i)
 }
 
-func (n *collector) account(name string) (system.Account, bool) {
-	i := slices.IndexFunc(n.accounts, func(a system.Account) bool { return a.Name == name })
+func (c *collector) account(name string) (system.Account, bool) {
+	i := slices.IndexFunc(c.accounts, func(a system.Account) bool { return a.Name == name })
 	if i < 0 {
 		return system.Account{}, false
 	}
-	return n.accounts[i], true
+	return c.accounts[i], true
 }
 
 // needsGrant reports whether only a grant opens the account.
-func (n *collector) needsGrant(name string) bool {
-	return n.Enforcing && slices.Contains(n.GrantOnly, name)
+func (c *collector) needsGrant(name string) bool {
+	return c.Enforcing && slices.Contains(c.GrantOnly, name)
 }
 
-func (n *collector) addRootAccounts() {
-	for _, a := range n.accounts {
+func (c *collector) addRootAccounts() {
+	for _, a := range c.accounts {
 		if a.UID != 0 {
 			continue
 		}
-		n.privileged[a.Name] = "uid 0"
+		c.privileged[a.Name] = "uid 0"
 		if a.Name != "root" {
-			n.add(StandingPrivilege{What: "uid 0", Subject: a.Name, Detail: "home " + a.Home + ", shell " + a.Shell})
+			c.add(inventory.Privilege{Kind: inventory.KindUID0, Subject: a.Name, Detail: "home " + a.Home + ", shell " + a.Shell})
 		}
 	}
 }
@@ -112,23 +94,23 @@ func (n *collector) addRootAccounts() {
 // sudoGroups have no privilege but the rules of sudo and polkit for them.
 var sudoGroups = []string{"sudo", "wheel", "admin"}
 
-func (n *collector) addGroups() {
-	groups, err := n.Groups()
+func (c *collector) addGroups() {
+	groups, err := c.readGroups()
 	if err != nil {
-		n.failed = append(n.failed, err)
+		c.failed = append(c.failed, err)
 	}
 	for _, g := range groups {
-		if !n.EqualsRoot(g.Name) {
+		if !c.EqualsRoot(g.Name) {
 			continue
 		}
 		members := slices.Clone(g.Members)
-		for _, a := range n.accounts {
+		for _, a := range c.accounts {
 			if a.GID == g.GID && a.UID != 0 && !slices.Contains(members, a.Name) {
 				members = append(members, a.Name)
 			}
 		}
 		for _, member := range members {
-			a, found := n.account(member)
+			a, found := c.account(member)
 			if found && a.UID == 0 {
 				continue
 			}
@@ -136,20 +118,20 @@ func (n *collector) addGroups() {
 			if slices.Contains(sudoGroups, g.Name) {
 				detail = "what sudo's rules say of it"
 			} else {
-				n.privileged[member] = "group " + g.Name
+				c.privileged[member] = "group " + g.Name
 			}
-			n.add(StandingPrivilege{What: "group", Subject: member, Detail: g.Name + ", " + detail})
+			c.add(inventory.GroupPrivilege(member, g.Name, detail))
 		}
 	}
 }
 
-func (n *collector) addSudoRules(ctx context.Context) {
-	rules, err := n.Rules(ctx)
+func (c *collector) addSudoRules(ctx context.Context) {
+	rules, err := c.readSudoRules(ctx)
 	if err != nil {
-		n.failed = append(n.failed, err)
+		c.failed = append(c.failed, err)
 	}
 	for _, r := range rules {
-		a, found := n.account(r.Who)
+		a, found := c.account(r.Who)
 		grants := strings.HasPrefix(r.File, "/run/pim-ssh/sudoers.d/g-")
 		if r.Commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
 			continue
@@ -158,88 +140,85 @@ func (n *collector) addSudoRules(ctx context.Context) {
 		if !r.Password {
 			ask = "NOPASSWD: "
 		}
-		i := StandingPrivilege{What: "sudo rule", Subject: r.Who, Detail: "(" + r.As + ") " + ask + r.Commands +
-			", in " + r.File, Since: r.Since}
+		i := inventory.SudoPrivilege(r.Who, r.As, ask+r.Commands, r.File)
+		i.Since = r.Since
 		switch {
-		case n.Enforcing && filepath.Base(r.File) == "zz-pim-ssh" && slices.Contains(n.Exempt, r.Who):
-			i.What = "exempt"
-		case n.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
-			i.Detail += ", " + IneffectiveNote
+		case c.Enforcing && filepath.Base(r.File) == "zz-pim-ssh" && slices.Contains(c.Exempt, r.Who):
+			i.Kind = inventory.KindExempt
+		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
+			i.Void = true
 		default:
-			n.markRuleHolders(r.Who)
+			c.markRuleHolders(r.Who)
 		}
-		n.add(i)
+		c.add(i)
 	}
 }
 
 // markRuleHolders marks the accounts of an effective sudo rule as privileged.
-func (n *collector) markRuleHolders(who string) {
+func (c *collector) markRuleHolders(who string) {
 	name, isGroup := strings.CutPrefix(who, "%")
 	if !isGroup {
-		n.privileged[who] = "sudo"
+		c.privileged[who] = "sudo"
 		return
 	}
-	groups, _ := n.Groups() // addGroups has reported the error
+	groups, _ := c.readGroups() // addGroups has reported the error
 	for _, g := range groups {
 		if g.Name != name {
 			continue
 		}
 		for _, member := range g.Members {
-			n.privileged[member] = "sudo, by group " + name
+			c.privileged[member] = "sudo, by group " + name
 		}
 	}
 }
 
 // addKeysAndPasswords adds the keys and passwords that open privileged accounts.
-func (n *collector) addKeysAndPasswords(ctx context.Context) {
-	passwords, err := n.passwords()
+func (c *collector) addKeysAndPasswords(ctx context.Context) {
+	passwords, err := c.passwords()
 	if err != nil {
-		n.failed = append(n.failed, err)
+		c.failed = append(c.failed, err)
 	}
-	for _, a := range n.accounts {
-		by, powerful := n.privileged[a.Name]
-		if !powerful && !slices.Contains(n.GrantOnly, a.Name) {
+	for _, a := range c.accounts {
+		by, powerful := c.privileged[a.Name]
+		if !powerful && !slices.Contains(c.GrantOnly, a.Name) {
 			continue
 		}
 		if by == "" {
 			by = "roles reach it"
 		}
-		void := ""
-		if n.needsGrant(a.Name) {
-			void = ", " + IneffectiveNote
-		}
 		if p := passwords[a.Name]; p.Usable {
-			i := StandingPrivilege{What: "password", Subject: a.Name, Detail: p.description() + "; " + by + void}
+			i := inventory.Privilege{Kind: inventory.KindPassword, Subject: a.Name, Detail: p.description() + "; " + by,
+				Void: c.needsGrant(a.Name)}
 			if p.Changed > 0 {
 				i.Since = time.Unix(int64(p.Changed)*86400, 0)
 			}
-			n.add(i)
+			c.add(i)
 		}
-		n.addKeys(ctx, a, by)
+		c.addKeys(ctx, a, by)
 	}
 }
 
 // addKeys adds the keys that sshd accepts for the account.
-func (n *collector) addKeys(ctx context.Context, a system.Account, by string) {
-	n.eachKey(ctx, a, func(key ssh.PublicKey, line inventory.Key, changed time.Time) {
-		detail := fmt.Sprintf("%s %s %s, in %s; %s", key.Type(), ssh.FingerprintSHA256(key), line.Comment,
-			line.File, by)
-		n.add(StandingPrivilege{What: "key", Subject: a.Name, Detail: detail, Since: changed})
+func (c *collector) addKeys(ctx context.Context, a system.Account, by string) {
+	c.eachKey(ctx, a, func(key ssh.PublicKey, line inventory.Key, changed time.Time) {
+		i := inventory.KeyPrivilege(a.Name, key.Type(), ssh.FingerprintSHA256(key), line.Comment, line.File, by)
+		i.Since = changed
+		c.add(i)
 	})
 }
 
-func (n *collector) eachKey(ctx context.Context, a system.Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
-	files, err := n.keyFiles(ctx, a)
+func (c *collector) eachKey(ctx context.Context, a system.Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
+	files, err := c.keyFiles(ctx, a)
 	if err != nil {
-		n.failed = append(n.failed, err)
+		c.failed = append(c.failed, err)
 	}
 	for _, file := range files {
-		text, info, err := n.text(n.path(file))
+		text, info, err := c.text(c.path(file))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			n.failed = append(n.failed, fmt.Errorf("%s: %w", file, err))
+			c.failed = append(c.failed, fmt.Errorf("%s: %w", file, err))
 			continue
 		}
 		for line := range strings.Lines(string(text)) {
@@ -254,28 +233,28 @@ func (n *collector) eachKey(ctx context.Context, a system.Account, visit func(ss
 }
 
 // text reads a file that may belong to somebody else, if it is not too long.
-func (n *collector) text(path string) ([]byte, fs.FileInfo, error) {
+func (c *collector) text(path string) ([]byte, fs.FileInfo, error) {
 	f, info, err := openFile(path)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer f.Close()
-	if info.Size() > n.Limits.Bytes {
-		return nil, nil, fmt.Errorf("it has %d bytes, which is too much to read", info.Size())
+	if info.Size() > c.Limits.Bytes {
+		return nil, nil, fmt.Errorf("file too large: %d bytes, the limit is %d", info.Size(), c.Limits.Bytes)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, n.Limits.Bytes))
+	text, err := io.ReadAll(io.LimitReader(f, c.Limits.Bytes))
 	return text, info, err
 }
 
 // keyFiles asks sshd where an account's keys are. Without sshd no key opens anything.
-func (n *collector) keyFiles(ctx context.Context, a system.Account) ([]string, error) {
-	if _, err := os.Stat(n.path("/etc/ssh/sshd_config")); errors.Is(err, fs.ErrNotExist) {
+func (c *collector) keyFiles(ctx context.Context, a system.Account) ([]string, error) {
+	if _, err := os.Stat(c.path("/etc/ssh/sshd_config")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	server := sshd.Server{SSH: n.Platform.SSH, Args: []string{"-f", n.path(plan.SSHDConfig)}}
+	server := sshd.Server{SSH: c.Platform.SSH, Args: []string{"-f", c.path(plan.SSHDConfig)}}
 	settings, err := server.Settings(ctx, a.Name, sshd.Local())
 	if err != nil {
-		return nil, fmt.Errorf("keys of %s: %w", a.Name, err)
+		return nil, fmt.Errorf("cannot ask sshd for the key files of %s: %w", a.Name, err)
 	}
 	var files []string
 	for _, pattern := range strings.Fields(settings.Get("AuthorizedKeysFile")) {
@@ -292,40 +271,43 @@ func (n *collector) keyFiles(ctx context.Context, a system.Account) ([]string, e
 }
 
 // addUnpackaged adds setuid files and files with capabilities that belong to no package.
-func (n *collector) addUnpackaged(p Snapshot) {
-	packaged, err := n.packageFiles()
+func (c *collector) addUnpackaged(p Snapshot) {
+	packaged, err := c.packageFiles()
 	if err != nil {
-		n.failed = append(n.failed, err)
+		c.failed = append(c.failed, err)
 	}
-	for path, e := range p.Entries {
-		if (e.Kind != "setuid" && e.Kind != "capability") || packaged[usrMerged(path)] {
+	for path, e := range p.States {
+		if e.Kind != setuidFile && e.Kind != capabilityFile || packaged[usrMerged(path)] {
 			continue
 		}
-		i := StandingPrivilege{What: string(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}
-		if info, err := os.Lstat(n.path(path)); err == nil {
+		i := inventory.Privilege{Kind: inventory.Kind(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}
+		if info, err := os.Lstat(c.path(path)); err == nil {
 			i.Since = info.ModTime()
 		}
-		n.add(i)
+		c.add(i)
 	}
 }
 
 // lastUsed returns when an account last logged in (by lastlog) or last used sudo in this boot (by sudo's timestamps).
-func (n *collector) lastUsed(a system.Account) time.Time {
+func (c *collector) lastUsed(a system.Account) time.Time {
 	var last time.Time
-	if info, err := os.Stat(n.path("/run/sudo/ts/" + a.Name)); err == nil {
+	if info, err := os.Stat(c.path("/run/sudo/ts/" + a.Name)); err == nil {
 		last = info.ModTime()
 	}
-	f, err := os.Open(n.path("/var/log/lastlog"))
+	f, err := os.Open(c.path("/var/log/lastlog"))
 	if err != nil {
 		return last
 	}
 	defer f.Close()
-	const record = 292 // size of a record on 64-bit Linux: seconds, line, host
+	const size = 292 // of a struct lastlog on 64-bit Linux: seconds, line, host
 	var seconds [4]byte
-	if _, err := f.ReadAt(seconds[:], int64(a.UID)*record); err == nil {
+	if _, err := f.ReadAt(seconds[:], int64(a.UID)*size); err == nil {
 		if at := time.Unix(int64(binary.LittleEndian.Uint32(seconds[:])), 0); at.Unix() > 0 && at.After(last) {
 			last = at
 		}
 	}
 	return last
 }
+
+// StandingPrivilege is what the wiring of pim-hostd calls an inventory.Privilege.
+type StandingPrivilege = inventory.Privilege

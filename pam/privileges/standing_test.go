@@ -20,7 +20,7 @@ func standingPrivileges(t *testing.T, m Machine, d Configuration) []string {
 	}
 	var out []string
 	for _, i := range items {
-		text := i.Text()
+		text := i.String()
 		if before, after, found := strings.Cut(text, " SHA256:"); found {
 			_, rest, _ := strings.Cut(after, " ")
 			text = before + " " + rest
@@ -75,10 +75,10 @@ func TestStanding(t *testing.T) {
 			"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers",
 			"sudo rule: alice: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/aa",
 			"sudo rule: bob: (postgres) /usr/bin/id, in /etc/sudoers.d/aa"},
-			[]string{"sudo rule: %ops: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/aa, " + IneffectiveNote,
-				"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers, " + IneffectiveNote,
-				"sudo rule: alice: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/aa, " + IneffectiveNote,
-				"sudo rule: bob: (postgres) /usr/bin/id, in /etc/sudoers.d/aa, " + IneffectiveNote}},
+			[]string{"sudo rule: %ops: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/aa, " + voidNote,
+				"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers, " + voidNote,
+				"sudo rule: alice: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/aa, " + voidNote,
+				"sudo rule: bob: (postgres) /usr/bin/id, in /etc/sudoers.d/aa, " + voidNote}},
 		"what enforce writes, and a grant's": {func(t *testing.T, m Machine) {
 			writeFile(t, m, "/etc/sudoers.d/zz-pim-ssh",
 				"ALL, !\\#0 ALL=(ALL:ALL) !ALL\nbackup ALL=(root) NOPASSWD: /usr/bin/rsync -a\n@includedir "+
@@ -89,7 +89,7 @@ func TestStanding(t *testing.T) {
 			"sudo rule: backup: (root) NOPASSWD: /usr/bin/rsync -a, in /etc/sudoers.d/zz-pim-ssh",
 			"sudo rule: bob: (root) NOPASSWD: ALL, in /run/pim-ssh/sudoers.d/zz"},
 			[]string{"exempt: backup: (root) NOPASSWD: /usr/bin/rsync -a, in /etc/sudoers.d/zz-pim-ssh",
-				"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers, " + IneffectiveNote,
+				"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers, " + voidNote,
 				"sudo rule: bob: (root) NOPASSWD: ALL, in /run/pim-ssh/sudoers.d/zz"}},
 		"keys and passwords of root and of a grant-only account": {func(t *testing.T, m Machine) {
 			writeFile(t, m, "/root/.ssh/authorized_keys", "# me\n"+aKey+" laptop\n", 0o600)
@@ -101,7 +101,7 @@ func TestStanding(t *testing.T) {
 			"password: postgres: empty: anybody is let in; roles reach it", "password: root: set; uid 0"},
 			[]string{"key: postgres: ssh-ed25519 jump, in /home/postgres/.ssh/authorized_keys; roles reach it",
 				"key: root: ssh-ed25519 laptop, in /root/.ssh/authorized_keys; uid 0",
-				"password: postgres: empty: anybody is let in; roles reach it, " + IneffectiveNote,
+				"password: postgres: empty: anybody is let in; roles reach it, " + voidNote,
 				"password: root: set; uid 0"}},
 		"keys that sshd is configured to ignore": {func(t *testing.T, m Machine) {
 			writeFile(t, m, "/root/.ssh/authorized_keys", aKey+" laptop\n", 0o600)
@@ -137,7 +137,7 @@ func TestStanding(t *testing.T) {
 			if c.enforcing == nil {
 				c.enforcing = c.observing
 			}
-			if diff := cmp.Diff(want(c.enforcing, ", "+IneffectiveNote), standingPrivileges(t, m, d)); diff != "" {
+			if diff := cmp.Diff(want(c.enforcing, ", "+voidNote), standingPrivileges(t, m, d)); diff != "" {
 				t.Errorf("enforcing: %s", diff)
 			}
 		})
@@ -171,3 +171,5 @@ func newKey(t *testing.T) string {
 	}
 	return strings.TrimSpace(string(text))
 }
+
+const voidNote = "void while this host enforces"

@@ -2,6 +2,7 @@ package privileges
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// Rule is one sudo rule as cvtsudoers reads it, with the file that has it.
-type Rule struct {
+// sudoRule is one sudo rule as cvtsudoers reads it, with the file that has it.
+type sudoRule struct {
 	File     string
 	Since    time.Time // the file's last change
 	Who      string    // as in sudoers: alice, %sudo, #1001, ALL
@@ -31,8 +32,8 @@ type Rule struct {
 }
 
 const (
-	mostSudoers  = 256 // files
-	sudoersDepth = 8   // includes in includes
+	maxSudoersFiles = 256 // files
+	maxSudoersDepth = 8   // includes in includes
 )
 
 // sudoersFile is the text of one file without its includes.
@@ -65,8 +66,8 @@ func (m Machine) sudoersFiles(path string, depth int) ([]sudoersFile, error) {
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
-			if err != nil || depth > sudoersDepth || len(included) > mostSudoers {
-				return nil, errors.Join(err, fmt.Errorf("%s includes too much", path))
+			if err != nil || depth > maxSudoersDepth || len(included) > maxSudoersFiles {
+				return nil, cmp.Or(err, fmt.Errorf("%s: includes more than %d files or %d levels", path, maxSudoersFiles, maxSudoersDepth))
 			}
 			included = append(included, more...)
 		}
@@ -98,8 +99,8 @@ func (m Machine) included(from, line string) ([]string, bool) {
 	return files, true
 }
 
-// Rules returns all sudo rules, in sudo's order.
-func (m Machine) Rules(ctx context.Context) ([]Rule, error) {
+// readSudoRules returns all sudo rules, in sudo's order.
+func (m Machine) readSudoRules(ctx context.Context) ([]sudoRule, error) {
 	files, err := m.sudoersFiles("/etc/sudoers", 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -121,12 +122,12 @@ func (m Machine) Rules(ctx context.Context) ([]Rule, error) {
 
 const fileMarker = "pim-ssh-reads-file-"
 
-func parseRules(text []byte, files []sudoersFile) ([]Rule, error) {
+func parseRules(text []byte, files []sudoersFile) ([]sudoRule, error) {
 	read, err := sudoers.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	var rules []Rule
+	var rules []sudoRule
 	file := sudoersFile{}
 	for _, s := range read.Specs {
 		n, mark := strings.CutPrefix(sudoers.FormatItems(s.Users), fileMarker)
@@ -136,18 +137,18 @@ func parseRules(text []byte, files []sudoersFile) ([]Rule, error) {
 		}
 		i, err := strconv.Atoi(n)
 		if err != nil || i >= len(files) {
-			return nil, fmt.Errorf("cvtsudoers: file %q", n)
+			return nil, fmt.Errorf("unexpected marker %q in the output of cvtsudoers", n)
 		}
 		file = files[i]
 	}
 	return rules, nil
 }
 
-func rulesOf(s sudoers.Spec, file sudoersFile) []Rule {
-	var rules []Rule
+func rulesOf(s sudoers.Spec, file sudoersFile) []sudoRule {
+	var rules []sudoRule
 	for _, user := range s.Users {
 		for _, c := range s.Commands {
-			r := Rule{File: file.path, Since: file.since, Who: user.String(), As: sudoers.FormatItems(c.Users),
+			r := sudoRule{File: file.path, Since: file.since, Who: user.String(), As: sudoers.FormatItems(c.Users),
 				Commands: sudoers.FormatItems(c.Commands), Password: true, spec: s, part: c}
 			if r.As == "" && len(c.Groups) == 0 {
 				r.As = "root"

@@ -37,7 +37,7 @@ func TestThreatEndlessKeyFilesDoNotBlockTheScan(t *testing.T) {
 			}()
 			select {
 			case text := <-result:
-				if !strings.Contains(text, "key root") || !strings.Contains(text, "postgres/.ssh/authorized_keys") {
+				if !strings.Contains(text, "key: root") || !strings.Contains(text, "postgres/.ssh/authorized_keys") {
 					t.Errorf("%.500s", text)
 				}
 			case <-time.After(time.Minute):
@@ -62,11 +62,11 @@ func TestThreatManyFilesDoNotHideASetuidFile(t *testing.T) {
 				writeFile(t, m, filepath.Join(where, fmt.Sprint(n)), "", 0o600)
 			}
 			p := takeSnapshot(t, m)
-			if p.Entries["/var/lib/x/planted"].Kind != "setuid" {
+			if p.States["/var/lib/x/planted"].Kind != "setuid" {
 				t.Errorf("a setuid file escapes: %q", p.LeftOut)
 			}
 			if !slices.ContainsFunc(p.LeftOut, func(why string) bool {
-				return strings.Contains(why, "not looked at")
+				return strings.Contains(why, "the scan stopped")
 			}) {
 				t.Errorf("LeftOut does not mention the rest: %q", p.LeftOut)
 			}
@@ -90,12 +90,12 @@ func TestThreatUnitsWithSimilarNamesAreReported(t *testing.T) {
 	}
 	p := takeSnapshot(t, m)
 	for _, path := range ours {
-		if _, result := p.Entries[path]; result {
+		if _, result := p.States[path]; result {
 			t.Errorf("%s is reported, but is the agent's", path)
 		}
 	}
 	for _, path := range theirs {
-		if _, result := p.Entries[path]; !result {
+		if _, result := p.States[path]; !result {
 			t.Errorf("%s is not reported", path)
 		}
 	}
@@ -118,13 +118,13 @@ func TestThreatManySetuidFilesDoNotHideOthers(t *testing.T) {
 	plant("/home/alice/zz", docker)
 	p := takeSnapshot(t, m)
 	theirs := 0
-	for path := range p.Entries {
+	for path := range p.States {
 		if strings.HasPrefix(path, "/home/alice/0") {
 			theirs++
 		}
 	}
-	if theirs == 0 || theirs > 20 || p.Entries["/home/alice/zz"].Kind != "setuid" {
-		t.Errorf("%d entries of hers, and of the group that a grant gave her: %v", theirs, p.Entries["/home/alice/zz"])
+	if theirs == 0 || theirs > 20 || p.States["/home/alice/zz"].Kind != "setuid" {
+		t.Errorf("%d entries of hers, and of the group that a grant gave her: %v", theirs, p.States["/home/alice/zz"])
 	}
 	if !slices.ContainsFunc(p.LeftOut, func(why string) bool {
 		return strings.Contains(why, "setuid files of 1000:1000")

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/system"
 )
 
@@ -121,7 +121,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 	defer w.mu.Unlock()
 	entries, err := os.ReadDir(w.proc)
 	if err != nil {
-		return []string{"unknown: processes: " + privileges.Printable(err.Error())}
+		return []string{"unknown: processes: " + inventory.Printable(err.Error())}
 	}
 	var items []string
 	for _, e := range entries {
@@ -148,7 +148,7 @@ func (w *escapeWatcher) find(stem broker.Stem, b baseline) []string {
 			continue
 		}
 		items = append(items, fmt.Sprintf("planted: process %d: %s, uid %d, in %s, %s", pid,
-			privileges.Printable(w.command(s)), uid, privileges.Printable(group), why))
+			inventory.Printable(w.command(s)), uid, inventory.Printable(group), why))
 	}
 	return items
 }

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
@@ -45,7 +46,7 @@ type residueWatcher struct {
 
 // snapshotRef identifies a snapshot in the spool.
 type snapshotRef struct {
-	Hash      string    `json:"print,omitzero"` // of its entries; "": there is none
+	Hash      string    `json:"print,omitzero"` // of its states; "": there is none
 	At        time.Time `json:"at,omitzero"`
 	Enforcing bool      `json:"enforcing"`
 }
@@ -309,7 +310,7 @@ func (w *residueWatcher) changes(b baseline, after privileges.Snapshot, unknown 
 	first, errFirst := w.loadSnapshot(b.First)
 	switch {
 	case unknown != nil:
-		return []string{"unknown: surface: it could not be read: " + privileges.Printable(unknown.Error())}
+		return []string{"unknown: surface: it could not be read: " + inventory.Printable(unknown.Error())}
 	case b.Before.Hash == "" && b.First.Hash == "", err != nil && errFirst != nil:
 		return []string{"unknown: surface: what it was before the window is not known"}
 	case b.Before.Hash == "" || err != nil:
@@ -352,15 +353,15 @@ func limitItems(items []string) []string {
 	return out
 }
 
-// saveSnapshot writes a snapshot into the spool. The hash of its entries is its name, so that equal snapshots are
+// saveSnapshot writes a snapshot into the spool. The hash of its states is its name, so that equal snapshots are
 // stored once.
-func (w *residueWatcher) saveSnapshot(found privileges.Look) (snapshotRef, error) {
+func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error) {
 	p := found.Snapshot
-	entries, err := json.Marshal(p.Entries, json.Deterministic(true))
+	states, err := json.Marshal(p.States, json.Deterministic(true))
 	if err != nil {
 		return snapshotRef{}, err
 	}
-	now := snapshotRef{Hash: statement.HashOf(entries).String(), At: p.At, Enforcing: found.Enforcing}
+	now := snapshotRef{Hash: statement.HashOf(states).String(), At: p.At, Enforcing: found.Enforcing}
 	if !w.Spool.Has(spool.PrivilegesDir, now.Hash+".print") {
 		if err := w.Spool.PutJSON(p, spool.PrivilegesDir, now.Hash+".print"); err != nil {
 			return snapshotRef{}, err

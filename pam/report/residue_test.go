@@ -17,9 +17,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
@@ -52,11 +54,11 @@ func (h *fileMachine) plant(path, text string) {
 	}
 }
 
-func (h *fileMachine) look(ctx context.Context) (privileges.Look, error) {
+func (h *fileMachine) look(ctx context.Context) (privileges.Scan, error) {
 	if h.broken != nil {
-		return privileges.Look{}, h.broken
+		return privileges.Scan{}, h.broken
 	}
-	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: privileges.DefaultLimits()}
+	m := privileges.Machine{Root: h.root, Now: h.Clock.Wall, Limits: privileges.DefaultLimits(), Platform: plan.Debian()}
 	p, err := m.TakeSnapshot(ctx)
 	items, errStanding := m.StandingPrivileges(ctx, privileges.Configuration{EqualsRoot: func(g string) bool {
 		return g == "docker"
@@ -65,13 +67,13 @@ func (h *fileMachine) look(ctx context.Context) (privileges.Look, error) {
 		err = errStanding
 	}
 	_, enforcing := os.Stat(filepath.Join(h.Dir, "enforcing"))
-	return privileges.Look{Enforcing: enforcing == nil, Snapshot: p, Standing: items}, err
+	return privileges.Scan{Enforcing: enforcing == nil, Snapshot: p, Standing: items}, err
 }
 
 // startAndLook runs an agent. The first agent also takes its first snapshot.
 func (h *fileMachine) startAndLook() *reportingHost {
 	h.T.Helper()
-	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []privileges.StandingPrivilege { return nil }})
+	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []inventory.Privilege { return nil }})
 	_, h.stop = agenttest.Run(h.Machine, a.agent)
 	if a.residue.last.Hash == "" {
 		a.residue.compare(h.T.Context())

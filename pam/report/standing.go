@@ -2,10 +2,9 @@ package report
 
 import (
 	"slices"
-	"time"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/text"
 	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/spool"
 )
@@ -29,20 +28,24 @@ func loadStanding(s *spool.Spool) (last reportedPrivileges) {
 }
 
 // reportStanding reports the standing privileges that a scan found, if they changed or the last report is a day old.
-func (w *residueWatcher) reportStanding(found privileges.Look) {
+func (w *residueWatcher) reportStanding(found privileges.Scan) {
 	now := w.Clock.Now()
 	var texts, items []string
 	since := map[string]statement.Time{}
 	for _, item := range append(w.Accepted(), found.Standing...) {
-		text := item.Text()
+		text := item.String()
 		texts = append(texts, text)
 		if since[text] = w.standing.Since[text]; since[text] == 0 {
 			since[text] = now
 		}
-		items = append(items, withDates(item, since[text]))
+		if item.Since.IsZero() {
+			item.Since, item.Seen = since[text].Std(), true
+		}
+		items = append(items, item.Item())
 	}
 	for _, why := range found.Failed {
-		texts, items = append(texts, why), append(items, "unknown: inventory: "+privileges.Printable(why))
+		unread := inventory.Privilege{Kind: inventory.KindUnknown, Subject: "inventory", Detail: why}
+		texts, items = append(texts, why), append(items, unread.Item())
 	}
 	if slices.Equal(texts, w.standing.Reported) && w.standing.At != 0 && now < w.standing.At.Add(statement.Day) &&
 		now >= w.standing.At {
@@ -56,17 +59,4 @@ func (w *residueWatcher) reportStanding(found privileges.Look) {
 	if err := w.Spool.PutJSON(w.standing, spool.StandingPrivilegesFile); err != nil {
 		w.Log.Error("cannot save the reported standing privileges; they are reported again after a restart", "error", err)
 	}
-}
-
-// withDates adds since when the item exists (the last change of its file, or else the first scan that found it) and
-// when it was last used. If the text is too long, the part before the dates is cut.
-func withDates(item privileges.StandingPrivilege, seen statement.Time) string {
-	dates := "; seen since " + seen.Std().UTC().Format(time.DateOnly)
-	if !item.Since.IsZero() {
-		dates = "; since " + item.Since.UTC().Format(time.DateOnly)
-	}
-	if !item.Used.IsZero() {
-		dates += "; used " + item.Used.UTC().Format(time.DateOnly)
-	}
-	return text.Shorten(item.Text(), statement.MaxItem-len(dates)) + dates
 }

@@ -1,11 +1,11 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
@@ -18,7 +18,7 @@ const maxKeyUses = 10
 // KeyUses is where keys open accounts without a grant, as hosts report it. Hosts report the keys of privileged accounts
 // only.
 type KeyUses struct {
-	inventory  inventory
+	standing   standing
 	notRefused map[statement.HostName]string // why a host may let a blocked key in
 }
 
@@ -37,7 +37,7 @@ func ReadKeyUses(ctx context.Context, c *cli.Connection) (KeyUses, error) {
 			uses.notRefused[host.Name] = why
 		}
 	}
-	uses.inventory, err = readPrivileges(ctx, c, "")
+	uses.standing, err = readPrivileges(ctx, c, "")
 	return uses, err
 }
 
@@ -61,15 +61,12 @@ func whyNotRefusing(h Host) string {
 // Print names the accounts that a key opens. For a blocked key it leaves out the hosts that refuse it.
 func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 	var lines []string
-	for _, p := range u.inventory.privileges {
-		words := strings.Fields(p.Detail) // type, fingerprint, comment …
-		if p.Kind != "key" || len(words) < 2 || words[1] != key.Fingerprint() ||
-			isBlocked && u.notRefused[p.Host] == "" {
+	for _, p := range u.standing.privileges {
+		if !p.read.IsKey(key.Fingerprint()) || isBlocked && u.notRefused[p.Host] == "" {
 			continue
 		}
-		file := p.Detail[strings.LastIndex(p.Detail, ", in ")+1:]
-		file, _, _ = strings.Cut(file, "; ")
-		lines = append(lines, fmt.Sprintf("%s opens %s on %s,%s", key.Fingerprint(), p.Subject, p.Host, file))
+		lines = append(lines, fmt.Sprintf("%s opens %s on %s, in %s", key.Fingerprint(), p.Subject, p.Host,
+			cmp.Or(p.read.KeyFile(), "an authorized_keys file")))
 	}
 	printSome(env, lines, "pim-ssh standing")
 }
@@ -82,7 +79,7 @@ func (u KeyUses) PrintGaps(env *cli.Env) {
 	}
 	slices.Sort(lines)
 	printSome(env, lines, "pim-ssh host list")
-	printSome(env, u.inventory.problems, "pim-ssh standing --check")
+	printSome(env, u.standing.problems, "pim-ssh standing --check")
 }
 
 func printSome(env *cli.Env, lines []string, all string) {

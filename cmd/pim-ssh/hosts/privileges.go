@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -18,84 +18,58 @@ import (
 
 // privilege is something that hosts reported as privileged without a grant, as `standing -o json` prints it.
 type privilege struct {
-	Host statement.HostName `json:"host"`
-	// as the host reported it: uid 0, sudo rule, exempt, group, key, password, setuid, capability
-	Kind       string         `json:"kind"`
-	Subject    string         `json:"subject"`
-	Detail     string         `json:"detail"`
-	Since      string         `json:"since,omitzero"` // a day; with Seen the first on which the host found it
-	Seen       bool           `json:"seen,omitzero"`
-	Used       string         `json:"used,omitzero"` // a day
-	Void       bool           `json:"void"`          // it gives nothing while the host enforces
-	BreakGlass bool           `json:"break_glass"`
-	Instead    string         `json:"instead,omitzero"` // the request that would replace it
-	ReportedAt statement.Time `json:"said"`             // when the host reported it
+	Host       statement.HostName `json:"host"`
+	Kind       inventory.Kind     `json:"kind"`
+	Subject    string             `json:"subject"`
+	Detail     string             `json:"detail"`
+	Since      string             `json:"since,omitzero"` // a day; with Seen the first on which the host found it
+	Seen       bool               `json:"seen,omitzero"`
+	Used       string             `json:"used,omitzero"` // a day
+	Void       bool               `json:"void"`          // it gives nothing while the host enforces
+	BreakGlass bool               `json:"break_glass"`
+	Instead    string             `json:"instead,omitzero"` // the request that would replace it
+	ReportedAt statement.Time     `json:"said"`             // when the host reported it
+
+	read inventory.Privilege
 }
 
-const (
-	breakGlassKind = "break-glass"
-	voidMark       = "void while this host enforces"
-	// maxReportAge is how old a report may be. Hosts send one a day.
-	maxReportAge = 2 * statement.Day
-)
+// maxReportAge is how old a report may be. Hosts send one a day.
+const maxReportAge = 2 * statement.Day
 
-// parsePrivilege reads an item of a host's report. One of another form is shown as it is. The item holds comments of
-// keys, shells and names of files as somebody chose them, so a date or the mark of void counts only where the host
-// itself writes it.
+// parsePrivilege reads an item of a host's report. It believes that the item is void only where enforce can have made
+// it so: on a host that enforces, and not for a rule in the directory of the grants' rules.
 func parsePrivilege(item string, mode statement.Mode) privilege {
-	text, used, _ := cutDay(item, "; used ")
-	p := privilege{Kind: "unknown", Used: used}
-	if before, day, found := cutDay(text, "; seen since "); found {
-		text, p.Since, p.Seen = before, day, true
-	} else if before, day, found := cutDay(text, "; since "); found {
-		text, p.Since = before, day
-	}
-	parts := strings.SplitN(text, ": ", 3)
-	if len(parts) != 3 {
-		p.Detail = text
-		return p
-	}
-	p.Kind, p.Subject, p.Detail = parts[0], parts[1], parts[2]
-	if kind, detail, found := strings.Cut(p.Detail, ": "); p.Kind == breakGlassKind && found {
-		p.Kind, p.Detail, p.BreakGlass = kind, detail, true
-	}
-	canBeVoid := mode == statement.Enforcing && (p.Kind == "password" || p.Kind == "sudo rule" &&
-		!strings.Contains(p.Detail, ", in /run/pim-ssh/"))
-	p.Void = canBeVoid && strings.HasSuffix(p.Detail, ", "+voidMark)
-	return p
+	read := inventory.ParseItem(item)
+	return privilege{Kind: read.Kind, Subject: read.Subject, Detail: read.MarkedDetail(), Since: dayOf(read.Since),
+		Seen: read.Seen, Used: dayOf(read.Used), BreakGlass: read.BreakGlass, read: read,
+		Void: read.Void && mode == statement.Enforcing && (read.Kind != inventory.KindSudoRule || !read.MayBeIn("/run/pim-ssh"))}
 }
 
-// cutDay cuts a day off the end of a text.
-func cutDay(text, separator string) (before, day string, found bool) {
-	at := len(text) - len(separator) - len(time.DateOnly)
-	if at < 0 || !strings.HasPrefix(text[at:], separator) {
-		return text, "", false
+func dayOf(t time.Time) string {
+	if t.IsZero() {
+		return ""
 	}
-	day = text[at+len(separator):]
-	if _, err := time.Parse(time.DateOnly, day); err != nil {
-		return text, "", false
-	}
-	return text[:at], day, true
+	return t.Format(time.DateOnly)
 }
 
-// inventory is what some hosts reported.
-type inventory struct {
+// standing is what some hosts reported.
+type standing struct {
 	privileges []privilege
 	problems   []string // reports that are missing, old or not the host's
 }
 
 // readPrivileges reads what one host reported, or all of them when name is empty. Each report is signed by its host: a
 // broker can only withhold it, or show an older one.
-func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName) (inventory, error) {
+func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName) (standing, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return inventory{}, err
+		return standing{}, err
 	}
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
-		return inventory{}, err
+		return standing{}, err
 	}
-	var found inventory
+	var found standing
 	add := func(shown api.HostReport) error {
 		found.add(c, shown, hosts[shown.Host])
 		delete(hosts, shown.Host)
@@ -115,28 +89,28 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	return found, err
 }
 
-func (i *inventory) add(c *cli.Connection, shown api.HostReport, host client.Host) {
+func (s *standing) add(c *cli.Connection, shown api.HostReport, host client.Host) {
 	now := c.Clock()
 	readiness, err := host.Report(shown.Readiness, statement.HostReady)
-	standing, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
+	report, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
 	switch err := errors.Join(err, standingErr); {
 	case err != nil:
-		i.problems = append(i.problems, fmt.Sprintf("what a broker shows as a report of %s is none: %v", shown.Host,
+		s.problems = append(s.problems, fmt.Sprintf("what a broker shows as a report of %s is none: %v", shown.Host,
 			err))
 		return
 	case shown.StandingPrivilege == nil:
-		i.problems = append(i.problems, fmt.Sprintf("%s never reported what is privileged there", shown.Host))
+		s.problems = append(s.problems, fmt.Sprintf("%s never reported what is privileged there", shown.Host))
 		return
-	case now > standing.At.Add(maxReportAge):
-		i.problems = append(i.problems, fmt.Sprintf("%s reported that last %s", shown.Host, cli.Time(standing.At, now)))
+	case now > report.At.Add(maxReportAge):
+		s.problems = append(s.problems, fmt.Sprintf("%s reported that last %s", shown.Host, cli.Time(report.At, now)))
 	}
-	for _, item := range standing.Items {
+	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
-		p.Host, p.ReportedAt = shown.Host, standing.At
+		p.Host, p.ReportedAt = shown.Host, report.At
 		if !p.BreakGlass {
 			p.Instead = replacement(c.Policy(), shown.Host, host.Token.Labels, p)
 		}
-		i.privileges = append(i.privileges, p)
+		s.privileges = append(s.privileges, p)
 	}
 }
 
@@ -144,7 +118,7 @@ func (i *inventory) add(c *cli.Connection, shown api.HostReport, host client.Hos
 func (p privilege) counts() bool { return !p.Void && !p.BreakGlass }
 
 // print prints a table each for what counts, what pim-ssh makes void, and break-glass.
-func (i inventory) print(c *cli.Connection) {
+func (s standing) print(c *cli.Connection) {
 	for _, part := range []struct {
 		title   string
 		include func(privilege) bool
@@ -154,7 +128,7 @@ func (i inventory) print(c *cli.Connection) {
 		{"BREAK-GLASS", func(p privilege) bool { return p.BreakGlass }},
 	} {
 		var rows [][]string
-		for _, p := range i.privileges {
+		for _, p := range s.privileges {
 			if !part.include(p) {
 				continue
 			}
@@ -162,7 +136,7 @@ func (i inventory) print(c *cli.Connection) {
 			if p.Seen {
 				since = "≤ " + since
 			}
-			rows = append(rows, []string{string(p.Host), p.Kind, p.Subject, strings.TrimSuffix(p.Detail, ", "+voidMark),
+			rows = append(rows, []string{string(p.Host), string(p.Kind), p.Subject, p.read.Detail,
 				since, p.Used, p.Instead})
 		}
 		if len(rows) > 0 {
@@ -172,26 +146,26 @@ func (i inventory) print(c *cli.Connection) {
 }
 
 // printProblems names each host without a good report.
-func (i inventory) printProblems(c *cli.Connection) {
-	for _, problem := range i.problems {
+func (s standing) printProblems(c *cli.Connection) {
+	for _, problem := range s.problems {
 		c.Term.Warn("%s", problem)
 	}
 }
 
 // check returns the error of `standing --check`: nil when every host reported that nobody is privileged there without a
 // grant.
-func (i inventory) check() error {
+func (s standing) check() error {
 	n := 0
-	for _, p := range i.privileges {
+	for _, p := range s.privileges {
 		if p.counts() {
 			n++
 		}
 	}
-	if n+len(i.problems) == 0 {
+	if n+len(s.problems) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%s, and %s without a good report", cli.Count(n, "standing privilege"),
-		cli.Count(len(i.problems), "host"))
+		cli.Count(len(s.problems), "host"))
 }
 
 // replacement returns the request that would replace a privilege: for a role that reaches the host, gives as much, and
@@ -222,7 +196,7 @@ func holders(doc *policy.Document, p privilege) []statement.Person {
 	for name, person := range doc.People {
 		has := string(person.Account) == p.Subject
 		for _, key := range person.Keys {
-			has = has || p.Kind == "key" && strings.Contains(p.Detail, " "+key.Fingerprint()+" ")
+			has = has || p.read.IsKey(key.Fingerprint())
 		}
 		if has {
 			people = append(people, name)
@@ -237,15 +211,13 @@ func replaces(role policy.Role, p privilege) bool {
 		return r.As == "root" && slices.Contains(r.Commands, policy.All)
 	})
 	switch p.Kind {
-	case "group":
-		group, _, _ := strings.Cut(p.Detail, ",")
-		return all || slices.Contains(role.Groups, policy.UnixGroup(group))
-	case "sudo rule", "exempt":
-		as, _, _ := strings.Cut(strings.TrimPrefix(p.Detail, "("), ")")
-		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool { return string(r.As) == as })
-	case "key", "password":
+	case inventory.KindGroup:
+		return all || slices.Contains(role.Groups, policy.UnixGroup(p.read.Group()))
+	case inventory.KindSudoRule, inventory.KindExempt:
+		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool { return string(r.As) == p.read.RunAs() })
+	case inventory.KindKey, inventory.KindPassword:
 		return slices.Contains(role.Accounts, statement.Account(p.Subject)) || all
-	case "uid 0":
+	case inventory.KindUID0:
 		return all
 	}
 	return false

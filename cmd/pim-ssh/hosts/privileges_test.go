@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -20,7 +21,7 @@ func TestParsePrivilege(t *testing.T) {
 			Subject: "breakglass", Detail: "ssh-ed25519 SHA256:x safe", Since: "2026-01-02", BreakGlass: true},
 		"and 12 more": {Kind: "unknown", Detail: "and 12 more"},
 	} {
-		if diff := cmp.Diff(want, parsePrivilege(item, statement.Enforcing)); diff != "" {
+		if diff := cmp.Diff(want, parsePrivilege(item, statement.Enforcing), cmpopts.IgnoreUnexported(privilege{})); diff != "" {
 			t.Errorf("%s: %s", item, diff)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -106,7 +107,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 		delete(m.privileges, e.Host)
 	case *event.HostReported:
 		if report = summary.Body[statement.Report](e.Proof); report.What == statement.HostPrivileges {
-			m.privileges[e.Host] = len(summary.EffectivePrivileges(report.Items))
+			m.privileges[e.Host] = len(inventory.Effective(report.Items))
 		}
 	}
 	if row.At >= m.since {

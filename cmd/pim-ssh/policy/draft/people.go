@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/inventory"
 )
 
 // Options correct what the draft guesses.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/inventory"
 )
 
 // role is what the same people have on some hosts.
@@ -240,8 +240,9 @@ func (d *Draft) listRest(host inventory.Host) {
 		}
 	}
 	for _, item := range host.Standing {
-		if slices.Contains([]string{"uid 0", "polkit rule", "password", "setuid", "capability"}, item.What) {
-			d.note(host.Host, "%s: %s: %s", item.What, item.Subject, item.Detail)
+		if !item.BreakGlass && slices.Contains([]inventory.Kind{inventory.KindUID0, inventory.KindPolkitRule,
+			inventory.KindPassword, inventory.KindSetuid, inventory.KindCapability}, item.Kind) {
+			d.note(host.Host, "%s: %s: %s", item.Kind, item.Subject, item.MarkedDetail())
 		}
 	}
 	for _, why := range host.Unknown {

@@ -1,15 +1,12 @@
-// Package inventory is the JSON of `pim-hostd standing -o json`: who can log in to a machine today, and what sudo lets
-// them do. pam/privileges fills it in on the host, and `pim-ssh policy draft` reads it on a steward's workstation. It
-// has types only, so that it builds on every system.
 package inventory
 
-// Host is one machine.
+// Host is one machine, as `pim-hostd standing -o json` prints it: who can log in today, and what sudo lets them do.
 type Host struct {
-	Host     string     `json:"host"` // its enrolled name, or else its own
-	Accounts []Account  `json:"accounts"`
-	Sudo     []SudoRule `json:"sudo"`
-	Standing []Standing `json:"standing"` // the lines of `pim-hostd standing`
-	Unknown  []string   `json:"unknown"`  // what could not be read
+	Host     string      `json:"host"` // its enrolled name, or else its own
+	Accounts []Account   `json:"accounts"`
+	Sudo     []SudoRule  `json:"sudo"`
+	Standing []Privilege `json:"standing"` // without dates
+	Unknown  []string    `json:"unknown"`  // what could not be read
 }
 
 // Account is an account of /etc/passwd.
@@ -38,11 +35,4 @@ type SudoRule struct {
 	Commands []string `json:"commands"`
 	Password bool     `json:"password"` // sudo asks for it
 	Limits   []string `json:"limits"`   // what else narrows it: other hosts, excepted users, NOEXEC, dates, digests
-}
-
-// Standing is one privilege that needs no grant.
-type Standing struct {
-	What    string `json:"what"`
-	Subject string `json:"subject"`
-	Detail  string `json:"detail"`
 }

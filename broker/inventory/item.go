@@ -1,0 +1,140 @@
+package inventory
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// A report holds each privilege as one line, an item:
+//
+//	KIND: SUBJECT: DETAIL[, void while this host enforces][; [seen ]since DAY][; used DAY]
+//	break-glass: SUBJECT: KIND: DETAIL…
+//
+// This is the format of 0.2.0. Records hold it, and brokers of that release refuse a report with other fields, so none
+// of its words may change. Subject and detail hold comments of keys, shells and names of files as somebody chose them:
+// so a mark counts only at the place where the host writes it.
+const (
+	breakGlassMark = "break-glass"
+	voidMark       = ", void while this host enforces"
+	sinceMark      = "; since "
+	seenMark       = "; seen since "
+	usedMark       = "; used "
+)
+
+// fields returns the first and the last field of an item, with their marks. The kind of a break-glass privilege moves
+// into the detail.
+func (p Privilege) fields() (what, detail string) {
+	what, detail = string(p.Kind), p.MarkedDetail()
+	if p.BreakGlass {
+		return breakGlassMark, what + ": " + detail
+	}
+	return what, detail
+}
+
+// fromFields is the inverse of fields.
+func fromFields(what, subject, detail string) Privilege {
+	p := Privilege{Kind: Kind(what), Subject: subject, Detail: detail}
+	if kind, rest, found := strings.Cut(detail, ": "); what == breakGlassMark && found {
+		p.Kind, p.Detail, p.BreakGlass = Kind(kind), rest, true
+	}
+	if p.Kind == KindPassword || p.Kind == KindSudoRule {
+		p.Detail, p.Void = strings.CutSuffix(p.Detail, voidMark)
+	}
+	return p
+}
+
+// MarkedDetail is Detail, and says so if the privilege is void.
+func (p Privilege) MarkedDetail() string {
+	if p.Void {
+		return p.Detail + voidMark
+	}
+	return p.Detail
+}
+
+// String returns the item without its dates. It stays the same as long as the privilege exists.
+func (p Privilege) String() string {
+	what, detail := p.fields()
+	return Line(what, p.Subject, detail)
+}
+
+// Item returns the privilege as an item of a report. If it is too long, the part before the dates is cut.
+func (p Privilege) Item() string {
+	dates := ""
+	switch day := p.Since.UTC().Format(time.DateOnly); {
+	case p.Since.IsZero():
+	case p.Seen:
+		dates = seenMark + day
+	default:
+		dates = sinceMark + day
+	}
+	if !p.Used.IsZero() {
+		dates += usedMark + p.Used.UTC().Format(time.DateOnly)
+	}
+	return text.Shorten(p.String(), statement.MaxItem-len(dates)) + dates
+}
+
+// ParseItem reads an item. Subject and Detail stay as Printable escaped them. An item of another form becomes the
+// Detail of a privilege of KindUnknown.
+func ParseItem(item string) Privilege {
+	line, used := cutDay(item, usedMark)
+	line, since := cutDay(line, seenMark)
+	seen := !since.IsZero()
+	if !seen {
+		line, since = cutDay(line, sinceMark)
+	}
+	p := parseLine(line)
+	p.Since, p.Seen, p.Used = since, seen, used
+	return p
+}
+
+func parseLine(line string) Privilege {
+	if f := strings.SplitN(line, ": ", 3); len(f) == 3 {
+		return fromFields(f[0], f[1], f[2])
+	}
+	return Privilege{Kind: KindUnknown, Detail: line}
+}
+
+// cutDay cuts a mark and a day off the end of a line. The day is zero if the line does not end so.
+func cutDay(line, mark string) (before string, day time.Time) {
+	at := len(line) - len(mark) - len(time.DateOnly)
+	if at < 0 || !strings.HasPrefix(line[at:], mark) {
+		return line, time.Time{}
+	}
+	day, err := time.Parse(time.DateOnly, line[at+len(mark):])
+	if err != nil {
+		return line, time.Time{}
+	}
+	return line[:at], day
+}
+
+// lastDates matches what Effective leaves out of an item: up to two dates, in any order, as brokers of 0.2.0 did.
+var lastDates = regexp.MustCompile(`((` + sinceMark + `|` + seenMark + `|` + usedMark + `)\d{4}-\d\d-\d\d){1,2}$`)
+
+// Effective returns those items of a report that give access now and are not break-glass, without their dates. Brokers
+// compare them from one report to the next, and raise an alert for each new one.
+func Effective(items []string) []string {
+	var effective []string
+	for _, item := range items {
+		line := lastDates.ReplaceAllString(item, "")
+		if p := parseLine(line); !p.Void && !p.BreakGlass {
+			effective = append(effective, line)
+		}
+	}
+	return effective
+}
+
+// Line joins the three fields of an item. Items about residue have them too.
+func Line(what, subject, detail string) string {
+	return what + ": " + strings.ReplaceAll(Printable(subject), ": ", `:\x20`) + ": " + Printable(detail)
+}
+
+// Printable escapes everything that is not printable, so that foreign text fits on one line.
+func Printable(foreign string) string {
+	quoted := strconv.Quote(foreign)
+	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+}

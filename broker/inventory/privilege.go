@@ -1,0 +1,115 @@
+package inventory
+
+import (
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Kind is how a privilege is given.
+type Kind string
+
+// The kinds that hosts report. A later host may report others.
+const (
+	KindUID0       Kind = "uid 0"
+	KindSudoRule   Kind = "sudo rule"
+	KindExempt     Kind = "exempt" // a sudo rule that host.yaml allows
+	KindPolkitRule Kind = "polkit rule"
+	KindGroup      Kind = "group"
+	KindKey        Kind = "key"
+	KindPassword   Kind = "password"
+	KindSetuid     Kind = "setuid"
+	KindCapability Kind = "capability"
+	KindAccepted   Kind = "accepted" // a finding that root accepts
+	KindUnknown    Kind = "unknown"  // something could not be read, or the item has another form
+)
+
+// Privilege is one privilege that needs no grant.
+type Privilege struct {
+	Kind       Kind
+	Subject    string // an account, a group or a path
+	Detail     string // for people
+	Void       bool   // it gives nothing while the host enforces; only a password or a sudo rule can be void
+	BreakGlass bool   // it is the custodians', so the policy gives it
+
+	Since time.Time // the last change of the file that gives it; zero: unknown
+	Seen  bool      // Since is only when the host first found it
+	Used  time.Time // when the account last logged in or used sudo; zero: unknown
+}
+
+// GroupPrivilege is an account's membership of a group; means says what that gives.
+func GroupPrivilege(account, group, means string) Privilege {
+	return Privilege{Kind: KindGroup, Subject: account, Detail: group + ", " + means}
+}
+
+// Group returns the group of a GroupPrivilege.
+func (p Privilege) Group() string {
+	group, _, _ := strings.Cut(p.Detail, ",")
+	return group
+}
+
+// SudoPrivilege is a sudo rule of a user or a group, in a file.
+func SudoPrivilege(who, as, commands, file string) Privilege {
+	return Privilege{Kind: KindSudoRule, Subject: who, Detail: "(" + as + ") " + commands + inFile + file}
+}
+
+const inFile = ", in "
+
+// RunAs returns as whom a SudoPrivilege runs its commands.
+func (p Privilege) RunAs() string {
+	as, _, _ := strings.Cut(strings.TrimPrefix(p.Detail, "("), ")")
+	return as
+}
+
+// MayBeIn reports whether the file of a SudoPrivilege may be below a directory. A command can look like a file.
+func (p Privilege) MayBeIn(dir string) bool { return strings.Contains(p.Detail, inFile+dir+"/") }
+
+// KeyPrivilege is a key in an account's authorized_keys file; why says what makes the account privileged.
+func KeyPrivilege(account, keyType, fingerprint, comment, file, why string) Privilege {
+	return Privilege{Kind: KindKey, Subject: account,
+		Detail: keyType + " " + fingerprint + " " + comment + inFile + file + "; " + why}
+}
+
+// IsKey reports whether the privilege is the key with this fingerprint.
+func (p Privilege) IsKey(fingerprint string) bool {
+	words := strings.Fields(p.Detail)
+	return p.Kind == KindKey && len(words) > 1 && words[1] == fingerprint
+}
+
+// KeyFile returns the file of a KeyPrivilege; "" if its item was cut before that.
+func (p Privilege) KeyFile() string {
+	at := strings.LastIndex(p.Detail, inFile)
+	if at < 0 {
+		return ""
+	}
+	file, _, _ := strings.Cut(p.Detail[at+len(inFile):], "; ")
+	return file
+}
+
+// privilegeJSON is a Privilege in the output of pim-hostd, whose fields are those of an item.
+type privilegeJSON struct {
+	What    string    `json:"what"`
+	Subject string    `json:"subject"`
+	Detail  string    `json:"detail"`
+	Since   time.Time `json:"since,omitzero"`
+	Used    time.Time `json:"used,omitzero"`
+}
+
+// MarshalJSONTo writes the privilege without Seen.
+func (p Privilege) MarshalJSONTo(enc *jsontext.Encoder) error {
+	what, detail := p.fields()
+	return json.MarshalEncode(enc, privilegeJSON{what, p.Subject, detail, p.Since, p.Used})
+}
+
+// UnmarshalJSONFrom reads what MarshalJSONTo wrote.
+func (p *Privilege) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
+	var read privilegeJSON
+	if err := json.UnmarshalDecode(dec, &read); err != nil {
+		return err
+	}
+	*p = fromFields(read.What, read.Subject, read.Detail)
+	p.Since, p.Used = read.Since, read.Used
+	return nil
+}
