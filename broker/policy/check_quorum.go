@@ -120,7 +120,7 @@ func (c *checker) candidates(parts []Part, able func(statement.Person) bool) []s
 
 func anybody(statement.Person) bool { return true }
 
-// mayRequest reports whether the person may ask for the role. Active eligibilities do not count, as they need no approval.
+// mayRequest reports whether the person may ask for the role. Active does not count: it needs no approval.
 func (d *Document) mayRequest(person statement.Person, role Role) bool {
 	return d.includes(role.Eligible, person) || len(d.eligibilitiesOf(role.Dated, person)) > 0
 }

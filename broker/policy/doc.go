@@ -2,9 +2,9 @@
 //
 // It is trusted code: it decodes a document strictly (Parse), decides whether it is valid (Check), verifies that a
 // revision follows the one before it (Chain), and answers who is a member, an approver or a steward. It assumes that
-// package statement verifies signatures, and that the caller of Genesis compares the first revision's hash with one that
-// it trusts. It reads no YAML, clock, disk or network. Whether a grant is valid is decided in package broker. What people
-// read and write is in policyfile, and warnings are in lint.
+// package statement verifies signatures, and that the caller of Genesis compares the first revision's hash with one
+// that it trusts. It reads no YAML, clock, disk or network. Whether a grant is valid is decided in package broker. What
+// people read and write is in policyfile, and warnings are in lint.
 //
 // The zero value denies, everywhere: a zero Document has no people, a zero Selector selects no host, a zero Chain has
 // no revision, and an empty list means nobody.

@@ -22,7 +22,7 @@ func (e Eligibility) Covers(name statement.HostName, labels map[string]string, n
 	return now >= e.From && (e.Until == 0 || now < e.Until) && (e.Hosts == nil || e.Hosts.Selects(name, labels))
 }
 
-// String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". Two eligibilities of a list never have the same text.
+// String returns "erin from 2026-12-01T00:00:00Z on the hosts db1". The text is unique in a list.
 func (e Eligibility) String() string {
 	text := string(e.Who)
 	if e.From != 0 {

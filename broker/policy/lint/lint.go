@@ -164,7 +164,7 @@ func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what str
 	}
 }
 
-// ended warns of eligibility that has ended, and of entries that another entry already covers.
+// ended warns of eligibility that has ended, and of dated eligibility for a name that is eligible anyway.
 func (l *linter) ended(path []string, role policy.Role, now statement.Time) {
 	over := 0
 	for i, e := range append(slices.Clone(role.Dated), role.Active...) {

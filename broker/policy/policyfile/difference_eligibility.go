@@ -27,15 +27,15 @@ func (c *changes) eligibility(role statement.RoleName) {
 	}
 }
 
-// right says who may do something: names without limits, and entries with dates or hosts.
+// right says who may do something: names without limits, and eligibilities with dates or hosts.
 type right struct {
-	names   []policy.Name
-	entries []policy.Eligibility
+	names         []policy.Name
+	eligibilities []policy.Eligibility
 }
 
 // rights reports how each person's right to a role changes: first the new rights, then the lost ones.
 func (c *changes) rights(role statement.RoleName, now, no string, before, after right) {
-	old, new := bounds(c.old, before.entries), bounds(c.new, after.entries)
+	old, new := bounds(c.old, before.eligibilities), bounds(c.new, after.eligibilities)
 	removed, added := c.changedMembers(before.names, after.names)
 	people := slices.Concat(removed, added, slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(new)))
 	slices.Sort(people)
@@ -65,10 +65,10 @@ func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[s
 	return []string{""}
 }
 
-// bounds returns for each person of the entries the limits in words: " until 2026-12-24T12:00:00Z", or "".
-func bounds(d *policy.Document, entries []policy.Eligibility) map[statement.Person][]string {
+// bounds returns for each person of the eligibilities the limits in words: " until 2026-12-24T12:00:00Z", or "".
+func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[statement.Person][]string {
 	bounds := map[statement.Person][]string{}
-	for _, e := range entries {
+	for _, e := range eligibilities {
 		for _, person := range d.Members([]policy.Name{e.Who}) {
 			bounds[person] = append(bounds[person], strings.TrimPrefix(e.String(), string(e.Who)))
 		}

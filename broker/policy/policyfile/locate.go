@@ -44,7 +44,7 @@ func descend(node ast.Node, step string) (ast.Node, place) {
 			}
 		}
 	case *ast.SequenceNode:
-		for _, means := range []func(ast.Node, string) bool{sameText, sameKey, sameAccount, sameEntry, samePart,
+		for _, means := range []func(ast.Node, string) bool{sameText, sameKey, sameAccount, sameEligibility, samePart,
 			sameFallback, sameSpan} {
 			if i := slices.IndexFunc(node.Values, func(item ast.Node) bool { return means(item, step) }); i >= 0 {
 				return node.Values[i], placeOf(node.Values[i])
@@ -84,7 +84,9 @@ func sameAccount(item ast.Node, member string) bool {
 	return as != nil && sameText(as, member)
 }
 
-func sameEntry(item ast.Node, member string) bool { return describe(item, (*reader).entry) == member }
+func sameEligibility(item ast.Node, member string) bool {
+	return describe(item, (*reader).eligibility) == member
+}
 
 func samePart(item ast.Node, member string) bool { return describe(item, (*reader).part) == member }
 

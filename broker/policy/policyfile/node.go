@@ -20,8 +20,8 @@ type field struct {
 	read     func(value ast.Node)
 }
 
-// entry is a key of a mapping in the file.
-type entry struct {
+// keyValue is a key of a mapping in the file, with its value.
+type keyValue struct {
 	key   string
 	at    place
 	value ast.Node
@@ -33,7 +33,7 @@ var whereFrom = map[string]string{"brokers": ": append what pim-brokerd init pri
 // object reads a mapping with a closed set of keys. It reports unknown keys, repeated keys, missing required keys, and
 // keys in later, which are not enforced yet.
 func (r *reader) object(n ast.Node, what string, later []string, fields ...field) {
-	entries, ok := r.entries(n, what)
+	keyValues, ok := r.keyValues(n, what)
 	if !ok {
 		return
 	}
@@ -41,7 +41,7 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 	for _, f := range fields {
 		names = append(names, f.name)
 	}
-	for _, e := range entries {
+	for _, e := range keyValues {
 		given = append(given, e.key)
 		known := slices.Index(names, e.key)
 		switch {
@@ -61,7 +61,7 @@ func (r *reader) object(n ast.Node, what string, later []string, fields ...field
 }
 
 // unknown reports an unknown key. It returns the key that was probably meant, which is then not reported as missing.
-func (r *reader) unknown(e entry, names []string) string {
+func (r *reader) unknown(e keyValue, names []string) string {
 	name, found := text.Nearest(e.key, names)
 	if found {
 		r.report(e.at, "unknown key %q: did you mean %q?", shorten(e.key), name)
@@ -71,14 +71,14 @@ func (r *reader) unknown(e entry, names []string) string {
 	return ""
 }
 
-// entries returns a mapping's keys in the order written, each once.
-func (r *reader) entries(n ast.Node, what string) ([]entry, bool) {
+// keyValues returns a mapping's keys in the order written, each once.
+func (r *reader) keyValues(n ast.Node, what string) ([]keyValue, bool) {
 	mapping, is := n.(*ast.MappingNode)
 	if !is {
 		r.report(placeOf(n), "%s must be a mapping (key: value), not %s", what, kindOf(n))
 		return nil, false
 	}
-	var list []entry
+	var list []keyValue
 	firsts := map[string]int{}
 	for _, pair := range mapping.Values {
 		at := position(pair.Key.GetToken())
@@ -92,15 +92,15 @@ func (r *reader) entries(n ast.Node, what string) ([]entry, bool) {
 			continue
 		}
 		firsts[key.Value] = at.line
-		list = append(list, entry{key: key.Value, at: at, value: pair.Value})
+		list = append(list, keyValue{key: key.Value, at: at, value: pair.Value})
 	}
 	return list, true
 }
 
-// eachEntry reads a mapping whose keys are free names.
-func (r *reader) eachEntry(n ast.Node, what string, read func(e entry)) {
-	entries, _ := r.entries(n, what)
-	for _, e := range entries {
+// eachKey reads a mapping whose keys are free names.
+func (r *reader) eachKey(n ast.Node, what string, read func(e keyValue)) {
+	keyValues, _ := r.keyValues(n, what)
+	for _, e := range keyValues {
 		read(e)
 	}
 }

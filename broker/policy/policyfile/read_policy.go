@@ -61,7 +61,7 @@ func (r *reader) lifetime(n ast.Node) statement.Seconds {
 func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 	people := map[statement.Person]policy.PersonEntry{}
 	public := keyFrom("the line of ~/.ssh/id_ed25519.pub")
-	r.eachEntry(n, "people", func(e entry) {
+	r.eachKey(n, "people", func(e keyValue) {
 		person, err := statement.ParsePerson(e.key)
 		if err != nil {
 			r.report(e.at, "%v; a login that is spelled otherwise goes into account", err)
@@ -105,7 +105,7 @@ func parseKey(written string) (statement.Key, error) {
 
 func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {
 	groups := map[policy.GroupName][]statement.Person{}
-	r.eachEntry(n, "groups", func(e entry) {
+	r.eachKey(n, "groups", func(e keyValue) {
 		groups[policy.GroupName(e.key)] = textList(r, e.value, "group "+e.key, statement.ParsePerson)
 	})
 	return groups
@@ -144,7 +144,7 @@ func mergeBrokers(root ast.Node) {
 
 func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
 	brokers := map[statement.BrokerName]policy.Broker{}
-	r.eachEntry(n, "brokers", func(e entry) {
+	r.eachKey(n, "brokers", func(e keyValue) {
 		name, err := statement.ParseBrokerName(e.key)
 		if err != nil {
 			r.report(e.at, "%v", err)
@@ -165,7 +165,7 @@ func (r *reader) brokers(n ast.Node) map[statement.BrokerName]policy.Broker {
 
 func (r *reader) roles(n ast.Node) map[statement.RoleName]policy.Role {
 	roles := map[statement.RoleName]policy.Role{}
-	r.eachEntry(n, "roles", func(e entry) {
+	r.eachKey(n, "roles", func(e keyValue) {
 		name, err := statement.ParseRoleName(e.key)
 		if err != nil {
 			r.report(e.at, "%v", err)
@@ -199,7 +199,7 @@ func (r *reader) breakglass(n ast.Node) *policy.Breakglass {
 
 func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
 	custodians := map[policy.CustodianName]statement.Key{}
-	r.eachEntry(n, "custodians", func(e entry) {
+	r.eachKey(n, "custodians", func(e keyValue) {
 		name, err := policy.ParseCustodianName(e.key)
 		if err != nil {
 			r.report(e.at, "%v", err)
@@ -215,7 +215,7 @@ func (r *reader) custodians(n ast.Node) map[policy.CustodianName]statement.Key {
 
 func (r *reader) alerts(n ast.Node) map[policy.AlertRule]policy.AlertSetting {
 	settings := map[policy.AlertRule]policy.AlertSetting{}
-	r.eachEntry(n, "alerts", func(e entry) {
+	r.eachKey(n, "alerts", func(e keyValue) {
 		rule, set := policy.AlertRule(e.key), policy.AlertSetting{}
 		r.object(e.value, "an alert, such as {severity: off},", nil,
 			field{"severity", false, func(n ast.Node) {

@@ -53,7 +53,7 @@ func (r *reader) selector(n ast.Node) policy.Selector {
 
 func (r *reader) labels(n ast.Node) map[string]string {
 	labels := map[string]string{}
-	r.eachEntry(n, "labels", func(e entry) { labels[e.key], _ = r.text(e.value, "label "+e.key) })
+	r.eachKey(n, "labels", func(e keyValue) { labels[e.key], _ = r.text(e.value, "label "+e.key) })
 	return labels
 }
 
@@ -92,7 +92,7 @@ func (r *reader) offline(n ast.Node) policy.Offline {
 
 func (r *reader) onAlert(n ast.Node) map[policy.AlertRule]policy.AlertAction {
 	actions := map[policy.AlertRule]policy.AlertAction{}
-	r.eachEntry(n, "on_alert", func(e entry) {
+	r.eachKey(n, "on_alert", func(e keyValue) {
 		written, _ := r.text(e.value, e.key)
 		actions[policy.AlertRule(e.key)] = policy.AlertAction(written)
 	})
@@ -166,7 +166,7 @@ func (r *reader) eligible(n ast.Node) ([]policy.Name, []policy.Eligibility) {
 	var dated []policy.Eligibility
 	for _, item := range sequence.Values {
 		if _, is := item.(*ast.MappingNode); is {
-			dated = append(dated, r.entry(item))
+			dated = append(dated, r.eligibility(item))
 			continue
 		}
 		written, is := r.text(item, "each of eligible")
@@ -188,11 +188,11 @@ func (r *reader) active(n ast.Node) []policy.Eligibility {
 			if word, is := item.(*ast.StringNode); is {
 				return policy.Eligibility{Who: policy.Name(word.Value)}
 			}
-			return r.entry(item)
+			return r.eligibility(item)
 		})
 }
 
-func (r *reader) entry(n ast.Node) policy.Eligibility {
+func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	var e policy.Eligibility
 	r.object(n, "an eligibility", nil,
 		field{"who", true, func(n ast.Node) { parseInto(r, n, "who", &e.Who, anyName) }},

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
 )
 
@@ -252,5 +253,18 @@ func TestBrokersMayStandSeveralTimes(t *testing.T) {
 	e.RemovePerson("mallory")
 	if text, err := e.Text(); err != nil || strings.Count(string(text), "brokers:") != 3 {
 		t.Errorf("edited: %v\n%s", err, text)
+	}
+}
+
+// TestCheckAndAlertsAgreeOnWhichRulesAreOff compares the defaults of package alert with what Check assumes of them.
+func TestCheckAndAlertsAgreeOnWhichRulesAreOff(t *testing.T) {
+	for _, rule := range policy.AlertRules() {
+		doc := example(t)
+		doc.V = 4
+		changeRole(&doc, "root", func(r *policy.Role) { r.OnAlert = map[policy.AlertRule]policy.AlertAction{rule: policy.DemandReview} })
+		usual := alert.Setting(&doc, rule)
+		if off := strings.Contains(fmt.Sprint(doc.Check()), "the rule is off"); off != (usual.Severity == policy.Off) || usual.Threshold == 0 {
+			t.Errorf("%s has the default %+v, and Check says: %v", rule, usual, doc.Check())
+		}
 	}
 }

@@ -23,7 +23,7 @@ type use struct {
 func usesOf(t *testing.T, f roleField) []use {
 	t.Helper()
 	r := &reader{}
-	roles, _ := r.entries(nodeAt(r.parseYAML(content(t, "testdata/good/every_field.yaml")), "roles"), "roles")
+	roles, _ := r.keyValues(nodeAt(r.parseYAML(content(t, "testdata/good/every_field.yaml")), "roles"), "roles")
 	var uses []use
 	for _, role := range roles {
 		if value := nodeAt(role.value, f.key); value != nil {

@@ -15,7 +15,7 @@ import (
 const (
 	maxFile    = statement.MaxPolicy
 	maxNested  = 16     // brackets and braces inside each other
-	maxIndent  = 100    // columns of a list entry in block style
+	maxIndent  = 100    // columns of a list item in block style
 	maxMissing = 100    // places where a comma or a newline is missing
 	maxTokens  = 80_000 // words and punctuation, about ten for each person: the parser's time grows with their square
 )

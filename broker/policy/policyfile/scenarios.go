@@ -119,7 +119,7 @@ func (s *scenarios) file(root ast.Node) Scenarios {
 
 func (s *scenarios) hostLabels(n ast.Node) {
 	s.hosts = map[statement.HostName]map[string]string{}
-	s.eachEntry(n, "hosts", func(e entry) {
+	s.eachKey(n, "hosts", func(e keyValue) {
 		name, err := statement.ParseHostName(e.key)
 		if err != nil {
 			s.report(e.at, "%v", err)

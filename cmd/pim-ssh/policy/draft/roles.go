@@ -130,9 +130,9 @@ func (d *Draft) mapSudo(host inventory.Host) {
 		case len(rule.Limits) > 0:
 			d.note(host.Host, "%s: left out, a role cannot limit it by %s", source, strings.Join(rule.Limits, "; "))
 		case denies(rule):
-			d.note(host.Host, "%s: a role cannot make exceptions", source)
+			d.note(host.Host, "%s: left out, a role cannot have exceptions (!)", source)
 		case !slices.Contains(rule.As, "ALL") && len(d.runAs(rule)) < len(set(rule.As)):
-			d.note(host.Host, "%s: a role runs commands only as a named account that is no person's", source)
+			d.note(host.Host, "%s: left out, a role can run commands only as a named account that belongs to no person", source)
 		default:
 			d.mapRule(host, rule, source, denied)
 		}
@@ -162,9 +162,9 @@ func (d *Draft) mapRule(host inventory.Host, rule inventory.SudoRule, source str
 		case d.isPersonal(a.Name):
 			r.people = append(r.people, string(h.name))
 		case d.shared[a.Name]:
-			d.note(host.Host, "%s: %s is an account that roles give, and runs no sudo itself", source, a.Name)
+			d.note(host.Host, "%s: %s is an account that roles give, so it gets no sudo rules of its own", source, a.Name)
 		case d.isService(a) && rule.Password:
-			d.note(host.Host, "%s: %s needs its password for it, so it is no job; if it is a person: --person %[2]s",
+			d.note(host.Host, "%s: %s must type its password for this, so it cannot be a job; if it is a person: --person %[2]s",
 				source, a.Name)
 		case d.isService(a) && !all:
 			d.addExemptions(host.Host, d.runAs(rule), exemption{account: a.Name, source: source, commands: commands})
@@ -234,7 +234,7 @@ func (d *Draft) listRest(host inventory.Host) {
 	for _, a := range host.Accounts {
 		for _, line := range a.Keys {
 			if d.shared[a.Name] && d.personWith(a, line) == "" {
-				d.note(host.Host, "%s: key %q is limited or no person's, and stops working where a role gives %s",
+				d.note(host.Host, "%s: key %q has options or belongs to no person, and stops working where a role gives %s",
 					line.File, line.Comment, a.Name)
 			}
 		}
