@@ -198,7 +198,7 @@ func (c *changes) breakglass() {
 		c.add("break-glass is gone: custodians can no longer log in")
 		return
 	case before == nil:
-		c.add("break-glass is new: custodians can log in when nothing else works")
+		c.add("break-glass is new: custodians get in where nothing else works")
 		before = &policy.Breakglass{}
 	}
 	for _, name := range keysOfBoth(before.Custodians, after.Custodians) {

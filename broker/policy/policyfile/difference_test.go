@@ -176,7 +176,7 @@ func TestDifference(t *testing.T) {
 			[]string{"mallory becomes a steward", "2 stewards must sign a revision, was 1"}},
 		"break-glass": {
 			func(d *policy.Document) { d.Breakglass = withBreakglass(t).Breakglass },
-			[]string{"break-glass is new: custodians can log in when nothing else works",
+			[]string{"break-glass is new: custodians get in where nothing else works",
 				"c1 becomes a custodian, with the key " + describeKey(key("c1")),
 				"c2 becomes a custodian, with the key " + describeKey(key("c2")),
 				"c3 becomes a custodian, with the key " + describeKey(key("c3")),

@@ -34,17 +34,11 @@ func (p *Result) refusal(err error) string {
 	return err.Error()
 }
 
-// wordings020 are the refusals of a scenario that release 0.2.0 words differently from both rules 4 and today.
-var wordings020 = map[broker.Code]broker.Wording{
-	"hours-outside": {Text: "role {role} is only available at its hours, and it is {local} in {zone}"},
-}
-
 // hasBecause reports whether the scenario's because is a refusal's code, or part of the explanation. People wrote
-// their scenarios against the texts of released versions, so those count too.
+// their scenarios against released texts, so the frozen ones of rules 4 count too.
 func (p Result) hasBecause() bool {
 	return strings.Contains(p.Explanation, p.Because) || slices.ContainsFunc(p.refusals, func(why broker.Reason) bool {
-		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because) ||
-			strings.Contains(why.WordedBy(5, wordings020).Text, p.Because)
+		return p.Because == string(why.Code) || strings.Contains(fsm.Rules4Text(why), p.Because)
 	})
 }
 
