@@ -108,19 +108,12 @@ func scrapeState(s *samples, halt error, findings []finding.Finding, state hosts
 func scrapeAgent(a *agent.Agent, reports report.Stats, state hoststate.State) link.Metrics {
 	s := new(samples)
 	now := a.Snapshot()
-	var open float64
-	for _, v := range a.Ledger.Grants() {
-		if v.Gate.RLock(); v.Opened != nil {
-			open++
-		}
-		v.Gate.RUnlock()
-	}
 	used := a.LimitsUsed()
 	used["reports"] = reports.Used
 	s.add("pim_host_build_info", "The version.", 1, "version", version)
 	s.flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
-	scrapeState(s, now.Halt, now.Findings.All, state)
-	s.add("pim_host_grants_open", "Open windows.", open)
+	scrapeState(s, now.Stopped, now.Findings.All, state)
+	s.add("pim_host_grants_open", "Open windows.", float64(a.OpenGrants()))
 	s.add("pim_host_policy_revision", "The revision in force here.", float64(now.Chain.Ref().Revision))
 	s.add("pim_host_contact_timestamp_seconds", "When a broker was last heard.", float64(now.Contact.Wall))
 	s.add("pim_host_clock_skew_seconds", "How far this clock is ahead of that broker's.", float64(now.Skew))
@@ -129,5 +122,5 @@ func scrapeAgent(a *agent.Agent, reports report.Stats, state hoststate.State) li
 	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(reports.Sessions))
 	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(reports.Refusals))
 	s.addProcess()
-	return link.Metrics{Ready: now.Halt == nil, Samples: *s}
+	return link.Metrics{Ready: now.Stopped == nil, Samples: *s}
 }

@@ -27,8 +27,10 @@ import (
 	"pim-ssh/pam/ask"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/health"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
@@ -81,44 +83,70 @@ func clockOf(id int32) func() time.Duration {
 }
 
 // run is the agent, until SIGTERM or SIGINT. Stopping it ends no session, because sessions are in other units.
+//
+// The ledger and the agent decide access. They reach everything else that is made here through small interfaces.
 func run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	var name atomic.Value
 	name.Store("")
 	log := program.NewHostLog(func() string { return name.Load().(string) })
-	c, err := wire(log)
+	m, err := readMachine(log)
 	if err != nil {
 		return err
 	}
-	var reporter *report.Reporter
-	c.NewObserver = func(a *agent.Agent) (_ agent.Observer, err error) {
-		reporter, err = report.New(report.Config{Host: a, Identity: a.Identity, Spool: c.Spool, Clock: c.Clock, Log: log,
-			SudoLog: tools.Log, Entries: entryFiles, BootID: c.BootID, RefusedCustodians: new(refusedLogins).read,
-			Scan: scanInUnit, Lookup: c.Lookup,
-			Accepted: func() []privileges.StandingPrivilege { return health.AcceptedPrivileges(a.Snapshot().Findings.All) }})
-		return reporter, err
+	config, unread := currentConfig(configFile, lastConfig) // doctor names a mistake
+	if unread == nil {
+		if err := saveConfig(configFile, lastConfig); err != nil {
+			log.Error("cannot save a copy of host.yaml, which is used while the file cannot be read", "error", err)
+		}
 	}
-	a, err := agent.New(ctx, c)
+	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
+
+	l, err := ledger.Open(ledger.Config{Spool: m.spool, RunDir: runDir, EnforcingDir: enforcingDir, MachineID: m.id,
+		BootID: m.bootID, Hierarchies: m.cgroups, Limits: ledger.DefaultLimits(), Clock: clocks, Random: random, Log: log})
 	if err != nil {
 		return err
 	}
-	defer a.Close()
-	name.Store(string(a.Host().Name))
-	config, _ := currentConfig(configFile, lastConfig) // doctor names a mistake
-	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(a.RepairEtc), Publish: a.States.Publish,
-		Changed: a.StateChanged, Clock: c.Clock, Log: log, RunDir: runDir, Version: version})
+	defer l.Close()
+	name.Store(string(l.Host().Name))
+	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
+		SudoLog: tools.Log, Entries: entryFiles, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
+		Scan: scanInUnit, Lookup: m.users.Lookup,
+		Accepted: func() []privileges.StandingPrivilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
+	if err != nil {
+		return err
+	}
+	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Uplink: uplink, Broker: config.Broker,
+		MachineID: m.id, HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clocks, Log: log})
+	programs := platform.Programs
+	a, err := agent.New(ctx, agent.Config{
+		Ledger: l, Spool: m.spool, Observer: reporter, Connection: follower, Tools: tools, Clock: clocks, Log: log,
+		Units: system.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
+			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
+		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
+			Cache: "/run/nscd/socket", Records: enforce.UserDBDir},
+		RunDir: runDir, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
+		Exempt: newExemptions(configFile, lastConfig, log).now, ApplyPolicy: reapply,
+		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
+	})
+	if err != nil {
+		return err
+	}
+	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(a.RepairEtc), Publish: follower.Publish,
+		Changed: follower.Connected(), Clock: clocks, Log: log, RunDir: runDir, Version: version})
 	go serveMetrics(ctx, func() link.Metrics { return scrapeAgent(a, reporter.Stats(), monitor.State()) }, config.Metrics, log)
+
 	sockets, err := listen(log)
 	if err != nil {
 		return err
 	}
 	sockets.Status = monitor.Status
-	tasks := []func(context.Context){monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
+	tasks := []func(context.Context){follower.Run, monitor.Run, func(ctx context.Context) { reporter.Watch(ctx, a) }}
 	if asks, err := ask.Listen(askSocket); err != nil {
 		log.Error("cannot listen for pim-ssh sudo; grants still work", "error", err)
 	} else {
-		server := ask.New(ask.Config{Agent: a, Report: reporter.Put, Clock: c.Clock, Random: random, Log: log})
+		server := ask.New(ask.Config{Agent: a, Report: reporter.Put, Clock: clocks, Random: random, Log: log})
 		tasks = append(tasks, func(ctx context.Context) { server.Serve(ctx, asks) })
 	}
 	reload := make(chan os.Signal, 1)
@@ -129,7 +157,7 @@ func run(ctx context.Context) error {
 		}
 	}()
 	notify(log, daemon.SdNotifyReady)
-	log.Info("serving", "host", a.Host().Name, "enforcing", enforce.Enforcing())
+	log.Info("serving", "host", l.Host().Name, "enforcing", l.IsEnforcing())
 	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx)) // it outlasts the agent's last answer
 	var reports sync.WaitGroup
 	reports.Go(func() { reporter.Run(reporting, a) })
@@ -138,63 +166,44 @@ func run(ctx context.Context) error {
 	return a.Run(ctx, sockets, tasks...)
 }
 
-// wire sets up the agent for this machine.
-func wire(log *slog.Logger) (agent.Config, error) {
-	spool, err := openSpool(log)
-	if err != nil {
-		return agent.Config{}, err
+// machine is what run reads of this machine once.
+type machine struct {
+	spool    *spool.Spool
+	id       statement.Hash
+	bootID   string
+	cgroups  []system.Hierarchy
+	ownProcs string
+	users    *system.UIDs
+	helper   uint32 // uid of helperAccount
+}
+
+func readMachine(log *slog.Logger) (m machine, err error) {
+	if m.spool, err = openSpool(log); err != nil {
+		return m, err
 	}
-	config, why := currentConfig(configFile, lastConfig)
-	if why == nil {
-		if err := saveConfig(configFile, lastConfig); err != nil {
-			log.Error("host.yaml not copied for when it cannot be read", "error", err)
-		}
-	}
-	id, err := machineID()
-	if err != nil {
-		return agent.Config{}, err
+	if m.id, err = machineID(); err != nil {
+		return m, err
 	}
 	bootID, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return agent.Config{}, err
+		return m, err
 	}
-	trees, err := system.Hierarchies(cgroupRoot)
-	if err != nil {
-		return agent.Config{}, err
+	m.bootID, m.users = strings.TrimSpace(string(bootID)), system.NewUIDs(system.PasswdFile)
+	if m.cgroups, err = system.Hierarchies(cgroupRoot); err != nil {
+		return m, err
 	}
-	ownProcs, err := agent.OwnProcs(trees)
-	if err != nil {
-		return agent.Config{}, err
+	if m.ownProcs, err = agent.OwnProcs(m.cgroups); err != nil {
+		return m, err
 	}
-	users := system.NewUIDs(system.PasswdFile)
-	helper, err := users.Lookup(helperAccount)
-	if err != nil {
-		return agent.Config{}, fmt.Errorf("%s: %w: systemd-sysusers makes it", helperAccount, err)
+	if m.helper, err = m.users.Lookup(helperAccount); err != nil {
+		return m, fmt.Errorf("%s: %w: run systemd-sysusers, which makes that account", helperAccount, err)
 	}
-	return agent.Config{
-		Spool: spool, RunDir: runDir, EnforcingDir: enforcingDir, MachineID: id,
-		BootID:   strings.TrimSpace(string(bootID)),
-		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read,
-		Clock:    clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After},
-		Random:   random, Log: log,
-		Units: system.Systemd{Hierarchies: trees, Monotonic: clockOf(unix.CLOCK_MONOTONIC), Sleep: platform.Programs.Sleep,
-			Systemctl: platform.Programs.Systemctl,
-			Rm:        platform.Programs.Rm},
-		Names: groups.NameService{Getent: platform.Programs.Getent, ID: platform.Programs.ID, Switch: "/etc/nsswitch.conf",
-			Cache:   "/run/nscd/socket",
-			Records: enforce.UserDBDir},
-		Tools: tools, Hierarchies: trees,
-		OwnProcs: ownProcs, Lookup: users.Lookup, Helper: helper,
-		Exempt: newExemptions(configFile, lastConfig, log).now, Broker: config.Broker, Uplink: uplink,
-		ApplyPolicy: reapply, Beat: func() {
-			notify(log, daemon.SdNotifyWatchdog)
-		},
-	}, nil
+	return m, nil
 }
 
 func notify(log *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		log.Error("systemd not notified", "state", state, "error", err)
+		log.Error("cannot notify systemd", "state", state, "error", err)
 	}
 }
 
@@ -213,7 +222,7 @@ func listen(log *slog.Logger) (agent.Sockets, error) {
 		if err != nil {
 			return agent.Sockets{}, err
 		}
-		log.Warn("no sockets from systemd: making our own")
+		log.Warn("systemd passed no sockets; listening on sockets of our own")
 		return agent.ListenOwn(pamSocket, principalsSocket, gid)
 	}
 	var s agent.Sockets
@@ -242,7 +251,7 @@ func machineID() (statement.Hash, error) {
 	if err != nil {
 		return statement.Hash{}, err
 	}
-	return agent.HashMachineID(string(id)), nil
+	return ledger.HashMachineID(string(id)), nil
 }
 
 // enforceLimit limits one enforce, including its wait for another. It asks sshd about each account in passwd, which

@@ -126,7 +126,7 @@ func (s fullLab) enrolAgain(t *testing.T) {
 		0)
 	s.Put(t, "db1", "/root/db1.token", 0o600, s.Get(t, "desk", "/tmp/db1.token"))
 	doctor := s.Exec(t, "db1", "pim-hostd", "doctor").Want(t, 1).Out
-	_, lines, shown := strings.Cut(doctor, "to enrol this machine anew: ")
+	_, lines, shown := strings.Cut(doctor, "to enrol this machine again: ")
 	lines, _, _ = strings.Cut(lines, "\n")
 	if !shown || !strings.Contains(doctor, "host_removed: this machine was removed from the deployment by dave") ||
 		!strings.Contains(doctor, "pim-hostd release") {

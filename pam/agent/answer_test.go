@@ -46,31 +46,31 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		why    string           // in the journal and before the person; "" means allowed
 		unsaid bool             // allowed without being placed
 	}{
-		"alice, inside her window": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
+		"alice, inside her window": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "postgres"},
-		"alice, as root by the other rule": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
+		"alice, as root by the other rule": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as: "root"},
 		"alice, without a grant": {real: hosttest.AliceUID, user: "alice", as: "root",
 			why: "holds no live grant"},
-		"erin, while only alice has a grant": {ask: dbAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "erin",
+		"erin, while only alice has a grant": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "erin",
 			as: "postgres", why: "holds no live grant"},
-		"erin, who says she is alice": {ask: dbAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "alice",
+		"erin, who says she is alice": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.ErinUID, user: "alice",
 			as: "postgres", why: "real uid is 61002"},
-		"somebody unknown": {ask: dbAdminDossier("alice", "db1"), real: 4711, user: "mallory",
+		"somebody unknown": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 4711, user: "mallory",
 			as: "postgres", why: "unknown account"},
-		"a name that is a number": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "61001",
+		"a name that is a number": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "61001",
 			as: "postgres", why: "account"},
-		"a name with a uid sign": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "#61001",
+		"a name with a uid sign": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "#61001",
 			as: "postgres", why: "account"},
-		"a name in upper case": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "ALICE",
+		"a name in upper case": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "ALICE",
 			as: "postgres", why: "account"},
-		"a name with a newline": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice\nroot",
+		"a name with a newline": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice\nroot",
 			as: "postgres", why: "account"},
-		"an empty name": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "",
+		"an empty name": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "",
 			as: "postgres", why: "account"},
-		"an alias of uid 0": {ask: dbAdminDossier("alice", "db1"), real: 0, user: "toor", as: "postgres",
+		"an alias of uid 0": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 0, user: "toor", as: "postgres",
 			why: "uid 0"},
-		"a grant for another host": {ask: dbAdminDossier("alice", "db2"), real: hosttest.AliceUID, user: "alice",
+		"a grant for another host": {ask: hosttest.DBAdminDossier("alice", "db2"), real: hosttest.AliceUID, user: "alice",
 			as: "postgres", why: "holds no live grant"},
 		"a role whose labels do not reach this host": {ask: webDeployDossier, real: hosttest.AliceUID, user: "alice",
 			as:  "postgres",
@@ -82,28 +82,28 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 		}, real: hosttest.AliceUID, user: "alice", as: "postgres", why: "holds no live grant"},
 		"a window that has not begun": {ask: laterDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "starts at"},
-		"a window that is over": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
+		"a window that is over": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
 			then: func(s *serving) { s.m.Clock.Pass(601 * time.Second) }, why: "db-admin@db1"},
-		"over by the boottime clock alone": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
+		"over by the boottime clock alone": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:   "postgres",
 			then: func(s *serving) { s.m.Clock.Set(0, 601*time.Second) }, why: "db-admin@db1"},
-		"a clock set back an hour": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
+		"a clock set back an hour": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
 			then: func(s *serving) { s.m.Clock.Set(-time.Hour, 0) }, why: "clock is behind"},
-		"a broker silent under strict": {ask: strictDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
+		"a broker silent under strict": {ask: hosttest.StrictDossier, real: hosttest.AliceUID, user: "alice", as: "postgres",
 			why: "has not heard from a broker"},
-		"an expired policy": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
+		"an expired policy": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice", as: "postgres",
 			then: func(s *serving) { s.expirePolicy() }, why: "the policy expired"},
-		"a unit that cannot be made": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
+		"a unit that cannot be made": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:     "postgres",
 			before: func(m *machine) { m.Units.OpenError = fmt.Errorf("no systemd") }, why: "are not ready yet"},
-		"an account that no rule runs as": {ask: dbAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
+		"an account that no rule runs as": {ask: hosttest.DBAdminDossier("alice", "db1"), real: hosttest.AliceUID, user: "alice",
 			as:  "mallory",
 			why: "runs commands as"},
-		"an exempt service account": {ask: dbAdminDossier("alice", "db1"), real: 61020, user: "backup", as: "root",
+		"an exempt service account": {ask: hosttest.DBAdminDossier("alice", "db1"), real: 61020, user: "backup", as: "root",
 			unsaid: true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			d := brokertest.New(t, addRoles)
+			d := brokertest.New(t, hosttest.AddRoles)
 			m := newMachine(t, d)
 			m.Enforce()
 			if c.before != nil {
@@ -137,31 +137,12 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 	}
 }
 
-// addRoles adds a strict role and one without sudo to the policy.
-func addRoles(doc *policy.Document) {
-	strict := doc.Roles["db-admin"]
-	strict.Offline = policy.Offline{Mode: policy.OfflineStrict}
-	login := doc.Roles["db-admin"]
-	login.Sudo = nil
-	doc.Roles["db-strict"], doc.Roles["db-login"] = strict, login
-}
-
-func dbAdminDossier(p statement.Person, host statement.HostName) func(*brokertest.Deployment) broker.Dossier {
-	return func(d *brokertest.Deployment) broker.Dossier {
-		return d.Dossier(p, "db-admin", host, 600, d.Keys[p], "bob")
-	}
-}
-
 func webDeployDossier(d *brokertest.Deployment) broker.Dossier {
 	return d.Dossier("alice", "web-deploy", "db1", 600, d.Keys["alice"])
 }
 
 func loginOnlyDossier(d *brokertest.Deployment) broker.Dossier {
 	return d.Dossier("alice", "db-login", "db1", 600, d.Keys["alice"], "bob")
-}
-
-func strictDossier(d *brokertest.Deployment) broker.Dossier {
-	return d.Dossier("alice", "db-strict", "db1", 600, d.Keys["alice"], "bob")
 }
 
 func laterDossier(deployment *brokertest.Deployment) broker.Dossier {
@@ -175,17 +156,18 @@ func laterDossier(deployment *brokertest.Deployment) broker.Dossier {
 
 // expirePolicy makes the policy in force expire.
 func (s *serving) expirePolicy() {
-	s.Ledger.Lock()
-	defer s.Ledger.Unlock()
-	for _, e := range s.Ledger.Entries {
-		e.Grant.Expires = 1
+	s.m.T.Helper()
+	next := hosttest.NextRevision(s.m.Deployment, func(doc *policy.Document) { doc.Expires = s.clock.Now() + 5 })
+	if err := s.takePolicy(next.Proofs()[1]); err != nil || s.ledger.Chain().Ref() != next.Ref() {
+		s.m.T.Fatal(err, s.m.Log)
 	}
+	s.m.Clock.Pass(6 * time.Second)
 }
 
 // One certificate is right; each of the others has opened some system somewhere. Both ways in are tested: sshd's
 // principals command, and open_session with the whole certificate.
 func TestOnlyTheGrantsCertificateOpens(t *testing.T) {
-	deployment := brokertest.New(t, addRoles)
+	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
 	key, second := brokertest.Key(t), brokertest.Key(t)

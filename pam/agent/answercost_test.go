@@ -3,13 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,31 +15,11 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
-
-// addOtherGrants adds open grants of other people until there are n. They share the unit of alice's grant: that does
-// not change what a start under her own grant costs.
-func (s *serving) addOtherGrants(stem broker.Stem, n int) {
-	s.Ledger.Lock()
-	defer s.Ledger.Unlock()
-	base := s.Ledger.Entries[stem]
-	for i := len(s.Ledger.Entries); i < n; i++ {
-		g := base.Grant
-		g.Stem = broker.StemOf(statement.HashOf([]byte(fmt.Sprint(i))))
-		g.ID, g.Account = g.Stem.Grant(), statement.Account(fmt.Sprintf("p%d", i%500))
-		opened := *base.Opened
-		opened.As = g
-		e := &ledger.Entry{Proof: ledger.Proof{Dossier: base.Dossier, Grant: g, Whole: base.Whole}, Opened: &opened,
-			LoopState: base.LoopState}
-		s.Ledger.Entries[g.Stem] = e
-		s.openings.Add(e, g, s.Lookup)
-	}
-}
 
 // timedSocket is a socket that measures how long each answer takes, from the connection on.
 type timedSocket struct {
@@ -135,16 +113,32 @@ func cgroupMover(t testing.TB, units *hosttest.CgroupUnits) func(context.Context
 	}
 }
 
-// newHostForManyGrants returns a host with an open grant of alice's, and room for ten thousand.
-func newHostForManyGrants(t testing.TB) (*serving, broker.Stem) {
+// newHostWithGrants returns a host with n open grants: one of alice's, and the others erin's. These share the unit of
+// alice's grant: that does not change what a start under her own costs.
+func newHostWithGrants(t testing.TB, n int) (*serving, broker.Stem) {
 	t.Helper()
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
-	s := m.serve()
-	s.limits.dossiers = 20_000
-	hosttest.WaitFor(t, "hers open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
+	m.limits.Dossiers = n
+	a, stem, _ := m.startWithGrant(d)
+	for range n - 1 {
+		other := hosttest.DBAdminDossier("erin", "db1")(d)
+		m.WriteFile(a.config.Spool.Path(spool.DossierDir, string(other.Stem())+".json"), string(hosttest.Encode(t, other)), 0o600)
+	}
+	if err := a.ledger.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	for _, g := range a.ledger.Find(func(g broker.Grant) bool { return g.Stem != stem }) {
+		w, end := a.windows.of(g.Stem), a.clock.Deadline(g.Until)
+		w.onMachine, w.end, w.sessionsEnd, w.timersFor = true, end, end, end.Wall
+		w.setOpen(&openWindow{cgroup: a.windows.of(stem).open.cgroup, end: end, sessionsEnd: end, grant: g.Grant})
+		a.openGrants.add(g.Grant, a.config.Lookup)
+	}
+	if open := a.OpenGrants(); open != n {
+		t.Fatalf("%d of %d grants are open", open, n)
+	}
+	s := m.serveAgent(a)
 	s.settle()
 	return s, stem
 }
@@ -152,12 +146,11 @@ func newHostForManyGrants(t testing.TB) (*serving, broker.Stem) {
 // However many grants are live, an answer to sudo reads those of its caller, and an answer to sshd reads a few.
 func TestAnswerReadsFewGrants(t *testing.T) {
 	t.Parallel()
-	s, stem := newHostForManyGrants(t)
-	s.addOtherGrants(stem, 10_000)
-	if n := len(s.openings.ForSudo("alice", hosttest.AliceUID)); n != 1 {
+	s, _ := newHostWithGrants(t, 100)
+	if n := len(s.openGrants.forSudo("alice", hosttest.AliceUID)); n != 1 {
 		t.Errorf("sudo's looks at %d", n)
 	}
-	if n := len(s.openings.ForLogin("postgres")); n == 0 || n > 10 {
+	if n := len(s.openGrants.forLogin("postgres")); n == 0 || n > 10 {
 		t.Errorf("sshd's looks at %d", n)
 	}
 	if !hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")).Allow ||
@@ -169,7 +162,13 @@ func TestAnswerReadsFewGrants(t *testing.T) {
 // BenchmarkAnswers measures the agent's answers to sudo and to sshd beside the mover's, by turns and about as fast as
 // somebody's sudo runs follow each other, with one, a hundred and ten thousand grants live. They should cost the same.
 func BenchmarkAnswers(b *testing.B) {
-	s, stem := newHostForManyGrants(b)
+	for _, n := range []int{1, 100, 10_000} {
+		b.Run(strconv.Itoa(n), func(b *testing.B) { benchmarkAnswers(b, n) })
+	}
+}
+
+func benchmarkAnswers(b *testing.B, grants int) {
+	s, _ := newHostWithGrants(b, grants)
 	agents := func(ctx context.Context, d *Listener) func(*Conn) {
 		return s.handler(ctx, d, s.mayAskPAM)
 	}
@@ -200,18 +199,13 @@ func BenchmarkAnswers(b *testing.B) {
 	start.percentiles()
 	login.percentiles()
 	machine.percentiles()
-	for _, n := range []int{1, 100, 10_000} {
-		b.Run(strconv.Itoa(n), func(b *testing.B) {
-			s.addOtherGrants(stem, n)
-			for b.Loop() {
-				round(b)
-			}
-			sudo, sshd, floor := start.percentiles(), login.percentiles(), machine.percentiles()
-			b.ReportMetric(milliseconds(sudo.p50), "sudo-p50-ms")
-			b.ReportMetric(milliseconds(sudo.p99), "sudo-p99-ms")
-			b.ReportMetric(milliseconds(sshd.p50), "sshd-p50-ms")
-			b.ReportMetric(milliseconds(floor.p50), "floor-p50-ms")
-			b.ReportMetric(milliseconds(floor.p99), "floor-p99-ms")
-		})
+	for b.Loop() {
+		round(b)
 	}
+	ofSudo, ofSSHD, floor := start.percentiles(), login.percentiles(), machine.percentiles()
+	b.ReportMetric(milliseconds(ofSudo.p50), "sudo-p50-ms")
+	b.ReportMetric(milliseconds(ofSudo.p99), "sudo-p99-ms")
+	b.ReportMetric(milliseconds(ofSSHD.p50), "sshd-p50-ms")
+	b.ReportMetric(milliseconds(floor.p50), "floor-p50-ms")
+	b.ReportMetric(milliseconds(floor.p99), "floor-p99-ms")
 }

@@ -18,7 +18,7 @@ func BenchmarkStart(b *testing.B) {
 	d := brokertest.New(b, nil)
 	m := newMachine(b, d)
 	m.Enforce()
-	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
 	sudo := hosttest.NewCaller(b, hosttest.AliceUID, 0)
@@ -40,8 +40,8 @@ func BenchmarkRevocation(b *testing.B) {
 	s := m.serve()
 	var took []time.Duration
 	for b.Loop() {
-		d := dbAdminDossier("alice", "db1")(deployment)
-		if err := s.TakeDossier(d); err != nil {
+		d := hosttest.DBAdminDossier("alice", "db1")(deployment)
+		if err := s.takeDossier(d); err != nil {
 			b.Fatal(err)
 		}
 		m.WaitPresent(d.Stem(), true)
@@ -50,7 +50,7 @@ func BenchmarkRevocation(b *testing.B) {
 			b.Fatal(m.Log)
 		}
 		start := time.Now()
-		if err := s.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		if err := s.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			b.Fatal(err)
 		}
 		hosttest.WaitFor(b, "the run gone", sudo.IsDead)

@@ -7,30 +7,30 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
 )
 
 // The broker shows a block, and does not end the grant that the key approved: it lies, or it was restored.
 func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
-	deployment := brokertest.New(t, addRoles)
+	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := newMachine(t, deployment)
 	m.Enforce()
-	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
+	b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
-	d := strictDossier(deployment)
+	d := hosttest.StrictDossier(deployment)
 	send := func(by, of statement.Person) {
 		key := deployment.Chain.Current().People[of].Keys[0]
 		proof := deployment.Sign(statement.Block{Head: deployment.Head(statement.KindBlock, by), Of: of,
 			Keys: []statement.Key{key}, Why: "INC-51"}, by)
-		b.sendFrame(api.Frame{Blocks: &api.BlocksFrame{Keys: []api.KeyStatement{{Key: key, Proof: proof}}}})
+		b.SendFrame(watch.Frame{Blocks: &watch.BlocksFrame{Keys: []watch.KeyStatement{{Key: key, Proof: proof}}}})
 	}
 	send("mallory", "alice") // it counts for nothing, and holds up no frame
-	b.sendFrame(api.Frame{Dossier: &d})
-	b.sendFrame(api.Frame{Index: at(7), Beat: statement.TimeOf(m.Clock.Wall())})
+	b.SendFrame(watch.Frame{Dossier: &d})
+	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
 	hosttest.WaitFor(t, "the grant open", func() bool { return strings.Contains(m.Log.String(), "grant open") })
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow {
 		t.Fatalf("%+v\n%s", got, m.Log)
@@ -42,11 +42,13 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 		!strings.Contains(got.Text, "of bob, which is blocked") {
 		t.Errorf("%+v", got)
 	}
-	s.syncBlocks() // it waits for the write that made the list
+	contact := s.Snapshot().Contact
+	b.SendBeat(m.Machine, 8) // it is read after the write that made the list
+	hosttest.WaitFor(t, "the next beat", func() bool { return s.Snapshot().Contact != contact })
 	if err := os.Remove(list); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "the repair in the host's state", func() bool {
-		return slices.ContainsFunc(s.Warnings.All(), func(f finding.Finding) bool { return f.Where == list })
+		return slices.ContainsFunc(s.ledger.Warnings(), func(f finding.Finding) bool { return f.Where == list })
 	})
 }

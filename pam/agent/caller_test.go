@@ -10,14 +10,13 @@ import (
 	"time"
 
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/report"
 )
 
 func TestMain(m *testing.M) { hosttest.RunTests(m) }
 
 // serving is an agent that answers on real sockets.
 type serving struct {
-	*Agent
+	*testAgent
 	m               *machine
 	pam, principals string
 	stop            func() // ends the agent and gives its lock back
@@ -30,14 +29,14 @@ func (m *machine) serve() *serving {
 }
 
 // serveAgent lets an agent answer on real sockets for the length of the test.
-func (m *machine) serveAgent(a *Agent, tasks ...func(context.Context)) *serving {
+func (m *machine) serveAgent(a *testAgent, tasks ...func(context.Context)) *serving {
 	m.T.Helper()
 	dir, err := os.MkdirTemp("", "pim")
 	if err != nil {
 		m.T.Fatal(err)
 	}
 	m.T.Cleanup(func() { _ = os.RemoveAll(dir) })
-	s := &serving{Agent: a, m: m, pam: filepath.Join(dir, "pam.sock"),
+	s := &serving{testAgent: a, m: m, pam: filepath.Join(dir, "pam.sock"),
 		principals: filepath.Join(dir, "principals.sock")}
 	sockets, err := ListenOwn(s.pam, s.principals, 0)
 	if err != nil {
@@ -49,16 +48,16 @@ func (m *machine) serveAgent(a *Agent, tasks ...func(context.Context)) *serving 
 	}
 	done := make(chan error, 1)
 	ctx, stop := newContext(m.T)
-	go func() { done <- a.Run(ctx, sockets, tasks...) }()
+	go func() { done <- a.Run(ctx, sockets, append(tasks, a.follower.Run)...) }()
 	var reporting sync.WaitGroup
-	reporting.Go(func() { a.observer.(*report.Reporter).Run(ctx, a) })
+	reporting.Go(func() { a.reporter.Run(ctx, a) })
 	s.stop = sync.OnceFunc(func() {
 		stop()
 		if err := <-done; err != nil {
 			m.T.Errorf("agent: %v", err)
 		}
 		reporting.Wait()
-		a.Reports.Flush()
+		a.reporter.Flush()
 		_ = a.Close()
 	})
 	m.T.Cleanup(s.stop)

@@ -26,21 +26,21 @@ const (
 
 // expectStart notes that a start is likely.
 func (a *Agent) expectStart() {
-	until := int64(a.Clock.Boot() + startLikelyFor)
-	if a.startLikelyUntil.Swap(until) < int64(a.Clock.Boot()) {
+	until := int64(a.clock.Boot() + startLikelyFor)
+	if a.startLikelyUntil.Swap(until) < int64(a.clock.Boot()) {
 		a.startExpected.Set()
 	}
 }
 
 // keepCgroupLockFast runs until ctx ends. It changes nothing on the machine, so it ignores errors.
 func (a *Agent) keepCgroupLockFast(ctx context.Context) {
-	procs, err := unix.Open(a.OwnProcs, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	procs, err := unix.Open(a.config.OwnProcs, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return
 	}
 	defer unix.Close(procs)
 	for ctx.Err() == nil {
-		for now := a.Clock.Boot(); int64(now) < a.startLikelyUntil.Load() && ctx.Err() == nil; now = a.Clock.Boot() {
+		for now := a.clock.Boot(); int64(now) < a.startLikelyUntil.Load() && ctx.Err() == nil; now = a.clock.Boot() {
 			wait := time.Duration(a.lastMove.Load()) + lockRefreshPause - now
 			if wait <= 0 || wait > lockRefreshPause {
 				_, _ = unix.Write(procs, []byte("0"))
@@ -48,7 +48,7 @@ func (a *Agent) keepCgroupLockFast(ctx context.Context) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-a.Clock.After(wait):
+			case <-a.clock.After(wait):
 			}
 		}
 		select {

@@ -41,7 +41,7 @@ func TestClockBehindStartsNothing(t *testing.T) {
 				d := brokertest.New(t, nil)
 				m := newMachine(t, d)
 				m.Enforce()
-				stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+				stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 				s := m.serve()
 				s.settle()
 				m.WaitPresent(stem, true)
@@ -75,7 +75,7 @@ func TestClockBehindStartsNothing(t *testing.T) {
 func TestBoottimeDeadlineSurvivesRestarts(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d)) // ten minutes
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d)) // ten minutes
 	for range 5 {
 		a := m.startAgent()
 		a.reconcile(t.Context())

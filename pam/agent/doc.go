@@ -1,16 +1,16 @@
-// Package agent is pim-hostd at run time: it stores signed statements, checks them, opens and ends grants on this host,
-// and answers PAM and sshd.
+// Package agent opens and ends grants on this host, and answers sshd and sudo whether something may start.
 //
-// It decides whether a start is allowed here and now, with the broker's own rule (broker.Prove and Grant.LiveOn) on
-// proofs from its own disk; no unsigned claim allows anything. It never writes to /etc (package enforce does). A window
-// neither stays open because the agent lives, nor needs the agent to end: systemd's timers, sudoers and the certificate
-// have each end before the first start, so killing the agent takes access away and gives none.
+// pam/ledger says which grants are proved and may start. The agent makes the machine agree: for each grant a unit, the
+// timers that kill it, sudo rules and groups, which together are the grant's window. It puts whatever starts into that
+// unit. Everything that ends a window exists before the first start, so killing the agent takes access away and gives
+// none.
 //
-// It uses pam/wire (the questions), pam/ledger (what is known, and the rule) and pam/system (systemd's units and the
-// timers that end them). One goroutine, loop, opens and ends grants; answers only read the ledger and move a process
-// into a unit that exists already.
+// The agent assumes that the kernel tells the truth about who asks, that systemd's timers fire, and that only root can
+// write /run/pim-ssh. What a question says is only the caller's claim. The Observer and the Connection are not trusted:
+// nothing that they do or return allows a start.
 //
-// Read agent.go first (the loop), then grant.go (how a grant opens and ends), extend.go, socket.go (who asks),
-// answer.go (what the answer is) and start.go (what starts). pam/ledger receives what brokers send; pam/report sends
-// them reports.
+// One goroutine, the loop, opens and ends windows. Answers only read, and move a process into a unit that exists.
+//
+// Read login.go first (a login), then sudo.go and session.go (a start), window.go (the state and its locks), loop.go,
+// open.go and end.go.
 package agent

@@ -84,7 +84,7 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 			s.settle()
 			m.WaitPresent(stem, c.until != 0)
 			opens := func() bool {
-				_, err := s.judgeCertificate(t.Context(), "postgres", deployment.Certificate(d, key, nil))
+				_, err := s.checkLogin(t.Context(), "postgres", deployment.Certificate(d, key, nil))
 				return err == nil
 			}
 			if opens() != (c.until != 0) {
@@ -125,7 +125,7 @@ func TestShorterEligibilitySetsNewTimers(t *testing.T) {
 	a.reconcile(t.Context())
 	m.WantPresent(stem, true)
 	soon := brokertest.Now() + 100
-	if err := a.TakePolicy(nextRevision(d, withEligibility(policy.Eligibility{Until: soon})).Proofs()[1]); err != nil {
+	if err := a.takePolicy(hosttest.NextRevision(d, withEligibility(policy.Eligibility{Until: soon})).Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())

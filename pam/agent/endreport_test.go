@@ -4,19 +4,17 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 )
 
 // endReports returns the reports about ended grants that the broker got.
-func (b *scriptedBroker) endReports() map[string]statement.Report {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func endReports(b *hosttest.ScriptedBroker) map[string]statement.Report {
 	found := map[string]statement.Report{}
-	for _, o := range b.posted {
-		if r, is := o.Body.(statement.Report); is && r.What == statement.GrantEnded {
+	for _, r := range b.Reports() {
+		if r.What == statement.GrantEnded {
 			found[r.Grant] = r
 		}
 	}
@@ -28,15 +26,15 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
-	b := newScriptedBroker(t, deployment, deployment.BrokerKey)
+	b := hosttest.NewScriptedBroker(t, deployment, deployment.BrokerKey)
 	s := m.serveWithBroker(b)
-	hosttest.WaitFor(t, "the stream", func() bool { return b.watches() > 0 })
-	b.sendFrame(api.Frame{Index: at(1), Beat: brokertest.Now(), Rules: 4})
+	hosttest.WaitFor(t, "the stream", func() bool { return b.Watches() > 0 })
+	b.SendFrame(watch.Frame{Index: hosttest.Index(1), Beat: brokertest.Now(), Rules: 4})
 	runs, idle := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"),
 		deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "gwen")
 	unseen := deployment.Dossier("erin", "db-admin", "db1", 700, brokertest.Key(t), "gwen")
-	b.sendFrame(api.Frame{Index: at(2), Dossier: &runs})
-	b.sendFrame(api.Frame{Index: at(3), Dossier: &idle})
+	b.SendFrame(watch.Frame{Index: hosttest.Index(2), Dossier: &runs})
+	b.SendFrame(watch.Frame{Index: hosttest.Index(3), Dossier: &idle})
 	m.WaitPresent(runs.Stem(), true)
 	m.WaitPresent(idle.Stem(), true)
 	s.settle()
@@ -46,21 +44,21 @@ func TestHostReportsEachEndOnce(t *testing.T) {
 	}
 	sudo.BeginSession("postgres")
 	for i, d := range []broker.Dossier{runs, idle, unseen} {
-		b.sendFrame(api.Frame{Index: at(uint64(4 + i)),
-			Ended: &api.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}})
+		b.SendFrame(watch.Frame{Index: hosttest.Index(uint64(4 + i)),
+			Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}})
 	}
-	hosttest.WaitFor(t, "three acknowledgements", func() bool { return len(b.endReports()) == 3 })
+	hosttest.WaitFor(t, "three acknowledgements", func() bool { return len(endReports(b)) == 3 })
 	for grant, want := range map[string]int{string(runs.Stem().Grant()): 1, string(idle.Stem().Grant()): 0,
 		string(unseen.Stem().Grant()): 0} {
-		if got := b.endReports()[grant]; got.Sessions != want || got.Processes != want || got.Why != "revoked" {
+		if got := endReports(b)[grant]; got.Sessions != want || got.Processes != want || got.Why != "revoked" {
 			t.Errorf("%s: %d sessions, %d processes, %s: want %d of each, revoked", grant, got.Sessions, got.Processes,
 				got.Why, want)
 		}
 	}
 	s.stop()
 	m.serveAgent(m.startAgent()).settle()
-	hosttest.WaitFor(t, "the stream again", func() bool { return b.watches() > 1 })
-	if n := len(b.endReports()); n != 3 {
+	hosttest.WaitFor(t, "the stream again", func() bool { return b.Watches() > 1 })
+	if n := len(endReports(b)); n != 3 {
 		t.Errorf("%d ends after a restart", n)
 	}
 }

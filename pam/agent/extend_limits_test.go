@@ -9,6 +9,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // The old certificate opens nothing after the old end: the extension has its own.
@@ -24,7 +26,7 @@ func TestExtensionProlongsNoCertificate(t *testing.T) {
 	s := m.serve()
 	s.settle()
 	opens := func(d broker.Dossier, edit func(*ssh.Certificate)) bool {
-		_, err := s.judgeCertificate(t.Context(), "postgres", deployment.Certificate(d, key, edit))
+		_, err := s.checkLogin(t.Context(), "postgres", deployment.Certificate(d, key, edit))
 		return err == nil
 	}
 	if !opens(first, nil) || opens(second, nil) {
@@ -46,5 +48,38 @@ func TestThreatExtensionUnderAnExpiredPolicyProlongsNothing(t *testing.T) {
 	x.takeDossiers(x.extension(x.first, nil))
 	x.wantTimersAtEndOf(x.first, x.first)
 	x.passSeconds(300)
+	x.wantAlive(x.runs, false)
+}
+
+// alice extends her grant again and again. What she started under the first goes on, also when the grants in between
+// have expired. They keep no unit.
+func TestAChainOfExtensionsKeepsNoIdleUnits(t *testing.T) {
+	x := newGrantHost(t, nil)
+	last := x.first
+	extend := func(duration statement.Seconds) {
+		last = x.deployment.Extension(last, duration, brokertest.Key(t), nil, "bob")
+		x.takeDossiers(last)
+	}
+	extend(600)
+	second := last
+	for range 8 {
+		extend(4 * 3600)
+	}
+	x.passSeconds(601)
+	x.waitPresent(second, true)
+	x.passSeconds(700)
+	x.waitPresent(second, false)
+	x.m.Clock.Pass(30 * time.Hour)
+	if err := x.take(watch.Frame{Beat: x.clock.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	x.passTime(time.Hour + time.Second)
+	x.settle()
+	x.wantAlive(x.runs, true)
+	x.wantTimersAtEndOf(x.first, last)
+	if stems, err := x.m.Units.Stems(t.Context()); len(stems) != 2 {
+		t.Errorf("units of %v: %v", stems, err)
+	}
+	x.passTime(2 * time.Hour)
 	x.wantAlive(x.runs, false)
 }

@@ -59,7 +59,7 @@ func (x *grantHost) extension(of broker.Dossier, edit func(*statement.Request)) 
 func (x *grantHost) takeDossiers(dossiers ...broker.Dossier) {
 	x.t.Helper()
 	for _, d := range dossiers {
-		if err := x.TakeDossier(d); err != nil {
+		if err := x.takeDossier(d); err != nil {
 			x.t.Fatal(err)
 		}
 	}
@@ -273,10 +273,10 @@ func TestEndedExtensionLeavesTheOldEnd(t *testing.T) {
 		x := newGrantHost(t, nil)
 		x.takeDossiers(x.extension(x.first, nil))
 		x.passSeconds(700)
-		without := nextRevision(x.deployment, func(doc *policy.Document) {
+		without := hosttest.NextRevision(x.deployment, func(doc *policy.Document) {
 			doc.Groups["engineers"] = []statement.Person{"erin"}
 		})
-		if err := x.TakePolicy(without.Proofs()[1]); err != nil {
+		if err := x.takePolicy(without.Proofs()[1]); err != nil {
 			t.Fatal(err)
 		}
 		x.wantAlive(x.runs, false)
@@ -295,7 +295,7 @@ func TestEndedExtensionLeavesTheOldEnd(t *testing.T) {
 // endDossier ends a grant as a broker's frame does, without a signed statement.
 func (x *grantHost) endDossier(d broker.Dossier, how broker.EndedHow) {
 	x.t.Helper()
-	if err := x.TakeEnded(d.Request.Hash(), spool.Tombstone{How: spool.EndedHow(how),
+	if err := x.takeEnded(d.Request.Hash(), spool.Tombstone{How: spool.EndedHow(how),
 		At: brokertest.Now()}); err != nil {
 		x.t.Fatal(err)
 	}
@@ -436,11 +436,7 @@ func TestHaltedHostProlongsNothing(t *testing.T) {
 	for sentence, after := range map[string]bool{"stopped before the extension came": false, "stopped after it": true} {
 		t.Run(sentence, func(t *testing.T) {
 			x := newGrantHost(t, nil)
-			stop := func() {
-				x.Ledger.Lock()
-				x.Ledger.Halt = policy.ErrFork
-				x.Ledger.Unlock()
-			}
+			stop := func() { x.ledger.SetCopied(true) }
 			if !after {
 				stop()
 			}

@@ -2,19 +2,19 @@ package agent
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
@@ -24,7 +24,7 @@ import (
 func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 	for sentence, damage := range map[string]func(state string) error{
 		"a file stands on the way to it": func(state string) error {
-			return errors.Join(os.Remove(filepath.Dir(state)), os.WriteFile(filepath.Dir(state), nil, 0o600))
+			return errors.Join(os.RemoveAll(filepath.Dir(state)), os.WriteFile(filepath.Dir(state), nil, 0o600))
 		},
 		"it is a link to nowhere": func(state string) error { return os.Symlink("nowhere", state) },
 		"it is a link to itself":  func(state string) error { return os.Symlink(filepath.Base(state), state) },
@@ -32,8 +32,7 @@ func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, brokertest.New(t, nil))
 			a := m.startAgent()
-			a.EnforcingDir = filepath.Join(t.TempDir(), "enforcing")
-			if err := damage(a.EnforcingDir); err != nil {
+			if err := damage(filepath.Join(m.Dir, "enforcing")); err != nil {
 				t.Fatal(err)
 			}
 			if got := a.toAnswer("sudo", "alice", &system.Peer{}, deny(errNotOpen, "")); got.Allow {
@@ -49,7 +48,7 @@ func TestHostWithUnreadableStateStillRefuses(t *testing.T) {
 func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, true)
@@ -81,11 +80,11 @@ func TestClockSetBackAfterTheEndReopensNothing(t *testing.T) {
 // A sudo run under two grants lives in the unit of one of them. The agent is killed, starts again, and cannot open the
 // grants again. The run goes on, stays known, and ends at once with the other grant.
 func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
-	revoke := func(t *testing.T, a *Agent, d broker.Dossier) {
-		if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	revoke := func(t *testing.T, a *testAgent, d broker.Dossier) {
+		if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		hosttest.WaitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.Ledger.Entries[d.Stem()].Present })
+		hosttest.WaitFor(t, "its end", func() bool { a.reconcile(t.Context()); return !a.windows.find(d.Stem()).onMachine })
 	}
 	for sentence, c := range map[string]func(t *testing.T, m *machine, other broker.Dossier){
 		"PID 1 does not answer it, and then the other is revoked": func(t *testing.T, m *machine,
@@ -97,14 +96,14 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 		},
 		"granting has stopped, and then the other is revoked": func(t *testing.T, m *machine, other broker.Dossier) {
 			a := m.startAgent()
-			a.Ledger.Halt = errors.New("forked")
+			m.forkPolicy(a)
 			a.reconcile(t.Context())
 			revoke(t, a, other)
 		},
 		"a frame comes in its first round, and then the other is revoked": func(t *testing.T, m *machine,
 			other broker.Dossier) {
 			a := m.startAgent()
-			a.Beat = func() { a.Reload() }
+			a.config.Watchdog = func() { a.Reload() }
 			a.reconcile(t.Context())
 			a.reconcile(t.Context())
 			revoke(t, a, other)
@@ -135,10 +134,10 @@ func TestSessionEndsWithFirstOfItsGrantsAfterRestart(t *testing.T) {
 			if !exists {
 				t.Fatal(m.Log)
 			}
-			opened, err := a.sessions.Start(sessions.Session{Stem: first.Stem(),
+			opened, err := a.sessions.start(system.Session{Stem: first.Stem(),
 				Grants: []broker.Stem{first.Stem(), other.Stem()}, Process: system.Process{PID: run.Cmd.Process.Pid},
 				Service: "sudo", Account: "postgres"}, cgroup)
-			if err = errors.Join(err, a.sessions.FinishStart(opened, 1), a.Close()); err != nil {
+			if err = errors.Join(err, a.sessions.finishStart(opened, 1), a.Close()); err != nil {
 				t.Fatal(err)
 			}
 			c(t, m, other)
@@ -154,10 +153,10 @@ func TestUnrecordedRunEndsWhenTheAgentRestarts(t *testing.T) {
 	a, stem, cgroup := m.startWithGrant(d)
 	recorded, unrecorded := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
 	for _, run := range []*hosttest.Caller{recorded, unrecorded} {
-		s, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+		s, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 			Process: system.Process{PID: run.Cmd.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
 		if err == nil && run == recorded {
-			err = a.sessions.FinishStart(s, 1)
+			err = a.sessions.finishStart(s, 1)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -190,7 +189,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	if len(live) != 2 {
 		t.Fatal(r, m.Log)
 	}
-	if err := a.TakeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
@@ -201,7 +200,7 @@ func TestNoRunStartsUnderAGrantRevokedMeanwhile(t *testing.T) {
 	}
 	p := &system.Peer{PID: run.Cmd.Process.Pid, RealUID: hosttest.AliceUID, Pidfd: pidfd}
 	defer p.Close()
-	s := sessions.Session{Stem: live[0].Stem, Grants: []broker.Stem{live[0].Stem, live[1].Stem},
+	s := system.Session{Stem: live[0].Stem, Grants: []broker.Stem{live[0].Stem, live[1].Stem},
 		Process: system.Process{PID: p.PID}, Service: "sudo", Account: "postgres"}
 	if got := a.moveIntoUnit(live, s, p); got.allow {
 		t.Error("placed under a grant that had ended")
@@ -220,7 +219,7 @@ func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Unmount(small, unix.MNT_DETACH) })
 	m.Dir = small
-	d := dbAdminDossier("alice", "db1")(deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	stem := m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
@@ -232,7 +231,7 @@ func TestEndIsStoredOnAFullDisk(t *testing.T) {
 	if !errors.Is(err, unix.ENOSPC) {
 		t.Fatal(err)
 	}
-	if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Errorf("not kept: %v", err)
 	}
 	a.reconcile(t.Context())
@@ -267,15 +266,15 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 		}
 		return file.Name()
 	}
-	revoked := dbAdminDossier("alice", "db1")(deployment)
+	revoked := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	m.StoreDossier(revoked)
 	a := start()
+	reserve := a.config.Spool.ReservedBytes()
 	files := []string{fill()}
-	late := dbAdminDossier("erin", "db1")(deployment)
-	l := &ledger.Listing{Shown: true}
-	ended := &api.EndedFrame{Request: revoked.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
-	for _, frame := range []api.Frame{{Dossier: &late}, {Ended: ended}, {Beat: brokertest.Now()}} {
-		if err := a.HandleFrame(frame, l); err != nil {
+	late := hosttest.DBAdminDossier("erin", "db1")(deployment)
+	ended := &watch.EndedFrame{Request: revoked.Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
+	for _, frame := range []watch.Frame{{Dossier: &late}, {Ended: ended}, {Beat: brokertest.Now()}} {
+		if err := a.take(frame); err != nil {
 			t.Fatalf("the stream breaks off: %v", err)
 		}
 	}
@@ -283,14 +282,14 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	if m.Units.Has(revoked.Stem()) || !m.Units.Has(late.Stem()) {
 		t.Errorf("revoked %v, new %v\n%s", m.Units.Has(revoked.Stem()), m.Units.Has(late.Stem()), m.Log)
 	}
-	if v, err := a.Ledger.ByStem(late.Stem()); err != nil || a.Snapshot().MayStart(v.Grant) != nil {
+	if v, err := a.ledger.Proved(late.Stem()); err != nil || a.Snapshot().MayStart(v.Grant) != nil {
 		t.Errorf("nobody gets in to make room: %v, %v", err, a.Snapshot().MayStart(v.Grant))
 	}
-	if c := loadSpool(t, m.Spool()); c.Tombstones[revoked.Request.Hash()].At == 0 {
+	if c := m.LoadSpool(); c.Tombstones[revoked.Request.Hash()].At == 0 {
 		t.Error("the next agent would not know of the end")
 	}
-	for a.Spool.ReservedBytes() >= spool.MinReserve { // others end meanwhile, and what fills the disk goes on
-		if err := a.TakeEnded(dbAdminDossier("alice", "db1")(deployment).Request.Hash(),
+	for a.config.Spool.ReservedBytes() >= spool.MinReserve { // others end meanwhile, and what fills the disk goes on
+		if err := a.takeEnded(hosttest.DBAdminDossier("alice", "db1")(deployment).Request.Hash(),
 			spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
@@ -298,7 +297,7 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	}
 	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
-	v, _ := a.Ledger.ByStem(late.Stem())
+	v, _ := a.ledger.Proved(late.Stem())
 	if a.Snapshot().MayStart(v.Grant) == nil {
 		t.Error("something starts where no end can be kept")
 	}
@@ -310,9 +309,9 @@ func TestFullDiskKeepsAccessOpen(t *testing.T) {
 	m.Clock.Pass(2 * shortPause)
 	a.reconcile(t.Context())
 	if err := a.Snapshot().MayStart(v.Grant); err != nil ||
-		!a.Spool.Has(spool.DossierDir, string(late.Stem())+".json") ||
-		a.Spool.ReservedBytes() != spool.ReserveSize {
-		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.Spool.ReservedBytes(), m.Log)
+		!a.config.Spool.Has(spool.DossierDir, string(late.Stem())+".json") ||
+		a.config.Spool.ReservedBytes() != reserve {
+		t.Errorf("there is room again: %v, %d bytes held for ends\n%s", err, a.config.Spool.ReservedBytes(), m.Log)
 	}
 }
 
@@ -328,15 +327,15 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mayStart := func(a *Agent, stem broker.Stem) error {
+	mayStart := func(a *testAgent, stem broker.Stem) error {
 		t.Helper()
-		g, err := a.Ledger.ByStem(stem)
+		g, err := a.ledger.Proved(stem)
 		if err != nil {
 			return err
 		}
 		return a.Snapshot().MayStart(g.Grant)
 	}
-	d := dbAdminDossier("alice", "db1")(deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	revoked, lapsing, lasting := m.StoreDossier(d),
 		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 60, brokertest.Key(t), "bob")),
 		m.StoreDossier(deployment.Dossier("alice", "db-admin", "db1", 900, brokertest.Key(t), "bob"))
@@ -348,13 +347,11 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 	}
 
 	remount(unix.MS_RDONLY)
-	if err := a.TakeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t),
-		"bob")); !errors.Is(err,
-		unix.EROFS) {
+	if err := a.takeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t),
+		"bob")); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
 		t.Errorf("a new dossier: %v", err)
 	}
-	if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); !errors.Is(err,
-		unix.EROFS) {
+	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); !strings.Contains(fmt.Sprint(err), unix.EROFS.Error()) {
 		t.Errorf("an end: %v", err)
 	}
 	m.Clock.Pass(90 * time.Second)
@@ -377,7 +374,7 @@ func TestReadOnlyDiskStartsNothingButEndsGrants(t *testing.T) {
 	}
 
 	remount(0)
-	if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Error(err)
 	}
 	m.Clock.Pass(2 * shortPause)

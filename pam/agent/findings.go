@@ -25,28 +25,24 @@ const findingsFile = "holes.json"
 // SetFindings takes what the last check of this host found. Findings only withhold: none allows a start.
 func (a *Agent) SetFindings(findings []finding.Finding) {
 	now := ledger.NewFindings(findings)
-	a.Ledger.Lock()
-	before := a.Ledger.Findings
-	a.Ledger.Findings = now
-	a.Ledger.Unlock()
+	before := a.ledger.SetFindings(now)
 	if slices.Equal(before.All, findings) {
 		return
 	}
 	if was, is := before.Parts(), now.Parts(); !slices.Equal(was, is) {
-		a.Log.Error("what starts nothing under grants on this host until it is repaired",
+		a.log.Error("what starts nothing under grants on this host until it is repaired",
 			"withheld", cmp.Or(strings.Join(is, ", "), "nothing any more"))
 	}
 	if before.Past != nil && now.Past == nil {
-		a.Log.Warn("the ways past the grants are shut or accepted")
+		a.log.Warn("no way past the grants is left, except those that root accepted")
 	}
 	if err := a.writeFindings(findings); err != nil {
-		a.Log.Error("cannot save findings", "error", err)
+		a.log.Error("cannot save findings", "error", err)
 	}
-	a.Wake.Set()
 }
 
 func (a *Agent) writeFindings(findings []finding.Finding) error {
-	path := filepath.Join(a.RunDir, findingsFile)
+	path := filepath.Join(a.config.RunDir, findingsFile)
 	if len(findings) == 0 {
 		return atomicfile.RemoveNoSync(path)
 	}
@@ -57,10 +53,10 @@ func (a *Agent) writeFindings(findings []finding.Finding) error {
 	return atomicfile.WriteNoSync(path, data)
 }
 
-// loadFindings reads the findings of the agent before this one. A torn file is itself a finding, which withholds
+// loadFindings reads the findings of the agent before this one. A damaged file is itself a finding, which withholds
 // nothing: the first look comes within seconds.
 func (a *Agent) loadFindings() []finding.Finding {
-	data, err := os.ReadFile(filepath.Join(a.RunDir, findingsFile))
+	data, err := os.ReadFile(filepath.Join(a.config.RunDir, findingsFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -69,7 +65,7 @@ func (a *Agent) loadFindings() []finding.Finding {
 		err = statement.DecodeStrict(data, &findings)
 	}
 	if err != nil {
-		a.Log.Error("cannot read the saved findings", "error", err)
+		a.log.Error("cannot read the saved findings", "error", err)
 		return []finding.Finding{{ID: "unread", Where: findingsFile, Kind: finding.Unread,
 			What: findingsFile + ": " + strings.ToValidUTF8(err.Error(), "?"), Next: "pim-hostd doctor"}}
 	}
@@ -81,25 +77,21 @@ func (a *Agent) loadFindings() []finding.Finding {
 	return findings
 }
 
-// CheckSudoVersion checks again whether this machine's sudo is fit to grant with. While the version cannot be read, as
+// CheckSudoVersion checks again whether this machine's sudo is new enough. While the version cannot be read, as
 // in the middle of an upgrade, the earlier answer counts.
 func (a *Agent) CheckSudoVersion(ctx context.Context) {
-	unfit := a.Tools.CheckVersion(ctx)
+	unfit := a.config.Tools.CheckVersion(ctx)
 	if errors.Is(unfit, sudoers.ErrVersionUnknown) {
-		if !a.Throttle.Recently("fit", clock.LogPause) {
-			a.Log.Error("whether this machine's sudo is fit to grant with is not known", "error", unfit)
+		if !a.throttle.Recently("fit", clock.LogPause) {
+			a.log.Error("cannot read sudo's version; the last result still counts", "error", unfit)
 		}
 		return
 	}
-	a.Ledger.Lock()
-	before := a.Ledger.Unfit
-	a.Ledger.Unfit = unfit
-	a.Ledger.Unlock()
+	before := a.ledger.SetSudoError(unfit)
 	switch {
 	case unfit != nil && before == nil:
-		a.Log.Error("sudo starts nothing under grants on this host", "why", unfit)
+		a.log.Error("sudo starts nothing under grants on this host", "why", unfit)
 	case unfit == nil && before != nil:
-		a.Log.Warn("this machine's sudo is fit to grant with again")
+		a.log.Warn("sudo's version is supported; sudo works under grants again")
 	}
-	a.Wake.Set()
 }

@@ -112,7 +112,7 @@ func TestRoleThatWithholdsOnFindingsEnds(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, brokertest.New(t, withholdOnFinding("db-admin")))
 			m.Enforce()
-			stem := m.StoreDossier(dbAdminDossier("alice", "db1")(m.Deployment))
+			stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(m.Deployment))
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			m.WantPresent(stem, true)
@@ -128,9 +128,9 @@ func TestRoleThatWithholdsOnFindingsEnds(t *testing.T) {
 			a.SetFindings(nil)
 			a.reconcile(t.Context())
 			m.WantPresent(stem, meanwhile.open)
-			if e := a.Ledger.Entries[stem]; meanwhile.open && a.Clock.Remaining(e.End) > 600*time.Second-meanwhile.boot+
+			if e := a.windows.find(stem); meanwhile.open && a.clock.Remaining(e.end) > 600*time.Second-meanwhile.boot+
 				time.Second {
-				t.Errorf("%v remain", a.Clock.Remaining(e.End))
+				t.Errorf("%v remain", a.clock.Remaining(e.end))
 			}
 		})
 	}
@@ -177,7 +177,7 @@ func TestThreatFindingEndsExtendedSessions(t *testing.T) {
 func TestFindingsSurviveARestart(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, withholdOnFinding("db-admin")))
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(m.Deployment))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(m.Deployment))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	a.SetFindings(wayPast)
@@ -195,7 +195,7 @@ func TestFindingsSurviveARestart(t *testing.T) {
 	if err := next.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(next.RunDir+"/"+findingsFile, []byte("[{"), 0o600); err != nil {
+	if err := os.WriteFile(next.config.RunDir+"/"+findingsFile, []byte("[{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.startAgent().reconcile(t.Context())
@@ -212,7 +212,7 @@ func TestFindingsOfAnOlderAgentWithholdEverything(t *testing.T) {
 	m.Enforce()
 	a := m.startAgent()
 	const old = `[{"id":"pam_not_called","where":"/etc/pam.d/sudo","what":"it does not call us","next":"x"}]`
-	if err := atomicfile.WriteNoSync(a.RunDir+"/"+findingsFile, []byte(old)); err != nil {
+	if err := atomicfile.WriteNoSync(a.config.RunDir+"/"+findingsFile, []byte(old)); err != nil {
 		t.Fatal(err)
 	}
 	if parts := ledger.NewFindings(a.loadFindings()).Parts(); len(parts) != 3 {

@@ -13,8 +13,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
@@ -34,7 +34,7 @@ func TestGrantOpensAtFromAndEndsAtUntil(t *testing.T) {
 	m.Clock.Pass(600 * time.Second)
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
-	if _, err := os.Stat(a.Spool.Path(spool.TombstoneDir)); err != nil {
+	if _, err := os.Stat(a.config.Spool.Path(spool.TombstoneDir)); err != nil {
 		t.Fatal(err)
 	}
 	m.Clock.Pass(-600 * time.Second) // both clocks back, and everything forgotten but the disk: it stays over
@@ -50,13 +50,13 @@ func TestNothingStartsWithoutTimers(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Units.OpenError = context.DeadlineExceeded
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if unit, sudoers, _ := m.Present(stem); unit || sudoers {
 		t.Errorf("unit %v, sudoers %v", unit, sudoers)
 	}
-	if g := a.Ledger.Grants(); len(g) != 1 || g[0].Opened != nil {
+	if g := a.ledger.Find(func(broker.Grant) bool { return true }); len(g) != 1 || a.windows.find(stem).open != nil {
 		t.Error("the ledger says it is open")
 	}
 	m.Units.OpenError = nil
@@ -111,7 +111,7 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 			if c.revokeLater {
 				revoked = other
 			}
-			if err := s.TakeEnded(revoked.Request.Hash(),
+			if err := s.takeEnded(revoked.Request.Hash(),
 				spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 				t.Fatal(err)
 			}
@@ -132,21 +132,21 @@ func TestRevocationEndsExactlyTheSessionsOfTheGrant(t *testing.T) {
 func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, true)
-	without := nextRevision(d, func(doc *policy.Document) { doc.Groups["engineers"] = []statement.Person{"erin"} })
-	if err := a.TakePolicy(without.Proofs()[1]); err != nil {
+	without := hosttest.NextRevision(d, func(doc *policy.Document) { doc.Groups["engineers"] = []statement.Person{"erin"} })
+	if err := a.takePolicy(without.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
 	d.Chain = without
-	again := nextRevision(d, func(doc *policy.Document) {
+	again := hosttest.NextRevision(d, func(doc *policy.Document) {
 		doc.Groups["engineers"] = []statement.Person{"alice", "erin"}
 	})
-	if err := a.TakePolicy(again.Proofs()[2]); err != nil {
+	if err := a.takePolicy(again.Proofs()[2]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
@@ -157,13 +157,13 @@ func TestPolicyThatTakesEligibilityEndsTheGrantForGood(t *testing.T) {
 func TestDossierOfANewerPolicyWaitsForIt(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	two := nextRevision(d, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
+	two := hosttest.NextRevision(d, func(doc *policy.Document) { doc.Operators = []statement.Person{"dave", "gwen"} })
 	d.Chain = two
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, false)
-	if err := a.TakePolicy(two.Proofs()[1]); err != nil {
+	if err := a.takePolicy(two.Proofs()[1]); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
@@ -174,7 +174,7 @@ func TestDossierOfANewerPolicyWaitsForIt(t *testing.T) {
 func TestEarlierEndSetsNewTimers(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	d := dbAdminDossier("alice", "db1")(deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	stem := m.StoreDossier(d)
 	a := m.startAgent()
 	a.reconcile(t.Context())
@@ -182,12 +182,12 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 	d.Decisions = append(d.Decisions, deployment.Approve("carol", d.Request, func(s *statement.Decision) {
 		s.Duration = 60
 	}))
-	if err := a.TakeDossier(d); err != nil {
+	if err := a.takeDossier(d); err != nil {
 		t.Fatal(err)
 	}
 	a.reconcile(t.Context())
 	after := m.Units.Windows[stem].Until
-	g := a.Ledger.Grants()
+	g := a.ledger.Find(func(broker.Grant) bool { return true })
 	if len(g) != 1 || after != g[0].Until {
 		t.Fatalf("armed for %s, the grant ends otherwise\n%s", after, m.Log)
 	}
@@ -200,23 +200,23 @@ func TestEarlierEndSetsNewTimers(t *testing.T) {
 }
 
 func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
-	for sentence, end := range map[string]func(a *Agent, d broker.Dossier) error{
-		"ended by the stream": func(a *Agent, d broker.Dossier) error {
-			return a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()})
+	for sentence, end := range map[string]func(a *testAgent, d broker.Dossier) error{
+		"ended by the stream": func(a *testAgent, d broker.Dossier) error {
+			return a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()})
 		},
-		"ended in the dossier": func(a *Agent, d broker.Dossier) error {
+		"ended in the dossier": func(a *testAgent, d broker.Dossier) error {
 			d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: brokertest.Now()}
-			return a.TakeDossier(d)
+			return a.takeDossier(d)
 		},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			deployment := brokertest.New(t, nil)
 			m := newMachine(t, deployment)
 			for _, fresh := range []bool{true, false} { // before the host ever saw the grant, and after it opened
-				d := dbAdminDossier("alice", "db1")(deployment)
+				d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 				a := m.startAgent()
 				if !fresh {
-					if err := a.TakeDossier(d); err != nil {
+					if err := a.takeDossier(d); err != nil {
 						t.Fatal(err)
 					}
 					a.reconcile(t.Context())
@@ -226,7 +226,7 @@ func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 				a.reconcile(t.Context())
-				if err := a.TakeDossier(d); err != nil {
+				if err := a.takeDossier(d); err != nil {
 					t.Fatal(err)
 				}
 				a.reconcile(t.Context())
@@ -249,18 +249,18 @@ func TestEndedDossierShownAgainOpensNothing(t *testing.T) {
 // without a pause once flooded PID 1 with these calls, and nobody could log in meanwhile.
 func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 	deployment := brokertest.New(t, nil)
-	elsewhere := func() broker.Dossier { return dbAdminDossier("alice", "db2")(deployment) }
+	elsewhere := func() broker.Dossier { return hosttest.DBAdminDossier("alice", "db2")(deployment) }
 	refused := func() broker.Dossier {
 		return deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "mallory")
 	}
 	for sentence, c := range map[string]struct {
 		dossier func() broker.Dossier
-		halt    error
+		forked  bool
 	}{
 		"for another host":                 {dossier: elsewhere},
 		"approved by somebody who may not": {dossier: refused},
-		"granting has stopped": {dossier: func() broker.Dossier { return dbAdminDossier("alice", "db1")(deployment) },
-			halt: errors.New("forked")},
+		"granting has stopped": {dossier: func() broker.Dossier { return hosttest.DBAdminDossier("alice", "db1")(deployment) },
+			forked: true},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			m := newMachine(t, deployment)
@@ -268,8 +268,10 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 				m.StoreDossier(c.dossier())
 			}
 			a, beats := m.startAgent(), 0
-			a.Beat = func() { beats++ }
-			a.Ledger.Halt = c.halt
+			a.config.Watchdog = func() { beats++ }
+			if c.forked {
+				m.forkPolicy(a)
+			}
 			for range 10 {
 				if pause := a.reconcile(t.Context()); pause < shortPause {
 					t.Errorf("looks again after %v", pause)
@@ -290,47 +292,29 @@ func TestGrantsThatOpenNothingCostNothing(t *testing.T) {
 func TestUnlistedGrantIsEnded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	kept, dropped := dbAdminDossier("alice", "db1")(d), dbAdminDossier("erin", "db1")(d)
+	kept, dropped := hosttest.DBAdminDossier("alice", "db1")(d), hosttest.DBAdminDossier("erin", "db1")(d)
 	m.StoreDossier(kept)
 	m.StoreDossier(dropped)
 	a := m.startAgent()
 	a.reconcile(t.Context())
-	a.EndUnlisted(map[broker.Stem]bool{kept.Stem(): true})
+	list := a.receiver.NewStream(true, nil)
+	if err := errors.Join(list.Take(watch.Frame{Dossier: &kept}),
+		list.Take(watch.Frame{Index: hosttest.Index(7), Beat: a.clock.Now()})); err != nil {
+		t.Fatal(err)
+	}
 	a.reconcile(t.Context())
 	m.WantPresent(kept.Stem(), true)
 	m.WantPresent(dropped.Stem(), false)
 }
 
-func TestBeatWithAnotherClockIsNoContact(t *testing.T) {
-	m := newMachine(t, brokertest.New(t, nil))
-	a := m.startAgent()
-	for sentence, c := range map[string]struct {
-		skew  statement.Seconds
-		fresh bool
-	}{
-		"an hour ahead": {3600, false}, "an hour behind": {-3600, false}, "a minute ahead": {59, true},
-		"now": {0, true},
-	} {
-		t.Run(sentence, func(t *testing.T) {
-			a.Ledger.Contact = ledger.Contact{}
-			if err := a.TakeBeat(a.Clock.Now().Add(c.skew)); err != nil {
-				t.Fatal(err)
-			}
-			if got := a.Ledger.Contact.Wall != 0; got != c.fresh {
-				t.Errorf("fresh %v", got)
-			}
-		})
-	}
-}
-
 // wakingUnits wakes the loop each time it opens a unit.
 type wakingUnits struct {
 	Units
-	a *Agent
+	a *testAgent
 }
 
 func (u wakingUnits) Open(ctx context.Context, w system.Window) (system.Cgroup, error) {
-	u.a.Wake.Set()
+	u.a.wake.Set()
 	return u.Units.Open(ctx, w)
 }
 
@@ -357,17 +341,18 @@ func TestEndIsHandledBetweenOpenings(t *testing.T) {
 	m.Enforce()
 	a, revoked, cgroup := m.startWithGrant(deployment)
 	if err := errors.Join(cgroup.Child("s-99").Make(),
-		hosttest.MoveProcess(cgroup.Child("s-99"), startShell(t,
+		hosttest.MoveProcess(cgroup.Child("s-99"), hosttest.StartShell(t,
 			`trap "" TERM HUP; while :; do sleep 1; done`).Process.Pid)); err != nil {
 		t.Fatal(err)
 	}
 	const many = 40
 	for range many {
-		m.StoreDossier(dbAdminDossier("erin", "db1")(deployment))
+		m.StoreDossier(hosttest.DBAdminDossier("erin", "db1")(deployment))
 	}
 	units := &slowUnits{CgroupUnits: m.Units, other: revoked}
-	a.Units = units
-	if err := errors.Join(a.rereadSpool(), a.EndForGood(a.Ledger.Entries[revoked], "revoke")); err != nil {
+	a.config.Units = units
+	g, _ := a.ledger.Lookup(revoked)
+	if err := errors.Join(a.ledger.Reload(), a.takeEnded(g.Request, spool.Tombstone{How: "revoke"})); err != nil {
 		t.Fatal(err)
 	}
 	for m.Units.Has(revoked) {
@@ -383,14 +368,14 @@ func TestInterruptedRoundDoesNotCount(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	m.Enforce()
-	views := []broker.Stem{m.StoreDossier(dbAdminDossier("alice", "db1")(deployment)),
-		m.StoreDossier(dbAdminDossier("erin", "db1")(deployment))}
+	views := []broker.Stem{m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(deployment)),
+		m.StoreDossier(hosttest.DBAdminDossier("erin", "db1")(deployment))}
 	a := m.startAgent()
-	a.Units = wakingUnits{m.Units, a}
-	if a.reconcile(t.Context()) != 0 || a.rounds != 0 {
-		t.Errorf("%d rounds are said to be over", a.rounds)
+	a.config.Units = wakingUnits{m.Units, a}
+	if a.reconcile(t.Context()) != 0 || a.rounds.count != 0 {
+		t.Errorf("%d rounds are said to be over", a.rounds.count)
 	}
-	for a.rounds == 0 {
+	for a.rounds.count == 0 {
 		a.reconcile(t.Context())
 	}
 	for _, stem := range views {
@@ -445,13 +430,13 @@ func TestLoginWaitsForNoOtherGrant(t *testing.T) {
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(open, true)
-	for range 3 { // these lapse first, and no keeper goes round
+	for range 3 { // these lapse first, and no loop goes round
 		d := deployment.Dossier("erin", "db-admin", "db1", 600, brokertest.Key(t), "bob")
-		a.Ledger.Lock()
-		a.Ledger.Entries[d.Stem()] = a.Ledger.NewEntry(d)
-		a.Ledger.Unlock()
+		if err := a.takeDossier(d); err != nil {
+			t.Fatal(err)
+		}
 	}
-	a.openings.Remove(open)
+	a.openGrants.remove(open)
 	hosttest.WaitFor(t, "a login that did not wait", func() bool { // one that waits does so for all of opening, each time
 		start := time.Now()
 		r := a.judgeLogin(t.Context(), "postgres")

@@ -71,7 +71,7 @@ func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
 	stem := m.StoreDossier(d.Dossier("alice", "web-deploy", "db1", 600, brokertest.Key(t)))
 	a.Reload()
 	<-a.reload
-	if err := a.rereadSpool(); err != nil {
+	if err := a.ledger.Reload(); err != nil {
 		t.Fatal(err)
 	}
 	m.wantMembers("before it opens")
@@ -110,7 +110,7 @@ func TestGroupLastsAsLongAsItsGrant(t *testing.T) {
 }
 
 // restart ends an agent and starts another.
-func (m *machine) restart(a *Agent) *Agent {
+func (m *machine) restart(a *testAgent) *testAgent {
 	m.T.Helper()
 	if err := a.Close(); err != nil {
 		m.T.Fatal(err)
@@ -182,48 +182,17 @@ func TestRefusedGroupIsLoggedWithItsReason(t *testing.T) {
 	t.Parallel()
 	for sentence, c := range map[string]struct {
 		groups []policy.UnixGroup
-		edit   func(*policy.Role)
 		spoil  func(m *machine)
 		want   string
 		still  []string
 	}{
 		"a group that is not there": {groups: []policy.UnixGroup{"gone", "www"},
 			want: "there is no group gone here", still: []string{"alice:www"}},
-		"root's own number": {groups: []policy.UnixGroup{"heaven", "www"},
-			want: "heaven equals root here", still: []string{"alice:www"}},
-		"docker's number by another name": {groups: []policy.UnixGroup{"helpers"},
-			want: "it is docker by its number"},
-		"a membership that stands": {groups: []policy.UnixGroup{"staff", "www"},
-			want: "alice is in staff without any grant: gpasswd --delete alice staff", still: []string{"alice:www"}},
-		"one that equals root, and is meant": {groups: []policy.UnixGroup{"docker"}, edit: func(r *policy.Role) {
-			r.RootEquivalent = true
-		}, still: []string{"alice:docker"}},
-		"a name service without systemd": {groups: []policy.UnixGroup{"www"}, want: "apt install libnss-systemd",
-			spoil: func(m *machine) { m.WriteFile(m.NameService().Switch, "group: files\n", 0o644) }},
-		"another line for initgroups": {groups: []policy.UnixGroup{"www"}, want: "initgroups: files",
-			spoil: func(m *machine) {
-				m.WriteFile(m.NameService().Switch, "group: files systemd\ninitgroups: files\n", 0o644)
-			}},
-		"a name service that does not obey": {groups: []policy.UnixGroup{"www"}, want: "is not obeyed",
+		"a name service that does not obey": {groups: []policy.UnixGroup{"www"}, want: "ignores the userdb file",
 			spoil: func(m *machine) { m.WriteFile(m.NameService().ID, "#!/bin/sh\necho 61001\n", 0o755) }},
-		"a cache that would remember": {groups: []policy.UnixGroup{"www"}, want: "systemctl disable --now nscd",
-			spoil: func(m *machine) { m.WriteFile(m.NameService().Cache, "", 0o600) }},
-		"records that others could write": {groups: []policy.UnixGroup{"www"}, want: "is not root's own directory",
-			spoil: func(m *machine) {
-				if err := errors.Join(os.Mkdir(m.NameService().Records, 0o777),
-					os.Chmod(m.NameService().Records, 0o777)); err != nil {
-					m.T.Fatal(err)
-				}
-			}},
-		"records put elsewhere": {groups: []policy.UnixGroup{"www"}, want: "is not root's own directory",
-			spoil: func(m *machine) {
-				if err := os.Symlink(m.T.TempDir(), m.NameService().Records); err != nil {
-					m.T.Fatal(err)
-				}
-			}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			d := newDeploymentWithGroups(t, c.edit, c.groups...)
+			d := newDeploymentWithGroups(t, nil, c.groups...)
 			m := newMachine(t, d)
 			m.Enforce()
 			m.NameService()

@@ -35,7 +35,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 			script("term", `trap '' HUP; trap 'echo term >term; exit' TERM`)...),
 		"one that ignores both": newTestTerminal(t, nil, script("none", `trap '' HUP TERM`)...),
 	}
-	daemon := startShell(t, strings.Join(script("daemon",
+	daemon := hosttest.StartShell(t, strings.Join(script("daemon",
 		`trap 'echo hup >daemon' HUP; trap 'echo term >>daemon; exit' TERM`)[2:], ""))
 	for _, name := range []string{"hup", "term", "none", "daemon"} {
 		hosttest.WaitFor(t, name, func() bool { _, err := os.Stat(filepath.Join(dir, name+".ready")); return err == nil })
@@ -49,7 +49,7 @@ func TestRevokedSessionsAreWarnedThenKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.m.Clock.Stop()
-	if err := x.TakeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "no more starts", func() bool {
@@ -129,11 +129,11 @@ func TestOnlyEndingSessionsAreSignalled(t *testing.T) {
 	cgroup, _ := x.cgroupOf(goesOn.Stem())
 	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
 	s.startReading()
-	if err := x.TakeEnded(ended.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(ended.Request.Hash(), spool.Tombstone{How: "return", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(ended.Stem(), false)
-	if err := s.device(t).Write("still here"); err != nil {
+	if err := s.device(t).write("still here"); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "her terminal", func() bool { return strings.Contains(s.output(), "still here") })
@@ -160,14 +160,14 @@ func TestTerminationsRunSideBySide(t *testing.T) {
 		if !exists {
 			t.Fatal(m.Log)
 		}
-		if err := hosttest.MoveProcess(cgroup.Child("s-99"), startShell(t,
+		if err := hosttest.MoveProcess(cgroup.Child("s-99"), hosttest.StartShell(t,
 			`trap '' TERM HUP; while :; do sleep 600; done`).Process.Pid); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m.Clock.Stop()
 	for _, d := range all {
-		if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+		if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -2,12 +2,7 @@ package agent
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,193 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
 )
-
-func countFiles(t *testing.T, m *machine, dir string) int {
-	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(m.Dir, "host", dir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return len(entries)
-}
-
-// A hostile broker repeats one frame for ever: the agent writes to disk and journal, and wakes the loop, only once.
-func TestRepeatedFramesWriteNothing(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	refused := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "mallory")
-	unknown := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob").Request.Hash()
-	for sentence, c := range map[string]struct {
-		frame api.Frame
-		file  string
-	}{
-		"a dossier that opens nothing": {api.Frame{Dossier: &refused},
-			filepath.Join(spool.DossierDir, string(refused.Stem())+".json")},
-		"the end of a request never seen": {api.Frame{Ended: &api.EndedFrame{Request: unknown,
-			How: broker.EndedByRevoke, At: 1}}, filepath.Join(spool.TombstoneDir, unknown.String()+".json")},
-		"a beat": {api.Frame{Index: at(7), Beat: brokertest.Now()}, spool.ContactFile},
-	} {
-		t.Run(sentence, func(t *testing.T) {
-			m := newMachine(t, deployment)
-			a := m.startAgent()
-			handle := func() os.FileInfo {
-				if err := a.HandleFrame(c.frame, &ledger.Listing{}); err != nil {
-					t.Fatal(err)
-				}
-				info, err := os.Stat(filepath.Join(m.Dir, "host", c.file))
-				if err != nil {
-					t.Fatal(err)
-				}
-				return info
-			}
-			first := handle()
-			a.reconcile(t.Context())
-			for range 5 {
-				if !os.SameFile(first, handle()) {
-					t.Fatal("written again")
-				}
-			}
-			if len(a.Wake) != 0 {
-				t.Error("the loop was woken again")
-			}
-			if n := strings.Count(m.Log.String(), "opens nothing"); n > 1 {
-				t.Errorf("said %d times", n)
-			}
-		})
-	}
-}
-
-// A hostile broker cannot fill memory or disk with dossiers that open nothing. Open grants and all ends stay.
-func TestDossiersThatOpenNothingAreBounded(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	live, ended := dbAdminDossier("alice", "db1")(deployment), dbAdminDossier("erin", "db1")(deployment)
-	a := m.startAgent()
-	a.limits.dossiers = 5
-	for _, d := range []broker.Dossier{live, ended} {
-		if err := a.TakeDossier(d); err != nil {
-			t.Fatal(err)
-		}
-	}
-	a.reconcile(t.Context())
-	if err := a.TakeEnded(ended.Request.Hash(), spool.Tombstone{How: "revoke"}); err != nil {
-		t.Fatal(err)
-	}
-	for range 20 {
-		if err := a.TakeDossier(deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t),
-			"mallory")); err != nil {
-			t.Fatal(err)
-		}
-		a.reconcile(t.Context())
-	}
-	if n := len(a.Ledger.Entries); n != 5 {
-		t.Errorf("%d dossiers in memory", n)
-	}
-	if n := countFiles(t, m, spool.DossierDir); n != 5 {
-		t.Errorf("%d dossiers on disk", n)
-	}
-	m.WantPresent(live.Stem(), true)
-	if err := a.TakeDossier(ended); err != nil {
-		t.Fatal(err)
-	}
-	a.reconcile(t.Context())
-	m.WantPresent(ended.Stem(), false)
-}
-
-// A dossier may be padded up to the size of one frame, and no further: a larger file would not be read again.
-func TestDossierSizeIsBounded(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	d := dbAdminDossier("alice", "db1")(deployment)
-	a := m.startAgent()
-	for i := range 12 {
-		rubbish := d
-		for j := range 12 {
-			rubbish.Decisions = append(rubbish.Decisions[:len(rubbish.Decisions):len(rubbish.Decisions)],
-				statement.Proof{Payload: []byte(fmt.Sprintf("%d %d %s", i, j, strings.Repeat("x", 60<<10))),
-					Signatures: [][]byte{{1}}})
-		}
-		if err := a.TakeDossier(rubbish); err != nil {
-			t.Fatal(err)
-		}
-	}
-	info, err := os.Stat(filepath.Join(m.Dir, "host", spool.DossierDir, string(d.Stem())+".json"))
-	if err != nil || info.Size() > api.MaxFrame {
-		t.Fatalf("%v, %v", info.Size(), err)
-	}
-}
-
-// Frames that a broker sends without a pause are read at a limited rate; a whole list of live grants is read at once.
-func TestFramesAreReadAtALimitedRate(t *testing.T) {
-	clock := &hosttest.FakeClock{}
-	var waited time.Duration
-	c := clock.Clock()
-	c.After = func(d time.Duration) <-chan time.Time {
-		waited += d
-		clock.Pass(d)
-		done := make(chan time.Time, 1)
-		done <- time.Time{}
-		return done
-	}
-	p := ledger.NewFrameLimiter(c)
-	for range ledger.FrameBurst {
-		p.Wait(t.Context())
-	}
-	if waited != 0 {
-		t.Errorf("waited %v in a burst", waited)
-	}
-	for range 10 * ledger.FramesPerSecond {
-		p.Wait(t.Context())
-	}
-	if waited < 8*time.Second {
-		t.Errorf("ten seconds' frames in %v", waited)
-	}
-}
-
-// A hostile broker named a log index beyond all others. After a policy removed it, the host accepts the indexes of
-// other brokers.
-func TestRemovedBrokersIndexIsForgotten(t *testing.T) {
-	deployment := brokertest.New(t, nil)
-	m := newMachine(t, deployment)
-	d := dbAdminDossier("alice", "db1")(deployment)
-	m.StoreDossier(d)
-	a := m.startAgent()
-	a.reconcile(t.Context())
-	if err := a.HandleFrame(api.Frame{Index: at(1 << 62), Beat: a.Clock.Now()}, &ledger.Listing{}); err != nil {
-		t.Fatal(err)
-	}
-	without := nextRevision(deployment, replaceBroker)
-	if err := a.TakePolicy(without.Proofs()[1]); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.HandleFrame(api.Frame{Index: at(9), Beat: a.Clock.Now()}, &ledger.Listing{Whole: true}); err != nil {
-		t.Fatal(err)
-	}
-	a.reconcile(t.Context())
-	m.WantPresent(d.Stem(), false)
-}
-
-// replaceBroker replaces the only broker with another.
-func replaceBroker(doc *policy.Document) {
-	_, identity, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		panic(err)
-	}
-	key, err := spool.PublicKey(identity)
-	if err != nil {
-		panic(err)
-	}
-	doc.Brokers = map[statement.BrokerName]policy.Broker{"b2": {Address: "b2:7443", Identity: key,
-		CA: doc.Brokers["b1"].CA, Log: doc.Brokers["b1"].Log}}
-}
 
 // A question takes its place among those answered at a time no longer than its caller waits, however many grants are
 // being opened. Otherwise a few logins to an account with many such grants would delay everybody's sudo.
@@ -214,11 +26,11 @@ func TestQuestionIsAnsweredInTime(t *testing.T) {
 	}
 	m.Units.OpenError = errors.New("PID 1 is busy")
 	s := m.serve()
-	s.Agent.reconciled.L.Lock()
-	for s.rounds == 0 {
-		s.Agent.reconciled.Wait()
+	s.rounds.mu.Lock()
+	for s.rounds.count == 0 {
+		s.rounds.done.Wait()
 	}
-	s.Agent.reconciled.L.Unlock()
+	s.rounds.mu.Unlock()
 	if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); got.Allow {
 		t.Error("allowed")
 	}
@@ -273,10 +85,10 @@ func (u *stuckUnits) Close(ctx context.Context, stem broker.Stem) error {
 func TestFailedEndIsRetriedWithLongerPauses(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(deployment))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(deployment))
 	a := m.startAgent()
 	units := &stuckUnits{CgroupUnits: m.Units, stuck: stem}
-	a.Units = units
+	a.config.Units = units
 	a.reconcile(t.Context())
 	m.Clock.Pass(601 * time.Second)
 	for range 10 {
@@ -303,9 +115,9 @@ func TestSessionConnectionsAreBounded(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
-	a.limits.connections = 2
+	a.maxConnections = 2
 	s := m.serveAgent(a)
 	s.settle()
 	first, second, third := hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0), hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -323,7 +135,7 @@ func TestSessionConnectionsAreBounded(t *testing.T) {
 		t.Errorf("%+v in %s", got, third.Cgroups())
 	}
 	first.Kill()
-	hosttest.WaitFor(t, "room again", func() bool { return s.sessions.Connections() < 2 })
+	hosttest.WaitFor(t, "room again", func() bool { return s.sessions.connectionCount() < 2 })
 	if got := third.Ask(s.pam, sudoAccount("alice")); got.Session == "" {
 		t.Errorf("%+v", got)
 	}

@@ -8,18 +8,20 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"pim-ssh/pam/clock"
 )
 
 // Listener accepts connections on a Unix socket and answers each in a goroutine of its own.
 type Listener struct {
-	MaxAtOnce int            // connections that are answered at a time; more wait in the kernel
-	Sessions  sync.WaitGroup // what continues after an answer; Serve waits for it
-	Log       *slog.Logger
+	MaxAtOnce int // connections that are answered at a time; more wait in the kernel
 
-	socket *net.UnixListener
-	clock  clock.Clock
-	shares shares
+	sessions sync.WaitGroup // what continues after an answer; Serve waits for it
+	log      *slog.Logger
+	socket   *net.UnixListener
+	clock    clock.Clock
+	shares   shares
 }
 
 const (
@@ -32,7 +34,7 @@ const (
 // NewListener takes ownership of a socket: Serve closes it.
 func NewListener(l *net.UnixListener, c clock.Clock, log *slog.Logger) *Listener {
 	l.SetUnlinkOnClose(false)
-	return &Listener{MaxAtOnce: maxAtOnce, Log: log, socket: l, clock: c,
+	return &Listener{MaxAtOnce: maxAtOnce, log: log, socket: l, clock: c,
 		shares: shares{all: make(chan struct{}, accountsAtOnce), by: map[uint32]*share{}}}
 }
 
@@ -57,7 +59,7 @@ func (l *Listener) Serve(ctx context.Context, answer func(*Conn)) error {
 		})
 	}
 	answering.Wait()
-	l.Sessions.Wait()
+	l.sessions.Wait()
 	if err := l.socket.Close(); !errors.Is(err, net.ErrClosed) {
 		return err
 	}
@@ -81,7 +83,7 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 			return nil
 		}
 		if !logged {
-			l.Log.Error("no connection accepted, trying again", "error", err)
+			l.log.Error("cannot accept a connection; trying again", "error", err)
 			logged = true
 		}
 		select {
@@ -89,5 +91,126 @@ func (l *Listener) accept(ctx context.Context) *Conn {
 			return nil
 		case <-l.clock.After(retryPause):
 		}
+	}
+}
+
+// exchangeTime is how long one question and its answer may take: the C side gives up after 0.8 s.
+const exchangeTime = 700 * time.Millisecond
+
+// Conn is an accepted connection, for one question and its answer.
+type Conn struct {
+	*net.UnixConn
+	FD       int // for system calls that package net does not offer
+	deadline time.Time
+	detached bool
+	listener *Listener
+	release  func() // gives up its place among those that are answered at once
+}
+
+func newConn(socket *net.UnixConn) (*Conn, error) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{UnixConn: socket, deadline: time.Now().Add(exchangeTime)}
+	return c, errors.Join(raw.Control(func(fd uintptr) { c.FD = int(fd) }), c.SetDeadline(c.deadline))
+}
+
+// extend gives the question more time.
+func (c *Conn) extend(by time.Duration) error {
+	c.deadline = c.deadline.Add(by)
+	return c.SetDeadline(c.deadline)
+}
+
+// detach returns the connection without a deadline, and makes Close of c leave it open. The caller has to close the
+// returned one.
+func (c *Conn) detach() *Conn {
+	kept := *c
+	c.detached = true
+	_ = kept.SetDeadline(time.Time{}) // fails only for a closed connection, and the next read reports that
+	return &kept
+}
+
+// isClosed reports whether the other end has closed the connection. Everything that it wrote can be read by then.
+func (c *Conn) isClosed() bool {
+	n, err := unix.Poll([]unix.PollFd{{Fd: int32(c.FD), Events: unix.POLLRDHUP}}, 0)
+	return err == nil && n == 1
+}
+
+// Close closes the connection, unless detach was called.
+func (c *Conn) Close() error {
+	if c.detached {
+		return nil
+	}
+	return c.UnixConn.Close()
+}
+
+// Any account can make setuid sudo connect and then stop it. So the questions of accounts have places of their own,
+// apart from those of sshd and root, and one account gets a quarter of them.
+const (
+	accountsAtOnce = 64
+	perAccount     = 16
+	// shareWait is how long a question waits for its place: by then the PAM module has given up.
+	shareWait = 1600 * time.Millisecond
+)
+
+// shares are the places of accounts.
+type shares struct {
+	all chan struct{}
+
+	mu sync.Mutex // guards by
+	by map[uint32]*share
+}
+
+type share struct {
+	places  chan struct{}
+	callers int // that have a place or wait for one
+}
+
+// moveToShare gives up the connection's place among those that the listener answers at once, and waits for one of an
+// account's. The time for the question begins again if it had to wait.
+func (c *Conn) moveToShare(uid uint32) error {
+	c.release()
+	s := &c.listener.shares
+	own := s.join(uid)
+	c.release = func() { s.leave(uid) }
+	var limit <-chan time.Time // made only when needed: a timer wakes another thread
+	for _, places := range []chan struct{}{own, s.all} {
+		select {
+		case places <- struct{}{}:
+		default:
+			if limit == nil {
+				limit = c.listener.clock.After(shareWait)
+			}
+			select {
+			case places <- struct{}{}:
+			case <-limit:
+				return errors.New("too many sudo processes are asking at once")
+			}
+		}
+		before := c.release
+		c.release = func() { <-places; before() }
+	}
+	if limit == nil {
+		return nil
+	}
+	return c.extend(exchangeTime - time.Until(c.deadline))
+}
+
+func (s *shares) join(uid uint32) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.by[uid] == nil {
+		s.by[uid] = &share{places: make(chan struct{}, perAccount)}
+	}
+	s.by[uid].callers++
+	return s.by[uid].places
+}
+
+func (s *shares) leave(uid uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.by[uid].callers--; s.by[uid].callers == 0 {
+		delete(s.by, uid)
 	}
 }

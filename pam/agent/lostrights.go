@@ -14,8 +14,6 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/system"
 )
 
@@ -28,8 +26,8 @@ import (
 type lostRights struct {
 	checked     statement.PolicyRef // the revision that what runs was checked against; zero: none is known
 	sessions    map[uint64]bool     // by number
-	termination ledger.Termination
-	nextLook    time.Duration // boottime of the next step
+	termination termination
+	nextStepAt  time.Duration // boottime of the next step
 	failedKills int           // kills that failed, in a row
 }
 
@@ -40,31 +38,31 @@ const checkedFile = "held.json"
 // readCheckedRevision reads checkedFile. Without the file nothing that runs is older than the present revision, or an
 // agent that wrote no such file started it.
 func (a *Agent) readCheckedRevision() (checked statement.PolicyRef) {
-	data, err := os.ReadFile(filepath.Join(a.RunDir, checkedFile))
+	data, err := os.ReadFile(filepath.Join(a.config.RunDir, checkedFile))
 	if err == nil {
 		err = statement.DecodeStrict(data, &checked)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		a.Log.Error("which policy revision let in what runs is not known", "error", err)
+		a.log.Error("cannot read under which policy revision the running sessions began; they are not checked against later revisions", "error", err)
 		return statement.PolicyRef{}
 	}
 	return checked
 }
 
 func (a *Agent) writeCheckedRevision() {
-	data, err := json.Marshal(a.lostRights.checked)
+	data, err := json.Marshal(a.loop.lostRights.checked)
 	if err == nil {
-		err = atomicfile.WriteNoSync(filepath.Join(a.RunDir, checkedFile), data)
+		err = atomicfile.WriteNoSync(filepath.Join(a.config.RunDir, checkedFile), data)
 	}
 	if err != nil {
-		a.Log.Error("what runs is held to the policy once more after a restart", "error", err)
+		a.log.Error("cannot save which policy revision the sessions were checked against; a restart checks them again", "error", err)
 	}
 }
 
 // checkNewRevision finds the sessions that must end when the policy revision is new. It costs nothing otherwise.
 func (a *Agent) checkNewRevision() {
-	n := &a.lostRights
-	chain := a.Ledger.Facts().Chain
+	n := &a.loop.lostRights
+	chain := a.ledger.Chain()
 	if n.checked == chain.Ref() {
 		return
 	}
@@ -81,37 +79,37 @@ func (a *Agent) checkNewRevision() {
 // looks at what runs: so nothing can start by the old rules after that look.
 func (a *Agent) withdrawRights(before, now *policy.Document) {
 	roles := map[broker.Stem]statement.RoleName{}
-	a.Ledger.RLock()
-	for stem, e := range a.Ledger.Entries {
-		roles[stem] = e.Grant.Role
+	for _, stem := range a.ledger.Stems() {
+		g, _ := a.ledger.Lookup(stem)
+		roles[stem] = g.Role
 	}
-	a.Ledger.RUnlock()
 	narrower := map[statement.RoleName]bool{}
 	for name, role := range before.Roles {
 		narrower[name] = len(missing(rights(role), rights(now.Roles[name]))) > 0
 	}
-	a.Ledger.Each(func(stem broker.Stem, e *ledger.Entry) {
-		if !e.Present || !narrower[roles[stem]] {
-			return
+	for _, stem := range a.windows.onMachine() {
+		if !narrower[roles[stem]] {
+			continue
 		}
-		e.TimersFor = 0
-		if err := a.stopStarts(stem, e); err != nil {
-			a.Log.Error("sudo rules that policy gives no more stand until the grant opens anew", "grant", stem.Grant(),
-				"error", err)
+		w := a.windows.of(stem)
+		w.timersFor = 0
+		if err := a.stopStarts(w); err != nil {
+			a.log.Error("cannot remove sudo rules that a policy change took away; they stay until the grant opens again",
+				"grant", stem.Grant(), "error", err)
 		}
-	})
-	for _, s := range a.sessions.Filter(func(s sessions.Session) bool {
+	}
+	for _, s := range a.sessions.filter(func(s system.Session) bool {
 		var had, has []policy.Role
 		for _, stem := range s.Grants {
 			had, has = append(had, before.Roles[roles[stem]]), append(has, now.Roles[roles[stem]])
 		}
 		return losesRight(s, had, has)
 	}) {
-		if a.lostRights.sessions == nil {
-			a.lostRights.sessions = map[uint64]bool{}
+		if a.loop.lostRights.sessions == nil {
+			a.loop.lostRights.sessions = map[uint64]bool{}
 		}
-		a.lostRights.sessions[s.N] = true
-		a.Log.Warn("session ends: policy took away what may have let it in", "session", s.Name(), "grant",
+		a.loop.lostRights.sessions[s.N] = true
+		a.log.Warn("ending a session: a policy change removed an account or sudo rule that it may use", "session", s.Name(), "grant",
 			s.Stem.Grant(), "account", s.Account, "revision", now.Revision)
 	}
 }
@@ -155,7 +153,7 @@ func missing(had, has []right) []right {
 
 // losesRight reports whether something that may have let a session in is gone, comparing what the roles of its grants
 // gave with what they give now.
-func losesRight(s sessions.Session, before, now []policy.Role) bool {
+func losesRight(s system.Session, before, now []policy.Role) bool {
 	return slices.ContainsFunc(missing(rights(before...), rights(now...)), func(r right) bool {
 		if s.Caller == "" {
 			return r == right{as: s.Account}
@@ -167,51 +165,39 @@ func losesRight(s sessions.Session, before, now []policy.Role) bool {
 // endSessionsWithoutRights takes the next step to end the sessions whose rights a revision took, and returns how long
 // until the step after it.
 func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
-	n := &a.lostRights
+	n := &a.loop.lostRights
 	if len(n.sessions) == 0 {
 		return longPause
 	}
-	now := a.Clock.Boot()
-	if wait := n.nextLook - now; wait > 0 {
+	now := a.clock.Boot()
+	if wait := n.nextStepAt - now; wait > 0 {
 		return wait
 	}
 	cgroups := map[string]system.Cgroup{}
-	for _, s := range a.sessions.Filter(func(s sessions.Session) bool { return n.sessions[s.N] }) {
+	for _, s := range a.sessions.filter(func(s system.Session) bool { return n.sessions[s.N] }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
 			cgroups[s.Name()] = cgroup.Child(s.Name())
 		}
 	}
-	if n.termination.Kill == 0 {
-		n.termination.Kill = now + grace
+	if n.termination.killAt == 0 {
+		n.termination.killAt = now + grace
 	}
-	if left := a.terminateCgroups(cgroups, &n.termination, n.termination.Kill-now,
-		"this session ends now: policy gives no more what it runs by"); left > 0 {
-		n.nextLook = now + left
+	if left := a.terminate(cgroups, &n.termination, n.termination.killAt-now,
+		"this session ends now: a policy change removed this access"); left > 0 {
+		n.nextStepAt = now + left
 		return left
 	}
 	if err := killAll(ctx, cgroups); err != nil {
 		n.failedKills++
-		wait := min(longPause, shortPause<<min(n.failedKills, 5))
-		n.nextLook = now + wait
-		a.Log.Error("what policy gives no more still runs, trying again", "error", err)
+		wait := backoff(n.failedKills)
+		n.nextStepAt = now + wait
+		a.log.Error("cannot kill the sessions whose access a policy change removed; trying again", "error", err)
 		return wait
 	}
-	a.Log.Info("what policy gives no more ended", "revision", n.checked.Revision, "sessions",
-		len(n.termination.Sessions),
-		"processes", len(n.termination.Processes))
-	a.lostRights = lostRights{checked: n.checked}
+	a.log.Info("ended the sessions whose access a policy change removed", "revision", n.checked.Revision, "sessions",
+		len(n.termination.sessions),
+		"processes", len(n.termination.processes))
+	a.loop.lostRights = lostRights{checked: n.checked}
 	a.writeCheckedRevision()
 	return longPause
-}
-
-// killAll kills every process in the cgroups. It gives up after twice the grace, so that a process that does not die
-// delays no other end for long.
-func killAll(ctx context.Context, cgroups map[string]system.Cgroup) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*grace)
-	defer cancel()
-	var errs []error
-	for _, cgroup := range cgroups {
-		errs = append(errs, cgroup.Kill(ctx))
-	}
-	return errors.Join(errs...)
 }

@@ -12,13 +12,13 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
 
 // changeDBAdmin returns the deployment's next revision, with another db-admin.
 func changeDBAdmin(d *brokertest.Deployment, edit func(*policy.Role)) policy.Chain {
-	return nextRevision(d, func(doc *policy.Document) {
+	return hosttest.NextRevision(d, func(doc *policy.Document) {
 		doc.Roles = maps.Clone(doc.Roles)
 		role := doc.Roles["db-admin"]
 		role.Sudo = slices.Clone(role.Sudo)
@@ -61,13 +61,13 @@ func TestThreatSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 					t.Fatalf("%+v", got)
 				}
 				hosttest.WaitFor(t, "all have begun", func() bool {
-					return len(x.sessions.Filter(func(s sessions.Session) bool { return !s.IsPending() })) == len(runs)
+					return len(x.sessions.filter(func(s system.Session) bool { return !s.IsPending() })) == len(runs)
 				})
 				chain := changeDBAdmin(deployment, c.edit)
 				if dead {
 					x.restart(func() { x.must(m.Spool().PutPolicy(chain)) })
 				} else {
-					x.must(x.TakePolicy(chain.Proofs()[1]))
+					x.must(x.takePolicy(chain.Proofs()[1]))
 				}
 				hosttest.WaitFor(t, "what runs is held to the revision", func() bool {
 					return x.readCheckedRevision() == chain.Ref()
@@ -89,7 +89,7 @@ func TestThreatExtendedSessionsEndWhenARevisionTakesTheirRights(t *testing.T) {
 	x.takeDossiers(second)
 	x.passSeconds(700)
 	x.wantAlive(x.runs, true)
-	x.must(x.TakePolicy(changeDBAdmin(x.deployment, func(r *policy.Role) { r.Sudo = r.Sudo[1:] }).Proofs()[1]))
+	x.must(x.takePolicy(changeDBAdmin(x.deployment, func(r *policy.Role) { r.Sudo = r.Sudo[1:] }).Proofs()[1]))
 	x.wantAlive(x.runs, false)
 	x.waitPresent(second, true)
 }
@@ -99,10 +99,10 @@ func TestSessionLosesItsRights(t *testing.T) {
 	role := func(as statement.Account, commands ...policy.Command) policy.Role {
 		return policy.Role{Accounts: []statement.Account{as}, Sudo: []policy.SudoRule{{As: as, Commands: commands}}}
 	}
-	login, sudo, waits := sessions.Session{Account: "postgres"}, sessions.Session{Caller: "alice", Account: "postgres"},
-		sessions.Session{Caller: "alice"}
+	login, sudo, waits := system.Session{Account: "postgres"}, system.Session{Caller: "alice", Account: "postgres"},
+		system.Session{Caller: "alice"}
 	for sentence, c := range map[string]struct {
-		s           sessions.Session
+		s           system.Session
 		before, now []policy.Role
 		gone        bool
 	}{
@@ -127,7 +127,7 @@ func TestSessionLosesItsRights(t *testing.T) {
 			[]policy.Role{role("postgres")}, false},
 		"a login as an account no more": {login, []policy.Role{role("postgres", psql)},
 			[]policy.Role{role("root", psql)}, true},
-		"a login to an account of one's own": {sessions.Session{Account: "alice"},
+		"a login to an account of one's own": {system.Session{Account: "alice"},
 			[]policy.Role{role("postgres", psql)}, []policy.Role{role("root", psql)}, false},
 	} {
 		if got := losesRight(c.s, c.before, c.now); got != c.gone {

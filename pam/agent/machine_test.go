@@ -4,18 +4,26 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/uplink/uplinktest"
@@ -26,63 +34,130 @@ type machine struct {
 	*hosttest.Machine
 	visudo        string // another program in its place
 	brokerAddress string // the broker; nobody when empty
+	runDir        string // in place of Dir/run
+	limits        ledger.Limits
+	units         Units // Machine.Units, or systemd
 }
 
 func newMachine(t testing.TB, d *brokertest.Deployment) *machine {
 	t.Helper()
-	return &machine{Machine: hosttest.NewMachine(t, d)}
+	m := hosttest.NewMachine(t, d)
+	return &machine{Machine: m, units: m.Units, limits: ledger.DefaultLimits()}
 }
 
 const stemForTests = broker.Stem("abcdefghijklmnopqrstuvwx27")
 
-func (m *machine) config() Config {
-	return Config{
-		Spool: m.Spool(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
-		MachineID: HashMachineID("m1"),
-		BootID:    m.BootID, Clock: m.Clock.Clock(), Random: rand.Reader, Log: m.Log.Logger(), Units: m.Units,
-		Tools:    sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
-		Names:    m.NameService(),
-		OwnProcs: m.ownProcs(), Lookup: hosttest.LookupUID, Helper: hosttest.HelperUID,
-		Exempt: func() []statement.Account { return []statement.Account{"backup"} },
-		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), HostKeys: hosttest.ReadHostKeys, NewObserver: newReporter,
-		Uplink: uplinktest.Start(m.T),
+// testAgent is an agent with the real ledger, follower and reporter, wired as in pim-hostd.
+type testAgent struct {
+	*Agent
+	follower *follow.Follower
+	reporter *report.Reporter
+	receiver *ledger.Receiver // through which the test plays a broker
+}
+
+// newAgent recovers and returns an agent whose loop does not run: tests call reconcile.
+func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, error) {
+	m.T.Helper()
+	files, runDir := m.Spool(), cmp.Or(m.runDir, filepath.Join(m.Dir, "run"))
+	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: m.limits, Clock: clocks, Random: rand.Reader, Log: log})
+	if err != nil {
+		return nil, err
+	}
+	m.T.Cleanup(func() { _ = l.Close() })
+	a := &testAgent{}
+	if a.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: clocks, Log: log}); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	a.receiver = l.NewReceiver(a.reporter, func(statement.Restore, uint64) {})
+	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
+		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
+		Clock: clocks, Log: log})
+	a.Agent, err = New(m.T.Context(), Config{
+		Ledger: l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
+		Tools: sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
+		Clock: clocks, Log: log, RunDir: runDir, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
+		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return []statement.Account{"backup"} },
+	})
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return a, nil
+}
+
+func (m *machine) startAgent() *testAgent {
+	m.T.Helper()
+	a, err := m.newAgent(m.Clock.Clock(), m.Log.Logger())
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return a
+}
+
+// Close lets the next agent start.
+func (a *testAgent) Close() error { return a.ledger.Close() }
+
+// take gives the ledger a frame, and returns an error also if it skipped the frame.
+func (a *testAgent) take(frame watch.Frame) error {
+	before := a.ledger.Warnings()
+	err := a.send(frame)
+	for _, f := range a.ledger.Warnings() {
+		if f.ID == finding.FrameSkipped && !slices.Contains(before, f) {
+			return errors.New(f.What)
+		}
+	}
+	return err
+}
+
+func (a *testAgent) send(frame watch.Frame) error {
+	return a.receiver.NewStream(false, nil).Take(frame)
+}
+
+func (a *testAgent) takeDossier(d broker.Dossier) error { return a.take(watch.Frame{Dossier: &d}) }
+func (a *testAgent) takePolicy(p statement.Proof) error { return a.take(watch.Frame{Policy: &p}) }
+func (a *testAgent) takeBeat(at statement.Time) error   { return a.take(watch.Frame{Beat: at}) }
+
+func (a *testAgent) takeEnded(request statement.Hash, t spool.Tombstone) error {
+	return a.take(watch.Frame{Ended: &watch.EndedFrame{Request: request, How: broker.EndedHow(t.How), At: t.At}})
+}
+
+// forkPolicy stops all granting: it shows the agent two revisions of one number.
+func (m *machine) forkPolicy(a *testAgent) {
+	m.T.Helper()
+	for _, operator := range []statement.Person{"gwen", "bob"} {
+		next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) { doc.Operators = []statement.Person{operator} })
+		if err := a.takePolicy(next.Proofs()[1]); err != nil {
+			m.T.Fatal(err)
+		}
+	}
+	if a.Snapshot().Stopped == nil {
+		m.T.Fatal("granting goes on after a fork")
 	}
 }
 
-func newReporter(a *Agent) (Observer, error) {
-	return report.New(report.Config{Host: a, Identity: a.Identity, Spool: a.Spool, Clock: a.Clock, Log: a.Log})
-}
-
 // reportsOf returns what an agent has reported and no broker has taken.
-func (m *machine) reportsOf(a *Agent) []statement.Report {
+func (m *machine) reportsOf(a *testAgent) []statement.Report {
 	m.T.Helper()
-	a.Reports.Flush()
+	a.reporter.Flush()
 	return m.Reports()
 }
 
 func (m *machine) ownProcs() string {
 	m.T.Helper()
-	path, err := OwnProcs(m.Units.Trees)
+	trees, err := system.Hierarchies("/sys/fs/cgroup")
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	path, err := OwnProcs(trees)
 	if err != nil {
 		m.T.Fatal(err)
 	}
 	return path
 }
 
-// startAgent recovers and returns an agent whose loop does not run: tests call reconcile.
-func (m *machine) startAgent() *Agent {
-	m.T.Helper()
-	a, err := New(m.T.Context(), m.config())
-	if err != nil {
-		m.T.Fatal(err)
-	}
-	m.T.Cleanup(func() { _ = a.Close() })
-	return a
-}
-
 // onOwnDisk moves what the agent keeps to a disk of 4 MiB, which a test fills or takes away. What start returns has
 // settled there; its run directory is elsewhere, as on a host.
-func (m *machine) onOwnDisk() (disk string, start func() *Agent) {
+func (m *machine) onOwnDisk() (disk string, start func() *testAgent) {
 	m.T.Helper()
 	disk = filepath.Join(m.Dir, "disk")
 	err := errors.Join(os.Mkdir(disk, 0o700), unix.Mount("tmpfs", disk, "tmpfs", 0, "size=4m"),
@@ -92,25 +167,20 @@ func (m *machine) onOwnDisk() (disk string, start func() *Agent) {
 	}
 	m.T.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 	m.Dir = disk
-	config := m.config()
-	config.RunDir = filepath.Join(m.T.TempDir(), "run")
-	m.Units.Sudoers = filepath.Join(config.RunDir, sudoersDir)
-	return disk, func() *Agent {
+	m.runDir = filepath.Join(m.T.TempDir(), "run")
+	m.Units.Sudoers = filepath.Join(m.runDir, sudoersDir)
+	return disk, func() *testAgent {
 		m.T.Helper()
-		a, err := New(m.T.Context(), config)
-		if err != nil {
-			m.T.Fatal(err)
-		}
-		m.T.Cleanup(func() { _ = a.Close() })
+		a := m.startAgent()
 		a.reconcile(m.T.Context())
 		return a
 	}
 }
 
 // startWithGrant starts an agent with an open grant of alice's.
-func (m *machine) startWithGrant(d *brokertest.Deployment) (*Agent, broker.Stem, system.Cgroup) {
+func (m *machine) startWithGrant(d *brokertest.Deployment) (*testAgent, broker.Stem, system.Cgroup) {
 	m.T.Helper()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(m.T.Context())
 	cgroup, exists := a.cgroupOf(stem)
@@ -118,13 +188,4 @@ func (m *machine) startWithGrant(d *brokertest.Deployment) (*Agent, broker.Stem,
 		m.T.Fatal(m.Log)
 	}
 	return a, stem, cgroup
-}
-
-func encode(t testing.TB, v any) []byte {
-	t.Helper()
-	data, err := json.Marshal(v)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
 }

@@ -1,20 +1,17 @@
 package agent
 
 import (
-	"os"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/system"
 )
 
-// Observer is told what happens on this host. Nothing that it does allows a start or delays an end: only Flush and Send
-// may wait.
+// Observer is told what happens on this host. Nothing that it does allows a start or delays an end: no method waits.
 type Observer interface {
 	ledger.Reports
-	SessionOpened(sessions.Session)
-	SessionClosed(sessions.Session)
+	SessionOpened(system.Session)
+	SessionClosed(system.Session)
 	// GrantOpening is called before anything of a grant is on the machine.
 	GrantOpening(g broker.Grant, under *policy.Document)
 	GrantOpened(broker.Grant)
@@ -25,16 +22,4 @@ type Observer interface {
 	Recovered(isClosed func(broker.Stem) bool)
 	// PrivilegesChanged is called when a policy was applied to /etc.
 	PrivilegesChanged()
-}
-
-// Policy returns the policy in force.
-func (a *Agent) Policy() *policy.Document { return a.Ledger.Facts().Chain.Current() }
-
-// BrokerRules is the version of the rules by which brokers decide; 0 before the first contact.
-func (a *Agent) BrokerRules() int64 { return a.Rules.Load() }
-
-// HasWindowFile reports whether an agent opened the grant since the machine started.
-func (a *Agent) HasWindowFile(stem broker.Stem) bool {
-	_, err := os.Lstat(a.recordPath(stem))
-	return err == nil
 }

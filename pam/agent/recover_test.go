@@ -9,7 +9,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
@@ -75,19 +75,19 @@ func TestRecovery(t *testing.T) {
 			deployment := brokertest.New(t, nil)
 			m := newMachine(t, deployment)
 			m.Enforce()
-			d := dbAdminDossier("alice", "db1")(deployment)
+			d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 			stem := m.StoreDossier(d)
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			m.WantPresent(stem, true)
-			process := startShell(t, "sleep 600; true")
+			process := hosttest.StartShell(t, "sleep 600; true")
 			cgroup, _ := a.cgroupOf(stem)
-			opened, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+			opened, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 				Process: processOf(t, process.Process.Pid), Service: "sudo", Account: "root"}, cgroup)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := a.sessions.FinishStart(opened, opened.Process.Start); err != nil {
+			if err := a.sessions.finishStart(opened, opened.Process.Start); err != nil {
 				t.Fatal(err)
 			}
 			if err := a.Close(); err != nil {
@@ -101,7 +101,7 @@ func TestRecovery(t *testing.T) {
 			}
 			a.reconcile(t.Context())
 			m.WantPresent(stem, c.adopted)
-			if got := len(a.sessions.OfGrant(stem)); (got == 1) != c.adopted {
+			if got := len(a.sessions.ofGrant(stem)); (got == 1) != c.adopted {
 				t.Errorf("%d sessions", got)
 			}
 			text, _ := os.ReadFile(filepath.Join(m.Dir, "run", sudoersDir, stem.SudoersFile()))
@@ -131,7 +131,7 @@ func processOf(t *testing.T, pid int) system.Process {
 func TestRestartProlongsNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if err := a.Close(); err != nil {
@@ -150,7 +150,7 @@ func TestRestartProlongsNothing(t *testing.T) {
 func TestRecordOfAnotherBootIsIgnored(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	if err := a.Close(); err != nil {
@@ -196,7 +196,7 @@ func TestLeftoversAreRemovedBeforeTheFirstAnswer(t *testing.T) {
 func TestASecondAgentExits(t *testing.T) {
 	m := newMachine(t, brokertest.New(t, nil))
 	m.startAgent()
-	if second, err := New(t.Context(), m.config()); err == nil {
+	if second, err := m.newAgent(m.Clock.Clock(), m.Log.Logger()); err == nil {
 		t.Error("two agents", second.Close())
 	}
 }
@@ -205,11 +205,11 @@ func TestReloadKeepsEndsAndPolicy(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	s := m.serve()
-	d := dbAdminDossier("alice", "db1")(deployment)
+	d := hosttest.DBAdminDossier("alice", "db1")(deployment)
 	stem := m.StoreDossier(d)
 	s.reloadSpool()
 	m.WantPresent(stem, true)
-	if err := s.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := s.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(filepath.Join(m.Dir, "host", spool.TombstoneDir)); err != nil { // and its disk forgets

@@ -14,7 +14,7 @@ func TestStoppingAgentStillAnswers(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	a := m.startAgent()
 	looks, ending, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	s := m.serveAgent(a, func(ctx context.Context) {

@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"maps"
 	mathrand "math/rand/v2"
 	"os"
@@ -27,9 +26,8 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/sessions"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
-	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
@@ -40,7 +38,7 @@ type real struct {
 	clock *hosttest.FakeClock
 	log   *hosttest.Journal
 	dir   string
-	agent *Agent
+	agent *testAgent
 	rand  *mathrand.Rand
 
 	live map[broker.Stem]broker.Dossier // the model: what should stand, and nothing else
@@ -60,7 +58,7 @@ func TestRandomSequences(t *testing.T) {
 	r := &real{t: t, world: brokertest.New(t, nil), clock: &hosttest.FakeClock{}, log: &hosttest.Journal{}, dir: t.TempDir(),
 		rand: mathrand.New(mathrand.NewPCG(seed, 0)),
 		live: map[broker.Stem]broker.Dossier{}, runs: map[broker.Stem][]*exec.Cmd{}}
-	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), HashMachineID("m1"),
+	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -110,21 +108,10 @@ func (r *real) start() {
 		_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now)
 		return time.Duration(now.Nano())
 	}
-	own, err := OwnProcs(trees)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.agent, err = New(r.t.Context(), Config{Spool: r.spool(), RunDir: filepath.Join(r.dir, "run"),
-		EnforcingDir: filepath.Join(r.dir, "enforcing"),
-		MachineID:    HashMachineID("m1"), BootID: "boot-1", Clock: r.clock.Clock(), Random: rand.Reader,
-		Log: slog.New(slog.NewTextHandler(r.log, nil)),
-		Units: system.Systemd{Hierarchies: trees, Monotonic: monotonic, Sleep: "/usr/bin/sleep",
-			Systemctl: "/usr/bin/systemctl", Rm: "/usr/bin/rm"},
-		Tools:    sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
-		OwnProcs: own, Lookup: hosttest.LookupUID, Broker: "127.0.0.1:1", HostKeys: hosttest.ReadHostKeys, NewObserver: newReporter})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	m := &machine{Machine: &hosttest.Machine{T: r.t, Dir: r.dir, Clock: r.clock, Log: r.log, BootID: "boot-1"},
+		limits: ledger.DefaultLimits(), units: system.Systemd{Hierarchies: trees, Monotonic: monotonic,
+			Sleep: "/usr/bin/sleep", Systemctl: "/usr/bin/systemctl", Rm: "/usr/bin/rm"}}
+	r.agent = m.startAgent()
 }
 
 // step does one random thing, and returns its description.
@@ -142,7 +129,7 @@ func (r *real) step() string {
 		return r.open(true)
 	case n == 10:
 		again := r.live[stems[r.rand.IntN(len(stems))]]
-		if err := r.agent.TakeDossier(again); err != nil {
+		if err := r.agent.takeDossier(again); err != nil {
 			r.t.Fatal(err)
 		}
 		return "shown again"
@@ -168,7 +155,7 @@ func (r *real) open(ended bool) string {
 	} else {
 		r.live[d.Stem()] = d
 	}
-	if err := r.agent.TakeDossier(d); err != nil {
+	if err := r.agent.takeDossier(d); err != nil {
 		r.t.Fatal(err)
 	}
 	return map[bool]string{false: "open", true: "open what has ended"}[ended]
@@ -176,7 +163,7 @@ func (r *real) open(ended bool) string {
 
 func (r *real) end(stem broker.Stem) {
 	how := []spool.EndedHow{"revoke", "return"}[r.rand.IntN(2)]
-	if err := r.agent.TakeEnded(r.live[stem].Request.Hash(),
+	if err := r.agent.takeEnded(r.live[stem].Request.Hash(),
 		spool.Tombstone{How: how, At: brokertest.Now()}); err != nil {
 		r.t.Fatal(err)
 	}
@@ -200,10 +187,10 @@ func (r *real) run(stem broker.Stem) string {
 	if !exists {
 		r.t.Fatalf("%s does not stand", stem)
 	}
-	s, err := r.agent.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+	s, err := r.agent.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 		Process: system.Process{PID: c.Process.Pid}, Service: "sudo", Account: "postgres"}, cgroup)
 	if err == nil {
-		err = r.agent.sessions.FinishStart(s, 1)
+		err = r.agent.sessions.finishStart(s, 1)
 	}
 	if err != nil {
 		r.t.Fatal(err)
@@ -220,12 +207,12 @@ func (r *real) settle() {
 			return false
 		}
 		for stem := range r.live {
-			if e := r.agent.Ledger.Entries[stem]; e == nil || e.Opened == nil {
+			if e := r.agent.windows.find(stem); e == nil || e.open == nil {
 				return false
 			}
 		}
-		for stem, e := range r.agent.Ledger.Entries {
-			if _, lives := r.live[stem]; e.Present && !lives {
+		for _, stem := range r.agent.windows.onMachine() {
+			if _, lives := r.live[stem]; !lives {
 				return false // PID 1 did not answer in time, and is asked again
 			}
 		}
@@ -252,7 +239,7 @@ func (r *real) want() machineState {
 			r.t.Fatal(err)
 		}
 		dir := r.t.TempDir()
-		if err := r.agent.Tools.WriteRules(r.t.Context(), dir, g); err != nil {
+		if err := r.agent.config.Tools.WriteRules(r.t.Context(), dir, g); err != nil {
 			r.t.Fatal(err)
 		}
 		text, err := os.ReadFile(filepath.Join(dir, stem.SudoersFile()))

@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/system"
 )
 
@@ -19,7 +18,7 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 	a, stem, cgroup := m.startWithGrant(d)
 	for _, lives := range []bool{true, false} {
 		sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-		placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+		placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 			Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo"}, cgroup)
 		if err != nil {
 			t.Fatal(err)
@@ -27,10 +26,10 @@ func TestRunningSessionIsRecorded(t *testing.T) {
 		if !lives {
 			sudo.Kill()
 		}
-		if err := a.sessions.FinishStart(placed, 0); err != nil {
+		if err := a.sessions.finishStart(placed, 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := os.Stat(filepath.Join(a.RunDir, sessionsDir, placed.Name()+".json")); (err == nil) != lives {
+		if _, err := os.Stat(filepath.Join(a.config.RunDir, sessionsDir, placed.Name()+".json")); (err == nil) != lives {
 			t.Errorf("alive %t: its record: %v", lives, err)
 		}
 	}
@@ -42,13 +41,13 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	m := newMachine(t, deployment)
 	a, stem, before := m.startWithGrant(deployment)
-	for range 2 * sessions.MaxPrepared {
-		if err := a.sessions.Prepare(stem, before); err != nil {
+	for range 2 * maxPrepared {
+		if err := a.sessions.prepare(stem, before); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(before.SessionNames()); n != sessions.MaxPrepared {
-		t.Errorf("%d stand ready, want %d", n, sessions.MaxPrepared)
+	if n := len(before.SessionNames()); n != maxPrepared {
+		t.Errorf("%d stand ready, want %d", n, maxPrepared)
 	}
 	if err := m.Units.Close(t.Context(), stem); err != nil {
 		t.Fatal(err)
@@ -56,11 +55,11 @@ func TestThreatRecreatedUnitTakesTheNextRun(t *testing.T) {
 	if err := os.Remove(a.sudoersPath(stem)); err != nil { // its timers do
 		t.Fatal(err)
 	}
-	a.Ledger.Entries[stem].TimersFor = 0
+	a.windows.find(stem).timersFor = 0
 	a.reconcile(t.Context())
 	cgroup, _ := a.cgroupOf(stem)
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-	if _, err := a.sessions.Start(sessions.Session{Stem: stem, Process: system.Process{PID: sudo.Cmd.Process.Pid},
+	if _, err := a.sessions.start(system.Session{Stem: stem, Process: system.Process{PID: sudo.Cmd.Process.Pid},
 		Service: "sudo"}, cgroup); err != nil {
 		t.Error(err)
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"pim-ssh/broker/atomicfile"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
 )
@@ -35,7 +34,7 @@ const sudoExchange = 1500 * time.Millisecond
 type exchangeEnd struct{}
 
 // quietTime is how long this agent does nothing for a sudo run that it has just put into its unit, because any work
-// beside sudo slows it down. Messages on the connection wait there, and the session's record waits too: when an agent
+// beside sudo slows it down. Messages on the connection wait there, and the session's file waits too: when an agent
 // is killed within that time, the next agent ends the run.
 const quietTime = 25 * time.Millisecond
 
@@ -83,7 +82,7 @@ func (a *Agent) serve(ctx context.Context, s Sockets) error {
 // serveSocket answers what connects until ctx ends.
 func (a *Agent) serveSocket(ctx context.Context, l *net.UnixListener, may func(wire.Question, *system.Peer) error) error {
 	name := l.Addr().String()
-	d := NewListener(l, a.Clock, a.Log.With("socket", name))
+	d := NewListener(l, a.clock, a.log.With("socket", name))
 	return d.Serve(ctx, a.handler(ctx, d, may))
 }
 
@@ -94,23 +93,23 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 	return func(t *Conn) {
 		r, err := a.answerQuestion(ctx, t, may)
 		if err != nil {
-			d.Log.Warn("question refused", "error", err)
+			d.log.Warn("refused a malformed or unauthorised question", "error", err)
 		}
 		if !r.placed.Connected {
 			return
 		}
-		line := t.Detach()
-		d.Sessions.Go(func() {
+		line := t.detach()
+		d.sessions.Go(func() {
 			select {
 			case <-ctx.Done():
-			case <-a.Clock.After(quietTime):
+			case <-a.clock.After(quietTime):
 			}
-			over := line.IsClosed()
+			over := line.isClosed()
 			if !over {
 				r.afterAnswer()
 			}
 			a.watchSession(ctx, line, r.placed)
-			if over { // then nothing is recorded if no process is left
+			if over { // then nothing is saved if no process is left
 				r.afterAnswer()
 			}
 		})
@@ -126,8 +125,8 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 		return verdict{}, fmt.Errorf("peer: %w", err)
 	}
 	defer p.Close()
-	if p.RealUID != 0 && p.RealUID != a.Helper {
-		if err := t.MoveToShare(p.RealUID); err != nil {
+	if p.RealUID != 0 && p.RealUID != a.config.Helper {
+		if err := t.moveToShare(p.RealUID); err != nil {
 			return verdict{}, fmt.Errorf("uid %d: %w", p.RealUID, err)
 		}
 	}
@@ -136,11 +135,11 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 		return verdict{}, fmt.Errorf("pid %d: %w", p.PID, err)
 	}
 	if account, is := q.(*wire.Account); is && strings.HasPrefix(account.Service, "sudo") {
-		if err := t.Extend(sudoExchange - Timeout); err != nil {
+		if err := t.extend(sudoExchange - exchangeTime); err != nil {
 			return verdict{}, err
 		}
 	}
-	ctx = context.WithValue(ctx, exchangeEnd{}, t.Deadline())
+	ctx = context.WithValue(ctx, exchangeEnd{}, t.deadline)
 	if err := may(q, p); err != nil {
 		return verdict{}, errors.Join(err, wire.WriteAnswer(t, wire.Answer{}))
 	}
@@ -159,8 +158,8 @@ func (a *Agent) answerQuestion(ctx context.Context, t *Conn,
 // watchSession reads the connection that started a session. It learns from it that the session begins and that it is
 // over, which is when the last process that holds the other end has exited. Nothing that it reads can start, move or
 // prolong anything.
-func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s sessions.Session) {
-	defer a.sessions.MarkDisconnected(s.N)
+func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s system.Session) {
+	defer a.sessions.markDisconnected(s.N)
 	stop := context.AfterFunc(ctx, func() { _ = line.Close() })
 	defer stop()
 	defer line.Close()
@@ -173,7 +172,7 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s sessions
 		return // the next agent has no such connection, and looks at the processes
 	}
 	if _, isBegun := q.(*wire.Begun); more > 0 || !isBegun && !errors.Is(err, io.EOF) {
-		a.Log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
+		a.log.Warn("unexpected message from a session", "session", s.Name(), "grant", s.Stem.Grant(), "question",
 			fmt.Sprintf("%T", q), "more", more, "error", err)
 	}
 	a.closeSession(s.N)
@@ -183,24 +182,24 @@ func (a *Agent) watchSession(ctx context.Context, line io.ReadCloser, s sessions
 // the same; this check does not rely on it.
 func (a *Agent) mayAskPAM(q wire.Question, p *system.Peer) error {
 	if p.EffectiveUID != 0 {
-		return fmt.Errorf("uid %d asked on root's socket", p.EffectiveUID)
+		return fmt.Errorf("uid %d asked on PAM's socket, which is for root only", p.EffectiveUID)
 	}
 	switch q.(type) {
 	case *wire.Account, *wire.Open, *wire.Close, *wire.Status:
 		return nil
 	default:
-		return fmt.Errorf("%T on PAM's socket", q)
+		return fmt.Errorf("a question of type %T is not answered on PAM's socket", q)
 	}
 }
 
 // mayAskPrincipals refuses callers other than the helper's account (and root, for diagnosis) and questions other than
 // the helper's one.
 func (a *Agent) mayAskPrincipals(q wire.Question, p *system.Peer) error {
-	if p.EffectiveUID != 0 && p.EffectiveUID != a.Helper {
+	if p.EffectiveUID != 0 && p.EffectiveUID != a.config.Helper {
 		return fmt.Errorf("uid %d asked on the principals socket", p.EffectiveUID)
 	}
 	if _, right := q.(*wire.Principals); !right {
-		return errors.New("a PAM question on the principals socket")
+		return errors.New("only pim-principals' question is answered on its socket")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 const socketsDir = "sockets"
 
 func (a *Agent) socketDirOf(stem broker.Stem) string {
-	return filepath.Join(a.RunDir, socketsDir, string(stem))
+	return filepath.Join(a.config.RunDir, socketsDir, string(stem))
 }
 
 // makeSocketDir gives a grant the directory of the grant that it extends, or else a new one.
@@ -66,6 +66,6 @@ func (a *Agent) removeSocketDir(stem broker.Stem) {
 		return
 	}
 	if err = errors.Join(err, os.Remove(link)); err != nil {
-		a.Log.Warn("cannot remove the directory for tmux and screen", "grant", stem.Grant(), "error", err)
+		a.log.Warn("cannot remove the directory for tmux and screen", "grant", stem.Grant(), "error", err)
 	}
 }

@@ -53,7 +53,7 @@ func TestSocketsOutliveAnExtensionInTheMiddle(t *testing.T) {
 
 	x.passSeconds(1800)
 	hosttest.WaitFor(t, "no directory left", func() bool {
-		left, err := os.ReadDir(filepath.Join(x.RunDir, socketsDir))
+		left, err := os.ReadDir(filepath.Join(x.config.RunDir, socketsDir))
 		return err == nil && len(left) == 0
 	})
 }
@@ -66,7 +66,7 @@ func TestSocketsOutliveARevokedExtension(t *testing.T) {
 	x.waitPresent(second, true)
 	x.wantSocket(socket, second)
 	revoked := spool.Tombstone{How: spool.HowEnded(broker.EndedByRevoke)}
-	if err := x.TakeEnded(second.Request.Hash(), revoked); err != nil {
+	if err := x.takeEnded(second.Request.Hash(), revoked); err != nil {
 		t.Fatal(err)
 	}
 	x.waitPresent(second, false)

@@ -18,7 +18,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
@@ -30,7 +29,7 @@ func serveWithGrant(t *testing.T) (*serving, broker.Stem) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
 	return s, stem
@@ -45,7 +44,7 @@ func (s *serving) wantSessionReports(opened, closed int) {
 		return count("opened") >= opened && count("closed") >= closed
 	})
 	s.settle()
-	s.Reports.Flush()
+	s.reporter.Flush()
 	if count("opened") != opened || count("closed") != closed {
 		s.m.T.Errorf("%d sessions opened and %d closed, want %d and %d\n%s", count("opened"), count("closed"), opened,
 			closed, s.m.Log)
@@ -59,9 +58,9 @@ func (s *serving) waitNothingLeft(stem broker.Stem) {
 	cgroup, _ := s.cgroupOf(stem)
 	hosttest.WaitFor(s.m.T, "nothing left", func() bool {
 		s.settle()
-		records, err := os.ReadDir(filepath.Join(s.RunDir, sessionsDir))
-		return err == nil && len(records) == 0 && len(s.sessions.OfGrant(stem)) == 0 &&
-			len(cgroup.SessionNames()) <= sessions.MaxPrepared
+		records, err := os.ReadDir(filepath.Join(s.config.RunDir, sessionsDir))
+		return err == nil && len(records) == 0 && len(s.sessions.ofGrant(stem)) == 0 &&
+			len(cgroup.SessionNames()) <= maxPrepared
 	})
 }
 
@@ -78,14 +77,14 @@ func TestAccountQuestionStartsTheSession(t *testing.T) {
 		t.Fatalf("said to be in %s, is in %s", got.Session, sudo.Cgroups())
 	}
 	sudo.BeginSession("postgres")
-	hosttest.WaitFor(t, "it begun", func() bool { return !s.sessions.OfGrant(stem)[0].IsPending() })
-	if of := s.sessions.OfGrant(stem)[0]; of.Account != "postgres" || of.Process.PID != sudo.Cmd.Process.Pid {
+	hosttest.WaitFor(t, "it begun", func() bool { return !s.sessions.ofGrant(stem)[0].IsPending() })
+	if of := s.sessions.ofGrant(stem)[0]; of.Account != "postgres" || of.Process.PID != sudo.Cmd.Process.Pid {
 		t.Errorf("%+v", of)
 	}
 	s.wantSessionReports(1, 0)
 	sudo.CloseConnection() // PAM ends, and what the run left in the background may live on
 	s.wantSessionReports(1, 1)
-	if s.settle(); len(s.sessions.OfGrant(stem)) != 1 {
+	if s.settle(); len(s.sessions.ofGrant(stem)) != 1 {
 		t.Error("forgotten while something of it lives")
 	}
 	sudo.Kill()
@@ -115,9 +114,9 @@ func TestShortRunIsReported(t *testing.T) {
 	m.Enforce()
 	a, stem, cgroup := m.startWithGrant(deployment)
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-	placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+	placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 		Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
-	if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
+	if err = errors.Join(err, a.sessions.finishStart(placed, 0)); err != nil {
 		t.Fatal(err)
 	}
 	sudo.Kill()
@@ -138,8 +137,8 @@ func TestShortRunIsReported(t *testing.T) {
 			t.Errorf("%+v, want %s", got, want)
 		}
 	}
-	if a.reconcile(t.Context()); len(a.sessions.OfGrant(stem)) != 0 || len(m.reportsOf(a)) != 2 {
-		t.Errorf("known %+v, %d reports", a.sessions.OfGrant(stem), len(m.reportsOf(a)))
+	if a.reconcile(t.Context()); len(a.sessions.ofGrant(stem)) != 0 || len(m.reportsOf(a)) != 2 {
+		t.Errorf("known %+v, %d reports", a.sessions.ofGrant(stem), len(m.reportsOf(a)))
 	}
 }
 
@@ -182,11 +181,11 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 			return sudo
 		}, reports: 1, said: "unexpected message from a session"},
 		"as nobody": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller { sudo.BeginSession(""); return sudo },
-			said: "cannot begin"},
+			said: "ignored sudo's message"},
 		"as two lines": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
 			sudo.BeginSession("root\nroot")
 			return sudo
-		}, said: "cannot begin"},
+		}, said: "ignored sudo's message"},
 		"another question": {say: func(_ *serving, sudo *hosttest.Caller) *hosttest.Caller {
 			sudo.Ask("line", sudoOpen("alice", "postgres"))
 			return sudo
@@ -212,7 +211,7 @@ func TestOnlyItsOwnConnectionBeginsASession(t *testing.T) {
 			if in := strings.Contains(sender.Cgroups(), stem.Unit()); in != (sender == sudo) {
 				t.Errorf("in the unit: %v", in)
 			}
-			if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].IsPending() != (c.reports == 0) {
+			if of := s.sessions.ofGrant(stem); len(of) != 1 || of[0].IsPending() != (c.reports == 0) {
 				t.Errorf("%+v", of)
 			}
 			sudo.Kill()
@@ -286,10 +285,10 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 			return nil
 		}},
 		"the first is revoked": {func(s *serving, first, _ broker.Dossier) error {
-			return s.TakeEnded(first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+			return s.takeEnded(first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
 		}},
 		"the other is revoked": {func(s *serving, _, other broker.Dossier) error {
-			return s.TakeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+			return s.takeEnded(other.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
 		}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -311,7 +310,7 @@ func TestPendingSessionEndsWithTheFirstOfItsGrants(t *testing.T) {
 			if err := c.end(s, first, other); err != nil {
 				t.Fatal(err)
 			}
-			s.Wake.Set()
+			s.wake.Set()
 			hosttest.WaitFor(t, "the run gone", sudo.IsDead)
 			s.wantSessionReports(0, 0)
 		})
@@ -325,15 +324,15 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			d := brokertest.New(t, nil)
 			m := newMachine(t, d)
 			m.Enforce()
-			stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+			stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 			a := m.startAgent()
 			a.reconcile(t.Context())
 			a.reconcile(t.Context())
 			sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
 			cgroup, _ := a.cgroupOf(stem)
-			placed, err := a.sessions.Start(sessions.Session{Stem: stem, Grants: []broker.Stem{stem},
+			placed, err := a.sessions.start(system.Session{Stem: stem, Grants: []broker.Stem{stem},
 				Process: system.Process{PID: sudo.Cmd.Process.Pid}, Service: "sudo", Connected: true}, cgroup)
-			if err = errors.Join(err, a.sessions.FinishStart(placed, 0)); err != nil {
+			if err = errors.Join(err, a.sessions.finishStart(placed, 0)); err != nil {
 				t.Fatal(err)
 			}
 			if begun {
@@ -344,7 +343,7 @@ func TestNextAgentAdoptsSessions(t *testing.T) {
 			}
 			s := m.serve()
 			s.settle()
-			if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].IsPending() == begun || sudo.IsDead() {
+			if of := s.sessions.ofGrant(stem); len(of) != 1 || of[0].IsPending() == begun || sudo.IsDead() {
 				t.Fatalf("dead %v, known %+v\n%s", sudo.IsDead(), of, m.Log)
 			}
 			sudo.Kill()
@@ -363,7 +362,7 @@ func TestStoppingAgentClosesNoSession(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	var sudo *hosttest.Caller
 	t.Run("until it stops", func(t *testing.T) {
 		m.T = t
@@ -380,7 +379,7 @@ func TestStoppingAgentClosesNoSession(t *testing.T) {
 	}
 	s := m.serve()
 	s.settle()
-	if of := s.sessions.OfGrant(stem); len(of) != 1 || of[0].Account != "postgres" {
+	if of := s.sessions.ofGrant(stem); len(of) != 1 || of[0].Account != "postgres" {
 		t.Errorf("%+v", of)
 	}
 	sudo.Kill()
@@ -423,7 +422,7 @@ func TestLongListOfAccountsIsLeftOut(t *testing.T) {
 	})
 	m := newMachine(t, deployment)
 	m.Enforce()
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(deployment))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(deployment))
 	s := m.serve()
 	s.settle()
 	sudo := hosttest.NewCaller(t, hosttest.AliceUID, 0)
@@ -455,7 +454,7 @@ func TestAccountQuestionMovesNobodyWithoutAGrant(t *testing.T) {
 			if c.enforcing {
 				m.Enforce()
 			}
-			m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+			m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 			s := m.serve()
 			s.settle()
 			sudo := hosttest.NewCaller(t, c.real, 0)

@@ -9,42 +9,38 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
-	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/health"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
 )
 
 // monitor returns a health.Monitor of the agent that runs no check.
-func (a *Agent) monitor() *health.Monitor {
-	return health.New(health.Config{Agent: a, Clock: a.Clock, Log: a.Log, RunDir: a.RunDir})
+func (a *testAgent) monitor() *health.Monitor {
+	return health.New(health.Config{Agent: a, Clock: a.clock, Log: a.log, RunDir: a.config.RunDir})
 }
 
 // For each fault, the state says of a role what a real question under a grant of that role is then answered.
 func TestTheStateAgreesWithTheAnswers(t *testing.T) {
-	withholding := func(parts string) func(*machine, *Agent) {
-		return func(_ *machine, a *Agent) {
+	withholding := func(parts string) func(*machine, *testAgent) {
+		return func(_ *machine, a *testAgent) {
 			a.SetFindings([]finding.Finding{{ID: "planted", Where: "/etc", What: "it is planted", Next: "remove it",
 				Kind: "widens", Withholds: finding.Parts(parts)}})
 		}
 	}
 	for sentence, c := range map[string]struct {
-		fault func(*machine, *Agent)
+		fault func(*machine, *testAgent)
 		id    string // of the condition that refuses; "": none does
 	}{
-		"nothing is wrong":       {func(*machine, *Agent) {}, ""},
+		"nothing is wrong":       {func(*machine, *testAgent) {}, ""},
 		"a finding only alarms":  {withholding(""), ""},
 		"logins are withheld":    {withholding("logins"), "planted"},
 		"sudo is withheld":       {withholding("sudo"), "planted"},
-		"sudo is too old":        {func(_ *machine, a *Agent) { a.Ledger.Unfit = errors.New("old") }, "version_sudo"},
-		"the policy has forked":  {func(_ *machine, a *Agent) { a.Ledger.Halt = errors.New("f") }, "granting_stopped"},
-		"it is a copy":           {func(_ *machine, a *Agent) { a.Ledger.Copy = ledger.ErrCopy }, "granting_stopped"},
-		"the clock was set back": {func(m *machine, _ *Agent) { m.Clock.Set(-time.Hour, 0) }, "granting_stopped"},
-		"the grace has run out": {func(_ *machine, a *Agent) {
-			a.Ledger.Contact = ledger.ContactAt(a.Clock.Now().Add(-statement.Day), a.Clock)
-		}, "contact_stale"},
-		"systemd opens no unit": {func(m *machine, _ *Agent) { m.Units.OpenError = errors.New("no systemd") },
+		"sudo is too old":        {func(_ *machine, a *testAgent) { a.ledger.SetSudoError(errors.New("old")) }, "version_sudo"},
+		"the policy has forked":  {(*machine).forkPolicy, "granting_stopped"},
+		"it is a copy":           {func(_ *machine, a *testAgent) { a.ledger.SetCopied(true) }, "granting_stopped"},
+		"the clock was set back": {func(m *machine, _ *testAgent) { m.Clock.Set(-time.Hour, 0) }, "granting_stopped"},
+		"the grace has run out":  {func(m *machine, _ *testAgent) { m.Clock.Set(0, 24*time.Hour) }, "contact_stale"},
+		"systemd opens no unit": {func(m *machine, _ *testAgent) { m.Units.OpenError = errors.New("no systemd") },
 			"grant_not_opened"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -57,11 +53,11 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 			m.Enforce()
 			a := m.startAgent()
 			a.reconcile(t.Context())
-			if err := a.TakeBeat(a.Clock.Now()); err != nil {
+			if err := a.takeBeat(a.clock.Now()); err != nil {
 				t.Fatal(err)
 			}
 			c.fault(m, a)
-			if err := a.TakeDossier(dbAdminDossier("alice", "db1")(d)); err != nil {
+			if err := a.takeDossier(hosttest.DBAdminDossier("alice", "db1")(d)); err != nil {
 				t.Fatal(err)
 			}
 			a.reconcile(t.Context())
@@ -85,16 +81,16 @@ func TestTheStateAgreesWithTheAnswers(t *testing.T) {
 }
 
 func TestTheStateNamesWhatWouldRefuseTheNextGrant(t *testing.T) {
-	for id, fault := range map[string]func(*machine, *Agent){
-		"policy_expired": func(m *machine, a *Agent) {
-			m.Clock.Pass(a.Ledger.Chain.Current().Expires.Sub(a.Clock.Now()).Std())
+	for id, fault := range map[string]func(*machine, *testAgent){
+		"policy_expired": func(m *machine, a *testAgent) {
+			m.Clock.Pass(a.ledger.Chain().Current().Expires.Sub(a.clock.Now()).Std())
 		},
-		"clock_skew": func(_ *machine, a *Agent) { _ = a.TakeBeat(a.Clock.Now() + 40) },
-		"agent_stuck": func(m *machine, a *Agent) {
-			a.progress.busySince.Store(int64(a.Clock.Boot()))
+		"clock_skew": func(_ *machine, a *testAgent) { _ = a.takeBeat(a.clock.Now() + 40) },
+		"agent_stuck": func(m *machine, a *testAgent) {
+			a.progress.busySince.Store(int64(a.clock.Boot()))
 			m.Clock.Pass(stuckAfter)
 		},
-		"account_unusable": func(_ *machine, a *Agent) {
+		"account_unusable": func(_ *machine, a *testAgent) {
 			a.SetFindings([]finding.Finding{
 				{ID: "account_unusable", Where: "nobody", Fails: "logins", Account: "nobody"},
 				{ID: "account_unusable", Where: "postgres", Fails: "logins", Account: "postgres"}})

@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
@@ -35,29 +35,42 @@ import (
 func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 	found := map[statement.Account]bool{}
 	s := a.Snapshot()
-	a.Ledger.RLock()
-	defer a.Ledger.RUnlock()
-	for _, e := range a.Ledger.Entries {
-		if e.Opened != nil && len(e.Grant.Sudo) > 0 && !found[e.Grant.SudoCaller()] &&
-			s.MayStartPart(finding.Sudo, e.Grant) == nil {
-			found[e.Grant.SudoCaller()] = true
+	for _, stem := range a.windows.onMachine() {
+		g, _ := a.ledger.Lookup(stem)
+		if a.windows.of(stem).open != nil && len(g.Sudo) > 0 && !found[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g.Grant) == nil {
+			found[g.SudoCaller()] = true
 		}
 	}
 	return found
+}
+
+// openRules writes a grant's sudo rules, or removes them while they must be hidden; updateRules brings them back. A
+// sudo that reads nothing now, as in the middle of an upgrade, keeps nobody from logging in.
+func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant) (hidden bool, err error) {
+	if len(sudoers.RulesOf(g)) == 0 {
+		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
+	}
+	if a.Snapshot().MayStartPart(finding.Sudo, g) == nil {
+		if err = a.config.Tools.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g); err == nil {
+			return false, nil
+		}
+		a.retryRules(w, g, err)
+	}
+	return true, atomicfile.Remove(a.sudoersPath(g.Stem))
 }
 
 // hidesRules reports whether a grant's rules must be hidden now.
 func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 	return len(g.Sudo) > 0 &&
 		(s.Findings.Withheld[finding.SudoRules] != nil ||
-			a.maySudo[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g) != nil)
+			a.loop.maySudo[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g) != nil)
 }
 
 // updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
 // after that.
-func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, e *ledger.Entry, g broker.Grant) {
+func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
 	hide := a.hidesRules(s, g)
-	if hide == e.Opened.RulesHidden || !hide && s.Boot < e.Retry {
+	if hide == w.open.rulesHidden || !hide && s.Boot < w.nextOpenAt {
 		return
 	}
 	var err error
@@ -65,34 +78,36 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, e *ledger.En
 		err = atomicfile.Remove(a.sudoersPath(g.Stem))
 		a.removedRules.add(g)
 	} else {
-		err = a.Tools.WriteRules(ctx, filepath.Join(a.RunDir, sudoersDir), g)
+		err = a.config.Tools.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
 	}
 	if err != nil {
-		a.retryRules(e, g, err)
+		a.retryRules(w, g, err)
 		return
 	}
-	e.Failures, e.Retry = 0, 0
-	e.Gate.Lock()
-	opened := *e.Opened
-	opened.RulesHidden = hide
-	e.Opened = &opened
-	e.Gate.Unlock()
-	a.Log.Info("sudo rules of a grant that may start nothing now", "grant", g.ID, "stand", !hide)
+	w.failedOpens, w.nextOpenAt = 0, 0
+	open := *w.open
+	open.rulesHidden = hide
+	w.setOpen(&open)
+	if hide {
+		a.log.Info("removed the sudo rules of a grant that may start nothing now", "grant", g.ID)
+	} else {
+		a.log.Info("wrote the sudo rules of a grant again", "grant", g.ID)
+	}
 }
 
 // retryRules sets when the agent writes a grant's rules again after an error.
-func (a *Agent) retryRules(e *ledger.Entry, g broker.Grant, err error) {
+func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 	a.progress.unwritten.Store(&grantFailure{g.Stem, err})
-	e.Failures++
-	e.Retry = a.Clock.Boot() + min(longPause, shortPause<<min(e.Failures, 5))
-	a.Log.Error("sudo rules are not as they should be, trying again", "grant", g.ID, "error", err)
+	w.failedOpens++
+	w.nextOpenAt = a.clock.Boot() + backoff(w.failedOpens)
+	a.log.Error("cannot update a grant's sudo rules; trying again", "grant", g.ID, "error", err)
 }
 
 // removedRules holds the rules that accounts had, each with the clock tick after boot in which it was removed: the
 // kernel counts the starts of processes in these ticks, whatever Clock says. It holds no more rules than policies ever
 // gave. The zero value has none.
 type removedRules struct {
-	mu        sync.RWMutex
+	mu        sync.RWMutex // guards byAccount
 	byAccount map[statement.Account]map[right]uint64
 	before    uint64 // until then an earlier agent, or a timer without one, may have taken any
 }
@@ -105,7 +120,7 @@ func ticksAfterBoot() uint64 {
 	return uint64(time.Duration(t.Nano()) / system.Tick)
 }
 
-// add records that the rules of a grant have just been removed.
+// add notes that the rules of a grant have just been removed.
 func (s *removedRules) add(g broker.Grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,29 +161,27 @@ func lastChange(dir string) uint64 {
 
 // checkRulesUsed reports why a sudo run may not go on, though its caller holds live grants: a rule that these grants do
 // not give may have allowed it.
-func (a *Agent) checkRulesUsed(live []ledger.View, name statement.Account, uid uint32, p *system.Peer) error {
+func (a *Agent) checkRulesUsed(live []ledger.Grant, c caller, p *system.Peer) error {
 	var has []right
-	for _, v := range live {
-		has = append(has, commands(v.Sudo)...)
+	for _, g := range live {
+		has = append(has, commands(g.Sudo)...)
 	}
-	for _, e := range a.openings.ForSudo(name, uid) {
-		e.Gate.RLock()
-		opened := e.Opened
-		e.Gate.RUnlock()
-		if opened == nil || opened.RulesHidden {
+	for _, stem := range a.openGrants.forSudo(c.account, c.uid) {
+		opened, _ := a.windows.state(stem)
+		if opened == nil || opened.rulesHidden {
 			continue
 		}
-		if len(missing(commands(opened.As.Sudo), has)) == 0 {
+		if len(missing(commands(opened.grant.Sudo), has)) == 0 {
 			continue
 		}
-		if opened.As.SudoFrom != "" && a.Snapshot().MayStartPart(finding.Sudo, opened.As) == nil {
-			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.As.Role, name)
+		if opened.grant.SudoFrom != "" && a.Snapshot().MayStartPart(finding.Sudo, opened.grant) == nil {
+			return fmt.Errorf("role %s gives %s more sudo rules just now, and sudo cannot tell its holder from you: ask a steward to give the roles different accounts", opened.grant.Role, c.account)
 		}
-		a.Wake.Set() // the loop removes them
-		return fmt.Errorf("grant %s may start nothing now, and its sudo rules still stand: try again in a moment",
-			opened.As.ID)
+		a.wake.Set() // the loop removes them
+		return fmt.Errorf("grant %s may start nothing now, and its sudo rules are not removed yet: try again in a moment",
+			opened.grant.ID)
 	}
-	last := a.removedRules.lastRemoval(name, has)
+	last := a.removedRules.lastRemoval(c.account, has)
 	if last == 0 {
 		return nil // none was ever taken; asking the kernel when a process began takes longer than all of the above
 	}
@@ -177,20 +190,7 @@ func (a *Agent) checkRulesUsed(live []ledger.View, name statement.Account, uid u
 		return err
 	}
 	if process.Start <= last {
-		return errors.New("this sudo began before your sudo rules changed: type it again, and not behind exec")
+		return errors.New("this sudo began before your sudo rules changed: type it again, without exec")
 	}
 	return nil
-}
-
-// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
-// returns none for a shared account in which several people hold one.
-func (a *Agent) SudoGrantOf(name string) (broker.Stem, bool) {
-	host := a.Ledger.Facts().Host
-	found := slices.DeleteFunc(a.Ledger.Grants(), func(v ledger.View) bool {
-		return string(v.SudoCaller()) != name || len(v.Sudo) == 0 || ledger.NotForHost(v.Grant, host) != nil
-	})
-	if len(found) == 0 || slices.ContainsFunc(found, func(v ledger.View) bool { return v.Person != found[0].Person }) {
-		return "", false
-	}
-	return found[0].Stem, true
 }

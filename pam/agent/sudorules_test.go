@@ -25,7 +25,7 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 	m.Enforce()
 	strict := m.StoreDossier(d.Dossier("alice", "root", "db1", 1200, brokertest.Key(t), "bob", "carol"))
 	s := m.serve()
-	if err := s.TakeBeat(s.Clock.Now()); err != nil {
+	if err := s.takeBeat(s.clock.Now()); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(strict, true)
@@ -36,14 +36,14 @@ func TestThreatStaleRolesSudoRulesAreHidden(t *testing.T) {
 		!strings.Contains(got.Text, "try: pim-ssh host list") {
 		t.Errorf("under the stale role: %+v", got)
 	}
-	live := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	live := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s.reloadSpool()
 	m.WaitPresent(live, true)
 	hosttest.WaitFor(t, "the stale role's rule gone", func() bool {
 		unit, sudoers, _ := m.Present(strict)
 		return unit && !sudoers
 	})
-	if err := s.TakeBeat(s.Clock.Now()); err != nil {
+	if err := s.takeBeat(s.clock.Now()); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(strict, true)
@@ -61,12 +61,12 @@ func TestThreatSudoStartedUnderRevokedRulesIsRefused(t *testing.T) {
 	s := m.serve()
 	m.WaitPresent(stem, true)
 	waiting := hosttest.NewCaller(t, hosttest.AliceUID, 0)
-	if err := s.TakeEnded(root.Request.Hash(),
+	if err := s.takeEnded(root.Request.Hash(),
 		spool.Tombstone{How: spool.EndedHow(broker.EndedByRevoke), At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	m.WaitPresent(stem, false)
-	lesser := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	lesser := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s.reloadSpool()
 	m.WaitPresent(lesser, true)
 	s.settle()
@@ -92,13 +92,9 @@ func TestThreatAPersonsAccountIsNotExempt(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
-	m.StoreDossier(dbAdminDossier("alice", "db1")(d))
-	c := m.config()
-	c.Exempt = func() []statement.Account { return []statement.Account{"backup", "alice"} }
-	a, err := New(t.Context(), c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
+	a := m.startAgent()
+	a.config.Exempt = func() []statement.Account { return []statement.Account{"backup", "alice"} }
 	s := m.serveAgent(a)
 	s.settle()
 	if got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice")); !got.Allow || got.Session == "" {

@@ -29,7 +29,7 @@ func TestOldSudoStartsNothing(t *testing.T) {
 		}
 	}
 	version("echo visudo version 1.9.5")
-	stem := m.StoreDossier(dbAdminDossier("alice", "db1")(d))
+	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
 	m.WaitPresent(stem, true)

@@ -40,7 +40,7 @@ func newTestTerminal(t *testing.T, out *os.File, program ...string) *testTermina
 	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
-	path, _ := Device(unix.Mkdev(MajorPseudo, uint32(n))).Path()
+	path, _ := device(unix.Mkdev(majorPseudo, uint32(n))).path()
 	slave, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -91,39 +91,39 @@ func (s *testTerminal) moveTo(t *testing.T, unit system.Cgroup, session string) 
 	return s
 }
 
-func (s *testTerminal) device(t *testing.T) Device {
+func (s *testTerminal) device(t *testing.T) device {
 	t.Helper()
 	m, err := system.ReadStat(s.cmd.Process.Pid)
 	if err != nil || m.Terminal == 0 {
 		t.Fatalf("no terminal: %v", err)
 	}
-	return Device(m.Terminal)
+	return device(m.Terminal)
 }
 
 func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
-	unit := openUnit(t, u, stemForTests)
+	unit := hosttest.OpenUnit(t, u, stemForTests)
 	one, two, other := newTestTerminal(t, nil, "/bin/sleep", "600"), newTestTerminal(t, nil, "/bin/sleep", "600"),
 		newTestTerminal(t, nil, "/bin/sleep", "600")
 	one.moveTo(t, unit, "s-1").startReading()
 	two.moveTo(t, unit, "s-2").startReading()
 	other.startReading()
-	if err := hosttest.MoveProcess(unit.Child("s-3"), startShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
+	if err := hosttest.MoveProcess(unit.Child("s-3"), hosttest.StartShell(t, "sleep 600").Process.Pid); err != nil { // without a terminal
 		t.Fatal(err)
 	}
-	found := DevicesOf(ProcessesIn([]system.Cgroup{unit}))
+	found := devicesOf(processesIn([]system.Cgroup{unit}))
 	if len(found) != 2 {
 		t.Fatalf("%d terminals, want 2", len(found))
 	}
 	for _, f := range found {
-		if err := f.Write("soon"); err != nil {
+		if err := f.write("soon"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	hosttest.WaitFor(t, "both were told", func() bool {
 		return one.output() == "\r\nsoon\r\n" && two.output() == "\r\nsoon\r\n"
 	})
-	if err := other.device(t).Write("last"); err != nil {
+	if err := other.device(t).write("last"); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "the third shows its own line", func() bool { return other.output() == "\r\nlast\r\n" })
@@ -132,7 +132,7 @@ func TestLineIsWrittenOnlyToTheUnitsTerminals(t *testing.T) {
 // sudo copies the output of its command's terminal to the outer one, so only the outer one gets the line.
 func TestInnerTerminalGetsNoLine(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
-	unit := openUnit(t, u, stemForTests)
+	unit := hosttest.OpenUnit(t, u, stemForTests)
 	outer := newTestTerminal(t, nil, "/bin/sh", "-c",
 		"read x; exec script -qfc 'echo begun; exec sleep 600' /dev/null").moveTo(t,
 		unit, "s-1")
@@ -141,11 +141,11 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "a terminal inside the other", func() bool { return strings.Contains(outer.output(), "begun") })
-	devices := map[Device]bool{}
-	for _, m := range ProcessesIn([]system.Cgroup{unit}) {
-		devices[Device(m.Terminal)] = true
+	devices := map[device]bool{}
+	for _, m := range processesIn([]system.Cgroup{unit}) {
+		devices[device(m.Terminal)] = true
 	}
-	found := DevicesOf(ProcessesIn([]system.Cgroup{unit}))
+	found := devicesOf(processesIn([]system.Cgroup{unit}))
 	if len(devices) != 2 || len(found) != 1 || found[0] != outer.device(t) {
 		t.Errorf("terminals %v of %v, want the outer %v alone", found, devices, outer.device(t))
 	}
@@ -155,7 +155,7 @@ func TestInnerTerminalGetsNoLine(t *testing.T) {
 // follows no link, and waits for none.
 func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
-	unit := openUnit(t, u, stemForTests)
+	unit := hosttest.OpenUnit(t, u, stemForTests)
 	trap, err := os.Create(filepath.Join(t.TempDir(), "trap"))
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
 	}
 	full := 0
 	for range 2000 { // far more than a terminal holds
-		if held.device(t).Write(strings.Repeat("x", 1000)) != nil {
+		if held.device(t).write(strings.Repeat("x", 1000)) != nil {
 			full++
 		}
 	}
@@ -176,13 +176,13 @@ func TestThreatOnlyTerminalsAreWrittenTo(t *testing.T) {
 	if is, err := trap.Stat(); err != nil || is.Size() != 0 {
 		t.Errorf("what the process holds open was written to: %v, %v", is, err)
 	}
-	for sentence, device := range map[string]Device{
-		"none": 0, "a disk": Device(unix.Mkdev(8, 0)), "memory": Device(unix.Mkdev(1, 1)),
-		"whoever's terminal it is": Device(unix.Mkdev(5, 0)),
-		"a terminal that is gone":  Device(unix.Mkdev(MajorPseudo, 1<<19)),
-		"the console in front":     Device(unix.Mkdev(MajorVirtual, 0)),
+	for sentence, device := range map[string]device{
+		"none": 0, "a disk": device(unix.Mkdev(8, 0)), "memory": device(unix.Mkdev(1, 1)),
+		"whoever's terminal it is": device(unix.Mkdev(5, 0)),
+		"a terminal that is gone":  device(unix.Mkdev(majorPseudo, 1<<19)),
+		"the console in front":     device(unix.Mkdev(majorVirtual, 0)),
 	} {
-		if err := device.Write("x"); err == nil {
+		if err := device.write("x"); err == nil {
 			t.Errorf("%s was written to", sentence)
 		}
 	}

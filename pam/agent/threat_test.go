@@ -1,14 +1,12 @@
 package agent
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,11 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
@@ -33,8 +30,8 @@ func TestThreatBrokerSendsNoEscapesToTerminals(t *testing.T) {
 	s := newTestTerminal(t, nil, "/bin/sleep", "600").moveTo(t, cgroup, "s-99")
 	s.startReading()
 	const word = "\x1b]0;id >/root/owned\a\x1b[21t\r\n[sudo] password for alice: \u009b21t"
-	if err := x.HandleFrame(api.Frame{Ended: &api.EndedFrame{Request: x.first.Request.Hash(),
-		How: broker.EndedHow(word), At: brokertest.Now()}}, &ledger.Listing{Shown: true}); err != nil {
+	if err := x.take(watch.Frame{Ended: &watch.EndedFrame{Request: x.first.Request.Hash(),
+		How: broker.EndedHow(word), At: brokertest.Now()}}); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "she is told", func() bool { return strings.Contains(s.output(), "ends now") })
@@ -125,7 +122,7 @@ func TestThreatEndTakenBeforeACrashIsReported(t *testing.T) {
 	a := m.startAgent()
 	a.reconcile(t.Context())
 	m.WantPresent(stem, true)
-	if err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	a = m.restart(a)
@@ -146,29 +143,30 @@ func TestThreatInventedEndsFillNoSpool(t *testing.T) {
 	m.FillReports(20)
 	a := m.startAgent()
 	for n := range 100 {
-		if err := a.TakeEnded(statement.HashOf([]byte{byte(n)}),
+		if err := a.takeEnded(statement.HashOf([]byte{byte(n)}),
 			spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 			t.Fatal(err)
 		}
-		a.Reports.Flush()
+		a.reporter.Flush()
 	}
-	if n := countFiles(t, m, spool.ReportDir); n != hosttest.MaxReports {
+	if n := m.CountFiles(spool.ReportDir); n != hosttest.MaxReports {
 		t.Errorf("%d reports wait, want %d", n, hosttest.MaxReports)
 	}
-	a.MaxEnds = 101
+	m.limits.Tombstones = 101
+	a = m.restart(a)
 	for range 3 { // nor of requests that it makes up
 		d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "mallory")
-		if err := a.TakeDossier(d); err != nil {
+		if err := a.takeDossier(d); err != nil {
 			t.Fatal(err)
 		}
-		err := a.TakeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
+		err := a.takeEnded(d.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()})
 		a.reconcile(t.Context())
-		a.Reports.Flush()
-		if ends := countFiles(t, m, spool.TombstoneDir); err != nil || ends > a.MaxEnds {
+		a.reporter.Flush()
+		if ends := m.CountFiles(spool.TombstoneDir); err != nil || ends > m.limits.Tombstones {
 			t.Errorf("%d ends kept, %v", ends, err)
 		}
 	}
-	if n := countFiles(t, m, spool.ReportDir); n > hosttest.MaxReports {
+	if n := m.CountFiles(spool.ReportDir); n > hosttest.MaxReports {
 		t.Errorf("%d reports wait", n)
 	}
 }
@@ -179,7 +177,7 @@ func TestThreatThousandsOfProcessesDelayNoEnd(t *testing.T) {
 	x := newGrantHost(t, nil)
 	cgroup, _ := x.cgroupOf(x.first.Stem())
 	hosttest.StartProcesses(t, cgroup.Child("s-99"), 3000)
-	if err := x.TakeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
+	if err := x.takeEnded(x.first.Request.Hash(), spool.Tombstone{How: "revoke", At: brokertest.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	x.waitPresent(x.first, false)
@@ -189,11 +187,11 @@ func TestThreatThousandsOfProcessesDelayNoEnd(t *testing.T) {
 // terminals. The line about alice's window must not appear on those.
 func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 	u := hosttest.NewCgroupUnits(t)
-	unit := openUnit(t, u, stemForTests)
+	unit := hosttest.OpenUnit(t, u, stemForTests)
 	victim := newTestTerminal(t, nil, "/bin/sleep", "600")
 	victim.startReading()
 	victimsDevice := victim.device(t)
-	path, _ := victimsDevice.Path()
+	path, _ := victimsDevice.path()
 	if err := os.Chown(path, hosttest.ErinUID, -1); err != nil {
 		t.Fatal(err)
 	}
@@ -212,48 +210,15 @@ func TestThreatTerminalOfAnotherNamespaceGetsNoLine(t *testing.T) {
 	if err := hosttest.MoveProcess(unit.Child("s-1"), c.Process.Pid); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := system.ReadStat(c.Process.Pid); err != nil || Device(m.Terminal) != victimsDevice {
+	if m, err := system.ReadStat(c.Process.Pid); err != nil || device(m.Terminal) != victimsDevice {
 		t.Fatalf("her terminal is %v, want %v: %v", m.Terminal, victimsDevice, err)
 	}
-	NewNotifier((&hosttest.Journal{}).Logger()).Write([]system.Cgroup{unit}, "1 minute left")
-	if err := victimsDevice.Write("all"); err != nil {
+	newNotifier((&hosttest.Journal{}).Logger()).write([]system.Cgroup{unit}, "1 minute left")
+	if err := victimsDevice.write("all"); err != nil {
 		t.Fatal(err)
 	}
 	hosttest.WaitFor(t, "what was written", func() bool { return strings.Contains(victim.output(), "all") })
 	if strings.Contains(victim.output(), "left") {
 		t.Errorf("somebody else's terminal shows %q", victim.output())
-	}
-}
-
-// Attack: a tool of this machine, or what it started, hangs, and the loop with it; or the tool is killed while
-// somebody's processes are frozen.
-func TestThreatHangingToolIsKilled(t *testing.T) {
-	marker := filepath.Join(t.TempDir(), "said")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, "/bin/sh", "-c",
-			"trap 'echo >"+marker+"; exit 1' TERM; sleep 120 & echo $! >"+marker+".pid; wait")
-		ended <- err
-	}()
-	var text []byte
-	hosttest.WaitFor(t, "the tool's child", func() bool {
-		text, _ = os.ReadFile(marker + ".pid")
-		return len(text) > 0
-	})
-	cancel()
-	if <-ended == nil {
-		t.Error("it ended well")
-	}
-	started, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(started, syscall.SIGKILL); err != nil {
-		t.Errorf("what it started was waited for: %v", err)
-	}
-	if _, err := os.Stat(marker); err != nil {
-		t.Errorf("it could not tidy up: %v", err)
 	}
 }

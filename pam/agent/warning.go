@@ -1,36 +1,56 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
-	"pim-ssh/broker"
-	"pim-ssh/pam/ledger"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
 	"pim-ssh/pam/system"
 )
 
-// warnBeforeEnd writes on the terminals of a grant's sessions how long they have left, at the marks.
-func (a *Agent) warnBeforeEnd(s ledger.Snapshot, stem broker.Stem, e *ledger.Entry) {
-	if !e.Present || e.Last.Wall == 0 {
+// warningTimes are how long before their end sessions are warned.
+var warningTimes = []time.Duration{10 * time.Minute, 5 * time.Minute, time.Minute}
+
+// warning is the last warning of one end. When the end moves, the warnings start again.
+type warning struct {
+	end  statement.Time // of what runs
+	left time.Duration  // what was left at the last warning, or when this end was first seen
+}
+
+// due returns the warning time that was reached since the last call, 0 for none. A window that is not longer than a
+// warning time never reaches it. If several were reached since the last call, only the last counts.
+func (w *warning) due(end statement.Time, left time.Duration) (due time.Duration) {
+	if w.end != end {
+		*w = warning{end, left}
+	}
+	for _, mark := range warningTimes {
+		if left > 0 && left <= mark && mark < w.left {
+			due = mark
+		}
+	}
+	if due != 0 {
+		w.left = due
+	}
+	return due
+}
+
+// warnBeforeEnd writes on the terminals of a grant's sessions how long they have left, at the warning times.
+func (a *Agent) warnBeforeEnd(m clock.Moment, w *window) {
+	if !w.onMachine || w.sessionsEnd.Wall == 0 {
 		return
 	}
-	mark := e.Warning.Due(e.Last.Wall, s.Remaining(e.Last))
+	mark := w.lastWarning.due(w.sessionsEnd.Wall, m.Remaining(w.sessionsEnd))
 	if mark == 0 {
 		return
 	}
-	last := stem.Grant()
-	if e.Extension != "" {
-		last = e.Extension
-	}
-	if cgroup, exists := a.cgroupOf(stem); exists {
-		a.terminals.Notify([]system.Cgroup{cgroup}, "pim-ssh: "+formatMinutes(mark)+" left: pim-ssh extend "+string(last)+
-			` --why "..."`)
-	}
-}
-
-func formatMinutes(mark time.Duration) string {
+	left := fmt.Sprintf("%d minutes", mark/time.Minute)
 	if mark == time.Minute {
-		return "1 minute"
+		left = "1 minute"
 	}
-	return fmt.Sprintf("%d minutes", mark/time.Minute)
+	if cgroup, exists := a.cgroupOf(w.stem); exists {
+		a.terminals.notify([]system.Cgroup{cgroup},
+			fmt.Sprintf(`pim-ssh: %s left: pim-ssh extend %s --why "..."`, left, cmp.Or(w.extension, w.stem.Grant())))
+	}
 }

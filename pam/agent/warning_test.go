@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/ledger"
 )
 
 func TestWarningMarks(t *testing.T) {
@@ -44,10 +43,10 @@ func TestWarningMarks(t *testing.T) {
 		"a wall clock set on by half an hour of the hour": {[]look{{1, 40 * m}, {1, 10 * m}}, []time.Duration{10 * m}},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			var w ledger.Warning
+			var w warning
 			var warned []time.Duration
 			for _, l := range c.looks {
-				if mark := w.Due(l.end, l.left); mark != 0 {
+				if mark := w.due(l.end, l.left); mark != 0 {
 					warned = append(warned, mark)
 				}
 			}

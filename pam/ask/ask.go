@@ -188,8 +188,8 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 	if r.Duration > rule.Longest {
 		return "--for " + text.Duration(rule.Longest), fmt.Errorf("%s is for %s at most", role, text.Duration(rule.Longest))
 	}
-	if s.Halt != nil {
-		return "", fmt.Errorf("granting has stopped on this host: %w", s.Halt)
+	if s.Stopped != nil {
+		return "", fmt.Errorf("granting has stopped on this host: %w", s.Stopped)
 	}
 	g := broker.Grant{Role: role, Sudo: rule.Sudo}
 	if err := cmp.Or(s.WhyWithheld(finding.Sudo, g), s.WhyRoleWithheld(g)); err != nil {

@@ -17,9 +17,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/wire"
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) { hosttest.RunTests(m) }
 type askedHost struct {
 	*Server
 	m                     *hosttest.Machine
-	agent                 *agent.Agent
+	agent                 *agenttest.Agent
 	reporter              *report.Reporter
 	asks, pam, principals string // sockets
 }
@@ -42,11 +42,11 @@ func newAskedHost(t *testing.T, edit func(*policy.Document)) *askedHost {
 	s := &askedHost{m: hosttest.NewMachine(t, brokertest.New(t, edit))}
 	s.m.Enforce()
 	s.m.Clock.Stop()
-	s.agent = agenttest.New(s.m, func(a *agent.Agent) (_ agent.Observer, err error) {
-		s.reporter, err = report.New(report.Config{Host: a, Identity: a.Identity, Spool: a.Spool, Clock: a.Clock, Log: a.Log})
+	s.agent = agenttest.New(s.m, func(l *ledger.Ledger, files *spool.Spool) (_ agenttest.Reporter, err error) {
+		s.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: s.m.Clock.Clock(), Log: s.m.Log.Logger()})
 		return s.reporter, err
 	})
-	if err := s.agent.TakeBeat(s.agent.Clock.Now()); err != nil {
+	if err := s.agent.TakeBeat(); err != nil {
 		t.Fatal(err)
 	}
 	dir, _ := agenttest.Run(s.m, s.agent)
@@ -55,7 +55,7 @@ func newAskedHost(t *testing.T, edit func(*policy.Document)) *askedHost {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Server = New(Config{Agent: s.agent, Report: s.reporter.Put, Clock: s.m.Clock.Clock(), Random: rand.Reader,
+	s.Server = New(Config{Agent: s.agent.Agent, Report: s.reporter.Put, Clock: s.m.Clock.Clock(), Random: rand.Reader,
 		Log: s.m.Log.Logger()})
 	var serving sync.WaitGroup
 	serving.Go(func() { s.Serve(t.Context(), l) })

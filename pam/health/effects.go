@@ -144,10 +144,10 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 		f.Next = "timedatectl"
 	case errors.Is(err, ledger.ErrCopy):
 		f.Next = "see THE LIFE OF A HOST in pim-hostd(8)"
-	case s.Halt != nil && spool.IsDiskError(err):
+	case s.Stopped != nil && spool.IsDiskError(err):
 		f.Next = "make room on the disk of /var/lib/pim-ssh, or mount it for writing"
-	case s.Halt != nil:
-	case s.Unfit != nil && errors.Is(err, s.Unfit):
+	case s.Stopped != nil:
+	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"
 	case s.Now() >= s.Chain.Current().Expires:
 		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy sign"

@@ -10,12 +10,13 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/spool"
 )
 
 var wayPast = []finding.Finding{{ID: "sshd_not_included", Where: "sshd", What: "sshd does not read our file",
@@ -41,7 +42,7 @@ func (l *scriptedCheck) asChecks() Checks {
 // itself: the test polls.
 type watchedHost struct {
 	*Monitor
-	*agent.Agent
+	*agenttest.Agent
 	m        *hosttest.Machine
 	script   *scriptedCheck
 	health   []finding.Finding // what Checks.Rest finds
@@ -54,8 +55,8 @@ type watchedHost struct {
 func newWatchedHost(t *testing.T) *watchedHost {
 	h := &watchedHost{m: hosttest.NewMachine(t, brokertest.New(t, nil)), script: &scriptedCheck{fingerprint: "1"}}
 	h.m.Enforce()
-	h.Agent = agenttest.New(h.m, func(a *agent.Agent) (_ agent.Observer, err error) {
-		h.reporter, err = report.New(report.Config{Host: a, Identity: a.Identity, Spool: a.Spool, Clock: a.Clock, Log: a.Log})
+	h.Agent = agenttest.New(h.m, func(l *ledger.Ledger, files *spool.Spool) (_ agenttest.Reporter, err error) {
+		h.reporter, err = report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files, Clock: h.m.Clock.Clock(), Log: h.m.Log.Logger()})
 		return h.reporter, err
 	})
 	h.Monitor = New(Config{Agent: h.Agent, Reports: h.reporter, Changed: clock.NewEvent(), Clock: h.m.Clock.Clock(),

@@ -72,16 +72,16 @@ func (m *Monitor) Status() string {
 		m.c.Log.Error("cannot save the agent's findings; doctor does not show them", "error", err)
 	}
 	s := m.c.Agent.Snapshot()
-	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Halt == nil,
-		Removed: s.Removed}
+	status := Status{Revision: s.Chain.Ref().Revision, Heard: s.Contact.Wall, Skew: s.Skew, Granting: s.Stopped == nil,
+		Removed: s.Removed != nil}
 	for _, found := range m.c.Agent.OwnFindings() {
 		if found.ID == finding.MachineCopied {
 			status.CopyAt = found.Where
 		}
 	}
-	if s.Halt != nil {
-		status.Why = text.Shorten(text.Printable(s.Halt.Error()), maxWhy)
-	} else if s.Now().Add(clock.MaxBehind) < s.Floor {
+	if s.Stopped != nil {
+		status.Why = text.Shorten(text.Printable(s.Stopped.Error()), maxWhy)
+	} else if s.Now().Add(clock.MaxBehind) < s.NewestTime {
 		status.Granting, status.Why = false, ledger.ErrClockBehind.Error()
 	}
 	data, err := json.Marshal(status)

@@ -41,13 +41,16 @@ const (
 var Accounts = map[statement.Account]uint32{"alice": AliceUID, "erin": ErinUID, "postgres": PostgresUID, "root": 0,
 	"toor": 0, "backup": 61020}
 
+// MachineID is the hash of the machine-id of every Machine.
+var MachineID = statement.HashOf([]byte("m1"))
+
 // NewMachine enrols host db1 (tier=db) in the deployment.
 func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
 	t.Helper()
 	m := &Machine{T: t, Deployment: d, Dir: t.TempDir(), Clock: &FakeClock{}, BootID: "boot-1", Log: &Journal{}}
 	m.Units = NewCgroupUnits(t)
 	m.Units.Sudoers = filepath.Join(m.Dir, "run", "sudoers.d")
-	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), statement.HashOf([]byte("m1")),
+	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), MachineID,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -200,3 +203,29 @@ func (m *Machine) FillReports(free int) {
 
 // MaxReports is how many reports may wait in the spool.
 const MaxReports = 8192
+
+// CountFiles returns how many files a directory of the spool has.
+func (m *Machine) CountFiles(dir string) int {
+	m.T.Helper()
+	files, err := os.ReadDir(filepath.Join(m.Dir, "host", dir))
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return len(files)
+}
+
+// WriteSpoolFile writes a file of the spool, whatever it holds.
+func (m *Machine) WriteSpoolFile(data []byte, parts ...string) {
+	m.T.Helper()
+	m.WriteFile(m.Spool().Path(parts...), string(data), 0o600)
+}
+
+// LoadSpool returns what the next agent would read.
+func (m *Machine) LoadSpool() spool.Contents {
+	m.T.Helper()
+	c, err := m.Spool().Load()
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	return c
+}

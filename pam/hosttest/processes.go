@@ -7,8 +7,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/pam/system"
 )
 
@@ -62,4 +65,29 @@ func MoveProcess(p system.Cgroup, pid int) error {
 	}
 	defer s.Close()
 	return s.Add(pid)
+}
+
+// OpenUnit opens a grant's unit in real cgroups.
+func OpenUnit(t *testing.T, u *CgroupUnits, stem broker.Stem) system.Cgroup {
+	t.Helper()
+	u.Sudoers = t.TempDir()
+	cgroup, err := u.Open(t.Context(), system.Window{Stem: stem, Until: 1, Remaining: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cgroup
+}
+
+// StartShell starts a shell in the background; it ends with the test, and so does what it started.
+func StartShell(t *testing.T, line string) *exec.Cmd {
+	t.Helper()
+	c := exec.Command("/bin/sh", "-c", line)
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() { _ = c.Wait(); close(done) }()
+	t.Cleanup(func() { _ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL); <-done })
+	return c
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
@@ -26,44 +25,43 @@ type announced struct {
 }
 
 // takeAnnounced notes a revision that custodians signed. It ignores other announced revisions.
-func (f *Follower) takeAnnounced(p statement.Proof, inForce bool) error {
-	_, err := f.Ledger.Facts().Chain.Advance(p)
+func (r *Receiver) takeAnnounced(p statement.Proof, inForce bool) error {
+	l := r.ledger
+	_, err := l.Chain().Advance(p)
 	var early *policy.Announced
 	if !errors.As(err, &early) {
 		return nil
 	}
-	if f.announced == nil || f.announced.Proof.Hash() != p.Hash() {
-		f.announced = f.firstSeen(p)
-		f.announced.delay = early.Delay.Std()
-		f.Log.Error("POLICY: custodians signed a revision in place of the stewards", "revision", early.Revision,
-			"custodians", early.By, "counts from", statement.TimeOf(f.Clock.Wall().Add(f.announced.Remaining(f.Clock))),
+	if r.announced == nil || r.announced.Proof.Hash() != p.Hash() {
+		r.announced = l.firstSeen(p)
+		r.announced.delay = early.Delay.Std()
+		l.log.Error("POLICY: custodians signed a revision in place of the stewards", "revision", early.Revision,
+			"custodians", early.By, "counts from", statement.TimeOf(l.clock.Wall().Add(r.announced.remaining(l.clock))),
 			"hint", "if the stewards are not lost, tell them now")
 	}
-	f.announced.inForce = f.announced.inForce || inForce
-	return f.followAnnounced()
+	r.announced.inForce = r.announced.inForce || inForce
+	return r.followAnnounced()
 }
 
 // firstSeen returns since when this host knows a revision. It reads that from disk, so that a restarted agent does
 // not wait from the start again.
-func (f *Follower) firstSeen(p statement.Proof) *announced {
-	f.Spool.Lock()
-	defer f.Spool.Unlock()
+func (l *Ledger) firstSeen(p statement.Proof) *announced {
 	var noted announced
-	data, err := f.Spool.Read(spool.AnnouncedFile)
+	data, err := l.spool.Read(spool.AnnouncedFile)
 	if err != nil || statement.DecodeStrict(data, &noted) != nil || noted.Proof.Hash() != p.Hash() {
-		noted = announced{Proof: p, Seen: f.Clock.Now(), Boot: f.BootID, Since: wholeSeconds(f.Clock.Boot())}
-		if err := f.Spool.PutJSON(noted, spool.AnnouncedFile); err != nil { // the next agent begins to wait anew
-			f.Log.Error("since when a revision is announced was not kept on disk", "error", err)
+		noted = announced{Proof: p, Seen: l.clock.Now(), Boot: l.config.BootID, Since: wholeSeconds(l.clock.Boot())}
+		if err := l.spool.PutJSON(noted, spool.AnnouncedFile); err != nil {
+			l.log.Error("cannot save when the custodians' revision was first seen; a restart begins its delay again", "error", err)
 		}
 	}
-	if noted.Boot != f.BootID {
-		noted.Since = wholeSeconds(ContactAt(noted.Seen, f.Clock).Boot)
+	if noted.Boot != l.config.BootID {
+		noted.Since = wholeSeconds(contactAt(noted.Seen, l.clock).Boot)
 	}
 	return &noted
 }
 
-// Remaining is how long this host still waits; ≤ 0 when the delay is over.
-func (a *announced) Remaining(c clock.Clock) time.Duration {
+// remaining is how long this host still waits; ≤ 0 when the delay is over.
+func (a *announced) remaining(c clock.Clock) time.Duration {
 	return a.delay - (c.Boot() - a.Since.Std())
 }
 
@@ -71,24 +69,17 @@ func wholeSeconds(d time.Duration) statement.Seconds { return statement.Seconds(
 
 // followAnnounced adopts the announced revision once brokers have done so and its delay is over here. Everything is
 // then requested again, because this host could not check what came meanwhile under that revision.
-func (f *Follower) followAnnounced() error {
-	if f.announced == nil || !f.announced.inForce || f.announced.Remaining(f.Clock) > 0 {
+func (r *Receiver) followAnnounced() error {
+	if r.announced == nil || !r.announced.inForce || r.announced.remaining(r.ledger.clock) > 0 {
 		return nil
 	}
-	next, err := f.Ledger.Facts().Chain.Adopt(f.announced.Proof)
+	next, err := r.ledger.Chain().Adopt(r.announced.Proof)
 	if err != nil {
-		f.announced = nil // the stewards signed another
+		r.announced = nil // the stewards signed another
 		return nil
 	}
-	if err := f.followPolicy(next); err != nil {
+	if err := r.followPolicy(next); err != nil {
 		return err
 	}
 	return fmt.Errorf("policy changed: %w", ErrStartOver)
-}
-
-// removeAnnounced removes the announced revision. It is called for every policy that is adopted. The caller holds the
-// spool's lock.
-func (f *Follower) removeAnnounced() error {
-	f.announced = nil
-	return atomicfile.Remove(f.Spool.Path(spool.AnnouncedFile))
 }

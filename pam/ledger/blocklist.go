@@ -17,8 +17,8 @@ import (
 	"pim-ssh/pam/system"
 )
 
-// BlockConfig is what a list needs of the host.
-type BlockConfig struct {
+// blockConfig is what a list needs of the host.
+type blockConfig struct {
 	StateDir    string // /var/lib/pim-ssh
 	RunDir      string // /run/pim-ssh
 	CountFile   string // in the spool: how many keys are blocked, so that a lost list is noticed after a reboot
@@ -28,25 +28,25 @@ type BlockConfig struct {
 	Log         *slog.Logger
 }
 
-// BlockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards bound
+// blockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards bound
 // its size. It is safe for concurrent use.
-type BlockList struct {
-	config BlockConfig
+type blockList struct {
+	config blockConfig
 
-	// syncing is held during Sync, which alone uses files and count. Answers to sudo never wait for the disk.
+	// syncing is held during sync, which alone uses files and count. Answers to sudo never wait for the disk.
 	syncing sync.Mutex
 	files   []*listFile
 	count   int // what CountFile says
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards the fields below; locked after syncing
 	blocked    map[statement.Key]block
 	changes    uint64 // of blocked; a file that was written before the last change is out of date
 	logins     earlierLogins
 	lost       int                     // keys that the files had lost at the start, until a broker has sent them all
 	notLifted  map[statement.Key]error // why the lift that brokers show does not count here
-	named      map[statement.Key]bool  // blocked keys that brokers have named since the last Complete
+	named      map[statement.Key]bool  // blocked keys that brokers have named since the last complete
 	forgotten  map[statement.Key]bool  // blocked keys that the brokers do not know of
-	unwritten  error                   // why the last Sync failed
+	unwritten  error                   // why the last sync failed
 	repaired   string                  // the file that was repaired last
 	repairedAt time.Duration           // boottime
 }
@@ -57,11 +57,11 @@ type block struct {
 	order broker.BlockOrder
 }
 
-// Take verifies a block or a lift of one key and applies it. Sync then writes the change.
+// take verifies a block or a lift of one key and applies it. sync then writes the change.
 //
 // A valid block always counts, also an old one: brokers can take access away in other ways too. A lift counts only if
 // it comes after the newest block that this host knows.
-func (l *BlockList) Take(chain policy.Chain, key statement.Key, p statement.Proof) error {
+func (l *blockList) take(chain policy.Chain, key statement.Key, p statement.Proof) error {
 	b, signer, err := broker.CheckBlockOnHost(chain, p, key)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,7 +93,7 @@ func (l *BlockList) Take(chain policy.Chain, key statement.Key, p statement.Proo
 }
 
 // lift ends the block of a key, unless the statement is invalid or does not fit that block. The caller holds mu.
-func (l *BlockList) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
+func (l *blockList) lift(key statement.Key, b statement.Block, signer statement.Key, invalid error) error {
 	known := l.blocked[key]
 	_, signerIsBlocked := l.blocked[signer]
 	switch {
@@ -113,16 +113,16 @@ func (l *BlockList) lift(key statement.Key, b statement.Block, signer statement.
 }
 
 // remove takes a key off the list. The caller holds mu.
-func (l *BlockList) remove(key statement.Key) {
+func (l *blockList) remove(key statement.Key) {
 	delete(l.blocked, key)
 	delete(l.notLifted, key)
 	delete(l.forgotten, key)
 	l.changes++
 }
 
-// Complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
+// complete says that a broker has sent every block that this host lacked. With all, it has just named every key that
 // it knows of. The others stay blocked.
-func (l *BlockList) Complete(all bool) {
+func (l *blockList) complete(all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost = 0
@@ -134,8 +134,8 @@ func (l *BlockList) Complete(all bool) {
 	clear(l.named)
 }
 
-// Digest returns the hash by which a broker sees whether this host lacks a block or a lift.
-func (l *BlockList) Digest() statement.Hash {
+// digest returns the hash by which a broker sees whether this host lacks a block or a lift.
+func (l *blockList) digest() statement.Hash {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	orders := make(map[statement.Key]broker.BlockOrder, len(l.blocked))
@@ -145,16 +145,16 @@ func (l *BlockList) Digest() statement.Hash {
 	return broker.BlocksDigest(orders)
 }
 
-// IsEmpty reports whether no key is blocked.
-func (l *BlockList) IsEmpty() bool {
+// isEmpty reports whether no key is blocked.
+func (l *blockList) isEmpty() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.blocked) == 0
 }
 
-// CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
+// checkSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
 // such a grant, unless a restore made them forget the block.
-func (l *BlockList) CheckSigners(d broker.Dossier) error {
+func (l *blockList) checkSigners(d broker.Dossier) error {
 	for _, p := range slices.Concat([]statement.Proof{d.Request}, d.Decisions, d.Certificates) {
 		o, err := statement.Open(p)
 		if err != nil {
@@ -174,36 +174,32 @@ func (l *BlockList) CheckSigners(d broker.Dossier) error {
 // repairShownFor is how long a repair stays among the findings, so that operators hear of it.
 const repairShownFor = 10 * time.Minute
 
-// FindingIDs are the ids that Findings uses.
-var FindingIDs = []finding.ID{"blocked_keys_unwritten", "blocked_keys_lost", "blocked_keys_repaired", "block_not_lifted",
-	"block_forgotten"}
-
-// Findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
-func (l *BlockList) Findings() []finding.Finding {
+// findings returns what is wrong with the list, one finding for each id at most. None keeps a grant from starting.
+func (l *blockList) findings() []finding.Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var found []finding.Finding
 	add := func(id finding.ID, where, what, next string) {
-		found = append(found, finding.Finding{ID: id, Where: where, What: what, Next: next, Kind: finding.Unfit})
+		found = append(found, finding.New(id, where, what, next))
 	}
 	if l.unwritten != nil {
-		add("blocked_keys_unwritten", l.config.StateDir, "the list of blocked keys is not written, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
+		add(finding.BlockedKeysUnwritten, l.config.StateDir, "cannot save the list of blocked keys, so a blocked key may open accounts now or after a reboot: "+l.unwritten.Error(), "df "+l.config.StateDir)
 	}
 	if l.lost > 0 {
-		add("blocked_keys_lost", l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
+		add(finding.BlockedKeysLost, l.config.StateDir, fmt.Sprintf("the list has lost %d of its blocked keys, which open accounts until a broker sends them again", l.lost), "pim-hostd doctor")
 	}
 	if l.repaired != "" && l.config.Clock.Boot()-l.repairedAt < repairShownFor {
-		add("blocked_keys_repaired", l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
+		add(finding.BlockedKeysRepaired, l.repaired, "the list of blocked keys was missing or changed, and was written again", "find out who changed it: journalctl -u pim-hostd")
 	}
 	if len(l.notLifted) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.notLifted)))
 		name := key.Fingerprint()
-		add("block_not_lifted", name, fmt.Sprintf("this key of %s stays blocked here, because the lift does not count: %v", l.blocked[key].of, l.notLifted[key]),
+		add(finding.BlockNotLifted, name, fmt.Sprintf("this key of %s stays blocked here, because this host refused the statement that unblocks it: %v", l.blocked[key].of, l.notLifted[key]),
 			"pim-ssh key block "+name+" --why …; then, if it is to be lifted: pim-ssh key unblock "+name+" --why …")
 	}
 	if len(l.forgotten) > 0 {
 		key := slices.Min(slices.Collect(maps.Keys(l.forgotten)))
-		add("block_forgotten", key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
+		add(finding.BlockForgotten, key.Fingerprint(), fmt.Sprintf("this key of %s is blocked here, but the brokers do not know that, as after a restore; such keys: %d", l.blocked[key].of, len(l.forgotten)),
 			"pim-ssh key block "+key.Fingerprint()+" --why …")
 	}
 	return found

@@ -1,22 +1,64 @@
 package ledger
 
 import (
+	"context"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 )
 
-// takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that
-// does not count is logged, and holds up nothing else.
-func (f *Follower) takeBlocks(frame watch.BlocksFrame) {
-	chain := f.Ledger.Facts().Chain
+// takeBlocks applies the blocks and lifts of a frame, and has them written before the next frame is read. One that is
+// refused is logged, and holds up nothing else.
+func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
+	l, chain := r.ledger, r.ledger.Chain()
 	for _, s := range frame.Keys {
-		err := f.Blocks.Take(chain, s.Key, s.Proof)
-		if err != nil && !f.Throttle.Recently("block", clock.LogPause) {
-			f.Log.Error("a block or a lift does not count here", "key", s.Key.Fingerprint(), "error", err)
+		if err := l.blocks.take(chain, s.Key, s.Proof); err != nil && !r.throttle.Recently("block", clock.LogPause) {
+			l.log.Error("refused a statement that blocks or unblocks a key", "key", s.Key.Fingerprint(), "error", err)
 		}
 	}
 	if !frame.More {
-		f.Blocks.Complete(frame.All)
+		l.blocks.complete(frame.All)
 	}
-	f.Blocks.Sync(chain.Current())
+	l.blocks.sync(chain.Current())
+}
+
+// blockRepairPause is the time between two looks at the files that list the blocked keys.
+const blockRepairPause = 2 * time.Second
+
+// RepairBlockFiles writes the lists of blocked keys again whenever somebody changed them, until ctx ends. The PAM module
+// reads them.
+func (l *Ledger) RepairBlockFiles(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.clock.After(blockRepairPause):
+			l.blocks.sync(l.Chain().Current())
+		}
+	}
+}
+
+// BlocksDigest returns the hash by which a broker sees whether this host lacks a block or a lift.
+func (l *Ledger) BlocksDigest() statement.Hash { return l.blocks.digest() }
+
+// CheckSigners refuses a grant that a blocked key asked for, approved, or named a key for. Honest brokers have ended
+// such a grant, unless a restore made them forget the block.
+func (l *Ledger) CheckSigners(stem broker.Stem) error {
+	if l.blocks.isEmpty() {
+		return nil
+	}
+	d, known := l.dossierOf(stem)
+	if !known {
+		return unknownGrant(stem)
+	}
+	return l.blocks.checkSigners(d)
+}
+
+// CheckCaller refuses a process of a person's own account if a blocked key of that person may control it. It also
+// returns what the person types then.
+func (l *Ledger) CheckCaller(account statement.Account, uid uint32, pid int) (next string, err error) {
+	return l.blocks.checkCaller(l.Chain(), account, uid, pid)
 }

@@ -1,9 +1,14 @@
-// Package ledger holds what this host knows about grants, and decides whether a grant may start something now.
+// Package ledger is what this host believes: it verifies what brokers send, saves it in the spool, and answers whether a
+// grant may start something here and now.
 //
-// A Ledger holds the dossiers that brokers sent, the policy, and the findings on this host. A Snapshot is one reading
-// of the ledger together with the time; everything in one decision uses the same snapshot. The rule itself is the
-// broker's own (broker.Prove and Grant.LiveOn). This package adds what only the host knows: the age of its last
-// contact, its clock, and its findings. It never opens a grant's unit or ends its processes: pam/agent does.
+// It assumes nothing about a frame or who delivers it. Only signed statements give access, and broker.Prove alone turns
+// them into a grant. What has no signature (an end, a beat, a list that lacks a grant) can only take access away, or
+// keep a role's offline limit from doing so. The ledger does assume that only root can write the spool and /run/pim-ssh,
+// and that nobody can set the boottime clock.
 //
-// Read ledger.go first, then findings.go, contact.go and store.go.
+// The package opens no connection, starts no process and kills none. pam/follow hands it frames through a Receiver.
+// pam/agent asks it, and makes the machine agree with it.
+//
+// Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does) and
+// ends.go.
 package ledger

@@ -2,59 +2,156 @@ package ledger
 
 import (
 	"cmp"
+	"errors"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/clock"
 	"pim-ssh/pam/spool"
 )
 
-// TakeEnded accepts a broker's word that a request has ended. It needs no proof, because an end only takes access
-// away. It never refuses for lack of room: Forget makes room afterwards.
-func (s *Store) TakeEnded(request statement.Hash, t spool.Tombstone) error {
-	stem := broker.StemOf(request)
-	s.Ledger.Lock()
-	e, known := s.Ledger.Entries[stem]
-	if known && e.Ended == nil {
-		s.Ledger.Unlock()
-		defer s.Wake.Set()
-		return s.EndForGood(e, t.How)
-	}
-	if known {
-		t.Span = e.Dossier.Span()
-	}
-	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, s.Clock.Now())))
-	old, recorded := s.Ledger.Ended[request]
-	if recorded { // a span only widens: the broker that spoke first may have lied
-		t = spool.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
-	}
-	s.Ledger.Ended[request] = t
-	if len(s.Ledger.Ended) > s.MaxEnds {
-		s.Wake.Set()
-	}
-	s.Ledger.Unlock()
-	if t == old && s.Spool.Has(spool.TombstoneDir, request.String()+".json") {
+// An end needs no proof, because it only takes access away. It counts in memory at once, is saved as a tombstone, and is
+// never undone.
+
+// EndLapsed notes for good that a grant's window is over, so that a clock that is set back does not open it again. An
+// error means that the end counts, but is not on disk yet.
+func (l *Ledger) EndLapsed(stem broker.Stem) error {
+	l.mu.RLock()
+	h := l.dossiers[stem]
+	l.mu.RUnlock()
+	if h == nil {
 		return nil
 	}
-	err := s.WriteTombstone(request, t)
-	// a withdrawn request had no grant, so nobody waits for a report
-	if err == nil && !recorded && t.How != spool.EndedHow(broker.EndedByWithdraw) && s.Reports.HasRoom() {
-		s.Reports.Ended(stem, t.How, 0, 0)
+	return l.end(h, spool.EndedByLapse)
+}
+
+// RevokeAll ends every grant for good. It is for a host that would not hear of a revocation.
+func (l *Ledger) RevokeAll(why string) { l.revoke(why, func(Grant) bool { return true }) }
+
+// revoke ends the grants that fit and are not over yet. It calls fits with mu held.
+func (l *Ledger) revoke(why string, fits func(Grant) bool) {
+	now := l.clock.Now()
+	found := map[broker.GrantID]*heldDossier{}
+	l.mu.RLock()
+	for _, h := range l.dossiers {
+		if !h.grant.IsOver(now) && fits(h.grant) {
+			found[h.grant.ID] = h
+		}
+	}
+	l.mu.RUnlock()
+	l.revokeEach(why, found)
+}
+
+func (l *Ledger) revokeEach(why string, grants map[broker.GrantID]*heldDossier) {
+	for id, h := range grants {
+		l.log.Warn("ending a grant early", "grant", id, "why", why)
+		if err := l.end(h, spool.EndedByRevoke); err != nil {
+			l.log.Error("cannot save the end of a grant; trying again", "grant", id, "error", err)
+		}
+	}
+	l.changed.Set()
+}
+
+// end ends a grant for good, in memory first and then on disk. A second call changes nothing.
+func (l *Ledger) end(h *heldDossier, how spool.EndedHow) error {
+	l.mu.Lock()
+	if h.grant.Tombstone != nil {
+		l.mu.Unlock()
+		return nil
+	}
+	request, t := h.dossier.Request.Hash(), spool.Tombstone{How: how, At: l.clock.Now(), Span: h.dossier.Span()}
+	h.grant.Tombstone, h.grant.Unreported = &t, true
+	l.tombstones[request] = t
+	l.mu.Unlock()
+
+	err := l.saveTombstone(request, t)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h.endUnsaved = err != nil
+	return err
+}
+
+// takeEnded accepts a broker's claim that a request has ended. It never refuses for lack of room: Prune makes room
+// afterwards.
+func (r *Receiver) takeEnded(request statement.Hash, t spool.Tombstone) error {
+	l, stem := r.ledger, broker.StemOf(request)
+	l.mu.Lock()
+	h := l.dossiers[stem]
+	if h != nil && h.grant.Tombstone == nil {
+		l.mu.Unlock()
+		defer l.changed.Set()
+		return l.end(h, t.How) // the agent reports it, once nothing of the grant is left
+	}
+	if h != nil {
+		t.Span = h.dossier.Span()
+	}
+	t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, l.clock.Now())))
+	old, wasKnown := l.tombstones[request]
+	if wasKnown { // a span only widens: the broker that spoke first may have lied
+		t = spool.Tombstone{How: old.How, At: old.At, Span: old.Span.Join(t.Span)}
+	}
+	l.tombstones[request] = t
+	if len(l.tombstones) > l.config.Limits.Tombstones {
+		l.changed.Set()
+	}
+	l.mu.Unlock()
+
+	if t == old && l.spool.Has(spool.TombstoneDir, request.String()+".json") {
+		return nil
+	}
+	err := l.saveTombstone(request, t)
+	// A withdrawn request had no grant, so nobody waits for a report.
+	if err == nil && !wasKnown && t.How != spool.EndedHow(broker.EndedByWithdraw) && r.reports.HasRoom() {
+		r.reports.Ended(stem, t.How, 0, 0)
 	}
 	return err
 }
 
-// IsForgotten reports whether a dossier that this host does not hold may be of a request whose tombstone was deleted.
-// The caller then drops it. The caller holds the spool's lock until the dossier is in the ledger.
-func (s *Store) IsForgotten(d broker.Dossier) bool {
-	if !s.forgotten.Covers(d.Span()) {
-		return false
+// saveTombstone writes a tombstone. If the disk refuses it, it deletes the dossier of the same grant to make room:
+// without a dossier a later agent opens nothing either.
+func (l *Ledger) saveTombstone(request statement.Hash, t spool.Tombstone) error {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	err := l.spool.PutTombstone(request, t)
+	if err == nil {
+		return nil
 	}
-	if d.Ended == nil && !s.Throttle.Recently("forgotten\x00"+string(d.Stem()), clock.LogPause) {
-		s.Reports.Refused("pim-hostd", "", d.Stem(), whyForgotten)
-		s.Log.Warn("dossier opens nothing", "grant", d.Stem().Grant(), "why", whyForgotten)
+	stem := broker.StemOf(request)
+	l.log.Error("cannot save the end of a grant; deleting its dossier to make room", "grant", stem.Grant(), "error", err)
+	if err = errors.Join(l.spool.DropDossier(stem), l.spool.PutTombstone(request, t)); err != nil {
+		l.diskFailed(err)
 	}
-	return true
+	return err
 }
 
-const whyForgotten = "the request is older than ended ones that this host has forgotten: ask again"
+// saveUnsavedEnds writes the tombstones that are only in memory.
+func (l *Ledger) saveUnsavedEnds() {
+	unsaved := map[*heldDossier]heldDossier{}
+	l.mu.RLock()
+	for _, h := range l.dossiers {
+		if h.endUnsaved {
+			unsaved[h] = *h
+		}
+	}
+	l.mu.RUnlock()
+	for h, was := range unsaved {
+		if l.saveTombstone(was.dossier.Request.Hash(), *was.grant.Tombstone) == nil {
+			l.mu.Lock()
+			h.endUnsaved = false
+			l.mu.Unlock()
+		}
+	}
+}
+
+// MarkReported notes that the agent reports the end of a grant, and returns the grant as it was before. Until then its
+// tombstone is not forgotten.
+func (l *Ledger) MarkReported(stem broker.Stem) Grant {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := l.dossiers[stem]
+	if h == nil {
+		return Grant{}
+	}
+	before := h.grant
+	h.grant.Unreported = false
+	return before
+}

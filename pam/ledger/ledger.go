@@ -1,331 +1,228 @@
 package ledger
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"iter"
+	"io"
+	"io/fs"
 	"log/slog"
-	"slices"
+	"maps"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/groups"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
 
-// Entry is one dossier that this host received, and the state of its grant here. The zero entry opens nothing.
-type Entry struct {
-	Proof
-	Ended            *spool.Tombstone // set once and never changed
-	EndNotOnDisk     bool             // the disk did not take the tombstone
-	DossierNotOnDisk bool             // a full disk did not take its dossier; guarded by the ledger's lock
-	Unreported       bool             // ended since this agent started, and not reported yet
-
-	// Gate is held for reading while a process is moved into the grant's unit, and for writing while starts are
-	// stopped. Once the writer has it, no process can enter the unit after the kill.
-	Gate   sync.RWMutex
-	Opened *Opened // nil unless unit, timers and sudoers exist; guarded by Gate
-	Joined bool    // userdb's records may exist; guarded by Gate, set by the loop
-
-	LoggedReason string // why it opens nothing, as it was last logged; guarded by the ledger's lock
-
-	LoopState
+// Config is what a ledger needs of the machine. All fields are needed.
+type Config struct {
+	Spool        *spool.Spool
+	RunDir       string             // /run/pim-ssh
+	EnforcingDir string             // /var/lib/pim-ssh/enforcing, which exists while this host enforces
+	MachineID    statement.Hash     // see HashMachineID
+	BootID       string             // the kernel's
+	Hierarchies  []system.Hierarchy // of cgroups, where logind keeps its sessions
+	Limits       Limits
+	Clock        clock.Clock
+	Random       io.Reader
+	Log          *slog.Logger
 }
 
-// LoopState is what the loop that opens and ends grants remembers of one. Nothing else reads or writes it.
-type LoopState struct {
-	Present     bool              // something of it may exist in systemd or /run
-	End         clock.Deadline    // of the window
-	Last        clock.Deadline    // of what runs: End, or later when an extension continues it
-	TimersFor   statement.Time    // the end of Last, once unit and timers were read back; 0: this agent did not do that
-	Extension   broker.GrantID    // the extension that Last comes from; "": none
-	Warning     Warning           // the last warning of the end
-	Termination Termination       // how far ending its sessions has come
-	Failures    int               // openings that failed since the last that succeeded
-	Retry       time.Duration     // boottime before which opening is not tried again
-	Member      groups.Membership // what the timers remove
-	Refusal     string            // why some of the grant's groups cannot be given, as last logged
-	Rejoin      time.Duration     // boottime before which joining the groups is not tried again
-	Look        time.Duration     // boottime until which logins from before the records may appear
-	Withheld    bool              // removed from the machine because of a finding, except for its window's record
-	FailedEnds  int               // endings that failed since the last that succeeded
-	Again       time.Duration     // boottime before which ending is not tried again
-}
-
-// Proof is what a dossier proves under one policy revision. When the policy changes, callers prove every dossier
-// again.
-type Proof struct {
-	Dossier broker.Dossier
-	Grant   broker.Grant // as it applies to this host; set when Refused is nil
-	// when the grant ends on hosts where eligibility does not shorten it: its certificates last until then
-	Whole   statement.Time
-	Refused error // why it proves no grant under the current policy
-}
-
-// Opened is what exists on this machine for a grant. Starts are allowed until End, and what runs ends at Last.
-type Opened struct {
-	Cgroup      system.Cgroup
-	End, Last   clock.Deadline
-	As          broker.Grant // the grant that the sudoers file was made from
-	RulesHidden bool         // the grant is open without its sudo rules
-	Member      groups.Membership
-}
-
-// IsOver reports whether nothing may ever start under the entry again.
-func (e *Entry) IsOver(now statement.Time) bool {
-	return e.Ended != nil || e.Refused == nil && now >= e.Grant.Until
-}
-
-// Prove checks a dossier under a policy, for a host.
-func Prove(chain policy.Chain, d broker.Dossier, h broker.Host) Proof {
-	g, err := broker.Prove(chain, d)
-	return Proof{Dossier: d, Grant: g.On(h), Whole: g.Until, Refused: err}
-}
-
-// NotForHost returns an error if a grant never applies to this host. It asks the grant's own rule for the first
-// moment of the window, as if the policy did not expire.
-func NotForHost(g broker.Grant, h broker.Host) error {
-	g.Newest, g.Expires = g.From, g.Until
-	return g.LiveOn(h, g.From)
-}
-
-// WhyClosed returns the reason why an entry opens nothing on a host at this moment; nil when it may open.
-func (e *Entry) WhyClosed(h broker.Host, now statement.Time) error {
-	switch {
-	case e.Ended != nil:
-		return fmt.Errorf("it is over: %s", e.Ended.How)
-	case e.Refused != nil:
-		return e.Refused
-	default:
-		return e.Grant.LiveOn(h, now)
-	}
-}
-
-// LogClosed logs why entries open nothing, once for each reason. The caller holds the ledger's lock, or no other
-// goroutine uses the ledger yet.
-func (l *Ledger) LogClosed(log *slog.Logger, now statement.Time) {
-	for stem := range l.Entries {
-		l.LogIfClosed(stem, log, now)
-	}
-}
-
-// LogIfClosed is LogClosed for one entry.
-func (l *Ledger) LogIfClosed(stem broker.Stem, log *slog.Logger, now statement.Time) {
-	e := l.Entries[stem]
-	if why := e.WhyClosed(l.Host, now); why != nil && e.LoggedReason != why.Error() {
-		e.LoggedReason = why.Error()
-		log.Warn("dossier opens nothing", "grant", stem.Grant(), "why", why)
-	}
-}
-
-// Ledger is everything that this host knows about grants. Its lock guards all fields: the loop and the follower write
-// them, and answers read them. An entry is never removed while something of its grant is on the machine.
+// Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
+//
+// Two goroutines change it: that of the Receiver, and the agent's loop (End, Maintain, Prune, Reload). The lock order
+// is saving, then mu. No method calls out of the package with one of them held, except to the fits of a search.
 type Ledger struct {
-	sync.RWMutex
+	config    Config
+	spool     *spool.Spool
+	clock     clock.Clock
+	log       *slog.Logger
+	lockFile  *os.File
+	enrolment spool.Enrolment
+	blocks    *blockList
 
-	Host       broker.Host
-	Chain      policy.Chain
-	Entries    map[broker.Stem]*Entry
-	Ended      map[statement.Hash]spool.Tombstone // by request, also for requests whose dossier never came
-	Contact    Contact
-	Skew       statement.Seconds // how far this host's clock was ahead of the broker's at the last beat
-	NewestTime statement.Time
-	Epoch      spool.Epoch
-	Unread     error // why nothing may start at all: the epoch is not known
-	Copy       error // set if this machine is a copy of a running host
-	Halt       error // why nothing may start at all: the policy is not complete or has a fork
-	Removed    error // why nothing may start at all: this host was removed
-	Disk       error // why nothing may start at all, unless Roomy: the spool cannot be written
-	Roomy      bool  // the disk is full, and there is still reserved room for ends
-	Unfit      error // why no sudo may start: what is wrong with this machine's sudo
-	Findings   Findings
+	changed, policyChanged clock.Event
+
+	// saving is held while the spool and memory change together, so that Reload and Prune never see one change without
+	// the other. It is held over disk writes and signature checks; no answer to sshd or sudo waits for it. It guards
+	// forgotten.
+	saving    sync.Mutex
+	forgotten spool.Forgotten
+
+	// Only Maintain and Prune use these two, and only the agent's loop calls them.
+	certain      certainTime
+	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
+
+	// mu guards everything below. It is never held over a disk write, and for writing only while a new policy is proved.
+	mu         sync.RWMutex
+	host       broker.Host
+	chain      policy.Chain
+	epoch      spool.Epoch
+	checkpoint *audit.Signed // the newest that was verified here; nil before the first
+	// A dossier is never dropped while something of its grant is on the machine.
+	dossiers   map[broker.Stem]*heldDossier
+	tombstones map[statement.Hash]spool.Tombstone // by request, also for requests whose dossier never came
+	contact    Contact
+	skew       statement.Seconds
+	rules      int64
+	newestTime statement.Time
+	stops      stopReasons
+	disk       diskState
+	findings   Findings
+	warnings   map[finding.ID]finding.Finding
 }
 
-// NewLedger makes a ledger of what the spool held, and proves every dossier.
-func NewLedger(c spool.Contents, h Contact) *Ledger {
-	l := &Ledger{Host: c.Enrolment.Host, Chain: c.Chain, Entries: map[broker.Stem]*Entry{}, Ended: c.Tombstones,
-		Contact: h, NewestTime: c.Floor, Halt: c.Halt,
-		Epoch: c.Epoch, Unread: c.EpochError, Removed: c.Removed}
-	for stem, d := range c.Dossiers {
-		l.Entries[stem] = l.NewEntry(d)
+// Open takes the machine's one agent lock, reads the spool and proves every dossier in it. The caller calls Close.
+func Open(c Config) (*Ledger, error) {
+	lockFile, err := lockOutOtherAgents(c.RunDir)
+	if err != nil {
+		return nil, err
 	}
-	return l
-}
-
-// NewEntry proves a dossier under what is known now. The caller holds the ledger's lock, at least for reading, or no
-// other goroutine uses the ledger yet.
-func (l *Ledger) NewEntry(d broker.Dossier) *Entry {
-	e := &Entry{Proof: Prove(l.Chain, d, l.Host)}
-	if t, dead := l.Ended[d.Request.Hash()]; dead {
-		e.Ended = &t
+	l := &Ledger{config: c, spool: c.Spool, clock: c.Clock, log: c.Log, lockFile: lockFile,
+		changed: clock.NewEvent(), policyChanged: clock.NewEvent(),
+		dossiers: map[broker.Stem]*heldDossier{}, warnings: map[finding.ID]finding.Finding{}}
+	saved, err := l.spool.Load()
+	if err == nil {
+		err = l.spool.CheckMachine(c.MachineID)
 	}
-	return e
-}
-
-// EntryWithStem is an entry with its stem.
-type EntryWithStem struct {
-	Stem broker.Stem
-	*Entry
-}
-
-// Each calls do for every entry in the order of stems, without holding the lock.
-func (l *Ledger) Each(do func(broker.Stem, *Entry)) {
-	l.RLock()
-	entries := make([]EntryWithStem, 0, len(l.Entries))
-	for stem, e := range l.Entries {
-		entries = append(entries, EntryWithStem{stem, e})
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
 	}
-	l.RUnlock()
-	slices.SortFunc(entries, func(a, b EntryWithStem) int { return cmp.Compare(a.Stem, b.Stem) })
-	for _, e := range entries {
-		do(e.Stem, e.Entry)
+
+	l.enrolment, l.host, l.chain, l.epoch = saved.Enrolment, saved.Enrolment.Host, saved.Chain, saved.Epoch
+	l.checkpoint = l.loadCheckpoint(saved.Chain)
+	l.contact, l.newestTime = contactAt(saved.Contact, l.clock), saved.NewestTime
+	l.certain = certainTime{time: saved.CertainTime, boot: l.clock.Boot(), saved: saved.CertainTime}
+	l.tombstones, l.forgotten = saved.Tombstones, saved.Forgotten
+	if saved.NewestTimeRemoved {
+		l.rewindForgotten(l.clock.Now())
 	}
-}
-
-// NewestStatement is the newest time that this host has seen by now. Nobody who asks for a start waits for it.
-func (l *Ledger) NewestStatement(now statement.Time) statement.Time {
-	l.RLock()
-	defer l.RUnlock()
-	newest := now
-	for _, e := range l.Entries {
-		if e.Refused == nil && e.Grant.Newest <= now.Add(clock.MaxBehind) {
-			newest = max(newest, e.Grant.Newest)
-		}
+	l.stops = stopReasons{hostRemoved: saved.Removed, epochDamaged: saved.EpochError, policyBroken: saved.PolicyError}
+	if saved.PolicyError != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
 	}
-	return newest
-}
-
-// Facts is a copy of what is known now. It has no time, so it cannot decide anything without a Moment.
-type Facts struct {
-	Host     broker.Host
-	Chain    policy.Chain
-	Contact  Contact
-	Floor    statement.Time
-	Halt     error
-	Epoch    spool.Epoch
-	Findings Findings
-	Unfit    error // why no sudo may start
-	Removed  bool  // from the deployment; Halt says so too
-	Skew     statement.Seconds
-}
-
-// Facts returns what is known now.
-func (l *Ledger) Facts() Facts {
-	l.RLock()
-	defer l.RUnlock()
-	disk := l.Disk
-	if l.Roomy {
-		disk = nil
+	if saved.Removed != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", spool.RemovedHint)
 	}
-	return Facts{l.Host, l.Chain, l.Contact, l.NewestTime, errors.Join(l.Removed, l.Copy, l.Unread, l.Halt, disk),
-		l.Epoch, l.Findings,
-		l.Unfit, l.Removed != nil, l.Skew}
-}
-
-// Snapshot is the facts and the time that one decision uses.
-type Snapshot struct {
-	Facts
-	clock.Moment
-}
-
-// View is one proved grant. Whether it may start something is decided with a Snapshot.
-type View struct {
-	*Entry
-	broker.Grant
-	Certified statement.Time // until when its certificates are valid
-}
-
-// Grants returns the grants that are proved and were not ended, those that end first in front.
-func (l *Ledger) Grants() []View {
-	return l.Filter(l.All(), func(broker.Grant) bool { return true })
-}
-
-// All iterates over every entry. The caller holds the ledger's lock.
-func (l *Ledger) All() iter.Seq[*Entry] {
-	return func(yield func(*Entry) bool) {
-		for _, e := range l.Entries {
-			if !yield(e) {
-				return
-			}
-		}
+	for _, d := range saved.Dossiers {
+		l.logIfRefused(l.hold(d, prove(l.chain, d, l.host)))
 	}
+	l.blocks = openBlockList(blockConfig{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
+		CountFile: l.spool.Path(spool.BlockCountFile), Hierarchies: c.Hierarchies, IsEnforcing: l.IsEnforcing,
+		Clock: c.Clock, Log: c.Log})
+	l.blocks.sync(l.chain.Current())
+
+	// This write shows whether the disk takes any, before anything may start.
+	l.spool.Reserve()
+	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
+	return l, nil
 }
 
-// Filter returns those entries that are proved, were not ended and fit, those that end first in front.
-func (l *Ledger) Filter(entries iter.Seq[*Entry], fits func(broker.Grant) bool) []View {
-	l.RLock()
-	defer l.RUnlock()
-	var found []View
-	for e := range entries {
-		if e.Refused == nil && e.Ended == nil && fits(e.Grant) {
-			found = append(found, View{e, e.Grant, e.Whole})
-		}
+// lockOutOtherAgents makes a second agent exit: two would write the same spool, and open and end the same grants.
+func lockOutOtherAgents(runDir string) (*os.File, error) {
+	if err := os.MkdirAll(runDir, 0o755); err != nil {
+		return nil, err
 	}
-	slices.SortFunc(found, func(a, b View) int {
-		if a.Until != b.Until {
-			return int(a.Until - b.Until)
-		}
-		return slices.Compare([]byte(a.Stem), []byte(b.Stem))
-	})
-	return found
+	f, err := os.OpenFile(filepath.Join(runDir, "agent.lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("another pim-hostd runs on this machine: systemctl status pim-hostd: %w", err),
+			f.Close())
+	}
+	return f, nil
 }
 
-// ByStem returns the grant with this stem, or an error that says why it opens nothing.
-func (l *Ledger) ByStem(stem broker.Stem) (View, error) {
-	l.RLock()
-	defer l.RUnlock()
-	e, known := l.Entries[stem]
-	switch {
-	case !known:
-		return View{}, fmt.Errorf("grant %s is not known here", stem.Grant())
-	case e.Ended != nil:
-		return View{}, fmt.Errorf("grant %s is over: %s", stem.Grant(), e.Ended.How)
-	case e.Refused != nil:
-		return View{}, fmt.Errorf("grant %s: %w", stem.Grant(), e.Refused)
-	}
-	return View{e, e.Grant, e.Whole}, nil
+// Close releases the agent lock, also when a child process that is just being started has the lock file open too.
+func (l *Ledger) Close() error {
+	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
 
-// ErrClockBehind is returned while the clock is behind the newest time that this host has seen.
-var ErrClockBehind = errors.New("this machine's clock is behind the newest time it has seen: set it right (or, if that time was wrong, remove floor from the spool)")
-
-// MayOpen returns an error if a grant's unit may not be opened here and now, even though its window may be open.
-func (s Snapshot) MayOpen(g broker.Grant) error {
-	switch {
-	case s.Halt != nil:
-		return fmt.Errorf("granting has stopped on this host: %w", s.Halt)
-	case s.Now().Add(clock.MaxBehind) < s.Floor:
-		return ErrClockBehind
-	}
-	if err := s.WhyRoleWithheld(g); err != nil {
+// Reload takes the spool's present content into the ledger. It never walks the policy back and never forgets an end.
+func (l *Ledger) Reload() error {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	saved, err := l.spool.Load()
+	if err != nil {
 		return err
 	}
-	return g.LiveOn(s.Host, s.Now())
-}
-
-// MayStart returns an error if a grant may start nothing here and now. It is the whole rule, except that the caller
-// also checks that the grant is open on this machine.
-func (s Snapshot) MayStart(g broker.Grant) error {
-	if err := s.MayOpen(g); err != nil {
-		return err
+	if onDisk, known := saved.Chain.Ref().Revision, l.Chain().Ref().Revision; onDisk < known {
+		return fmt.Errorf("the spool holds policy revision %d, which is older than revision %d in use", onDisk, known)
 	}
-	return s.Contact.CheckFresh(g.Offline, s.Moment)
-}
-
-// MayStartPart is MayStart for one part of what the grant gives.
-func (s Snapshot) MayStartPart(part finding.Part, g broker.Grant) error {
-	if err := s.MayStart(g); err != nil {
-		return err
+	proved := map[broker.Stem]Grant{}
+	for stem, d := range saved.Dossiers {
+		proved[stem] = prove(saved.Chain, d, saved.Enrolment.Host)
 	}
-	return s.WhyWithheld(part, g)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.chain, l.stops[policyBroken] = saved.Chain, saved.PolicyError
+	l.newestTime = max(l.newestTime, saved.NewestTime)
+	if saved.Contact != 0 {
+		l.contact = contactAt(saved.Contact, l.clock)
+	}
+	maps.Copy(l.tombstones, saved.Tombstones)
+	for stem, d := range saved.Dossiers {
+		l.hold(d, proved[stem])
+	}
+	for stem, h := range l.dossiers {
+		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil && !h.dossierUnsaved {
+			h.grant.Refused = errors.New("its dossier is no longer in the spool")
+		}
+		l.logIfRefused(h)
+	}
+	if saved.PolicyError != nil {
+		l.log.Error("granting has stopped on this host", "why", saved.PolicyError)
+	}
+	l.log.Info("spool read", "policy", l.chain.Ref().Revision, "dossiers", len(saved.Dossiers))
+	return nil
 }
 
-// ErrCopy is why nothing starts on a copy of a running host.
-var ErrCopy = errors.New("this machine is a copy of a host that is running")
+// Maintain does what is due by time alone: it advances the newest time seen, and tries a disk that failed again. The
+// agent's loop calls it at the start of each round.
+func (l *Ledger) Maintain() {
+	l.advanceCertainTime()
+	l.raiseNewestTime()
+	l.saveUnsavedEnds()
+}
+
+// Changed is set whenever a grant may have to be opened or ended. The agent's loop alone waits for it.
+func (l *Ledger) Changed() clock.Event { return l.changed }
+
+// PolicyChanged is set by each new policy revision. One goroutine waits for it.
+func (l *Ledger) PolicyChanged() clock.Event { return l.policyChanged }
+
+// Enrolment returns this host's token and identity.
+func (l *Ledger) Enrolment() spool.Enrolment { return l.enrolment }
+
+// Host returns the name and labels of this host.
+func (l *Ledger) Host() broker.Host {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.host
+}
+
+// Chain returns the policy in force.
+func (l *Ledger) Chain() policy.Chain {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.chain
+}
+
+// IsEnforcing looks at the disk each time, by the same rule as the C module: this host only observes when the directory
+// is plainly absent, and not when it cannot be read.
+func (l *Ledger) IsEnforcing() bool {
+	_, err := os.Lstat(l.config.EnforcingDir)
+	return !errors.Is(err, fs.ErrNotExist)
+}

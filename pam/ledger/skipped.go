@@ -2,14 +2,11 @@ package ledger
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
 
@@ -21,128 +18,91 @@ import (
 
 // Pauses before the whole list is requested again.
 const (
-	relistSoon  = 10 * time.Second // since the last such request, when an end may be missing
-	relistLater = time.Hour        // since something else was skipped: the same is likely to happen again
+	relistSoon      = 10 * time.Second // since the last such request, when an end may be missing
+	relistAfterDisk = 30 * time.Second // since the disk last refused a frame, if it works again
+	relistLater     = time.Hour        // since something else was skipped: the same is likely to happen again
 )
 
-// The ids of the warnings about frames.
-const (
-	idSkipped       = "frame_skipped"
-	idPolicyRefused = "policy_refused"
-	idPolicyDelayed = "policy_delayed"
-)
-
-// skipped is what this host has not taken of the frames since its last whole list.
+// skipped is what this host has not taken of the frames since its last whole list. Times are boottimes, and 0 is never.
 type skipped struct {
-	at         time.Duration // boottime of the first one; 0: none was skipped
-	mayLackEnd bool
-	relistedAt time.Duration // boottime at which the list was last requested because of them; 0: never
+	mayLackEnd      bool
+	firstAt         time.Duration // the first frame that was skipped for another reason than the disk
+	diskFailedAt    time.Duration // the last frame that the disk refused
+	policyRefusedAt time.Duration // the last policy revision that was refused
+	relistedAt      time.Duration // the last request for the list because of these
 }
 
-// handleNext handles the next frame of a stream, and returns an error only if the stream has to end.
-func (f *Follower) handleNext(stream *link.Stream, l *Listing) (watch.Frame, error) {
-	frame, err := stream.Next()
-	var bad *watch.BadFrame
-	switch {
-	case errors.As(err, &bad):
-		f.skip(bad, !bad.InList || l.Done || !l.Whole, l)
-		return frame, nil
-	case err != nil:
-		return frame, err
-	case frame.Beat != 0 && (l.Done || !l.Whole) && f.mustRelist():
-		return frame, ErrStartOver
-	}
-	return frame, f.HandleFrame(frame, l)
+// Skip takes the place of Take for a frame that cannot be decoded.
+func (s *Stream) Skip(bad *watch.BadFrame) {
+	s.skip(bad, !bad.InList || s.listDone || !s.fromBeginning)
 }
 
-// skipError skips a frame that was not taken, unless the error asks for a new stream.
-func (f *Follower) skipError(err error, mayBeEnd bool, l *Listing) error {
+// skipIfFailed skips a frame that was not taken, unless the error asks for a new stream.
+func (s *Stream) skipIfFailed(err error, mayBeEnd bool) error {
+	r, l := s.receiver, s.receiver.ledger
 	switch {
 	case err == nil, errors.Is(err, ErrStartOver):
 		return err
-	case spool.IsDiskError(err):
-		l.skippedAny = true
-		f.warnOfSkipped(err)
-		return f.skipDiskError(err)
+	case spool.IsDiskError(err): // an end counts in memory all the same
+		s.skippedAny, r.skipped.diskFailedAt = true, l.clock.Boot()
+		l.warnOfSkipped(err)
+		l.diskFailed(err)
+		if !r.throttle.Recently("unsaved", clock.LogPause) {
+			l.log.Error("cannot save what a broker sent; it is requested again once the disk works", "error", err)
+		}
+	default:
+		s.skip(err, mayBeEnd)
 	}
-	f.skip(err, mayBeEnd, l)
 	return nil
 }
 
-func (f *Follower) skip(why error, mayBeEnd bool, l *Listing) {
-	f.noteSkipped(l)
-	f.skipped.mayLackEnd = f.skipped.mayLackEnd || mayBeEnd
-	l.lacksEnd = l.lacksEnd || mayBeEnd
-	f.warnOfSkipped(why)
-	if !f.Throttle.Recently("skipped", clock.LogPause) {
-		f.Log.Error("a frame of the broker is skipped; what comes after it is heard all the same", "error", why)
+func (s *Stream) skip(why error, mayBeEnd bool) {
+	r, l := s.receiver, s.receiver.ledger
+	s.skippedAny = true
+	if r.skipped.firstAt == 0 {
+		r.skipped.firstAt = l.clock.Boot()
 	}
-}
-
-func (f *Follower) noteSkipped(l *Listing) {
-	l.skippedAny = true
-	if f.skipped.at == 0 {
-		f.skipped.at = f.Clock.Boot()
+	if mayBeEnd {
+		s.mayLackEnd, r.skipped.mayLackEnd = true, true
 	}
-}
-
-func (f *Follower) warnOfSkipped(why error) {
-	f.Warnings.Set(finding.Finding{ID: idSkipped, Where: "agent", Kind: finding.Unfit,
-		What: "a grant may be unknown here, because this host could not take what a broker sent: " + why.Error(),
-		Next: "systemctl restart pim-hostd; if it comes again, upgrade the package pim-ssh-host"})
-}
-
-// warnOfPolicy says that this host has refused a revision. New requests name it, so their grants open nothing here.
-func (f *Follower) warnOfPolicy(payload []byte, why error) {
-	found := finding.Finding{ID: idPolicyRefused, Where: "policy", Kind: finding.Unfit, Fails: finding.EveryPart,
-		What: "this host refused a policy revision that brokers follow: " + why.Error(),
-		Next: "systemctl restart pim-hostd; if it comes again, tell the stewards"}
-	if version := policy.VersionOf(payload); version > policy.Version {
-		found.What = fmt.Sprintf("brokers follow a policy of version %d, and this pim-hostd reads up to version %d",
-			version, policy.Version)
-		found.Next = "upgrade the package pim-ssh-host"
+	l.warnOfSkipped(why)
+	if !r.throttle.Recently("skipped", clock.LogPause) {
+		l.log.Error("skipped a frame from the broker; later frames are still read", "error", why)
 	}
-	f.Warnings.Set(found)
-	f.policyRefusedAt = f.Clock.Boot()
-}
-
-// warnOfDelay says whether this host still waits before it follows a revision that brokers have adopted.
-func (f *Follower) warnOfDelay() {
-	if f.announced == nil || !f.announced.inForce {
-		f.Warnings.Clear(idPolicyDelayed)
-		return
-	}
-	f.Warnings.Set(finding.Finding{ID: idPolicyDelayed, Where: "policy", Kind: finding.Connection,
-		Fails: finding.EveryPart, Next: "wait",
-		What: fmt.Sprintf("brokers follow a revision that custodians signed; this host follows it in %s",
-			f.announced.Remaining(f.Clock).Round(time.Minute))})
 }
 
 // mustRelist reports whether it is time to ask for the whole list again.
-func (f *Follower) mustRelist() bool {
-	now, s := f.Clock.Boot(), &f.skipped
+func (r *Receiver) mustRelist() bool {
+	now, s := r.ledger.clock.Boot(), &r.skipped
 	overdue := func(since time.Duration) bool { return since != 0 && now-max(since, s.relistedAt) > relistLater }
 	soon := s.mayLackEnd && (s.relistedAt == 0 || now-s.relistedAt > relistSoon)
-	if !soon && !overdue(s.at) && !overdue(f.policyRefusedAt) {
+	if !soon && !overdue(s.firstAt) && !overdue(s.policyRefusedAt) {
 		return false
 	}
 	s.relistedAt = now
 	return true
 }
 
-// listTaken forgets what was skipped before a whole list that has just been taken.
-func (f *Follower) listTaken(l *Listing) {
-	f.skipped.mayLackEnd = l.lacksEnd
-	if !l.skippedAny {
-		f.skipped.at = 0
-		f.Warnings.Clear(idSkipped)
+// diskWorksAgain reports whether the disk works again after it refused what a broker sent.
+func (r *Receiver) diskWorksAgain() bool {
+	failedAt := r.skipped.diskFailedAt
+	return failedAt != 0 && !r.ledger.isDiskFailing() && r.ledger.clock.Boot()-failedAt > relistAfterDisk
+}
+
+// forgetSkipped forgets what was skipped before a whole list that has just been taken.
+func (s *Stream) forgetSkipped() {
+	r := s.receiver
+	r.skipped.mayLackEnd = s.mayLackEnd
+	if !s.skippedAny {
+		r.skipped.firstAt = 0
+		r.ledger.clearWarning(finding.FrameSkipped)
 	}
-	if f.policyRefusedAt < l.beganAt {
-		f.forgetRefusedPolicy()
+	if r.skipped.policyRefusedAt < s.beganAt {
+		r.forgetRefusedPolicy()
 	}
 }
 
-func (f *Follower) forgetRefusedPolicy() {
-	f.policyRefusedAt = 0
-	f.Warnings.Clear(idPolicyRefused)
+func (r *Receiver) forgetRefusedPolicy() {
+	r.skipped.policyRefusedAt = 0
+	r.ledger.clearWarning(finding.PolicyRefused)
 }

@@ -13,7 +13,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
@@ -114,18 +113,18 @@ func (r *Reporter) Watch(ctx context.Context, a Agent) {
 }
 
 // SessionOpened reports that a session has started.
-func (r *Reporter) SessionOpened(s sessions.Session) {
+func (r *Reporter) SessionOpened(s system.Session) {
 	r.sessionCount.Add(1)
 	r.Put(sessionReport(statement.SessionOpened, s, s.Opened))
 	r.sudoRuns.sessionStarted(s)
 }
 
 // SessionClosed reports that a session is over.
-func (r *Reporter) SessionClosed(s sessions.Session) {
+func (r *Reporter) SessionClosed(s system.Session) {
 	r.Put(sessionReport(statement.SessionClosed, s, r.clock.Now()))
 }
 
-func sessionReport(what statement.ReportWhat, s sessions.Session, at statement.Time) statement.Report {
+func sessionReport(what statement.ReportWhat, s system.Session, at statement.Time) statement.Report {
 	return statement.Report{What: what, Grant: string(s.Stem.Grant()), Session: s.Name(), Service: s.Service,
 		Account: s.Account, At: at}
 }

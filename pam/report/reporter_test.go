@@ -4,16 +4,17 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
-	"pim-ssh/pam/agent"
 	"pim-ssh/pam/agent/agenttest"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/spool"
 )
 
 // reportingHost is a Reporter with its real agent. Nothing runs by itself: tests call the Reporter's steps.
 type reportingHost struct {
 	*Reporter
 	*hosttest.Machine
-	agent *agent.Agent
+	agent *agenttest.Agent
 }
 
 func newReportingHost(t *testing.T) *reportingHost {
@@ -24,9 +25,9 @@ func newReportingHost(t *testing.T) *reportingHost {
 func startReporter(m *hosttest.Machine, c Config) *reportingHost {
 	m.T.Helper()
 	h := &reportingHost{Machine: m}
-	h.agent = agenttest.New(m, func(a *agent.Agent) (_ agent.Observer, err error) {
-		c.Host, c.Identity, c.Spool, c.Clock, c.Log = a, a.Identity, a.Spool, a.Clock, a.Log
-		c.BootID, c.Lookup, c.SudoLog = m.BootID, hosttest.LookupUID, a.Spool.Path("sudo.json")
+	h.agent = agenttest.New(m, func(l *ledger.Ledger, files *spool.Spool) (_ agenttest.Reporter, err error) {
+		c.Host, c.Identity, c.Spool, c.Clock, c.Log = l, l.Enrolment().Identity, files, m.Clock.Clock(), m.Log.Logger()
+		c.BootID, c.Lookup, c.SudoLog = m.BootID, hosttest.LookupUID, files.Path("sudo.json")
 		h.Reporter, err = New(c)
 		return h.Reporter, err
 	})

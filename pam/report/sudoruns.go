@@ -14,9 +14,9 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/pam/clock"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 // sudoRuns matches what sudo logged with the sessions that the agent started, and reports the command line of each
@@ -33,8 +33,8 @@ type sudoRuns struct {
 	journal *slog.Logger
 	file    sudoers.Log
 
-	mu       sync.Mutex         // guards sessions
-	sessions []sessions.Session // sudo sessions without a line yet, sorted by Asked
+	mu       sync.Mutex       // guards sessions
+	sessions []system.Session // sudo sessions without a line yet, sorted by Asked
 
 	lines []logLine    // lines without a session yet; only run uses them
 	runs  []matchedRun // the last maxRuns; only run uses them
@@ -50,7 +50,7 @@ type logLine struct {
 // matchedRun is a line with its session, in which its sub-commands run too.
 type matchedRun struct {
 	entry   sudoers.LogEntry
-	session sessions.Session
+	session system.Session
 }
 
 const maxRuns = 256
@@ -80,14 +80,14 @@ func newSudoRuns(c Config, out *outbox) *sudoRuns {
 
 // sessionStarted notes a session of sudo. Its command line is in the log already, or will be when the log is read
 // next.
-func (r *sudoRuns) sessionStarted(s sessions.Session) {
+func (r *sudoRuns) sessionStarted(s system.Session) {
 	if s.Service == "sshd" || r.file.Path == "" {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.sessions) < maxSessions {
-		at, _ := slices.BinarySearchFunc(r.sessions, s, func(a, b sessions.Session) int {
+		at, _ := slices.BinarySearchFunc(r.sessions, s, func(a, b system.Session) int {
 			return cmp.Compare(a.Asked, b.Asked)
 		})
 		r.sessions = slices.Insert(r.sessions, at, s)
@@ -170,7 +170,7 @@ func (r *sudoRuns) match(now time.Duration) {
 		return true
 	})
 	wall := r.clock.Wall()
-	r.sessions = slices.DeleteFunc(r.sessions, func(s sessions.Session) bool {
+	r.sessions = slices.DeleteFunc(r.sessions, func(s system.Session) bool {
 		if wall.Sub(time.Unix(0, s.Asked)) < maxSessionWait {
 			return false
 		}
@@ -186,23 +186,23 @@ const unlogged = "(sudo's log does not say what ran)"
 // matchRules are tried in this order, each for all lines that have waited long enough.
 var matchRules = []struct {
 	after time.Duration
-	fits  func(logLine, sessions.Session) bool
+	fits  func(logLine, system.Session) bool
 }{
-	{minWait, func(l logLine, s sessions.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
+	{minWait, func(l logLine, s system.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
 	// sudo 1.9.16 takes the time of its start after it has asked
 	{minWait, logLine.isTypedIn},
-	{minWait, func(l logLine, s sessions.Session) bool { return l.beganBy(s, clockSlack) }},
-	{maxWait, func(l logLine, s sessions.Session) bool { return l.beganBy(s, maxWait) }},
+	{minWait, func(l logLine, s system.Session) bool { return l.beganBy(s, clockSlack) }},
+	{maxWait, func(l logLine, s system.Session) bool { return l.beganBy(s, maxWait) }},
 }
 
-func (l logLine) isTypedIn(s sessions.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
+func (l logLine) isTypedIn(s system.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
 
-func (l logLine) beganBy(s sessions.Session, slack time.Duration) bool {
+func (l logLine) beganBy(s system.Session, slack time.Duration) bool {
 	return l.Started.Add(-slack).UnixNano() <= s.Asked
 }
 
-func (r *sudoRuns) reportMatched(l logLine, fits func(logLine, sessions.Session) bool) bool {
-	i := slices.IndexFunc(r.sessions, func(s sessions.Session) bool { return l.mayBeOf(s) && fits(l, s) })
+func (r *sudoRuns) reportMatched(l logLine, fits func(logLine, system.Session) bool) bool {
+	i := slices.IndexFunc(r.sessions, func(s system.Session) bool { return l.mayBeOf(s) && fits(l, s) })
 	if i >= 0 && !l.isTypedIn(r.sessions[i]) && r.reportSubCommand(l) {
 		return true
 	}
@@ -226,7 +226,7 @@ func (r *sudoRuns) reportSubCommand(l logLine) bool {
 	return false
 }
 
-func (l logLine) mayBeOf(s sessions.Session) bool {
+func (l logLine) mayBeOf(s system.Session) bool {
 	slack := clockSlack
 	if !s.Connected {
 		slack = lateSlack
@@ -234,7 +234,7 @@ func (l logLine) mayBeOf(s sessions.Session) bool {
 	return string(s.Caller) == l.Caller && string(s.Account) == l.RunAs && s.Asked <= l.Logged.Add(slack).UnixNano()
 }
 
-func (r *sudoRuns) report(s sessions.Session, command string) {
+func (r *sudoRuns) report(s system.Session, command string) {
 	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.Stem.Grant(), "account", s.Account, "by", s.Caller,
 		"command", command)
 	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.Stem.Grant()), Session: s.Name(),

@@ -13,9 +13,9 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
-	"pim-ssh/pam/sessions"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 // sudoLogEntry returns an entry of sudo's log that begins and ends so many milliseconds after a moment.
@@ -29,7 +29,7 @@ func sudoLogEntry(begin time.Time, from, to int, kind, as, command string) strin
 }
 
 // matchSudoLog gives an agent a log and sessions, and returns what it reports at once and after maxSessionWait.
-func matchSudoLog(t *testing.T, entries string, sessions, late []sessions.Session) []string {
+func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session) []string {
 	t.Helper()
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
@@ -73,44 +73,44 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []sessions.Sessio
 
 func TestSudoLogEntriesMatchSessions(t *testing.T) {
 	now := time.Now()
-	asked := func(ms int, as statement.Account) sessions.Session {
-		return sessions.Session{Caller: "alice", Account: as,
+	asked := func(ms int, as statement.Account) system.Session {
+		return system.Session{Caller: "alice", Account: as,
 			Asked: now.Add(time.Duration(ms) * time.Millisecond).UnixNano(), Connected: true}
 	}
-	typed := func(ms int, command string) sessions.Session {
+	typed := func(ms int, command string) system.Session {
 		s := asked(ms, "root")
 		s.Cmdline = "sudo\x00-n\x00" + command + "\x00"
 		return s
 	}
 	for sentence, c := range map[string]struct {
 		log      string
-		sessions []sessions.Session
+		sessions []system.Session
 		want     []string
-		late     []sessions.Session // known after the log was read
+		late     []system.Session // known after the log was read
 	}{
 		"one after the other": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 100, 106, "accept", "root", "/b"),
-			[]sessions.Session{asked(103, "root"), asked(3, "root")}, []string{"ran s-2 root /a", "ran s-1 root /b"},
+			[]system.Session{asked(103, "root"), asked(3, "root")}, []string{"ran s-2 root /a", "ran s-1 root /b"},
 			nil},
 		"known late, and another fits": {sudoLogEntry(now, 0, 30, "accept", "root", "/a") +
-			sudoLogEntry(now, 20, 31, "accept", "root", "/b"), []sessions.Session{asked(25, "root")},
-			[]string{"ran s-2 root /a", "ran s-1 root /b"}, []sessions.Session{asked(3, "root")}},
+			sudoLogEntry(now, 20, 31, "accept", "root", "/b"), []system.Session{asked(25, "root")},
+			[]string{"ran s-2 root /a", "ran s-1 root /b"}, []system.Session{asked(3, "root")}},
 		"side by side, as two accounts": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 1, 5, "accept", "postgres", "/b"),
-			[]sessions.Session{asked(3, "postgres"), asked(3, "root")},
+			[]system.Session{asked(3, "postgres"), asked(3, "root")},
 			[]string{"ran s-1 postgres /b", "ran s-2 root /a"}, nil},
 		"sudo 1.9.16, logged in another order": {sudoLogEntry(now, 50, 50, "accept", "root", "/bin/bash") +
 			sudoLogEntry(now, 60, 60, "accept", "root", "/b") + sudoLogEntry(now, 70, 70, "accept", "root", "/a"),
-			[]sessions.Session{typed(1, "/a"), typed(2, "/b"), typed(3, "-i")},
+			[]system.Session{typed(1, "/a"), typed(2, "/b"), typed(3, "-i")},
 			[]string{"ran s-2 root /b", "ran s-1 root /a", "ran s-3 root /bin/bash"}, nil},
 		"each line once": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 1, 7, "accept", "root", "/b"),
-			[]sessions.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
+			[]system.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
 			nil},
-		"a line of nobody's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"), []sessions.Session{asked(60, "root")},
+		"a line of nobody's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"), []system.Session{asked(60, "root")},
 			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
 		"another caller's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
-			[]sessions.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
+			[]system.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
 			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
 		"what sudo refused": {sudoLogEntry(now, 0, 6, "reject", "root", "/a") +
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
@@ -121,12 +121,12 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			[]string{"refused alice sudo: no tty: /a as root"}, nil},
 		"a sub-command takes no later session": {sudoLogEntry(now, 0, 6, "accept", "root", "/a") +
 			sudoLogEntry(now, 0, 104, "accept", "root", "/sub") + sudoLogEntry(now, 100, 106, "accept", "root", "/b"),
-			[]sessions.Session{asked(3, "root"), asked(103, "root")},
+			[]system.Session{asked(3, "root"), asked(103, "root")},
 			[]string{"ran s-1 root /a", "ran s-1 root /sub", "ran s-2 root /b"}, nil},
 		"PAM's refusal in German is not reported again": {strings.Replace(sudoLogEntry(now, 0, 6, "alert", "root",
 			"/a"), "command not allowed", "PAM account management error: Zugriff verweigert", 1), nil, nil, nil},
 		"open_session asked": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
-			[]sessions.Session{{Caller: "alice", Account: "root", Asked: now.Add(300 * time.Millisecond).UnixNano()}},
+			[]system.Session{{Caller: "alice", Account: "root", Asked: now.Add(300 * time.Millisecond).UnixNano()}},
 			[]string{"ran s-1 root /a"}, nil},
 	} {
 		t.Run(sentence, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestThreatDifferingRefusalsAreBounded(t *testing.T) {
 func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
 	r := &sudoRuns{file: sudoers.Log{Path: "sudo.json"}}
 	for n := range maxSessions + 1 {
-		r.sessionStarted(sessions.Session{Service: "sudo", Asked: int64(n)})
+		r.sessionStarted(system.Session{Service: "sudo", Asked: int64(n)})
 	}
 	if len(r.sessions) != maxSessions {
 		t.Errorf("%d sessions wait", len(r.sessions))

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -95,7 +95,7 @@ func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []s
 	doc := chain.Current()
 	person, held := doc.KeyOwner(signers[0].Key)
 	if !held || person != token.Person || !doc.Operator(person) {
-		return fmt.Errorf("the token is not signed by an operator (%s says so)", token.Person)
+		return fmt.Errorf("the token is not signed by an operator (it names %s)", token.Person)
 	}
 	return nil
 }
@@ -134,8 +134,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 	if !s.Has(NewestPolicyFile) { // one that stayed may name a later revision
 		err = s.PutJSON(enrolment.Chain.Ref(), NewestPolicyFile)
 	}
-	err = errors.Join(err, atomicfile.Write(s.Path(machineFile), []byte(machineID.String()+"\n"), 0o600),
-		atomicfile.Write(s.Path(EnrolmentFile), data, 0o600))
+	err = errors.Join(err, s.Put([]byte(machineID.String()+"\n"), machineFile), s.Put(data, EnrolmentFile))
 	return enrolment.Host, err
 }
 
@@ -143,14 +142,14 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 // the whole spool, because the tombstones have to stay.
 func (s *Spool) enrolledAlready() error {
 	if !s.Has(EnrolledFile) {
-		return fmt.Errorf("this host is enrolled already, and no broker has answered yet: once brokers refuse its token (pim-hostd doctor), it takes a new one; if none will ever answer, delete %s first",
+		return fmt.Errorf("this host is enrolled already, but no broker has answered yet: it accepts a new token once brokers refuse the old one (see pim-hostd doctor); if no broker will ever answer, delete %s first",
 			s.Path(EnrolmentFile))
 	}
 	name := "NAME"
 	if _, host, err := s.Policy(); err == nil {
 		name = string(host.Name)
 	}
-	return fmt.Errorf("this host is enrolled already: an operator removes it first: pim-ssh host remove %s --why TEXT",
+	return fmt.Errorf("this host is enrolled already: an operator must remove it first: pim-ssh host remove %s --why TEXT",
 		name)
 }
 
@@ -163,7 +162,7 @@ func (s *Spool) newIdentity(random io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
-	return atomicfile.Write(s.Path(identityFile), pem.EncodeToMemory(block), 0o600)
+	return s.Put(pem.EncodeToMemory(block), identityFile)
 }
 
 // loadEnrolment reads the enrolment of this host, and verifies it again.
@@ -209,11 +208,11 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	data, err := s.Read(machineFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return atomicfile.Write(s.Path(machineFile), []byte(machineID.String()+"\n"), 0o600)
+		return s.Put([]byte(machineID.String()+"\n"), machineFile)
 	case err != nil:
 		return fmt.Errorf("spool: %w", err)
 	case string(data) != machineID.String()+"\n":
-		return errors.New("this spool belongs to another machine-id: enrol this machine by its own token (pim-ssh host token)")
+		return errors.New("this spool belongs to another machine-id: enrol this machine with its own token (pim-ssh host token)")
 	}
 	return nil
 }
@@ -225,4 +224,16 @@ func PublicKey(private ed25519.PrivateKey) (statement.Key, error) {
 		return "", err
 	}
 	return statement.KeyOf(signer.PublicKey())
+}
+
+// ReadAddresses returns the addresses in this host's token, which people's ssh dials. A host that is not enrolled has
+// none.
+func ReadAddresses(dir string, log *slog.Logger) []string {
+	enrolment, err := (&Spool{dir: dir, log: log}).loadEnrolment()
+	if err != nil {
+		return nil
+	}
+	opened, _ := statement.Open(enrolment.Token) // loadEnrolment has verified it
+	token, _ := opened.Body.(statement.HostToken)
+	return token.Addresses
 }

@@ -56,10 +56,12 @@ func (s *Spool) loadEpoch() (Epoch, error) {
 	if err == nil {
 		err = statement.DecodeStrict(proof.Payload, &body)
 	}
-	if err != nil || body.Epoch == 0 {
-		return Epoch{},
-			fmt.Errorf("%s, the note of the newest restore, is torn, and only a broker can show it again: %w",
-				s.Path(EpochFile), err)
+	if err == nil && body.Epoch == 0 {
+		err = errors.New("it names no epoch")
+	}
+	if err != nil {
+		return Epoch{}, fmt.Errorf("%s is damaged; this host waits for a broker to send the last restore again: %w",
+			s.Path(EpochFile), err)
 	}
 	return Epoch{body, proof}, nil
 }

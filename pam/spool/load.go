@@ -15,19 +15,19 @@ import (
 
 // Contents is what a spool held when it was read. The policy is verified; the dossiers are not proved yet.
 type Contents struct {
-	Enrolment    Enrolment
-	Chain        policy.Chain
-	Dossiers     map[broker.Stem]broker.Dossier
-	Tombstones   map[statement.Hash]Tombstone
-	Heard        statement.Time
-	Floor        statement.Time
-	FloorRemoved bool // root removed the newest time seen, to say that it was wrong
-	Certain      statement.Time
-	Forgotten    Forgotten
-	Epoch        Epoch
-	EpochError   error // why the epoch is not known; nothing may start until it is
-	Halt         error // why nothing may start at all; nil when nothing is wrong
-	Removed      error // why nothing may ever start: this host was removed
+	Enrolment         Enrolment
+	Chain             policy.Chain
+	Dossiers          map[broker.Stem]broker.Dossier
+	Tombstones        map[statement.Hash]Tombstone
+	Contact           statement.Time
+	NewestTime        statement.Time
+	NewestTimeRemoved bool // by root, to say that it was wrong
+	CertainTime       statement.Time
+	Forgotten         Forgotten
+	Epoch             Epoch
+	EpochError        error // why the epoch is not known; nothing may start until it is
+	PolicyError       error // a revision is missing, or the policy has a fork; nothing may start then
+	Removed           error // why nothing may ever start: this host was removed
 }
 
 // Load reads the whole spool. It fails if this host is not enrolled or its enrolment cannot be read. Every other file
@@ -37,32 +37,32 @@ func (s *Spool) Load() (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	c := Contents{Enrolment: enrolment, FloorRemoved: !s.Has(NewestTimeFile)}
-	c.Heard, c.Floor, c.Certain = s.ReadTime(ContactFile), s.ReadTime(NewestTimeFile), s.ReadTime(CertainTimeFile)
-	c.Forgotten = s.loadForgotten(c.Floor)
-	if c.Chain, err = s.LoadPolicies(enrolment.Chain); err != nil {
+	c := Contents{Enrolment: enrolment, NewestTimeRemoved: !s.Has(NewestTimeFile)}
+	c.Contact, c.NewestTime, c.CertainTime = s.readTime(ContactFile), s.readTime(NewestTimeFile), s.readTime(CertainTimeFile)
+	c.Forgotten = s.loadForgotten(c.NewestTime)
+	if c.Chain, err = s.loadPolicies(enrolment.Chain); err != nil {
 		return Contents{}, err
 	}
 	c.Epoch, c.EpochError = s.loadEpoch()
 	c.Enrolment.Host.Restored = c.Epoch.Created
 	c.Removed = s.loadRemoval(enrolment.Identity)
-	if c.Tombstones, err = s.LoadTombstones(); err != nil {
+	if c.Tombstones, err = s.loadTombstones(); err != nil {
 		return Contents{}, err
 	}
-	if c.Dossiers, err = s.LoadDossiers(); err != nil {
+	if c.Dossiers, err = s.loadDossiers(); err != nil {
 		return Contents{}, err
 	}
 	if err := s.addTombstones(c); err != nil {
 		return Contents{}, err
 	}
 	s.addSpans(c)
-	c.Halt = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain))
+	c.PolicyError = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain))
 	return c, nil
 }
 
-// LoadPolicies adds the stored revisions to the chain of the enrolment. It sets aside a revision that does not
+// loadPolicies adds the stored revisions to the chain of the enrolment. It sets aside a revision that does not
 // follow, and all after it: the chain ends before the gap.
-func (s *Spool) LoadPolicies(chain policy.Chain) (policy.Chain, error) {
+func (s *Spool) loadPolicies(chain policy.Chain) (policy.Chain, error) {
 	names, err := s.List(PolicyDir)
 	if err != nil {
 		return chain, err
@@ -100,8 +100,8 @@ func (s *Spool) ReadProof(parts ...string) (statement.Proof, error) {
 	return statement.ParseProof(data)
 }
 
-// LoadDossiers reads all dossiers and sets aside those that cannot be read.
-func (s *Spool) LoadDossiers() (map[broker.Stem]broker.Dossier, error) {
+// loadDossiers reads all dossiers and sets aside those that cannot be read.
+func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, error) {
 	names, err := s.List(DossierDir)
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (s *Spool) addTombstones(c Contents) error {
 		if _, known := c.Tombstones[request]; known || d.Ended == nil && c.Removed == nil {
 			continue
 		}
-		t := Tombstone{How: EndedHow(broker.EndedByRevoke), At: statement.TimeOf(s.now())}
+		t := Tombstone{How: EndedByRevoke, At: statement.TimeOf(s.now())}
 		if d.Ended != nil {
 			t = Tombstone{How: HowEnded(d.Ended.How), At: d.Ended.At}
 		}
@@ -145,7 +145,7 @@ func (s *Spool) addSpans(c Contents) {
 		if d, held := c.Dossiers[broker.StemOf(request)]; held {
 			t.Span = d.Span()
 		}
-		t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, max(c.Floor, statement.TimeOf(s.now())))))
+		t.Span = cmp.Or(t.Span, broker.WidestSpan(cmp.Or(t.At, max(c.NewestTime, statement.TimeOf(s.now())))))
 		c.Tombstones[request] = t
 	}
 }
@@ -165,8 +165,8 @@ func (s *Spool) readDossier(name string) (broker.Dossier, error) {
 	return d, nil
 }
 
-// LoadTombstones reads all tombstones. The file name is enough: a damaged tombstone still ends its grant.
-func (s *Spool) LoadTombstones() (map[statement.Hash]Tombstone, error) {
+// loadTombstones reads all tombstones. The file name is enough: a damaged tombstone still ends its grant.
+func (s *Spool) loadTombstones() (map[statement.Hash]Tombstone, error) {
 	names, err := s.List(TombstoneDir)
 	if err != nil {
 		return nil, err
@@ -190,8 +190,8 @@ func (s *Spool) readTombstone(name string) Tombstone {
 		err = statement.DecodeStrict(data, &t)
 	}
 	if err != nil {
-		s.log.Error("tombstone is torn and still counts", "file", name, "error", err)
-		return Tombstone{How: EndedHow(broker.EndedByRevoke)}
+		s.log.Error("a tombstone is damaged; its grant stays ended", "file", name, "error", err)
+		return Tombstone{How: EndedByRevoke}
 	}
 	return t
 }
@@ -209,7 +209,7 @@ func (s *Spool) CheckNewest(chain policy.Chain) error {
 	}
 	if err != nil {
 		s.SetAside(err, NewestPolicyFile)
-		return fmt.Errorf("the note of the newest policy revision is torn: %w", err)
+		return fmt.Errorf("the file that names the newest policy revision is damaged: %w", err)
 	}
 	if chain.Place(newest) != policy.Known {
 		return fmt.Errorf("policy revision %d was verified here before and is missing now: restore %s, or let a broker send it again",
@@ -232,13 +232,13 @@ func (s *Spool) putNewest(ref statement.PolicyRef) error {
 
 // CheckForks returns an error for each fork whose stored evidence verifies.
 func (s *Spool) CheckForks(chain policy.Chain) error {
-	names, err := s.List(ForkDir)
+	names, err := s.List(forkDir)
 	if err != nil {
 		return err
 	}
 	var forks []error
 	for _, name := range names {
-		proof, err := s.ReadProof(ForkDir, name)
+		proof, err := s.ReadProof(forkDir, name)
 		if err == nil {
 			_, err = chain.Advance(proof)
 		}

@@ -13,8 +13,8 @@ import (
 const (
 	// recordedDir holds the newest reports of entries that brokers have taken, in case a restore loses them.
 	recordedDir = "recorded"
-	// MaxRecorded is how many it holds; then the oldest goes. An entry has two reports: its start and its end.
-	MaxRecorded = 256
+	// maxRecorded is how many it holds; then the oldest goes. An entry has two reports: its start and its end.
+	maxRecorded = 256
 )
 
 // Recorded is where a report stands in the brokers' record.
@@ -24,19 +24,19 @@ const recordedFormat = "%08d-%020d.json"
 
 func (r Recorded) fileName() string { return fmt.Sprintf(recordedFormat, r.Epoch, r.Index) }
 
-// PutRecorded keeps a report that brokers have taken. The caller holds the spool's lock.
+// PutRecorded saves a report that brokers have taken.
 func (s *Spool) PutRecorded(at Recorded, report statement.Proof) error {
 	if err := os.MkdirAll(s.Path(recordedDir), 0o700); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
 	all, err := s.ListRecorded()
-	for _, old := range all[:max(0, len(all)+1-MaxRecorded)] {
+	for _, old := range all[:max(0, len(all)+1-maxRecorded)] {
 		err = errors.Join(err, s.DropRecorded(old))
 	}
 	return errors.Join(err, s.PutJSON(report, recordedDir, at.fileName()))
 }
 
-// ListRecorded lists what PutRecorded kept, the oldest first. The caller holds the spool's lock.
+// ListRecorded lists what PutRecorded saved, the oldest first.
 func (s *Spool) ListRecorded() ([]Recorded, error) {
 	names, err := s.List(recordedDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -52,7 +52,7 @@ func (s *Spool) ListRecorded() ([]Recorded, error) {
 	return all, err
 }
 
-// ReadRecorded reads a report that PutRecorded kept.
+// ReadRecorded reads a report that PutRecorded saved.
 func (s *Spool) ReadRecorded(at Recorded) (report statement.Report, err error) {
 	proof, err := s.ReadProof(recordedDir, at.fileName())
 	if err == nil {
@@ -61,7 +61,7 @@ func (s *Spool) ReadRecorded(at Recorded) (report statement.Report, err error) {
 	return report, err
 }
 
-// DropRecorded removes a report that PutRecorded kept.
+// DropRecorded removes a report that PutRecorded saved.
 func (s *Spool) DropRecorded(at Recorded) error {
 	return atomicfile.Remove(s.Path(recordedDir, at.fileName()))
 }

@@ -13,12 +13,12 @@ func TestOnlyTheNewestRecordedReportsAreKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for index := range uint64(MaxRecorded + 2) {
+	for index := range uint64(maxRecorded + 2) {
 		if err := s.PutRecorded(Recorded{Index: index}, statement.Proof{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if all, err := s.ListRecorded(); err != nil || len(all) != MaxRecorded || all[0].Index != 2 {
+	if all, err := s.ListRecorded(); err != nil || len(all) != maxRecorded || all[0].Index != 2 {
 		t.Errorf("%v: %v", all, err)
 	}
 }

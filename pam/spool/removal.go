@@ -30,11 +30,11 @@ func IsRemovalOf(identity ed25519.PrivateKey, r statement.Removal) bool {
 }
 
 // RemovedHint says what root can do on a machine that was removed.
-const RemovedHint = "to give /etc back: pim-hostd release; to enrol this machine anew: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
+const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine again: pim-hostd enrol NAME.token; systemctl restart pim-hostd"
 
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
-var hostFiles = []string{DossierDir, ReportDir, ForkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
+var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
 	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, ContactFile, HostKeysFile,
 	StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
@@ -65,9 +65,6 @@ func (s *Spool) holdsSameChain(chain policy.Chain) (same bool) {
 	return same
 }
 
-// Removed reports whether an operator removed this host: then it may be enrolled again.
-func (s *Spool) Removed() bool { return s.Has(EnrolmentFile) && s.Has(RemovalFile) }
-
 // removeHostFiles removes files of an earlier enrolment before a new one. The enrolment and the removal go last, so
 // that an interrupted call can be repeated.
 func (s *Spool) removeHostFiles(names []string) error {
@@ -96,11 +93,32 @@ func (s *Spool) loadRemoval(identity ed25519.PrivateKey) error {
 	}
 	switch {
 	case err != nil:
-		s.log.Error("the removal of this host is torn and still counts", "file", s.Path(RemovalFile), "error", err)
+		s.log.Error("the removal file is damaged; this host still counts as removed", "file", s.Path(RemovalFile), "error", err)
 		return RemovedError{}
 	case !IsRemovalOf(identity, body):
-		s.SetAside(errors.New("it is of the host that this machine was before"), RemovalFile)
+		s.SetAside(errors.New("it belongs to an earlier enrolment of this machine"), RemovalFile)
 		return nil
 	}
 	return RemovedError{body}
+}
+
+// UnknownHostFile exists while the brokers do not know this host: they refuse its enrolment, or were restored from a
+// backup that is older. No operator can remove such a host, so it may enrol with a new token without that.
+const UnknownHostFile = "unknown-host"
+
+// MayEnrolAgain reports whether this host is enrolled, and may enrol with another token all the same.
+func (s *Spool) MayEnrolAgain() bool {
+	return s.Has(EnrolmentFile) && (s.Has(RemovalFile) || s.Has(UnknownHostFile))
+}
+
+// forgetReportedEntries makes a host that brokers do not know report all its entries again: the brokers have
+// none of them, and the reports that still wait are signed by the identity that it gives up.
+func (s *Spool) forgetReportedEntries() error {
+	if !s.Has(UnknownHostFile) {
+		return nil
+	}
+	if err := errors.Join(os.RemoveAll(s.Path(EntriesFile)), os.RemoveAll(s.Path(recordedDir))); err != nil {
+		return fmt.Errorf("spool: %w", err)
+	}
+	return nil
 }

@@ -15,7 +15,7 @@ import (
 // Sizes of the room that is held for ends.
 const (
 	reserveFile = "room-for-ends"
-	ReserveSize = 512 << 10
+	reserveSize = 512 << 10
 	// reserveStep is how much room one end takes from the reserve. It is more than the size of the file, because
 	// whatever fills the disk takes some of it too.
 	reserveStep = 16 << 10
@@ -37,7 +37,7 @@ func IsDiskError(err error) bool {
 func (s *Spool) Reserve() {
 	f, err := os.OpenFile(s.Path(reserveFile), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
-		for size := int64(ReserveSize); size >= MinReserve; size /= 2 {
+		for size := int64(reserveSize); size >= MinReserve; size /= 2 {
 			if err = unix.Fallocate(int(f.Fd()), 0, 0, size); !IsFull(err) {
 				break
 			}
@@ -45,7 +45,7 @@ func (s *Spool) Reserve() {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil && !IsFull(err) {
-		s.log.Warn("no room is held for ends on a full disk: windows will not open there", "error", err)
+		s.log.Warn("cannot reserve disk space for ended grants; no grant will open if the disk fills up", "error", err)
 	}
 }
 

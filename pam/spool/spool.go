@@ -46,36 +46,43 @@ const (
 	DossierDir             = "dossiers"
 	TombstoneDir           = "tombstones"
 	ReportDir              = "reports"
-	ForkDir                = "fork"          // evidence that stewards signed two revisions of one number
+	forkDir                = "fork"          // evidence that stewards signed two revisions of one number
 	AsideDir               = "aside"         // files that failed verification
 	PrivilegesDir          = "surface"       // what was privileged before grants that are open
 	StandingPrivilegesFile = "standing.json" // the last report about privileges that exist without a grant
 	// the keys of sshd that the enrolment or a report last sent to brokers
-	HostKeysFile = "host-keys.json"
-	EntriesFile  = "entries.json" // how far entries without a grant were reported
+	HostKeysFile   = "host-keys.json"
+	EntriesFile    = "entries.json"  // how far entries without a grant were reported
+	BlockCountFile = "blocked-count" // how many keys are blocked, so that a lost list is noticed after a reboot
 )
 
-// Spool stores on disk what the host must remember. Every file is a proof that is verified again when it is read, or
-// a note that can only take access away (tombstones, floor, newest). Callers that write hold its lock.
+// Spool is the directory in which the host saves what it must remember. It is safe for concurrent use. Each write is
+// atomic; a caller that needs several writes to agree with its memory holds a lock of its own.
 type Spool struct {
-	sync.Mutex // held during each write, and while memory is changed to match it
-
 	dir string
 	log *slog.Logger
 	now func() time.Time
 
-	// numbers of reports: the last that was used, and the last that the disk says is used
+	// writing is held for the time of one write, so that List removes no temporary file that is in use.
+	writing sync.Mutex
+
+	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
+	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
 }
 
 // NewSpool makes the directories of a spool in dir, which must be on a persistent disk.
 func NewSpool(dir string, log *slog.Logger, now func() time.Time) (*Spool, error) {
-	for _, sub := range []string{"", PolicyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, ForkDir, AsideDir} {
+	for _, sub := range []string{"", PolicyDir, DossierDir, TombstoneDir, ReportDir, PrivilegesDir, forkDir, AsideDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			return nil, fmt.Errorf("spool: %w", err)
 		}
 	}
-	if err := os.Chmod(dir, 0o700); err != nil {
+	info, err := os.Stat(dir)
+	if err == nil && info.Mode().Perm() != 0o700 { // on a read-only disk the agent still starts, and ends grants
+		err = os.Chmod(dir, 0o700)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
 	}
 	return &Spool{dir: dir, log: log, now: now}, nil
@@ -97,7 +104,7 @@ func (s *Spool) PutPolicy(chain policy.Chain) error {
 
 // PutFork writes the evidence of a fork.
 func (s *Spool) PutFork(fork *policy.Fork) error {
-	return s.PutJSON(fork.Other, ForkDir, PolicyName(fork.Revision))
+	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
 // PutDossier writes a dossier.
@@ -115,9 +122,16 @@ func (s *Spool) PutTombstone(request statement.Hash, t Tombstone) error {
 	return s.PutEnd(t, TombstoneDir, request.String()+".json")
 }
 
+// Put replaces a file, and returns once that is on disk.
+func (s *Spool) Put(data []byte, parts ...string) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return atomicfile.Write(s.Path(parts...), data, 0o600)
+}
+
 // PutTime writes a file that holds one instant.
 func (s *Spool) PutTime(name string, t statement.Time) error {
-	return atomicfile.Write(s.Path(name), []byte(t.String()+"\n"), 0o600)
+	return s.Put([]byte(t.String()+"\n"), name)
 }
 
 // PutJSON writes a value as JSON.
@@ -126,7 +140,7 @@ func (s *Spool) PutJSON(v any, parts ...string) error {
 	if err != nil {
 		return fmt.Errorf("spool %s: %w", filepath.Join(parts...), err)
 	}
-	if err := atomicfile.Write(s.Path(parts...), data, 0o600); err != nil {
+	if err := s.Put(data, parts...); err != nil {
 		return fmt.Errorf("spool: %w", err)
 	}
 	return nil
@@ -138,11 +152,13 @@ func (s *Spool) SetAside(why error, parts ...string) {
 	from := s.Path(parts...)
 	to := s.Path(AsideDir, fmt.Sprintf("%s.%d", strings.Join(parts, "-"), s.now().UnixNano()))
 	err := errors.Join(os.Rename(from, to), atomicfile.SyncDir(filepath.Dir(from)))
-	s.log.Error("spool file refused and set aside", "file", from, "kept", to, "why", why, "error", err)
+	s.log.Error("spool file refused and set aside", "file", from, "moved_to", to, "why", why, "error", err)
 }
 
 // List lists the files of one directory, sorted, and removes the temporary files of interrupted writes.
 func (s *Spool) List(dir string) ([]string, error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	entries, err := os.ReadDir(s.Path(dir))
 	if err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
@@ -182,9 +198,9 @@ func (s *Spool) Has(parts ...string) bool {
 	return err == nil
 }
 
-// ReadTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both
+// readTime reads a file that holds one time. It returns zero for a missing or damaged file. Zero is safe for both
 // files: it means that there was no contact yet, and the newest time seen is soon raised again.
-func (s *Spool) ReadTime(name string) statement.Time {
+func (s *Spool) readTime(name string) statement.Time {
 	data, err := s.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0
@@ -225,13 +241,14 @@ func (s *Spool) ReadNumber(name string) (uint64, error) {
 
 // PutNumber writes a file that holds one number.
 func (s *Spool) PutNumber(name string, n uint64) error {
-	return atomicfile.Write(s.Path(name), []byte(strconv.FormatUint(n, 10)+"\n"), 0o600)
+	return s.Put([]byte(strconv.FormatUint(n, 10)+"\n"), name)
 }
 
 // NextSequence returns the number of the next report. It writes the number to disk first, so that a crash can lose a
-// number but never use one twice. It reserves as many numbers at a time as reports are about to be written. The
-// caller holds the spool's lock.
+// number but never use one twice. It reserves as many numbers at a time as reports are about to be written.
 func (s *Spool) NextSequence(reports int) (uint64, error) {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
 	if s.usedNumber == s.reservedNumber {
 		last, err := s.ReadNumber(sequenceFile)
 		if err != nil {

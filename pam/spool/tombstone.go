@@ -17,8 +17,11 @@ type Tombstone struct {
 // EndedHow is how a grant ended: one of the ways that brokers know, or "lapse" when its window was over.
 type EndedHow string
 
-// EndedByLapse is how a grant ends when its window is over.
-const EndedByLapse EndedHow = "lapse"
+// The ways in which the host itself ends a grant.
+const (
+	EndedByLapse  EndedHow = "lapse" // its window is over
+	EndedByRevoke          = EndedHow(broker.EndedByRevoke)
+)
 
 // HowEnded converts a broker's text for how access ended to a known way, because the text appears on terminals, in
 // reports and in the journal. An unknown one still ends the grant, as a revocation.
@@ -27,7 +30,7 @@ func HowEnded(how broker.EndedHow) EndedHow {
 	case broker.EndedByReturn, broker.EndedByRevoke, broker.EndedByWithdraw, broker.EndedByRestore:
 		return EndedHow(how)
 	default:
-		return EndedHow(broker.EndedByRevoke)
+		return EndedByRevoke
 	}
 }
 
@@ -38,7 +41,7 @@ func (how EndedHow) PastTense() string {
 		return "lapsed"
 	case EndedHow(broker.EndedByReturn):
 		return "returned"
-	case EndedHow(broker.EndedByRevoke):
+	case EndedByRevoke:
 		return "revoked"
 	default:
 		return string(how)

@@ -21,9 +21,9 @@ type Answer struct {
 
 const allowed = 1 // every other verdict byte denies
 
-// EncodeAnswer returns the bytes of an answer with the length prefix. It refuses a NUL in a string and an answer over
+// encodeAnswer returns the bytes of an answer with the length prefix. It refuses a NUL in a string and an answer over
 // MaxAnswer.
-func EncodeAnswer(a Answer) ([]byte, error) {
+func encodeAnswer(a Answer) ([]byte, error) {
 	verdict := byte(0)
 	if a.Allow {
 		verdict = allowed
@@ -67,9 +67,9 @@ func ReadAnswer(r io.Reader) (Answer, error) {
 // WriteAnswer writes an answer in one Write. If the answer is too long, it writes a denial and returns an error. The
 // caller must close the connection for writing at once, because the C module waits for the end of the stream.
 func WriteAnswer(w io.Writer, a Answer) error {
-	b, bad := EncodeAnswer(a)
+	b, bad := encodeAnswer(a)
 	if bad != nil {
-		b, _ = EncodeAnswer(Answer{})
+		b, _ = encodeAnswer(Answer{})
 	}
 	if _, err := w.Write(b); err != nil {
 		return fmt.Errorf("answer: %w", err)

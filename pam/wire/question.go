@@ -5,8 +5,8 @@ import (
 	"io"
 )
 
-// MaxQuestion is the largest value of a question's length prefix, in bytes.
-const MaxQuestion = 16384
+// maxQuestion is the largest value of a question's length prefix, in bytes.
+const maxQuestion = 16384
 
 // Question is one of Account, Open, Begun, Close, Principals, Status or Ask.
 type Question interface {
@@ -130,7 +130,7 @@ func blank(kind byte) Question {
 }
 
 // EncodeQuestion returns the bytes of a question with the length prefix. It refuses a NUL in a field and a question
-// over MaxQuestion.
+// over maxQuestion.
 func EncodeQuestion(q Question) ([]byte, error) {
 	b := append([]byte(magic), q.kind())
 	for _, f := range q.fields() {
@@ -139,12 +139,12 @@ func EncodeQuestion(q Question) ([]byte, error) {
 			return nil, fmt.Errorf("question %c: %w", q.kind(), err)
 		}
 	}
-	return seal(b, MaxQuestion)
+	return seal(b, maxQuestion)
 }
 
-// DecodeQuestion reads one whole question with the length prefix. A missing or extra byte is an error.
-func DecodeQuestion(b []byte) (Question, error) {
-	r, err := unseal(b, MaxQuestion)
+// decodeQuestion reads one whole question with the length prefix. A missing or extra byte is an error.
+func decodeQuestion(b []byte) (Question, error) {
+	r, err := unseal(b, maxQuestion)
 	if err != nil {
 		return nil, fmt.Errorf("question: %w", err)
 	}
@@ -164,11 +164,11 @@ func DecodeQuestion(b []byte) (Question, error) {
 
 // ReadQuestion reads exactly one question from a connection, and nothing after it. The caller sets the deadline.
 func ReadQuestion(r io.Reader) (Question, error) {
-	b, err := readFrame(r, MaxQuestion)
+	b, err := readFrame(r, maxQuestion)
 	if err != nil {
 		return nil, fmt.Errorf("question: %w", err)
 	}
-	return DecodeQuestion(b)
+	return decodeQuestion(b)
 }
 
 // WriteQuestion writes a question in one Write, like the C module.

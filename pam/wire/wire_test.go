@@ -52,7 +52,7 @@ func questions(t testing.TB) []row {
 func TestQuestionVectors(t *testing.T) {
 	for _, v := range questions(t) {
 		t.Run(v.sentence, func(t *testing.T) {
-			q, err := DecodeQuestion(v.bytes)
+			q, err := decodeQuestion(v.bytes)
 			if v.is == "bad" {
 				if err == nil {
 					t.Fatalf("read as %#v, want an error", q)
@@ -95,7 +95,7 @@ func TestAnswerVectors(t *testing.T) {
 			if v.bytes[8] > allowed {
 				return // such a verdict denies, but no encoder writes it
 			}
-			if b, err := EncodeAnswer(a); err != nil || !bytes.Equal(b, v.bytes) {
+			if b, err := encodeAnswer(a); err != nil || !bytes.Equal(b, v.bytes) {
 				t.Errorf("written as %x (%v), want %x", b, err, v.bytes)
 			}
 		})
@@ -103,7 +103,7 @@ func TestAnswerVectors(t *testing.T) {
 }
 
 func TestTheZeroAnswerDenies(t *testing.T) {
-	b, err := EncodeAnswer(Answer{})
+	b, err := encodeAnswer(Answer{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,8 +119,8 @@ func TestWhatCannotBeWritten(t *testing.T) {
 	}{
 		"a NUL in a field":             {&Account{User: "al\x00ce"}, errNUL},
 		"a field over 65535 bytes":     {&Open{AuthInfo: strings.Repeat("x", 65536)}, errSize},
-		"a question one byte too long": {&Open{AuthInfo: strings.Repeat("x", MaxQuestion-17+1)}, errSize},
-		"a question of the full size":  {&Open{AuthInfo: strings.Repeat("x", MaxQuestion-17)}, nil},
+		"a question one byte too long": {&Open{AuthInfo: strings.Repeat("x", maxQuestion-17+1)}, errSize},
+		"a question of the full size":  {&Open{AuthInfo: strings.Repeat("x", maxQuestion-17)}, nil},
 	}
 	for sentence, c := range questions {
 		t.Run(sentence, func(t *testing.T) {
@@ -177,7 +177,7 @@ func FuzzQuestion(f *testing.F) {
 		f.Add(v.bytes)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, err := DecodeQuestion(b)
+		q, err := decodeQuestion(b)
 		if err != nil {
 			return
 		}
@@ -203,7 +203,7 @@ func FuzzAnswer(f *testing.F) {
 		if want[8] != allowed {
 			want[8] = 0
 		}
-		if again, err := EncodeAnswer(a); err != nil || !bytes.Equal(again, want) {
+		if again, err := encodeAnswer(a); err != nil || !bytes.Equal(again, want) {
 			t.Errorf("%x was read as %+v and written as %x (%v)", b, a, again, err)
 		}
 	})

@@ -1,5 +1,5 @@
 // Package agenttest starts a real agent on a hosttest.Machine, for the tests of packages that work beside the agent.
-// The caller brings the observer, so that the tests of pam/report can use it too.
+// The caller brings the reporter, so that the tests of pam/report can use it too.
 package agenttest
 
 import (
@@ -11,38 +11,67 @@ import (
 	"sync"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/agent"
+	"pim-ssh/pam/follow"
 	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
-	"pim-ssh/pam/uplink/uplinktest"
 )
 
-// New returns an agent that has recovered and does not run yet. No broker answers it.
-func New(m *hosttest.Machine, newObserver func(*agent.Agent) (agent.Observer, error)) *agent.Agent {
+// Reporter is what a real agent and its follower report to.
+type Reporter interface {
+	agent.Observer
+	follow.Reports
+}
+
+// Agent is an agent with its ledger.
+type Agent struct {
+	*agent.Agent
+	ledger   *ledger.Ledger
+	reporter Reporter
+}
+
+// New returns an agent that has recovered and does not run yet. It dials no broker.
+func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *spool.Spool) (Reporter, error)) *Agent {
 	m.T.Helper()
+	must := func(err error) {
+		m.T.Helper()
+		if err != nil {
+			m.T.Fatal(err)
+		}
+	}
+	files, runDir, clocks, log := m.Spool(), filepath.Join(m.Dir, "run"), m.Clock.Clock(), m.Log.Logger()
+	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
+		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: ledger.DefaultLimits(), Clock: clocks, Random: rand.Reader,
+		Log: log})
+	must(err)
+	m.T.Cleanup(func() { _ = l.Close() })
+	reporter, err := newReporter(l, files)
+	must(err)
 	ownProcs, err := agent.OwnProcs(m.Units.Trees)
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	must(err)
 	a, err := agent.New(m.T.Context(), agent.Config{
-		Spool: m.Spool(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
-		MachineID: agent.HashMachineID("m1"), BootID: m.BootID, Clock: m.Clock.Clock(), Random: rand.Reader,
-		Log: m.Log.Logger(), Units: m.Units, Names: m.NameService(), OwnProcs: ownProcs,
-		Tools:  sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
-		Lookup: hosttest.LookupUID, Helper: hosttest.HelperUID, Exempt: func() []statement.Account { return nil },
-		Broker: "127.0.0.1:1", HostKeys: hosttest.ReadHostKeys, NewObserver: newObserver,
-		Uplink: uplinktest.Start(m.T),
+		Ledger: l, Spool: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
+		Connection: follow.New(follow.Config{Ledger: l, Spool: files, Reports: reporter, Clock: clocks, Log: log}),
+		Tools:      sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
+		RunDir:     runDir, BootID: m.BootID, OwnProcs: ownProcs, Helper: hosttest.HelperUID,
+		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil },
 	})
-	if err != nil {
-		m.T.Fatal(err)
-	}
-	m.T.Cleanup(func() { _ = a.Close() })
-	return a
+	must(err)
+	return &Agent{a, l, reporter}
+}
+
+// TakeBeat gives the host a contact with a broker now.
+func (a *Agent) TakeBeat() error {
+	stream := a.ledger.NewReceiver(a.reporter, func(statement.Restore, uint64) {}).NewStream(false, nil)
+	return stream.Take(watch.Frame{Beat: a.Snapshot().Now()})
 }
 
 // Run runs an agent until the test ends or calls stop. It returns the directory of pam.sock and principals.sock, which
 // every account may search.
-func Run(m *hosttest.Machine, a *agent.Agent) (socketDir string, stop func()) {
+func Run(m *hosttest.Machine, a *Agent) (socketDir string, stop func()) {
 	m.T.Helper()
 	dir, err := os.MkdirTemp("", "pim") // the path of a socket must be short
 	if err != nil {
@@ -61,7 +90,7 @@ func Run(m *hosttest.Machine, a *agent.Agent) (socketDir string, stop func()) {
 		if err := <-done; err != nil {
 			m.T.Errorf("agent: %v", err)
 		}
-		_ = a.Close()
+		_ = a.ledger.Close()
 	})
 	m.T.Cleanup(stop)
 	return dir, stop

@@ -1,0 +1,303 @@
+package agent
+
+import (
+	"context"
+	"flag"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/report"
+	"pim-ssh/pam/spool"
+)
+
+const day = 24 * time.Hour
+
+// agingHost is an agent whose clocks only the test moves. The test also plays its broker and runs its loop.
+type agingHost struct {
+	*testAgent
+	t *testing.T
+	m *machine
+	d *brokertest.Deployment
+}
+
+func newAgingHost(t *testing.T) *agingHost {
+	h := &agingHost{t: t, d: brokertest.New(t, nil)}
+	h.m = newMachine(t, h.d)
+	h.m.Clock.Stop()
+	h.testAgent = h.m.startAgent()
+	h.beat()
+	return h
+}
+
+func (h *agingHost) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *agingHost) send(f watch.Frame) {
+	h.t.Helper()
+	h.must(h.testAgent.send(f))
+}
+
+// runRounds runs the loop until it has no more work.
+func (h *agingHost) runRounds() {
+	for h.reconcile(h.t.Context()); len(h.wake) > 0; {
+		h.reconcile(h.t.Context())
+	}
+}
+
+// beat lets a broker agree with the host's clock, whatever that shows.
+func (h *agingHost) beat() {
+	h.send(watch.Frame{Beat: h.clock.Now()})
+	h.runRounds()
+}
+
+func (h *agingHost) pass(d time.Duration) {
+	h.m.Clock.Pass(d)
+	h.beat()
+}
+
+func (h *agingHost) restart() { h.testAgent = h.m.restart(h.testAgent) }
+
+// request returns a request for ten minutes of db-admin that is made now and expires in an hour.
+func (h *agingHost) request(p statement.Person, edit func(*statement.Request)) statement.Proof {
+	now := h.clock.Now()
+	return h.d.Ask(p, "db-admin", "db1", 600, h.d.Keys[p], func(r *statement.Request) {
+		r.Created, r.NotAfter, r.Expires = now, now+3600, now+3600
+		if edit != nil {
+			edit(r)
+		}
+	})
+}
+
+// approve returns the dossier of a request that bob approves now.
+func (h *agingHost) approve(request statement.Proof) broker.Dossier {
+	now := h.clock.Now()
+	return broker.Dossier{Request: request, Decisions: []statement.Proof{
+		h.d.Approve("bob", request, func(d *statement.Decision) { d.Created, d.NotAfter = now, now+3600 })}}
+}
+
+// show sends a dossier and checks whether it opens.
+func (h *agingHost) show(d broker.Dossier, opens bool) broker.Dossier {
+	h.t.Helper()
+	h.send(watch.Frame{Dossier: &d})
+	h.runRounds()
+	h.m.WantPresent(d.Stem(), opens)
+	return d
+}
+
+func (h *agingHost) grant(p statement.Person) broker.Dossier {
+	h.t.Helper()
+	return h.show(h.approve(h.request(p, nil)), true)
+}
+
+func (h *agingHost) end(d broker.Dossier, how broker.EndedHow) {
+	h.t.Helper()
+	h.send(watch.Frame{Ended: &watch.EndedFrame{Request: d.Request.Hash(), How: how, At: h.clock.Now(), Span: d.Span()}})
+}
+
+func (h *agingHost) revoke(d broker.Dossier) broker.Dossier {
+	h.t.Helper()
+	h.end(d, broker.EndedByRevoke)
+	h.runRounds()
+	h.m.WantPresent(d.Stem(), false)
+	return d
+}
+
+// withdrawMany sends the ends of so many requests that this host never saw.
+func (h *agingHost) withdrawMany(n int, span broker.RequestSpan) {
+	for range n {
+		h.send(watch.Frame{Ended: &watch.EndedFrame{Request: statement.HashOf([]byte(brokertest.Nonce())),
+			How: broker.EndedByWithdraw, At: h.clock.Now(), Span: span}})
+		h.runRounds()
+	}
+}
+
+// setClockTo sets the wall clock alone.
+func (h *agingHost) setClockTo(t statement.Time) { h.m.Clock.Set(t.Sub(h.clock.Now()).Std(), 0) }
+
+// removeFloor does what the manual says after all clocks were ahead.
+func (h *agingHost) removeFloor() {
+	h.must(os.Remove(h.config.Spool.Path(spool.NewestTimeFile)))
+	h.restart()
+}
+
+func TestAccessEndsWithEveryTableFull(t *testing.T) {
+	h := newAgingHost(t)
+	h.m.FillReports(2)
+	h.m.limits = ledger.Limits{Tombstones: 8, Dossiers: 4}
+	h.restart()
+	live := h.grant("alice")
+	r := statement.Report{What: statement.SessionRefused, Service: "sudo", At: h.clock.Now(), Why: "no"}
+	span := broker.RequestSpan{Person: "erin", Asked: h.clock.Now(), Until: h.clock.Now() + 3600}
+	h.withdrawMany(6, span)
+	if used := h.LimitsUsed(); used["ends"] != 0.75 {
+		t.Errorf("three quarters are used, and metrics get %v", used)
+	}
+	h.withdrawMany(20, span)
+	for range 10 {
+		h.show(broker.Dossier{Request: h.request("mallory", nil)}, false)
+		h.reporter.Put(r)
+		h.reporter.Flush()
+	}
+	for range 4096 { // more than the queue takes
+		h.reporter.Put(r)
+	}
+	h.revoke(live)
+	h.restart()
+	h.show(live, false)
+	h.pass(time.Second)
+	h.grant("erin")
+}
+
+var simulatedDays = flag.Int("days", 3653, "how long TestHostStaysFlatForTenYears runs; with -short, 12 days")
+
+// usage is what a host holds at one moment.
+type usage struct{ heap, files, bytes int64 }
+
+func (h *agingHost) usage() (u usage) {
+	runtime.GC()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	u.heap = int64(stats.HeapAlloc)
+	h.must(filepath.WalkDir(h.m.Dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() || filepath.Base(filepath.Dir(path)) == "policy" { // the chain keeps every revision
+			return err
+		}
+		info, err := e.Info()
+		if err == nil {
+			u.files, u.bytes = u.files+1, u.bytes+info.Size()
+		}
+		return err
+	}))
+	return u
+}
+
+// countedEnds counts the reports of ends, and passes them on only if a test wants that.
+type countedEnds struct {
+	*report.Reporter
+	passOn       bool
+	all, waiting int
+}
+
+func (c *countedEnds) Ended(grant broker.Stem, how spool.EndedHow, sessions, processes int) {
+	if c.all++; c.passOn {
+		c.waiting++
+		c.Reporter.Ended(grant, how, sessions, processes)
+	}
+}
+
+// sendWaiting has a broker take the reports that were passed on.
+func (c *countedEnds) sendWaiting(ctx context.Context) {
+	if c.waiting == 0 {
+		return
+	}
+	c.Flush()
+	ctx, stop := context.WithTimeout(ctx, time.Minute)
+	defer stop()
+	c.Send(ctx, func(context.Context, statement.Proof) error {
+		if c.waiting--; c.waiting == 0 {
+			stop()
+		}
+		return nil
+	})
+}
+
+// A job gets a grant of four minutes every five minutes, and stewards renew the policy every two months. Every dossier
+// and every end goes through the host's stream, tables and files. To keep the run within minutes, only one grant an
+// hour is signed (it lapses, the others are returned), only one a month is opened, the loop runs four times a day, and
+// reports go through the spool on one day a month.
+func TestHostStaysFlatForTenYears(t *testing.T) {
+	days := *simulatedDays
+	if testing.Short() {
+		days = 12
+	}
+	d := brokertest.New(t, func(doc *policy.Document) {
+		job := doc.Roles["db-admin"]
+		job.Approvals, job.PlainKey = policy.Approvals{None: true}, true
+		doc.Roles["db-admin"] = job
+	})
+	h := &agingHost{t: t, d: d, m: newMachine(t, d)}
+	h.m.Clock.Stop()
+	disk, _ := h.m.onOwnDisk()
+	h.must(unix.Mount("", disk, "", unix.MS_REMOUNT, "size=16m"))
+	h.m.runDir, h.m.Units.Sudoers = "", filepath.Join(disk, "run", sudoersDir)
+	agent, err := h.m.newAgent(h.m.Clock.Clock(), slog.New(slog.DiscardHandler))
+	h.must(err)
+	defer agent.Close()
+	ends := &countedEnds{Reporter: agent.reporter}
+	h.testAgent, agent.observer = agent, ends
+	agent.receiver = agent.ledger.NewReceiver(ends, func(statement.Restore, uint64) {})
+	ask := func() broker.Dossier {
+		return broker.Dossier{Request: h.request("alice", func(r *statement.Request) {
+			r.Duration, r.Expires = 240, r.Created+60
+		})}
+	}
+	first, began := ask(), h.clock.Now()
+	h.show(first, true)
+	var early usage
+	var body statement.Request
+	h.must(statement.DecodeStrict(first.Request.Payload, &body))
+	asked := 1
+	for today := range days {
+		if today%60 == 59 {
+			next := d.SignPolicy(d.Chain.Next(*d.Chain.Current(), h.clock.Now().Add(90*statement.Day)), "dave")
+			d.AdoptPolicy(next)
+			h.send(watch.Frame{Policy: &next})
+		}
+		for n := 1; n <= 288; n, asked = n+1, asked+1 {
+			if n%12 == 1 {
+				dossier := ask()
+				if h.send(watch.Frame{Dossier: &dossier}); n == 1 && today%30 == 0 {
+					h.show(dossier, true)
+				}
+			} else {
+				body.Created, body.Expires = h.clock.Now(), h.clock.Now()+60
+				dossier := broker.Dossier{Request: brokertest.Unsigned(body)}
+				h.send(watch.Frame{Dossier: &dossier})
+				h.send(watch.Frame{Ended: &watch.EndedFrame{Request: dossier.Request.Hash(), How: broker.EndedByReturn}})
+			}
+			if h.m.Clock.Pass(5 * time.Minute); n%72 == 0 {
+				h.beat()
+				h.runRounds() // reports what lapsed in the round before
+				ends.sendWaiting(t.Context())
+				ends.passOn = today%30 == 0
+			}
+		}
+		if today == min(days/2, 365) {
+			early = h.usage()
+		}
+		if today%365 == 364 {
+			t.Logf("year %d: %+v", today/365+1, h.usage())
+		}
+	}
+	late := h.usage()
+	t.Logf("%d grants in %d days: first %+v, at the end %+v", asked, days, early, late)
+	// The cache of verified signatures swings by 4 MB over the years. Six bytes more for each grant would show.
+	if late.files > early.files+2 || late.bytes > early.bytes+8<<10 || late.heap > early.heap+6<<20 {
+		t.Error("the host grows")
+	}
+	if ends.all < asked || ends.waiting != 0 {
+		t.Errorf("%d of %d ends were reported", ends.all-ends.waiting, asked)
+	}
+	h.revoke(h.show(ask(), true))
+	h.show(ask(), true)
+	h.setClockTo(began)
+	h.removeFloor()
+	h.show(first, false)
+}

@@ -1,0 +1,170 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/groups"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// endIfOver ends everything of a grant that may open nothing any more, and returns how long until the loop must look at
+// it again.
+func (a *Agent) endIfOver(ctx context.Context, s ledger.Snapshot, w *window) time.Duration {
+	g, _ := a.ledger.Lookup(w.stem) // only the loop drops dossiers; an unknown grant is for no host
+	refused := g.Refused
+	if refused == nil {
+		refused = ledger.CheckHost(g.Grant, s.Host)
+	}
+	isOver := g.IsOver(s.Now()) || w.onMachine && s.Remaining(w.end) <= 0
+	if isOver && g.Tombstone == nil && refused == nil {
+		if err := a.ledger.EndLapsed(w.stem); err != nil {
+			a.log.Error("cannot save the end of a grant; trying again", "grant", g.ID, "error", err)
+		}
+	}
+	if !w.onMachine {
+		if g.Unreported {
+			a.reportEndOnce(w)
+		}
+		return longPause
+	}
+
+	isOver = isOver || refused != nil
+	withheld := s.WhyRoleWithheld(g.Grant)
+	if isOver && refused == nil && s.Remaining(w.sessionsEnd) > 0 {
+		// What would go on under an extension ends too, and for good: a lapsed grant cannot open again.
+		refused = withheld
+	}
+	mustWithhold := !isOver && withheld != nil && !w.withheld
+	if !isOver && !mustWithhold {
+		return a.terminateBeforeEnd(s.Moment, w)
+	}
+	if wait := w.nextEndAt - s.Boot; wait > 0 {
+		return wait
+	}
+	var wait time.Duration
+	var err error
+	if mustWithhold {
+		wait, err = longPause, a.withhold(ctx, w, withheld)
+	} else {
+		wait, err = a.endOrContinue(ctx, w, g, refused)
+	}
+	if err != nil {
+		w.failedEnds++
+		w.nextEndAt = a.clock.Boot() + backoff(w.failedEnds)
+		a.log.Error("cannot end a grant; trying again", "grant", g.ID, "error", err)
+		return shortPause
+	}
+	w.failedEnds, w.nextEndAt = 0, 0
+	return wait
+}
+
+// endOrContinue ends everything of a grant that may start nothing more, or leaves what runs to the grant's extension.
+// It returns how long until the loop must look at the grant again.
+func (a *Agent) endOrContinue(ctx context.Context, w *window, g ledger.Grant, refused error) (time.Duration, error) {
+	why := "its window is over"
+	switch {
+	case g.EndedEarly():
+		why = "ended by " + string(g.Tombstone.How)
+	case refused != nil:
+		why = refused.Error()
+	}
+	if !g.EndedEarly() && refused == nil {
+		if continues, err := a.continueUnderExtension(ctx, w, g.Grant); continues || err != nil {
+			return a.terminateBeforeEnd(a.clock.Moment(), w), err
+		}
+	} else if wait, err := a.terminateNow(w, why); wait > 0 || err != nil {
+		return wait, err
+	}
+	if err := a.endGrant(ctx, w); err != nil {
+		return 0, fmt.Errorf("%s, %w", why, err)
+	}
+	a.log.Info("grant ended", "grant", g.ID, "why", why, "sessions", len(w.termination.sessions),
+		"processes", len(w.termination.processes))
+	w.onMachine, w.timersFor, w.withheld = false, 0, false
+	a.reportEndOnce(w)
+	a.observer.GrantClosed(w.stem)
+	w.termination = termination{}
+	return longPause, nil
+}
+
+// withhold ends what runs under a grant whose role does not go on while there is a way past the grants. What runs as
+// its extension ends with the grants that lapsed. The grant itself is not over, so its window file stays: when it opens
+// again, its window is no longer than it was.
+func (a *Agent) withhold(ctx context.Context, w *window, why error) error {
+	if err := a.endAllButWindowFile(ctx, w); err != nil {
+		return fmt.Errorf("withheld, %w", err)
+	}
+	w.withheld, w.timersFor = true, 0
+	a.log.Warn("grant withheld, and what ran under it ended", "grant", w.stem.Grant(), "why", why)
+	return nil
+}
+
+// endGrant removes everything of a grant from the machine, and last its window file. The loop calls it again until it
+// returns nil.
+func (a *Agent) endGrant(ctx context.Context, w *window) error {
+	err := a.endAllButWindowFile(ctx, w)
+	a.removeSocketDir(w.stem)
+	return errors.Join(err, atomicfile.Remove(a.windowFilePath(w.stem)))
+}
+
+// endAllButWindowFile removes a grant's sudo rules, so that nothing more starts; then its groups, its sessions in other
+// grants' units, its own unit with all processes in it and its timers; and then whatever still carries its groups.
+func (a *Agent) endAllButWindowFile(ctx context.Context, w *window) error {
+	err := a.stopStarts(w)
+	w.termination.count(a.sessionCgroups(w.stem))
+	return errors.Join(
+		err,
+		a.leaveGroups(ctx, w),
+		a.killSessionsInOtherUnits(ctx, w.stem),
+		a.config.Units.Close(ctx, w.stem),
+		groups.Run(ctx, a.groups.KillCommand(w.membership)),
+	)
+}
+
+// stopStarts makes sure that nothing more starts under a grant. It removes the sudo rules, and notes them as removed,
+// before the grant stops counting as open: so no run that these rules allowed is taken for another grant's.
+func (a *Agent) stopStarts(w *window) error {
+	err := atomicfile.Remove(a.sudoersPath(w.stem))
+	if w.open != nil {
+		a.removedRules.add(w.open.grant)
+	}
+	w.setOpen(nil)
+	a.openGrants.remove(w.stem)
+	a.sessions.dropPrepared(w.stem)
+	return err
+}
+
+// killSessionsInOtherUnits kills the sessions that belong to a grant but live in the unit of another.
+func (a *Agent) killSessionsInOtherUnits(ctx context.Context, stem broker.Stem) error {
+	cgroups := map[string]system.Cgroup{}
+	for _, s := range a.sessions.ofGrant(stem) {
+		if s.Stem == stem {
+			continue
+		}
+		if cgroup, exists := a.cgroupOf(s.Stem); exists {
+			a.log.Info("session ended with one of its grants", "session", s.Name(), "grant", stem.Grant(), "in", s.Stem.Unit())
+			cgroups[s.Name()] = cgroup.Child(s.Name())
+		}
+	}
+	return killAll(ctx, cgroups)
+}
+
+// reportEndOnce reports that a grant ended, once nothing of it is left on this machine.
+func (a *Agent) reportEndOnce(w *window) {
+	g := a.ledger.MarkReported(w.stem)
+	isNew := g.Unreported || w.endUnreported
+	w.endUnreported = false
+	sessions, processes := len(w.termination.sessions), len(w.termination.processes)
+	if g.Refused != nil && sessions == 0 && !a.observer.HasRoom() {
+		return // a broker may have made it up, and takes no reports
+	}
+	if g.Tombstone != nil && (isNew || sessions > 0) {
+		a.observer.Ended(w.stem, g.Tombstone.How, sessions, processes)
+	}
+}

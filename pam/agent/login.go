@@ -1,0 +1,198 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/wire"
+)
+
+// sshd asks three times for one login: pim-principals asks about the certificate (answerPrincipals), PAM's account phase
+// about the account (judgeLogin), and open_session about both (openLogin). The last one alone starts something, and it
+// relies on neither of the others.
+
+// openLogin decides on a login and, if it is allowed, has moved sshd's process into the grant's unit.
+func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
+	account := statement.Account(q.User)
+	session := system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: account}
+	if a.isPersonal(account) {
+		grants, r := a.judgePersonalLogin(account)
+		if !r.allow {
+			return r
+		}
+		return a.moveIntoUnit(grants, session, p)
+	}
+	cert, err := authCertificate(q.AuthInfo)
+	if err != nil {
+		return deny(err, a.suggestCommand("", account))
+	}
+	g, err := a.checkLogin(ctx, account, cert)
+	if err != nil {
+		return deny(err, a.suggestCommand("", account))
+	}
+	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
+}
+
+// checkLogin is the whole rule for a login to a grant-only account. The certificate only names a grant and a key: this
+// host has proved the grant itself, and checks everything in the certificate against it.
+func (a *Agent) checkLogin(ctx context.Context, account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
+	// The certificate names a grant that people's signatures prove, and that has not ended.
+	if len(cert.ValidPrincipals) != 1 {
+		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals; that of a grant has one", len(cert.ValidPrincipals))
+	}
+	stem, err := broker.ParsePrincipal(cert.ValidPrincipals[0])
+	if err != nil {
+		return ledger.Grant{}, fmt.Errorf("the certificate's principal %.60q names no grant", cert.ValidPrincipals[0])
+	}
+	g, err := a.ledger.Proved(stem)
+	if err != nil {
+		return ledger.Grant{}, err
+	}
+
+	// The grant gives this account.
+	if !slices.Contains(g.Accounts, account) {
+		return ledger.Grant{}, fmt.Errorf("grant %s does not log in as %q", g.ID, account)
+	}
+	s := a.Snapshot()
+	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
+		return ledger.Grant{}, err
+	}
+
+	// The certificate is for a key that the holder named, and gives no more than the grant.
+	want := certs.Want{Principal: g.Stem.Principal(), Keys: g.Keys, From: g.From, Until: g.Certified,
+		CAs: s.Chain.Current().CAKeys(), Extensions: g.Extensions()}
+	if err := certs.Check(cert, want, s.Now()); err != nil {
+		return ledger.Grant{}, fmt.Errorf("grant %s: %w", g.ID, err)
+	}
+
+	// The grant may start something here and now, and the timers that end it exist.
+	return g, a.retryWhenOpen(ctx, func() error {
+		_, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins)
+		return err
+	})
+}
+
+// authCertificate reads sshd's SSH_AUTH_INFO_0, which must be one line: publickey and one certificate.
+func authCertificate(info string) (*ssh.Certificate, error) {
+	line, rest, _ := strings.Cut(info, "\n")
+	method, key, _ := strings.Cut(line, " ")
+	if method != "publickey" || rest != "" {
+		return nil, errors.New("a grant-only account accepts one certificate and no other authentication")
+	}
+	return certs.Parse([]byte(key))
+}
+
+// answerPrincipals answers sshd's AuthorizedPrincipalsCommand. Also on a host that only observes, a certificate gets a
+// principal only when a live grant calls for it: an answer here gives access.
+func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
+	g, err := a.judgePrincipals(ctx, q)
+	if err != nil && a.catchUp(ctx) {
+		g, err = a.judgePrincipals(ctx, q)
+	}
+	if err == nil {
+		return wire.Answer{Allow: true, Principal: g.Stem.Principal()}
+	}
+	account, _ := statement.ParseAccount(q.Account)
+	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
+	a.observer.Refused("sshd", account, "", err.Error())
+	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
+}
+
+func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {
+	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
+	if err != nil {
+		return ledger.Grant{}, err
+	}
+	ca, err := statement.KeyOf(cert.SignatureKey)
+	_, blob, _ := strings.Cut(string(ca), " ") // sshd's %K is the base64, with or without a type before it
+	if err != nil || q.CA != blob && q.CA != string(ca) {
+		return ledger.Grant{}, errors.New("sshd names another CA than the certificate")
+	}
+	return a.checkLogin(ctx, statement.Account(q.Account), cert)
+}
+
+// judgeLogin allows sshd to go on when anybody holds a live grant for the account. Whose certificate it is, sshd says
+// only in open_session.
+func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (r verdict) {
+	if a.isPersonal(account) {
+		_, r := a.judgePersonalLogin(account)
+		return r
+	}
+	_ = a.retryWhenOpen(ctx, func() error {
+		r = a.judgeLoginNow(account)
+		return r.why
+	})
+	return r
+}
+
+func (a *Agent) judgeLoginNow(account statement.Account) verdict {
+	s := a.Snapshot()
+	fits := func(g broker.Grant) bool {
+		return slices.Contains(g.Accounts, account) && ledger.CheckHost(g, s.Host) == nil
+	}
+	why := fmt.Errorf("nobody holds a live grant for %q on %s", account, s.Host.Name)
+	firstLive := func(grants []ledger.Grant) verdict {
+		for _, g := range grants {
+			left, err := a.timeLeft(s, g.Grant, finding.Logins)
+			if err == nil {
+				return verdict{allow: true, left: left, grant: g.Stem}
+			}
+			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
+				why = err
+			}
+		}
+		return verdict{}
+	}
+	r := firstLive(a.ledger.FindAmong(a.openGrants.forLogin(account), fits))
+	if !r.allow { // the whole ledger is searched only when none of the few open grants allows it
+		r = firstLive(a.ledger.Find(fits))
+	}
+	if !r.allow {
+		return deny(why, a.suggestCommand("", account))
+	}
+	return r
+}
+
+// judgePersonalLogin decides on a login to a person's own account, and returns the grants whose groups the login would
+// have: it belongs into their units. The module asks only about accounts that are in a group by a grant, so without
+// such a grant the groups are ending, or beginning, at this moment.
+func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, verdict) {
+	grants := a.groupGrants(account, true)
+	s := a.Snapshot()
+	command := "ssh " + string(account) + "@" + string(s.Host.Name)
+	if len(grants) == 0 {
+		return nil, deny(fmt.Errorf("a grant is changing the groups of %q at this moment", account), command)
+	}
+	r := verdict{allow: true}
+	for i, g := range grants {
+		left, err := a.timeLeft(s, g.Grant, "")
+		if err != nil {
+			return nil, deny(fmt.Errorf("the groups that a grant gave %q are being removed: %w", account, err), command)
+		}
+		if i == 0 || left < r.left {
+			r.left, r.grant = left, g.Stem
+		}
+	}
+	return grants, r
+}
+
+// groupGrants returns the open grants that put an account into groups here; with onlyJoined, those whose userdb files
+// may exist.
+func (a *Agent) groupGrants(account statement.Account, onlyJoined bool) []ledger.Grant {
+	gives := func(g broker.Grant) bool { return len(g.Groups) > 0 && g.Account == account }
+	return slices.DeleteFunc(a.ledger.FindAmong(a.openGrants.forHolder(account), gives), func(g ledger.Grant) bool {
+		open, joined := a.windows.state(g.Stem)
+		return open == nil || len(open.membership.Groups) == 0 || onlyJoined && !joined
+	})
+}

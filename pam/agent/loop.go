@@ -1,0 +1,160 @@
+package agent
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// loopState is what only the loop reads and writes, beside the windows.
+type loopState struct {
+	// These two are as they were when the round began. Each change starts another round.
+	extensions map[broker.GrantID][]broker.Stem // by the grant that they extend
+	maySudo    map[statement.Account]bool       // who may run sudo
+
+	lostRights lostRights
+	isIdle     bool          // the timer, not an event, started this round, and nothing is about to end
+	watchdogAt time.Duration // boottime of the last call of Watchdog; 0 before the first
+}
+
+// Bounds on how long the loop sleeps: while a grant is open it notices within a second that somebody set the wall
+// clock.
+const (
+	shortPause = time.Second
+	longPause  = 30 * time.Second
+)
+
+// backoff is the pause after so many failures in a row: PID 1 must not pay for what does not work.
+func backoff(failures int) time.Duration { return min(longPause, shortPause<<min(failures, 5)) }
+
+// In a round that only the timer started, the loop pauses after each batch of grants. A start that comes meanwhile then
+// shares its CPU with less than a millisecond of the loop's work, also beside ten thousand grants.
+const (
+	batchSize  = 100
+	yieldPause = 200 * time.Microsecond
+	// snapshotLife is how long one snapshot of the clocks and the ledger is used for several grants.
+	snapshotLife = time.Millisecond
+)
+
+// runLoop is the only goroutine that opens and ends grants.
+func (a *Agent) runLoop(ctx context.Context) {
+	for {
+		a.progress.busySince.Store(int64(a.clock.Boot()))
+		pause := a.reconcile(ctx)
+		a.progress.busySince.Store(0)
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.wake:
+		case <-a.reload:
+			if err := a.ledger.Reload(); err != nil {
+				a.log.Error("cannot reload the spool; the grants and the policy in memory stay in force", "error", err)
+			}
+		case <-a.clock.After(pause):
+			a.loop.isIdle = pause >= shortPause // else it is time for something
+		}
+	}
+}
+
+// reconcile is one round: it makes the machine agree with the ledger. It ends grants before it opens any, and returns
+// how long nothing will change by time alone.
+func (a *Agent) reconcile(ctx context.Context) time.Duration {
+	select {
+	case <-a.wake: // this round handles whatever it was for
+		a.loop.isIdle = false
+	default:
+	}
+	isWanted := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
+	a.ledger.Maintain()
+	a.loop.extensions, a.loop.maySudo = a.ledger.Extensions(), a.accountsWithSudo()
+	a.checkNewRevision() // after accountsWithSudo: what it closes for a moment must bring no hidden rules back
+	pause := a.endSessionsWithoutRights(ctx)
+
+	var due []*window // to be opened, or put right
+	s := a.Snapshot()
+	for i, w := range a.windows.match(a.ledger.Stems()) {
+		if (i+1)%batchSize == 0 && a.loop.isIdle && !isWanted() {
+			<-a.clock.After(yieldPause)
+		}
+		if a.clock.Wall().Sub(s.Wall).Abs() > snapshotLife { // most take a microsecond, and an end half a second
+			s = a.Snapshot()
+			a.signalAlive(s.Boot)
+		}
+		a.warnBeforeEnd(s.Moment, w)
+		pause = min(pause, a.endIfOver(ctx, s, w))
+		if _, rest := a.untilDue(s, w); rest > 0 {
+			pause = min(pause, rest)
+		} else {
+			due = append(due, w)
+		}
+	}
+
+	nextChange, isWhole := a.clock.Boot()+pause, true
+	for i, w := range due {
+		s := a.Snapshot()
+		if isWanted() || i > 0 && s.Boot >= nextChange { // perhaps an end, which goes before all openings
+			pause, isWhole = 0, false
+			break
+		}
+		a.signalAlive(s.Boot)
+		// A revision may have many grants to open again, and the sessions that it ends must not wait for them.
+		pause = min(pause, a.endIfOver(ctx, s, w), a.openIfDue(ctx, w), a.endSessionsWithoutRights(ctx))
+	}
+
+	a.removeEndedSessions()
+	a.ledger.Prune(a.windows.onMachine())
+	if isWhole {
+		a.rounds.finish()
+	}
+	a.signalAlive(a.clock.Boot())
+	a.loop.isIdle = false
+	return pause
+}
+
+// signalAlive notes that the loop has done one more step. It calls Watchdog at most once a second, because each call
+// wakes PID 1.
+func (a *Agent) signalAlive(now time.Duration) {
+	if a.progress.busySince.Load() != 0 {
+		a.progress.busySince.Store(int64(now))
+	}
+	if a.config.Watchdog == nil || a.loop.watchdogAt != 0 && now-a.loop.watchdogAt < shortPause {
+		return
+	}
+	a.loop.watchdogAt = now
+	a.config.Watchdog()
+}
+
+// rounds counts the loop's whole rounds; interrupted ones do not count.
+type rounds struct {
+	mu    sync.Mutex // guards count
+	count uint64
+	done  sync.Cond // broadcast after each
+}
+
+func (r *rounds) finish() {
+	r.mu.Lock()
+	r.count++
+	r.mu.Unlock()
+	r.done.Broadcast()
+}
+
+// awaitRound waits until the loop has gone through the whole ledger once more, or until ctx ends: a login may arrive
+// in the moment in which its grant is being opened.
+func (a *Agent) awaitRound(ctx context.Context) {
+	r := &a.rounds
+	r.mu.Lock() // so that no round ends between the look at count and the wait
+	defer r.mu.Unlock()
+	stop := context.AfterFunc(ctx, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.done.Broadcast()
+	})
+	defer stop()
+	for from := r.count; r.count < from+2 && ctx.Err() == nil; { // the next one may have begun before us
+		a.wake.Set()
+		r.done.Wait()
+	}
+}

@@ -1,0 +1,158 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// open sets up everything that ends the window before the one thing that begins it: first the window file, the unit and
+// its timers (read back) and the sudo rules, and only then what lets sessions start.
+func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
+	end, err := a.deadlineOf(g)
+	if err != nil {
+		return err
+	}
+	remaining := a.clock.Remaining(end)
+	if remaining <= 0 {
+		return a.ledger.EndLapsed(g.Stem)
+	}
+	if _, exists := a.config.Units.Cgroup(g.Stem); !exists { // else the observer was told when it first opened
+		a.observer.GrantOpening(g, a.Policy())
+	}
+	w.onMachine, w.end = true, end
+	if err := a.setMembership(ctx, w, g); err != nil {
+		return err
+	}
+	if err := a.saveWindowFile(w, g); err != nil {
+		return err
+	}
+	sessionsEnd, extension := a.sessionsEnd(a.Snapshot(), g, end)
+	cgroup, err := a.startUnit(ctx, w, g, sessionsEnd, extension)
+	if err != nil {
+		return err
+	}
+	if err := a.makeSocketDir(g); err != nil {
+		a.log.Warn("cannot make the directory for tmux and screen", "grant", g.ID, "error", err)
+	}
+	rulesHidden, err := a.openRules(ctx, w, g)
+	if err != nil {
+		return err
+	}
+	a.sessions.dropPrepared(g.Stem) // the unit may have been made anew
+	if err := a.sessions.prepare(g.Stem, cgroup); err != nil {
+		return err
+	}
+	if w.open != nil {
+		a.removedRules.add(w.open.grant)
+	}
+
+	w.setOpen(&openWindow{cgroup: cgroup, end: end, sessionsEnd: sessionsEnd, grant: g, rulesHidden: rulesHidden,
+		membership: w.membership})
+	w.withheld = false
+	a.openGrants.add(g, a.config.Lookup)
+	a.joinGroups(ctx, a.Snapshot(), w, g)
+	a.observer.GrantOpened(g)
+	a.log.Info("grant open", "grant", g.ID, "person", g.Person, "role", g.Role, "until", g.Until,
+		"remaining", remaining.Round(time.Second), "runs_until", sessionsEnd.Wall)
+	return nil
+}
+
+// startUnit makes sure that what runs under a grant ends at sessionsEnd, which is after the grant's own window if there
+// is an extension. First it saves the extension's window file, for an agent that restarts. Then it moves sessions that
+// now end with another of their grants to that grant's unit. Then it starts the unit and its timers.
+func (a *Agent) startUnit(ctx context.Context, w *window, g broker.Grant, sessionsEnd clock.Deadline,
+	extension *broker.Grant) (system.Cgroup, error) {
+	if err := a.saveExtension(extension); err != nil {
+		return system.Cgroup{}, err
+	}
+	w.timersFor = 0
+	w.setSessionsEnd(sessionsEnd, extension)
+	if err := a.moveSessions(g.Stem); err != nil {
+		return system.Cgroup{}, err
+	}
+	cgroup, err := a.config.Units.Open(ctx, system.Window{
+		Stem:         g.Stem,
+		Until:        sessionsEnd.Wall,
+		Remaining:    a.clock.Remaining(sessionsEnd),
+		MaxLife:      g.From.Add(maxUnitLife).Std().Sub(a.clock.Wall()),
+		RemoveFiles:  []string{a.sudoersPath(g.Stem)},
+		RemoveGroups: a.groups.RemoveCommand(g.Stem, w.membership),
+		KillMembers:  a.groups.KillCommand(w.membership),
+	})
+	if err == nil {
+		w.timersFor = sessionsEnd.Wall
+	}
+	return cgroup, err
+}
+
+// openIfDue opens a grant whose window has begun, and returns how long until the loop must look at it again.
+func (a *Agent) openIfDue(ctx context.Context, w *window) time.Duration {
+	s := a.Snapshot()
+	g, rest := a.untilDue(s, w)
+	if rest > 0 {
+		return rest
+	}
+	if a.isUpToDate(s, w, g) {
+		a.updateRules(ctx, s, w, g)
+		a.joinGroups(ctx, a.Snapshot(), w, g) // the rules may have taken a while
+		return max(0, min(shortPause, a.clock.Remaining(w.open.end)))
+	}
+	err := a.open(ctx, w, g)
+	if a.progress.unopened.Store(&grantFailure{g.Stem, err}); err != nil {
+		w.failedOpens++
+		w.nextOpenAt = a.clock.Boot() + backoff(w.failedOpens)
+		a.log.Error("cannot open a grant; trying again", "grant", g.ID, "person", g.Person, "role", g.Role, "error", err)
+		return shortPause
+	}
+	w.failedOpens, w.nextOpenAt = 0, 0
+	return 0
+}
+
+// untilDue returns how long until there is something to open or to correct for a window; 0 or less when there is now.
+// One that gives groups is always due, because its memberships must be checked. It also returns the grant that this
+// holds for: a revision may replace the ledger's at any time.
+func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Duration) {
+	held, known := a.ledger.Lookup(w.stem)
+	g, isOver := held.Grant, !known || held.Refused != nil || held.IsOver(s.Now())
+	switch {
+	case isOver && !w.onMachine:
+		return g, longPause
+	case isOver:
+		return g, shortPause
+	case a.isUpToDate(s, w, g):
+		if len(w.membership.Groups) > 0 || w.joined || a.hidesRules(s, g) != w.open.rulesHidden {
+			return g, 0
+		}
+		return g, min(shortPause, s.Remaining(w.open.end))
+	case s.MayOpen(g) != nil:
+		if wait := g.From.Std().Sub(s.Wall); wait > 0 {
+			return g, min(shortPause, wait)
+		}
+		return g, shortPause // refused for what only an event, or a clock that somebody sets, can change
+	default:
+		return g, w.nextOpenAt - s.Boot
+	}
+}
+
+// isUpToDate reports whether the unit, timers, rules and groups of an open grant are those it needs now.
+func (a *Agent) isUpToDate(s ledger.Snapshot, w *window, g broker.Grant) bool {
+	if w.open == nil || !sameRules(w.open.grant, g) || a.userdbFilesRemoved(w) {
+		return false
+	}
+	sessionsEnd, _ := a.sessionsEnd(s, g, w.open.end)
+	return sessionsEnd.Wall == w.timersFor
+}
+
+// sameRules reports whether what was set up for one grant is right for the other.
+func sameRules(a, b broker.Grant) bool {
+	sameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
+	return a.Until == b.Until && a.Account == b.Account && slices.EqualFunc(a.Sudo, b.Sudo, sameRule) &&
+		a.SudoFrom == b.SudoFrom && slices.Equal(a.Groups, b.Groups) && a.RootEquivalent == b.RootEquivalent
+}

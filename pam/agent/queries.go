@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"os"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// What reports, metrics and pim-ssh sudo read of the agent. These answers start nothing.
+
+// Policy returns the policy in force.
+func (a *Agent) Policy() *policy.Document { return a.ledger.Chain().Current() }
+
+// BrokerRules is the version of the rules by which brokers decide; 0 before the first contact.
+func (a *Agent) BrokerRules() int64 { return a.Snapshot().Rules }
+
+// HasWindowFile reports whether an agent opened the grant since the machine started.
+func (a *Agent) HasWindowFile(stem broker.Stem) bool {
+	_, err := os.Lstat(a.windowFilePath(stem))
+	return err == nil
+}
+
+// UnitsWithSessions returns the cgroups of the grants in whose units sessions run.
+func (a *Agent) UnitsWithSessions() map[broker.Stem]system.Cgroup {
+	units := map[broker.Stem]system.Cgroup{}
+	for _, s := range a.sessions.list() {
+		if cgroup, exists := a.cgroupOf(s.Stem); exists {
+			units[s.Stem] = cgroup
+		}
+	}
+	return units
+}
+
+// OpenGrants returns how many grants are open, and have not ended.
+func (a *Agent) OpenGrants() (n int) {
+	for _, g := range a.ledger.Find(func(broker.Grant) bool { return true }) {
+		if open, _ := a.windows.state(g.Stem); open != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// LimitsUsed returns for each limit of the agent how much of it is used, from 0 to 1.
+func (a *Agent) LimitsUsed() map[string]float64 {
+	return map[string]float64{"ends": a.ledger.EndsUsed(),
+		"session_connections": float64(a.sessions.connectionCount()) / float64(a.maxConnections)}
+}
+
+// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
+// returns none for a shared account in which several people hold one.
+func (a *Agent) SudoGrantOf(name string) (broker.Stem, bool) {
+	host := a.ledger.Host()
+	found := a.ledger.Find(func(g broker.Grant) bool {
+		return string(g.SudoCaller()) == name && len(g.Sudo) > 0 && ledger.CheckHost(g, host) == nil
+	})
+	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return g.Person != found[0].Person }) {
+		return "", false
+	}
+	return found[0].Stem, true
+}
+
+// CheckSudoCaller returns the uid of the account as which a process runs, or why sudo would refuse that process under
+// every grant, with the next thing to type.
+func (a *Agent) CheckSudoCaller(account string, p *system.Peer) (uid uint32, hint string, err error) {
+	c, err := a.sudoCaller(account, p)
+	if err != nil {
+		return 0, "", err
+	}
+	hint, err = a.ledger.CheckCaller(c.account, c.uid, p.PID)
+	return c.uid, hint, err
+}
+
+// MaySudo reports whether an account may start sudo now, under an open grant whose rules fit. If one fits and may start
+// nothing, it says why. sudo asks again, through PAM.
+func (a *Agent) MaySudo(account statement.Account, uid uint32, fit func([]policy.SudoRule) bool) (allowed bool, why error) {
+	s := a.Snapshot()
+	covers := func(g broker.Grant) bool { return fit(g.Sudo) && ledger.CheckHost(g, s.Host) == nil }
+	for _, g := range a.ledger.FindAmong(a.openGrants.forSudo(account, uid), covers) {
+		if _, why = a.timeLeft(s, g.Grant, finding.Sudo); why == nil {
+			return true, nil
+		}
+	}
+	return false, why
+}
+
+// RefusalText is the line that a person is shown: why not, and what to type next.
+func RefusalText(why error, hint string) string { return refusalText(deny(why, hint)) }

@@ -1,0 +1,335 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// registry holds the sessions that run, and a copy of each in dir (in /run), so that a restarted agent knows to which
+// grants each session belongs.
+type registry struct {
+	dir     string
+	writing sync.Mutex // guards the files in dir; locked before mu
+
+	mu          sync.Mutex // guards the fields below, and is never held over a system call that may wait
+	all         map[uint64]system.Session
+	lastNumber  uint64                        // the highest number ever given
+	connections int                           // how many sessions are Connected
+	starting    map[uint64]*system.OpenCgroup // of the sessions between start and finishStart
+	prepared    map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
+}
+
+// emptyCgroup is a cgroup that was made for a later session, with the number of that session.
+type emptyCgroup struct {
+	n      uint64
+	cgroup *system.OpenCgroup
+}
+
+// maxPrepared is how many empty cgroups one unit has: so many sessions may start before another cgroup has to be
+// made.
+const maxPrepared = 4
+
+// loadSessions reads the sessions that an earlier agent saved. It removes files that cannot be read.
+func loadSessions(dir string, log *slog.Logger) (*registry, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("sessions: %w", err)
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, fmt.Errorf("sessions: %w", err)
+	}
+	r := &registry{dir: dir, all: map[uint64]system.Session{}, starting: map[uint64]*system.OpenCgroup{},
+		prepared: map[broker.Stem][]emptyCgroup{}}
+	for _, e := range entries {
+		if atomicfile.IsTemporary(e.Name()) {
+			continue // an interrupted write of a session that never started
+		}
+		s, err := readSession(filepath.Join(dir, e.Name()))
+		if err != nil {
+			log.Error("removed a damaged session file; its session will be ended", "file", e.Name(), "error",
+				errors.Join(err, os.Remove(filepath.Join(dir, e.Name()))))
+			continue
+		}
+		r.all[s.N] = s
+		r.lastNumber = max(r.lastNumber, s.N)
+	}
+	return r, nil
+}
+
+func readSession(path string) (system.Session, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return system.Session{}, err
+	}
+	var s system.Session
+	if err := statement.DecodeStrict(data, &s); err != nil {
+		return system.Session{}, err
+	}
+	if filepath.Base(path) != s.Name()+".json" {
+		return system.Session{}, fmt.Errorf("holds %s", s.Name())
+	}
+	return s, nil
+}
+
+// start gives the session a number and moves its process into a cgroup of its own in the unit. The caller answers the
+// question and then calls finishStart at once.
+func (r *registry) start(s system.Session, unit system.Cgroup) (system.Session, error) {
+	next, err := r.takePrepared(s.Stem, unit)
+	if err != nil {
+		return s, err
+	}
+	s.N = next.n
+	if err := next.cgroup.Add(s.Process.PID); err != nil {
+		next.cgroup.Close()
+		return s, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.starting[s.N] = next.cgroup
+	r.all[s.N] = s // not earlier: the agent removes empty cgroups of known sessions
+	if s.Connected {
+		r.connections++
+	}
+	return s, nil
+}
+
+// takePrepared returns an empty cgroup of a grant's unit, and makes one if there is none.
+func (r *registry) takePrepared(stem broker.Stem, unit system.Cgroup) (emptyCgroup, error) {
+	r.mu.Lock()
+	ready := r.prepared[stem]
+	if len(ready) > 0 {
+		r.prepared[stem] = ready[1:]
+	}
+	r.mu.Unlock()
+	if len(ready) > 0 {
+		return ready[0], nil
+	}
+	return r.makeCgroup(unit)
+}
+
+func (r *registry) makeCgroup(unit system.Cgroup) (emptyCgroup, error) {
+	r.mu.Lock()
+	r.lastNumber++
+	n := r.lastNumber
+	r.mu.Unlock()
+	cgroup, err := unit.Child(system.Session{N: n}.Name()).Open()
+	return emptyCgroup{n, cgroup}, err
+}
+
+// finishStart writes a started session to disk for the next agent, unless it has ended already. start is when its
+// process started; 0 when the process has exited or need not be recognised.
+func (r *registry) finishStart(s system.Session, start uint64) error {
+	r.mu.Lock()
+	cgroup := r.starting[s.N]
+	delete(r.starting, s.N)
+	r.mu.Unlock()
+	if cgroup == nil {
+		return nil // it was removed meanwhile
+	}
+	over := cgroup.Empty()
+	cgroup.Close()
+	r.mu.Lock()
+	now, known := r.all[s.N]
+	// otherwise it was moved to another unit meanwhile, or its end is still to be reported
+	over = over && now.Stem == s.Stem && (now.Closed || now.IsPending())
+	if known {
+		now.Process.Start = start
+		r.all[s.N] = now
+	}
+	r.mu.Unlock()
+	if over {
+		return nil
+	}
+	return r.save(s.N)
+}
+
+// save writes the present state of a session to disk. It does nothing before finishStart was called.
+func (r *registry) save(n uint64) error {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.mu.Lock()
+	s, known := r.all[n]
+	_, isStarting := r.starting[n]
+	r.mu.Unlock()
+	if !known || isStarting {
+		return nil
+	}
+	data, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteNoSync(filepath.Join(r.dir, s.Name()+".json"), data)
+}
+
+// setUnit notes that a session was moved to another grant's unit.
+func (r *registry) setUnit(n uint64, stem broker.Stem) error {
+	r.mu.Lock()
+	if s, known := r.all[n]; known {
+		s.Stem = stem
+		r.all[n] = s
+	}
+	r.mu.Unlock()
+	return r.save(n)
+}
+
+// markRunning notes that a pending session runs a command, and as which account. The caller calls save afterwards.
+func (r *registry) markRunning(n uint64, account statement.Account, at statement.Time) (system.Session, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, known := r.all[n]
+	if !known || !s.IsPending() {
+		return system.Session{N: n}, errors.New("it is not pending")
+	}
+	s.Account, s.Opened = account, at
+	r.all[n] = s
+	return s, nil
+}
+
+// markDisconnected notes that the connection that started a session is closed.
+func (r *registry) markDisconnected(n uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s, known := r.all[n]; known && s.Connected {
+		s.Connected = false
+		r.all[n] = s
+		r.connections--
+	}
+}
+
+// connectionCount returns how many sessions are Connected.
+func (r *registry) connectionCount() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.connections
+}
+
+// prepare makes an empty cgroup in a grant's unit for a later session.
+func (r *registry) prepare(stem broker.Stem, unit system.Cgroup) error {
+	another, err := r.makeCgroup(unit)
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	enough := len(r.prepared[stem]) >= maxPrepared
+	if !enough {
+		r.prepared[stem] = append(r.prepared[stem], another)
+	}
+	r.mu.Unlock()
+	if enough {
+		another.cgroup.Discard()
+	}
+	return nil
+}
+
+// dropPrepared removes the empty cgroups of a grant that ended or whose unit was made again.
+func (r *registry) dropPrepared(stem broker.Stem) {
+	r.mu.Lock()
+	ready := r.prepared[stem]
+	delete(r.prepared, stem)
+	r.mu.Unlock()
+	for _, one := range ready {
+		one.cgroup.Discard()
+	}
+}
+
+// ofGrant returns the sessions that belong to a grant, by number.
+func (r *registry) ofGrant(stem broker.Stem) []system.Session {
+	return r.filter(func(s system.Session) bool { return slices.Contains(s.Grants, stem) })
+}
+
+// ofProcess returns the session that a process started.
+func (r *registry) ofProcess(p system.Process) (system.Session, bool) {
+	found := r.filter(func(s system.Session) bool { return s.Process == p })
+	if len(found) == 0 {
+		return system.Session{}, false
+	}
+	return found[len(found)-1], true
+}
+
+// list returns all sessions, by number.
+func (r *registry) list() []system.Session {
+	return r.filter(func(system.Session) bool { return true })
+}
+
+// filter returns the sessions that fit, by number.
+func (r *registry) filter(fits func(system.Session) bool) []system.Session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var found []system.Session
+	for _, n := range slices.Sorted(maps.Keys(r.all)) {
+		if fits(r.all[n]) {
+			found = append(found, r.all[n])
+		}
+	}
+	return found
+}
+
+// markClosed notes that PAM closed a session, whose processes may still run. It returns true if the end is to be
+// reported: the session was not closed before and is not pending.
+func (r *registry) markClosed(n uint64) (system.Session, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, known := r.all[n]
+	if !known || s.Closed || s.IsPending() {
+		return system.Session{}, false
+	}
+	s.Closed = true
+	r.all[n] = s
+	return s, true
+}
+
+// remove removes a session that has no processes, and returns whether its end is still to be reported.
+func (r *registry) remove(n uint64) (system.Session, bool) {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	r.mu.Lock()
+	s, known := r.all[n]
+	cgroup := r.starting[n]
+	delete(r.all, n)
+	delete(r.starting, n)
+	r.mu.Unlock()
+	if cgroup != nil {
+		cgroup.Close()
+	}
+	// if this fails, the next agent removes the file
+	_ = os.Remove(filepath.Join(r.dir, system.Session{N: n}.Name()+".json"))
+	return s, known && !s.Closed && !s.IsPending()
+}
+
+// byName returns the session whose cgroup has this name.
+func (r *registry) byName(name string) (system.Session, bool) {
+	n, err := strconv.ParseUint(strings.TrimPrefix(name, "s-"), 10, 63)
+	if err != nil {
+		return system.Session{}, false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s, known := r.all[n]
+	return s, known && s.Name() == name
+}
+
+// skipNumbers makes sure that no new session gets the number of a cgroup that exists.
+func (r *registry) skipNumbers(names []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range names {
+		if n, err := strconv.ParseUint(strings.TrimPrefix(name, "s-"), 10, 63); err == nil {
+			r.lastNumber = max(r.lastNumber, n)
+		}
+	}
+}

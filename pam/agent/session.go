@@ -1,0 +1,127 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/wire"
+)
+
+// moveIntoUnit starts a session: it puts the asking process into the unit of that one of its grants which ends first.
+// The gates of all are held over the move, so that none can end between the last look and the session's being known,
+// and the caller is looked at once more after it.
+func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.Peer) verdict {
+	if !a.IsEnforcing() {
+		return verdict{allow: true} // an observing host moves nobody
+	}
+	var held []*window
+	for _, g := range grants {
+		held, s.Grants = append(held, cmp.Or(a.windows.find(g.Stem), &window{stem: g.Stem})), append(s.Grants, g.Stem)
+	}
+	for _, w := range held { // the loop alone locks them for writing, one at a time: no two of us wait for each other
+		w.gate.RLock()
+		defer w.gate.RUnlock()
+	}
+	now := a.clock.Moment()
+	for _, w := range held {
+		if w.open == nil || now.Remaining(w.open.end) <= 0 {
+			return deny(fmt.Errorf("grant %s ended at this moment: try again", w.stem.Grant()), "")
+		}
+	}
+	first := slices.MinFunc(held, func(x, y *window) int {
+		return cmp.Compare(now.Remaining(x.open.sessionsEnd), now.Remaining(y.open.sessionsEnd))
+	})
+	s.Stem, s.Opened, s.Asked = first.stem, now.Now(), now.Wall.UnixNano()
+	s, err := a.sessions.start(s, first.open.cgroup)
+	a.lastMove.Store(int64(now.Boot))
+	if err == nil {
+		err = p.CheckAlive()
+	}
+	if err != nil {
+		a.sessions.markDisconnected(s.N)
+		return deny(fmt.Errorf("cannot move the process into the unit of grant %s: %w", first.stem.Grant(), err), "")
+	}
+	return verdict{allow: true, left: now.Remaining(first.open.sessionsEnd), grant: first.stem, placed: s,
+		afterAnswer: func() { a.finishStart(first, s, p) }}
+}
+
+// finishStart does what is left of a start once its answer is given: the answer must not wait for it, and only a later
+// agent needs it.
+func (a *Agent) finishStart(w *window, s system.Session, p *system.Peer) {
+	start := uint64(0)
+	if !s.IsPending() {
+		a.observer.SessionOpened(s)
+		if process, err := p.Process(); err == nil {
+			start = process.Start
+		}
+	}
+	if err := a.sessions.finishStart(s, start); err != nil {
+		a.logUnsavedSession(s, err)
+	}
+	w.gate.RLock()
+	defer w.gate.RUnlock()
+	if w.open == nil {
+		return
+	}
+	if err := a.sessions.prepare(w.stem, w.open.cgroup); err != nil {
+		a.log.Warn("cannot prepare a cgroup for the next session", "grant", w.stem.Grant(), "error", err)
+	}
+}
+
+func (a *Agent) logUnsavedSession(s system.Session, err error) {
+	a.log.Error("cannot save a session; a restart of pim-hostd may end it", "session", s.Name(), "error", err)
+}
+
+// sessionBegan notes that a session that the account question started has begun: then sudo needs no open_session
+// question.
+func (a *Agent) sessionBegan(s system.Session, q *wire.Begun) {
+	account, err := statement.ParseAccount(q.User)
+	if err == nil {
+		s, err = a.sessions.markRunning(s.N, account, a.clock.Now())
+	}
+	if err != nil {
+		a.log.Warn("ignored sudo's message that a session has begun", "session", s.Name(), "grant", s.Stem.Grant(),
+			"account", q.User, "why", err)
+		return
+	}
+	a.observer.SessionOpened(s)
+	if err := a.sessions.save(s.N); err != nil {
+		a.logUnsavedSession(s, err)
+	}
+}
+
+// sessionClosedBy notes that PAM closed the session which this process opened.
+func (a *Agent) sessionClosedBy(p *system.Peer) {
+	process, err := p.Process()
+	if err != nil {
+		return // it is gone; the loop finds that out
+	}
+	if s, found := a.sessions.ofProcess(process); found {
+		a.closeSession(s.N)
+	}
+}
+
+// closeSession reports a session's end, once. The session stays known until no process lives in it: what `sudo -b` left
+// must end with the session's grants.
+func (a *Agent) closeSession(n uint64) {
+	if s, unreported := a.sessions.markClosed(n); unreported {
+		a.observer.SessionClosed(s)
+	}
+}
+
+// removeEndedSessions forgets sessions without a process, and reports the end of those that had begun.
+func (a *Agent) removeEndedSessions() {
+	for _, s := range a.sessions.list() {
+		cgroup, exists := a.cgroupOf(s.Stem)
+		if exists && !cgroup.Child(s.Name()).Remove() || s.Connected {
+			continue
+		}
+		if last, unreported := a.sessions.remove(s.N); unreported {
+			a.observer.SessionClosed(last)
+		}
+	}
+}

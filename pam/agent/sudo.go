@@ -1,0 +1,290 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
+	"pim-ssh/pam/wire"
+)
+
+// maxRunAs keeps an answer below wire.MaxAnswer.
+const maxRunAs = 600
+
+// startSudo decides PAM's account phase. It allows a sudo run when its real caller holds a live grant with a sudo rule
+// here, and puts it into its session at once: then open_session need not be asked. Which rule matched, PAM cannot see:
+// sudoers decides that, and may still let nothing begin.
+func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) verdict {
+	c, err := a.sudoCaller(q.User, p)
+	if err != nil {
+		return deny(err, "")
+	}
+	if c.exempt {
+		return verdict{allow: true}
+	}
+	if next, err := a.ledger.CheckCaller(c.account, c.uid, p.PID); err != nil {
+		return deny(err, next)
+	}
+	live, r := a.sudoGrants(ctx, c, p)
+	if !r.allow {
+		return r
+	}
+	as, cmdline := a.runAs(live), p.Cmdline()
+	if run, known := sudoers.ParseCmdline(cmdline); known && slices.Contains(strings.Fields(as), string(run.As)) {
+		if owners := a.ownersOfRun(live, run, p); len(owners) < len(live) {
+			live, as = owners, string(run.As) // for another account open_session is asked, and moves the run
+		}
+	}
+	staysConnected := len(as) <= maxRunAs && a.sessions.connectionCount() < a.maxConnections
+	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
+		return deny(err, "")
+	}
+	r = a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service,
+		Connected: staysConnected, Caller: c.account, Cmdline: cmdline}, p)
+	if staysConnected {
+		r.runAs = as // else open_session is asked too
+	}
+	return r
+}
+
+// openSudo decides open_session. It asks the kernel again who runs this sudo: its real uid is the caller's here too, and
+// `sudo -b` opens the session in a child of the process that asked the account question.
+func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
+	c, err := a.sudoCaller(q.RUser, p)
+	if err != nil {
+		return deny(err, "")
+	}
+	if c.exempt {
+		return verdict{allow: true}
+	}
+	live, r := a.sudoGrants(ctx, c, p)
+	if !r.allow {
+		return r
+	}
+	as := statement.Account(q.User)
+	if !slices.Contains(strings.Fields(a.runAs(live)), string(as)) {
+		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
+			return deny(err, "")
+		}
+		return deny(fmt.Errorf("no live grant runs commands as %q", as), a.suggestCommand(c.account, ""))
+	}
+	if run, known := sudoers.ParseCmdline(p.Cmdline()); known {
+		run.As = as
+		live = a.ownersOfRun(live, run, p)
+	}
+	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
+		return deny(err, "")
+	}
+	return a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: as,
+		Caller: c.account, Cmdline: p.Cmdline()}, p)
+}
+
+// caller is who runs sudo.
+type caller struct {
+	account statement.Account
+	uid     uint32
+	exempt  bool // by host.yaml, for named commands
+}
+
+// sudoCaller names who runs sudo: the kernel's real uid, which must be the uid of the name PAM was given.
+func (a *Agent) sudoCaller(name string, p *system.Peer) (caller, error) {
+	account, err := statement.ParseAccount(name)
+	if err != nil {
+		return caller{}, err
+	}
+	uid, err := a.config.Lookup(account)
+	switch {
+	case err != nil:
+		return caller{}, fmt.Errorf("account %s: %w", account, err)
+	case uid != p.RealUID:
+		return caller{}, fmt.Errorf("account %s has uid %d, but the caller's real uid is %d", account, uid, p.RealUID)
+	case uid == 0:
+		return caller{}, fmt.Errorf("account %s is uid 0, which holds no grants", account)
+	}
+	// An account of a person or a role is never exempt, also when host.yaml exempted it before the policy named it:
+	// what grants start from it would be in no unit.
+	exempt := slices.Contains(a.config.Exempt(), account) && !a.isPersonal(account) && !a.isGrantOnly(account)
+	return caller{account: account, uid: uid, exempt: exempt}, nil
+}
+
+// sudoGrants returns the grants under which a process may start a sudo run now, those that lapse first in front; when
+// there is none, the verdict says why not.
+func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live []ledger.Grant, r verdict) {
+	_ = a.retryWhenOpen(ctx, func() error {
+		live, r = a.sudoGrantsNow(c.uid, c.account)
+		return r.why
+	})
+	if r.allow {
+		live, r = a.keepCallersGrants(live, r, c.account, p)
+	} else {
+		r = a.catchUpForSudo(ctx, r, c.uid, c.account)
+	}
+	if !r.allow {
+		return nil, a.explainSudoCaller(r, c.account, p)
+	}
+	if err := a.checkRulesUsed(live, c, p); err != nil {
+		return nil, deny(err, "")
+	}
+	return live, r
+}
+
+func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Grant, verdict) {
+	s := a.Snapshot()
+	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && ledger.CheckHost(g, s.Host) == nil }
+	live, left, why := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
+	if len(live) == 0 { // only grants that are not open can say why not
+		live, left, why = a.liveSudo(s, a.ledger.Find(fits), name, uid)
+	}
+	if len(live) == 0 {
+		return nil, deny(why, a.suggestCommand(name, ""))
+	}
+	return live, verdict{allow: true, left: left, grant: live[0].Stem}
+}
+
+// liveSudo picks those of some grants under which the uid may start a sudo run now, and how long what starts now may
+// last.
+func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
+	uid uint32) (live []ledger.Grant, left time.Duration, why error) {
+	for _, g := range grants {
+		if account := g.SudoCaller(); account != name { // the uid of name is known
+			if other, err := a.config.Lookup(account); err != nil || other != uid {
+				continue
+			}
+		}
+		remaining, err := a.timeLeft(s, g.Grant, finding.Sudo)
+		if err != nil {
+			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
+				why = err
+			}
+			continue
+		}
+		if len(live) == 0 || remaining < left {
+			left = remaining
+		}
+		live = append(live, g)
+	}
+	if len(live) == 0 && why == nil {
+		why = fmt.Errorf("%s holds no live grant with sudo on %s", name, s.Host.Name)
+	}
+	return live, left, why
+}
+
+var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")
+
+// catchUpForSudo returns a better reason for a refusal if the caller holds a grant after all. The run stays refused,
+// because sudo read its rules before it asked. A host that only observes lets no sudo wait.
+//
+// sudo asks only when a rule matches, as under an open grant whose contact is stale. A caller without any rule has to
+// wait for the next dial.
+func (a *Agent) catchUpForSudo(ctx context.Context, r verdict, uid uint32, name statement.Account) verdict {
+	if !a.IsEnforcing() || !a.catchUp(ctx) {
+		return r
+	}
+	if err := a.retryWhenOpen(ctx, func() error {
+		_, again := a.sudoGrantsNow(uid, name)
+		return again.why
+	}); err != nil && !errors.Is(err, errNotOpen) {
+		return r
+	}
+	return deny(errHeardTooLate, "")
+}
+
+// runAs names the accounts that sudo rules of the grants run commands as, except for those that are withheld.
+func (a *Agent) runAs(grants []ledger.Grant) string {
+	var accounts []string
+	findings := a.Snapshot().Findings
+	for _, g := range grants {
+		for _, rule := range g.Sudo {
+			if findings.WhyAccountWithheld(rule.As, g.Grant) == nil {
+				accounts = append(accounts, string(rule.As))
+			}
+		}
+	}
+	slices.Sort(accounts)
+	return strings.Join(slices.Compact(accounts), " ")
+}
+
+// ownersOfRun returns the grants that allow a run, or all if the run would else leave the grant of its session.
+func (a *Agent) ownersOfRun(live []ledger.Grant, run sudoers.Run, p *system.Peer) []ledger.Grant {
+	owners := grantsThatAllow(live, run.MayMatch)
+	if len(owners) == 0 || len(owners) == len(live) {
+		return live
+	}
+	if _, err := a.addGroupGrants(slices.Clip(owners), live[0].SudoCaller(), p); err != nil {
+		return live
+	}
+	return owners
+}
+
+// grantsThatAllow picks the live grants to which a sudo run belongs. mayMatch returns the commands by which sudo may
+// have allowed it: PAM does not see which one did. If grants give all of these, the run belongs to the one that ends
+// last. Otherwise it belongs to each grant that may have allowed it.
+func grantsThatAllow(live []ledger.Grant, mayMatch func([]policy.SudoRule) []policy.Command) []ledger.Grant {
+	var owners []ledger.Grant
+	var all []policy.Command
+	for _, g := range live {
+		if commands := mayMatch(g.Sudo); len(commands) > 0 {
+			owners, all = append(owners, g), append(all, commands...)
+		}
+	}
+	var last []ledger.Grant
+	for _, g := range owners {
+		own := mayMatch(g.Sudo)
+		lacks := func(c policy.Command) bool { return !slices.Contains(own, c) && !slices.Contains(own, policy.All) }
+		if !slices.ContainsFunc(all, lacks) && (last == nil || g.Until > last[0].Until) {
+			last = []ledger.Grant{g}
+		}
+	}
+	if last != nil {
+		return last
+	}
+	return owners
+}
+
+// addGroupGrants adds to the grants of a sudo run those that put its caller into groups, because sudo may pass on the
+// caller's groups. It refuses a run that would leave, by sudo, the unit of a grant that is not among them.
+func (a *Agent) addGroupGrants(live []ledger.Grant, account statement.Account, p *system.Peer) ([]ledger.Grant, error) {
+	for _, g := range a.groupGrants(account, false) {
+		if !slices.ContainsFunc(live, func(have ledger.Grant) bool { return have.Stem == g.Stem }) {
+			live = append(live, g)
+		}
+	}
+	in, name, err := system.GrantOfProcess(p.PID)
+	if in == "" || err != nil {
+		return live, err
+	}
+	s, known := a.sessions.byName(name)
+	if !known || s.Stem != in {
+		return nil, errors.New("the agent does not know which grants this session belongs to: log in again")
+	}
+	for _, stem := range s.Grants {
+		if live = a.addLoginGrant(live, stem); !a.isAmong(stem, live...) {
+			return nil, fmt.Errorf("this session belongs to grant %s, which is over: log in again", stem.Grant())
+		}
+	}
+	return live, nil
+}
+
+// isAmong reports whether one of the grants is the one named, or extends it.
+func (a *Agent) isAmong(stem broker.Stem, grants ...ledger.Grant) bool {
+	return slices.ContainsFunc(grants, func(g ledger.Grant) bool {
+		for at := g.Stem; at != stem; { // an id is a hash over what it extends: there is no way round
+			next, known := a.ledger.Lookup(at)
+			if !known || next.Extends == "" {
+				return false
+			}
+			at = next.Extends.Stem()
+		}
+		return true
+	})
+}

@@ -1,0 +1,74 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// A grant's sudo rules work from one account: the holder's own, or the shared account that the role names in
+// sudo_from. In a shared account the uid does not say who calls. The unit in which the caller runs does.
+
+// keepCallersGrants drops the grants that give a shared account sudo to somebody else than the caller. The caller is
+// the holder of the grant in whose unit the process runs. That may be another of their grants, because ssh cannot know
+// which one a login will need.
+func (a *Agent) keepCallersGrants(live []ledger.Grant, r verdict, name statement.Account, p *system.Peer) ([]ledger.Grant, verdict) {
+	if !slices.ContainsFunc(live, func(g ledger.Grant) bool { return g.SudoFrom != "" }) {
+		return live, r
+	}
+	login, inside := a.grantOfProcess(p)
+	live = slices.DeleteFunc(live, func(g ledger.Grant) bool {
+		return g.SudoFrom != "" && (!inside || g.Person != login.Person)
+	})
+	if len(live) == 0 {
+		return nil, deny(fmt.Errorf("sudo from %s works only in a login of somebody whose grant gives it", name),
+			a.suggestCommand(name, ""))
+	}
+	r.grant = live[0].Stem
+	return live, r
+}
+
+// grantOfProcess returns the grant in whose unit a process runs. It asks the unit's own cgroup too, because an account
+// with a user manager can give its cgroups any name.
+func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
+	stem, session, err := system.GrantOfProcess(p.PID)
+	if err != nil || stem == "" {
+		return g, false
+	}
+	cgroup, exists := a.cgroupOf(stem)
+	if pids, err := cgroup.Child(session).PIDs(); !exists || err != nil || !slices.Contains(pids, p.PID) {
+		return g, false
+	}
+	return a.ledger.Lookup(stem)
+}
+
+// addLoginGrant adds to the grants of a sudo run from a shared account the same person's grant under which the login
+// runs, or the extension that carries it. The run then ends with either.
+func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.Grant {
+	if live[0].SudoFrom == "" || a.isAmong(login, live...) {
+		return live
+	}
+	samePerson := func(g broker.Grant) bool { return g.Person == live[0].Person }
+	for _, g := range a.ledger.FindAmong(a.openGrants.forHolder(live[0].Account), samePerson) {
+		if a.isAmong(login, g) {
+			return append(live, g)
+		}
+	}
+	return live
+}
+
+// explainSudoCaller replaces a refusal if the caller runs under a grant whose sudo rules work from another account.
+func (a *Agent) explainSudoCaller(r verdict, name statement.Account, p *system.Peer) verdict {
+	g, inside := a.grantOfProcess(p)
+	if !inside || len(g.Sudo) == 0 || g.SudoCaller() == name || !a.isGrantOnly(name) {
+		return r
+	}
+	r = deny(fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name),
+		fmt.Sprintf("ssh %s@%s", g.SudoCaller(), a.ledger.Host().Name))
+	r.grant = g.Stem
+	return r
+}

@@ -1,0 +1,198 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/groups"
+	"pim-ssh/pam/system"
+)
+
+// window is the state of one grant on this machine. The zero window allows nothing.
+type window struct {
+	stem broker.Stem
+
+	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. The loop
+	// alone writes them, with the gate held for writing: once it has stopped starts, no process can enter the unit after
+	// the kill. The loop reads them without the gate.
+	gate   sync.RWMutex
+	open   *openWindow // nil unless unit, timers and sudo rules exist
+	joined bool        // the userdb files of the grant's groups may exist
+
+	// Only the loop uses the rest.
+	onMachine     bool              // something of the grant may exist in systemd or /run
+	end           clock.Deadline    // of starts
+	sessionsEnd   clock.Deadline    // of what runs: end, or later when an extension continues it
+	extension     broker.GrantID    // that sessionsEnd comes from; "": none
+	timersFor     statement.Time    // sessionsEnd, once this agent has read unit and timers back; else 0
+	membership    groups.Membership // what the timers remove
+	withheld      bool              // taken off the machine because of a finding, except for its window file
+	endUnreported bool              // it ended under an earlier agent, which left something on the machine
+	lastWarning   warning
+	termination   termination
+
+	failedOpens, failedEnds int    // since the last that succeeded
+	refusedGroups           string // why some of the grant's groups cannot be given, as last logged
+	// Boottimes.
+	nextOpenAt, nextEndAt, nextJoinAt time.Duration // before which what failed is not tried again
+	lateLoginsUntil                   time.Duration // until which logins may appear that began before the groups did
+}
+
+// openWindow is what exists on this machine for a grant. It is replaced, and never changed.
+type openWindow struct {
+	cgroup           system.Cgroup
+	end, sessionsEnd clock.Deadline
+	grant            broker.Grant // that the sudoers file was made from
+	rulesHidden      bool         // the grant is open without its sudo rules
+	membership       groups.Membership
+}
+
+// setOpen allows starts, or with nil stops them. It waits for the answers that are moving a process.
+func (w *window) setOpen(open *openWindow) {
+	w.gate.Lock()
+	defer w.gate.Unlock()
+	w.open = open
+}
+
+func (w *window) setJoined(joined bool) {
+	w.gate.Lock()
+	defer w.gate.Unlock()
+	w.joined = joined
+}
+
+// windows holds a window for each dossier in the ledger. The zero value has none.
+type windows struct {
+	mu  sync.RWMutex // guards all, and is held for one access to it. The loop alone writes it, and reads it without mu.
+	all map[broker.Stem]*window
+}
+
+// find returns a grant's window; nil if the loop has not seen the grant.
+func (ws *windows) find(stem broker.Stem) *window {
+	ws.mu.RLock()
+	defer ws.mu.RUnlock()
+	return ws.all[stem]
+}
+
+// state returns what is open of a grant at this moment, nil if nothing is, and whether its groups may be given.
+func (ws *windows) state(stem broker.Stem) (open *openWindow, joined bool) {
+	w := ws.find(stem)
+	if w == nil {
+		return nil, false
+	}
+	w.gate.RLock()
+	defer w.gate.RUnlock()
+	return w.open, w.joined
+}
+
+// of returns a grant's window, and makes it if there is none. Only the loop calls it, and the methods below.
+func (ws *windows) of(stem broker.Stem) *window {
+	if w := ws.all[stem]; w != nil {
+		return w
+	}
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.all == nil {
+		ws.all = map[broker.Stem]*window{}
+	}
+	ws.all[stem] = &window{stem: stem}
+	return ws.all[stem]
+}
+
+// match makes sure that exactly the sorted stems have a window, and returns those in the same order. The ledger drops
+// no grant that is on the machine.
+func (ws *windows) match(stems []broker.Stem) []*window {
+	matched := make([]*window, len(stems))
+	for i, stem := range stems {
+		matched[i] = ws.of(stem)
+	}
+	if len(ws.all) > len(stems) {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		maps.DeleteFunc(ws.all, func(stem broker.Stem, _ *window) bool {
+			_, isHeld := slices.BinarySearch(stems, stem)
+			return !isHeld
+		})
+	}
+	return matched
+}
+
+// onMachine returns the grants of which something may exist in systemd or /run.
+func (ws *windows) onMachine() (stems []broker.Stem) {
+	for stem, w := range ws.all {
+		if w.onMachine {
+			stems = append(stems, stem)
+		}
+	}
+	return stems
+}
+
+// cgroupOf returns the cgroup of a grant's unit: also for a grant that this agent has not opened again, or may not
+// open.
+func (a *Agent) cgroupOf(stem broker.Stem) (cgroup system.Cgroup, exists bool) {
+	if open, _ := a.windows.state(stem); open != nil {
+		return open.cgroup, true
+	}
+	return a.config.Units.Cgroup(stem)
+}
+
+func (a *Agent) sudoersPath(stem broker.Stem) string {
+	return filepath.Join(a.config.RunDir, sudoersDir, stem.SudoersFile())
+}
+
+// windowFile is /run/pim-ssh/open/<stem>.json: the window's end on the boottime clock, which nobody can set. It outlives
+// the timers: an agent that starts after them, under a clock that was set back, must know that the window was over.
+type windowFile struct {
+	Grant    broker.GrantID    `json:"grant"`
+	Until    statement.Time    `json:"until"`
+	BootID   string            `json:"boot_id"`
+	Boottime int64             `json:"boottime"` // nanoseconds of CLOCK_BOOTTIME at which the window ends
+	Member   groups.Membership `json:"member,omitzero"`
+}
+
+func (a *Agent) windowFilePath(stem broker.Stem) string {
+	return filepath.Join(a.config.RunDir, openDir, string(stem)+".json")
+}
+
+func (a *Agent) saveWindowFile(w *window, g broker.Grant) error {
+	data, err := json.Marshal(windowFile{Grant: g.ID, Until: g.Until, BootID: a.config.BootID, Boottime: int64(w.end.Boot),
+		Member: w.membership})
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(a.windowFilePath(g.Stem), data, 0o600)
+}
+
+func (a *Agent) readWindowFile(stem broker.Stem) (f windowFile, err error) {
+	data, err := os.ReadFile(a.windowFilePath(stem))
+	if err == nil {
+		err = statement.DecodeStrict(data, &f)
+	}
+	return f, err
+}
+
+// deadlineOf returns the end of a grant's window, or the end in its window file when this boot wrote one that is earlier.
+func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
+	d := a.clock.Deadline(g.Until)
+	f, err := a.readWindowFile(g.Stem)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return d, nil
+	case err != nil:
+		return clock.Deadline{}, fmt.Errorf("cannot read the window file of %s: %w", g.ID, err)
+	case f.BootID == a.config.BootID:
+		d.Boot = min(d.Boot, time.Duration(f.Boottime))
+	}
+	return d, nil
+}

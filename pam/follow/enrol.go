@@ -1,0 +1,111 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
+	"pim-ssh/pam/spool"
+)
+
+// errEnrolment wraps why this host is not enrolled at the brokers yet.
+var errEnrolment = errors.New("enrolment")
+
+// isRefusedEnrolment reports whether brokers were reached, and refused this host's first enrolment.
+func isRefusedEnrolment(err error) bool { return errors.Is(err, errEnrolment) && refusalIn(err) != nil }
+
+// enrolOnce submits this host's enrolment if no broker has taken it yet.
+func (f *Follower) enrolOnce(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
+	if _, err := f.spool.Read(spool.EnrolledFile); err == nil {
+		return nil
+	}
+	return f.enrol(ctx, submit)
+}
+
+// enrol submits the token, the machine's own identity and its ssh host keys, signed with the token's secret and the
+// identity.
+func (f *Follower) enrol(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
+	keys, err := f.config.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	e := f.ledger.Enrolment()
+	head, headErr := f.ledger.NewHead(statement.KindEnrolment, statement.Day)
+	public, publicErr := spool.PublicKey(e.Identity)
+	secret, secretErr := ssh.NewSignerFromKey(e.Secret)
+	identity, identityErr := ssh.NewSignerFromKey(e.Identity)
+	if err := errors.Join(headErr, publicErr, secretErr, identityErr); err != nil {
+		return err
+	}
+	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: e.Token, MachineID: f.config.MachineID,
+		Identity: public, HostKeys: keys}, secret, identity)
+	if err != nil {
+		return err
+	}
+	if err := submit(ctx, proof); err != nil {
+		return err
+	}
+	f.log.Info("enrolled", "host", e.Host.Name)
+	f.saveHostKeys(reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch})
+	return f.spool.PutTime(spool.EnrolledFile, f.clock.Now())
+}
+
+// enrolAgainPause is the time between two enrolments that brokers refuse, because each refusal stays in their record.
+const enrolAgainPause = 5 * time.Minute
+
+// enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
+// refuse that, root may enrol it with a new token.
+func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
+	f.ledger.RevokeAll("the brokers do not know this host, so it would not hear of a revocation")
+	now, name := f.clock.Boot(), f.ledger.Host().Name
+	if now < f.enrolAgainAt {
+		return
+	}
+	err := f.handInPolicies(ctx, client)
+	if err == nil {
+		err = f.enrol(ctx, f.newSubmitter(client).submit)
+	}
+	if err == nil {
+		f.log.Warn("the brokers had forgotten this host: enrolled again", "host", name)
+		return
+	}
+	next := fmt.Sprintf("an operator: pim-ssh host token %s, after pim-ssh host remove %s if that name is listed; here: pim-hostd enrol %s.token; systemctl restart pim-hostd", name, name, name)
+	f.warnings.set(finding.New(finding.HostUnknown, "agent",
+		"the brokers do not know this host, as after a restore from an older backup: "+err.Error(), next))
+	if broker.KindOf(err) == broker.Unavailable {
+		return
+	}
+	f.enrolAgainAt = now + enrolAgainPause
+	f.log.Error("THE BROKERS DO NOT KNOW THIS HOST", "hint", next,
+		"error", errors.Join(err, f.spool.PutTime(spool.UnknownHostFile, f.clock.Now())))
+}
+
+// allowNewToken lets root enrol this host with a new token, because brokers refuse the present one.
+func (f *Follower) allowNewToken() {
+	if f.spool.Has(spool.UnknownHostFile) {
+		return
+	}
+	if err := f.spool.PutTime(spool.UnknownHostFile, f.clock.Now()); err != nil {
+		f.log.Error("cannot save that brokers refuse this host's enrolment; pim-hostd enrol will refuse a new token", "error", err)
+	}
+}
+
+// noteKnownHost takes back what enrolAgain or allowNewToken noted: a broker serves this host.
+func (f *Follower) noteKnownHost() {
+	f.enrolAgainAt = 0
+	f.warnings.clear(finding.HostUnknown)
+	if !f.spool.Has(spool.UnknownHostFile) {
+		return
+	}
+	if err := atomicfile.Remove(f.spool.Path(spool.UnknownHostFile)); err != nil {
+		f.log.Error("cannot delete the file that lets pim-hostd enrol accept a new token", "error", err)
+	}
+}

@@ -1,0 +1,179 @@
+package hosttest
+
+import (
+	"bufio"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+)
+
+// ScriptedBroker has a broker's TLS and routes, and sends what the test says, as a hostile broker can.
+type ScriptedBroker struct {
+	t            *testing.T
+	deployment   *brokertest.Deployment
+	server       *httptest.Server
+	mu           sync.Mutex // guards the four fields that are not exported below
+	posted       []statement.Opened
+	refuse       map[statement.Kind]int // status to answer a kind with
+	Lines        chan []byte            // lines of the one open stream; nil ends it
+	watchQueries []string               // queries of watches
+	hostKey      []statement.Key        // keys shown on watches
+	Record       Record                 // whose tiles it serves
+}
+
+// NewScriptedBroker starts a broker with an identity, for the length of the test.
+func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.PrivateKey) *ScriptedBroker {
+	t.Helper()
+	b := &ScriptedBroker{t: t, deployment: w, refuse: map[statement.Kind]int{}, Lines: make(chan []byte, 64)}
+	own, err := api.SelfSigned(rand.Reader, identity)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /v1/statements", b.serveStatements)
+	mux.HandleFunc("GET /v1/watch", b.serveWatch)
+	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
+		data, err := b.Record.Source()(strings.TrimPrefix(r.URL.Path, "/v1/"))
+		if err != nil {
+			t.Errorf("asked for %s: %v", r.URL.Path, err)
+		}
+		_, _ = w.Write(data)
+	})
+	b.server = httptest.NewUnstartedServer(mux)
+	b.server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	b.server.TLS = api.ServerTLS(own, func() []statement.Key { return nil })
+	b.server.StartTLS()
+	b.server.TLS.Certificates = []tls.Certificate{own}
+	t.Cleanup(func() { b.server.CloseClientConnections(); b.server.Close() })
+	return b
+}
+
+// Address is where the broker listens.
+func (b *ScriptedBroker) Address() string { return strings.TrimPrefix(b.server.URL, "https://") }
+
+func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request) {
+	data, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	proof, err := statement.ParseProof(data)
+	if err != nil {
+		b.t.Errorf("posted: %v", err)
+		return
+	}
+	opened, err := statement.Open(proof)
+	if err != nil {
+		b.t.Errorf("posted: %v", err)
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if status := b.refuse[opened.Body.Header().Kind]; status != 0 {
+		kind := map[int]broker.Kind{403: broker.Denied, 503: broker.Unavailable}[status]
+		w.WriteHeader(status)
+		_, _ = w.Write(Encode(b.t, api.Problem{Kind: string(kind), Message: "no"}))
+		return
+	}
+	b.posted = append(b.posted, opened)
+	_, _ = w.Write(Encode(b.t, api.Answer{Index: uint64(len(b.posted))}))
+}
+
+func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {
+	key, _ := api.PeerKey(*r.TLS)
+	b.mu.Lock()
+	b.watchQueries = append(b.watchQueries, r.URL.RawQuery)
+	b.hostKey = append(b.hostKey, key)
+	b.mu.Unlock()
+	w.WriteHeader(http.StatusOK)
+	control := http.NewResponseController(w)
+	_ = control.Flush()
+	out := bufio.NewWriter(w)
+	for {
+		select {
+		case line := <-b.Lines:
+			if line == nil {
+				return
+			}
+			_, _ = out.Write(append(line, '\n'))
+			_ = out.Flush()
+			_ = control.Flush()
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+// SendFrame sends a frame over the open stream, or the next.
+func (b *ScriptedBroker) SendFrame(f watch.Frame) { b.Lines <- Encode(b.t, f) }
+
+// Kinds returns the kinds of the statements that the broker took.
+func (b *ScriptedBroker) Kinds() (kinds []statement.Kind) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, o := range b.posted {
+		kinds = append(kinds, o.Body.Header().Kind)
+	}
+	return kinds
+}
+
+// Watches returns how many streams were opened.
+func (b *ScriptedBroker) Watches() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.watchQueries)
+}
+
+// Reports returns the reports that the broker took.
+func (b *ScriptedBroker) Reports() (reports []statement.Report) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, o := range b.posted {
+		if r, ok := o.Body.(statement.Report); ok {
+			reports = append(reports, r)
+		}
+	}
+	return reports
+}
+
+// Index is the log index of a frame.
+func Index(index uint64) *uint64 { return &index }
+
+// SendBeat sends a beat with the machine's own time.
+func (b *ScriptedBroker) SendBeat(m *Machine, index uint64) {
+	b.SendFrame(watch.Frame{Index: Index(index), Beat: statement.TimeOf(m.Clock.Wall())})
+}
+
+// Refuse has the broker answer statements of a kind with an HTTP status: 403, 503, or 0 to take them again.
+func (b *ScriptedBroker) Refuse(kind statement.Kind, status int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refuse[kind] = status
+}
+
+// Posted returns the statements that the broker took.
+func (b *ScriptedBroker) Posted() []statement.Opened {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.posted)
+}
+
+// Watch returns the query with which a stream was opened, and the key that the host showed. The first is number 0.
+func (b *ScriptedBroker) Watch(n int) (query string, key statement.Key) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.watchQueries[n], b.hostKey[n]
+}

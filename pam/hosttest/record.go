@@ -1,0 +1,58 @@
+package hosttest
+
+import (
+	"fmt"
+	"testing"
+	"testing/fstest"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+)
+
+// Record is a broker's record, honest or not: tiles and a checkpoint. A host does not look at what the leaves say.
+type Record struct {
+	Files fstest.MapFS
+	Head  statement.LogHead
+}
+
+// Unchanged is for NewRecord: no leaf is changed.
+const Unchanged = 1 << 20
+
+// NewRecord returns a record of size leaves, of which one may be changed.
+func NewRecord(t testing.TB, size, changed int) Record {
+	t.Helper()
+	leaves := make([][]byte, size)
+	for i := range leaves {
+		leaves[i] = fmt.Appendf(nil, "event %d", i)
+	}
+	if changed < size {
+		leaves[changed] = []byte("not what happened")
+	}
+	r := Record{Files: fstest.MapFS{}}
+	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(r.Files), leaves)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		r.Files[f.Path] = &fstest.MapFile{Data: f.Data}
+	}
+	r.Head = head
+	return r
+}
+
+// Source reads the record.
+func (r Record) Source() audit.Source { return tiles.FromFS(r.Files) }
+
+// Signed returns the record's checkpoint, signed with this key.
+func (r Record) Signed(t testing.TB, d *brokertest.Deployment, key ssh.Signer) string {
+	t.Helper()
+	text, err := audit.Sign(audit.Checkpoint{Deployment: d.Chain.Deployment(), LogHead: r.Head}, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}

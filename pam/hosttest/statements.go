@@ -1,0 +1,96 @@
+package hosttest
+
+import (
+	"crypto/ed25519"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/spool"
+)
+
+// NextRevision returns the deployment's next revision, changed by edit and signed by dave.
+func NextRevision(d *brokertest.Deployment, edit func(*policy.Document)) policy.Chain {
+	doc := d.Chain.Next(*d.Chain.Current(), brokertest.Now()+90*24*3600)
+	edit(&doc)
+	chain, err := d.Chain.Advance(d.SignPolicy(doc, "dave"))
+	if err != nil {
+		d.T.Fatal(err)
+	}
+	return chain
+}
+
+// AddRoles adds a strict role and one without sudo to the policy.
+// AddRoles adds two variants of db-admin: db-strict needs a recent contact, and db-login has no sudo.
+func AddRoles(doc *policy.Document) {
+	strict := doc.Roles["db-admin"]
+	strict.Offline = policy.Offline{Mode: policy.OfflineStrict}
+	login := doc.Roles["db-admin"]
+	login.Sudo = nil
+	doc.Roles["db-strict"], doc.Roles["db-login"] = strict, login
+}
+
+// DBAdminDossier makes ten minutes of db-admin that bob approved.
+func DBAdminDossier(p statement.Person, host statement.HostName) func(*brokertest.Deployment) broker.Dossier {
+	return func(d *brokertest.Deployment) broker.Dossier {
+		return d.Dossier(p, "db-admin", host, 600, d.Keys[p], "bob")
+	}
+}
+
+// StrictDossier returns ten minutes of db-strict for alice.
+func StrictDossier(d *brokertest.Deployment) broker.Dossier {
+	return d.Dossier("alice", "db-strict", "db1", 600, d.Keys["alice"], "bob")
+}
+
+// SignRestore returns dave's statement that the brokers go on from a record of 200 events.
+func SignRestore(d *brokertest.Deployment, edit func(*statement.Restore)) statement.Proof {
+	body := statement.Restore{Head: d.Head(statement.KindRestore, "dave"), Epoch: 1, Size: 200,
+		Root: NewRecord(d.T, 200, Unchanged).Head.Root, Why: "all disks burnt"}
+	if edit != nil {
+		edit(&body)
+	}
+	return d.Sign(body, body.Person)
+}
+
+// DossierAfterRestore returns alice's grant, requested and approved a moment after everything signed so far.
+func DossierAfterRestore(deployment *brokertest.Deployment) broker.Dossier {
+	d := broker.Dossier{Request: deployment.Ask("alice", "db-strict", "db1", 600, deployment.Keys["alice"],
+		func(r *statement.Request) {
+			r.Created += 2
+			r.NotAfter += 2
+		})}
+	d.Decisions = []statement.Proof{deployment.Approve("bob", d.Request, func(d *statement.Decision) {
+		d.Created += 2
+		d.NotAfter += 2
+	})}
+	return d
+}
+
+// SignRemoval returns dave's removal of the machine with this identity.
+func SignRemoval(machine ed25519.PrivateKey, d *brokertest.Deployment, edit func(*statement.Removal)) statement.Proof {
+	d.T.Helper()
+	identity, err := spool.PublicKey(machine)
+	if err != nil {
+		d.T.Fatal(err)
+	}
+	body := statement.Removal{Head: d.Head(statement.KindRemoval, "dave"), Name: "db1", Identity: identity,
+		Why: "INC-50 its disk was stolen"}
+	if edit != nil {
+		edit(&body)
+	}
+	return d.Sign(body, body.Person)
+}
+
+// Encode returns a value as JSON.
+func Encode(t testing.TB, v any) []byte {
+	t.Helper()
+	data, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}

@@ -1,0 +1,190 @@
+package ledger
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Limits bound what brokers can make a host hold. At a limit the host loses access, and never an end.
+type Limits struct {
+	Tombstones int // beyond it, those of the person who has most are forgotten
+	Dossiers   int // beyond it, those that open nothing are dropped
+}
+
+// DefaultLimits returns the limits that limits.md documents.
+func DefaultLimits() Limits { return Limits{Tombstones: 16_384, Dossiers: 4096} }
+
+const (
+	// endRetention is how long a tombstone and its dossier stay after the last possible window of their request.
+	endRetention = statement.Day
+	expiryPause  = time.Hour // between two searches for tombstones that have expired
+	forgetAtOnce = 1024      // tombstones in one call of Prune, so that it delays no end for long
+	maxCarrying  = 2048      // extensions of one person that stay because they carry older sessions
+)
+
+// Prune forgets ends that have expired and keeps the ledger within its limits. onMachine lists the grants of which
+// something exists on the machine; they stay. Only the agent's loop knows those, so it alone calls Prune.
+func (l *Ledger) Prune(onMachine []broker.Stem) {
+	l.forgetEnds(onMachine)
+	l.dropIdleDossiers(onMachine)
+}
+
+// idleEnd is a tombstone that may be deleted.
+type idleEnd struct {
+	request statement.Hash
+	span    broker.RequestSpan
+}
+
+// forgetEnds deletes tombstones that have expired, with their dossiers. Beyond the limit it also deletes those of the
+// person who has most, so that nobody's ends displace another's. spool.Forgotten takes their place.
+func (l *Ledger) forgetEnds(onMachine []broker.Stem) {
+	m := l.clock.Moment()
+	l.mu.RLock()
+	crowded := len(l.tombstones) > l.config.Limits.Tombstones
+	l.mu.RUnlock()
+	if !crowded && (m.Boot < l.nextExpiryAt || l.certain.time == 0) {
+		return
+	}
+	l.saving.Lock() // no dossier may come between the change of memory and that of the disk
+	defer l.saving.Unlock()
+	now := min(m.Now(), l.certain.time)
+	ends := chooseEnds(l.idleEnds(onMachine), now, crowded)
+	if len(ends) < forgetAtOnce && m.Boot >= l.nextExpiryAt {
+		l.nextExpiryAt = m.Boot + expiryPause
+		if err := l.spool.DropOldAside(now); err != nil {
+			l.log.Error("cannot delete old files that were set aside", "error", err)
+		}
+	}
+	if len(ends) == 0 {
+		return
+	}
+	requests := make([]statement.Hash, len(ends))
+	l.forgotten.Expire(now)
+	l.mu.Lock()
+	for i, e := range ends {
+		requests[i] = e.request
+		// A broker that names a time in the future must not make requests void that are yet to come.
+		l.forgotten.Add(e.span.Before(max(m.Now(), l.newestTime)), now)
+		delete(l.tombstones, e.request)
+		delete(l.dossiers, broker.StemOf(e.request))
+	}
+	l.mu.Unlock()
+	err := l.spool.PutForgotten(l.forgotten)
+	if err == nil {
+		err = l.spool.DropRequests(requests)
+	}
+	if err != nil {
+		l.log.Error("cannot delete old tombstones; the next start of pim-hostd tries again", "error", err)
+	}
+	if crowded || len(ends) == forgetAtOnce {
+		l.changed.Set() // there may be more
+	}
+}
+
+// chooseEnds returns the tombstones to delete next: expired ones. In a crowded table it takes those whose windows are
+// over, or else the half of one person's that is over first.
+func chooseEnds(idle []idleEnd, now statement.Time, crowded bool) []idleEnd {
+	overBy := now.Add(-endRetention)
+	if crowded {
+		overBy = now
+	}
+	var chosen []idleEnd
+	byPerson := map[statement.Person][]idleEnd{}
+	for _, e := range idle {
+		if e.span.Until <= overBy {
+			chosen = append(chosen, e)
+		} else if crowded {
+			byPerson[e.span.Person] = append(byPerson[e.span.Person], e)
+		}
+	}
+	if len(chosen) == 0 && len(byPerson) > 0 {
+		most := slices.MaxFunc(slices.Collect(maps.Values(byPerson)), func(a, b []idleEnd) int { return len(a) - len(b) })
+		slices.SortFunc(most, func(a, b idleEnd) int { return cmp.Compare(a.span.Until, b.span.Until) })
+		chosen = most[:(len(most)+1)/2]
+	}
+	return chosen[:min(len(chosen), forgetAtOnce)]
+}
+
+// idleEnds returns the tombstones of requests that the agent has no more work for.
+func (l *Ledger) idleEnds(onMachine []broker.Stem) []idleEnd {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	inUse := l.inUse(onMachine)
+	ends := make([]idleEnd, 0, len(l.tombstones))
+	for request, t := range l.tombstones {
+		h := l.dossiers[broker.StemOf(request)]
+		if h == nil || h.grant.Tombstone != nil && !inUse[h.grant.Stem] && !h.grant.Unreported {
+			ends = append(ends, idleEnd{request, t.Span})
+		}
+	}
+	return ends
+}
+
+// inUse returns the grants that must stay: those on the machine, and the extensions that carry what runs under them,
+// lapsed ones included. Beyond maxCarrying of one person's, the later ones are left out: when they go, that person's
+// oldest sessions end. The caller holds mu.
+func (l *Ledger) inUse(onMachine []broker.Stem) map[broker.Stem]bool {
+	extensions, inUse := l.extensions(), map[broker.Stem]bool{}
+	var next []*heldDossier
+	for _, stem := range onMachine {
+		if h := l.dossiers[stem]; h != nil {
+			inUse[stem], next = true, append(next, h)
+		}
+	}
+	carrying := map[statement.Person]int{}
+	for i := 0; i < len(next); i++ {
+		for _, stem := range extensions[next[i].grant.ID] {
+			h := l.dossiers[stem]
+			if !inUse[stem] && h.grant.IsExtensionOf(next[i].grant.Grant, l.host) && carrying[h.grant.Person] < maxCarrying {
+				carrying[h.grant.Person]++
+				inUse[stem], next = true, append(next, h)
+			}
+		}
+	}
+	return inUse
+}
+
+// dropIdleDossiers drops the dossiers beyond the limit, as far as they open nothing here. Tombstones stay.
+func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
+	l.mu.RLock()
+	crowded := len(l.dossiers) > l.config.Limits.Dossiers
+	l.mu.RUnlock()
+	if !crowded {
+		return
+	}
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	for _, stem := range l.surplusDossiers(onMachine) {
+		l.mu.Lock()
+		delete(l.dossiers, stem)
+		l.mu.Unlock()
+		if err := l.spool.DropDossier(stem); err != nil {
+			l.log.Error("cannot delete a dossier that opens nothing", "grant", stem.Grant(), "error", err)
+		}
+	}
+}
+
+// surplusDossiers chooses the dossiers to drop: first those of grants that ended, then those that prove no grant of
+// this host.
+func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	inUse := l.inUse(onMachine)
+	var ended, useless []broker.Stem
+	for _, stem := range slices.Sorted(maps.Keys(l.dossiers)) {
+		switch h := l.dossiers[stem]; {
+		case inUse[stem] || h.endUnsaved:
+		case h.grant.Tombstone != nil:
+			ended = append(ended, stem)
+		case h.grant.Refused != nil || CheckHost(h.grant.Grant, l.host) != nil:
+			useless = append(useless, stem)
+		}
+	}
+	idle := append(ended, useless...)
+	return idle[:min(len(idle), max(0, len(l.dossiers)-l.config.Limits.Dossiers))]
+}

@@ -1,0 +1,40 @@
+package ledger
+
+import (
+	"encoding/hex"
+	"fmt"
+	"io"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// What the host's own statements need of the ledger. Nothing in this file decides whether something starts or ends.
+
+// HashMachineID returns the hash that names a machine in statements, so that they do not reveal its machine-id.
+func HashMachineID(id string) statement.Hash { return statement.HashOf([]byte(strings.TrimSpace(id))) }
+
+// NewHead begins a statement by this host.
+func (l *Ledger) NewHead(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
+	nonce := make([]byte, 16)
+	if _, err := io.ReadFull(l.config.Random, nonce); err != nil {
+		return statement.Head{}, fmt.Errorf("cannot make a nonce: %w", err)
+	}
+	s := l.Snapshot()
+	return statement.Head{V: statement.Version, Kind: kind, Deployment: s.Chain.Deployment(), Policy: s.Chain.Ref(),
+		Host: s.Host.Name, Nonce: hex.EncodeToString(nonce), Created: s.Now(), NotAfter: s.Now().Add(life)}, nil
+}
+
+// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
+func (l *Ledger) AccountOf(grant string) statement.Account {
+	g, _ := l.Lookup(broker.GrantID(grant).Stem())
+	return g.Account
+}
+
+// IsRemoved reports whether an operator removed this host from the deployment.
+func (l *Ledger) IsRemoved() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.stops[hostRemoved] != nil
+}
