@@ -21,6 +21,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/agent"
@@ -33,7 +34,6 @@ import (
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/plan"
-	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/report"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sshd"
@@ -113,7 +113,7 @@ func run(ctx context.Context) error {
 	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
 		SudoLog: tools.Log, Entries: entryFiles, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
 		Scan: scanInUnit, Lookup: m.users.Lookup,
-		Accepted: func() []privileges.StandingPrivilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
+		Accepted: func() []inventory.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	sdjournal "github.com/coreos/go-systemd/v22/journal"
 )
 
-// alert is pam/report's LevelAlert: somebody must look at once.
+// alert is pam/report's levelAlert: somebody must look at once.
 const alert = slog.LevelError + 4
 
 // NewLog returns a logger that writes to standard error or, if that is the journal, to journald with fields.

@@ -5,8 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"testing"
-
-	"pim-ssh/pam/report"
 )
 
 // The text of a line must not change its priority.
@@ -16,7 +14,7 @@ func TestTheJournalKnowsHowUrgentALineIs(t *testing.T) {
 		text  string
 		want  string
 	}{
-		"an alert":     {report.LevelAlert, "look", "<1>level=ALERT msg=look\n"},
+		"an alert":     {slog.LevelError + 4, "look", "<1>level=ALERT msg=look\n"},
 		"an error":     {slog.LevelError, "look", "<3>level=ERROR msg=look\n"},
 		"a warning":    {slog.LevelWarn, "look", "<4>level=WARN msg=look\n"},
 		"a plain line": {slog.LevelInfo, "look", "level=INFO msg=look\n"},

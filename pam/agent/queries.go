@@ -53,13 +53,21 @@ func (a *Agent) LimitsUsed() map[string]float64 {
 		"session_connections": float64(a.sessions.connectionCount()) / float64(a.maxConnections)}
 }
 
-// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. It
-// returns none for a shared account in which several people hold one.
-func (a *Agent) SudoGrantOf(name string) (broker.Stem, bool) {
+// SudoGrantOf returns the first of an account's live grants with sudo, under which its sessions are reported. Grants
+// that ended after a time count too: sudo's log is read later than it is written. It returns none for a shared account
+// in which several people hold one.
+func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) {
 	host := a.ledger.Host()
-	found := a.ledger.Find(func(g broker.Grant) bool {
+	fits := func(g broker.Grant) bool {
 		return string(g.SudoCaller()) == name && len(g.Sudo) > 0 && ledger.CheckHost(g, host) == nil
-	})
+	}
+	found := a.ledger.Find(fits)
+	for _, stem := range a.ledger.Stems() {
+		g, _ := a.ledger.Lookup(stem)
+		if g.Refused == nil && g.Tombstone != nil && g.From <= at && at <= min(g.Until, g.Tombstone.At) && fits(g.Grant) {
+			found = append(found, g)
+		}
+	}
 	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return g.Person != found[0].Person }) {
 		return "", false
 	}

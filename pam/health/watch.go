@@ -61,8 +61,8 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 
 func isUnread(f finding.Finding) bool { return f.Kind == finding.Unread }
 
-// stillCounted returns the earlier findings that withheld a part of grants and that this check does not mention, because
-// it could not read the files they were about.
+// stillCounted returns the earlier findings that withheld a part of grants and that this check does not mention,
+// because it could not read the files they were about.
 func stillCounted(before, now []finding.Finding) []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
 		hidden := func(f finding.Finding) bool {

@@ -308,6 +308,3 @@ func (c *collector) lastUsed(a system.Account) time.Time {
 	}
 	return last
 }
-
-// StandingPrivilege is what the wiring of pim-hostd calls an inventory.Privilege.
-type StandingPrivilege = inventory.Privilege

@@ -17,8 +17,8 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// A shell script (enter.sh) writes a file for each entry by break-glass or at the console, without the agent. The agent reports
-// each entry once, each end once, and each number that has no file.
+// A shell script (enter.sh) writes a file for each entry by break-glass or at the console, without the agent. The
+// agent reports each entry once, each end once, and each number that has no file.
 
 // entryWatcher reports entries without a grant.
 type entryWatcher struct {

@@ -36,8 +36,8 @@ type Agent interface {
 	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
 	BrokerRules() int64
 	IsEnforcing() bool
-	// SudoGrantOf returns the grant under which an account may run sudo.
-	SudoGrantOf(account string) (broker.Stem, bool)
+	// SudoGrantOf returns the grant under which an account could run sudo at a time.
+	SudoGrantOf(account string, at statement.Time) (broker.Stem, bool)
 	// UnitsWithSessions returns the cgroups of the grants that have sessions.
 	UnitsWithSessions() map[broker.Stem]system.Cgroup
 	// HasWindowFile reports whether the agent opened the grant, so that its unit ends with its window.
@@ -142,14 +142,14 @@ func (r *Reporter) Ended(grant broker.Stem, how spool.EndedHow, sessions, proces
 		At: r.clock.Now(), Why: how.PastTense(), Sessions: sessions, Processes: processes})
 }
 
-// LevelAlert is the level of what a person is to look at at once: journald's alert.
-const LevelAlert = slog.LevelError + 4
+// levelAlert is the level of what a person is to look at at once: journald's alert.
+const levelAlert = slog.LevelError + 4
 
 // GrantOpening writes an alert to the journal if nobody approved the grant beforehand. The agent calls it before
 // anything can start, so no broker can keep the line out of the journal.
 func (r *Reporter) GrantOpening(g broker.Grant, under *policy.Document) {
 	if g.RaisesAlarm(under) {
-		r.log.Log(context.Background(), LevelAlert, "A GRANT OPENS THAT NOBODY APPROVED", "grant", g.ID, "person", g.Person,
+		r.log.Log(context.Background(), levelAlert, "A GRANT OPENS THAT NOBODY APPROVED", "grant", g.ID, "person", g.Person,
 			"account", g.Account, "role", g.Role, "asked", g.Asked, "until", g.Until)
 	}
 }

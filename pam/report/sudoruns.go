@@ -245,7 +245,7 @@ func (r *sudoRuns) report(s system.Session, command string) {
 // reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no
 // grant.
 func (r *sudoRuns) reportUnmatched(l logLine) {
-	stem, found := r.agent.SudoGrantOf(l.Caller)
+	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)
 	if !found || err != nil {
 		r.journal.Warn("sudo logged a run that belongs to no grant", "account", l.Caller, "as", l.RunAs, "command",
@@ -266,7 +266,7 @@ func (r *sudoRuns) reportRefusal(l logLine) {
 	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, why) {
 		return
 	}
-	stem, _ := r.agent.SudoGrantOf(l.Caller)
+	stem, _ := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	report := statement.Report{What: statement.SessionRefused, Service: "sudo", Account: account,
 		At: statement.TimeOf(l.Started), Why: why}
 	if stem != "" {

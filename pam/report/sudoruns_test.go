@@ -183,3 +183,24 @@ func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
 		t.Errorf("the first report has the number %d", got)
 	}
 }
+
+// The agent dies before it has read sudo's log, and the grant is revoked before the next agent reads it.
+func TestSudoRunIsReportedAfterItsGrantEnded(t *testing.T) {
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	d := m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
+	stem, ran := m.StoreDossier(d), m.Clock.Wall()
+	if err := m.Spool().PutTombstone(d.Request.Hash(), spool.Tombstone{How: "revoke", At: statement.TimeOf(ran) + 2}); err != nil {
+		t.Fatal(err)
+	}
+	m.Clock.Pass(10 * time.Second)
+	a := startReporter(m, Config{})
+	m.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(ran, 0, 6, "accept", "root", "/before")+
+		sudoLogEntry(ran, 5000, 5006, "accept", "root", "/after"), 0o600)
+	a.sudoRuns.poll()
+	m.Clock.Pass(maxWait)
+	a.sudoRuns.poll()
+	got := slices.DeleteFunc(m.Reports(), func(r statement.Report) bool { return r.What != statement.CommandRan })
+	if len(got) != 1 || got[0].Command != "/before" || got[0].Grant != string(stem.Grant()) {
+		t.Errorf("reported %+v\n%s", got, m.Log)
+	}
+}
