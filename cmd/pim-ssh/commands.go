@@ -5,15 +5,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/cmd/pim-ssh/alerts"
 	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/breakglass"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
+	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/oversight"
 	"pim-ssh/cmd/pim-ssh/policy"
-	"pim-ssh/cmd/pim-ssh/report"
 	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/standing"
 	"pim-ssh/cmd/pim-ssh/sudo"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -56,14 +57,14 @@ func commands(env *cli.Env) *cobra.Command {
 			ssh.CertCommand(env)}},
 		{"approvers", "For approvers:", []*cobra.Command{inboxCommand(env), showCommand(env), approveCommand(env),
 			denyCommand(env),
-			revokeCommand(env), reviewCommand(env), oversight.EligibilityCommand(env)}},
+			revokeCommand(env), reviewCommand(env), eligibility.Command(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
-			breakglass.Command(env), keyCommand(env), oversight.AlertsCommand(env),
-			oversight.NotifyCommand(env)}},
+			breakglass.Command(env), keyCommand(env), alerts.Command(env),
+			alerts.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
-		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), hosts.StandingCommand(env),
-			report.Command(env)}},
+		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), standing.Command(env),
+			audit.ReportCommand(env)}},
 		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/hosts"
-	"pim-ssh/cmd/pim-ssh/oversight"
 )
 
 func inboxCommand(env *cli.Env) *cobra.Command {
@@ -35,7 +35,7 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			warnStewardsOfBlocks(cmd.Context(), c)
-			reminded := oversight.RemindOfReviews(cmd.Context(), c)
+			reminded := eligibility.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
 			}

@@ -13,7 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/standing"
 )
 
 // keyCommand is pim-ssh key.
@@ -113,7 +113,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 
 // printStillOpen names the hosts that may not refuse the keys, and the privileged accounts that the keys open there.
 func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block) {
-	uses, err := hosts.ReadKeyUses(ctx, c)
+	uses, err := standing.ReadKeyUses(ctx, c)
 	if err != nil {
 		c.Term.Warn("it still opens accounts on hosts that only observe; an operator sees which: pim-ssh host list")
 		return

@@ -1,6 +1,6 @@
-// Package audit is pim-ssh audit: it reads the brokers' records, or a copy of one, checks every signature, decides
-// every event again, and shows what happened. It also keeps the checkpoints that were found sound, so that a later
-// audit notices a record that was changed since.
+// Package audit is the commands that read the record: pim-ssh audit and pim-ssh report. It reads the brokers' records,
+// or a copy of one, checks every signature, decides every event again, and shows what happened. It also saves the
+// checkpoints that it verified, so that a later audit notices a record that was changed since.
 //
 // It verifies everything that a broker shows. broker/audit has the trees and checkpoints, broker/audit/replay decides
 // the events again.

@@ -142,7 +142,7 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	if len(names) > 0 {
 		chosen = nil
 		for _, name := range names {
-			host, err := hosts.Find(known, name)
+			host, err := cli.FindHost(known, name)
 			if err != nil {
 				return kit{}, err
 			}

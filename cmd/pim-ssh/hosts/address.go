@@ -1,49 +1,15 @@
 package hosts
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 
 	"pim-ssh/broker/api"
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
-
-// Find returns the host that ssh means by a name or an address. A name counts before an address. Of several hosts with
-// one address it returns the newest, because an address passes from a dead machine to a new one.
-func Find(hosts map[statement.HostName]client.Host, asked string) (client.Host, error) {
-	normal := hostaddr.Normalize(asked)
-	if host, named := hosts[statement.HostName(normal)]; named {
-		return host, nil
-	}
-	newestFirst := slices.SortedFunc(maps.Values(hosts), func(a, b client.Host) int {
-		return cmp.Or(cmp.Compare(b.Token.Created, a.Token.Created), cmp.Compare(a.Token.Name, b.Token.Name))
-	})
-	hasAddress := func(host client.Host) bool {
-		return slices.ContainsFunc(host.Token.Addresses,
-			func(address string) bool { return hostaddr.Normalize(address) == normal })
-	}
-	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port
-	for _, fits := range []func(client.Host) bool{hasAddress, answers} {
-		if at := slices.IndexFunc(newestFirst, fits); at >= 0 {
-			return newestFirst[at], nil
-		}
-	}
-	return client.Host{}, cli.Missing("pim-ssh roles", "no host %s is enrolled%s", asked,
-		cli.DidYouMean(asked, cli.Strings(slices.Sorted(maps.Keys(hosts)))))
-}
-
-// Address returns where ssh dials: the host's name when the token lists it, else the token's first address.
-func Address(of client.Host) (host, port string) {
-	if slices.Contains(of.Token.Addresses, string(of.Token.Name)) {
-		return string(of.Token.Name), ""
-	}
-	return hostaddr.Split(of.Token.Addresses[0])
-}
 
 // addressBook has the hosts that are known by each address.
 type addressBook map[string][]statement.HostName

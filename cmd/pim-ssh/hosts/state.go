@@ -133,7 +133,7 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 func warnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
 		c.Term.Warn("brokers no longer show what %s signed in its last report; if this stays, type there: pim-hostd doctor", h.Name)
-		printSome(c.Env, h.onlySigned, "pim-ssh audit list")
+		c.Term.WarnSome(h.onlySigned, "pim-ssh audit list")
 	}
 }
 
@@ -218,4 +218,21 @@ func refusedText(c hoststate.Finding) string {
 		return what
 	}
 	return what + " under " + cli.List(c.Roles)
+}
+
+// WhyBlocksFail says why the host may let a blocked key in; "" if it refuses a key as soon as it is blocked.
+func (h Host) WhyBlocksFail() string {
+	switch {
+	case h.Mode == "":
+		return "has not said whether it enforces"
+	case h.Mode != statement.Enforcing:
+		return "only observes"
+	case hoststate.PolicyVersionOfRelease(h.Version) != 0:
+		return "runs pim-hostd " + h.Version + ", which knows no blocks"
+	case !h.Fresh:
+		return "has no contact with the brokers"
+	case !h.live:
+		return "may be served by a broker before 0.3.0, which passes no block on"
+	}
+	return ""
 }

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/oversight"
+	"pim-ssh/cmd/pim-ssh/eligibility"
 )
 
 var errNothingToPrune = errors.New("nothing to prune")
@@ -46,14 +46,14 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 		if review == nil {
 			continue
 		}
-		all, err := oversight.Eligibilities(ctx, to, role)
+		all, err := eligibility.Of(ctx, to, role)
 		if err != nil {
 			return err
 		}
 		var people []statement.Person
 		for _, e := range all {
 			if e.Outcome == alert.Remove && (e.By != "" || review.SilenceRemoves) && c.before.Eligible(e.Person, role) {
-				to.Term.Info("%s, %s: %s", role, e.Person, oversight.OutcomeText(e))
+				to.Term.Info("%s, %s: %s", role, e.Person, eligibility.OutcomeText(e))
 				people = append(people, e.Person)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/standing"
 )
 
 // removedKey is a key that one document lists for a person, and the next for nobody.
@@ -71,17 +71,17 @@ func (j joined) connection() *cli.Connection {
 }
 
 // readKeyUses also returns why hosts' reports are not known, or "".
-func readKeyUses(ctx context.Context, c *cli.Connection) (hosts.KeyUses, []broker.BlockedKey, string) {
+func readKeyUses(ctx context.Context, c *cli.Connection) (standing.KeyUses, []broker.BlockedKey, string) {
 	if c == nil {
-		return hosts.KeyUses{}, nil, "no broker was asked"
+		return standing.KeyUses{}, nil, "no broker was asked"
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return hosts.KeyUses{}, nil, err.Error()
+		return standing.KeyUses{}, nil, err.Error()
 	}
-	uses, err := hosts.ReadKeyUses(ctx, c)
+	uses, err := standing.ReadKeyUses(ctx, c)
 	if err != nil {
-		return hosts.KeyUses{}, nil, err.Error()
+		return standing.KeyUses{}, nil, err.Error()
 	}
 	blocked, _ := brokers.BlockedKeys(ctx) // brokers of 0.1.0 have no such route
 	return uses, blocked, ""

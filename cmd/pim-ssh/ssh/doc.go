@@ -3,6 +3,5 @@
 //
 // It never connects to a host: stock ssh does, with options that name the host's keys and one certificate.
 //
-// It sits above cmd/pim-ssh/keys and cmd/pim-ssh/hosts and below cmd/pim-ssh. Read ssh.go first, then attempt.go and
-// identity.go; for plain ssh, setup.go, included.go and match.go.
+// Read ssh.go first, then attempt.go and identity.go; for plain ssh, setup.go, included.go and match.go.
 package ssh

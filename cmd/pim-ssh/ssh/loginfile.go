@@ -16,7 +16,6 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
 
@@ -64,7 +63,7 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	if d.hostName() != host.Token.Name {
 		return l.writeConfig(d, options)
 	}
-	address, port := hosts.Address(host)
+	address, port := cli.HostAddress(host)
 	// Once HostName is set, ssh also takes the file of an earlier login by that address.
 	if dialled := (destination{d.account, address, cmp.Or(port, d.port)}); exists(l.configOf(dialled)) {
 		err = l.writeConfig(dialled, options)

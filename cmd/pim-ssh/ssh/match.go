@@ -19,7 +19,6 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
@@ -74,7 +73,7 @@ func (d destination) find(known map[statement.HostName]client.Host) (client.Host
 	if host, named := known[d.hostName()]; named {
 		return host, true
 	}
-	host, err := hosts.Find(known, d.address())
+	host, err := cli.FindHost(known, d.address())
 	return host, err == nil
 }
 

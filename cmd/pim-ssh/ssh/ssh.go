@@ -16,7 +16,6 @@ import (
 	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
-	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
 // Command is pim-ssh ssh.
@@ -105,7 +104,7 @@ func (a *attempt) offlineIdentity(asked string, account statement.Account) (iden
 	if err != nil {
 		return identity{}, err
 	}
-	if a.host, err = hosts.Find(known, asked); err != nil {
+	if a.host, err = cli.FindHost(known, asked); err != nil {
 		return identity{}, err
 	}
 	return savedIdentity(a.Connection, a.host, account)
@@ -123,7 +122,7 @@ func (a *attempt) onlineIdentity(ctx context.Context, asked string, account stat
 	if err != nil {
 		return identity{}, err
 	}
-	if a.host, err = hosts.Find(enrolled, asked); err != nil {
+	if a.host, err = cli.FindHost(enrolled, asked); err != nil {
 		return identity{}, err
 	}
 	return collectIdentity(ctx, a.Connection, a.host, account)
@@ -135,7 +134,7 @@ func sshArguments(host client.Host, account statement.Account, offer []string) (
 	if err != nil {
 		return nil, err
 	}
-	address, port := hosts.Address(host)
+	address, port := cli.HostAddress(host)
 	options := slices.Concat(hostKeyOptions(self), offer, []string{"UserKnownHostsFile /dev/null",
 		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
 	var args []string

@@ -82,6 +82,29 @@ func (t *Terminal) JSON(v any) error {
 	return err
 }
 
+// JSONLines writes each item as JSON does.
+func JSONLines[T any](t *Terminal, items []T) error {
+	for _, item := range items {
+		if err := t.JSON(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxWarned is how many lines WarnSome prints before it counts the rest.
+const maxWarned = 10
+
+// WarnSome prints the first of some lines, indented. For the rest it names the command that shows all.
+func (t *Terminal) WarnSome(lines []string, all string) {
+	for _, line := range lines[:min(len(lines), maxWarned)] {
+		t.Warn("  %s", line)
+	}
+	if len(lines) > maxWarned {
+		t.Warn("  and %d more: %s", len(lines)-maxWarned, all)
+	}
+}
+
 func (t *Terminal) write(w io.Writer, colour bool, format string, args []any) {
 	safe := make([]any, len(args))
 	for i, arg := range args {

@@ -1,4 +1,4 @@
-package oversight
+package alerts
 
 import (
 	"cmp"
@@ -14,10 +14,11 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// AlertsCommand is pim-ssh alerts.
-func AlertsCommand(env *cli.Env) *cobra.Command {
+// Command is pim-ssh alerts.
+func Command(env *cli.Env) *cobra.Command {
 	var all bool
 	var why string
 	least := string(policy.Info)
@@ -40,7 +41,7 @@ func AlertsCommand(env *cli.Env) *cobra.Command {
 			return c.acknowledge(ctx, names, why)
 		}),
 	}
-	whyFlag(ack, &why)
+	cli.RequireWhy(ack, &why)
 	cmd.AddCommand(ack)
 	return cmd
 }
@@ -53,7 +54,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 	alerts, err := c.brokers.Alerts(ctx, all)
 	alerts = slices.DeleteFunc(alerts, func(a alert.Alert) bool { return !a.Severity.AtLeast(severity) })
 	if err != nil || c.JSON() {
-		return cmp.Or(err, printJSON(c, alerts))
+		return cmp.Or(err, term.JSONLines(c.Term, alerts))
 	}
 	for _, a := range alerts {
 		c.Term.Result("%s  %s  %s  %s", a.ID, a.At, a.Severity, a.Rule)

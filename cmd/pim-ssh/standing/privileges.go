@@ -1,4 +1,4 @@
-package hosts
+package standing
 
 import (
 	"context"
@@ -52,24 +52,24 @@ func dayOf(t time.Time) string {
 	return t.Format(time.DateOnly)
 }
 
-// standing is what some hosts reported.
-type standing struct {
+// reported is what some hosts reported.
+type reported struct {
 	privileges []privilege
 	problems   []string // reports that are missing, old or not the host's
 }
 
 // readPrivileges reads what one host reported, or all of them when name is empty. Each report is signed by its host: a
 // broker can only withhold it, or show an older one.
-func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName) (standing, error) {
+func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostName) (reported, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return standing{}, err
+		return reported{}, err
 	}
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
-		return standing{}, err
+		return reported{}, err
 	}
-	var found standing
+	var found reported
 	add := func(shown api.HostReport) error {
 		found.add(c, shown, hosts[shown.Host])
 		delete(hosts, shown.Host)
@@ -89,7 +89,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	return found, err
 }
 
-func (s *standing) add(c *cli.Connection, shown api.HostReport, host client.Host) {
+func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host) {
 	now := c.Clock()
 	readiness, err := host.Report(shown.Readiness, statement.HostReady)
 	report, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
@@ -118,7 +118,7 @@ func (s *standing) add(c *cli.Connection, shown api.HostReport, host client.Host
 func (p privilege) counts() bool { return !p.Void && !p.BreakGlass }
 
 // print prints a table each for what counts, what pim-ssh makes void, and break-glass.
-func (s standing) print(c *cli.Connection) {
+func (s reported) print(c *cli.Connection) {
 	for _, part := range []struct {
 		title   string
 		include func(privilege) bool
@@ -146,7 +146,7 @@ func (s standing) print(c *cli.Connection) {
 }
 
 // printProblems names each host without a good report.
-func (s standing) printProblems(c *cli.Connection) {
+func (s reported) printProblems(c *cli.Connection) {
 	for _, problem := range s.problems {
 		c.Term.Warn("%s", problem)
 	}
@@ -154,7 +154,7 @@ func (s standing) printProblems(c *cli.Connection) {
 
 // check returns the error of `standing --check`: nil when every host reported that nobody is privileged there without a
 // grant.
-func (s standing) check() error {
+func (s reported) check() error {
 	n := 0
 	for _, p := range s.privileges {
 		if p.counts() {

@@ -1,8 +1,7 @@
-package oversight
+package alerts
 
 import (
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -40,25 +39,4 @@ func (c connection) submit(ctx context.Context, kind statement.Kind,
 		return api.Answer{}, err
 	}
 	return c.Submit(ctx, body(head))
-}
-
-// whyFlag gives a command the flag --why, and demands it.
-func whyFlag(cmd *cobra.Command, why *string) {
-	cmd.Flags().StringVar(why, "why", "", "the reason, in a `TEXT` that stays in the record")
-	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
-		if strings.TrimSpace(*why) == "" {
-			return cli.Usage(cmd.CommandPath()+" "+strings.Join(args, " ")+` --why "…"`,
-				"say why: it stays in the record")
-		}
-		return nil
-	}
-}
-
-func printJSON[T any](c connection, items []T) error {
-	for _, item := range items {
-		if err := c.Term.JSON(item); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,4 +1,8 @@
-package oversight
+// Package eligibility is pim-ssh eligibility, the periodic review of who stays eligible for a role.
+//
+// It verifies the signatures of reviewers' answers; the rest is as brokers show it. An answer changes no access until
+// a steward revises the policy with pim-ssh policy prune.
+package eligibility
 
 import (
 	"context"
@@ -11,18 +15,26 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// EligibilityCommand is pim-ssh eligibility.
-func EligibilityCommand(env *cli.Env) *cobra.Command {
+// Command is pim-ssh eligibility.
+func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role"}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "list [ROLE]",
 		Short: "show who is eligible, what they used, and how the review stands",
 		Args:  cli.AtMostOneArg("ROLE", "pim-ssh eligibility list"),
-		RunE:  connected(env, listEligibility),
+		RunE: func(cmd *cobra.Command, roles []string) error {
+			c, err := env.Connect(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return list(cmd.Context(), c, roles)
+		},
 	},
 		answerCommand(env, alert.Keep, "keep ROLE PERSON…", "answer that people should stay eligible"),
 		answerCommand(env, alert.Remove, "remove ROLE PERSON…", "answer that people should lose the role"),
@@ -30,8 +42,8 @@ func EligibilityCommand(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// Eligibilities returns who is eligible for a role. An answer counts only if a reviewer of the role signed it.
-func Eligibilities(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
+// Of returns who is eligible for a role. An answer counts only if a reviewer of the role signed it.
+func Of(ctx context.Context, c *cli.Connection, role statement.RoleName) ([]alert.Eligibility, error) {
 	if _, known := c.Policy().Roles[role]; !known {
 		return nil, cli.Missing("pim-ssh roles", "there is no role %s%s", role,
 			cli.DidYouMean(string(role), cli.RoleNames(c.Policy())))
@@ -61,7 +73,7 @@ func Eligibilities(ctx context.Context, c *cli.Connection, role statement.RoleNa
 	return shown.People, err
 }
 
-func listEligibility(ctx context.Context, c connection, roles []string) error {
+func list(ctx context.Context, c *cli.Connection, roles []string) error {
 	if len(roles) == 0 {
 		roles = slices.DeleteFunc(cli.RoleNames(c.Policy()), func(role string) bool {
 			return !c.Oversees() && !c.Policy().ReviewsEligibility(c.Person(), statement.RoleName(role))
@@ -69,14 +81,14 @@ func listEligibility(ctx context.Context, c connection, roles []string) error {
 	}
 	var all []alert.Eligibility
 	for _, role := range roles {
-		some, err := Eligibilities(ctx, c.Connection, statement.RoleName(role))
+		some, err := Of(ctx, c, statement.RoleName(role))
 		if err != nil {
 			return err
 		}
 		all = append(all, some...)
 	}
 	if c.JSON() {
-		return printJSON(c, all)
+		return term.JSONLines(c.Term, all)
 	}
 	if len(all) == 0 {
 		c.Term.Info("you have no eligibility to review")
@@ -119,13 +131,18 @@ func OutcomeText(e alert.Eligibility) string {
 func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{Use: use, Short: short, Args: cli.SomeArgs("ROLE", "pim-ssh eligibility list")}
-	whyFlag(cmd, &why)
-	cmd.RunE = connected(env, func(ctx context.Context, c connection, args []string) error {
+	cli.RequireWhy(cmd, &why)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {
 			return cli.Usage("pim-ssh eligibility "+use, "keep and remove name people, accept names none")
 		}
+		ctx := cmd.Context()
+		c, err := env.Connect(ctx)
+		if err != nil {
+			return err
+		}
 		role, named := statement.RoleName(args[0]), args[1:]
-		all, err := Eligibilities(ctx, c.Connection, role)
+		all, err := Of(ctx, c, role)
 		if err != nil {
 			return err
 		}
@@ -142,19 +159,21 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra
 				return cli.Missing("pim-ssh eligibility list "+args[0], "%s is not eligible for %s", name, role)
 			}
 		}
-		return c.attest(ctx, role, people, why)
-	})
+		return attest(ctx, c, role, people, why)
+	}
 	return cmd
 }
 
-func (c connection) attest(ctx context.Context, role statement.RoleName, people map[alert.Outcome][]statement.Person,
-	why string) error {
+func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
+	people map[alert.Outcome][]statement.Person, why string) error {
 	for _, answer := range []alert.Outcome{alert.Keep, alert.Remove} {
 		for some := range slices.Chunk(people[answer], statement.MaxListed) {
-			if _, err := c.submit(ctx, statement.KindAttestation, func(head statement.Head) statement.Body {
-				return statement.Attestation{Head: head, Role: role, People: some, Keep: answer == alert.Keep,
-					Reason: why}
-			}); err != nil {
+			head, err := c.Head(statement.KindAttestation, client.FilingLife)
+			if err != nil {
+				return err
+			}
+			body := statement.Attestation{Head: head, Role: role, People: some, Keep: answer == alert.Keep, Reason: why}
+			if _, err := c.Submit(ctx, body); err != nil {
 				return err
 			}
 			c.Term.Info("signed for %s: %s %s", role, answer, cli.List(some))
@@ -179,7 +198,7 @@ func RemindOfReviews(ctx context.Context, c *cli.Connection) (reminded bool) {
 		if doc.Roles[role].Review == nil || !reviews && !steward {
 			continue
 		}
-		all, _ := Eligibilities(ctx, c, role) // only a reminder
+		all, _ := Of(ctx, c, role) // only a reminder
 		has := func(outcome alert.Outcome) bool {
 			return slices.ContainsFunc(all, func(e alert.Eligibility) bool { return e.Outcome == outcome })
 		}

@@ -1,4 +1,9 @@
-package hosts
+// Package standing finds privilege that needs no approval: the policy's exceptions, and what hosts report as
+// privileged without a grant. It is pim-ssh standing, and tells commands that block or remove a key where that key
+// still opens an account.
+//
+// Each report is signed by its host: a broker can withhold one, or show an older one, and no more.
+package standing
 
 import (
 	"context"
@@ -9,6 +14,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // exception is a way in which a role opens without an approval.
@@ -40,8 +46,8 @@ type standingFlags struct {
 	check bool
 }
 
-// StandingCommand lists what is privileged without an approval, or without a grant.
-func StandingCommand(env *cli.Env) *cobra.Command {
+// Command lists what is privileged without an approval, or without a grant.
+func Command(env *cli.Env) *cobra.Command {
 	var flags standingFlags
 	cmd := &cobra.Command{
 		Use:   "standing",
@@ -84,10 +90,8 @@ func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) e
 		return err
 	}
 	if c.JSON() {
-		for _, p := range found.privileges {
-			if err := c.Term.JSON(p); err != nil {
-				return err
-			}
+		if err := term.JSONLines(c.Term, found.privileges); err != nil {
+			return err
 		}
 	} else {
 		found.print(c)
@@ -106,12 +110,7 @@ func printExceptions(c *cli.Connection) error {
 		all = append(all, exceptions(doc, statement.RoleName(name), c.Clock())...)
 	}
 	if c.JSON() {
-		for _, one := range all {
-			if err := c.Term.JSON(one); err != nil {
-				return err
-			}
-		}
-		return nil
+		return term.JSONLines(c.Term, all)
 	}
 	if len(all) == 0 {
 		c.Term.Info("none: every role of policy revision %d needs an approval", c.Chain().Ref().Revision)

@@ -20,7 +20,7 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 	} {
 		host := Host{Mode: statement.Enforcing, Version: "0.3.0", Fresh: true, live: true}
 		c.change(&host)
-		if why := whyNotRefusing(host); (why == "") != (c.why == "") || !strings.Contains(why, c.why) {
+		if why := host.WhyBlocksFail(); (why == "") != (c.why == "") || !strings.Contains(why, c.why) {
 			t.Errorf("%s: got %q, want %q", sentence, why, c.why)
 		}
 	}

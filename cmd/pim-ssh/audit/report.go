@@ -1,4 +1,4 @@
-package report
+package audit
 
 import (
 	"bytes"
@@ -8,12 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// Command is pim-ssh report.
-func Command(env *cli.Env) *cobra.Command {
+// ReportCommand is pim-ssh report: one month of the record as one HTML page without scripts.
+func ReportCommand(env *cli.Env) *cobra.Command {
 	var name, dir, file string
 	cmd := &cobra.Command{
 		Use:     "report",
@@ -25,7 +24,7 @@ func Command(env *cli.Env) *cobra.Command {
 			if err != nil || start.After(env.Now()) || start.Unix() <= 0 {
 				return cli.Usage("write it like 2026-12", "%q is not this month or an earlier one", name)
 			}
-			return write(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
+			return writeReport(cmd.Context(), env, newMonth(start), dir, cmp.Or(file, start.Format("report-2006-01.html")))
 		},
 	}
 	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: this one)")
@@ -35,8 +34,8 @@ func Command(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func write(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
-	events := audit.Selection{Since: m.since.Add(-leadIn), Until: m.until}
+func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
+	events := Selection{Since: m.since.Add(-leadIn), Until: m.until}
 	c, err := events.Open(ctx, env, dir)
 	if err != nil {
 		return err

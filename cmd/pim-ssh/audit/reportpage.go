@@ -1,4 +1,4 @@
-package report
+package audit
 
 import (
 	"cmp"
@@ -14,10 +14,10 @@ import (
 	"pim-ssh/broker/text"
 )
 
-//go:embed page.html
+//go:embed report.html
 var pageText string
 
-// page is what page.html shows.
+// page is what report.html shows.
 type page struct {
 	*month
 	Head                    statement.LogHead

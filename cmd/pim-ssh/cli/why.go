@@ -1,0 +1,18 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// RequireWhy gives a command the flag --why, and refuses to run the command without it.
+func RequireWhy(cmd *cobra.Command, why *string) {
+	cmd.Flags().StringVar(why, "why", "", "the reason, in a `TEXT` that stays in the record")
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if strings.TrimSpace(*why) == "" {
+			return Usage(cmd.CommandPath()+" "+strings.Join(args, " ")+` --why "…"`, "say why: it stays in the record")
+		}
+		return nil
+	}
+}
