@@ -125,7 +125,7 @@ func run(ctx context.Context) error {
 		Units: system.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
 			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
-			Cache: "/run/nscd/socket", Records: enforce.UserDBDir},
+			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
 		RunDir: runDir, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
 		Exempt: newExemptions(configFile, lastConfig, log).now, ApplyPolicy: reapply,
 		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },

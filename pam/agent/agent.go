@@ -86,7 +86,7 @@ type Agent struct {
 	openGrants   *index
 	sessions     *registry
 	removedRules removedRules
-	groups       *groups.Records
+	groups       *groups.Memberships
 	terminals    *notifier
 	status       func() string // Sockets.Status
 
@@ -128,7 +128,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 			return nil, fmt.Errorf("agent: %w", err)
 		}
 	}
-	a.groups = &groups.Records{RunDir: c.RunDir, Names: c.Names, Log: c.Log, Lookup: c.Lookup, IsShared: a.isGrantOnly}
+	a.groups = &groups.Memberships{RunDir: c.RunDir, Names: c.Names, Log: c.Log, Lookup: c.Lookup, IsShared: a.isGrantOnly}
 	if err := a.groups.Prepare(); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}

@@ -21,7 +21,7 @@ func (a *Agent) joinGroups(ctx context.Context, s ledger.Snapshot, w *window, g 
 	want := len(w.membership.Groups) > 0 && w.open != nil && a.IsEnforcing() && s.MayStart(g) == nil &&
 		(w.joined || s.WhyWithheld(finding.Groups, g) == nil) // who is in them stays
 	switch {
-	case want && w.joined && a.groups.RecordsExist(w.membership):
+	case want && w.joined && a.groups.FilesExist(w.membership):
 		if s.Boot < w.lateLoginsUntil {
 			a.groups.KillOutsideUnits(w.membership)
 		}
@@ -57,7 +57,7 @@ func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 // userdbFilesRemoved reports whether somebody removed the files that give a grant's groups. It may have been the grant's
 // timers, after somebody set the clock forward and back: then the timers are set again before the files return.
 func (a *Agent) userdbFilesRemoved(w *window) bool {
-	return w.joined && !a.groups.RecordsExist(w.membership)
+	return w.joined && !a.groups.FilesExist(w.membership)
 }
 
 // setMembership finds out which groups a grant gives here, and takes back those that it no longer gives.

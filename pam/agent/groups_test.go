@@ -244,7 +244,7 @@ func TestLeftoverMembershipsAreRemoved(t *testing.T) {
 	d := newDeploymentWithGroups(t, nil, "www")
 	m := newMachine(t, d)
 	m.Enforce()
-	records := m.NameService().Records
+	records := m.NameService().UserDB
 	for _, dir := range []string{records, filepath.Join(m.Dir, "run", groups.MembersDir, "alice", "www"),
 		filepath.Join(m.Dir, "run", groups.MembersDir, "erin", "logs")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -50,8 +50,9 @@ func (h Host) setCustodianLines(wanted bool) error {
 // begins reports whether a line belongs to a phase, or includes lines of it.
 func (h Host) begins(phase, line string) bool {
 	words := strings.Fields(strings.ToLower(line))
+	pam := h.Platform.PAM
 	return len(words) > 1 &&
-		(strings.TrimPrefix(words[0], "-") == phase || words[0] == h.Platform.PAM.Include && words[1] == h.Platform.PAM.SharedStack(phase))
+		(strings.TrimPrefix(words[0], "-") == phase || words[0] == pam.Include && words[1] == pam.SharedStack(phase))
 }
 
 // firstOf returns the index of a phase's first line, or -1.

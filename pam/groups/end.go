@@ -47,27 +47,27 @@ func (m Membership) ScriptArguments() []string {
 }
 
 // RemoveCommand is the command that removes a membership; nil when there is none.
-func (r *Records) RemoveCommand(stem broker.Stem, m Membership) []string {
+func (r *Memberships) RemoveCommand(stem broker.Stem, m Membership) []string {
 	if len(m.Groups) == 0 {
 		return nil
 	}
 	return append([]string{posixSh, filepath.Join(r.RunDir, removeFile), filepath.Join(r.RunDir, MembersDir),
-		r.Names.Records, string(m.Account), string(stem)}, m.ScriptArguments()...)
+		r.Names.UserDB, string(m.Account), string(stem)}, m.ScriptArguments()...)
 }
 
 // KillCommand is the command that kills every process that still has a membership's groups; nil when there are none.
-func (r *Records) KillCommand(m Membership) []string {
+func (r *Memberships) KillCommand(m Membership) []string {
 	if len(m.Groups) == 0 {
 		return nil
 	}
-	return append([]string{posixSh, filepath.Join(r.RunDir, killFile), r.Names.Records, string(m.Account),
+	return append([]string{posixSh, filepath.Join(r.RunDir, killFile), r.Names.UserDB, string(m.Account),
 		strconv.FormatUint(uint64(m.UID), 10)}, m.ScriptArguments()...)
 }
 
 // KillOutsideUnits kills processes that have a membership's groups outside of every grant's unit. Such a process
 // comes from a login that read its groups just after the userdb file appeared, but had asked the agent before. While
 // that file exists, only processes in a unit end with the grant.
-func (r *Records) KillOutsideUnits(m Membership) {
+func (r *Memberships) KillOutsideUnits(m Membership) {
 	for _, p := range carriers(m) {
 		held, err := unix.PidfdOpen(p, 0)
 		if err != nil {
@@ -135,7 +135,7 @@ func Run(ctx context.Context, command []string) error {
 }
 
 // FindMembership finds the account and the groups of a grant by its files in the members directory.
-func (r *Records) FindMembership(ctx context.Context, stem broker.Stem) Membership {
+func (r *Memberships) FindMembership(ctx context.Context, stem broker.Stem) Membership {
 	var m Membership
 	paths, _ := filepath.Glob(filepath.Join(r.RunDir, MembersDir, "*", "*", string(stem))) // the pattern is well formed
 	for _, path := range paths {
@@ -154,7 +154,7 @@ func (r *Records) FindMembership(ctx context.Context, stem broker.Stem) Membersh
 }
 
 // RemoveLeftovers removes memberships that no grant gives any more: an end that was interrupted left them.
-func (r *Records) RemoveLeftovers(ctx context.Context) error {
+func (r *Memberships) RemoveLeftovers(ctx context.Context) error {
 	dirs, _ := filepath.Glob(filepath.Join(r.RunDir, MembersDir, "*", "*")) // the pattern is well formed
 	var errs []error
 	for _, dir := range dirs {
@@ -171,7 +171,7 @@ func isOurs(info os.FileInfo) bool {
 }
 
 // Prepare writes the scripts to where the timers expect them, and makes the members directory.
-func (r *Records) Prepare() error {
+func (r *Memberships) Prepare() error {
 	return errors.Join(
 		makeDir(filepath.Join(r.RunDir, MembersDir)),
 		atomicfile.Write(filepath.Join(r.RunDir, removeFile), removeScript, 0o600),

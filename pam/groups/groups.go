@@ -51,15 +51,15 @@ func (m Membership) Without(n Membership) Membership {
 // NameService is how this machine looks up accounts and groups, and where userdb files are written. All fields are
 // absolute paths.
 type NameService struct {
-	Getent  string
-	ID      string
-	Switch  string // /etc/nsswitch.conf
-	Cache   string // nscd's socket, /run/nscd/socket: nscd would still list members after the end
-	Records string // /run/userdb
+	Getent string
+	ID     string
+	Switch string // /etc/nsswitch.conf
+	Cache  string // nscd's socket, /run/nscd/socket: nscd would still list members after the end
+	UserDB string // /run/userdb
 }
 
-// Records adds accounts to the groups of their grants, and removes them. All fields are needed.
-type Records struct {
+// Memberships adds accounts to the groups of their grants, and removes them. All fields are needed.
+type Memberships struct {
 	RunDir   string // /run/pim-ssh
 	Names    NameService
 	Log      *slog.Logger
@@ -124,7 +124,7 @@ func (n NameService) check() error {
 // Resolve returns those of a grant's groups that this host can give, and an error that says why it cannot give the
 // others. It enforces two rules of policy itself: a group that is equivalent to root is given only if the role says
 // so, and a shared account gets no group.
-func (r *Records) Resolve(ctx context.Context, g broker.Grant) (Membership, error) {
+func (r *Memberships) Resolve(ctx context.Context, g broker.Grant) (Membership, error) {
 	if len(g.Groups) == 0 {
 		return Membership{}, nil
 	}
@@ -164,7 +164,7 @@ func (r *Records) Resolve(ctx context.Context, g broker.Grant) (Membership, erro
 
 // resolveGroup finds the gid of a group that a grant may give. A group is also equivalent to root if its gid is that
 // of an equivalent group.
-func (r *Records) resolveGroup(ctx context.Context, g broker.Grant, name policy.UnixGroup) (uint32, error) {
+func (r *Memberships) resolveGroup(ctx context.Context, g broker.Grant, name policy.UnixGroup) (uint32, error) {
 	if _, err := policy.ParseUnixGroup(string(name)); err != nil {
 		return 0, err
 	}
@@ -196,22 +196,22 @@ const MembersDir = "members"
 // grantsDir is the directory with a file for each grant that puts an account into a group. The PAM module asks the
 // agent about a session of an account if the parent directory exists. So it is made before the userdb file and removed
 // after it.
-func (r *Records) grantsDir(account statement.Account, group policy.UnixGroup) string {
+func (r *Memberships) grantsDir(account statement.Account, group policy.UnixGroup) string {
 	return filepath.Join(r.RunDir, MembersDir, string(account), string(group))
 }
 
 // isGiven reports whether a grant puts the account into the group already.
-func (r *Records) isGiven(account statement.Account, group policy.UnixGroup) bool {
+func (r *Memberships) isGiven(account statement.Account, group policy.UnixGroup) bool {
 	_, err := os.Lstat(r.grantsDir(account, group))
 	return err == nil
 }
 
 func (n NameService) userDBFile(account statement.Account, group policy.UnixGroup) string {
-	return filepath.Join(n.Records, string(account)+":"+string(group)+".membership")
+	return filepath.Join(n.UserDB, string(account)+":"+string(group)+".membership")
 }
 
-// RecordsExist reports whether every userdb file of a membership exists as a regular file.
-func (r *Records) RecordsExist(m Membership) bool {
+// FilesExist reports whether every userdb file of a membership exists as a regular file.
+func (r *Memberships) FilesExist(m Membership) bool {
 	return !slices.ContainsFunc(m.Groups, func(g Group) bool {
 		info, err := os.Lstat(r.Names.userDBFile(m.Account, g.Name))
 		return err != nil || !info.Mode().IsRegular()
@@ -219,7 +219,7 @@ func (r *Records) RecordsExist(m Membership) bool {
 }
 
 // Add puts the account into the groups, and checks that the machine lists it as a member.
-func (r *Records) Add(ctx context.Context, stem broker.Stem, m Membership) error {
+func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) error {
 	if err := r.checkUserDBDir(); err != nil {
 		return err
 	}
@@ -263,17 +263,17 @@ func makeDir(path string) error {
 }
 
 // checkUserDBDir refuses a userdb directory that somebody other than root could write or replace.
-func (r *Records) checkUserDBDir() error {
-	err := os.Mkdir(r.Names.Records, 0o755)
+func (r *Memberships) checkUserDBDir() error {
+	err := os.Mkdir(r.Names.UserDB, 0o755)
 	if err == nil {
-		return os.Chmod(r.Names.Records, 0o755)
+		return os.Chmod(r.Names.UserDB, 0o755)
 	}
-	info, err := os.Lstat(r.Names.Records)
+	info, err := os.Lstat(r.Names.UserDB)
 	if err != nil {
 		return err
 	}
 	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 || !isOurs(info) {
-		return fmt.Errorf("%s must be a directory that only root can write: rm -r %s", r.Names.Records, r.Names.Records)
+		return fmt.Errorf("%s must be a directory that only root can write: rm -r %s", r.Names.UserDB, r.Names.UserDB)
 	}
 	return nil
 }

@@ -30,11 +30,11 @@ func write(t *testing.T, path, text string, mode os.FileMode) {
 }
 
 // newMachine returns memberships in a directory, with a name service that follows userdb files as nss-systemd does.
-func newMachine(t *testing.T) *Records {
+func newMachine(t *testing.T) *Memberships {
 	t.Helper()
 	dir := t.TempDir()
 	n := NameService{Getent: dir + "/getent", ID: dir + "/id", Switch: dir + "/nsswitch.conf", Cache: dir + "/nscd",
-		Records: dir + "/userdb"}
+		UserDB: dir + "/userdb"}
 	write(t, dir+"/group", groupFile, 0o644)
 	write(t, n.Switch, "passwd: files systemd\ngroup:\tfiles systemd # by hand\n", 0o644)
 	write(t, n.Getent, "#!/bin/sh\ngrep \"^$2:\" "+dir+"/group\n", 0o755)
@@ -44,8 +44,8 @@ while IFS=: read -r name _ gid users; do
 	[ -f "%s/$3:$name.membership" ] && echo "$gid"
 done <%s/group
 true
-`, n.Records, dir), 0o755)
-	r := &Records{RunDir: dir, Names: n, Log: slog.New(slog.DiscardHandler),
+`, n.UserDB, dir), 0o755)
+	r := &Memberships{RunDir: dir, Names: n, Log: slog.New(slog.DiscardHandler),
 		Lookup:   func(statement.Account) (uint32, error) { return aliceUID, nil },
 		IsShared: func(account statement.Account) bool { return account == "postgres" }}
 	if err := r.Prepare(); err != nil {
@@ -55,9 +55,9 @@ true
 }
 
 // members lists the userdb files as ACCOUNT:GROUP.
-func members(r *Records) string {
-	files, _ := filepath.Glob(r.Names.Records + "/*")
-	return strings.NewReplacer(r.Names.Records+"/", "", ".membership", "").Replace(strings.Join(files, " "))
+func members(r *Memberships) string {
+	files, _ := filepath.Glob(r.Names.UserDB + "/*")
+	return strings.NewReplacer(r.Names.UserDB+"/", "", ".membership", "").Replace(strings.Join(files, " "))
 }
 
 func TestGroupsThatAHostRefuses(t *testing.T) {
@@ -84,9 +84,9 @@ func TestGroupsThatAHostRefuses(t *testing.T) {
 		"a cache that would remember": {want: "systemctl disable --now nscd",
 			spoil: func(n NameService) error { return os.WriteFile(n.Cache, nil, 0o600) }},
 		"a directory that others can write": {want: "only root can write",
-			spoil: func(n NameService) error { return errors.Join(os.Mkdir(n.Records, 0o777), os.Chmod(n.Records, 0o777)) }},
+			spoil: func(n NameService) error { return errors.Join(os.Mkdir(n.UserDB, 0o777), os.Chmod(n.UserDB, 0o777)) }},
 		"a link in the directory's place": {want: "only root can write",
-			spoil: func(n NameService) error { return os.Symlink(t.TempDir(), n.Records) }},
+			spoil: func(n NameService) error { return os.Symlink(t.TempDir(), n.UserDB) }},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			r := newMachine(t)
@@ -130,14 +130,14 @@ func TestLinkInPlaceOfAUserDBFileIsReplaced(t *testing.T) {
 	r := newMachine(t)
 	other := filepath.Join(t.TempDir(), "other")
 	write(t, other, "theirs", 0o600)
-	if err := errors.Join(os.Mkdir(r.Names.Records, 0o755), os.Symlink(other, r.Names.userDBFile("alice", "www"))); err != nil {
+	if err := errors.Join(os.Mkdir(r.Names.UserDB, 0o755), os.Symlink(other, r.Names.userDBFile("alice", "www"))); err != nil {
 		t.Fatal(err)
 	}
-	if r.RecordsExist(www) {
+	if r.FilesExist(www) {
 		t.Error("a link counts as our file")
 	}
 	err := r.Add(t.Context(), "one", www)
-	if text, _ := os.ReadFile(other); err != nil || string(text) != "theirs" || !r.RecordsExist(www) {
+	if text, _ := os.ReadFile(other); err != nil || string(text) != "theirs" || !r.FilesExist(www) {
 		t.Errorf("%q, %v", text, err)
 	}
 }

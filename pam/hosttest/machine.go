@@ -146,7 +146,7 @@ func (m *Machine) NameService() groups.NameService {
 	m.T.Helper()
 	n := groups.NameService{Getent: filepath.Join(m.Dir, "getent"), ID: filepath.Join(m.Dir, "id"),
 		Switch: filepath.Join(m.Dir, "nsswitch.conf"),
-		Cache:  filepath.Join(m.Dir, "nscd"), Records: filepath.Join(m.Dir, "userdb")}
+		Cache:  filepath.Join(m.Dir, "nscd"), UserDB: filepath.Join(m.Dir, "userdb")}
 	if _, err := os.Stat(n.ID); err == nil {
 		return n
 	}
@@ -161,7 +161,7 @@ while IFS=: read -r name _ gid users; do
 	[ -f "%s/$3:$name.membership" ] && echo "$gid"
 done <%s
 true
-`, n.Records, groups), 0o755)
+`, n.UserDB, groups), 0o755)
 	return n
 }
 
