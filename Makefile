@@ -68,7 +68,7 @@ lab-test: deps ## the tests on real machines; RUN=TestName picks
 	@.ci/suite "-tags lab,soak $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
 	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
-repeat: deps ## each test that has failed by chance COUNT (50) times, beside two busy processes
+repeat: deps ## each test that .ci/repeat lists COUNT (50) times, beside two busy processes
 	@.ci/busy .ci/repeat $(COUNT)
 
 demo: deps ## the story, told on real machines

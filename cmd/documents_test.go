@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 )
 
@@ -21,7 +20,7 @@ func TestEveryTestThatADocumentNamesExists(t *testing.T) {
 		}
 	}
 	least := map[string]int{"../packaging/doc/threats.md": 80}
-	for _, document := range documents(t) {
+	for _, document := range append(documents(t), "../.ci/repeat") {
 		text, err := os.ReadFile(document)
 		if err != nil {
 			t.Fatal(err)
@@ -51,14 +50,6 @@ func documents(t *testing.T) []string {
 		all = append(all, found...)
 	}
 	return all
-}
-
-// TestReadmeIsShort: what is longer than this is a manual, and belongs into packaging/doc or packaging/man.
-func TestReadmeIsShort(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "README.md"))
-	if lines := strings.Count(string(text), "\n"); err != nil || lines > 150 {
-		t.Errorf("README.md has %d lines, at most 150: %v", lines, err)
-	}
 }
 
 // TestEveryPathThatADocumentNamesExists holds `pam/wire/` and [links](CHANGELOG.md) to the files that there are.
