@@ -23,10 +23,10 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more unit lab-test stress repeat demo fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
-	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 16
+	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
 
 deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
 	@.ci/deps $(PACKAGES)
@@ -50,7 +50,7 @@ archives: deps ## pim-ssh for macOS and Windows, into build/
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak ./...
-	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak ./...
 
@@ -71,8 +71,14 @@ stress: deps ## make test RUNS (5) times without cached results, beside two busy
 repeat: deps ## each test that .ci/repeat lists COUNT (50) times, beside two busy processes
 	@.ci/busy .ci/repeat $(COUNT)
 
+try: pim-ssh pim-brokerd ## a deployment of one broker to type at; needs no root, only Go; Ctrl-C ends it
+	@build/pim-brokerd dev
 demo: deps ## the story, told on real machines
 	@packaging/lab/demo
+playground: deps ## the demo's machines, left running to type in
+	@packaging/lab/playground
+playground-down: ## end them
+	@packaging/lab/lab down
 fuzz: deps ## every fuzz target for FUZZTIME (30s)
 	@.ci/fuzz $(FUZZTIME)
 bench: deps ## every figure beside its goal and its floor, compared with the kept ones; RUN=Activation picks, KEEP=1 keeps

@@ -14,6 +14,11 @@
 //	…
 //	c, err := client.Connect(ctx, client.Config{Dir: dir, Person: "alice", Signer: signer})
 //
+// The module's path is pim-ssh, which no proxy serves. So a program's go.mod names a copy of this repository:
+//
+//	require pim-ssh v0.0.0
+//	replace pim-ssh => ../pim-ssh
+//
 // Errors are of type *broker.Error, whose Kind says whether something was denied, is missing, came too late or may be
 // tried again. Read client.go first, then request.go, which verifies what brokers show.
 package client

@@ -90,21 +90,11 @@ func (h Host) Report(proof *statement.Proof, what statement.ReportWhat) (stateme
 // withKeys takes the host's own report of which ssh keys it shows now. An older report than the one that is known
 // changes nothing: a broker that is behind may show it.
 func (h Host) withKeys(proof statement.Proof) (Host, error) {
-	opened, err := statement.Open(proof)
-	if err != nil {
-		return h, err
-	}
-	report, fits := opened.Body.(statement.Report)
-	switch {
-	case !fits || report.What != statement.HostKeysChanged:
-		return h, errors.New("it names no keys")
-	case report.Deployment != h.Enrolment.Deployment || report.Host != h.Enrolment.Host ||
-		opened.Signers[0].Key != h.Enrolment.Identity:
-		return h, fmt.Errorf("it is not signed by the machine that is enrolled as %s", h.Enrolment.Host)
-	case report.Sequence > h.sequence:
+	report, err := h.Report(&proof, statement.HostKeysChanged)
+	if err == nil && report.Sequence > h.sequence {
 		h.Keys, h.sequence, h.report = report.HostKeys, report.Sequence, &proof
 	}
-	return h, nil
+	return h, err
 }
 
 // withRemoval takes an operator's removal of this very machine. A removal of another machine changes nothing.
@@ -144,15 +134,20 @@ func withoutPort(name string) string {
 // removal or a newer token for its name. So an old token, or a broker that hides what it showed before, cannot redirect
 // ssh to another machine. hostsformer.go says what counts of a former operator.
 func (c *Client) Hosts(ctx context.Context) (map[statement.HostName]Host, error) {
+	_, verified, err := c.fetchHosts(ctx)
+	return verified, err
+}
+
+// fetchHosts returns what the brokers show, and the hosts of it that verify.
+func (c *Client) fetchHosts(ctx context.Context) (shown api.Hosts, verified map[statement.HostName]Host, err error) {
 	reads, err := c.API(ctx)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		shown, err = reads.Hosts(ctx)
 	}
-	shown, err := reads.Hosts(ctx)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		verified, err = c.VerifyHosts(shown)
 	}
-	return c.VerifyHosts(shown)
+	return shown, verified, err
 }
 
 // VerifyHosts is Hosts for an answer that the caller has already.

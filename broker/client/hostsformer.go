@@ -150,15 +150,7 @@ func domainOf(name string) string {
 // Pins returns, for each of some former operators' keys, what the brokers show of it now. It fails if this client does
 // not believe all of that: a pin would make everybody believe it, and a host without one is lost for everybody.
 func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.Key][]policy.Pin, error) {
-	reads, err := c.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	shown, err := reads.Hosts(ctx)
-	if err != nil {
-		return nil, err
-	}
-	believed, err := c.VerifyHosts(shown)
+	shown, believed, err := c.fetchHosts(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -123,9 +123,12 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	if head.Deployment != chain.Deployment() {
 		return none, statement.Signer{}, fmt.Errorf("it is of another deployment")
 	}
-	if place := chain.Place(head.Policy); place != policy.Known {
-		return none, statement.Signer{}, fmt.Errorf("it names policy revision %d, which is %s here",
-			head.Policy.Revision, place)
+	switch chain.Place(head.Policy) {
+	case policy.Ahead:
+		return none, statement.Signer{}, fmt.Errorf("it names policy revision %d, which is newer than the one known here", head.Policy.Revision)
+	case policy.Foreign:
+		return none, statement.Signer{}, fmt.Errorf("it names a policy revision %d that differs from the one known here", head.Policy.Revision)
+	case policy.Known:
 	}
 	signer := opened.Signers[0]
 	then, _ := chain.At(head.Policy.Revision)

@@ -42,9 +42,9 @@ func TestVerifyDossierRefusesWhatItsPeopleDidNotSign(t *testing.T) {
 		"a decision in a request's place": {broker.Dossier{Request: d.Approve("bob", honest, nil)},
 			"it is a decision statement"},
 		"a policy revision yet to come": {broker.Dossier{
-			Request: ask(d, func(r *statement.Request) { r.Policy.Revision = 9 })}, "ahead"},
+			Request: ask(d, func(r *statement.Request) { r.Policy.Revision = 9 })}, "newer than the one known"},
 		"a policy revision of another chain": {broker.Dossier{
-			Request: ask(d, func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })}, "foreign"},
+			Request: ask(d, func(r *statement.Request) { r.Policy.Hash = statement.HashOf([]byte("x")) })}, "differs from the one known"},
 		"an approval of another request": {approved(d.Approve("bob", ask(d, nil), nil)), "another request"},
 		"an approval signed by another person": {approved(signedBy("mallory", d.Approve("bob", honest, nil))),
 			"not bob's"},

@@ -19,8 +19,12 @@ import (
 // same file.
 func bootstrapCommand(words *flag.FlagSet, args []string) error {
 	dir := words.String("dir", brokerDir, "")
+	start := words.Bool("start", false, "")
 	files, err := parse(words, args, 1)
 	if err != nil {
+		return err
+	}
+	if err := checkStart(*start, *dir); err != nil {
 		return err
 	}
 	proofs, chain, err := readChainFile(files[0])
@@ -34,9 +38,11 @@ func bootstrapCommand(words *flag.FlagSet, args []string) error {
 	if err := bootstrap(c, proofs, chain); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout,
-		"deployment %s, policy revision %d; next: systemctl enable --now pim-brokerd\n", chain.Deployment(),
-		chain.Ref().Revision)
+	next, err := startOrHint(*start)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "deployment %s, policy revision %d; %s\n", chain.Deployment(), chain.Ref().Revision, next)
 	if all := chain.Current().Brokers; len(all) > 1 {
 		fmt.Fprintf(stdout,
 			"the policy lists %d brokers: type the same on each, with the same file; %d of them must run\n",

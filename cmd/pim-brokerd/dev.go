@@ -36,6 +36,7 @@ const devHint = `to try it, in another terminal (nothing of yours is touched; th
 and, while that waits, in a third one:
   %[1]s bob pim-ssh inbox
   %[1]s bob pim-ssh approve ID
+Ctrl-C here ends it.
 `
 
 // devName is the name of the one broker.

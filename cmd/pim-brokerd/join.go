@@ -19,8 +19,12 @@ const quarantineDir = "quarantine"
 // again it prints the same.
 func joinCommand(words *flag.FlagSet, args []string) error {
 	dir := words.String("dir", brokerDir, "")
+	start := words.Bool("start", false, "")
 	files, err := parse(words, args, 1)
 	if err != nil {
+		return err
+	}
+	if err := checkStart(*start, *dir); err != nil {
 		return err
 	}
 	proofs, chain, err := readChainFile(files[0])
@@ -39,15 +43,18 @@ func joinCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout,
-		"deployment %s; next, here: systemctl enable --now pim-brokerd\nand an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), name, disk)
+	next, err := startOrHint(*start)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "deployment %s; %s\nand an operator: pim-ssh cluster add %s --disk %s\n", chain.Deployment(), next, name, disk)
 	return nil
 }
 
 func join(c config, name statement.BrokerName, proofs []statement.Proof, chain policy.Chain) (statement.Disk, error) {
 	listed, known := chain.Current().Brokers[name]
 	if !known {
-		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and use the file that pim-ssh policy sign -o chain writes", name)
+		return "", fmt.Errorf("the policy in the chain file lists no broker %s; add what pim-brokerd init printed, and once that revision is in force, use the file that pim-ssh policy chain -o chain writes", name)
 	}
 	if err := checkKeys(c, listed); err != nil {
 		return "", explainKeyError(name, err)

@@ -17,8 +17,8 @@ import (
 
 const usage = `usage:
   pim-brokerd init --name NAME --address HOST:PORT [--dir DIR]   make this broker's keys and print its lines for policy.yaml
-  pim-brokerd bootstrap CHAINFILE [--dir DIR]                    start a deployment: the same on each broker that the policy lists
-  pim-brokerd join CHAINFILE [--dir DIR]                         make this broker's disk for a cluster that exists; print what an operator types
+  pim-brokerd bootstrap CHAINFILE [--start | --dir DIR]          start a deployment: the same on each broker that the policy lists
+  pim-brokerd join CHAINFILE [--start | --dir DIR]               make this broker's disk for a cluster that exists; print what an operator types
   pim-brokerd quarantine [--dir DIR]                             move this broker's disk aside, and delete nothing
   pim-brokerd export FILE --to KEY [--config FILE]               copy a stopped broker's record into a file for the age key KEY
   pim-brokerd restore FILE [--dir DIR]                           make this broker's disk from what pim-ssh cluster restore wrote

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/keys"
@@ -357,7 +358,7 @@ func loginCommands(g broker.Grant) []string {
 	}
 	for _, host := range g.Hosts {
 		for _, account := range accounts {
-			out = append(out, "ssh "+cli.ShellWord(string(account)+"@"+string(host)))
+			out = append(out, "ssh "+text.ShellWord(string(account)+"@"+string(host)))
 		}
 	}
 	return out

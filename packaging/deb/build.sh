@@ -2,7 +2,7 @@
 # build.sh: build/*.deb from what `make build` left in build/, by dpkg-deb. The same commit gives the same bytes; nothing is packed again
 # when nothing changed. `make package` calls it, in the top folder, with VERSION.
 #
-# Beside this file each package has NAME.control (what dpkg reads of it), NAME.install (mode, source and place of each file) and, where
+# Beside this file each package has NAME.control (what dpkg reads of it), NAME.install (mode or "link", source and place) and, where
 # it needs them, the maintainer scripts NAME.postinst, .prerm and .postrm. Manuals, licences, changelog and completions are added here.
 set -euo pipefail
 : "${VERSION:?make package sets it}"
@@ -57,7 +57,7 @@ install_files() { # PACKAGE: what its list says, programs without symbols
   while read -r mode source place; do
     case $mode in '#'* | '') continue ;; esac
     place=$STAGE/$1${place/@MULTIARCH@/$MULTIARCH}
-    install -D -m "$mode" "$source" "$place"
+    if [ "$mode" = link ]; then mkdir -p "${place%/*}" && ln -s "$source" "$place"; else install -D -m "$mode" "$source" "$place"; fi
     case $source in build/pam_pim.so | build/pim-principals) strip --strip-unneeded "$place" ;; esac # Go's have none
   done <"$HERE/$1.install"
 }

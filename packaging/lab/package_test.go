@@ -198,6 +198,9 @@ func checkFiles(t *testing.T, name, file string) []string {
 		if h.Uid != 0 || h.Gid != 0 || h.Uname != "root" || h.Gname != "root" || !strings.HasPrefix(at, "/usr/") {
 			t.Errorf("%s: %s:%s, want all of it root's, and below /usr", at, h.Uname, h.Gname)
 		}
+		if h.Typeflag == tar.TypeSymlink && at == "/usr/bin/pim-brokerd" && h.Linkname == "../sbin/pim-brokerd" {
+			continue // on a user's PATH, for pim-brokerd dev
+		}
 		want := int64(0o644)
 		if h.Typeflag == tar.TypeDir || slices.Contains(programs[name], at) {
 			want = 0o755

@@ -1,13 +1,13 @@
 # progress.sh: print every few seconds what the first `up` on a computer does, and how much of it is done.
 # shellcheck shell=bash
 
-# print_progress BASE DEBS BUILT: runs until it is killed. BASE is the tree that is being installed, DEBS the folder
-# with the downloaded packages and their list, BUILT the log of `make package`, which names each Go package that it
-# compiles.
+# print_progress BASE DEBS BUILT: runs until it is killed, or `lab` has ended. BASE is the tree that is being
+# installed, DEBS the folder with the downloaded packages and their list, BUILT the log of `make package`, which names
+# each Go package that it compiles.
 print_progress() {
   local fetched unpacked installed compiled debs sources reached all status=$1.part/var/lib/dpkg/status
   sources=$(cd "$REPO" && go list -deps ./cmd/pim-ssh ./cmd/pim-brokerd ./cmd/pim-hostd 2>/dev/null | wc -l)
-  while sleep 5; do
+  while sleep 5 && kill -0 $$ 2>/dev/null; do
     debs=$(lines "$2/list")
     [ "$debs" -gt 0 ] || continue
     fetched=$(find "$2" -name '*.deb' | wc -l)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker"
@@ -113,6 +115,22 @@ func (e *Env) ShowError(err error) {
 	}
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
+	}
+	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) {
+		e.showWayIn()
+	}
+}
+
+// showWayIn says how to enter a host while no broker answers, by the policy that was seen last.
+func (e *Env) showWayIn() {
+	c, err := e.Offline()
+	switch {
+	case err != nil:
+	case c.Policy().Breakglass == nil:
+		e.Term.Warn("  if a host cannot wait: use its console; the policy names no custodians for break-glass")
+	default:
+		e.Term.Warn("  if a host cannot wait: %s open it by break-glass, without brokers: pim-ssh breakglass open HOST",
+			SomeOf(c.Policy().Breakglass.Needed, slices.Sorted(maps.Keys(c.Policy().Custodians()))))
 	}
 }
 

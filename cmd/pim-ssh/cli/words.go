@@ -92,11 +92,3 @@ func SomeOf[T ~string](missing int, left []T) string {
 	}
 	return fmt.Sprintf("%d of %s", missing, List(left))
 }
-
-// ShellWord puts a login in double quotes if a shell would change it.
-func ShellWord(login string) string {
-	if strings.ContainsAny(login, `\'`) {
-		return `"` + login + `"`
-	}
-	return login
-}

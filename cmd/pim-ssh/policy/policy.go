@@ -50,15 +50,16 @@ func writeTemplate(env *cli.Env, path string) error {
 		return err
 	}
 	env.Term.Result("%s", path)
-	env.Term.Info("fill in people and keys, then: pim-ssh policy check %s", path)
+	env.Term.Info("fill in people and keys, append what pim-brokerd init prints on each broker, then: pim-ssh policy sign %s --first -o chain", path)
 	return nil
 }
 
 // template has no valid keys, so that nobody signs it by accident.
 const template = `# Who may what. Every key is known to pim-ssh, and an unknown one is an error. Nothing is open by default:
-# "any" and "none" have to be written out. A steward signs this with: pim-ssh policy sign policy.yaml (--first for a new deployment)
+# "any" and "none" have to be written out.
+# A steward begins a deployment with: pim-ssh policy sign policy.yaml --first; and changes it with: pim-ssh policy propose
 version: 1
-expires: 90d                 # from signing; past it nothing new starts
+expires: 90d                 # from signing; past it nothing new starts, so in time: pim-ssh policy renew
 
 people:                      # keys as in ~/.ssh/id_ed25519.pub; account defaults to the name
   alice: {keys: ["ssh-ed25519 …"]}
@@ -74,8 +75,7 @@ stewards:  {threshold: 1, people: [dave]}     # how many distinct people must si
 operators: [dave]                             # may enrol hosts and revoke
 auditors:  [carol]                            # may read everything
 
-brokers:                                      # printed by: pim-brokerd init
-  b1: {address: "b1:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}
+# Brokers: add to the end of this file the two lines that pim-brokerd init prints, for each broker.
 
 # The way into hosts when nothing else works: any two of three keys that nobody works with.
 # pim-ssh breakglass keygen c1 makes one.

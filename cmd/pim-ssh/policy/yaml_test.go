@@ -15,6 +15,9 @@ func TestTemplateIsSoundOnceKeysAreFilledIn(t *testing.T) {
 		t.Error("the template passes as it is: somebody will sign it by accident")
 	}
 	text := template
+	for _, name := range []string{"b1", "b2", "b3"} { // as pim-brokerd init prints them
+		text += "brokers:\n  " + name + `: {address: "` + name + `:7443", identity: "ssh-ed25519 …", ca: "ssh-ed25519 …", log: "ssh-ed25519 …"}` + "\n"
+	}
 	for strings.Contains(text, "ssh-ed25519 …") {
 		key, err := statement.KeyOf(brokertest.Key(t).PublicKey())
 		if err != nil {

@@ -83,7 +83,7 @@ func whyNoGrant(ctx context.Context, c *cli.Connection, id string, missing error
 		return missing
 	}
 	if refused := r.Refusal(c.Clock()); refused != nil {
-		return cli.Missing("", "%s", refused.Msg)
+		return refused
 	}
 	return pendingError(r)
 }

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/keys"
 )
@@ -232,7 +233,7 @@ func onlyAccount(here []client.Request, own statement.Account, host statement.Ho
 	case 1:
 		return opened[0], nil
 	}
-	return "", cli.Usage(fmt.Sprintf("pim-ssh ssh %s@%s", opened[0], host),
+	return "", cli.Usage("pim-ssh ssh "+text.ShellWord(fmt.Sprintf("%s@%s", opened[0], host)),
 		"your grants open several accounts on %s: %s", host, cli.List(opened))
 }
 

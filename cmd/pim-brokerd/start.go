@@ -1,0 +1,32 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+)
+
+// startLine starts the broker, now and at each boot.
+const startLine = "systemctl enable --now pim-brokerd"
+
+// checkStart refuses --start with --dir, before anything is written: the unit takes its directory from broker.yaml.
+func checkStart(start bool, dir string) error {
+	if start && dir != brokerDir {
+		return errors.New("--start and --dir exclude each other: name the directory in broker.yaml, then: " + startLine)
+	}
+	return nil
+}
+
+// startOrHint starts the broker's unit if asked to. It returns what to print: that it did, or how to.
+func startOrHint(start bool) (string, error) {
+	if !start {
+		return "next: " + startLine, nil
+	}
+	words := strings.Fields(startLine)
+	if out, err := exec.Command(words[0], words[1:]...).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("the broker's disk is ready, but %s failed (%w): %s; see: journalctl -u pim-brokerd",
+			startLine, err, strings.TrimSpace(string(out)))
+	}
+	return "pim-brokerd is started and enabled", nil
+}
