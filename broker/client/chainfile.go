@@ -17,7 +17,7 @@ func ParseChainFile(data []byte) ([]statement.Proof, error) {
 	var proofs []statement.Proof
 	for number, line := range bytes.Split(bytes.TrimSpace(text.Decode(data)), []byte("\n")) {
 		if !bytes.HasPrefix(line, []byte("{")) {
-			return nil, fmt.Errorf("line %d is no signed policy", number+1)
+			return nil, fmt.Errorf("line %d is not a signed policy", number+1)
 		}
 		proof, err := statement.ParseProof(line)
 		if err != nil {

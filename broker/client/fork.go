@@ -62,6 +62,6 @@ func (c *Client) checkNotDisputed(body statement.Body) error {
 	}
 	return broker.Refusef(broker.Denied,
 		"show the file to the stewards; if they go on from the other revision, remove it and the file chain beside it, and join again",
-		"the policy forked at revision %d: nothing that gives access is signed before the next one; the evidence is %s",
+		"the policy forked at revision %d: until the stewards publish the next revision, this program signs nothing that gives access; the evidence is %s",
 		c.chain.Ref().Revision, filepath.Join(c.config.Dir, forkFile))
 }

@@ -40,7 +40,7 @@ func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 	}
 	enrolment, fits := opened.Body.(statement.Enrolment)
 	if !fits {
-		return Host{}, errors.New("it is no enrolment")
+		return Host{}, errors.New("it is not an enrolment")
 	}
 	signed, err := statement.Open(enrolment.Token)
 	if err != nil {
@@ -58,7 +58,7 @@ func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 	}
 	then, _ := chain.At(token.Policy.Revision)
 	if !then.HoldsKey(token.Person, signed.Signers[0].Key) || !then.Operator(token.Person) {
-		return Host{}, fmt.Errorf("its token is signed by %s, who was no operator", token.Person)
+		return Host{}, fmt.Errorf("its token is signed by %s, who was not an operator", token.Person)
 	}
 	return Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof,
 		operatorKey: signed.Signers[0].Key}, nil
@@ -172,7 +172,7 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 			verified[name] = known[name]
 			continue
 		}
-		c.config.Warn("the broker shows the host %s, which an operator removed: it is ignored; to have it back, enrol it anew", name)
+		c.config.Warn("ignoring host %s, which a broker shows: an operator removed it; to have it back, enrol it again", name)
 	}
 	if err := c.writeHosts(known); err != nil || listed == c.chain.Ref().Revision {
 		return verified, err
@@ -199,7 +199,7 @@ func (c *Client) addHosts(known map[statement.HostName]Host, views []api.HostVie
 		}
 		switch {
 		case err != nil:
-			c.config.Warn("a host that the broker calls %s is left out: %s", view.Name, err)
+			c.config.Warn("ignoring host %s, which a broker shows: %s", view.Name, err)
 		case host.signed().backing(c.chain) == policy.Backed:
 			backed = append(backed, shownHost{host, view.Rekeyed})
 		default:
@@ -227,7 +227,7 @@ func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, l
 		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
 		} else {
-			c.config.Warn("a host that the broker calls %s is left out: %s", name, err)
+			c.config.Warn("ignoring host %s, which a broker shows: %s", name, err)
 		}
 		if err == nil || seen {
 			names = append(names, name)
@@ -277,7 +277,7 @@ func (c *Client) newerHost(known map[statement.HostName]Host, host Host, keys *s
 	}
 	host, err := host.withKeys(*keys)
 	if err != nil {
-		c.config.Warn("new ssh host keys of %s are left out: %s", name, err)
+		c.config.Warn("ignoring new ssh host keys of %s: %s", name, err)
 	}
 	return host
 }
@@ -300,7 +300,7 @@ func (c *Client) removeHost(known map[statement.HostName]Host, proof statement.P
 		err = c.checkNewStatement(signed, listed)
 	}
 	if err != nil {
-		c.config.Warn("a removal of %s that the broker shows is left out: %s", named.Name, err)
+		c.config.Warn("ignoring a removal of %s that a broker shows: %s", named.Name, err)
 		return
 	}
 	known[named.Name] = host

@@ -165,7 +165,7 @@ func (c *Client) Pins(ctx context.Context, keys []statement.Key) (map[statement.
 		}
 		if name := host.Token.Name; believed[name].proof.Hash() != host.proof.Hash() {
 			return nil, broker.Refusef(broker.Conflict, "if pim-ssh audit verify finds the record sound: rm "+
-				filepath.Join(c.config.Dir, hostsFile), "the brokers show a host %s that is not believed here", name)
+				filepath.Join(c.config.Dir, hostsFile), "the brokers show a host %s that this account does not trust", name)
 		}
 		pins[host.operatorKey] = append(pins[host.operatorKey], policy.PinOf(host.proof))
 	}

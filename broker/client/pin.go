@@ -28,7 +28,7 @@ var ErrNotJoined = broker.Refusef(broker.Invalid, joinHint, "this account has no
 func Join(config Config, file []byte) (*Client, error) {
 	proofs, err := ParseChainFile(file)
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "ask a steward for the chain file", "this is no chain file: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "ask a steward for the chain file", "this is not a chain file: %w", err)
 	}
 	chain, err := VerifyChain(proofs)
 	if err != nil {
@@ -46,7 +46,7 @@ func Join(config Config, file []byte) (*Client, error) {
 	if err != nil {
 		path := filepath.Join(config.Dir, chainFile)
 		return nil, broker.Refusef(broker.Invalid, "remove it and join again: rm "+path,
-			"the policy chain kept there is damaged: %w", err)
+			"the saved policy chain is damaged: %w", err)
 	}
 	if pinned.Deployment() != chain.Deployment() {
 		return nil, broker.Refusef(broker.Denied, "to leave it for good: rm -r "+config.Dir,
@@ -67,7 +67,7 @@ func readPinned(dir string) (policy.Chain, error) {
 	}
 	chain, err := ReadChain(data)
 	if err != nil {
-		return policy.Chain{}, broker.Refusef(broker.Invalid, joinHint, "the policy chain kept in %s is damaged: %w",
+		return policy.Chain{}, broker.Refusef(broker.Invalid, joinHint, "the policy chain saved in %s is damaged: %w",
 			dir, err)
 	}
 	return chain, nil
@@ -218,5 +218,5 @@ func (c *Client) pinMoved(before statement.PolicyRef) error {
 
 func foreignPolicy(err error) error {
 	return broker.Refusef(broker.Denied, "pim-ssh join CHAINFILE, if a steward handed out a newer file",
-		"a policy was shown that is not this deployment's: %w", err)
+		"a policy revision does not follow the chain of this deployment: %w", err)
 }

@@ -27,7 +27,7 @@ func (c *Client) PublishPolicy(ctx context.Context,
 	for _, proof := range chain.Proofs()[held:] {
 		if waiting != nil {
 			return newest, filed, broker.Refusef(broker.Conflict, "apply the file again once it counts",
-				"the brokers only announce revision %d, which custodians signed, and take no later one yet",
+				"revision %d, which custodians signed, is still in its delay, so the brokers accept no later one yet",
 				waiting.Revision)
 		}
 		// The client may know the same payload with the custodians' signatures alone.

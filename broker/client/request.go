@@ -64,7 +64,7 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 			return Request{}, fmt.Errorf("a decision on %s: %w", r.ID(), err)
 		}
 		if decision.Request != r.Hash {
-			return Request{}, fmt.Errorf("a decision of %s is on another request than %s", decision.Person, r.ID())
+			return Request{}, fmt.Errorf("a decision of %s names another request, not %s", decision.Person, r.ID())
 		}
 		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: signer})
 	}
@@ -181,7 +181,7 @@ func BareID(id string) string {
 func CheckID(id string) error {
 	if stem := BareID(id); stem == "" || strings.Trim(stem, "abcdefghijklmnopqrstuvwxyz234567") != "" {
 		return &broker.Error{Kind: broker.Invalid, Hint: "pim-ssh status", Err: ErrArgument,
-			Msg: fmt.Sprintf("%q is no id: want r-… or g-…, or the first characters of one", id)}
+			Msg: fmt.Sprintf("%q is not an id: want r-… or g-…, or the first characters of one", id)}
 	}
 	return nil
 }
@@ -283,7 +283,7 @@ func (c *Client) verifyGrant(view api.GrantView, id string) (Request, error) {
 	r, err := c.verifyNamed(view.Dossier, id)
 	if err == nil && r.Grant == nil {
 		err = broker.Refusef(broker.Missing, "pim-ssh show "+string(r.ID()),
-			"%s is no grant: what the broker shows does not prove one", r.ID())
+			"%s is not a grant: the statements that the broker shows do not prove one", r.ID())
 	}
 	r.GrantView = view
 	return r, err

@@ -84,7 +84,7 @@ func (c *Client) session(ctx context.Context) (sessionKey, error) {
 	return made, atomicfile.WriteNoDirSync(path, data, 0o600)
 }
 
-var errStaleSession = errors.New("the session is over or somebody else's")
+var errStaleSession = errors.New("the saved session has expired or belongs to somebody else")
 
 // readSession reads a session file, and checks that it is this person's, of this deployment, and good for another
 // minute.

@@ -202,7 +202,7 @@ func (c *Client) submit(ctx context.Context, body statement.Body, touch Touch) (
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
 	payload, err := statement.Encode(body)
 	if err != nil {
-		return statement.Proof{}, &broker.Error{Kind: broker.Invalid, Hint: "the same command, with that changed",
+		return statement.Proof{}, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and type the command again",
 			Msg: err.Error(),
 			Err: ErrArgument}
 	}
@@ -298,7 +298,7 @@ func (t Touch) shownBy(proof statement.Proof) error {
 	switch signer := opened.Signers[0]; {
 	case !signer.Presence:
 		return broker.Refusef(broker.Denied, "sign with your security key: --key FILE",
-			"a security key must sign this, and %s is none",
+			"a security key must sign this, and %s is not one",
 			signer.Key.Fingerprint())
 	case t == Verified && !signer.Verified:
 		return broker.Refusef(broker.Denied,

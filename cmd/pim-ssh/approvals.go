@@ -19,9 +19,9 @@ func checkMayDecide(c *cli.Connection, r client.Request) error {
 	switch {
 	case r.Person == c.Person():
 		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox",
-			"nobody decides a request of their own")
+			"you cannot approve or deny your own request")
 	case !slices.Contains(c.Policy().Approvers(r.Role), c.Person()):
-		return cli.Denied("pim-ssh inbox", "you are no approver of %s", r.Role)
+		return cli.Denied("pim-ssh inbox", "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
 		return cli.Denied("pim-ssh inbox", "you may decide for the approvers of %s from %s on", r.Role,
 			cli.Time(fallbackFrom(c, r), now))

@@ -121,11 +121,11 @@ func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 		return hostRequest{}, cli.Denied(hint, "what the broker shows for %s is not signed by the enrolled host %s",
 			code.Display(), report.Host)
 	case report.Account != own:
-		return hostRequest{}, cli.Denied(hint, "%s is of the account %s on %s, and yours is %s", code.Display(),
+		return hostRequest{}, cli.Denied(hint, "code %s belongs to the account %s on %s, but your account is %s", code.Display(),
 			report.Account, report.Host, own)
 	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
 		return hostRequest{}, broker.Refusef(broker.Expired, "type it on the host again: pim-ssh sudo COMMAND",
-			"%s was good for ten minutes from %s",
+			"code %s has expired: it was valid for ten minutes from %s",
 			code.Display(), report.At)
 	}
 	return hostRequest{report}, nil
@@ -142,7 +142,7 @@ func (r hostRequest) defaults(flags requestFlags) (requestFlags, error) {
 		return flags, err
 	}
 	if duration > most {
-		return flags, cli.Usage("--for "+cli.Duration(most), "%s were asked for on %s: confirm that or less",
+		return flags, cli.Usage("--for "+cli.Duration(most), "the command asked for %s on %s: confirm that long or shorter",
 			cli.Duration(most), r.Host)
 	}
 	if flags.reason == "" {

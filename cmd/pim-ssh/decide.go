@@ -123,7 +123,7 @@ func newDecision(c *cli.Connection, r client.Request, flags decisionFlags) (stat
 	approves := flags.verdict == statement.Approve
 	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.reason) == "" {
 		return decision, cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
-			"%s wants a reason of its approvers too", r.Role)
+			"%s needs a reason from its approvers too", r.Role)
 	}
 	var err error
 	if flags.duration != "" {
@@ -132,7 +132,7 @@ func newDecision(c *cli.Connection, r client.Request, flags decisionFlags) (stat
 		}
 		if decision.Duration > r.Duration {
 			asked := cli.Duration(r.Duration)
-			return decision, cli.Usage("--for "+asked, "%s were asked for: approve that or less", asked)
+			return decision, cli.Usage("--for "+asked, "the request is for %s: approve that long or shorter", asked)
 		}
 	}
 	if len(flags.hosts) > 0 {

@@ -130,7 +130,7 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 		return "", err
 	}
 	if how != statement.Withdraw && r.Grant == nil {
-		return "", cli.Missing("pim-ssh withdraw "+cli.ShortID(r.ID()), "%s is no grant", r.ID())
+		return "", cli.Missing("pim-ssh withdraw "+cli.ShortID(r.ID()), "%s is not a grant", r.ID())
 	}
 	return r.Dossier.Stem(), nil
 }
@@ -154,7 +154,7 @@ func waitForHosts(ctx context.Context, c *cli.Connection, stem broker.Stem, begu
 	out.EndedOn, out.Unanswered = reports.endedOn, reports.missing()
 	switch {
 	case err != nil:
-		c.Term.Warn("it is not known on which hosts it has ended: %v", err)
+		c.Term.Warn("cannot tell on which hosts it has ended: %v", err)
 	case !c.JSON():
 		printReports(ctx, c, stem, reports)
 	}

@@ -95,7 +95,7 @@ func TestThreatTokenOfAFormerOperator(t *testing.T) {
 	o.removed = o.forgeRemoval()
 	said := o.show(late, o.forge("db1", "other.invalid", tenYears), o.forge("db1", "other.invalid", 5),
 		o.forge("git.example.org", "other.invalid", 5), o.forge("h9", "git.example.org", 5))
-	if strings.Count(said, "is left out") != 5 {
+	if strings.Count(said, "ignoring ") != 5 {
 		t.Errorf("want five warnings:\n%s", said)
 	}
 	o.wantRealHosts("after a list under the new revision", late)
@@ -104,7 +104,7 @@ func TestThreatTokenOfAFormerOperator(t *testing.T) {
 	said = o.show(away, o.forge("db1", "10.0.0.9", 5), o.forge("h9", "db1", 5), o.forge("h8", "[db1]:22", 5),
 		o.forge("h7", "h7", tenYears), o.forge("git.example.org", "10.0.0.9", 5), o.forge("h6", "git.example.org", 5),
 		o.enrolments[1])
-	if strings.Count(said, "is left out") != 6 || strings.Contains(said, "web1") {
+	if strings.Count(said, "ignoring ") != 6 || strings.Contains(said, "web1") {
 		t.Errorf("want six warnings, and none of the host that dave enrolled meanwhile:\n%s", said)
 	}
 	o.wantRealHosts("at the first list under the new revision", away)

@@ -78,7 +78,7 @@ func TestThreatHostileBrokerCannotAddAHostKey(t *testing.T) {
 	} {
 		o.rekeyed = step.shown
 		_, stderr, code := alice.run("host", "list")
-		if warned := strings.Contains(stderr, "new ssh host keys of db1 are left out"); code != 0 ||
+		if warned := strings.Contains(stderr, "ignoring new ssh host keys of db1"); code != 0 ||
 			warned != step.warns {
 			t.Errorf("%s: exit %d, warned: %v\n%s", step.what, code, warned, stderr)
 		}
@@ -133,7 +133,7 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 		{"dave's of another machine", nil, []statement.Proof{removal(o.deployment, "dave", o.machines["web1"],
 			o.keys["dave"])}, true, ""},
 		{"dave's", nil, []statement.Proof{removal(o.deployment, "dave", mine, o.keys["dave"])}, false, ""},
-		{"the host again", o.enrolments[:1], nil, false, "which an operator removed"},
+		{"the host again", o.enrolments[:1], nil, false, "an operator removed it"},
 		{"a newer machine", []statement.Proof{again}, nil, true, ""},
 		{"dave's of the older one", []statement.Proof{again},
 			[]statement.Proof{removal(o.deployment, "dave", mine, o.keys["dave"])}, true, ""},

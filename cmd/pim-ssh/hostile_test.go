@@ -205,7 +205,7 @@ func TestHostileBrokerCannotShowItsOwnPolicy(t *testing.T) {
 		want  string // in the error; "": no error
 	}{
 		"another deployment's": {func(*hostileBroker) []statement.Proof { return other.chain.Proofs() },
-			"not this deployment's"},
+			"does not follow the chain of this deployment"},
 		"the next, signed by nobody": {func(o *hostileBroker) []statement.Proof {
 			return []statement.Proof{o.unsigned()}
 		},

@@ -179,7 +179,7 @@ func inboxItems(ctx context.Context, c *cli.Connection) ([]inboxItem, error) {
 		more = append(more, renewals...)
 	}
 	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("reviews and renewals are left out: %s", err)
+		c.Term.Warn("cannot list reviews and renewals: %s", err)
 	}
 	if c.Policy().Steward(c.Person()) {
 		more = append(more, proposalItems(ctx, c)...)
@@ -291,7 +291,7 @@ type proposalJSON struct {
 func proposalItems(ctx context.Context, c *cli.Connection) []inboxItem {
 	p, err := c.Proposal(ctx)
 	if err != nil && !errors.Is(err, client.ErrNoProposals) && ctx.Err() == nil {
-		c.Term.Warn("proposed revisions are left out: %s", err)
+		c.Term.Warn("cannot list proposed revisions: %s", err)
 	}
 	if p == nil || slices.Contains(p.Signed.Stewards, c.Person()) {
 		return nil

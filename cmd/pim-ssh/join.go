@@ -141,7 +141,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 				return statement.Person(person), nil
 			}
 		}
-		return "", cli.Denied(unlistedHint, "key %s is nobody's in this policy, or is not here", settings.Key)
+		return "", cli.Denied(unlistedHint, "the policy does not list key %s, or it cannot be read", settings.Key)
 	}
 	held, err := finder.InAgent()
 	if err != nil {
@@ -158,7 +158,7 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	case 1:
 		return found[0], nil
 	case 0:
-		return "", cli.Denied(unlistedHint, "the ssh-agent holds nobody's key of this policy")
+		return "", cli.Denied(unlistedHint, "the policy lists none of the keys in the ssh-agent")
 	}
 	return "", cli.Usage("pim-ssh join CHAINFILE --person "+string(found[0]),
 		"the ssh-agent holds keys of several people: %s", cli.List(found))

@@ -99,7 +99,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 		c.Term.Info("unblocked %s of %s; what the block ended stays ended", keys, body.Of)
 		return
 	}
-	c.Term.Info("blocked %s of %s; no grant or request that rests on that is open", keys, body.Of)
+	c.Term.Info("blocked %s of %s; no open grant or request depends on it", keys, body.Of)
 	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
@@ -149,10 +149,10 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	case len(keys) == 0 && blocked:
 		return "", nil, cli.Missing("pim-ssh key list", "%s is not blocked", name)
 	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
-		return "", nil, cli.Denied("replace it in a revision: pim-ssh policy sign",
+		return "", nil, cli.Denied("replace it in a revision: pim-ssh policy propose",
 			"%s is a custodian's key or a CA's, and cannot be blocked", name)
 	case len(keys) == 0:
-		return "", nil, cli.Missing("pim-ssh policy show", "%s is no person and no key of the policy%s", name,
+		return "", nil, cli.Missing("pim-ssh policy show", "the policy lists no person or key %s%s", name,
 			cli.DidYouMean(name, cli.Strings(slices.Compact(slices.Sorted(maps.Values(owners))))))
 	case slices.ContainsFunc(keys, func(key statement.Key) bool { return owners[key] != owners[keys[0]] }):
 		return "", nil, cli.Usage("one command for each person", "%s has keys of several people", name)

@@ -39,14 +39,13 @@ func checkLimits(c *cli.Connection, body statement.Request, hosts map[statement.
 	again := fmt.Sprintf("pim-ssh request %s@%s", body.Role, cli.List(body.Hosts))
 	switch length := utf8.RuneCountInString(body.Reason); {
 	case body.Duration > role.Longest:
-		return cli.Usage("--for "+cli.Duration(role.Longest), "%s: longest for %s; you asked %s",
-			cli.Duration(role.Longest), body.Role,
-			cli.Duration(body.Duration))
+		return cli.Usage("--for "+cli.Duration(role.Longest), "%s allows at most %s; you asked for %s", body.Role,
+			cli.Duration(role.Longest), cli.Duration(body.Duration))
 	case length < role.ReasonLeast:
-		return cli.Usage(again+" --why \"…\"", "%d characters: the least reason for %s; yours has %d", role.ReasonLeast,
-			body.Role, length)
+		return cli.Usage(again+" --why \"…\"", "%s needs a reason of at least %d characters; yours has %d", body.Role,
+			role.ReasonLeast, length)
 	case body.Ticket == "" && role.Ticket != "":
-		return cli.Usage(again+" --why \"…\" --ticket T", "%s wants a ticket such as %s", body.Role, role.Ticket)
+		return cli.Usage(again+" --why \"…\" --ticket T", "%s needs a ticket that matches %s", body.Role, role.Ticket)
 	case !role.TicketFits(body.Ticket):
 		return cli.Usage(again+" --why \"…\" --ticket T", "ticket %s does not match what %s demands: %s", body.Ticket,
 			body.Role, role.Ticket)
@@ -68,7 +67,7 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 		}
 	}
 	if end := eligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
-		c.Term.Warn("%s: your eligibility for %s ends then, and the window with it", cli.Time(end, c.Clock()),
+		c.Term.Warn("the window ends early, at %s, when your eligibility for %s ends", cli.Time(end, c.Clock()),
 			body.Role)
 	}
 	return nil
@@ -108,8 +107,7 @@ func checkBudget(ctx context.Context, c *cli.Connection, body statement.Request)
 		hint = fmt.Sprintf("pim-ssh request %s@%s --for %s --why \"…\"", body.Role, cli.List(body.Hosts),
 			cli.Duration(left))
 	}
-	return cli.Denied(hint, "%s: what is left for %s of your budget of %s per %s; you asked %s", cli.Duration(left),
-		body.Role,
+	return cli.Denied(hint, "your budget for %s has %s left of %s per %s; you asked for %s", body.Role, cli.Duration(left),
 		cli.Duration(budget.Time), cli.Duration(budget.Per), cli.Duration(body.Duration))
 }
 

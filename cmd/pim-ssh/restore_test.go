@@ -264,7 +264,7 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 		"holds nothing": {func() (*record, []byte) {
 			return &record{deployment: s, state: fsm.NewState()}, []byte("nothing")
 		},
-			"no sound record"},
+			"does not verify"},
 	} {
 		b, head := c.make()
 		file, identity := b.backup(dave.dir, head)
@@ -298,7 +298,7 @@ func TestBackupUsesASoundRecord(t *testing.T) {
 	dave := three.user("dave")
 	path := filepath.Join(dave.dir, "backup")
 	out, stderr, code := dave.run("cluster", "backup", path, "--to", key.Recipient().String())
-	if code != 0 || !strings.Contains(stderr, "the record of b2 is not sound") ||
+	if code != 0 || !strings.Contains(stderr, "skipping the record of b2") ||
 		!strings.Contains(stderr, "signed by b1") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}

@@ -38,7 +38,7 @@ func reviewCommand(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
 				return cli.Usage(fmt.Sprintf("pim-ssh review %s --why \"…\"", args[0]),
-					"say what you found: it stays in the log")
+					"say what you found: it stays in the record")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -75,7 +75,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 		c.Term.StderrCard(requestCard(c, r).With(
 			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))
 	} else if broker.KindOf(err) == broker.Missing {
-		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the log: pim-ssh audit show %s",
+		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
 	} else {
 		return err

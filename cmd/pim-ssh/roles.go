@@ -72,7 +72,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	views, err := brokers.Roles(ctx)
 	if err != nil {
-		c.Term.Warn("what is used of budgets is left out: %s", err)
+		c.Term.Warn("cannot show how much of the budgets is used: %s", err)
 	}
 	var rows [][]string
 	for _, name := range cli.RoleNames(c.Policy()) {

@@ -23,7 +23,7 @@ func TestSSHAgentRefusalIsNotABrokerError(t *testing.T) {
 	o.must(agent.NewClient(connection).Add(agent.AddedKey{PrivateKey: o.keys["alice"], ConfirmBeforeUse: true}))
 	o.join(alice, "alice")
 	_, stderr, code := alice.run("host", "list")
-	if code != 3 || !strings.Contains(stderr, "the ssh-agent does not sign with SHA256:") ||
+	if code != 3 || !strings.Contains(stderr, "the ssh-agent failed to sign with SHA256:") ||
 		strings.Contains(stderr, "no broker") {
 		t.Errorf("exit %d\n%s", code, stderr)
 	}

@@ -69,7 +69,7 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 		}
 	}
 	if err := errors.Join(c.Grants.RemoveEnded(ctx), c.Grants.LinkLogins()); err != nil {
-		c.Term.Warn("the files ACCOUNT@HOST are not up to date: %s", err)
+		c.Term.Warn("cannot update the key files ACCOUNT@HOST: %s", err)
 	}
 	entered := hosts.EntriesOrWarn(ctx, c)
 	if c.JSON() {

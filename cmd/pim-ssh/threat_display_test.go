@@ -61,9 +61,9 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 			"another machine signed it"},
 		"another kind of report": {[]api.HostReport{db1, {Host: "web1", StandingPrivilege: ready}},
 			"it is another kind of report"},
-		"one host fewer": {[]api.HostReport{db1}, "the broker leaves out web1"},
+		"one host fewer": {[]api.HostReport{db1}, "the broker shows no report of web1"},
 		"an old report dated in the future": {[]api.HostReport{db1,
-			{Host: "web1", StandingPrivilege: &silent}}, "web1 reported that last"},
+			{Host: "web1", StandingPrivilege: &silent}}, "the last report of web1 is old"},
 		"a host without a report": {[]api.HostReport{db1, {Host: "web1"}},
 			"web1 never reported"},
 	} {

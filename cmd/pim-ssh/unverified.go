@@ -68,7 +68,7 @@ func (w unverifiedJSON) lines() []string {
 			cli.Duration(w.Budget.Time), cli.Duration(w.Budget.Per), cli.Duration(w.asked)))
 	}
 	if w.Hook != "" {
-		lines = append(lines, fmt.Sprintf("the hook %s has nothing against it (evaluation %s)", w.role.Hook.URL,
+		lines = append(lines, fmt.Sprintf("the hook %s allows it (evaluation %s)", w.role.Hook.URL,
 			w.Hook))
 	}
 	if w.More > 0 {

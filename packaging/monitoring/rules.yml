@@ -31,7 +31,7 @@ groups:
         expr: max(pim_broker_policy_expiry_timestamp_seconds) - time() < 14 * 86400
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "The policy expires within two weeks. Stewards type: pim-ssh policy sign"}
+        annotations: {summary: "The policy expires within two weeks. Stewards type: pim-ssh policy renew"}
       - alert: PimCriticalAlertOpen
         expr: max(pim_broker_alerts_open{severity="critical"}) > 0
         for: 15m

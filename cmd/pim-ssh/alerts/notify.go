@@ -36,7 +36,7 @@ func (c connection) deliveries(ctx context.Context) (api.Deliveries, error) {
 	all, err := c.brokers.Deliveries(ctx)
 	if err == nil && len(all) == 0 {
 		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see broker.yaml(5)",
-			"the broker that leads has no addresses")
+			"the leading broker has no notification addresses")
 	}
 	return all, err
 }
@@ -100,7 +100,7 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		}
 	}
 	if failed > 0 {
-		return cli.Invalid("correct them, then: pim-ssh notify test", "%d of %d addresses did not get it", failed,
+		return cli.Invalid("correct them, then: pim-ssh notify test", "%d of %d addresses did not get the test message", failed,
 			len(before))
 	}
 	return nil
@@ -124,5 +124,5 @@ func (c connection) awaitDelivery(ctx context.Context, name string, index, failu
 			return testResult{name, false, d.Error}, nil
 		}
 	}
-	return testResult{name, false, "not known after a minute: see pim-ssh notify status"}, nil
+	return testResult{name, false, "no result after a minute: see pim-ssh notify status"}, nil
 }

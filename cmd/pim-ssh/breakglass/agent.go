@@ -158,7 +158,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	}
 	name, is := a.kit.Custodian(file.Key)
 	if !is {
-		return cli.Denied("take the key of one of: "+cli.List(a.kit.sorted()), "%s (%s) is no custodian's key", path,
+		return cli.Denied("take the key of one of: "+cli.List(a.kit.sorted()), "%s (%s) is not a custodian's key", path,
 			file.Key.Fingerprint())
 	}
 	if a.identities[name] != "" {

@@ -37,5 +37,5 @@ func custodiansOf(c *cli.Connection) (*policy.Breakglass, error) {
 		return b, nil
 	}
 	return nil, cli.Missing("pim-ssh breakglass keygen NAME, and its line in policy.yaml under breakglass:",
-		"the policy names no custodians, so no host has this way in")
+		"the policy names no custodians, so no host has break-glass")
 }

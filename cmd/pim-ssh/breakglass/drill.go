@@ -62,7 +62,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return err
 	}
 	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
-		return cli.Denied("pim-hostd enforce, on the host", "custodians enter no host before it enforces")
+		return cli.Denied("pim-hostd enforce, on the host", "break-glass works only on hosts that enforce")
 	}
 	if !warnOfStaleKit(env) {
 		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check --dir FOLDER")
@@ -139,7 +139,7 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	}
 	return slices.DeleteFunc(all, func(host kitHost) bool {
 		if observing[host.name] {
-			env.Term.Info("%s: left out: it observes", host.name)
+			env.Term.Info("%s: skipped, because it only observes", host.name)
 		}
 		return observing[host.name]
 	})

@@ -48,7 +48,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			files := []string{args[0], args[0] + ".pub", args[0] + ".html"}
 			for _, path := range files {
 				if _, err := os.Lstat(path); err == nil {
-					return cli.Usage("another directory, or another name", "there is a file %s already", path)
+					return cli.Usage("another directory, or another name", "%s already exists", path)
 				}
 			}
 			var key statement.Key

@@ -136,7 +136,7 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	}
 	if len(known) == 0 {
 		return kit{}, cli.Missing("pim-ssh host list; while no broker answers, the page of a kit says what to type",
-			"no host was ever seen from here")
+			"this account has never listed the hosts")
 	}
 	chosen := slices.Sorted(maps.Keys(known))
 	if len(names) > 0 {

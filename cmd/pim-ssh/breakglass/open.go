@@ -57,8 +57,8 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 	err = cmd.Run()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {
-		return cli.Denied("page.txt of the kit says what ssh means: pim-ssh breakglass kit "+host,
-			"ssh did not get in, or was cut off")
+		return cli.Denied("page.txt of the kit explains ssh's errors: pim-ssh breakglass kit "+host,
+			"ssh could not log in, or lost the connection")
 	}
 	if errors.As(err, &ended) {
 		return nil // the exit code of the last command in that shell

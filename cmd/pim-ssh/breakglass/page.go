@@ -39,6 +39,7 @@ func (k kit) page() (sheet, *sheet) {
 	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
 }
 
+// quorum is part of the kit's format: stale.go looks for it in pages that earlier releases wrote.
 func (k kit) quorum() string {
 	return fmt.Sprintf("Any %d of the %d custodians", k.Needed, len(k.Custodians))
 }

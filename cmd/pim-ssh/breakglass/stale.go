@@ -107,7 +107,7 @@ type checkJSON struct {
 func checkKit(env *cli.Env, k kit, dir string, allHosts bool) error {
 	changes, err := k.changes(dir, allHosts)
 	if err != nil {
-		return cli.Invalid("name the kit's folder with --dir", "%s is no kit: %v", dir, err)
+		return cli.Invalid("name the kit's folder with --dir", "%s is not a break-glass kit: %v", dir, err)
 	}
 	if env.JSON() {
 		err = env.Term.JSON(checkJSON{dir, append([]string{}, changes...)})

@@ -57,7 +57,7 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("a backup is encrypted: name a key with --to")))
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return cli.Usage("choose another name, or remove it", "%s is there already", path)
+		return cli.Usage("choose another name, or remove it", "%s already exists", path)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -90,9 +90,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		if err == nil {
 			return errors.Join(audit.SaveCheckpoint(env, r.Signed, epoch, saved), printBackup(env, r, epoch, path))
 		}
-		env.Term.Warn("the record of %s is not sound and not what is backed up: %v", r.Name, err)
+		env.Term.Warn("skipping the record of %s, which does not verify: %v", r.Name, err)
 	}
-	return cli.Invalid("pim-ssh audit verify", "no broker shows a record that is sound: nothing was backed up")
+	return cli.Invalid("pim-ssh audit verify", "no broker's record verifies: nothing was backed up")
 }
 
 // backupRecord verifies one broker's record and writes it at the same time. A record that is not sound leaves no file.

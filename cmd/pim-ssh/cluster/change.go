@@ -157,7 +157,7 @@ func change(ctx context.Context, env *cli.Env, flags changeFlags) error {
 		return err
 	}
 	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are no operator")
+		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
 	}
 	if body.Action == statement.RemoveBroker {
 		if body.Disk, err = diskOf(ctx, c, body.Broker); err != nil {
@@ -192,7 +192,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		switch {
 		case b.Name != name:
 		case b.Membership == api.MembershipListed || b.Membership == api.MembershipRemoved:
-			return "", cli.Missing("pim-ssh cluster status", "%s is no member", name)
+			return "", cli.Missing("pim-ssh cluster status", "%s is not a member", name)
 		case b.Founding:
 			return "", nil
 		default:
@@ -218,7 +218,7 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 	}
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
 		{Label: "disk", Lines: []string{diskText(body.Disk)}},
-		{Label: "then", Lines: []string{"it is out for ever with that disk; its name may come back with another"}}}}
+		{Label: "then", Lines: []string{"its disk can never be a member again; its name can, with a new disk"}}}}
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("rules %d", body.Rules), Fields: []term.Field{
 			{Label: "then",

@@ -105,14 +105,14 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	}
 	flags.file = cmp.Or(flags.file, "restore")
 	if _, err := os.Lstat(flags.file); err == nil {
-		return cli.Usage("choose another with -o, or remove it", "%s is there already", flags.file)
+		return cli.Usage("choose another with -o, or remove it", "%s already exists", flags.file)
 	}
 	c, err := env.Offline()
 	if err != nil {
 		return err
 	}
 	if doc := c.Policy(); !doc.Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is no operator", c.Person())
+		return cli.Denied("ask one of: "+cli.List(doc.Operators), "%s is not an operator", c.Person())
 	}
 	keys, err := readIdentities(flags.identity)
 	if err != nil {

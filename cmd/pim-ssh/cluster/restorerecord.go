@@ -56,7 +56,7 @@ func (r *restoration) read(ctx context.Context) error {
 	}
 	r.record, err = replay.VerifyLeaves(replay.Leaves{All: all, Checkpoint: head, Pinned: r.Chain(), Now: noLimit})
 	if err := errors.Join(err, done()); err != nil {
-		return cli.Invalid("name another backup", "%s is no sound record: %v", r.flags.backup, err)
+		return cli.Invalid("name another backup", "the record in %s does not verify: %v", r.flags.backup, err)
 	}
 	warnOfFuture(r.Env, r.record.Last)
 	if err := r.Adopt(r.record.Chain.Proofs()); err != nil {
@@ -183,7 +183,7 @@ func (r *restoration) compare() (err error) {
 	case len(wrong) > 0 && r.flags.despite == "":
 		return broker.Refusef(broker.Conflict,
 			"take another backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so with --despite TEXT",
-			"the backup has %d events, and not what was seen: %s; what it lacks would be undone, revocations too",
+			"the backup has %d events, and contradicts what was seen before: %s; restoring it would undo what it lacks, including revocations",
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:
 		r.Term.Warn("what the backup lacks will be undone: %s", strings.Join(wrong, ", "))

@@ -34,7 +34,7 @@ func statusCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			if err := noteEpoch(env, shown.Epoch); err != nil {
-				env.Term.Warn("epoch %d was not noted for a later restore: %v", shown.Epoch, err)
+				env.Term.Warn("cannot save epoch %d for a later restore: %v", shown.Epoch, err)
 			}
 			return printCluster(env, shown)
 		},

@@ -110,7 +110,7 @@ func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	for _, view := range views {
 		one, err := verifyEntry(c, view, hosts)
 		if err != nil {
-			c.Term.Warn("an entry that the broker shows of %s is left out: %s", view.Host, err)
+			c.Term.Warn("ignoring an entry on %s that a broker shows: %s", view.Host, err)
 			continue
 		}
 		all = append(all, one)
@@ -122,7 +122,7 @@ func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
 	all, err := Entries(ctx, c)
 	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("who entered hosts by break-glass is left out: %s", err)
+		c.Term.Warn("cannot list break-glass entries: %s", err)
 	}
 	return all
 }
@@ -150,7 +150,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	left, is := signedLeft.Body.(statement.Report)
 	if !is || left.What != statement.HostLeft || left.Session != report.Session ||
 		signedLeft.Signers[0].Key != opened.Signers[0].Key {
-		return Entry{}, errors.New("its end is another's")
+		return Entry{}, errors.New("its end belongs to another entry")
 	}
 	e.left = left
 	return e, nil

@@ -63,7 +63,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 		Short: "list the enrolled hosts: as their tokens say, and as they report",
 		Long: "SEEN is when a broker last saw the host: fresh, or how long ago. Operators, auditors and stewards\n" +
 			"also see whether it enforces, which pim-hostd it runs, and whether it would start a grant now.\n" +
-			"READY is the host's own word, at most 10 s old; pim-ssh host show HOST names its findings.",
+			"READY is what the host itself reports, at most 10 s old; pim-ssh host show HOST names its findings.",
 		Args: cli.NoArgs("pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())

@@ -54,7 +54,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 
 func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool) error {
 	if !c.Policy().Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are no operator")
+		return cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
 	}
 	shown, err := Seen(ctx, c)
 	if err != nil {
@@ -93,7 +93,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 		c.Term.Info("removed; %s, and ends what runs there under grants when it is back",
 			cli.LastContact(shown[at].LastSeen, c.Clock()))
 	}
-	c.Term.Info("on it, to give /etc back: pim-hostd release; for another machine of that name: pim-ssh host token %s",
+	c.Term.Info("on that machine, to undo our changes to /etc: pim-hostd release; for another machine of that name: pim-ssh host token %s",
 		name)
 	return nil
 }
@@ -108,5 +108,5 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", by a token of " +
 			string(host.Token.Person)}},
 		{Label: "then",
-			Lines: []string{"what runs there under grants ends, and that machine is no host any more; its name is free"}}}})
+			Lines: []string{"what runs there under grants ends, and that machine is no longer enrolled; its name is free"}}}})
 }

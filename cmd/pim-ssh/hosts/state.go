@@ -103,7 +103,7 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	}
 	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
 	if err != nil {
-		return statement.Report{}, fmt.Errorf("what a broker shows as a report of %s is none: %w", host.Name, err)
+		return statement.Report{}, fmt.Errorf("a report of %s that a broker shows does not verify: %w", host.Name, err)
 	}
 	return report, nil
 }
@@ -164,7 +164,7 @@ func (h Host) readyText() string {
 func WarnOfRefusingHosts(ctx context.Context, c *cli.Connection) bool {
 	states, err := readStates(ctx, c, "")
 	if err != nil {
-		c.Term.Warn("it is not known whether hosts are silent or refuse grants: %v; try: pim-ssh host list", err)
+		c.Term.Warn("cannot check whether hosts are silent or refuse grants: %v; try: pim-ssh host list", err)
 		return true
 	}
 	var all []Host

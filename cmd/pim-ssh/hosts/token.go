@@ -110,7 +110,7 @@ func connectAsOperator(ctx context.Context, env *cli.Env,
 	}
 	c, err := env.Connect(ctx)
 	if err == nil && !c.Policy().Operator(c.Person()) {
-		err = cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are no operator")
+		err = cli.Denied("ask one of: "+cli.List(c.Policy().Operators), "you are not an operator")
 	}
 	return c, life, err
 }
@@ -187,7 +187,7 @@ func writeTokenFile(path string, file tokenFile) error {
 	}
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return cli.Usage("choose another with -o, or remove it", "%s is there already", path)
+		return cli.Usage("choose another with -o, or remove it", "%s already exists", path)
 	}
 	if err != nil {
 		return err

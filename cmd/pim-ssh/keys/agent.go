@@ -107,7 +107,7 @@ type AgentRefusal struct {
 }
 
 func (e *AgentRefusal) Error() string {
-	return fmt.Sprintf("the ssh-agent does not sign with %s: %v", ssh.FingerprintSHA256(e.key), e.err)
+	return fmt.Sprintf("the ssh-agent failed to sign with %s: %v", ssh.FingerprintSHA256(e.key), e.err)
 }
 
 // Hint is what to type next.
@@ -125,7 +125,7 @@ func (a *Agent) load(private ed25519.PrivateKey, certificate *ssh.Certificate, c
 	now statement.Time) error {
 	left := statement.Time(certificate.ValidBefore).Sub(now)
 	if left <= 0 {
-		return errors.New("the certificate is already over")
+		return errors.New("the certificate has expired")
 	}
 	err := a.Add(agent.AddedKey{PrivateKey: private, Certificate: certificate, Comment: comment,
 		LifetimeSecs: uint32(left)})

@@ -47,7 +47,7 @@ func (f Finder) Signer(ctx context.Context, name string, accepted []statement.Ke
 	signer, err := f.Find(ctx, name, accepted)
 	if err == nil && touch != client.NoTouch && !isSecurityKey(signer.PublicKey()) {
 		return nil, broker.Refusef(broker.Denied, "ssh-add YOUR-SECURITY-KEY",
-			"a security key must sign this, and %s is none", name)
+			"a security key must sign this, and %s is not one", name)
 	}
 	return signer, err
 }

@@ -91,7 +91,7 @@ func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	}
 	data, err := json.Marshal(dossier)
 	if err != nil {
-		return fmt.Errorf("keeping the dossier: %w", err)
+		return fmt.Errorf("saving the dossier: %w", err)
 	}
 	return atomicfile.WriteNoDirSync(path+dossierSuffix, data, 0o600)
 }

@@ -57,7 +57,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 	k.term.Info("touch the security key %s", k.path)
 	if err := cmd.Run(); err != nil {
 		return statement.Proof{}, broker.Refusef(broker.Denied, "ssh-add "+k.path,
-			"ssh-keygen does not sign with %s: %v: %s", k.path, err,
+			"ssh-keygen failed to sign with %s: %v: %s", k.path, err,
 			strings.TrimSpace(complaint.String()))
 	}
 	signature, err := sshsig.Unarmor(armoured.Bytes())

@@ -48,7 +48,7 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 		return cli.Invalid("pim-ssh policy sign "+path, "%s is a policy, not a signed chain", path)
 	}
 	if err != nil {
-		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is no chain file: %v", path, err)
+		return cli.Invalid("pim-ssh policy sign policy.yaml", "%s is not a chain file: %v", path, err)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {

@@ -61,7 +61,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		}
 	} else {
 		printWarnings(env, warnings)
-		env.Term.Info("%s is sound: %d people, %d roles%s; sign it with: pim-ssh policy sign %s", path, people, roles,
+		env.Term.Info("%s is sound: %d people, %d roles%s; go on with: pim-ssh policy propose %s; for a new deployment: pim-ssh policy sign FILE --first", path, people, roles,
 			warningCount(warnings), path)
 		checkNewlyGrantOnly(ctx, env, &file.Document)
 		if file.Document.Breakglass == nil {
@@ -74,7 +74,7 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		}
 	}
 	if strict && len(warnings) > 0 {
-		return cli.Invalid("mend it, or check without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
+		return cli.Invalid("correct the file, or check without --strict", "%s has %s", path, cli.Count(len(warnings), "warning"))
 	}
 	return nil
 }

@@ -186,7 +186,7 @@ func (c *personChange) changeKeys() error {
 		gone := slices.DeleteFunc(slices.Clone(held),
 			func(key statement.Key) bool { return name != "all" && !matches(key) })
 		if len(gone) == 0 {
-			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is no key of %s", name, c.person)
+			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is not a key of %s", name, c.person)
 		}
 		for _, key := range gone {
 			c.editor.RemoveKey(c.person, key)

@@ -61,7 +61,7 @@ func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []state
 		}
 		now, err := c.Pins(ctx, slices.Collect(maps.Keys(next.Pins)))
 		if err != nil {
-			c.Term.Warn("whether revision %d pins every host is not known: %v", next.Revision, err)
+			c.Term.Warn("cannot check whether revision %d pins every host: %v", next.Revision, err)
 		}
 		for key, pins := range now {
 			if slices.ContainsFunc(pins, func(p policy.Pin) bool {
@@ -69,7 +69,7 @@ func checkPinsAreComplete(ctx context.Context, c *cli.Connection, proofs []state
 				return !listed
 			}) {
 				return cli.Denied("look at pim-ssh host list; then sign policy.yaml again",
-					"key %s has enrolled or removed a host since revision %d was signed, which pins what it did",
+					"key %s has enrolled or removed a host since revision %d was signed, so the revision's pins are incomplete",
 					key.Fingerprint(), next.Revision)
 			}
 		}

@@ -40,7 +40,7 @@ func initCommand(env *cli.Env) *cobra.Command {
 func writeTemplate(env *cli.Env, path string) error {
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, fs.ErrExist) {
-		return cli.Usage("pim-ssh policy check "+path, "%s is there already", path)
+		return cli.Usage("pim-ssh policy check "+path, "%s already exists", path)
 	}
 	if err != nil {
 		return err

@@ -123,7 +123,7 @@ func propose(ctx context.Context, c *cli.Connection, file policyfile.File, flags
 
 func checkSteward(c *cli.Connection) error {
 	if doc := c.Policy(); !doc.Steward(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is no steward", c.Person())
+		return cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is not a steward", c.Person())
 	}
 	return nil
 }

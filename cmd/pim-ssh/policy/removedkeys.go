@@ -58,7 +58,7 @@ func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 	}
 	uses.PrintGaps(env)
 	if unknown != "" {
-		env.Term.Warn("  what hosts report of their keys is not known (%s): pim-ssh standing", unknown)
+		env.Term.Warn("  cannot read which keys hosts report (%s): pim-ssh standing", unknown)
 	}
 }
 

@@ -82,7 +82,7 @@ func test(ctx context.Context, env *cli.Env, path, policyPath string) error {
 		env.Term.Info("not tried: %s", strings.Join(slices.Sorted(maps.Keys(untried)), ", "))
 	}
 	if wrong > 0 {
-		return fmt.Errorf("%d of %s ended in another way than %s says", wrong, cli.Count(len(played), "scenario"), path)
+		return fmt.Errorf("%d of %s did not end as %s says", wrong, cli.Count(len(played), "scenario"), path)
 	}
 	env.Term.Info("%s: all as %s says", cli.Count(len(played), "scenario"), path)
 	return nil

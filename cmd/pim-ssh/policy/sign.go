@@ -239,7 +239,7 @@ func (r revision) change() term.Card {
 func cosign(ctx context.Context, env *cli.Env, flags signFlags, data []byte) error {
 	proofs, err := client.ParseChainFile(data)
 	if err != nil {
-		return cli.Invalid("ask the steward for the file again", "%s is no chain file: %v", flags.file, err)
+		return cli.Invalid("ask the steward for the file again", "%s is not a chain file: %v", flags.file, err)
 	}
 	r := revision{proof: proofs[len(proofs)-1]}
 	if len(proofs) > 1 {
@@ -340,7 +340,7 @@ func (j joined) signToFile(ctx context.Context, env *cli.Env, flags signFlags, r
 		return err
 	}
 	if missing == nil {
-		env.Term.Info("%s was there already and is replaced", path)
+		env.Term.Info("replaced the existing file %s", path)
 	}
 	return printSigned(env, r, path, complete, announced)
 }

@@ -54,7 +54,7 @@ func custodianKey(ctx context.Context, env *cli.Env, flags signFlags, r revision
 		return nil, cli.Denied("a steward signs", "revision %d has no custodians", r.doc.Revision-1)
 	case !is:
 		return nil, cli.Denied("ask one of: "+cli.List(slices.Sorted(maps.Keys(custodians))),
-			"%s is no custodian in revision %d",
+			"%s is not a custodian in revision %d",
 			flags.custodian, r.doc.Revision-1)
 	case slices.Contains(have.Custodians, policy.CustodianName(flags.custodian)):
 		return nil, cli.Denied("the next custodian signs", "%s has signed this revision already", flags.custodian)
@@ -85,7 +85,7 @@ func stewardKey(ctx context.Context, env *cli.Env, flags signFlags, r revision,
 		}
 	}
 	if person != "" && !doc.Steward(person) {
-		return nil, cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is no steward", person)
+		return nil, cli.Denied("ask one of: "+cli.List(doc.Stewards.People), "%s is not a steward", person)
 	}
 	if slices.Contains(have.Stewards, person) {
 		return nil, cli.Denied("the next steward signs", "%s has signed this revision already", person)

@@ -32,7 +32,7 @@ func (j joined) checkReadable(ctx context.Context, env *cli.Env, r revision, all
 	raises := version > r.before.Current().V
 	obstacles, err := j.obstacles(ctx, version)
 	if err != nil && raises {
-		obstacles = []obstacle{{"nobody here can ask which hosts and brokers read it: " + err.Error(),
+		obstacles = []obstacle{{"cannot check which hosts and brokers can read it: " + err.Error(),
 			"sign as a steward who has joined, while brokers answer"}}
 		allowed = allowed || len(r.proof.Signatures) > 0 // whoever signed first has asked, or has decided
 	}
@@ -60,7 +60,7 @@ func (j joined) obstacles(ctx context.Context, version int) ([]obstacle, error) 
 	case !j.online:
 		return nil, errors.New("no broker answers")
 	case !j.c.Oversees():
-		return nil, fmt.Errorf("%s is no steward, operator or auditor", j.c.Person())
+		return nil, fmt.Errorf("%s is not a steward, operator or auditor", j.c.Person())
 	}
 	seen, err := hosts.Seen(ctx, j.c)
 	if err != nil {

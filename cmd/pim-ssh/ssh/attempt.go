@@ -82,7 +82,7 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 		}
 		return id, nil
 	}
-	return identity{}, cli.Missing("pim-ssh status", "brokers called every grant for this login ended")
+	return identity{}, cli.Missing("pim-ssh status", "the brokers say that every grant for this login has ended")
 }
 
 // takeNews asks brokers about the grants of an identity, and brings up to date what is known here. It reports whether

@@ -122,7 +122,7 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 		return nil, "", err
 	}
 	if err := c.Grants.RemoveEnded(ctx); err != nil {
-		c.Term.Warn("certificates of grants that are over are not removed: %s", err)
+		c.Term.Warn("cannot remove the certificates of ended grants: %s", err)
 	}
 	if err := c.Grants.SaveDossier(r.Dossier); err != nil {
 		return nil, "", err

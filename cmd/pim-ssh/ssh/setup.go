@@ -125,10 +125,10 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 	}
 	settings, err := askSSH(ctx, "-F", configPath(env), probeHost)
 	if err != nil {
-		return nil, cli.Invalid("mend it, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
+		return nil, cli.Invalid("correct it, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
 	}
 	if settings.first("stricthostkeychecking") == "false" {
-		env.Term.Warn("your StrictHostKeyChecking no counts first: ssh accepts any key for enrolled hosts too")
+		env.Term.Warn("your ssh_config sets StrictHostKeyChecking no, which overrides ours: ssh accepts any host key for enrolled hosts too")
 	}
 	return settings, nil
 }
@@ -147,7 +147,7 @@ func removeSetup(env *cli.Env) error {
 		env.Term.Warn("the Include stays in %s, and has no effect: %s", configPath(env), err)
 		return nil
 	}
-	env.Term.Info("the Include is out of %s; pim-ssh cert ID puts a certificate into the ssh-agent", configPath(env))
+	env.Term.Info("removed the Include from %s; pim-ssh cert ID puts a certificate into the ssh-agent", configPath(env))
 	return nil
 }
 

@@ -84,7 +84,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	}
 	err = brokers.AllHostReports(ctx, add)
 	for _, left := range slices.Sorted(maps.Keys(hosts)) {
-		found.problems = append(found.problems, fmt.Sprintf("the broker leaves out %s", left))
+		found.problems = append(found.problems, fmt.Sprintf("the broker shows no report of %s", left))
 	}
 	return found, err
 }
@@ -95,14 +95,14 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	report, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
 	switch err := errors.Join(err, standingErr); {
 	case err != nil:
-		s.problems = append(s.problems, fmt.Sprintf("what a broker shows as a report of %s is none: %v", shown.Host,
+		s.problems = append(s.problems, fmt.Sprintf("a report of %s that a broker shows does not verify: %v", shown.Host,
 			err))
 		return
 	case shown.StandingPrivilege == nil:
 		s.problems = append(s.problems, fmt.Sprintf("%s never reported what is privileged there", shown.Host))
 		return
 	case now > report.At.Add(maxReportAge):
-		s.problems = append(s.problems, fmt.Sprintf("%s reported that last %s", shown.Host, cli.Time(report.At, now)))
+		s.problems = append(s.problems, fmt.Sprintf("the last report of %s is old, from %s", shown.Host, cli.Time(report.At, now)))
 	}
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)

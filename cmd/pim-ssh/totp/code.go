@@ -25,7 +25,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	wanted bool) (string, error) {
 	switch {
 	case !wanted && typed != "":
-		c.Term.Info("%s wants no code: it is not sent", role)
+		c.Term.Info("%s needs no code, so yours is not sent", role)
 		return "", nil
 	case !wanted || typed != "":
 		return plainCode(typed), nil
@@ -34,7 +34,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 		return "", err
 	}
 	fresh := c.Policy().Roles[role].Factors.Fresh // for so long an earlier code is enough
-	prompt := string(role) + " wants a code of your authenticator app, or a recovery code"
+	prompt := string(role) + " needs a code from your authenticator app, or a recovery code"
 	if fresh > 0 {
 		prompt += " (none, if you typed one within " + cli.Duration(fresh) + ")"
 	}
@@ -43,11 +43,11 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 		return "", nil // brokers know whether the last code is still enough
 	}
 	if errors.Is(err, term.ErrNoInput) {
-		return "", cli.Usage("the same command with --totp CODE", "%s wants a code of your authenticator app, and %v",
+		return "", cli.Usage("the same command with --totp CODE", "%s needs a code from your authenticator app, and %v",
 			role, err)
 	}
 	if answer = plainCode(answer); err == nil && answer == "" && fresh == 0 {
-		return "", cli.Usage("the same command with --totp CODE", "%s wants a code of your authenticator app", role)
+		return "", cli.Usage("the same command with --totp CODE", "%s needs a code from your authenticator app", role)
 	}
 	return answer, err
 }
@@ -60,9 +60,9 @@ func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleNa
 		return err
 	case !factor.Enrolled:
 		return cli.Denied("pim-ssh totp enrol",
-			"%s wants a code of your authenticator app, and you have not enrolled one", role)
+			"%s needs a code from your authenticator app, and you have not enrolled one", role)
 	case noBrokerReads(c, factor):
-		return cli.Denied(unreadableHint(c, factor), "%s wants a code, and no broker can check yours", role)
+		return cli.Denied(unreadableHint(c, factor), "%s needs a code, and no broker can check yours", role)
 	case factor.LockedUntil > now:
 		return cli.Denied("wait, or ask an operator: pim-ssh totp reset "+string(c.Person())+" --why TEXT",
 			"your codes are locked until %s: too many were wrong", cli.Time(factor.LockedUntil, now))

@@ -141,9 +141,9 @@ func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (strin
 		if _, right := seed.Check(typed, c.Clock()); right {
 			return typed, nil
 		}
-		c.Term.Warn("that is not the code of this moment: it is %s here", c.Clock())
+		c.Term.Warn("wrong code for the present time, which is %s here", c.Clock())
 	}
-	return "", cli.Invalid("look at the clock of the phone and of this machine, then: pim-ssh totp enrol",
+	return "", cli.Invalid("check the clock of the phone and of this machine, then: pim-ssh totp enrol",
 		"no code was right: nothing was enrolled")
 }
 
@@ -173,7 +173,7 @@ func resetCommand(env *cli.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
 				return cli.Usage(fmt.Sprintf("pim-ssh totp reset %s --why \"…\"", args[0]),
-					"say why: it stays in the log")
+					"say why: it stays in the record")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -193,7 +193,7 @@ func reset(ctx context.Context, c *cli.Connection, of statement.Person, why stri
 			cli.DidYouMean(string(of), cli.Strings(slices.Sorted(maps.Keys(doc.People)))))
 	}
 	if !doc.Operator(c.Person()) {
-		return cli.Denied("ask one of: "+cli.List(doc.Operators), "you are no operator")
+		return cli.Denied("ask one of: "+cli.List(doc.Operators), "you are not an operator")
 	}
 	head, err := c.Head(statement.KindFactor, client.FilingLife)
 	if err != nil {
