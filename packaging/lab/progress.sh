@@ -7,7 +7,7 @@
 print_progress() {
   local fetched unpacked installed compiled debs sources reached all status=$1.part/var/lib/dpkg/status
   sources=$(cd "$REPO" && go list -deps ./cmd/pim-ssh ./cmd/pim-brokerd ./cmd/pim-hostd 2>/dev/null | wc -l)
-  while sleep 5 && kill -0 $$ 2>/dev/null; do
+  while sleep 5 && [ -e /proc/$$/exe ]; do # kill -0 would find a zombie too
     debs=$(lines "$2/list")
     [ "$debs" -gt 0 ] || continue
     fetched=$(find "$2" -name '*.deb' | wc -l)

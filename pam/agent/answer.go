@@ -88,7 +88,7 @@ func (a *Agent) refuseService(service string, account statement.Account) verdict
 	switch {
 	case a.isPersonal(account):
 		return deny(fmt.Errorf("%s cannot start anything as %q while a grant puts it in a Unix group: only ssh and sudo can", service, account),
-			fmt.Sprintf("ssh %s@%s", account, host))
+			"ssh "+text.ShellWord(fmt.Sprintf("%s@%s", account, host)))
 	case service == "login" && account == "root" && doc.Console == policy.ConsoleRefuses && doc.Breakglass != nil:
 		return deny(errors.New("the policy refuses root at this machine's console"),
 			fmt.Sprintf("with the custodians: ssh %s@%s", policy.BreakglassAccount, host))

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/certs"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
@@ -170,7 +171,7 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 func (a *Agent) judgePersonalLogin(account statement.Account) ([]ledger.Grant, verdict) {
 	grants := a.groupGrants(account, true)
 	s := a.Snapshot()
-	command := "ssh " + string(account) + "@" + string(s.Host.Name)
+	command := "ssh " + text.ShellWord(string(account)+"@"+string(s.Host.Name))
 	if len(grants) == 0 {
 		return nil, deny(fmt.Errorf("a grant is changing the groups of %q at this moment", account), command)
 	}

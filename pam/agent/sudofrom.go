@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
@@ -68,7 +69,7 @@ func (a *Agent) explainSudoCaller(r verdict, name statement.Account, p *system.P
 		return r
 	}
 	r = deny(fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name),
-		fmt.Sprintf("ssh %s@%s", g.SudoCaller(), a.ledger.Host().Name))
+		"ssh "+text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name)))
 	r.grant = g.Stem
 	return r
 }
