@@ -23,8 +23,6 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-const day = 24 * time.Hour
-
 // agingHost is an agent whose clocks only the test moves. The test also plays its broker and runs its loop.
 type agingHost struct {
 	*testAgent

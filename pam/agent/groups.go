@@ -54,8 +54,8 @@ func (a *Agent) leaveGroups(ctx context.Context, w *window) error {
 	return nil
 }
 
-// userdbFilesRemoved reports whether somebody removed the files that give a grant's groups. It may have been the grant's
-// timers, after somebody set the clock forward and back: then the timers are set again before the files return.
+// userdbFilesRemoved reports whether somebody removed the files that give a grant's groups. It may have been the
+// grant's timers, after somebody set the clock forward and back: then the timers are set again before the files return.
 func (a *Agent) userdbFilesRemoved(w *window) bool {
 	return w.joined && !a.groups.FilesExist(w.membership)
 }

@@ -19,9 +19,9 @@ import (
 	"pim-ssh/pam/wire"
 )
 
-// sshd asks three times for one login: pim-principals asks about the certificate (answerPrincipals), PAM's account phase
-// about the account (judgeLogin), and open_session about both (openLogin). The last one alone starts something, and it
-// relies on neither of the others.
+// sshd asks three times for one login: pim-principals asks about the certificate (answerPrincipals), PAM's account
+// phase about the account (judgeLogin), and open_session about both (openLogin). The last one alone starts something,
+// and it relies on neither of the others.
 
 // openLogin decides on a login and, if it is allowed, has moved sshd's process into the grant's unit.
 func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {

@@ -16,8 +16,8 @@ import (
 	"pim-ssh/pam/wire"
 )
 
-// Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, and the principals
-// helper's account on the second about certificates. Neither answers the other's questions.
+// Sockets are what the agent listens on. It answers root on PAM's socket about accounts and sessions, and the
+// principals helper's account on the second about certificates. Neither answers the other's questions.
 type Sockets struct {
 	PAM        *net.UnixListener
 	Principals *net.UnixListener

@@ -57,8 +57,8 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	return r
 }
 
-// openSudo decides open_session. It asks the kernel again who runs this sudo: its real uid is the caller's here too, and
-// `sudo -b` opens the session in a child of the process that asked the account question.
+// openSudo decides open_session. It asks the kernel again who runs this sudo: its real uid is the caller's here too,
+// and `sudo -b` opens the session in a child of the process that asked the account question.
 func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	c, err := a.sudoCaller(q.RUser, p)
 	if err != nil {

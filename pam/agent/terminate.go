@@ -24,8 +24,8 @@ const (
 	hangUpAfter, terminateAfter = 50 * time.Millisecond, 200 * time.Millisecond
 	// recheckPause is how often the loop looks meanwhile whether all have gone.
 	recheckPause = 20 * time.Millisecond
-	// maxSignalled is how many processes of a session get a signal before the kill. Further processes are killed without
-	// one, so that no end waits for thousands of processes.
+	// maxSignalled is how many processes of a session get a signal before the kill. Further processes are killed
+	// without one, so that no end waits for thousands of processes.
 	maxSignalled = 1000
 )
 

@@ -24,9 +24,9 @@ import (
 type window struct {
 	stem broker.Stem
 
-	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. The loop
-	// alone writes them, with the gate held for writing: once it has stopped starts, no process can enter the unit after
-	// the kill. The loop reads them without the gate.
+	// gate guards open and joined. Answers hold it for reading while they move a process into the grant's unit. The
+	// loop alone writes them, with the gate held for writing: once it has stopped starts, no process can enter the unit
+	// after the kill. The loop reads them without the gate.
 	gate   sync.RWMutex
 	open   *openWindow // nil unless unit, timers and sudo rules exist
 	joined bool        // the userdb files of the grant's groups may exist
@@ -151,8 +151,9 @@ func (a *Agent) sudoersPath(stem broker.Stem) string {
 	return filepath.Join(a.config.RunDir, sudoersDir, stem.SudoersFile())
 }
 
-// windowFile is /run/pim-ssh/open/<stem>.json: the window's end on the boottime clock, which nobody can set. It outlives
-// the timers: an agent that starts after them, under a clock that was set back, must know that the window was over.
+// windowFile is /run/pim-ssh/open/<stem>.json: the window's end on the boottime clock, which nobody can set. It
+// outlives the timers: an agent that starts after them, under a clock that was set back, must know that the window was
+// over.
 type windowFile struct {
 	Grant    broker.GrantID    `json:"grant"`
 	Until    statement.Time    `json:"until"`
@@ -182,7 +183,8 @@ func (a *Agent) readWindowFile(stem broker.Stem) (f windowFile, err error) {
 	return f, err
 }
 
-// deadlineOf returns the end of a grant's window, or the end in its window file when this boot wrote one that is earlier.
+// deadlineOf returns the end of a grant's window, or the end in its window file when this boot wrote one that is
+// earlier.
 func (a *Agent) deadlineOf(g broker.Grant) (clock.Deadline, error) {
 	d := a.clock.Deadline(g.Until)
 	f, err := a.readWindowFile(g.Stem)

@@ -21,8 +21,8 @@ type rival struct {
 	seenAt  time.Duration // boottime of the last time
 }
 
-// waitUntilUnique returns when no other running machine has this identity. It asks the brokers before this agent's first
-// stream, so the machine that ran first stays the host.
+// waitUntilUnique returns when no other running machine has this identity. It asks the brokers before this agent's
+// first stream, so the machine that ran first stays the host.
 func (f *Follower) waitUntilUnique(ctx context.Context, client *link.Client) error {
 	for r := &f.rival; !r.isGone; {
 		inUse, err := client.ClaimIdentity(ctx)

@@ -15,9 +15,9 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// A backup lacks what happened after it. So restored brokers may have keys that this host does not know, or may not know
-// this host. And this host gives them back what it has of the time in between: its reports of break-glass and console
-// entries, and policy revisions.
+// A backup lacks what happened after it. So restored brokers may have keys that this host does not know, or may not
+// know this host. And this host gives them back what it has of the time in between: its reports of break-glass and
+// console entries, and policy revisions.
 
 // regainContact does what it can about an error that dialling again does not cure.
 func (f *Follower) regainContact(ctx context.Context, why error) {

@@ -30,8 +30,8 @@ type listFile struct {
 	failed  bool        // the last write failed
 }
 
-// openBlockList reads both copies of the list. A key is blocked if either has it. openBlockList cannot fail: what is lost is a finding
-// until a broker sends it again. The caller calls sync next.
+// openBlockList reads both copies of the list. A key is blocked if either has it. openBlockList cannot fail: what is
+// lost is a finding until a broker sends it again. The caller calls sync next.
 func openBlockList(c blockConfig) *blockList {
 	l := &blockList{config: c, blocked: map[statement.Key]block{}, changes: 1, notLifted: map[statement.Key]error{},
 		named: map[statement.Key]bool{}, forgotten: map[statement.Key]bool{},

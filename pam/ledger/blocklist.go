@@ -28,8 +28,8 @@ type blockConfig struct {
 	Log         *slog.Logger
 }
 
-// blockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards bound
-// its size. It is safe for concurrent use.
+// blockList is the blocked keys of a host. Only keys that a policy revision has listed can be in it, so the stewards
+// bound its size. It is safe for concurrent use.
 type blockList struct {
 	config blockConfig
 

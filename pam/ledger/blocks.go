@@ -28,8 +28,8 @@ func (r *Receiver) takeBlocks(frame watch.BlocksFrame) {
 // blockRepairPause is the time between two looks at the files that list the blocked keys.
 const blockRepairPause = 2 * time.Second
 
-// RepairBlockFiles writes the lists of blocked keys again whenever somebody changed them, until ctx ends. The PAM module
-// reads them.
+// RepairBlockFiles writes the lists of blocked keys again whenever somebody changed them, until ctx ends. The PAM
+// module reads them.
 func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 	for {
 		select {

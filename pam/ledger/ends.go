@@ -9,8 +9,8 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// An end needs no proof, because it only takes access away. It counts in memory at once, is saved as a tombstone, and is
-// never undone.
+// An end needs no proof, because it only takes access away. It counts in memory at once, is saved as a tombstone, and
+// is never undone.
 
 // EndLapsed notes for good that a grant's window is over, so that a clock that is set back does not open it again. An
 // error means that the end counts, but is not on disk yet.

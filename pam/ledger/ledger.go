@@ -41,7 +41,7 @@ type Config struct {
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
 // Two goroutines change it: that of the Receiver, and the agent's loop (End, Maintain, Prune, Reload). The lock order
-// is saving, then mu. No method calls out of the package with one of them held, except to the fits of a search.
+// is saving, then mu. The only code of a caller that runs under one of them is the fits of Find.
 type Ledger struct {
 	config    Config
 	spool     *spool.Spool
@@ -63,7 +63,8 @@ type Ledger struct {
 	certain      certainTime
 	nextExpiryAt time.Duration // boottime of the next search for expired tombstones
 
-	// mu guards everything below. It is never held over a disk write, and for writing only while a new policy is proved.
+	// mu guards everything below. It is never held over a write to the spool, and over signature checks only when the
+	// policy changes.
 	mu         sync.RWMutex
 	host       broker.Host
 	chain      policy.Chain

@@ -44,8 +44,8 @@ func (r *Receiver) takePolicy(p statement.Proof) error {
 	return r.followPolicy(next)
 }
 
-// TakeStewardsPolicies follows revisions from a source that is not known to be a broker, as far as stewards signed them.
-// What custodians signed in their place counts only from brokers, who announce it to everybody.
+// TakeStewardsPolicies follows revisions from a source that is not known to be a broker, as far as stewards signed
+// them. What custodians signed in their place counts only from brokers, who announce it to everybody.
 func (r *Receiver) TakeStewardsPolicies(proofs []statement.Proof) {
 	for _, proof := range proofs {
 		next, err := r.ledger.Chain().Advance(proof)

@@ -35,6 +35,8 @@ func IsDiskError(err error) bool {
 
 // Reserve reserves room for ends, or as much as there is.
 func (s *Spool) Reserve() {
+	s.reserving.Lock()
+	defer s.reserving.Unlock()
 	f, err := os.OpenFile(s.Path(reserveFile), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err == nil {
 		for size := int64(reserveSize); size >= MinReserve; size /= 2 {
@@ -60,6 +62,8 @@ func (s *Spool) ReservedBytes() int64 {
 
 // PutEnd writes something that takes access away, as PutJSON does. On a full disk it uses the reserved room.
 func (s *Spool) PutEnd(v any, parts ...string) error {
+	s.reserving.Lock()
+	defer s.reserving.Unlock()
 	err := s.PutJSON(v, parts...)
 	for left := s.ReservedBytes(); IsFull(err) && left > 0; left = s.ReservedBytes() {
 		if cut := os.Truncate(s.Path(reserveFile), max(0, left-reserveStep)); cut != nil {

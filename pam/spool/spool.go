@@ -66,6 +66,9 @@ type Spool struct {
 	// writing is held for the time of one write, so that List removes no temporary file that is in use.
 	writing sync.Mutex
 
+	// reserving is held while the room for ends grows or shrinks; it is locked before writing.
+	reserving sync.Mutex
+
 	// numbering guards the numbers of reports: the last that was used, and the last that the disk says is used.
 	numbering                  sync.Mutex
 	usedNumber, reservedNumber uint64
