@@ -17,10 +17,9 @@ import (
 
 // A host sends its state in the body of the request whose answer is its watch stream, so it needs no second connection.
 // The body never ends. Each line is a hoststate.State, or empty when the state is the same as before.
-const (
-	SilentAfter  = 7 * time.Second // without a line for so long, a host's state no longer counts
-	MaxStateLine = hoststate.MaxLine
-)
+
+// SilentAfter is how long a host's state counts without another line.
+const SilentAfter = 7 * time.Second
 
 // HostStates answers GET /v1/host-states, sorted by name. It leaves out hosts that are known by their reports alone:
 // those of 0.1.0 and 0.2.0, and those that a broker of these releases may serve.

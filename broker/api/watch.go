@@ -17,9 +17,6 @@ import (
 type (
 	Frame      = watch.Frame
 	EndedFrame = watch.EndedFrame
-
-	BlocksFrame  = watch.BlocksFrame
-	KeyStatement = watch.KeyStatement
 )
 
 // The limits of a stream, under the names that released programs use.

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 )
 
 // blocksPerFrame keeps a frame below api.MaxFrame, also with statements of the largest size.
@@ -33,7 +34,7 @@ type blockView struct {
 }
 
 type loggedBlock struct {
-	api.KeyStatement
+	watch.KeyStatement
 	index uint64
 	lift  bool
 	order broker.BlockOrder
@@ -103,7 +104,7 @@ func blocksIn(leaves [][]byte) (found []loggedBlock, err error) {
 			return nil, err
 		}
 		for _, key := range b.Keys {
-			found = append(found, loggedBlock{api.KeyStatement{Key: key, Proof: proof}, ev.Head().Index, b.Lift,
+			found = append(found, loggedBlock{watch.KeyStatement{Key: key, Proof: proof}, ev.Head().Index, b.Lift,
 				broker.OrderOf(b)})
 		}
 	}
@@ -165,7 +166,7 @@ func (st *stream) sendBlocks() (<-chan struct{}, error) {
 	due := view.found[view.from(feed.next):view.from(max(feed.next, st.next))]
 	all := !feed.begun && feed.digest != view.digest
 	for len(due) > 0 || !feed.begun {
-		frame := api.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
+		frame := watch.BlocksFrame{More: len(due) > blocksPerFrame, All: all}
 		for _, b := range due[:min(len(due), blocksPerFrame)] {
 			frame.Keys, feed.next = append(frame.Keys, b.KeyStatement), b.index+1
 		}

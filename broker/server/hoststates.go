@@ -119,7 +119,7 @@ func (s *Server) hostWatch(w http.ResponseWriter, r *http.Request) (any, error) 
 // readStates keeps the states that a host sends, until its stream ends. Only they make the host count as seen: a write
 // to a host whose agent hangs succeeds for a long time.
 func (s *Server) readStates(ctx context.Context, host statement.HostName, lines *bufio.Scanner) {
-	lines.Buffer(make([]byte, 256), api.MaxStateLine)
+	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}
 	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
 		if line := lines.Bytes(); first || len(line) > 0 {

@@ -17,7 +17,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coreos/go-systemd/v22/activation"
 	"github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sys/unix"
 
@@ -209,7 +208,7 @@ func notify(log *slog.Logger, state string) {
 
 // listen returns the sockets that systemd passes, or creates them.
 func listen(log *slog.Logger) (agent.Sockets, error) {
-	given, err := activation.Listeners()
+	given, err := passedListeners()
 	if err != nil {
 		return agent.Sockets{}, fmt.Errorf("sockets from systemd: %w", err)
 	}

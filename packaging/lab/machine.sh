@@ -111,8 +111,10 @@ kill_daemon() { # MACHINE
   # shellcheck disable=SC2086
   on "$1" systemctl --quiet mask --runtime $units
   on "$1" systemctl kill --signal=KILL "${units##* }" 2>/dev/null || true
-  [ "$(kind_of "$1")" != host ] || on "$1" systemctl kill --signal=KILL pim-uplink.service 2>/dev/null || true
-  # The uplink's units stop with the agent's.
+  if [ "$(kind_of "$1")" = host ]; then # the agent starts these two
+    on "$1" systemctl kill --signal=KILL pim-uplink.service 2>/dev/null || true
+    units+=' pim-uplink.socket pim-uplink.service'
+  fi
   # shellcheck disable=SC2086
   on "$1" systemctl stop $units 2>/dev/null || true
 }

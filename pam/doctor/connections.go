@@ -45,7 +45,7 @@ func atBoot(ctx context.Context, unit string) string {
 var unmaskCommands = map[string]string{"masked": "systemctl unmask ", "masked-runtime": "systemctl unmask --runtime "}
 
 // checkConnections checks the agent, its uplink and the brokers. It leaves out an uplink that is down if the agent has
-// said so, or is down itself: the uplink stops with the agent.
+// said so, or is down itself: the agent's unit starts the uplink's socket.
 func checkConnections(ctx context.Context, p HostState) []Finding {
 	found := checkAgent(ctx, p)
 	explained := slices.ContainsFunc(found, func(f Finding) bool {

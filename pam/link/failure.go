@@ -18,7 +18,7 @@ import (
 var ErrDown = errors.New("pim-uplink does not work")
 
 // DownHint is the next step after ErrDown.
-const DownHint = "systemctl restart pim-hostd; for the cause: journalctl -u pim-uplink"
+const DownHint = "systemctl restart pim-uplink.socket pim-hostd; for the cause: journalctl -u pim-uplink"
 
 // Failure is why a call to brokers failed, as the uplink tells it.
 type Failure struct {
