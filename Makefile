@@ -32,9 +32,9 @@ deps: ## install what is missing from Debian; silent and instant when nothing is
 	@.ci/deps $(PACKAGES)
 
 build: pim-ssh pim-brokerd pim-hostd pim-uplink build/pam_pim.so build/pim-principals ## everything we install, into build/
-pim-ssh pim-brokerd pim-uplink: # none needs C
+pim-ssh pim-brokerd: # neither needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o build/ ./cmd/$@
-pim-hostd:
+pim-hostd pim-uplink: # libpam, and the name service of libc
 	@CGO_ENABLED=1 $(GO_BUILD) -o build/ ./cmd/$@
 build/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile
 	@mkdir -p build && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
 
@@ -21,8 +22,11 @@ func runInUnit(ctx context.Context, unit string, limit time.Duration, properties
 	ctx, cancel := context.WithTimeout(ctx, limit+10*time.Second)
 	defer cancel()
 	args := []string{"--unit=" + unit, "--quiet", "--collect", "--service-type=oneshot",
-		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s",
-		"--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any"} // as the agent's unit
+		"--property=TimeoutStartSec=" + limit.String(), "--property=TimeoutStopSec=1s"}
+	// Like the agent, the unit has no network, unless sshd cannot read its own configuration without.
+	if !slices.ContainsFunc(sshd.Find(ctx, platform).Servers, sshd.Server.NeedsResolver) {
+		args = append(args, "--property=RestrictAddressFamilies=AF_UNIX AF_NETLINK", "--property=IPAddressDeny=any")
+	}
 	files := map[string]string{"StandardOutput": runDir + "/" + unit + ".out",
 		"StandardError": runDir + "/" + unit + ".err"}
 	for stream, file := range files {

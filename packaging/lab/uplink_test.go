@@ -41,7 +41,10 @@ func (s fullLab) rootHasNoNetwork(t *testing.T) {
 	for _, unit := range []string{"pim-hostd", "pim-hostd-holes", "pim-hostd-doctor", "pim-hostd-surface"} {
 		s.awaitSuccess(t, "db1", "root", "grep -q 'Address family not supported' /run/tried-"+unit)
 	}
-	root("rm -r /run/systemd/system/pim-hostd*.service.d; systemctl daemon-reload")
+	// sshd -T resolves such a name, perhaps by DNS.
+	root("echo ListenAddress db1 >/etc/ssh/sshd_config.d/name.conf; systemctl restart pim-hostd")
+	s.awaitSuccess(t, "db1", "root", "grep -q connected /run/tried-pim-hostd-holes && ! grep -q connected /run/tried-pim-hostd")
+	root("rm -r /etc/ssh/sshd_config.d/name.conf /run/systemd/system/pim-hostd*.service.d; systemctl daemon-reload")
 }
 
 // revokedWhileDown revokes a grant while one of the host's two processes is down, and a report of it waits. The end

@@ -93,16 +93,16 @@ func cache(t *testing.T, name string) string {
 	return kept
 }
 
-// compile builds the programs as make does, without debug information. Only pim-hostd needs C.
+// compile builds the programs as make does, without debug information. Only those of a host need C.
 func compile(t *testing.T, source, into string) {
 	t.Helper()
 	into, err := filepath.Abs(into)
 	must(t, err)
-	withoutC := "./cmd/pim-ssh ./cmd/pim-brokerd"
+	withC := "./cmd/pim-hostd"
 	if source == top {
-		withoutC += " ./cmd/pim-uplink"
+		withC += " ./cmd/pim-uplink"
 	}
-	for _, one := range []struct{ cgo, packages string }{{"0", withoutC}, {"1", "./cmd/pim-hostd"}} {
+	for _, one := range []struct{ cgo, packages string }{{"0", "./cmd/pim-ssh ./cmd/pim-brokerd"}, {"1", withC}} {
 		cmd := exec.Command("go", append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o",
 			into + "/"}, strings.Fields(one.packages)...)...)
 		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED="+one.cgo)

@@ -48,11 +48,10 @@ func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 	if maps.Equal(now, h.seen) {
 		return h.keys, nil
 	}
-	settings, err := h.Server.Settings(ctx, "root", Local())
+	files, err := h.keyFiles(ctx)
 	if err != nil {
 		return nil, err
 	}
-	files := settings.All("HostKey")
 	var keys []statement.Key
 	for _, file := range files {
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
@@ -72,6 +71,26 @@ func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 	}
 	h.seen, h.files, h.keys = now, files, keys
 	return keys, nil
+}
+
+// keyFiles returns the server's HostKey files. If sshd may need DNS to say so, it reads them from the configuration:
+// the agent has no network, and no Match can change them.
+func (h *HostKeys) keyFiles(ctx context.Context) ([]string, error) {
+	if !h.Server.NeedsResolver() {
+		settings, err := h.Server.Settings(ctx, "root", Local())
+		return settings.All("HostKey"), err
+	}
+	config, err := ReadConfig(h.Server.ConfigFile())
+	var files []string
+	for _, d := range config {
+		if d.Keyword == "hostkey" {
+			files = append(files, d.Value)
+		}
+	}
+	if files == nil {
+		files = []string{"/etc/ssh/ssh_host_rsa_key", "/etc/ssh/ssh_host_ecdsa_key", "/etc/ssh/ssh_host_ed25519_key"}
+	}
+	return files, err
 }
 
 // publicHalf derives the public key with ssh-keygen, because the .pub file beside a private key may belong to another

@@ -53,6 +53,9 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 	wants("both, and one that is not there", first, second)
 	write("HostKey " + dir + "/second")
 	wants("the old one gone", second)
+	write("HostKey "+dir+"/first", "ListenAddress only-in-dns.invalid")
+	wants("with a name that cannot be resolved here", first)
+	write("HostKey " + dir + "/second")
 
 	stale, err := os.ReadFile(filepath.Join(dir, "second.pub"))
 	if err != nil {

@@ -1,0 +1,26 @@
+package sshd
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// NeedsResolver reports whether the server has a ListenAddress that is a name. sshd resolves it even for -t and -T, and
+// fails if it cannot. So it may need DNS, which the agent's unit does not reach.
+func (s Server) NeedsResolver() bool {
+	config, _ := ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
+	return slices.ContainsFunc(config, func(d Directive) bool {
+		words := strings.Fields(d.Value)
+		if d.Keyword != "listenaddress" || len(words) == 0 {
+			return false
+		}
+		host := strings.Trim(words[0], `"`)
+		if withoutPort, _, err := net.SplitHostPort(host); err == nil {
+			host = withoutPort
+		}
+		_, err := netip.ParseAddr(strings.Trim(host, "[]"))
+		return err != nil && host != "localhost"
+	})
+}
