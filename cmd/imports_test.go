@@ -18,7 +18,7 @@ type prohibition struct {
 // prohibitions are all the rules about imports, beside the list of trusted code in trusted_test.go.
 var prohibitions = []prohibition{{
 	who: []string{"cmd/pim-hostd"}, linked: true,
-	what: []string{"net/http/...", "broker/api", "broker/client", "github.com/prometheus/..."},
+	what: []string{"net/http/...", "crypto/tls", "broker/api", "broker/client", "github.com/prometheus/..."},
 	why:  "root does not touch the network: pim-uplink talks to brokers and serves metrics",
 }, {
 	who: []string{"cmd/pim-hostd"}, linked: true,

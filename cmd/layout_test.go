@@ -16,7 +16,7 @@ import (
 // pure packages hold the rules: same arguments, same answer, for ever.
 var pure = []string{"broker", "broker/fsm", "broker/event",
 	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement",
-	"broker/alert", "broker/summary", "certs", "pam/wire"}
+	"broker/alert", "broker/summary", "certs", "pam/wire", "pam/plan", "pam/finding", "broker/watch"}
 
 // forbiddenInPure are the ways in which the world leaks into a rule.
 var forbiddenInPure = []string{"net", "net/http", "os", "os/exec", "os/user", "crypto/rand", "math/rand",
