@@ -67,13 +67,13 @@ func TestHostNeedsTheTokenOfAnOperator(t *testing.T) {
 		want  string // a part of the warning; "" is none
 	}{
 		"an operator's token":           {honest, ""},
-		"the token of another person":   {enrolment(t, d, "mallory", "db1"), "no operator"},
+		"the token of another person":   {enrolment(t, d, "mallory", "db1"), "not an operator"},
 		"a token of another deployment": {enrolment(t, other, "dave", "db1"), "another deployment"},
-		"a token alone":                 {token.Token, "no enrolment"},
+		"a token alone":                 {token.Token, "not an enrolment"},
 		"a signature by another host": {statement.Proof{Payload: honest.Payload,
 			Signatures: enrolment(t, d, "dave", "db1").Signatures}, "signature"},
 		"a request": {d.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), nil),
-			"no enrolment"},
+			"not an enrolment"},
 		"a token for another host name": {renamed, "for host"},
 	} {
 		t.Run(name, func(t *testing.T) {
