@@ -89,7 +89,7 @@ func TestThreatTokenOfAFormerOperator(t *testing.T) {
 	o.show(away, db1)
 	o.leave()
 	late := o.user("alice")
-	if said := o.show(late, o.enrolments...); strings.Contains(said, "left out") {
+	if said := o.show(late, o.enrolments...); strings.Contains(said, "ignoring") {
 		t.Errorf("somebody who joins later: %s", said)
 	}
 	o.removed = o.forgeRemoval()

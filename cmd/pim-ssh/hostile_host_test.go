@@ -125,11 +125,11 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 		{"the host", o.enrolments[:1], nil, true, ""},
 		{"silence", nil, nil, true, ""},
 		{"mallory's word", nil, []statement.Proof{removal(o.deployment, "mallory", mine, o.keys["mallory"])}, true,
-			"left out: the removal of db1 is signed by mallory"},
+			"a broker shows: the removal of db1 is signed by mallory"},
 		{"mallory's, as dave's", nil, []statement.Proof{removal(o.deployment, "dave", mine, o.keys["mallory"])}, true,
-			"left out"},
+			"ignoring a removal"},
 		{"another deployment's", nil, []statement.Proof{removal(foreign, "dave", mine, foreign.keys["dave"])}, true,
-			"left out"},
+			"ignoring a removal"},
 		{"dave's of another machine", nil, []statement.Proof{removal(o.deployment, "dave", o.machines["web1"],
 			o.keys["dave"])}, true, ""},
 		{"dave's", nil, []statement.Proof{removal(o.deployment, "dave", mine, o.keys["dave"])}, false, ""},
@@ -144,7 +144,7 @@ func TestThreatHostileBrokerCannotRemoveAHost(t *testing.T) {
 		}
 		_, stderr, code := alice.run("host", "list")
 		if code != 0 || !strings.Contains(stderr, step.says) || step.says == "" &&
-			strings.Contains(stderr, "left out") {
+			strings.Contains(stderr, "ignoring a removal") {
 			t.Errorf("%s: exit %d\n%s", step.what, code, stderr)
 		}
 		if out, _, _ := alice.run("known-hosts", "db1"); (out != "") != step.known {

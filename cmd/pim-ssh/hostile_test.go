@@ -304,7 +304,7 @@ func TestHostileBrokerCannotWidenLabels(t *testing.T) {
 	o.hosts = []statement.Proof{o.enrol("web1", map[string]string{"tier": "web"}),
 		foreign.enrol("db1", map[string]string{"tier": "db"})}
 	_, stderr, code := o.user("alice").run("request", "db-admin@tier=db", "--why", "x")
-	if code != 4 || !strings.Contains(stderr, "left out") || len(o.filed) != 0 {
+	if code != 4 || !strings.Contains(stderr, "ignoring host db1") || len(o.filed) != 0 {
 		t.Errorf("exit %d, %d filed\n%s", code, len(o.filed), stderr)
 	}
 }

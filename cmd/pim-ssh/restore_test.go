@@ -192,7 +192,7 @@ func TestRestoreRefusesABackupThatContradictsWhatWasSeen(t *testing.T) {
 	for len(b.leaves) < len(seen.leaves) {
 		b.file(s.plainRequest("alice"))
 	}
-	if stderr, code := restore("other"); code != 7 || !strings.Contains(stderr, "not the first of these") {
+	if stderr, code := restore("other"); code != 7 || !strings.Contains(stderr, "differ from the backup's") {
 		t.Errorf("another record: exit %d\n%s", code, stderr)
 	}
 	if stderr, code := restore("other", "--despite", "b1 was broken into"); code != 0 {
@@ -264,7 +264,7 @@ func TestRestoreRefusesAForgedBackup(t *testing.T) {
 		"holds nothing": {func() (*record, []byte) {
 			return &record{deployment: s, state: fsm.NewState()}, []byte("nothing")
 		},
-			"does not verify"},
+			"cannot verify the backup"},
 	} {
 		b, head := c.make()
 		file, identity := b.backup(dave.dir, head)
@@ -298,7 +298,7 @@ func TestBackupUsesASoundRecord(t *testing.T) {
 	dave := three.user("dave")
 	path := filepath.Join(dave.dir, "backup")
 	out, stderr, code := dave.run("cluster", "backup", path, "--to", key.Recipient().String())
-	if code != 0 || !strings.Contains(stderr, "skipping the record of b2") ||
+	if code != 0 || !strings.Contains(stderr, "cannot back up the record of b2") ||
 		!strings.Contains(stderr, "signed by b1") {
 		t.Fatalf("exit %d\n%s%s", code, out, stderr)
 	}

@@ -89,7 +89,7 @@ func TestSudoWaitsForTheGrant(t *testing.T) {
 		t.Errorf("asked %v", asked)
 	}
 	if !strings.HasPrefix(stderr,
-		"db-admin would let you; on your workstation, within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
+		"the role db-admin allows this; to request it, on your workstation, within 10m: pim-ssh confirm k7m2-9qxt\nwaiting …\n") ||
 		strings.Count(stderr, "this host is cut") != 1 || strings.Contains(stderr, "\x1b") {
 		t.Errorf("stderr:\n%s", stderr)
 	}
@@ -127,7 +127,7 @@ func TestThreatPAMAnAgentThatSomebodyElsePlays(t *testing.T) {
 	}
 	defer l.Close()
 	if stderr, code := runSudo(t, filepath.Join(dir, "ask.sock"), "true"); code != 69 ||
-		!strings.Contains(stderr, "uid 61003 listens in its place") {
+		!strings.Contains(stderr, "runs as uid 61003, not as root") {
 		t.Errorf("exit code %d\n%s", code, stderr)
 	}
 }

@@ -61,11 +61,11 @@ func TestThreatAnOwnedBrokerHidesNoStandingPrivilege(t *testing.T) {
 			"another machine signed it"},
 		"another kind of report": {[]api.HostReport{db1, {Host: "web1", StandingPrivilege: ready}},
 			"it is another kind of report"},
-		"one host fewer": {[]api.HostReport{db1}, "the broker shows no report of web1"},
+		"one host fewer": {[]api.HostReport{db1}, "the broker sent no report of web1"},
 		"an old report dated in the future": {[]api.HostReport{db1,
-			{Host: "web1", StandingPrivilege: &silent}}, "the last report of web1 is old"},
+			{Host: "web1", StandingPrivilege: &silent}}, "web1 last reported its standing privileges"},
 		"a host without a report": {[]api.HostReport{db1, {Host: "web1"}},
-			"web1 never reported"},
+			"web1 has never reported"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o.standing = try.shown
@@ -93,7 +93,7 @@ func TestThreatAnOwnedBrokerHidesNoFinding(t *testing.T) {
 	// A state is not signed. It may be newer than the report, so what it lacks is only a warning.
 	o.states = []api.HostStateView{{Host: "db1", State: hoststate.State{Mode: statement.Enforcing}}}
 	out, stderr, code = frank.run("host", "show", "db1")
-	if code != 0 || !strings.Contains(stderr, "UsePAM") || !strings.Contains(stderr, "it was observing") {
+	if code != 0 || !strings.Contains(stderr, "UsePAM") || !strings.Contains(stderr, "its mode was observing") {
 		t.Errorf("a state that says ready: exit %d\n%s%s", code, out, stderr)
 	}
 

@@ -24,14 +24,14 @@ func Command(env *cli.Env) *cobra.Command {
 	least := string(policy.Info)
 	cmd := &cobra.Command{
 		Use:   "alerts",
-		Short: "list unusual use that nobody has looked at",
+		Short: "list the alerts that nobody has acknowledged",
 		Args:  cli.NoArgs("pim-ssh alerts ack ID --why TEXT"),
 		RunE: connected(env, func(ctx context.Context, c connection, _ []string) error {
 			return c.listAlerts(ctx, all, least)
 		}),
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "also those that were acknowledged")
-	cmd.Flags().StringVar(&least, "severity", least, "only those of this `SEVERITY` and above: warning, critical")
+	cmd.Flags().BoolVar(&all, "all", false, "also list acknowledged alerts")
+	cmd.Flags().StringVar(&least, "severity", least, "list only alerts of this `SEVERITY` and above: warning, critical")
 	ack := &cobra.Command{
 		Use:     "ack ID|RULE…",
 		Short:   "acknowledge alerts, or all open ones of a rule",

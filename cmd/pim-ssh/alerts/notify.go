@@ -25,7 +25,7 @@ func NotifyCommand(env *cli.Env) *cobra.Command {
 		RunE:  connected(env, testAddresses),
 	}, &cobra.Command{
 		Use:   "status",
-		Short: "show what waits for each address, and what was given up",
+		Short: "show the pending and failed messages of each address",
 		Args:  cli.NoArgs("pim-ssh notify status"),
 		RunE:  connected(env, showDeliveries),
 	})
@@ -36,7 +36,7 @@ func (c connection) deliveries(ctx context.Context) (api.Deliveries, error) {
 	all, err := c.brokers.Deliveries(ctx)
 	if err == nil && len(all) == 0 {
 		err = cli.Missing("add notify to every broker.yaml and restart the brokers: see broker.yaml(5)",
-			"the leading broker has no notification addresses")
+			"the leading broker has no notify addresses")
 	}
 	return all, err
 }
@@ -100,7 +100,7 @@ func testAddresses(ctx context.Context, c connection, _ []string) error {
 		}
 	}
 	if failed > 0 {
-		return cli.Invalid("correct them, then: pim-ssh notify test", "%d of %d addresses did not get the test message", failed,
+		return cli.Invalid("correct notify in broker.yaml and restart the brokers, then: pim-ssh notify test", "%d of %d addresses did not get the test message", failed,
 			len(before))
 	}
 	return nil
@@ -124,5 +124,5 @@ func (c connection) awaitDelivery(ctx context.Context, name string, index, failu
 			return testResult{name, false, d.Error}, nil
 		}
 	}
-	return testResult{name, false, "no result after a minute: see pim-ssh notify status"}, nil
+	return testResult{name, false, "not delivered within a minute: see pim-ssh notify status"}, nil
 }

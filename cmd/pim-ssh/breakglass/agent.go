@@ -109,9 +109,9 @@ func (a *custodianAgent) gather(ctx context.Context, files []string) error {
 		if len(a.identities) >= a.kit.Needed {
 			return nil
 		}
-		a.Term.Info("%d of %d custodians are here%s. One who is elsewhere types: ssh -A %s@THIS-MACHINE, and stays logged in",
+		a.Term.Info("%d of %d custodians are here%s. A remote custodian types: ssh -A %s@THIS-MACHINE, and stays logged in",
 			len(a.identities), a.kit.Needed, a.present(), a.Getenv("USER"))
-		path, err := a.Term.Ask(ctx, "the key file of one more, or Enter to look again")
+		path, err := a.Term.Ask(ctx, "another custodian's key file, or Enter to search the ssh-agents again")
 		if errors.Is(err, term.ErrNoInput) {
 			return cli.Usage("name more with --key FILE", "%d of %d custodians are here%s, and %v", len(a.identities),
 				a.kit.Needed, a.present(), err)
@@ -158,7 +158,7 @@ func (a *custodianAgent) addFile(ctx context.Context, path string) error {
 	}
 	name, is := a.kit.Custodian(file.Key)
 	if !is {
-		return cli.Denied("take the key of one of: "+cli.List(a.kit.sorted()), "%s (%s) is not a custodian's key", path,
+		return cli.Denied("use the key of one of: "+cli.List(a.kit.sorted()), "%s (%s) is not a custodian's key", path,
 			file.Key.Fingerprint())
 	}
 	if a.identities[name] != "" {
@@ -199,9 +199,9 @@ func (a *custodianAgent) decrypt(ctx context.Context, name policy.CustodianName,
 		if err == nil {
 			return private, nil
 		}
-		a.Term.Warn("that is not the passphrase of %s", name)
+		a.Term.Warn("wrong passphrase for %s", name)
 	}
-	return nil, cli.Denied("take another custodian's key", "the key of %s stays locked", name)
+	return nil, cli.Denied("use another custodian's key", "cannot decrypt the key of %s: too many wrong passphrases", name)
 }
 
 // identify writes the public key, by which ssh asks this agent for a signature.

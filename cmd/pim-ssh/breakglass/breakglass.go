@@ -11,10 +11,11 @@ import (
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "breakglass",
-		Short: "the way into hosts when nothing else works: several custodians' keys together",
-		Long: "The policy names custodians, and how many of them it takes. Their keys together open the account\n" +
-			"breakglass on every host that enforces, by sshd alone: with brokers, agents, DNS and clocks dead or\n" +
-			"wrong. Nobody works with these keys. pim-ssh-breakglass(7) says how to make, keep and try them.",
+		Short: "log in to hosts with several custodians' keys, when nothing else works",
+		Long: "The policy names custodians, and how many of them are needed. Their keys together open the account\n" +
+			"breakglass on every host that enforces. sshd alone checks them, so this works when brokers, agents,\n" +
+			"DNS or clocks have failed. Nobody uses these keys for daily work. pim-ssh-breakglass(7) says how to\n" +
+			"make, store and test them.",
 	}
 	cmd.AddCommand(keygenCommand(env), kitCommand(env), openCommand(env), drillCommand(env))
 	return cli.Group(cmd)
@@ -37,5 +38,5 @@ func custodiansOf(c *cli.Connection) (*policy.Breakglass, error) {
 		return b, nil
 	}
 	return nil, cli.Missing("pim-ssh breakglass keygen NAME, and its line in policy.yaml under breakglass:",
-		"the policy names no custodians, so no host has break-glass")
+		"the policy names no custodians, so no host allows break-glass")
 }

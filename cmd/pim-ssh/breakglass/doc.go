@@ -5,5 +5,5 @@
 // It needs no broker, and it drives stock ssh with the same files as the printed page, so that a drill proves the page
 // too. sshd on the host decides whether the keys are enough.
 //
-// It sits above cmd/pim-ssh/hosts and below cmd/pim-ssh. Read kit.go first, then agent.go.
+// Read kit.go first, then agent.go.
 package breakglass

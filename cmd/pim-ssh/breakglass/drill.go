@@ -34,18 +34,19 @@ func drillCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drill HOST... | --all",
 		Short: "prove that custodians get in, with the host's agent stopped",
-		Long: "Enters each host with the custodians' keys, stops pim-hostd there, enters again, becomes root, and\n" +
-			"starts pim-hostd; the host does that by itself five minutes later if the drill dies. One key alone\n" +
-			"must be refused. The result goes into the record, and hosts tell when the last drill is older than\n" +
-			"90 days. While pim-hostd is stopped, nobody's grant starts anything on that host; what runs goes on.",
+		Long: "Logs in to each host with the custodians' keys, stops pim-hostd there, logs in again, becomes root,\n" +
+			"and starts pim-hostd. If the drill dies, the host starts pim-hostd itself after five minutes. The\n" +
+			"drill also checks that one key alone is refused. The result goes into the record, and a host reports a\n" +
+			"finding when its last drill is older than 90 days. While pim-hostd is stopped, no new session starts\n" +
+			"under a grant on that host; running sessions continue.",
 		Example: "  pim-ssh breakglass drill --all --key /media/usb/c1 --key /media/usb2/c2",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
-				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "name hosts, or --all of them")
+				return cli.Usage("pim-ssh breakglass drill HOST, or --all", "give either host names or --all")
 			}
 			if flags.via != "" && !strings.Contains(flags.via, "@") {
 				return cli.Usage("--via YOU@"+flags.via,
-					"a drill needs your own login on the bastion: custodians who enter it ring a real alert")
+					"a drill needs your own login on the bastion: entering it by break-glass raises a real alert")
 			}
 			return drill(cmd.Context(), env, args, flags)
 		},
@@ -62,7 +63,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return err
 	}
 	if k.hosts = onlyEnforcing(env, k.hosts, seen); len(k.hosts) == 0 {
-		return cli.Denied("pim-hostd enforce, on the host", "break-glass works only on hosts that enforce")
+		return cli.Denied("pim-hostd enforce, on the host", "there is nothing to drill: break-glass works only on hosts that enforce")
 	}
 	if !warnOfStaleKit(env) {
 		env.Term.Info("the drill does not use the custodians' kits; check one with: pim-ssh breakglass kit --check --dir FOLDER")
@@ -85,25 +86,25 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 				announcing = false
 			}
 		}
-		problems := a.drill(ctx, host.name)
-		if len(problems) > 0 {
+		failures := a.drill(ctx, host.name)
+		if len(failures) > 0 {
 			failed++
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if env.JSON() {
-			result := drillJSON{host.name, len(problems) == 0, append([]string{}, problems...), a.chosen()}
+			result := drillJSON{host.name, len(failures) == 0, append([]string{}, failures...), a.chosen()}
 			if err := env.Term.JSON(result); err != nil {
 				return err
 			}
 			continue
 		}
-		if len(problems) == 0 {
+		if len(failures) == 0 {
 			env.Term.Result("%s: passed", host.name)
 		}
-		for _, problem := range problems {
-			env.Term.Result("%s: %s", host.name, problem)
+		for _, failure := range failures {
+			env.Term.Result("%s: %s", host.name, failure)
 		}
 	}
 	if failed > 0 {
@@ -117,7 +118,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	custodians []policy.CustodianName) error {
 	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {
-		return fmt.Errorf("only an operator or an auditor can announce one, and %s is neither", c.Person())
+		return fmt.Errorf("only an operator or an auditor can announce a drill, and %s is neither", c.Person())
 	}
 	head, err := c.Head(statement.KindDrill, client.FilingLife)
 	if err != nil {
@@ -139,23 +140,23 @@ func onlyEnforcing(env *cli.Env, all []kitHost, seen []hosts.Host) []kitHost {
 	}
 	return slices.DeleteFunc(all, func(host kitHost) bool {
 		if observing[host.name] {
-			env.Term.Info("%s: skipped, because it only observes", host.name)
+			env.Term.Info("%s: skipped: it only observes", host.name)
 		}
 		return observing[host.name]
 	})
 }
 
-// stopAgent runs on the host as root, in the first login. It stops the agent, waits for a line with the problems of the
+// stopAgent runs on the host as root, in the first login. It stops the agent, waits for a line with the failures of the
 // second login, and starts the agent again, also when no line comes. If it dies itself, a systemd timer starts the
 // agent.
 const stopAgent = `set -u
 back="systemctl start pim-hostd.socket pim-hostd.service"
 systemd-run --quiet --collect --unit=pim-breakglass-drill --on-active=300 $back ||
-  { echo "the timer that would start the agent again is not set"; exit 1; }
+  { echo "cannot set the timer that restarts pim-hostd"; exit 1; }
 systemctl stop pim-hostd.socket pim-hostd.service
 echo stopped
-read -r wrong || wrong="drill: it broke off"
-$back || wrong="$wrong; agent: it did not start again"
+read -r wrong || wrong="drill: interrupted"
+$back || wrong="$wrong; agent: restart failed"
 systemctl stop pim-breakglass-drill.timer
 pim-hostd drilled ${wrong:+"$wrong"} && echo recorded
 `
@@ -193,19 +194,19 @@ func (a *custodianAgent) drill(ctx context.Context, host statement.HostName) []s
 		err := first.Wait()
 		return []string{fmt.Sprintf("first login: %s", lastLine(text, stderr.String(), err))}
 	}
-	problems := a.withoutAgent(ctx, host)
-	io.WriteString(in, strings.Join(problems, "; ")+"\n")
+	failures := a.withoutAgent(ctx, host)
+	io.WriteString(in, strings.Join(failures, "; ")+"\n")
 	in.Close()
 	recorded := output.Scan() && output.Text() == "recorded"
 	if err := first.Wait(); err != nil || !recorded {
-		problems = append(problems, fmt.Sprintf("record: %s", lastLine(output.Text(), stderr.String(), err)))
+		failures = append(failures, fmt.Sprintf("reporting the result: %s", lastLine(output.Text(), stderr.String(), err)))
 	}
-	return problems
+	return failures
 }
 
 // withoutAgent logs in while the host's agent is stopped.
 func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostName) []string {
-	var problems []string
+	var failures []string
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	second := a.ssh(ctx, a.chosen(), host, "systemctl is-active pim-hostd.service; sudo -n id -u")
@@ -213,13 +214,13 @@ func (a *custodianAgent) withoutAgent(ctx context.Context, host statement.HostNa
 	second.Stderr = &stderr
 	out, err := second.Output()
 	if text := strings.Fields(string(out)); err != nil || len(text) != 2 || text[0] == "active" || text[1] != "0" {
-		problems = append(problems, "agent stopped: "+lastLine(string(out), stderr.String(), err))
+		failures = append(failures, "second login: "+lastLine(string(out), stderr.String(), err))
 	}
 	alone := a.ssh(ctx, a.chosen()[:1], host, "true")
 	if alone.Run() == nil {
-		problems = append(problems, fmt.Sprintf("sshd: the key of %s alone opens this host", a.chosen()[0]))
+		failures = append(failures, fmt.Sprintf("sshd: the key of %s alone opens this host", a.chosen()[0]))
 	}
-	return problems
+	return failures
 }
 
 // lastLine returns the last line of what a command printed, in a form that fits into a report.
@@ -238,5 +239,5 @@ func lastLine(stdout, stderr string, err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxReason)], "")
 }
 
-// maxReason leaves room in one item of a report for every problem that a host can have.
+// maxReason leaves room in one item of a report for every failure that a host can have.
 const maxReason = 120

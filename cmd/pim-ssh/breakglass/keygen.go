@@ -34,10 +34,10 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keygen NAME",
 		Short: "make a custodian's key, and a card to print",
-		Long: "Writes the key into the file NAME, its public half into NAME.pub, and a card to print into\n" +
-			"NAME.html, with the fingerprint and the line for policy.yaml, also as a QR code. It reaches nobody:\n" +
-			"do it on a machine without a network. A passphrase is asked for twice. With --security-key the\n" +
-			"secret stays in the one that is plugged in.",
+		Long: "Writes the private key to the file NAME, the public key to NAME.pub, and a card to print to NAME.html.\n" +
+			"The card has the fingerprint and the line for policy.yaml, also as a QR code. The command needs no\n" +
+			"network: run it on an offline machine. It asks twice for a passphrase. With --security-key, the secret\n" +
+			"stays in the security key that is plugged in.",
 		Example: "  pim-ssh breakglass keygen c1\n  pim-ssh breakglass keygen c2 --security-key",
 		Args:    cli.OneArg("NAME", "pim-ssh breakglass keygen c1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -70,7 +70,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&security, "security-key", false,
 		"keep the secret in the security key that is plugged in: PIN and touch open it")
-	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "ask for none: whoever has the file has the key")
+	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key: whoever has the file can use it")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
 }
@@ -107,7 +107,7 @@ func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, b
 func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 	first, err := env.Term.Passphrase(ctx, fmt.Sprintf("new passphrase, %d characters or more", minPassphrase))
 	if errors.Is(err, term.ErrNoInput) {
-		return nil, cli.Usage("on a terminal, or with --no-passphrase for a file that lies in a safe",
+		return nil, cli.Usage("on a terminal, or with --no-passphrase for a file that stays in a safe",
 			"the key needs a passphrase: %v", err)
 	}
 	if err != nil {
@@ -134,7 +134,7 @@ func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianNam
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stderr, env.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", cli.Invalid("plug in a FIDO2 security key that has a PIN, or leave out --security-key",
-			"ssh-keygen made no key: %v", err)
+			"ssh-keygen failed: %v", err)
 	}
 	file, err := keys.OpenFile(ctx, env.Term, string(name))
 	if err != nil {

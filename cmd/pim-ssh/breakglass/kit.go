@@ -115,7 +115,7 @@ func refreshHosts(ctx context.Context, env *cli.Env) []hosts.Host {
 		seen, err = hosts.Seen(ctx, c)
 	}
 	if err != nil && ctx.Err() == nil {
-		env.Term.Warn("the kit has policy and hosts as they were seen last: %s", err)
+		env.Term.Warn("cannot update policy and hosts, so the kit has those that were saved last: %s", err)
 	}
 	return seen
 }
@@ -136,7 +136,7 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 	}
 	if len(known) == 0 {
 		return kit{}, cli.Missing("pim-ssh host list; while no broker answers, the page of a kit says what to type",
-			"this account has never listed the hosts")
+			"this machine knows no enrolled host yet")
 	}
 	chosen := slices.Sorted(maps.Keys(known))
 	if len(names) > 0 {
@@ -207,7 +207,7 @@ func resolveAddresses(ctx context.Context, env *cli.Env, host client.Host, known
 		case len(known[name]) > 0:
 			resolved = known[name]
 		default:
-			env.Term.Warn("%s cannot be reached without DNS, which has no address for %s now: %s",
+			env.Term.Warn("the kit needs DNS to reach %s: cannot resolve %s: %s",
 				host.Token.Name, name, err)
 			resolved = []string{name}
 		}

@@ -18,10 +18,10 @@ func openCommand(env *cli.Env) *cobra.Command {
 		Use:   "open HOST",
 		Short: "enter a host with custodians' keys, from one workstation",
 		Long: "Says which custodians are still missing, takes their key files, security keys and ssh-agents, and\n" +
-			"becomes a shell on the host once enough are there. A custodian who is elsewhere logs in to this\n" +
-			"workstation with ssh -A and stays logged in. No broker is asked. Everybody who is logged in on the\n" +
-			"host is told, and what is done there is recorded. With --via HOST, an enrolled host without YOU@, the\n" +
-			"custodians enter that bastion too.",
+			"opens a shell on the host once it has enough keys. A remote custodian logs in to this workstation with\n" +
+			"ssh -A and stays logged in. No broker is contacted. Everybody who is logged in on the host is told,\n" +
+			"and the session is recorded. With --via HOST, an enrolled host without YOU@, the custodians enter that\n" +
+			"bastion by break-glass too.",
 		Example: "  pim-ssh breakglass open db1 --key /media/usb/c1",
 		Args:    cli.OneArg("HOST", "pim-ssh breakglass open db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,7 +57,7 @@ func open(ctx context.Context, env *cli.Env, host string, flags entryFlags) erro
 	err = cmd.Run()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.ExitCode() == sshFailed {
-		return cli.Denied("page.txt of the kit explains ssh's errors: pim-ssh breakglass kit "+host,
+		return cli.Denied("the kit's page.txt explains ssh's errors: pim-ssh breakglass kit "+host,
 			"ssh could not log in, or lost the connection")
 	}
 	if errors.As(err, &ended) {

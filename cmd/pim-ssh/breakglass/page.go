@@ -39,7 +39,8 @@ func (k kit) page() (sheet, *sheet) {
 	return page, &sheet{title: "BREAK-GLASS: custodians and servers", parts: lists}
 }
 
-// quorum is part of the kit's format: stale.go looks for it in pages that earlier releases wrote.
+// quorum is part of the format of kits, released ones too: custodiansAreIn looks for it. Other words here would make
+// every kit in a safe stale.
 func (k kit) quorum() string {
 	return fmt.Sprintf("Any %d of the %d custodians", k.Needed, len(k.Custodians))
 }

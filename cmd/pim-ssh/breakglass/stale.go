@@ -76,6 +76,7 @@ func sameSet[T ~string](a, b []T) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
+// custodiansAreIn reads the printed pages, because no other file of a kit names its custodians or their number.
 func (k kit) custodiansAreIn(printed string) bool {
 	for _, key := range k.Custodians {
 		if !strings.Contains(printed, key.Fingerprint()) {

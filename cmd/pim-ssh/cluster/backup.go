@@ -29,16 +29,16 @@ func backupCommand(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup FILE --to KEY",
 		Short: "copy the whole record, verified, into one encrypted file",
-		Long: "Reads a broker's record whole while the brokers go on, verifies it as pim-ssh audit verify does, and\n" +
-			"writes what it held at one signed checkpoint, encrypted to the keys that --to names (age-keygen makes\n" +
-			"them; keep the secret halves away from the brokers). Nobody without one of those keys can read a word\n" +
-			"of it. It is all that a restore needs; no broker's private key is in it.",
+		Long: "Reads one broker's whole record while the brokers run, verifies it as pim-ssh audit verify does, and\n" +
+			"writes it up to one signed checkpoint. The file is encrypted to the public keys that --to names: make\n" +
+			"them with age-keygen, and keep the private keys away from the brokers. The file holds no broker's\n" +
+			"private key.",
 		Example: "  pim-ssh cluster backup /backups/pim-ssh-2026-11-23 --to age1…",
 		Args:    cli.OneArg("FILE", backupHint),
 		RunE:    func(cmd *cobra.Command, args []string) error { return writeBackup(cmd.Context(), env, args[0], to) },
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil,
-		"a public `KEY`, age1…, whose holder can read the file; repeat it for more")
+		"a public `KEY`, age1…, whose holder can decrypt the file; repeat it for more")
 	return cmd
 }
 
@@ -90,9 +90,9 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		if err == nil {
 			return errors.Join(audit.SaveCheckpoint(env, r.Signed, epoch, saved), printBackup(env, r, epoch, path))
 		}
-		env.Term.Warn("skipping the record of %s, which does not verify: %v", r.Name, err)
+		env.Term.Warn("cannot back up the record of %s: %v", r.Name, err)
 	}
-	return cli.Invalid("pim-ssh audit verify", "no broker's record verifies: nothing was backed up")
+	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: no broker's record could be verified and saved")
 }
 
 // backupRecord verifies one broker's record and writes it at the same time. A record that is not sound leaves no file.
@@ -123,7 +123,7 @@ const noLimit = statement.Time(1) << 40
 // warnOfFuture warns when the newest event is stamped later than now.
 func warnOfFuture(env *cli.Env, newest statement.Time) {
 	if now := env.Clock(); newest > now.Add(broker.MaxAhead) {
-		env.Term.Warn("its newest event is stamped %s, and it is %s here: a broker's clock ran ahead, or yours is behind", newest, now)
+		env.Term.Warn("the record's newest event is stamped %s, and it is %s here: a broker's clock ran ahead, or yours is behind", newest, now)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 // Command is pim-ssh cluster.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "see how the brokers are, and who is one of them"}
+	cmd := &cobra.Command{Use: "cluster", Short: "show, change, back up and restore the cluster of brokers"}
 	cmd.AddCommand(statusCommand(env), addCommand(env), removeCommand(env), rulesCommand(env), backupCommand(env),
 		restoreCommand(env))
 	return cli.Group(cmd)
@@ -40,17 +40,17 @@ func addCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.AddBroker}
 	cmd := &cobra.Command{
 		Use:   "add NAME --disk DISK",
-		Short: "make a broker that policy lists a member, by the disk it has now",
-		Long: "Signs that broker NAME, with this disk and no other, is one of the cluster. `pim-brokerd join` on\n" +
-			"that broker prints the whole line. The broker follows first, and votes once it has the whole\n" +
-			"record.",
+		Short: "add a broker that the policy lists to the cluster, with its present disk",
+		Long: "Signs that broker NAME, with this disk and no other, is a member of the cluster. pim-brokerd join on\n" +
+			"that broker prints the command to type. The broker first copies the record, and votes once it has all\n" +
+			"of it.",
 		Example:           "  pim-ssh cluster add b4 --disk 1f2e3d4c5b6a79880f1e2d3c4b5a6978",
 		Args:              cli.OneArg("NAME", "pim-ssh cluster add b4 --disk DISK"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
 	}
 	cmd.Flags().StringVar(&flags.disk, "disk", "", "the `DISK` that pim-brokerd join printed there: 32 hex digits")
-	cmd.Flags().BoolVar(&flags.watching, "watching", false, "it follows and serves, and never votes")
+	cmd.Flags().BoolVar(&flags.watching, "watching", false, "add it as a non-voter: it replicates and serves, and never votes")
 	flags.register(cmd, false)
 	return cmd
 }
@@ -59,10 +59,10 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	flags := changeFlags{change: statement.RemoveBroker}
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "take a broker out of the cluster; the disk it has never comes back",
-		Long: "Signs that broker NAME, with the disk it has now, is out of the cluster for ever. A broker whose\n" +
-			"disk was lost or damaged comes back with a new one: this, then on the broker pim-brokerd\n" +
-			"quarantine and pim-brokerd join, then cluster add.",
+		Short: "remove a broker from the cluster; its present disk can never rejoin",
+		Long: "Signs that broker NAME leaves the cluster. Its present disk can never rejoin. To replace a lost or\n" +
+			"damaged disk: run this, then pim-brokerd quarantine and pim-brokerd join on the broker, then pim-ssh\n" +
+			"cluster add.",
 		Args:              cli.OneArg("NAME", "pim-ssh cluster remove b3"),
 		ValidArgsFunction: completeBrokers(env),
 		RunE:              flags.run(env, func(f *changeFlags, name string) { f.name = name }),
@@ -86,7 +86,7 @@ func rulesCommand(env *cli.Env) *cobra.Command {
 }
 
 func (flags *changeFlags) register(cmd *cobra.Command, asks bool) {
-	cmd.Flags().StringVar(&flags.why, "why", "", "a reason, in a `TEXT` that stays in the log")
+	cmd.Flags().StringVar(&flags.why, "why", "", "a reason, in a `TEXT` that stays in the record")
 	if asks {
 		cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
 	}
@@ -123,7 +123,7 @@ func (flags changeFlags) body() (statement.Cluster, error) {
 	var err error
 	if flags.change == statement.SetRulesVersion {
 		if body.Rules, err = strconv.Atoi(flags.rules); err != nil || body.Rules < 2 {
-			return body, cli.Usage("pim-ssh cluster rules", "rules %.20q: want a number from 2 on", flags.rules)
+			return body, cli.Usage("pim-ssh cluster rules", "rules %.20q: want a number of at least 2", flags.rules)
 		}
 		return body, nil
 	}
@@ -192,7 +192,7 @@ func diskOf(ctx context.Context, c *cli.Connection, name statement.BrokerName) (
 		switch {
 		case b.Name != name:
 		case b.Membership == api.MembershipListed || b.Membership == api.MembershipRemoved:
-			return "", cli.Missing("pim-ssh cluster status", "%s is not a member", name)
+			return "", cli.Missing("pim-ssh cluster status", "%s is not a member of the cluster", name)
 		case b.Founding:
 			return "", nil
 		default:
@@ -218,7 +218,7 @@ func confirmChange(ctx context.Context, c *cli.Connection, body statement.Cluste
 	}
 	card := term.Card{Title: "remove " + string(body.Broker), Fields: []term.Field{
 		{Label: "disk", Lines: []string{diskText(body.Disk)}},
-		{Label: "then", Lines: []string{"its disk can never be a member again; its name can, with a new disk"}}}}
+		{Label: "then", Lines: []string{"that disk can never rejoin; the broker may join again with a new disk"}}}}
 	if body.Action == statement.SetRulesVersion {
 		card = term.Card{Title: fmt.Sprintf("rules %d", body.Rules), Fields: []term.Field{
 			{Label: "then",
@@ -248,7 +248,7 @@ func printChange(c *cli.Connection, body statement.Cluster, answer api.Answer) e
 		}
 	case statement.RemoveBroker:
 		c.Term.Result("%s", body.Broker)
-		c.Term.Info("removed for ever with that disk; to bring it back, on %s: pim-brokerd quarantine, then pim-brokerd join", body.Broker)
+		c.Term.Info("removed; its disk can never rejoin. To add the broker again, on %s: pim-brokerd quarantine, then pim-brokerd join", body.Broker)
 	default:
 		c.Term.Result("%d", body.Rules)
 		c.Term.Info("every broker decides under rules %d now", body.Rules)
@@ -278,7 +278,7 @@ func showRules(ctx context.Context, env *cli.Env) error {
 	env.Term.Result("%d", shown.Rules)
 	for _, b := range shown.Brokers {
 		if b.Reachable && b.Rules < event.Rules {
-			env.Term.Info("%s supports rules up to %d: upgrade it to go further", b.Name, b.Rules)
+			env.Term.Info("%s supports rules up to %d: upgrade it before you raise the rules", b.Name, b.Rules)
 		}
 	}
 	if newest > shown.Rules {

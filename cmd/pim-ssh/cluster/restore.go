@@ -47,18 +47,16 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP --identity KEYFILE --why TEXT",
-		Short: "sign that the brokers go on from a backup, and make the file they do it with",
-		Long: "Opens a backup, decides every event in it again, and compares it with the newest record that you,\n" +
-			"and the checkpoints that --seen names, have seen. Then signs, with your own key, that the deployment\n" +
-			"goes on from it, and writes a file that the brokers of the policy can read and nobody else. On each:\n" +
-			"pim-brokerd restore FILE.\n\n" +
-			"It begins a new epoch. Every grant and every request from before is void, on brokers and hosts, for\n" +
-			"ever: people ask again. Time begins again at your clock. What was recorded after the backup is lost;\n" +
-			"the restore says so, and hosts and auditors accept that. A backup that contradicts what you have seen,\n" +
-			"or lacks a checkpoint that --seen names, is refused unless --despite says why. No broker is asked\n" +
-			"anything; the policy is the newest that you have joined with.\n\n" +
-			"Where the policy has custodians, as many of them as open a host sign too, with the keys from their\n" +
-			"safes.",
+		Short: "sign a restore from a backup, and write the file that the brokers restore from",
+		Long: "Decrypts and verifies a backup, and compares it with the checkpoints that you have seen and those that\n" +
+			"--seen names. Then signs, with your own key, that the deployment continues from it, and writes a file\n" +
+			"that only the policy's brokers can decrypt. On each broker, run: pim-brokerd restore FILE.\n\n" +
+			"A restore begins a new epoch. It ends every earlier grant and request, on brokers and hosts: people\n" +
+			"must ask again. The record's time continues from your clock. What was recorded after the backup is\n" +
+			"lost; the restore says so, and hosts and auditors accept that. A backup that contradicts what you have\n" +
+			"seen, or lacks a checkpoint that --seen names, is refused unless --despite gives a reason. The command\n" +
+			"contacts no broker, and uses the newest policy that this machine has.\n\n" +
+			"If the policy has custodians, as many of them as break-glass needs must sign too.",
 		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks lost' -o epoch",
 		Args:    cli.OneArg("BACKUP", restoreHint),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +66,7 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	}
 	set := cmd.Flags()
 	set.StringVar(&flags.identity, "identity", "",
-		"the `KEYFILE` with the secret half of the key that the backup is for")
+		"the `KEYFILE` with the private age key that decrypts the backup")
 	set.StringVar(&flags.why, "why", "", "the reason, in a `TEXT` that everybody can read")
 	set.StringVar(&flags.despite, "despite", "",
 		"why the backup may contradict what was seen, or lack --seen, in a `TEXT` that everybody can read")
@@ -98,7 +96,7 @@ type restoreJSON struct {
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if flags.identity == "" {
-		return cli.Usage(restoreHint, "name the file with the key of the backup, with --identity")
+		return cli.Usage(restoreHint, "--identity is missing: name the private key that decrypts the backup")
 	}
 	if strings.TrimSpace(flags.why) == "" {
 		return cli.Usage(restoreHint, "say why, with --why: the reason stays in the record")
@@ -132,7 +130,7 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 func readIdentities(path string) ([]age.Identity, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, cli.Invalid(restoreHint, "the key: %v", err)
+		return nil, cli.Invalid(restoreHint, "cannot read the backup's key: %v", err)
 	}
 	keys, err := age.ParseIdentities(bytes.NewReader(data))
 	if err != nil {
@@ -153,7 +151,7 @@ func (r *restoration) nextEpoch() (uint64, error) {
 	}
 	epoch := cmp.Or(r.flags.epoch, max(newest, signed)+1)
 	if epoch <= newest {
-		return 0, cli.Usage(fmt.Sprintf("--epoch %d, or leave it out", newest+1), "epoch %d has begun already", newest)
+		return 0, cli.Usage(fmt.Sprintf("--epoch %d, or leave it out", newest+1), "--epoch must be above %d, the newest epoch that has begun", newest)
 	}
 	return epoch, nil
 }
@@ -232,7 +230,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		r.Term.StderrCard(card)
 		return nil
 	}
-	agreed, err := r.Term.Confirm(ctx, card, "end every grant and request, and go on from this record?")
+	agreed, err := r.Term.Confirm(ctx, card, "end every grant and request, and restore this record?")
 	if err == nil && !agreed {
 		r.Term.Info("nothing was written")
 		return cli.Invalid("", "not restored")
@@ -269,7 +267,7 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 	for _, name := range r.brokers() {
 		recipient, err := agessh.ParseRecipient(string(r.Policy().Brokers[name].Identity))
 		if err != nil {
-			return cli.Invalid("", "the key of broker %s: %v", name, err)
+			return cli.Invalid("", "cannot encrypt to the key of broker %s: %v", name, err)
 		}
 		to = append(to, recipient)
 	}
@@ -309,10 +307,10 @@ func (r *restoration) print(body statement.Restore) error {
 	}
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
-	r.Term.Info("signed; good until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
+	r.Term.Info("signed; valid until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
-	r.Term.Info("then do again what was done after %s:", cli.Time(r.record.Last, r.Clock()))
+	r.Term.Info("then repeat what was done after %s:", cli.Time(r.record.Last, r.Clock()))
 	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
 	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its own has expired")
 	if rules := r.record.State.Rules(); rules < event.Rules {

@@ -34,7 +34,7 @@ type restoration struct {
 	lacks  uint64 // as in restoreJSON
 }
 
-// openBackup returns the checkpoint and the entries of the backup, and a function that closes the file.
+// openBackup returns the checkpoint and the leaves of the backup, and a function that closes the file.
 func (r *restoration) openBackup() ([]byte, iter.Seq2[[]byte, error], func() error, error) {
 	file, err := os.Open(r.flags.backup)
 	if err != nil {
@@ -56,7 +56,7 @@ func (r *restoration) read(ctx context.Context) error {
 	}
 	r.record, err = replay.VerifyLeaves(replay.Leaves{All: all, Checkpoint: head, Pinned: r.Chain(), Now: noLimit})
 	if err := errors.Join(err, done()); err != nil {
-		return cli.Invalid("name another backup", "the record in %s does not verify: %v", r.flags.backup, err)
+		return cli.Invalid("name another backup", "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
 	warnOfFuture(r.Env, r.record.Last)
 	if err := r.Adopt(r.record.Chain.Proofs()); err != nil {
@@ -108,7 +108,7 @@ func (r *restoration) adoptAnnounced(state *fsm.State) error {
 		return nil
 	}
 	if r.Clock() < announced.From {
-		return cli.Denied("the same command after that", "custodians signed policy revision %d, and it counts from %s",
+		return cli.Denied("the same command after that time", "custodians signed policy revision %d, and it takes effect only at %s",
 			announced.Revision, cli.Time(announced.From, r.Clock()))
 	}
 	return r.add(state, announced.Proof, announced.From)
@@ -172,7 +172,7 @@ func (r *restoration) compare() (err error) {
 		if !end.Lacks(lost.Epoch, lost.Size) {
 			wrong = append(wrong, r.describe(lost))
 		} else if lost.Epoch > end.Epoch {
-			r.Term.Warn("the backup is from before epoch %d: all that %s signed in it is lost", lost.Epoch, lost.Broker)
+			r.Term.Warn("the backup is from before epoch %d: all that %s signed in that epoch is lost", lost.Epoch, lost.Broker)
 		}
 	}
 	for _, lost := range r.record.Missing(demanded) {
@@ -182,8 +182,8 @@ func (r *restoration) compare() (err error) {
 	switch {
 	case len(wrong) > 0 && r.flags.despite == "":
 		return broker.Refusef(broker.Conflict,
-			"take another backup, or pim-brokerd export on a broker whose disk is left; if there is none, say so with --despite TEXT",
-			"the backup has %d events, and contradicts what was seen before: %s; restoring it would undo what it lacks, including revocations",
+			"take another backup, or pim-brokerd export on a broker whose disk survived; if there is none, give a reason with --despite TEXT",
+			"the backup has %d events and does not match a checkpoint: %s; a restore would undo what it lacks, revocations too",
 			end.Events, strings.Join(wrong, ", "))
 	case len(wrong) > 0:
 		r.Term.Warn("what the backup lacks will be undone: %s", strings.Join(wrong, ", "))
@@ -219,5 +219,5 @@ func (r *restoration) describe(lost replay.Seen) string {
 	if lost.Size > r.record.Signed.Size {
 		return fmt.Sprintf("%s signed %d events", lost.Broker, lost.Size)
 	}
-	return fmt.Sprintf("%s signed %d events that are not the first of these", lost.Broker, lost.Size)
+	return fmt.Sprintf("%s signed %d events that differ from the backup's", lost.Broker, lost.Size)
 }

@@ -21,9 +21,9 @@ import (
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "print who leads, who votes, who answers, and how far behind",
-		Long: "For operators and auditors. With no broker able to answer for the cluster it still tells which of\n" +
-			"them can be reached, and exits 69.",
+		Short: "show which brokers lead, vote and answer, and how far behind each is",
+		Long: "For operators and auditors. If no broker can answer for the cluster, it lists those that can be\n" +
+			"reached, and exits with 69.",
 		Args: cli.NoArgs("pim-ssh cluster status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			shown, err := readCluster(cmd.Context(), env)
@@ -101,10 +101,10 @@ func notes(b api.BrokerView) []string {
 		all = append(all, "disk almost full")
 	}
 	if b.ClockAhead > event.MaxSkew || b.ClockAhead < -event.MaxSkew {
-		all = append(all, "check its clock")
+		all = append(all, "its clock differs from the other brokers'; on it: timedatectl")
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.RefusedBy)) {
-		all = append(all, fmt.Sprintf("%s tells it: %s", name, b.RefusedBy[name]))
+		all = append(all, fmt.Sprintf("%s refuses it: %s", name, b.RefusedBy[name]))
 	}
 	if b.Why != "" {
 		all = append(all, b.Why)
@@ -161,7 +161,7 @@ func checkBroker(ctx context.Context, doc policy.Document, name statement.Broker
 	result.Reachable = err == nil
 	switch {
 	case errors.Is(err, api.ErrNotReady):
-		result.Reachable, result.Why = true, "it cannot answer for the cluster"
+		result.Reachable, result.Why = true, "it runs, but is not ready to serve"
 	case err != nil:
 		result.Why = err.Error()
 	}

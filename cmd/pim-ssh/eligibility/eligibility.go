@@ -26,7 +26,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{Use: "eligibility", Short: "review who should stay eligible for a role"}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "list [ROLE]",
-		Short: "show who is eligible, what they used, and how the review stands",
+		Short: "show who is eligible, what they used, and the state of the review",
 		Args:  cli.AtMostOneArg("ROLE", "pim-ssh eligibility list"),
 		RunE: func(cmd *cobra.Command, roles []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -121,7 +121,7 @@ func OutcomeText(e alert.Eligibility) string {
 	case e.Outcome == alert.Open:
 		return "open until " + e.Due.String()
 	case e.By == "":
-		return string(e.Outcome) + ", by silence" + cli.Unverified
+		return string(e.Outcome) + ", because nobody answered" + cli.Unverified
 	default:
 		return string(e.Outcome) + ", signed by " + string(e.By)
 	}
@@ -134,7 +134,7 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra
 	cli.RequireWhy(cmd, &why)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if (answer == alert.Open) != (len(args) == 1) {
-			return cli.Usage("pim-ssh eligibility "+use, "keep and remove name people, accept names none")
+			return cli.Usage("pim-ssh eligibility "+use, "keep and remove need a role and people; accept needs only a role")
 		}
 		ctx := cmd.Context()
 		c, err := env.Connect(ctx)
@@ -185,7 +185,7 @@ func attest(ctx context.Context, c *cli.Connection, role statement.RoleName,
 	case len(people) == 0:
 		c.Term.Info("nobody waits for your answer")
 	case len(people[alert.Remove]) > 0:
-		c.Term.Info("they stay eligible until a steward goes on with: pim-ssh policy prune")
+		c.Term.Info("they stay eligible until a steward runs: pim-ssh policy prune")
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 			append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
 	}
 	if err != nil {
-		c.Term.Warn("some reports of hosts are missing here (%s); auditors see it with: pim-ssh audit show %s", err, id)
+		c.Term.Warn("some host reports are missing (%s); auditors see all with: pim-ssh audit show %s", err, id)
 	}
 	slices.SortStableFunc(all, func(a, b Activity) int { return cmp.Compare(a.At, b.At) })
 	return all

@@ -26,12 +26,12 @@ func (b addressBook) add(name statement.HostName, addresses []string) {
 func (b addressBook) warnOfShared(env *cli.Env, addresses addressBook) {
 	for _, address := range slices.Sorted(maps.Keys(addresses)) {
 		if names := b[address]; len(names) > 1 {
-			env.Term.Warn("%s have the same address %s, and ssh reaches only one of them there; correct the address, or: pim-ssh host remove NAME", cli.List(names), address)
+			env.Term.Warn("%s have the same address %s, so ssh reaches only one of them; correct the address, or: pim-ssh host remove NAME", cli.List(names), address)
 		}
 	}
 }
 
-// shownHosts returns the enrolled hosts for a warning. So it takes the brokers' word, and goes on without it.
+// shownHosts returns the enrolled hosts for a warning. It verifies nothing, and returns none if brokers fail.
 func shownHosts(ctx context.Context, c *cli.Connection) []api.HostView {
 	brokers, err := c.API(ctx)
 	if err != nil {

@@ -110,7 +110,7 @@ func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	for _, view := range views {
 		one, err := verifyEntry(c, view, hosts)
 		if err != nil {
-			c.Term.Warn("ignoring an entry on %s that a broker shows: %s", view.Host, err)
+			c.Term.Warn("ignored an invalid break-glass or console entry of %s from the broker: %s", view.Host, err)
 			continue
 		}
 		all = append(all, one)
@@ -122,7 +122,7 @@ func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 func EntriesOrWarn(ctx context.Context, c *cli.Connection) []Entry {
 	all, err := Entries(ctx, c)
 	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list break-glass entries: %s", err)
+		c.Term.Warn("cannot list break-glass and console entries: %s", err)
 	}
 	return all
 }
@@ -136,7 +136,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	}
 	report, is := opened.Body.(statement.Report)
 	if !is || report.What != statement.HostEntered || report.Host != view.Host {
-		return Entry{}, errors.New("it is another kind of report")
+		return Entry{}, errors.New("the report is not an entry of that host")
 	}
 	e := Entry{view: view, entered: report}
 	_, e.unverified = hosts[report.Host].Report(&view.Report, statement.HostEntered)
@@ -150,7 +150,7 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 	left, is := signedLeft.Body.(statement.Report)
 	if !is || left.What != statement.HostLeft || left.Session != report.Session ||
 		signedLeft.Signers[0].Key != opened.Signers[0].Key {
-		return Entry{}, errors.New("its end belongs to another entry")
+		return Entry{}, errors.New("the report of its end is of another session or machine")
 	}
 	e.left = left
 	return e, nil
@@ -166,7 +166,7 @@ func (e Entry) text(now statement.Time) string {
 		return fmt.Sprintf("root logged in at the console of %s %s (%s)", e.entered.Host, when,
 			strings.Join(e.entered.Items, "; "))
 	}
-	return fmt.Sprintf("%s cannot say who entered it (%s)", e.entered.Host, enteredBy(e.entered))
+	return fmt.Sprintf("%s may have missed an entry (%s)", e.entered.Host, enteredBy(e.entered))
 }
 
 // maxWarned is how many entries WarnOfEntries names.

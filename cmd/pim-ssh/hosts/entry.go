@@ -24,7 +24,7 @@ func (e Entry) card(now statement.Time) term.Card {
 	}
 	signed := []string{"the host " + string(e.entered.Host)}
 	if e.unverified != nil {
-		signed = []string{"a machine that is not " + string(e.entered.Host) + " today" + cli.Unverified}
+		signed = []string{"a machine that is not enrolled as " + string(e.entered.Host) + " now" + cli.Unverified}
 	}
 	fields := []term.Field{
 		{Label: "host", Lines: []string{string(e.entered.Host)}},
@@ -62,7 +62,7 @@ func (e Entry) replays() []string {
 // one name both have it, it returns the older one.
 func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
 	if !c.Oversees() {
-		return Entry{}, cli.Missing("pim-ssh inbox", "no entry %s: they are shown to operators, auditors and stewards",
+		return Entry{}, cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards see entries",
 			id)
 	}
 	all, err := Entries(ctx, c)

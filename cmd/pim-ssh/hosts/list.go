@@ -60,10 +60,10 @@ const freshFor statement.Seconds = 60
 func listCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "list the enrolled hosts: as their tokens say, and as they report",
+		Short: "list the enrolled hosts and their state",
 		Long: "SEEN is when a broker last saw the host: fresh, or how long ago. Operators, auditors and stewards\n" +
 			"also see whether it enforces, which pim-hostd it runs, and whether it would start a grant now.\n" +
-			"READY is what the host itself reports, at most 10 s old; pim-ssh host show HOST names its findings.",
+			"READY is what the host reports, at most 10 s old; pim-ssh host show HOST names its findings.",
 		Args: cli.NoArgs("pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -78,7 +78,7 @@ func listCommand(env *cli.Env) *cobra.Command {
 func showCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show HOST",
-		Short: "show one host, with what it found wrong with itself",
+		Short: "show one host and its findings",
 		Args:  cli.OneArg("HOST", "pim-ssh host show db1"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := statement.ParseHostName(args[0])

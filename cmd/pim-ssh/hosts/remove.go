@@ -24,11 +24,11 @@ func removeCommand(env *cli.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "remove HOST",
-		Short: "take a machine out of the deployment, for ever",
-		Long: "Signs, with your own key, that this one machine is no host any more. What runs there under grants\n" +
-			"ends at once when it listens, or else when it is back; it starts nothing any more, and goes on\n" +
-			"refusing until root there gives /etc back or enrols it anew. Its name is free for another machine.\n" +
-			"Everybody who may list hosts can read why.",
+		Short: "remove a host from the deployment; this cannot be undone",
+		Long: "Signs, with your own key, that this machine is no longer enrolled. Its sessions under grants end at\n" +
+			"once if it is connected, or else when it reconnects. It then refuses every grant until root there runs\n" +
+			"pim-hostd release, or enrols it again. Its name is free for another machine. Everybody who may list\n" +
+			"hosts can read the reason.",
 		Example: `  pim-ssh host remove db1 --why "INC-50 its disk was stolen"`,
 		Args:    cli.OneArg("HOST", "pim-ssh host list"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,7 +38,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			}
 			if why == "" {
 				return cli.Usage(`pim-ssh host remove `+args[0]+` --why "…"`,
-					"say why: everybody who misses the host will ask")
+					"say why: everybody who may list hosts can read it")
 			}
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
@@ -47,7 +47,7 @@ func removeCommand(env *cli.Env) *cobra.Command {
 			return remove(cmd.Context(), c, name, why, yes)
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "the reason, in a `TEXT` that stays in the log")
+	cmd.Flags().StringVar(&why, "why", "", "the reason, in a `TEXT` that stays in the record")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	return cmd
 }
@@ -64,11 +64,11 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	if at < 0 {
 		return cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
 	}
-	kept, err := c.KnownHosts(string(name))
+	known, err := c.KnownHosts(string(name))
 	if err != nil {
 		return err
 	}
-	host := kept[name]
+	host := known[name]
 	if err := confirmRemoval(ctx, c, host, yes); err != nil {
 		return err
 	}
@@ -81,19 +81,19 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 		return err
 	}
 	if _, err := c.Hosts(ctx); err != nil { // which takes it from this person's known-hosts
-		c.Term.Warn("%s stays in known-hosts for now: %v", name, err)
+		c.Term.Warn("cannot remove %s from your known hosts yet: %v", name, err)
 	}
 	if c.JSON() {
 		return c.Term.JSON(removedJSON{name, body.Identity, answer.Index})
 	}
 	c.Term.Result("%s", name)
 	if shown[at].Fresh {
-		c.Term.Info("removed; what runs there under grants ends now")
+		c.Term.Info("removed; its sessions under grants end now")
 	} else {
-		c.Term.Info("removed; %s, and ends what runs there under grants when it is back",
+		c.Term.Info("removed; %s, and ends its sessions under grants when it reconnects",
 			cli.LastContact(shown[at].LastSeen, c.Clock()))
 	}
-	c.Term.Info("on that machine, to undo our changes to /etc: pim-hostd release; for another machine of that name: pim-ssh host token %s",
+	c.Term.Info("to restore its /etc, run on it: pim-hostd release; to enrol another machine under that name: pim-ssh host token %s",
 		name)
 	return nil
 }
@@ -108,5 +108,5 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", by a token of " +
 			string(host.Token.Person)}},
 		{Label: "then",
-			Lines: []string{"what runs there under grants ends, and that machine is no longer enrolled; its name is free"}}}})
+			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name is free"}}}})
 }

@@ -103,12 +103,12 @@ func readSignedReadiness(ctx context.Context, c *cli.Connection, host Host) (sta
 	}
 	report, err := host.enrolled.Report(shown.Readiness, statement.HostReady)
 	if err != nil {
-		return statement.Report{}, fmt.Errorf("a report of %s that a broker shows does not verify: %w", host.Name, err)
+		return statement.Report{}, fmt.Errorf("cannot verify the report of %s that a broker sent: %w", host.Name, err)
 	}
 	return report, nil
 }
 
-// setFindings writes a state's conditions as the items of a report are written. The report names those that the state
+// setFindings writes a state's findings as the items of a report are written. The report names those that the state
 // only counts. What else it has is onlySigned: it was cured since, or a broker hides it.
 func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	h.Findings, h.cures = nil, nil
@@ -125,14 +125,14 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 		h.Findings = append(h.Findings, fmt.Sprintf("and %d more: pim-hostd doctor", state.More-named))
 	}
 	if report.Mode != "" && report.Mode != state.Mode {
-		h.onlySigned = append(h.onlySigned, "it was "+string(report.Mode))
+		h.onlySigned = append(h.onlySigned, "its mode was "+string(report.Mode))
 	}
 }
 
 // warnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
 func warnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
-		c.Term.Warn("brokers no longer show what %s signed in its last report; if this stays, type there: pim-hostd doctor", h.Name)
+		c.Term.Warn("brokers no longer show these lines of the last report that %s signed; if this persists, run on the host: pim-hostd doctor", h.Name)
 		c.Term.WarnSome(h.onlySigned, "pim-ssh audit list")
 	}
 }
@@ -194,7 +194,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 		cause := h.Refusals[0]
 		if cause.ID == hoststate.SilentID {
 			c.Term.Warn("%s is silent: %s; try there: %s", h.Name, cause.What, cause.Next)
-			c.Term.Warn("  it may hear of no new grant and no revocation; if its agent runs, the grants that it knows work for as long as their role's offline allows")
+			c.Term.Warn("  it may miss new grants and revocations; if its agent runs, the grants that it knows work until their role's offline limit")
 		} else {
 			c.Term.Warn("%s refuses %s: %s; try there: %s", h.Name, refusedText(cause), cause.What, cause.Next)
 		}
@@ -208,7 +208,7 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 	return len(firsts) > 0
 }
 
-// refusedText says what does not start because of a condition.
+// refusedText says what does not start because of a finding.
 func refusedText(c hoststate.Finding) string {
 	what := strings.Join(c.Refuses, " and ")
 	if len(c.Refuses) > 2 {
@@ -224,15 +224,15 @@ func refusedText(c hoststate.Finding) string {
 func (h Host) WhyBlocksFail() string {
 	switch {
 	case h.Mode == "":
-		return "has not said whether it enforces"
+		return "has not reported whether it enforces"
 	case h.Mode != statement.Enforcing:
 		return "only observes"
 	case hoststate.PolicyVersionOfRelease(h.Version) != 0:
-		return "runs pim-hostd " + h.Version + ", which knows no blocks"
+		return "runs pim-hostd " + h.Version + ", which does not support key blocks"
 	case !h.Fresh:
 		return "has no contact with the brokers"
 	case !h.live:
-		return "may be served by a broker before 0.3.0, which passes no block on"
+		return "may be served by a broker before 0.3.0, which does not send key blocks to hosts"
 	}
 	return ""
 }

@@ -14,7 +14,7 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 	}{
 		"it enforces and sends its state": {func(*Host) {}, ""},
 		"it only observes":                {func(h *Host) { h.Mode = statement.Observing }, "only observes"},
-		"it runs an older release":        {func(h *Host) { h.Version, h.live = "0.2.0", false }, "knows no blocks"},
+		"it runs an older release":        {func(h *Host) { h.Version, h.live = "0.2.0", false }, "does not support key blocks"},
 		"it is silent":                    {func(h *Host) { h.Fresh = false }, "no contact"},
 		"an older broker serves it":       {func(h *Host) { h.live = false }, "broker before 0.3.0"},
 	} {

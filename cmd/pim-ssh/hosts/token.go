@@ -22,7 +22,7 @@ import (
 
 // Command is pim-ssh host.
 func Command(env *cli.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "host", Short: "enrol hosts, see which are, and remove them"}
+	cmd := &cobra.Command{Use: "host", Short: "enrol, list and remove hosts"}
 	cmd.AddCommand(tokenCommand(env), listCommand(env), showCommand(env), removeCommand(env))
 	return cli.Group(cmd)
 }
@@ -46,7 +46,7 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 	var flags tokenFlags
 	cmd := &cobra.Command{
 		Use:   "token NAME | --from FILE",
-		Short: "make the file with which one machine enrols under NAME",
+		Short: "write a token file that lets one machine enrol as NAME",
 		Long: "Signs, with your own key, that a machine may enrol as NAME with these labels and addresses, and\n" +
 			"writes the token to a file that only you can read. Move it to the machine and run there: pim-hostd\n" +
 			"enrol FILE",

@@ -51,7 +51,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		} else if there && maps.Equal(old.Labels, body.Labels) && slices.Equal(old.Addresses, body.Addresses) {
 			continue
 		} else if there {
-			return cli.Invalid("remove it, and every copy", "%s has other labels or addresses, and is valid until %s",
+			return cli.Invalid("delete that file and every copy of it, then run this again", "%s has other labels or addresses, and is valid until %s",
 				path, old.Expires)
 		}
 		env.Term.Info("%s: labels %s, addresses %s", body.Name, cmp.Or(cli.Labels(body.Labels), "none"),
@@ -61,7 +61,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 		}
 		written++
 	}
-	env.Term.Info("%s for %s; hosts that are enrolled or have one: %d", cli.Count(written, "new token"),
+	env.Term.Info("%s for %s; hosts skipped because they are enrolled or have a token: %d", cli.Count(written, "new token"),
 		cli.Duration(life), len(bodies)-written)
 	return nil
 }
@@ -92,7 +92,7 @@ func readHostList(flags tokenFlags) ([]statement.HostToken, error) {
 			continue
 		}
 		if len(bodies) == 0 && slices.Contains([]string{"name", "host", "hostname"}, host.name) {
-			return nil, cli.Invalid("put # before it", "%s:%d looks like a header", flags.from, i+1)
+			return nil, cli.Invalid("put # before that line", "%s:%d looks like a header", flags.from, i+1)
 		}
 		body, err := host.body()
 		if err != nil {

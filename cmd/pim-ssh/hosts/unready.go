@@ -27,7 +27,7 @@ func PrintUnready(ctx context.Context, c *cli.Connection, id broker.RequestID) {
 		c.Term.Warn("%s is not ready for this grant: %s; an operator can try there: %s", r.Host, r.What, r.Next)
 	}
 	if len(unready.Findings) > 0 {
-		c.Term.Info("not ready: %s; if you are refused there, ask an operator for: pim-ssh host show %s",
+		c.Term.Info("not ready, because of findings: %s; if you are refused there, ask an operator for: pim-ssh host show %s",
 			cli.List(unready.Findings), unready.Findings[0])
 	}
 }

@@ -113,7 +113,7 @@ func (e *AgentRefusal) Error() string {
 // Hint is what to type next.
 func (e *AgentRefusal) Hint() string {
 	if isSecurityKey(e.key) {
-		return "plug the key in and touch it; if it has a PIN: the same with --key FILE, or pim-ssh join with it"
+		return "plug the key in and touch it; if it has a PIN: the same command with --key FILE, or pim-ssh join with it"
 	}
 	return "ssh-add -l; if it is locked: ssh-add -X"
 }

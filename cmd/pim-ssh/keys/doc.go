@@ -5,5 +5,5 @@
 // person leaves its place; the keys that pim-ssh makes for certificates are kept in memory, in the ssh-agent and in the
 // runtime directory, and nowhere else.
 //
-// It sits between broker/client, whose statements it signs, and cmd/pim-ssh. Read find.go first, then grants.go.
+// Read find.go first, then grants.go.
 package keys

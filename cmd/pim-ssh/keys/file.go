@@ -40,7 +40,7 @@ func OpenFile(ctx context.Context, terminal *term.Terminal, path string) (*File,
 	}
 	data, err := os.ReadFile(f.Path)
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that is there", "reading the key: %w", err)
+		return nil, broker.Refusef(broker.Invalid, "--key FILE, with a file that you can read", "reading the key: %w", err)
 	}
 	signer, err := ssh.ParsePrivateKey(data)
 	var locked *ssh.PassphraseMissingError
@@ -113,7 +113,7 @@ func (f *File) askPassphrase(data []byte) (ssh.Signer, error) {
 	}
 	signer, err := ssh.ParsePrivateKeyWithPassphrase(data, passphrase)
 	if err != nil {
-		return nil, broker.Refusef(broker.Invalid, "try again, or ssh-add "+f.Path, "that is not the passphrase of %s",
+		return nil, broker.Refusef(broker.Invalid, "try again, or ssh-add "+f.Path, "wrong passphrase for %s",
 			f.Path)
 	}
 	return signer, nil

@@ -78,12 +78,12 @@ func (g Grants) SavedKey(stem broker.Stem) (ed25519.PrivateKey, error) {
 	}
 	private, fits := parsed.(*ed25519.PrivateKey)
 	if !fits {
-		return nil, fmt.Errorf("key %s was not made here", path)
+		return nil, fmt.Errorf("key %s is not an Ed25519 key from pim-ssh", path)
 	}
 	return *private, nil
 }
 
-// SaveDossier keeps what proves a grant, so that `pim-ssh ssh` needs no broker while the certificate lasts.
+// SaveDossier saves what proves a grant, so that `pim-ssh ssh` needs no broker while the certificate lasts.
 func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	path, err := g.KeyPath(dossier.Stem())
 	if err != nil {
@@ -91,7 +91,7 @@ func (g Grants) SaveDossier(dossier broker.Dossier) error {
 	}
 	data, err := json.Marshal(dossier)
 	if err != nil {
-		return fmt.Errorf("saving the dossier: %w", err)
+		return fmt.Errorf("encoding the dossier: %w", err)
 	}
 	return atomicfile.WriteNoDirSync(path+dossierSuffix, data, 0o600)
 }
@@ -308,11 +308,11 @@ func (g Grants) removeFiles(stem broker.Stem) error {
 	if err != nil {
 		return err
 	}
-	var problems error
+	var failed error
 	for _, suffix := range []string{"", CertificateSuffix, dossierSuffix} {
 		if err := os.Remove(path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			problems = errors.Join(problems, err)
+			failed = errors.Join(failed, err)
 		}
 	}
-	return problems
+	return failed
 }

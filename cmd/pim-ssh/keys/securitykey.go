@@ -36,7 +36,7 @@ func (k *keygenSigner) Sign(random io.Reader, data []byte) (*ssh.Signature, erro
 		return k.inAgent.Sign(random, data)
 	}
 	return nil, broker.Refusef(broker.Denied, "ssh-add "+k.path,
-		"the security key %s signs this only from an ssh-agent", k.path)
+		"the security key %s must be in an ssh-agent to sign this", k.path)
 }
 
 // SignPayload has ssh-keygen sign bytes as they are, and verifies the result.
@@ -62,7 +62,7 @@ func (k *keygenSigner) SignPayload(ctx context.Context, kind statement.Kind, pay
 	}
 	signature, err := sshsig.Unarmor(armoured.Bytes())
 	if err != nil {
-		return statement.Proof{}, fmt.Errorf("the signature of ssh-keygen with %s: %w", k.path, err)
+		return statement.Proof{}, fmt.Errorf("cannot parse the signature that ssh-keygen made with %s: %w", k.path, err)
 	}
 	proof := statement.Proof{Payload: payload, Signatures: [][]byte{signature.Marshal()}}
 	_, err = statement.OpenPayload(kind, proof)

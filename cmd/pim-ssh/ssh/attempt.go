@@ -82,7 +82,7 @@ func (a *attempt) confirmed(ctx context.Context, choose func() (identity, error)
 		}
 		return id, nil
 	}
-	return identity{}, cli.Missing("pim-ssh status", "the brokers say that every grant for this login has ended")
+	return identity{}, cli.Missing("pim-ssh status", "brokers report that every grant for this login has ended")
 }
 
 // takeNews asks brokers about the grants of an identity, and brings up to date what is known here. It reports whether
@@ -121,7 +121,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 	case news.Phase == broker.PhaseRevoked, news.Phase == broker.PhaseReturned:
 		a.warn("%s was %s; more with: pim-ssh show %[1]s", id, news.Phase)
 	case news.Phase == broker.PhaseLapsed: // the host goes by its own clock
-		a.warn("%s is over by the brokers' clock: check the clock of this machine", id)
+		a.warn("%s has expired by the brokers' clock: check the clock of this machine", id)
 		return false, nil
 	default:
 		return false, nil
@@ -151,7 +151,7 @@ func (a *attempt) takePolicy(ctx context.Context, news api.Login) (changed bool)
 	soon, cancel := context.WithTimeout(ctx, brokerTimeout)
 	defer cancel()
 	if err := a.Update(soon); err != nil {
-		a.warn("policy revision %d is not known here: %s", news.Policy.Revision, err)
+		a.warn("cannot fetch policy revision %d: %s", news.Policy.Revision, err)
 	}
 	return a.Chain().Ref() != before
 }
@@ -165,7 +165,7 @@ func (a *attempt) takeHost(ctx context.Context, news api.Login) (changed bool) {
 	err := a.allowQuestions(ctx)
 	enrolled, errHosts := a.Hosts(ctx)
 	if err = cmp.Or(err, errHosts); err != nil {
-		a.warn("brokers say that %s was removed or enrolled anew; type pim-ssh status: %s", name, cli.Cause(err))
+		a.warn("brokers say that %s was removed or enrolled anew, and fetching the hosts failed: %s; try: pim-ssh status", name, cli.Cause(err))
 		return false
 	}
 	host, is := enrolled[name]

@@ -135,7 +135,7 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 func CheckUsable(c *cli.Connection, r client.Request) error {
 	switch phase := r.Grant.Phase(c.Clock()); {
 	case r.Grant.Person != c.Person():
-		return cli.Denied("pim-ssh status", "%s is %s's", r.GrantID(), r.Grant.Person)
+		return cli.Denied("pim-ssh status", "%s belongs to %s, not to you", r.GrantID(), r.Grant.Person)
 	case phase == broker.PhaseWaiting || phase == broker.PhaseActive:
 		return nil
 	default:

@@ -120,7 +120,7 @@ func UpdateHostList(env *cli.Env) {
 		return
 	}
 	if err := replaceHostList(path); err != nil {
-		env.Term.Warn("ssh may not know new hosts; type pim-ssh setup: %s", err)
+		env.Term.Warn("cannot add new hosts to ssh's configuration: %s; try: pim-ssh setup", err)
 		return
 	}
 	_ = os.Chtimes(path, time.Time{}, seenAt) // else the next command reads the hosts again
@@ -147,7 +147,7 @@ func checkPaths(special string, paths ...string) error {
 	for _, path := range paths {
 		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
 			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
-				"ssh_config cannot name %s, because of its %s", path, path[at:at+1])
+				"ssh_config cannot name %s, because the path contains %s", path, path[at:at+1])
 		}
 	}
 	return nil

@@ -33,8 +33,8 @@ func SetupCommand(env *cli.Env) *cobra.Command {
 			return Setup(cmd.Context(), env, agent)
 		},
 	}
-	cmd.Flags().BoolVar(&remove, "remove", false, "take the Include out again")
-	cmd.Flags().BoolVar(&agent, "agent", false, "go on putting certificates into the ssh-agent, as for forwarding it")
+	cmd.Flags().BoolVar(&remove, "remove", false, "remove the Include from ~/.ssh/config")
+	cmd.Flags().BoolVar(&agent, "agent", false, "keep putting certificates into the ssh-agent, for agent forwarding")
 	return cmd
 }
 
@@ -52,7 +52,7 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 		return err
 	}
 	if _, err := c.Hosts(ctx); err != nil {
-		env.Term.Warn("ssh knows the hosts after your next pim-ssh request: %s", err)
+		env.Term.Warn("cannot fetch the hosts; ssh learns them with your next pim-ssh request: %s", err)
 	}
 	keys, err := env.RuntimeDir()
 	if err != nil {
@@ -69,7 +69,7 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 		return err
 	}
 	if err := checkShell(env); err != nil {
-		env.Term.Warn("%s: until it has one, log in to enrolled hosts with pim-ssh ssh", err)
+		env.Term.Warn("%s: until you correct it, log in to enrolled hosts with pim-ssh ssh", err)
 	}
 	if env.JSON() {
 		return env.Term.JSON(setupJSON{configPath(env), included, keys})
@@ -128,7 +128,7 @@ func checkConfig(ctx context.Context, env *cli.Env) (sshSettings, error) {
 		return nil, cli.Invalid("correct it, and save it as UTF-8", "ssh cannot read %s: %v", configPath(env), err)
 	}
 	if settings.first("stricthostkeychecking") == "false" {
-		env.Term.Warn("your ssh_config sets StrictHostKeyChecking no, which overrides ours: ssh accepts any host key for enrolled hosts too")
+		env.Term.Warn("StrictHostKeyChecking no in your ssh_config overrides pim-ssh: ssh accepts any key for enrolled hosts too; limit that line to other hosts")
 	}
 	return settings, nil
 }
@@ -144,7 +144,7 @@ func removeSetup(env *cli.Env) error {
 		return withInclude(config, "", includeArgument(env, included), quotePath(former))
 	})
 	if err != nil {
-		env.Term.Warn("the Include stays in %s, and has no effect: %s", configPath(env), err)
+		env.Term.Warn("cannot remove the Include from %s, but it has no effect any more: %s", configPath(env), err)
 		return nil
 	}
 	env.Term.Info("removed the Include from %s; pim-ssh cert ID puts a certificate into the ssh-agent", configPath(env))

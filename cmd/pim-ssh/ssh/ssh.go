@@ -79,7 +79,7 @@ func checkShell(env *cli.Env) error {
 		return nil
 	}
 	if _, err := exec.LookPath(shell); err != nil || !filepath.IsAbs(shell) {
-		return fmt.Errorf("SHELL is %s, and ssh needs the whole path of a shell there", shell)
+		return fmt.Errorf("SHELL is %s, and ssh needs the absolute path of a shell there", shell)
 	}
 	return nil
 }

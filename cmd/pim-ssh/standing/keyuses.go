@@ -55,9 +55,9 @@ func (u KeyUses) Print(env *cli.Env, key statement.Key, isBlocked bool) {
 func (u KeyUses) PrintGaps(env *cli.Env) {
 	var lines []string
 	for name, why := range u.notRefused {
-		lines = append(lines, fmt.Sprintf("%s %s: there, remove the key from every authorized_keys", name, why))
+		lines = append(lines, fmt.Sprintf("%s %s: remove the key from every authorized_keys on that host", name, why))
 	}
 	slices.Sort(lines)
 	env.Term.WarnSome(lines, "pim-ssh host list")
-	env.Term.WarnSome(u.reported.problems, "pim-ssh standing --check")
+	env.Term.WarnSome(u.reported.gaps, "pim-ssh standing --check")
 }

@@ -55,7 +55,7 @@ func dayOf(t time.Time) string {
 // reported is what some hosts reported.
 type reported struct {
 	privileges []privilege
-	problems   []string // reports that are missing, old or not the host's
+	gaps       []string // reports that are missing, old or not the host's
 }
 
 // readPrivileges reads what one host reported, or all of them when name is empty. Each report is signed by its host: a
@@ -84,7 +84,7 @@ func readPrivileges(ctx context.Context, c *cli.Connection, name statement.HostN
 	}
 	err = brokers.AllHostReports(ctx, add)
 	for _, left := range slices.Sorted(maps.Keys(hosts)) {
-		found.problems = append(found.problems, fmt.Sprintf("the broker shows no report of %s", left))
+		found.gaps = append(found.gaps, fmt.Sprintf("the broker sent no report of %s", left))
 	}
 	return found, err
 }
@@ -95,14 +95,14 @@ func (s *reported) add(c *cli.Connection, shown api.HostReport, host client.Host
 	report, standingErr := host.Report(shown.StandingPrivilege, statement.HostPrivileges)
 	switch err := errors.Join(err, standingErr); {
 	case err != nil:
-		s.problems = append(s.problems, fmt.Sprintf("a report of %s that a broker shows does not verify: %v", shown.Host,
+		s.gaps = append(s.gaps, fmt.Sprintf("cannot verify the report of %s that a broker sent: %v", shown.Host,
 			err))
 		return
 	case shown.StandingPrivilege == nil:
-		s.problems = append(s.problems, fmt.Sprintf("%s never reported what is privileged there", shown.Host))
+		s.gaps = append(s.gaps, fmt.Sprintf("%s has never reported its standing privileges", shown.Host))
 		return
 	case now > report.At.Add(maxReportAge):
-		s.problems = append(s.problems, fmt.Sprintf("the last report of %s is old, from %s", shown.Host, cli.Time(report.At, now)))
+		s.gaps = append(s.gaps, fmt.Sprintf("%s last reported its standing privileges %s", shown.Host, cli.Time(report.At, now)))
 	}
 	for _, item := range report.Items {
 		p := parsePrivilege(item, readiness.Mode)
@@ -145,10 +145,10 @@ func (s reported) print(c *cli.Connection) {
 	}
 }
 
-// printProblems names each host without a good report.
-func (s reported) printProblems(c *cli.Connection) {
-	for _, problem := range s.problems {
-		c.Term.Warn("%s", problem)
+// printGaps names each host without a valid, recent report.
+func (s reported) printGaps(c *cli.Connection) {
+	for _, gap := range s.gaps {
+		c.Term.Warn("%s", gap)
 	}
 }
 
@@ -161,11 +161,11 @@ func (s reported) check() error {
 			n++
 		}
 	}
-	if n+len(s.problems) == 0 {
+	if n+len(s.gaps) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s, and %s without a good report", cli.Count(n, "standing privilege"),
-		cli.Count(len(s.problems), "host"))
+	return fmt.Errorf("%s, and %s without a valid, recent report", cli.Count(n, "standing privilege"),
+		cli.Count(len(s.gaps), "host"))
 }
 
 // replacement returns the request that would replace a privilege: for a role that reaches the host, gives as much, and

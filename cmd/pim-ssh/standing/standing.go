@@ -52,10 +52,10 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "standing",
 		Short: "list what is privileged without an approval: by the policy, and on hosts",
-		Long: "Lists every exception in the policy that was verified here: roles that stewards gave beforehand\n" +
-			"(active), roles that open without approval, and roles for emergencies. Operators, auditors and\n" +
-			"stewards also see what each host reported last of who is privileged there without any grant, and which\n" +
-			"request could replace that.",
+		Long: "Lists every exception in the verified policy: roles that stewards approved beforehand (active), roles\n" +
+			"that need no approval, and emergency roles. Operators, auditors and stewards also see who is\n" +
+			"privileged on each host without a grant, as the host last reported it, and which request could replace\n" +
+			"that privilege.",
 		Example: "  pim-ssh standing --host db1\n  pim-ssh standing --check",
 		Args:    cli.NoArgs("pim-ssh standing"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,9 +66,9 @@ func Command(env *cli.Env) *cobra.Command {
 			return listStanding(cmd.Context(), c, flags)
 		},
 	}
-	cmd.Flags().StringVar(&flags.host, "host", "", "only what this `HOST` reported")
+	cmd.Flags().StringVar(&flags.host, "host", "", "show only what this `HOST` reported")
 	cmd.Flags().BoolVar(&flags.check, "check", false,
-		"exit with 1 when a host has a standing privilege beside break-glass, or has not reported")
+		"exit with 1 when a host has a standing privilege other than break-glass, or has not reported")
 	return cmd
 }
 
@@ -96,7 +96,7 @@ func listStanding(ctx context.Context, c *cli.Connection, flags standingFlags) e
 	} else {
 		found.print(c)
 	}
-	found.printProblems(c)
+	found.printGaps(c)
 	if flags.check {
 		return found.check()
 	}

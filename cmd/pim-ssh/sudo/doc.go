@@ -3,6 +3,4 @@
 // command may run.
 //
 // It decides nothing: the agent answers, and sudo asks it again. Only the answers of an agent that runs as root count.
-//
-// It sits above cmd/pim-ssh/cli and below cmd/pim-ssh.
 package sudo

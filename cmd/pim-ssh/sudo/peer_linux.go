@@ -21,7 +21,7 @@ func checkRoot(conn *net.UnixConn) error {
 		return errors.Join(err, inner)
 	}
 	if peer.Uid != 0 {
-		return fmt.Errorf("uid %d listens in its place", peer.Uid)
+		return fmt.Errorf("the process on its socket runs as uid %d, not as root", peer.Uid)
 	}
 	return nil
 }

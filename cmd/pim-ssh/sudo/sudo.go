@@ -56,7 +56,7 @@ func Command(env *cli.Env) *cobra.Command {
 	flags.StringVar(&typed.duration, "for", "",
 		"how long the window is: a `DURATION` such as 1h (default: the role's own)")
 	flags.StringVar(&typed.timeout, "timeout", "1h",
-		"stop waiting after a `DURATION`: a command should not start when its person has forgotten it")
+		"stop waiting after a `DURATION`, so that a forgotten command does not start later")
 	return cmd
 }
 
@@ -101,14 +101,15 @@ func awaitPermission(ctx context.Context, env *cli.Env, question wire.Ask) error
 	}
 	code, role, _ := strings.Cut(answer.Text, " ")
 	life := time.Duration(answer.Seconds) * time.Second
-	env.Term.Warn("%s would let you; on your workstation, within %s: pim-ssh confirm %s", role,
+	env.Term.Warn("the role %s allows this; to request it, on your workstation, within %s: pim-ssh confirm %s", role,
 		cli.Duration(statement.Seconds(answer.Seconds)), statement.AskCode(code).Display())
 	env.Term.Info("waiting …")
 	question.Code = code
 	return askUntilAllowed(ctx, env, question, time.After(life))
 }
 
-// hostRefusal makes an error of the agent's refusal, with the hint that it gives.
+// hostRefusal makes an error of the agent's refusal. Agents of all releases send it as "pim-ssh: WHY; try: HINT"; the
+// parts decide only on which lines it is printed.
 func hostRefusal(text string) error {
 	why, hint, _ := strings.Cut(strings.TrimPrefix(text, "pim-ssh: "), "; try: ")
 	if why == "" {
@@ -133,7 +134,7 @@ func askUntilAllowed(ctx context.Context, env *cli.Env, question wire.Ask, codeE
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-codeExpired:
-			env.Term.Info("the code has expired; if you confirmed it, this goes on waiting")
+			env.Term.Info("the code has expired; if you confirmed it, keep waiting; if not, press Ctrl-C and run this again")
 			continue
 		case <-again.C:
 		}
@@ -160,7 +161,7 @@ func askHost(env *cli.Env, question wire.Ask) (wire.Answer, error) {
 	if err != nil {
 		return wire.Answer{}, &broker.Error{Kind: broker.Unavailable,
 			Msg:  fmt.Sprintf("this machine's agent does not answer: %v", err),
-			Hint: "systemctl status pim-hostd; on your workstation pim-ssh request works", Err: err}
+			Hint: "on a host: systemctl status pim-hostd; on a workstation: pim-ssh request", Err: err}
 	}
 	return answer, nil
 }
@@ -235,5 +236,5 @@ func findCommand(env *cli.Env, name string) (string, error) {
 		dir, err := filepath.EvalSymlinks(filepath.Dir(whole))
 		return filepath.Join(dir, filepath.Base(whole)), err
 	}
-	return "", cli.Missing("pim-ssh sudo /the/whole/path", "there is no command %s here", name)
+	return "", cli.Missing("pim-ssh sudo /full/path/to/command", "command not found: %s", name)
 }

@@ -5,5 +5,5 @@
 // hide or imitate what pim-ssh itself says. It never decides what is said, and never reads anything but answers to
 // its own questions.
 //
-// It sits below cmd/pim-ssh, which hands it words and values. Read escape.go first, then terminal.go.
+// Read escape.go first, then terminal.go.
 package term

@@ -36,7 +36,7 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 	fresh := c.Policy().Roles[role].Factors.Fresh // for so long an earlier code is enough
 	prompt := string(role) + " needs a code from your authenticator app, or a recovery code"
 	if fresh > 0 {
-		prompt += " (none, if you typed one within " + cli.Duration(fresh) + ")"
+		prompt += " (or only Enter, if you typed one within " + cli.Duration(fresh) + ")"
 	}
 	answer, err := c.Term.Ask(ctx, prompt)
 	if errors.Is(err, term.ErrNoInput) && fresh > 0 {

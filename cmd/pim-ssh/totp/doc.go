@@ -4,5 +4,5 @@
 // Brokers check codes; this package only says early why they would take none. A new secret is shown on the terminal and
 // nowhere else.
 //
-// It sits above cmd/pim-ssh/cli and below cmd/pim-ssh. Read code.go first.
+// Read code.go first.
 package totp

@@ -27,10 +27,10 @@ type enrolledJSON struct {
 func Command(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "totp",
-		Short: "codes of an authenticator app as your second factor",
-		Long: "Some roles want a code beside the signature. Brokers check codes, and keep what they are made from\n" +
-			"sealed to their own keys; hosts cannot check them. Where that is not enough, a role wants a security\n" +
-			"key.",
+		Short: "use an authenticator app as your second factor",
+		Long: "Some roles need a code as well as your signature. Brokers check the codes, and store your secret\n" +
+			"encrypted to their own keys. Hosts cannot check codes, so a role that must not rely on brokers needs a\n" +
+			"security key.",
 	}
 	cmd.AddCommand(enrolCommand(env), statusCommand(env), resetCommand(env))
 	return cli.Group(cmd)
@@ -40,11 +40,11 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 	var old string
 	cmd := &cobra.Command{
 		Use:   "enrol",
-		Short: "show a QR code for your app, and take its first code",
-		Long: "Makes a new secret, shows it on the terminal as a QR code and as text, asks for the first code your\n" +
-			"app makes of it, and files it, sealed to the brokers. Then prints ten recovery codes: each serves once\n" +
-			"in place of a code, and none is ever shown again. To replace the secret,\n" +
-			"enrol again and enter a code from the old one.",
+		Short: "set up an authenticator app with a QR code",
+		Long: "Makes a new secret, shows it on the terminal as a QR code and as text, asks for your app's first code,\n" +
+			"and sends the secret to the brokers, encrypted. Then prints ten recovery codes: each works once in\n" +
+			"place of a code, and none is ever shown again. To replace the secret, enrol again and enter a code\n" +
+			"from the old one.",
 		Args: cli.NoArgs("pim-ssh totp enrol"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -54,7 +54,7 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 			return enrol(cmd.Context(), c, plainCode(old))
 		},
 	}
-	cmd.Flags().StringVar(&old, "code", "", "a `CODE` of the secret that this replaces, or a recovery code")
+	cmd.Flags().StringVar(&old, "code", "", "a `CODE` from your old secret, or a recovery code")
 	return cmd
 }
 
@@ -91,7 +91,7 @@ func enrol(ctx context.Context, c *cli.Connection, old string) error {
 		Code: old}); err != nil {
 		return err
 	}
-	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each serves once, and they are never shown again")
+	c.Term.Info("enrolled; keep these recovery codes somewhere other than your phone: each works once, and they are never shown again")
 	if err := printRecoveryCodes(c, seed); err != nil {
 		return errors.Join(err, c.Term.Picture(nil, seed.Recovery...)) // they exist nowhere else
 	}
@@ -121,7 +121,7 @@ func showSeed(c *cli.Connection, seed totp.Seed) error {
 	err = c.Term.Picture(dark, "scan this with your authenticator app, or type: "+seed.Text(), uri)
 	if errors.Is(err, term.ErrNoInput) {
 		return cli.Usage("pim-ssh totp enrol, on a terminal",
-			"a secret is shown on a terminal and nowhere else, and %v", err)
+			"the secret is shown only on a terminal, and %v", err)
 	}
 	return err
 }
@@ -133,7 +133,7 @@ const attempts = 3
 // askFirstCode asks for the first code that the app makes, and checks it before it is filed.
 func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (string, error) {
 	for range attempts {
-		answer, err := c.Term.Ask(ctx, "the code that it shows now")
+		answer, err := c.Term.Ask(ctx, "the code that the app shows now")
 		if err != nil {
 			return "", err
 		}
@@ -141,16 +141,16 @@ func askFirstCode(ctx context.Context, c *cli.Connection, seed totp.Seed) (strin
 		if _, right := seed.Check(typed, c.Clock()); right {
 			return typed, nil
 		}
-		c.Term.Warn("wrong code for the present time, which is %s here", c.Clock())
+		c.Term.Warn("wrong code; this machine's clock says %s", c.Clock())
 	}
-	return "", cli.Invalid("check the clock of the phone and of this machine, then: pim-ssh totp enrol",
-		"no code was right: nothing was enrolled")
+	return "", cli.Invalid("check the clocks of the phone and of this machine, then: pim-ssh totp enrol",
+		"too many wrong codes: nothing was enrolled")
 }
 
 func statusCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show whether you have enrolled codes, and whether brokers would take one",
+		Short: "show whether you have enrolled an app, and whether brokers can check its codes",
 		Args:  cli.NoArgs("pim-ssh totp status"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := env.Connect(cmd.Context())
@@ -166,9 +166,9 @@ func resetCommand(env *cli.Env) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use:   "reset PERSON",
-		Short: "take away a person's secret, so that they can enrol again (operators)",
-		Long: "For somebody who lost phone and recovery codes, or whose codes are locked. Make sure that it is\n" +
-			"them: until they enrol again, they can do nothing that wants a code.",
+		Short: "delete a person's secret, so that they can enrol again (operators)",
+		Long: "For somebody who lost both phone and recovery codes, or whose codes are locked. Check first that the\n" +
+			"request comes from that person. Until they enrol again, they can do nothing that needs a code.",
 		Args: cli.OneArg("PERSON", "pim-ssh totp reset PERSON --why \"…\""),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if why == "" {
@@ -182,14 +182,14 @@ func resetCommand(env *cli.Env) *cobra.Command {
 			return reset(cmd.Context(), c, statement.Person(args[0]), why)
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "a reason, in a `TEXT` that stays in the log")
+	cmd.Flags().StringVar(&why, "why", "", "a reason, in a `TEXT` that stays in the record")
 	return cmd
 }
 
 func reset(ctx context.Context, c *cli.Connection, of statement.Person, why string) error {
 	doc := c.Policy()
 	if _, known := doc.People[of]; !known {
-		return cli.Missing("pim-ssh policy show", "the policy lists no %s%s", of,
+		return cli.Missing("pim-ssh policy show", "the policy lists no person %s%s", of,
 			cli.DidYouMean(string(of), cli.Strings(slices.Sorted(maps.Keys(doc.People)))))
 	}
 	if !doc.Operator(c.Person()) {
@@ -219,12 +219,12 @@ type filedJSON struct {
 func askOldCode(ctx context.Context, c *cli.Connection, typed string) (string, error) {
 	factor, err := readFactor(ctx, c)
 	if err == nil && noBrokerReads(c, factor) {
-		return "", cli.Denied(unreadableHint(c, factor), "no broker can check a code of the secret that this replaces")
+		return "", cli.Denied(unreadableHint(c, factor), "no broker can check a code from your old secret")
 	}
 	if err != nil || typed != "" || !factor.Enrolled {
 		return typed, err
 	}
-	answer, err := c.Term.Ask(ctx, "you have enrolled before: a code of that secret, or a recovery code")
+	answer, err := c.Term.Ask(ctx, "you have enrolled before: a code from your old secret, or a recovery code")
 	if errors.Is(err, term.ErrNoInput) {
 		return "", cli.Usage("pim-ssh totp enrol --code CODE, on a terminal", "you have enrolled before, and %v", err)
 	}
@@ -284,7 +284,7 @@ func unreadableHint(c *cli.Connection, factor *StatusJSON) string {
 	if noBrokerReads(c, factor) {
 		return "every broker has a new key since you enrolled; an operator gives one of them an old key (CHANGING BROKERS in pim-brokerd(8)), or types: " + reset
 	}
-	return "brokers pass your secret on within a minute; if this stays, an operator checks that all run and that pim-ssh cluster rules is 6 or more, or types: " + reset
+	return "brokers share your secret within a minute; if this persists, an operator checks that all brokers run and that pim-ssh cluster rules is 6 or more, or types: " + reset
 }
 
 // StatusText says whether a person has enrolled codes, and whether those are locked.
