@@ -30,6 +30,8 @@ type explanation struct {
 	Needs       []broker.Need     `json:"needs"`  // approvals that are missing
 	OnlyBrokers []string          `json:"unseen"` // what only brokers check
 	Next        []string          `json:"next"`   // what to type
+
+	title string // of the card, where What names the person too
 }
 
 func explainCommand(env *cli.Env) *cobra.Command {
@@ -177,8 +179,8 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		return explanation{}, err
 	}
 	now := c.Clock()
-	what := fmt.Sprintf("%s: %s on %s for %s", r.ID(), r.Role, cli.List(r.Hosts), r.Person)
-	e := explanation{What: what, Person: r.Person, Needs: r.Needs}
+	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.List(r.Hosts))
+	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
 	e.addRules(newRoleQuery(c, r.Person, r.Role, r.Hosts[0], hosts).Rules())
 	switch state := r.State(now); {
 	case r.Grant != nil:
@@ -300,6 +302,5 @@ func (e explanation) card() term.Card {
 		fields = append(fields, term.Field{Label: "needs", Lines: []string{need.String()}})
 	}
 	fields = append(fields, term.Field{Label: "next", Lines: e.Next})
-	what := strings.TrimSuffix(e.What, " for "+string(e.Person))
-	return term.Card{Title: fmt.Sprintf("%s, for %s", what, e.Person), Fields: fields}
+	return term.Card{Title: fmt.Sprintf("%s, for %s", cmp.Or(e.title, e.What), e.Person), Fields: fields}
 }
