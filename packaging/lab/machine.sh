@@ -146,13 +146,13 @@ kill_cgroup() {
   [ -d "$dir" ] || return 0
   echo 1 >"$dir/cgroup.kill"
   while grep -qs 'populated 1' "$dir/cgroup.events"; do
-    [ $SECONDS -lt $deadline ] || die "processes in $dir survive kill -9"
+    [ $SECONDS -lt $deadline ] || die "SIGKILL did not end the processes in $dir"
     pause 0.02
   done
   for dir in "${CGROUPS[@]}"; do
     dir=$dir/pim-lab/$LAB${1:+/$1}
     until [ ! -d "$dir" ] || find "$dir" -depth -type d -exec rmdir {} + 2>/dev/null; do # a dying mkdir may still add one
-      [ $SECONDS -lt $deadline ] || die "$dir cannot be removed"
+      [ $SECONDS -lt $deadline ] || die "cannot remove $dir"
       pause 0.02
     done
   done
@@ -163,7 +163,7 @@ verb_status() {
   case "$*" in
     "") ;;
     "-o json") json=y ;;
-    *) die "lab status [-o json]" 2 ;;
+    *) die "usage: lab status [-o json]" 2 ;;
   esac
   while read -r machine; do
     status_of "$machine"

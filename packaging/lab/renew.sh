@@ -8,7 +8,7 @@ verb_keep() { # MACHINE
   need_machine "${1:-}"
   need_idle
   freeze_machine "$1" 1
-  within "$HERE/lab" _build keep "$1" || { freeze_machine "$1" 0; die "the disk of $1 cannot be copied"; }
+  within "$HERE/lab" _build keep "$1" || { freeze_machine "$1" 0; die "cannot copy the disk of $1"; }
   freeze_machine "$1" 0
 }
 
@@ -39,7 +39,7 @@ freeze_machine() { # MACHINE 1|0: stop everything there, or let it go on
 # keep_disk MACHINE: copy the machine's disk, without its journal. Runs in the holder's namespaces.
 keep_disk() {
   local disk=$DISKS/$1
-  [ "$(cat "$disk/from")" = new ] || die "the disk of $1 is already a kept copy: lab renew $1 --new"
+  [ "$(cat "$disk/from")" = new ] || die "the disk of $1 is already a saved copy; try: lab renew $1 --new"
   rm -rf "$disk/kept"
   cp -a "$disk/upper" "$disk/kept"
   rm -rf "$disk/kept/var/log/journal"/* "$disk/kept/tmp"/*

@@ -39,7 +39,7 @@ save() {
   dir=$(mktemp -d "$1.XXXXXX")
   freeze 1
   within "$HERE/lab" _build copy "$dir" &
-  wait $! || { freeze 0; rm -rf "$dir"; die "the lab cannot be copied to $dir"; }
+  wait $! || { freeze 0; rm -rf "$dir"; die "cannot copy the lab to $dir"; }
   freeze 0
   ln -sfn "${dir##*/}" "$1"
   forget_old_copies "$1"

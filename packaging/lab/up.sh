@@ -71,7 +71,7 @@ lock() { # until this process ends; who had it before may have removed the file,
   mkdir -p "$LAB_CACHE"
   until [ "$LOCK" -ef /dev/fd/9 ]; do
     exec 9>"$LOCK"
-    flock -w 300 9 || die "another lab up or down of $LAB has run for five minutes"
+    flock -w 300 9 || die "gave up after five minutes: another lab up or lab down of $LAB still holds the lock"
   done
 }
 
@@ -102,7 +102,7 @@ plan() {
     touch "$STATE/machines/$3/hybrid"
   fi
   if [ -z "$1" ]; then
-    [ -r "$2" ] || die "no policy template $2"
+    [ -r "$2" ] || die "cannot read the policy template $2"
     cp "$2" "$STATE/policy.yaml"
   fi
 }
@@ -132,7 +132,7 @@ start_holder() {
   ( join_cgroup holder; exec setsid unshare --mount --net sleep infinity </dev/null >/dev/null 2>&1 ) &
   pid=$!
   until [ "/proc/$pid/exe" -ef "$(type -P sleep)" ]; do
-    kill -0 "$pid" 2>/dev/null || die "this computer allows no namespaces: unshare --mount --net fails"
+    kill -0 "$pid" 2>/dev/null || die "cannot create namespaces here: unshare --mount --net failed"
     pause 0.01
   done
   echo $pid >"$STATE/holder"

@@ -16,12 +16,12 @@ groups:
         expr: scalar(max(pim_broker_record_events offset 2m)) - pim_broker_record_events > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A broker lacks events. Type: pim-ssh cluster status"}
+        annotations: {summary: "A broker's record is behind the others. Type: pim-ssh cluster status"}
       - alert: PimBrokerDiskLow
         expr: pim_broker_disk_low == 1
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "A broker's disk is almost full. Make room."}
+        annotations: {summary: "A broker's disk is almost full. Free space on the file system of /var/lib/pim-ssh/broker."}
       - alert: PimDecisionsSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(pim_broker_decision_seconds_bucket[10m]))) > 1
         for: 10m
@@ -41,17 +41,17 @@ groups:
         expr: max by (address) (pim_broker_notify_failing) == 1
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "Messages do not arrive. Type: pim-ssh notify status"}
+        annotations: {summary: "Brokers cannot deliver notifications to an address. Type: pim-ssh notify status"}
       - alert: PimNotifyGivenUp
         expr: max by (address) (increase(pim_broker_notify_given_up_total[1h])) > 0
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "Messages were given up. Type: pim-ssh notify status"}
+        annotations: {summary: "Brokers dropped notifications that they could not deliver. Type: pim-ssh notify status"}
       - alert: PimHostsMissing
         expr: max(pim_broker_hosts_enrolled) - sum(pim_broker_hosts_connected) > 0
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "Hosts reach no broker. Type: pim-ssh host list"}
+        annotations: {summary: "Some enrolled hosts are connected to no broker. Type: pim-ssh host list"}
       - alert: PimHostsRefusing
         expr: max by (id) (pim_broker_hosts_refusing) > 0
         for: 1m # after a broker's restart, hosts dial again within 15 s
@@ -61,22 +61,22 @@ groups:
         expr: up{job="pim-hostd"} == 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A host's agent does not answer. On it: systemctl status pim-hostd"}
+        annotations: {summary: "A host's metrics cannot be scraped. On it: systemctl status pim-hostd pim-uplink"}
       - alert: PimHostNotGranting
         expr: pim_host_granting == 0
         for: 2m
         labels: {severity: critical}
-        annotations: {summary: "A host opens no grant. On it: pim-hostd doctor"}
+        annotations: {summary: "A host refuses every grant. On it: pim-hostd doctor"}
       - alert: PimHostStoppedEnforcing
         expr: pim_host_enforcing == 0 and max_over_time(pim_host_enforcing[1d]) == 1
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "A host only observes now. On it: pim-hostd enforce"}
+        annotations: {summary: "A host stopped enforcing, and only observes. On it: pim-hostd enforce"}
       - alert: PimHostCutOff
         expr: time() - pim_host_contact_timestamp_seconds > 60
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "A host hears of no revocation. On it: pim-hostd doctor"}
+        annotations: {summary: "A host has no contact with the brokers, so it misses revocations. On it: pim-hostd doctor"}
       - alert: PimHostClockSkew
         expr: abs(pim_host_clock_skew_seconds) > 30
         for: 5m

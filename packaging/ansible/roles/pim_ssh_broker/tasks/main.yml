@@ -1,4 +1,4 @@
-- name: Look for a record
+- name: Check whether this broker has a record
   ansible.builtin.stat:
     path: /var/lib/pim-ssh/broker/events.db
     get_checksum: false
@@ -26,7 +26,7 @@
       when: not ansible_check_mode
 
 # Only on request: a broker with a new disk joins its cluster, and must not found it again.
-- name: Found the cluster
+- name: Bootstrap the cluster
   ansible.builtin.command:
     cmd: pim-brokerd bootstrap /dev/stdin
     stdin: "{{ lookup('file', pim_ssh_chain) | string }}"

@@ -1,4 +1,4 @@
-- name: Find out how far this host is
+- name: Read whether this host is enrolled, observes or enforces
   ansible.builtin.shell: |
     if [ ! -e /var/lib/pim-ssh/host/enrolment.json ]; then echo new
     elif [ -d /var/lib/pim-ssh/enforcing ]; then echo enforce
@@ -12,7 +12,7 @@
 - name: Check the mode
   ansible.builtin.assert:
     that: pim_ssh_mode in ['keep', 'observe'] or pim_ssh_mode == 'enforce' and pim_ssh_state.stdout in ['observe', 'enforce']
-    fail_msg: pim_ssh_mode is keep, observe or enforce, and a host must have observed before it enforces
+    fail_msg: pim_ssh_mode must be keep, observe or enforce, and a host must observe before it enforces; run with pim_ssh_mode=observe first
     quiet: true
 
 - name: Save today's access, for pim-ssh policy draft
