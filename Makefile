@@ -59,9 +59,9 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
-test-more: deps ## what CI runs beside make test: the race detector, Ansible, Prometheus, and random sequences on a host
+test-more: deps ## what CI runs beside make test: the race detector, the runbooks, Ansible, Prometheus, and random sequences on a host
 	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestPrometheusAndTheJournal|TestSequencesOfGrants)$$ ./packaging/lab"
+	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
 unit: deps ## the tests that boot no machines
 	@.ci/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks

@@ -11,7 +11,7 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// The tests of this file type what CHANGING BROKERS in pim-brokerd(8) prints.
+// The tests of this file check what CHANGING BROKERS and RESTORING in pim-brokerd(8) say.
 
 const brokerDir = "/var/lib/pim-ssh/broker/"
 

@@ -177,7 +177,7 @@ func checkPolicyExpiry(_ context.Context, p HostState) []Finding {
 	}
 	const near = 14 * statement.Day
 	now, expires := statement.TimeOf(p.Now()), p.Chain.Current().Expires
-	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy sign"
+	revision, next := p.Chain.Ref().Revision, "ask a steward: pim-ssh policy renew"
 	switch {
 	case now >= expires:
 		return []Finding{finding.New(finding.PolicyExpired, "policy",

@@ -150,7 +150,7 @@ func findingOf(s ledger.Snapshot, err error, found []finding.Finding) finding.Fi
 	case s.SudoError != nil && errors.Is(err, s.SudoError):
 		f.ID, f.Where, f.Next = finding.VersionSudo, "sudo", "pim-hostd doctor"
 	case s.Now() >= s.Chain.Current().Expires:
-		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy sign"
+		f.ID, f.Where, f.Next = finding.PolicyExpired, "policy", "ask a steward: pim-ssh policy renew"
 	case skewed >= 0:
 		return found[skewed]
 	}

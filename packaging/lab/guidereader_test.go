@@ -1,0 +1,289 @@
+//go:build lab
+
+package lab
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// guideReader does on a lab what a reader of the guides does: types the commands, answers their questions, compares
+// their output, carries files from one to another, and edits the policy.
+type guideReader struct {
+	fullLab
+	test    *testing.T                  // commands that wait last from section to section
+	values  map[string]string           // what each example stands for now
+	printed map[string]string           // by broker or custodian: the line that it printed for the policy
+	edit    func(policy string) string  // what the reader does in the editor
+	waiting map[string]*labtest.Session // by prompt: the command that waits for an approval
+}
+
+func newGuideReader(t *testing.T, l *labtest.Lab) *guideReader {
+	r := &guideReader{fullLab: fullLab{l}, test: t, values: map[string]string{}, printed: map[string]string{},
+		waiting: map[string]*labtest.Session{}}
+	r.Put(t, "desk", "/srv/editor", 0o755, []byte("#!/bin/sh\ncat /srv/edited >\"$1\"\n"))
+	return r
+}
+
+// examples are the ids that the guides print, with the form of the real ones. Where a guide shows one in a command's
+// output, the real one takes its place in the commands that follow.
+var examples = map[string]string{
+	"r-7k2mq":         `r-[a-z2-7]{5,}`,
+	"r-4xw6d":         `r-[a-z2-7]{5,}`,
+	"k7m2-9qxt":       `[0-9a-z]{4}-[0-9a-z]{4}`,
+	"a-47.1":          `a-[0-9]+\.[0-9]+`,
+	"1f2e…":           `[0-9a-f]{8,}`,
+	"age1…":           `age1[0-9a-z]+`,
+	deploymentExample: `[0-9a-f]{64}`,
+}
+
+// deploymentExample stands for the one value that must be the same wherever it is shown.
+const deploymentExample = "5c1e9a…"
+
+// manyPrompts are the prompts that stand for others. The custodians' offline machine is an account that has not joined.
+var manyPrompts = map[string][]string{
+	"brokers#":   {"b1#", "b2#", "b3#"},
+	"everybody$": {"alice$", "bob$", "carol$", "dave$", "frank$"},
+	"offline$":   {"mallory$"},
+}
+
+var (
+	// travelling are the files that the guides have somebody hand to somebody else.
+	travelling = []string{"chain", "chain.partial", "db1.token", "record.tar", "epoch", "new-epoch", "c1", "c2"}
+	// onlyLooks matches commands that a reader repeats until they show what the guide says.
+	onlyLooks = regexp.MustCompile(`^pim-ssh (cluster status|host list|audit|alerts$|inbox|status)`)
+	// question matches output that ends with a question.
+	question   = regexp.MustCompile(`(\[y/N\]|(?i:passphrase)[^\n]*:|the same again:|press Enter\)) $`)
+	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
+)
+
+// follow types all commands of a section.
+func (r *guideReader) follow(t *testing.T, s guideSection) {
+	t.Helper()
+	for _, c := range s.commands {
+		prompts, many := manyPrompts[c.prompt]
+		if !many {
+			prompts = []string{c.prompt}
+		}
+		for _, c.prompt = range prompts {
+			r.typeCommand(t, c)
+		}
+	}
+	for prompt := range r.waiting {
+		r.finish(t, prompt)
+	}
+}
+
+// finish waits for the command that still runs at a prompt.
+func (r *guideReader) finish(t *testing.T, prompt string) {
+	t.Helper()
+	if s := r.waiting[prompt]; s != nil {
+		delete(r.waiting, prompt)
+		s.Wait(t, time.Minute).Want(t, 0)
+	}
+}
+
+func (r *guideReader) typeCommand(t *testing.T, c guideCommand) {
+	t.Helper()
+	r.finish(t, c.prompt)
+	for example, value := range r.values {
+		c.line = strings.ReplaceAll(c.line, example, value)
+	}
+	for _, word := range strings.Fields(c.line) {
+		if slices.Contains(travelling, word) && !strings.Contains(c.line, "-o "+word) {
+			r.carry(t, word, c.prompt)
+		}
+	}
+	if strings.Contains(c.line, "EDITOR") {
+		before, _ := os.ReadFile(filepath.Join(r.home(t, c.prompt), "policy.yaml")) // at first there is none
+		r.Put(t, "desk", "/srv/edited", 0o644, []byte(r.edit(string(before))))
+	}
+	var got labtest.Result
+	var missing []string
+	labtest.Poll(2*time.Minute, func() bool {
+		got = r.run(t, c)
+		missing = r.compare(c.shows, got.Out)
+		if c.refused {
+			return got.Code != 0 // a host hears of an end a moment after the brokers
+		}
+		return !onlyLooks.MatchString(c.line) || got.Code == 0 && len(missing) == 0
+	})
+	t.Logf("%s %s\n%s", c.prompt, c.line, got.Out)
+	if c.refused {
+		got.Want(t, 1)
+	} else {
+		got.Want(t, 0)
+	}
+	for _, line := range missing {
+		t.Errorf("%s %s does not print: %s", c.prompt, c.line, line)
+	}
+	for _, m := range policyLine.FindAllStringSubmatch(got.Out, -1) {
+		r.printed[m[1]] = strings.TrimSpace(m[0])
+	}
+}
+
+// run runs a command to its end, or, if the guide shows that it waits, until it does. Out holds both streams.
+func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
+	t.Helper()
+	if machine, root := strings.CutSuffix(c.prompt, "#"); root {
+		return r.Exec(t, machine, "bash", "-c", "exec 2>&1; "+c.line)
+	}
+	command := []string{"env", "NO_COLOR=1", "EDITOR=/srv/editor", "bash", "-o", "pipefail", "-c", c.line}
+	person, host, onHost := strings.Cut(strings.TrimSuffix(c.prompt, "$"), "@")
+	if onHost {
+		command = []string{"ssh", "-t", host, c.line}
+	}
+	waits := len(c.shows) > 0 && strings.Contains(c.shows[len(c.shows)-1], "waiting")
+	s, answered := r.Begin(r.test, person, command...), 0
+	labtest.Poll(2*time.Minute, func() bool {
+		output := s.Output()
+		if asked := question.FindString(output[answered:]); asked != "" {
+			answered = len(output)
+			switch asked {
+			case "[y/N] ":
+				s.Type(t, "y")
+			case "press Enter) ":
+				s.Type(t, "")
+			default:
+				s.Type(t, "four words without meaning")
+			}
+		}
+		return s.Ended() || waits && len(r.compare(c.shows, output)) == 0
+	})
+	if waits && !s.Ended() {
+		r.waiting[c.prompt] = s
+		return labtest.Result{Out: s.Output()}
+	}
+	return s.Wait(t, time.Second)
+}
+
+// compare returns the shown lines that the output lacks, and learns what their examples stand for. Blanks and the
+// numbers of revisions may differ.
+func (r *guideReader) compare(shows []string, output string) (missing []string) {
+	for _, shown := range shows {
+		pattern, example := regexp.QuoteMeta(strings.Join(strings.Fields(shown), " ")), ""
+		pattern = regexp.MustCompile(`revision [0-9]+`).ReplaceAllLiteralString(pattern, `revision [0-9]+`)
+		for e, form := range examples {
+			if strings.Contains(shown, e) {
+				if known := r.values[e]; e == deploymentExample && known != "" {
+					form = known
+				}
+				pattern, example = strings.Replace(pattern, regexp.QuoteMeta(e), "("+form+")", 1), e
+			}
+		}
+		m := regexp.MustCompile(strings.NewReplacer(" ", `\s+`, "…", ".*").Replace(pattern)).FindStringSubmatch(output)
+		if m == nil {
+			missing = append(missing, strings.TrimSpace(shown))
+		} else if example != "" {
+			r.values[example] = m[1]
+		}
+	}
+	return missing
+}
+
+// home is the working directory of a prompt, as this process reaches it.
+func (r *guideReader) home(t *testing.T, prompt string) string {
+	t.Helper()
+	if machine, root := strings.CutSuffix(prompt, "#"); root {
+		return filepath.Join(r.Tree(t, machine), "root")
+	}
+	return filepath.Join(r.Tree(t, "desk"), "home", strings.TrimSuffix(prompt, "$"))
+}
+
+// carry gives a prompt the newest file of that name, if somebody has one.
+func (r *guideReader) carry(t *testing.T, name, to string) {
+	t.Helper()
+	var newest string
+	var written time.Time
+	for _, from := range []string{"dave$", "carol$", "mallory$", "b1#"} {
+		path := filepath.Join(r.home(t, from), name)
+		if info, err := os.Stat(path); err == nil && info.ModTime().After(written) {
+			newest, written = path, info.ModTime()
+		}
+	}
+	if newest != "" {
+		r.give(t, to, name, read(t, newest))
+	}
+}
+
+// give puts a file into the working directory of a prompt.
+func (r *guideReader) give(t *testing.T, prompt, name string, content []byte) {
+	t.Helper()
+	home := r.home(t, prompt)
+	path := filepath.Join(home, name)
+	if has, _ := os.ReadFile(path); bytes.Equal(has, content) {
+		return
+	}
+	info, err := os.Stat(home)
+	if err == nil {
+		err = os.WriteFile(path, content, 0o600)
+	}
+	if err == nil {
+		owner := info.Sys().(*syscall.Stat_t)
+		err = os.Chown(path, int(owner.Uid), int(owner.Gid))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// givePackages copies all packages to machines.
+func (r *guideReader) givePackages(t *testing.T, debs map[string]string, machines ...string) {
+	t.Helper()
+	for _, file := range debs {
+		content := read(t, file)
+		for _, machine := range machines {
+			r.give(t, machine+"#", filepath.Base(file), content)
+		}
+	}
+}
+
+// publicKey is the line that a person sends to a steward.
+func (r *guideReader) publicKey(t *testing.T, person string) string {
+	t.Helper()
+	return strings.TrimSpace(string(read(t, filepath.Join(r.home(t, person+"$"), ".ssh/id_ed25519.pub"))))
+}
+
+// pastePrinted puts the lines that brokers and custodians printed last in place of theirs in a policy.
+func (r *guideReader) pastePrinted(policy string) string {
+	return policyLine.ReplaceAllStringFunc(policy, func(old string) string {
+		indent := strings.TrimSuffix(old, strings.TrimLeft(old, " "))
+		return indent + r.printed[policyLine.FindStringSubmatch(old)[1]]
+	})
+}
+
+// guideChecks are a test's own steps around the sections of a guide, by heading. Each calls follow.
+type guideChecks map[string]func(t *testing.T, follow func())
+
+// followGuide follows every section of a page, and stops the test at the first that fails.
+func (r *guideReader) followGuide(t *testing.T, name string, checks guideChecks) {
+	t.Helper()
+	for _, s := range readGuide(t, name).sections {
+		check := checks[s.heading]
+		delete(checks, s.heading)
+		if len(s.commands) == 0 && check == nil {
+			continue
+		}
+		if !t.Run(name+" "+s.heading, func(t *testing.T) {
+			if check == nil {
+				r.follow(t, s)
+			} else {
+				check(t, func() { r.follow(t, s) })
+			}
+		}) {
+			t.FailNow()
+		}
+	}
+	for heading := range checks {
+		t.Errorf("%s has no section %q any more", name, heading)
+	}
+}
