@@ -254,7 +254,7 @@ func explainRefusal(ctx context.Context, c *cli.Connection, person statement.Per
 			e = about
 		}
 	}
-	e.What = "refusal of " + last.Command + " " + last.About
+	e.What, e.title = "refusal of "+last.Command+" "+last.About, ""
 	e.Lines = append([]string{cli.Time(last.At, c.Clock()) + ", " + string(last.Kind) + ": " + last.Message},
 		e.Lines...)
 	if last.Hint != "" {
