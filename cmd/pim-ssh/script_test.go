@@ -89,7 +89,7 @@ func TestScripts(t *testing.T) {
 			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),
 			"confirmcode": withScript((*script).confirmCode),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
-			"reply": withScript((*script).reply), "gpgagent": withScript((*script).gpgAgent),
+			"reply": withScript((*script).reply), "replyafter": withScript((*script).replyAfter), "gpgagent": withScript((*script).gpgAgent),
 			"custodiansshd": withScript((*script).custodianSSHD),
 		},
 	})

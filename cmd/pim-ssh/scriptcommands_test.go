@@ -133,6 +133,14 @@ func (s *script) reply(ts *testscript.TestScript, neg bool, args []string) {
 	s.onTerminal(ts, neg, args[2:], args[0], func(string) string { return args[1] })
 }
 
+// replyafter QUESTION ANSWER SHELL-COMMAND COMMAND… is reply, but runs the shell command while the question is shown.
+func (s *script) replyAfter(ts *testscript.TestScript, neg bool, args []string) {
+	s.onTerminal(ts, neg, args[3:], args[0], func(string) string {
+		ts.Check(ts.Exec("sh", "-c", args[2]))
+		return args[1]
+	})
+}
+
 // gpgagent makes a real gpg-agent without keys the ssh-agent. It keeps its files in $GNUPGHOME.
 func (s *script) gpgAgent(ts *testscript.TestScript, _ bool, _ []string) {
 	home, err := os.MkdirTemp("", "gpg") // the path of a socket must be short

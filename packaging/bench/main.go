@@ -1,4 +1,4 @@
-// Command bench is `make bench`. It runs the benchmarks of rows.txt one after the other, prints one page, and fails
+// Command bench runs the benchmarks of rows.txt for `make bench`, one after the other, prints one page, and fails
 // when a figure is worse than in kept.json. It compares ratios to a floor of the same run, and counts.
 // Read rows.txt first.
 package main

@@ -155,7 +155,7 @@ func (s fullLab) closedRequests(t *testing.T) {
 		}
 		s.pim(t, "bob", "approve", "--yes", id).Want(t, 7)
 	}
-	s.pim(t, "alice", "cert", grantOf(denied)).Want(t, 4)
+	s.pim(t, "alice", "cert", grantOf(denied)).Want(t, 3)
 	s.wantNoAccess(t, "alice", "db1", "postgres")
 	s.wantNoAccess(t, "erin", "db1", "postgres")
 	s.wantNoAccess(t, "mallory", "db1", "postgres")

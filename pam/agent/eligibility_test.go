@@ -84,7 +84,7 @@ func TestWindowEndsWithTheEligibility(t *testing.T) {
 			s.settle()
 			m.WaitPresent(stem, c.until != 0)
 			opens := func() bool {
-				_, err := s.checkLogin(t.Context(), "postgres", deployment.Certificate(d, key, nil))
+				_, err := s.awaitLogin(t.Context(), "postgres", deployment.Certificate(d, key, nil))
 				return err == nil
 			}
 			if opens() != (c.until != 0) {

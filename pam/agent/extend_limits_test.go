@@ -26,7 +26,7 @@ func TestExtensionProlongsNoCertificate(t *testing.T) {
 	s := m.serve()
 	s.settle()
 	opens := func(d broker.Dossier, edit func(*ssh.Certificate)) bool {
-		_, err := s.checkLogin(t.Context(), "postgres", deployment.Certificate(d, key, edit))
+		_, err := s.awaitLogin(t.Context(), "postgres", deployment.Certificate(d, key, edit))
 		return err == nil
 	}
 	if !opens(first, nil) || opens(second, nil) {

@@ -38,16 +38,26 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	if err != nil {
 		return deny(err, a.suggestCommand("", account))
 	}
-	g, err := a.checkLogin(ctx, account, cert)
+	g, err := a.awaitLogin(ctx, account, cert)
 	if err != nil {
 		return deny(err, a.suggestCommand("", account))
 	}
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
+// awaitLogin is checkLogin for a grant that may be opening just now. After the wait everything is checked again: the
+// grant may have been closed because a policy revision took the account away.
+func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert *ssh.Certificate) (g ledger.Grant, err error) {
+	err = a.retryWhenOpen(ctx, func() error {
+		g, err = a.checkLogin(account, cert)
+		return err
+	})
+	return g, err
+}
+
 // checkLogin is the whole rule for a login to a grant-only account. The certificate only names a grant and a key: this
 // host has proved the grant itself, and checks everything in the certificate against it.
-func (a *Agent) checkLogin(ctx context.Context, account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
+func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
 	// The certificate names a grant that people's signatures prove, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
 		return ledger.Grant{}, fmt.Errorf("the certificate has %d principals; that of a grant has one", len(cert.ValidPrincipals))
@@ -78,10 +88,8 @@ func (a *Agent) checkLogin(ctx context.Context, account statement.Account, cert 
 	}
 
 	// The grant may start something here and now, and the timers that end it exist.
-	return g, a.retryWhenOpen(ctx, func() error {
-		_, err := a.timeLeft(a.Snapshot(), g.Grant, finding.Logins)
-		return err
-	})
+	_, err = a.timeLeft(s, g.Grant, finding.Logins)
+	return g, err
 }
 
 // authCertificate reads sshd's SSH_AUTH_INFO_0, which must be one line: publickey and one certificate.
@@ -120,7 +128,7 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 	if err != nil || q.CA != blob && q.CA != string(ca) {
 		return ledger.Grant{}, errors.New("sshd names another CA than the certificate")
 	}
-	return a.checkLogin(ctx, statement.Account(q.Account), cert)
+	return a.awaitLogin(ctx, statement.Account(q.Account), cert)
 }
 
 // judgeLogin allows sshd to go on when anybody holds a live grant for the account. Whose certificate it is, sshd says

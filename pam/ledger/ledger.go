@@ -40,8 +40,9 @@ type Config struct {
 
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
-// Two goroutines change it: that of the Receiver, and the agent's loop (End, Maintain, Prune, Reload). The lock order
-// is saving, then mu. The only code of a caller that runs under one of them is the fits of Find.
+// The Receiver changes it, the agent's loop (EndLapsed, Maintain, Prune, Reload), and pam/health (SetFindings,
+// SetSudoError). The lock order is saving, then mu.
+// The only code of a caller that runs under one of them is the fits of Find.
 type Ledger struct {
 	config    Config
 	spool     *spool.Spool

@@ -1,9 +1,14 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
@@ -56,9 +61,37 @@ func (c *Client) Submit(ctx context.Context, p statement.Proof) (uint64, error) 
 	return callFor[uint64](ctx, c, Call{Op: OpSubmit, Statement: p}, maxShort)
 }
 
+// revisions is a list of proofs that is checked while it is decoded, so that millions of empty ones take no memory.
+type revisions []statement.Proof
+
+// maxRevisions bounds a list of tiny proofs. A signed policy has over 1 KiB, so no true chain reaches it.
+const maxRevisions = maxPolicies >> 10
+
+// UnmarshalJSONFrom stops at the first element that is no proof.
+func (r *revisions) UnmarshalJSONFrom(from *jsontext.Decoder) error {
+	if begin, err := from.ReadToken(); err != nil || begin.Kind() != '[' {
+		return cmp.Or(err, errors.New("not a list of policy revisions"))
+	}
+	for from.PeekKind() != ']' {
+		element, err := from.ReadValue()
+		if err != nil {
+			return err
+		}
+		proof, err := statement.ParseProof(element)
+		if err != nil {
+			return err
+		}
+		if *r = append(*r, proof); len(*r) > maxRevisions {
+			return fmt.Errorf("more than %d policy revisions", maxRevisions)
+		}
+	}
+	_, err := from.ReadToken()
+	return err
+}
+
 // Policies returns the policy revisions after one, in order.
 func (c *Client) Policies(ctx context.Context, after uint64) ([]statement.Proof, error) {
-	return callFor[[]statement.Proof](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
+	return callFor[revisions](ctx, c, Call{Op: OpPolicies, After: &after}, maxPolicies)
 }
 
 // UnverifiedPolicies is Policies of whoever answers at each broker's address, with any key. It is for a host whose
@@ -70,7 +103,7 @@ func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func
 	}
 	defer conn.close()
 	for range c.brokers {
-		var proofs []statement.Proof
+		var proofs revisions
 		body, err := conn.expect(KindItem, maxPolicies, c.eachBrokerTimeout())
 		if err != nil || statement.DecodeStrict(body, &proofs) != nil {
 			return

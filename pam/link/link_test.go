@@ -80,6 +80,23 @@ func TestABrokenUplinkIsUnavailable(t *testing.T) {
 	}
 }
 
+func TestAListOfRevisionsIsCheckedWhileItIsDecoded(t *testing.T) {
+	tiny := `{"payload":"eA==","signatures":["eA=="]}`
+	for list, want := range map[string]int{
+		"[]":                          0,
+		"[" + tiny + "," + tiny + "]": 2,
+		"[" + tiny + ",{},{}]":        -1,
+		"[" + tiny:                    -1,
+		tiny:                          -1,
+		"[" + strings.Repeat(tiny+",", maxRevisions) + tiny + "]": -1,
+	} {
+		var got revisions
+		if err := statement.DecodeStrict([]byte(list), &got); (err != nil) != (want < 0) || err == nil && len(got) != want {
+			t.Errorf("%.100s: %d revisions and error %v, want %d", list, len(got), err, want)
+		}
+	}
+}
+
 func TestAMissingUplinkIsNamed(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "sock")
 	_, err := Uplink{Socket: socket}.Open(t.Context(), Route{}, nil)

@@ -94,6 +94,19 @@ func approve(ctx context.Context, c *cli.Connection, p *client.Proposal, flags s
 
 const declineIt = "pim-ssh policy decline --why \"…\""
 
+// checkStillWaits refuses a proposed revision that was withdrawn or declined, or lost a signer, while its card was
+// shown. Brokers adopt every revision with enough signatures, whether or not it waits.
+func checkStillWaits(ctx context.Context, c *cli.Connection, r revision) error {
+	p, err := c.Proposal(ctx)
+	if err != nil {
+		return err
+	}
+	if p == nil || p.Proof.Hash() != r.proof.Hash() {
+		return broker.Refusef(broker.Conflict, "pim-ssh inbox", "the proposed revision %d no longer waits; nothing was signed", r.doc.Revision)
+	}
+	return checkNoSignerIsBlocked(ctx, c, p)
+}
+
 // checkNoSignerIsBlocked refuses a revision that a key signed which was blocked afterwards: a thief may have proposed it.
 func checkNoSignerIsBlocked(ctx context.Context, c *cli.Connection, p *client.Proposal) error {
 	brokers, err := c.API(ctx)

@@ -171,6 +171,11 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 	if j.knowsAnother(r) {
 		return broker.Refusef(broker.Conflict, "pim-ssh policy log", "another revision %d was published meanwhile; nothing was signed", r.doc.Revision)
 	}
+	if len(r.proof.Signatures) > 0 { // somebody else proposed it
+		if err := checkStillWaits(ctx, c, r); err != nil {
+			return err
+		}
+	}
 	if err := j.addSignature(ctx, &r, signer); err != nil {
 		return err
 	}
