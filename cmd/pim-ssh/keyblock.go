@@ -99,7 +99,7 @@ func printChange(c *cli.Connection, body statement.Block) {
 		c.Term.Info("unblocked %s of %s; what the block ended stays ended", keys, body.Of)
 		return
 	}
-	c.Term.Info("blocked %s of %s; no open grant or request depends on it", keys, body.Of)
+	c.Term.Info("blocked %s of %s; no grant or request that depends on it is open any more", keys, body.Of)
 	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
