@@ -54,7 +54,7 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 		says   string
 	}{
 		"an event is missing": {Restoring(l.deployment, size, nil), Listed(leaves[:size-1]), 0, "b1",
-			"there are 2"},
+			"the record has 2"},
 		"one in the middle": {Restoring(l.deployment, size-1, nil),
 			Listed(append(leaves[:1:1], leaves[2:]...)), 0, "b1", "no valid event 1"},
 		"the file breaks off": {Restoring(l.deployment, size, nil), func(yield func([]byte, error) bool) {
