@@ -84,7 +84,7 @@ func TestAFleetByAnsibleAndADraft(t *testing.T) {
 	}
 	const play, quickly = "ansible-playbook -i inventory site.yml", "export ANSIBLE_SKIP_TAGS=packages; "
 	if out, err := c.run(t, quickly+play+" -l db1 -e pim_ssh_mode=enforce"); err == nil ||
-		!strings.Contains(out, "must have observed") {
+		!strings.Contains(out, "must observe before it enforces") {
 		t.Errorf("enforce before observe: %v\n%s", err, out)
 	}
 	readme := string(read(t, "../ansible/README.md"))

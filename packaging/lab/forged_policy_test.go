@@ -88,7 +88,7 @@ func (g *attackedHost) rolledBack(t *testing.T, old endedGrant) {
 	newest := fmt.Sprintf("/var/lib/pim-ssh/host/policy/%08d.json", g.deployment.Chain.Ref().Revision)
 	since := g.journalEnd(t)
 	g.run(t, "mv "+newest+" /root/newest && systemctl reload pim-hostd")
-	g.wantJournal(t, since, "the spool holds policy revision 2, known is 3")
+	g.wantJournal(t, since, "the spool holds policy revision 2, which is older than revision 3")
 	g.wantNothingStarts(t, old.d, "alice", "root", old.offer)
 	since = g.journalEnd(t)
 	g.run(t, "systemctl restart pim-hostd")
