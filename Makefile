@@ -56,12 +56,12 @@ lint: deps ## gofmt, vet, shellcheck and staticcheck
 
 test: deps ## the tests, with a short slice of the random ones (test-more and soak have the rest)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
-	set -m; packaging/lab/lab trees </dev/null >/dev/null 2>&1 & set +m
+	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
-test-more: deps ## what CI runs beside make test: the race detector, the runbooks, Ansible, Prometheus, and random sequences on a host
+test-more: deps ## what CI runs beside make test: the race detector, the runbooks, Debian 13, Ansible, Prometheus, and random sequences on a host
 	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
+	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestHostsOfBothReleases|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
 unit: deps ## the tests that boot no machines
 	@.ci/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks

@@ -8,12 +8,13 @@ PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,opendoas,rsync,net
 # Machines of Debian 13 also have what Ubuntu has in apt's hook, and what Ansible needs.
 TRIXIE_PACKAGES=login,needrestart,pkexec,python3,python3-apt
 
-# verb_trees: build the trees of both releases side by side
+# verb_trees [SUITE...]: build the trees of these releases, or of both, side by side
 verb_trees() {
   local suite jobs=()
   need_programs
-  for suite in bookworm trixie; do
-    ensure_tree $suite &
+  [ $# -gt 0 ] || set -- bookworm trixie
+  for suite; do
+    ensure_tree "$suite" &
     jobs+=($!)
   done
   await "${jobs[@]}"
