@@ -4,6 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
+PLATFORM_PACKAGES := rpm
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.3.0
 CC := gcc
@@ -23,7 +24,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -49,10 +50,10 @@ archives: deps ## pim-ssh for macOS and Windows, into build/
 
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
-	go vet -tags lab,onhost,soak ./...
+	go vet -tags lab,onhost,soak,platforms ./...
 	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
-	go run $(STATICCHECK) -tags lab,onhost,soak ./...
+	go run $(STATICCHECK) -tags lab,onhost,soak,platforms ./...
 
 test: deps ## the tests, with a short slice of the random ones (test-more and soak have the rest)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
@@ -62,10 +63,14 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 test-more: deps ## what CI runs beside make test: the race detector, the runbooks, Debian 13, Ansible, Prometheus, and random sequences on a host
 	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestHostsOfBothReleases|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
+test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
+	@.ci/deps $(PLATFORM_PACKAGES)
+	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout wine
+	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
 unit: deps ## the tests that boot no machines
 	@.ci/suite "$(UNIT_TESTS)"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
-	@.ci/suite "-tags lab,soak $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
+	@.ci/suite "-tags lab,soak,platforms $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
 	@for run in $$(seq $(RUNS)); do echo "run $$run of $(RUNS)"; GOFLAGS="$${GOFLAGS:-} -count=1" .ci/busy make -s test; done
 repeat: deps ## each test that .ci/repeat lists COUNT (50) times, beside two busy processes

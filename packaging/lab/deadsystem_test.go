@@ -42,7 +42,7 @@ var escapes = []escape{
 		open: "$S -M -S /home/alice/master -fN && ssh -S /home/alice/master postgres@localhost 'setsid -f sleep 7708 " +
 			">/dev/null 2>&1 </dev/null'", seen: "sleep 7708"},
 	{name: "sftp", open: "$S -s sftp", held: true, seen: "sftp-server"},
-	{name: "-N -L", open: "$S -N -L 7709:localhost:22", held: true, seen: "sshd: postgres$"},
+	{name: "-N -L", open: "$S -N -L 7709:localhost:22", held: true, seen: "sshd(-session)?: postgres$"},
 	{name: "tmux", open: "$S 'tmux -L pim new-session -d \"sleep 7710\"'", seen: "sleep 7710"},
 	{name: "systemd-run --user", open: "$S 'systemd-run --user sleep 7711'", refused: true, seen: "sleep 7711"},
 	{name: "at", open: "$S 'echo sleep 7712 | at now'", refused: true, seen: "sleep 7712"},
@@ -142,7 +142,7 @@ func (s *hostLab) lapse(t *testing.T, host string, logindDead bool, shapes []esc
 		}
 	}
 	until(grant.Until, endsBy)
-	if left := s.processesMatching(t, host, "sleep 77[0-9][0-9]|sftp-server|sshd: postgres|tmux -L pim"); left != "" {
+	if left := s.processesMatching(t, host, "sleep 77[0-9][0-9]|sftp-server|sshd(-session)?: postgres|tmux -L pim"); left != "" {
 		t.Errorf("alive 5 s after the end:\n%s", left)
 	}
 	if got := s.ExecAs(t, host, "alice", "sh", "-c",
@@ -180,9 +180,9 @@ func (s *hostLab) openEscapes(t *testing.T, host, login string, shapes []escape)
 // of logind.
 func (s *hostLab) wantAllInUnit(t *testing.T, host string, least int) {
 	t.Helper()
-	s.awaitNoProcess(t, host, `sshd: .* \[net\]`) // who has not been let in yet is in sshd's own unit
+	s.awaitNoProcess(t, host, `sshd[-a-z]*: .* \[net\]`) // who has not been let in yet is in sshd's own unit
 	seen := 0
-	const elevated = `ps -eo pid,user:12,cgroup:200,args | awk '$4 == "sleep" && $5 ~ /^77/ || $4 ~ /sftp-server$/ || $4 == "sshd:" && $5 ~ /^postgres/'`
+	const elevated = `ps -eo pid,user:12,cgroup:200,args | awk '$4 == "sleep" && $5 ~ /^77/ || $4 ~ /sftp-server$/ || $4 ~ /^sshd(-session)?:$/ && $5 ~ /^postgres/'`
 	for line := range strings.Lines(s.root(t, host, elevated).Out) {
 		seen++
 		if !strings.Contains(line, "pim-g-") {

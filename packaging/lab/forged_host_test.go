@@ -60,7 +60,7 @@ func (g *attackedHost) read(t testing.TB) string {
 	t.Helper()
 	g.journal += g.run(t,
 		"journalctl -q -o cat --no-pager --cursor-file=/run/forged _SYSTEMD_UNIT=pim-hostd.service + "+
-			"SYSLOG_IDENTIFIER=sshd + SYSLOG_IDENTIFIER=forged")
+			"SYSLOG_IDENTIFIER=sshd + SYSLOG_IDENTIFIER=sshd-session + SYSLOG_IDENTIFIER=sshd-auth + SYSLOG_IDENTIFIER=forged")
 	return g.journal
 }
 

@@ -46,7 +46,7 @@ func TestForgedAccess(t *testing.T) {
 	apart := *attacked
 	deployment := *s.deployment
 	// these two adopt different policies from here on
-	apart.hostLab = &hostLab{Lab: s.Lab, deployment: &deployment, hosts: s.hosts, bootTime: s.bootTime}
+	apart.hostLab = &hostLab{Lab: s.Lab, pool: s.pool, deployment: &deployment, hosts: s.hosts, bootTime: s.bootTime}
 	t.Run("policies", func(t *testing.T) {
 		t.Run("of an owned broker", func(t *testing.T) {
 			t.Parallel()

@@ -54,6 +54,7 @@ const timeout = time.Minute
 // from a deployment with all private keys. All hostLabs share one lab, and each host begins with an unused disk.
 type hostLab struct {
 	*labtest.Lab
+	pool       *hostPool
 	deployment *brokertest.Deployment
 	hosts      []string
 	bootTime   time.Duration // how long the last boot of a host took
@@ -62,6 +63,7 @@ type hostLab struct {
 // hostPool has the hosts of that lab, and the tests that wait for some.
 type hostPool struct {
 	lab           labtest.Common
+	flags         []string // of lab up
 	deployment    *brokertest.Deployment
 	bobsSecondKey forgerSigner // a second key of bob's in that deployment
 	securityKeys  securityKeys // security keys of people in that deployment
@@ -79,10 +81,12 @@ var poolHosts = []string{"db1", "web1", "h3", "h4", "h5", "h6", "h7", "h8", "h9"
 
 const hybridHost = "h11"
 
-var pool = newPool()
+var pool = newPool(append([]string{hybridHost}, poolHosts...), "--hybrid", hybridHost)
 
-func newPool() *hostPool {
-	p := &hostPool{free: append([]string{hybridHost}, poolHosts...), saved: map[string]bool{}}
+// newPool takes all hosts of its lab, and flags of lab up.
+func newPool(hosts []string, flags ...string) *hostPool {
+	p := &hostPool{free: hosts, saved: map[string]bool{},
+		flags: append([]string{"--idle", "--brokers", "0", "--hosts", fmt.Sprint(len(hosts))}, flags...)}
 	p.changed.L = &p.mu
 	return p
 }
@@ -90,7 +94,7 @@ func newPool() *hostPool {
 // up returns the lab and the deployment in which all its hosts are enrolled.
 func (p *hostPool) up(t testing.TB) (*labtest.Lab, brokertest.Deployment) {
 	t.Helper()
-	lab := p.lab.Up(t, "--idle", "--brokers", "0", "--hosts", fmt.Sprint(len(poolHosts)+1), "--hybrid", hybridHost)
+	lab := p.lab.Up(t, p.flags...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.deployment == nil {
@@ -168,18 +172,23 @@ func newHostLab(t testing.TB, n int) *hostLab {
 // newBareHostLab takes hosts and does not boot them.
 func newBareHostLab(t testing.TB, fits func([]string) []string) *hostLab {
 	t.Helper()
-	lab, deployment := pool.up(t)
+	return pool.bareHostLab(t, fits)
+}
+
+func (p *hostPool) bareHostLab(t testing.TB, fits func([]string) []string) *hostLab {
+	t.Helper()
+	lab, deployment := p.up(t)
 	deployment.T = t
-	return &hostLab{Lab: lab, deployment: &deployment, hosts: pool.take(t, lab, fits)}
+	return &hostLab{Lab: lab, pool: p, deployment: &deployment, hosts: p.take(t, lab, fits)}
 }
 
 // bootEnforcing boots a host that is enrolled and enforces. The first time it enrols the host and saves its disk.
 func (s *hostLab) bootEnforcing(t testing.TB, host string) {
 	t.Helper()
 	begun := time.Now()
-	pool.mu.Lock()
-	kept := pool.saved[host]
-	pool.mu.Unlock()
+	s.pool.mu.Lock()
+	kept := s.pool.saved[host]
+	s.pool.mu.Unlock()
 	if !kept {
 		s.Renew(t, host, "--new")
 		s.bootTime = time.Since(begun)
@@ -189,9 +198,9 @@ func (s *hostLab) bootEnforcing(t testing.TB, host string) {
 			return s.root(t, host, "test -e /var/lib/pim-ssh/host/in-step").Code == 0
 		})
 		s.Keep(t, host)
-		pool.mu.Lock()
-		pool.saved[host] = true
-		pool.mu.Unlock()
+		s.pool.mu.Lock()
+		s.pool.saved[host] = true
+		s.pool.mu.Unlock()
 		return
 	}
 	s.Renew(t, host)

@@ -56,14 +56,14 @@ kind_of() {
   esac
 }
 
-# suite_of MACHINE: its release of Debian
-suite_of() {
-  if [ -e "$STATE/machines/$1/trixie" ]; then echo trixie; else echo bookworm; fi
+# system_of MACHINE: one of systems.sh
+system_of() {
+  if [ -e "$STATE/machines/$1/system" ]; then cat "$STATE/machines/$1/system"; else echo bookworm; fi
 }
 
-# tree_of MACHINE: the tree of its release
+# tree_of MACHINE: the tree of its system
 tree_of() {
-  cat "$STATE/tree-$(suite_of "$1")"
+  cat "$STATE/tree-$(system_of "$1")"
 }
 
 # layer_of MACHINE: the name of the layer with pim-ssh's packages for its kind and tree

@@ -5,7 +5,7 @@
 # install_layers: install pim-ssh's packages once for each kind of machine, as an overlay over its tree. Cached.
 # LAB_PACKAGED is set when the caller has already made the packages.
 install_layers() {
-  local layers machine name jobs=() names=' '
+  local layers machine name portable='' jobs=() names=' '
   exec 8>"$LAB_CACHE/build.lock"
   flock 8
   [ -n "${LAB_PACKAGED:-}" ] || make -s -C "$REPO" package 8>&-
@@ -15,7 +15,12 @@ install_layers() {
     [[ ! -d $layers/$name && $names != *" $name "* ]] || continue
     [ "$names" != ' ' ] || echo "lab: installing pim-ssh's packages (once)" >&2
     names+="$name "
-    unshare --mount "$HERE/lab" _build layer "$(tree_of "$machine")" "$layers" "$name" 8>&- </dev/null &
+    describe_system "$(system_of "$machine")"
+    if [ "$FORMAT" != deb ] && [ -z "$portable" ]; then # made of the same files as the others, so the digest covers them
+      make -s -C "$REPO" portable 8>&- </dev/null
+      portable=y
+    fi
+    unshare --mount "$HERE/lab" _build layer "$machine" "$layers" 8>&- </dev/null &
     jobs+=($!)
   done < <(machines)
   await "${jobs[@]}"
@@ -24,29 +29,42 @@ install_layers() {
   exec 8>&-
 }
 
-# make_layer TREE LAYERS NAME: runs in its own mount namespace
+# make_layer MACHINE LAYERS: runs in its own mount namespace
 make_layer() {
-  local package packages root=$2/$3.made/root
-  case ${3%%-*} in
+  local package packages install layer root
+  layer=$2/$(layer_of "$1")
+  root=$layer.made/root
+  case $(kind_of "$1") in
     broker) packages=(pim-ssh-broker) ;;
     host) packages=(pim-ssh-host pim-ssh) ;;
     desk) packages=(pim-ssh) ;;
   esac
-  mkdir -p "$2/$3.made"
-  mount -t tmpfs -o mode=755 lab "$2/$3.made"
-  mkdir "$2/$3.made/"{upper,work,root}
-  mount -t overlay lab -o "lowerdir=$1,upperdir=$2/$3.made/upper,workdir=$2/$3.made/work,redirect_dir=on" "$root"
+  mkdir -p "$layer.made"
+  mount -t tmpfs -o mode=755 lab "$layer.made"
+  mkdir "$layer.made/"{upper,work,root}
+  mount -t overlay lab -o "lowerdir=$(tree_of "$1"),upperdir=$layer.made/upper,workdir=$layer.made/work,redirect_dir=on" "$root"
   mount -t tmpfs lab "$root/run"
   mount -t tmpfs lab "$root/tmp"
   mount -t proc proc "$root/proc"
-  for package in "${packages[@]}"; do cp "$REPO/build/${package}_"*.deb "$root/tmp/"; done
-  # The pid namespace ends what dpkg's hooks leave running.
+  describe_system "$(system_of "$1")"
+  install='dpkg --force-unsafe-io -i /tmp/*.deb'
+  for package in "${packages[@]}"; do
+    case $FORMAT in
+      deb) cp "$REPO/build/${package}_"*"_$(dpkg --print-architecture).deb" "$root/tmp/" ;;
+      portable-deb) cp "$REPO/build/linux-$(dpkg --print-architecture)/${package}_"*.deb "$root/tmp/" ;;
+      portable-rpm)
+        cp "$REPO/build/linux-$(dpkg --print-architecture)/$package"-[0-9]*.rpm "$root/tmp/"
+        install='rpm -i /tmp/*.rpm'
+        ;;
+    esac
+  done
+  # The pid namespace ends what the packages' scripts leave running.
   env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
-    unshare --pid --fork chroot "$root" sh -c 'dpkg --force-unsafe-io -i /tmp/*.deb' >"$2/$3.log" 2>&1 || die "${packages[*]}: $(tail -n 5 "$2/$3.log")"
+    unshare --pid --fork chroot "$root" sh -c "$install" >"$layer.log" 2>&1 || die "${packages[*]}: $(tail -n 5 "$layer.log")"
   umount -R "$root"
-  rm -rf "$2/$3.part"
-  cp -a "$2/$3.made/upper" "$2/$3.part"
-  mv "$2/$3.part" "$2/$3"
+  rm -rf "$layer.part"
+  cp -a "$layer.made/upper" "$layer.part"
+  mv "$layer.part" "$layer"
 }
 
 # forget_old_layers: remove layers that no lab uses

@@ -1,50 +1,52 @@
-# tree.sh: make the tree that all machines of a Debian release share. mmdebstrap installs it once; then it gets
+# tree.sh: make the tree that all machines of a system share. mmdebstrap installs it once; then it gets
 # accounts and the lab's units. It is cached and read-only. It contains no keys: each `up` makes its own (configure.sh).
 # shellcheck shell=bash
 . "$HERE/progress.sh"
-PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
-PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,opendoas,rsync,netcat-openbsd
+. "$HERE/systems.sh"
 
-# Machines of Debian 13 also have what Ubuntu has in apt's hook, and what Ansible needs.
-TRIXIE_PACKAGES=login,needrestart,pkexec,python3,python3-apt
+# Debian testing's lists are valid for a week, and a mirror's copy may be older. Their signatures are still checked.
+TAKE_OLD_LISTS='Acquire::Check-Valid-Until "false"'
 
-# verb_trees [SUITE...]: build the trees of these releases, or of both, side by side
+# verb_trees [SYSTEM...]: build the trees of these systems, or of Debian 12 and 13, side by side
 verb_trees() {
-  local suite jobs=()
+  local system jobs=()
   need_programs
   [ $# -gt 0 ] || set -- bookworm trixie
-  for suite; do
-    ensure_tree "$suite" &
+  for system; do
+    ensure_tree "$system" &
     jobs+=($!)
   done
   await "${jobs[@]}"
 }
 
-# ensure_tree SUITE: build the release's tree if there is none for this version of the lab, and note it for the lab
+# ensure_tree SYSTEM: build the system's tree if there is none for this version of the lab, and note it for the lab
 ensure_tree() {
-  local SUITE=$1 PACKAGES=$PACKAGES TREE base
-  [ "$SUITE" != trixie ] || PACKAGES+=,$TRIXIE_PACKAGES
-  base=$LAB_CACHE/base-$SUITE-$(digest "$PACKAGES")
-  TREE=$LAB_CACHE/tree-$SUITE-$(digest "$base $(<"$HERE/tree.sh") ${PEOPLE[*]} $FIRST_UID")
-  mkdir -p "$LAB_CACHE"
-  exec 8>"$LAB_CACHE/$SUITE.lock"
+  local SUITE BASE PACKAGES ADAPTER TREE base
+  describe_system "$1"
+  base=$LAB_CACHE/$BASE/base-$(digest "$SUITE $PACKAGES")
+  TREE=$LAB_CACHE/$BASE/$1-$(digest "$base $(cat "$HERE/tree.sh" ${ADAPTER:+"$HERE/$ADAPTER"}) ${PEOPLE[*]} $FIRST_UID")
+  mkdir -p "$LAB_CACHE/$BASE"
+  exec 8>"$LAB_CACHE/$BASE.lock"
   flock -s 8
   if [ ! -d "$TREE" ]; then
     flock -u 8
     flock 8
     [ -d "$base" ] || build_base "$base"
     [ -d "$TREE" ] || build_tree "$base"
-    forget_old_trees "$base"
+    forget_old_trees "$1" "$base"
   fi
-  [ ! -d "$STATE" ] || [ -e "$STATE/ready" ] || echo "$TREE" >"$STATE/tree-$SUITE"
+  [ ! -d "$STATE" ] || [ -e "$STATE/ready" ] || echo "$TREE" >"$STATE/tree-$1"
   exec 8>&-
 }
 
 digest() { printf %s "$1" | sha256sum | cut -c1-12; }
 
 build_base() { # DIR
-  local debs=$LAB_CACHE/debs-$SUITE built=$LAB_CACHE/package-$SUITE.log try=1 # what one try fetched, the next need not
+  local debs=$LAB_CACHE/$BASE/debs built=$LAB_CACHE/$BASE/package.log try=1 # what one try fetched, the next need not
   echo "lab: installing Debian $SUITE into $1 and compiling pim-ssh (about two minutes, once)" >&2
+  local merged=() # Debian 11's installer merges /usr, and mmdebstrap does not
+  # shellcheck disable=SC2016
+  [ "$SUITE" != bullseye ] || merged=(--setup-hook='for dir in bin sbin lib lib64; do mkdir -p "$1/usr/$dir" && ln -s "usr/$dir" "$1/$dir"; done')
   mkdir -p "$debs"
   compile_meanwhile "$built" &
   print_progress "$1" "$debs" "$built" &
@@ -53,7 +55,8 @@ build_base() { # DIR
   until
     rm -rf "$1.part"
     # shellcheck disable=SC2016
-    unshare --mount mmdebstrap --mode=root --variant=minbase --include="$PACKAGES" --skip=download/empty --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
+    unshare --mount mmdebstrap --mode=root --variant=minbase --include="$PACKAGES" --skip=download/empty --aptopt="$TAKE_OLD_LISTS" \
+      "${merged[@]}" --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
       --setup-hook="find '$debs' -name '*.deb' -exec cp -t \"\$1/var/cache/apt/archives\" {} +" "$SUITE" "$1.part" "$(mirror)" >"$1.log" 2>&1
   do
     [ $((try++)) -lt 3 ] || die "mmdebstrap: $(tail -n 3 "$1.log") (all of it: $1.log; another mirror: LAB_MIRROR=URL)"
@@ -76,7 +79,8 @@ compile_meanwhile() {
 # (see drop_altered).
 fetch() {
   local root=(-o Dir::State::status=/dev/null -o Acquire::ForceHash=SHA256 -o Dir::Cache="$1"
-    -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$1/lists" -o Acquire::Languages=none)
+    -o Dir::Etc::SourceList="$1/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$1/lists" -o Acquire::Languages=none
+    -o Acquire::Check-Valid-Until=false)
   mkdir -p "$1"/{lists,archives}/partial
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(mirror) $SUITE main" >"$1/sources.list"
   apt-get "${root[@]}" update --error-on=any >"$1/log" 2>&1 || die "apt-get update: $(tail -n 3 "$1/log") (another mirror: LAB_MIRROR=URL)"
@@ -115,6 +119,7 @@ build_tree() { # BASE
   echo 'KexAlgorithms curve25519-sha256' >"$tree/etc/ssh/ssh_config.d/lab.conf"
   add_accounts "$tree"
   add_units "$tree"
+  [ -z "$ADAPTER" ] || unshare --mount "$HERE/$ADAPTER" "$tree" >"$TREE.log" 2>&1 || die "$ADAPTER: $(tail -n 5 "$TREE.log")"
   mv "$tree" "$TREE"
 }
 
@@ -132,7 +137,7 @@ add_accounts() { # TREE
 add_units() { # TREE
   # About twelve generators run at every boot and daemon-reload. A lab's machines have no disks, terminals or swap for
   # them.
-  rm "$1"/usr/lib/systemd/{system,user}-generators/*
+  rm -f "$1"/usr/lib/systemd/{system,user}-generators/*
   local units=$1/etc/systemd/system unit
   for unit in console-getty.service getty.target apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer \
     e2scrub_reap.service fstrim.timer systemd-firstboot.service ldconfig.service systemd-journal-catalog-update.service \
@@ -154,7 +159,7 @@ UNIT
   cat >"$units/lab.service" <<'UNIT'
 [Unit]
 Description=Lab: where `lab exec` puts its commands; that it runs says the machine is up
-After=ssh.service dbus.service systemd-logind.service systemd-user-sessions.service cron.service atd.service pim-brokerd.service pim-hostd.service
+After=ssh.service sshd.service dbus.service systemd-logind.service systemd-user-sessions.service cron.service crond.service atd.service pim-brokerd.service pim-hostd.service
 [Service]
 ExecStart=/usr/bin/sleep infinity
 Delegate=yes
@@ -185,11 +190,11 @@ UNIT
   ln -s ../lab.service "$units/multi-user.target.wants/"
 }
 
-# forget_old_trees KEEP: remove trees of other versions that no lab uses
+# forget_old_trees SYSTEM BASE: remove the system's trees of other versions that no lab uses
 forget_old_trees() {
   local tree
-  for tree in "$LAB_CACHE"/{base,tree}-"$SUITE"-*; do
-    case $tree in "$1" | "$1".* | "$TREE") continue ;; esac
+  for tree in "$LAB_CACHE/$BASE"/{base,"$1"}-*; do
+    case $tree in "$2" | "$2".* | "$TREE") continue ;; esac
     grep -qsxF "$tree" /run/pim-lab/*/tree-* || rm -rf "$tree"
   done
 }

@@ -10,7 +10,7 @@ verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
-  local brokers=1 hosts=2 bare='' policy=$HERE/policy.yaml hybrid='' keep='' idle='' off=() trixie=() machine
+  local brokers=1 hosts=2 bare='' policy=$HERE/policy.yaml hybrid='' keep='' idle='' off=() systems=() choice machine
   while [ $# -gt 0 ]; do
     case $1 in
       --brokers) brokers=${2:?}; shift 2 ;;
@@ -20,12 +20,17 @@ verb_up() {
       --bare) bare=y; shift ;;
       --keep) keep=y; shift ;;
       --idle) idle=y; shift ;;
-      --trixie) trixie+=("${2:?}"); shift 2 ;;
+      --system) systems+=("${2:?}"); shift 2 ;;
+      --trixie) systems+=("${2:?}=trixie"); shift 2 ;;
       --off) off+=("${2:?}"); shift 2 ;;
       *) die "lab up: unknown option \"$1\" (see: lab help)" 2 ;;
     esac
   done
   [[ $brokers =~ ^[0-9]$ && $hosts =~ ^[0-9]{1,2}$ ]] || die "at most 9 brokers and 99 hosts" 2
+  for choice in "${systems[@]}"; do
+    [[ $choice == ?*=?* ]] || die "lab up: --system takes MACHINE=NAME, such as db1=forky, not \"$choice\"" 2
+    (describe_system "${choice#*=}")
+  done
   need_programs
   lock
   if [ -e "$STATE/ready" ]; then
@@ -43,9 +48,9 @@ verb_up() {
     need_machine "$machine"
     touch "$STATE/machines/$machine/off"
   done
-  for machine in "${trixie[@]}"; do
-    need_machine "$machine"
-    touch "$STATE/machines/$machine/trixie"
+  for choice in "${systems[@]}"; do
+    need_machine "${choice%%=*}"
+    echo "${choice#*=}" >"$STATE/machines/${choice%%=*}/system"
   done
   build </dev/null 9>&- &
   if ! wait $!; then
@@ -109,11 +114,12 @@ plan() {
 
 # build: everything that takes time. It runs in the lab's cgroup, so an interrupted `up` can end all of it.
 build() {
-  local machine
+  local machine system
   trap - EXIT INT TERM HUP
   join_cgroup up
-  ensure_tree bookworm
-  ! compgen -G "$STATE/machines/*/trixie" >/dev/null || ensure_tree trixie
+  for system in $(for machine in $(machines); do system_of "$machine"; done | sort -u); do
+    ensure_tree "$system"
+  done
   [ ! -e "$STATE/policy.yaml" ] || install_layers
   start_holder
   if [ -e "$STATE/policy.yaml" ] && [ -d "$STATE/machines/b1" ] && [ ! -e "$STATE/idle" ]; then
@@ -138,7 +144,7 @@ start_holder() {
   echo $pid >"$STATE/holder"
 }
 
-verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE FROM: what must run in the holder's namespaces; layer TREE LAYERS NAME: in its own
+verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE FROM: what must run in the holder's namespaces; layer MACHINE LAYERS: in its own
   local machine booted=()
   case $1 in
     boot) boot "$2"; await_boot "$2"; return ;;

@@ -1,0 +1,29 @@
+# systems.sh: the systems that a machine can have. All are made of Debian's packages: for Ubuntu, the RHEL family and
+# Windows they are stand-ins.
+# shellcheck shell=bash disable=SC2034
+SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout wine)
+
+COMMON_PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
+COMMON_PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,rsync,netcat-openbsd
+
+# describe_system NAME: set
+#   SUITE, PACKAGES  what is installed from Debian
+#   BASE             the name of that installation, which two systems may share
+#   ADAPTER          a script beside this one that changes a copy of it, if there is one: ADAPTER TREE
+#   FORMAT           how pim-ssh gets there: deb (make package), portable-deb or portable-rpm (make portable)
+describe_system() {
+  SUITE=$1 BASE=$1 PACKAGES=$COMMON_PACKAGES ADAPTER='' FORMAT=deb
+  case $1 in
+    bookworm) PACKAGES+=,opendoas ;;
+    # With what Ubuntu has in apt's hook, what Ansible needs, and what the CIS benchmark asks for.
+    trixie) PACKAGES+=,opendoas,login,needrestart,pkexec,python3,python3-apt,sudo-rs,libpam-pwquality ;;
+    bullseye) FORMAT=portable-deb ;;
+    forky | sudo-rs)
+      SUITE=forky BASE=forky PACKAGES+=,login,sudo-rs,rust-coreutils
+      [ "$1" = forky ] || ADAPTER=sudo-rs.sh
+      ;;
+    rhel-layout) SUITE=trixie PACKAGES+=,login,authselect,rpm,dnf,python3,libpam-pwquality ADAPTER=rhel-layout.sh FORMAT=portable-rpm ;;
+    wine) SUITE=trixie PACKAGES+=,login,wine,wine64 ;;
+    *) die "no system \"$1\": ${SYSTEMS[*]}" 2 ;;
+  esac
+}
