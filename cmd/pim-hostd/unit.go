@@ -34,7 +34,7 @@ func runInUnit(ctx context.Context, unit string, limit time.Duration, properties
 			return nil, err
 		}
 		defer os.Remove(file)
-		args = append(args, "--property="+stream+"=truncate:"+file)
+		args = append(args, "--property="+stream+"=append:"+file) // truncate: needs systemd 248
 	}
 	complaint, failed := system.Runner{Stderr: true}.Run(ctx, platform.Programs.SystemdRun,
 		slices.Concat(args, properties, program)...)

@@ -90,7 +90,7 @@ func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when s
 			[]string{"ActiveState=active", "AccuracyUSec=100ms", "OnCalendar=" +
 				grant.Until.Std().Format(time.DateTime) + " UTC", "OnActiveUSec=9min"}},
 		grant.Stem.Principal() + "-end.service": {[]string{"ExecStart", "ExecStartEx"},
-			[]string{"kill --signal=SIGKILL --kill-whom=all " + grant.Stem.Unit(), "stop " + grant.Stem.Unit(),
+			[]string{"kill --signal=SIGKILL " + grant.Stem.Unit(), "stop " + grant.Stem.Unit(),
 				"/run/pim-ssh/sudoers.d/" + grant.Stem.SudoersFile()}},
 	} {
 		// An agent that has just started replaces the timers, one after the other.

@@ -8,28 +8,7 @@ import (
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/finding"
-	"pim-ssh/pam/plan"
 )
-
-func TestVersionFloors(t *testing.T) {
-	for output, want := range map[string]bool{
-		"OpenSSH_9.2p1 Debian-2+deb12u7, OpenSSL 3.0.17": true, "OpenSSH_10.0p2 Debian-7": true, "OpenSSH_9.1p1": false,
-		"OpenSSH_8.4p1": false, "OpenSSH": false,
-		"systemd 252 (252.39-1~deb12u1)\n+PAM +AUDIT": true, "systemd 257 (257.8)": true,
-		"systemd 247 (247.3-7)": false, "systemd": false,
-		"6.1.0-37-amd64": true, "6.18.44-fc": true, "7.0": true, "5.10.0-35-amd64": false, "6": false,
-	} {
-		met := 0
-		for _, f := range minVersions(plan.Debian()) {
-			if f.satisfied(output) {
-				met++
-			}
-		}
-		if (met > 0) != want {
-			t.Errorf("%q: %v, want %v", output, !want, want)
-		}
-	}
-}
 
 func TestPolicyThatExpiresSoonIsFound(t *testing.T) {
 	chain := brokertest.New(t, nil).Chain

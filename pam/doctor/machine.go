@@ -1,8 +1,10 @@
 package doctor
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/system"
 )
@@ -24,6 +27,10 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
 			packages.NSSSystemd+" is not installed, so grants cannot give Unix groups",
 			packages.Install(packages.NSSSystemd)))
+	} else if role := p.roleWithGroups(); role != "" && !slices.ContainsFunc(libraries, readsMemberships) {
+		found = append(found, finding.New(finding.UserDBMissing, packages.NSSSystemd,
+			"this "+packages.NSSSystemd+" does not read /run/userdb, so the role "+string(role)+" cannot give Unix groups here",
+			"upgrade to a system with systemd 249 or later, or give this host a role without groups"))
 	}
 	text, err := os.ReadFile(conf)
 	if err != nil {
@@ -45,6 +52,27 @@ func checkGroupLookup(_ context.Context, p HostState) []Finding {
 	}
 	return append(found, finding.New(finding.UserDBGroup, conf, conf+" has no line for group",
 		"write into "+conf+": group: files systemd"))
+}
+
+// roleWithGroups returns the first role that gives Unix groups on this host; "" if none does.
+func (p HostState) roleWithGroups() statement.RoleName {
+	if p.Unread != nil {
+		return ""
+	}
+	roles := p.Chain.Current().Roles
+	for _, name := range slices.Sorted(maps.Keys(roles)) {
+		if len(roles[name].Groups) > 0 && roles[name].Hosts.Selects(p.Host.Name, p.Host.Labels) {
+			return name
+		}
+	}
+	return ""
+}
+
+// readsMemberships reports whether a build of nss-systemd knows membership files. It looks for their suffix in the
+// library, because a trial would put a real account into a real group. The agent reads each membership back.
+func readsMemberships(library string) bool {
+	code, err := os.ReadFile(library)
+	return err == nil && bytes.Contains(code, []byte(".membership"))
 }
 
 // checkPackageFiles lets the package tool compare our programs and the PAM module with the installed package.

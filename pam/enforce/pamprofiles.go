@@ -14,6 +14,9 @@ import (
 // enableProfiles lets the system's tool insert our lines into the shared PAM stacks.
 func (h Host) enableProfiles(ctx context.Context, names ...string) error {
 	pam, packages := h.Platform.PAM, h.Platform.Packages
+	if err := checkMergedUsr(); err != nil {
+		return err
+	}
 	for _, name := range names {
 		if _, err := os.Stat(filepath.Join(pam.ProfileDir, name)); err != nil {
 			return withHint("the PAM profile "+name+" is missing: "+err.Error(), packages.Reinstall(packages.Host))

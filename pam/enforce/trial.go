@@ -81,9 +81,8 @@ func (h Host) mountCopies() error {
 	if err := os.MkdirAll(h.Platform.SSH.PrivsepDir, 0o755); err != nil { // sshd -t needs it
 		return err
 	}
-	readOnly := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY, Propagation: unix.MS_PRIVATE}
-	if err := unix.MountSetattr(unix.AT_FDCWD, "/", unix.AT_RECURSIVE, &readOnly); err != nil {
-		return os.NewSyscallError("mount_setattr", err)
+	if err := makeMountsReadOnly(); err != nil {
+		return err
 	}
 	if err := unix.Mount("trial", trialLayers, "tmpfs", 0, "mode=0700"); err != nil {
 		return fmt.Errorf("mount tmpfs on %s: %w", trialLayers, err)

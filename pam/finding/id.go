@@ -100,7 +100,6 @@ const (
 	UserDBGroup           ID = "userdb_group"
 	UserDBMissing         ID = "userdb_missing"
 	VersionKernel         ID = "version_kernel"
-	VersionOpenSSH        ID = "version_openssh"
 	VersionSudo           ID = "version_sudo"
 	VersionSystemd        ID = "version_systemd"
 )

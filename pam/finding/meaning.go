@@ -101,7 +101,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
 		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
 		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SSHDNotListening, SSHDPort,
-		SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionOpenSSH, VersionSudo, VersionSystemd:
+		SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,

@@ -249,7 +249,7 @@ func (r *Memberships) Add(ctx context.Context, stem broker.Stem, m Membership) e
 	}
 	for _, g := range m.Groups {
 		if !slices.Contains(has, g.GID) {
-			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd, and write into %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
+			return fmt.Errorf("the name service ignores the userdb file that adds %s to %s: install nss-systemd 249 or later, and write into %s: group: files systemd", m.Account, g.Name, r.Names.Switch)
 		}
 	}
 	return nil

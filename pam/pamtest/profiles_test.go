@@ -85,7 +85,7 @@ func TestRemovedProfilesRestoreTheStacks(t *testing.T) {
 		before[name] = strings.Join(s.lines("/etc/pam.d/"+name), "\n")
 	}
 	s.install(t, nil)
-	s.profiles(t, "--disable", ours)
+	s.profiles(t, "--remove", ours)
 	for name, want := range before {
 		if diff := cmp.Diff(want, strings.Join(s.lines("/etc/pam.d/"+name), "\n")); diff != "" {
 			t.Errorf("%s (-before +after):\n%s", name, diff)

@@ -38,7 +38,7 @@ func (p Plan) CustodianSettings() []Setting {
 		{"RevokedKeys", "/dev/null"},
 		{"PubkeyAuthentication", "yes"},
 		{"PubkeyAuthOptions", "none"},
-		{"PubkeyAcceptedAlgorithms",
+		{"PubkeyAcceptedKeyTypes", // every sshd takes this name; PubkeyAcceptedAlgorithms came with OpenSSH 8.5
 			"ssh-ed25519,sk-ssh-ed25519@openssh.com,ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521," +
 				"sk-ecdsa-sha2-nistp256@openssh.com,rsa-sha2-512,rsa-sha2-256"},
 		{"MaxAuthTries", "20"}, // ssh offers every key in the ssh-agent

@@ -3,7 +3,6 @@ package plan
 // Debian returns the platform of Debian and Ubuntu.
 func Debian() Platform {
 	return Platform{
-		Oldest:     "Debian 12",
 		LibExecDir: "/usr/lib/pim-ssh",
 		UnitDirs:   UnitDirs{Packaged: "/usr/lib/systemd/system", Local: "/usr/local/lib/systemd/system"},
 		NSSSystemd: "/usr/lib/*/libnss_systemd.so.2",
@@ -30,7 +29,7 @@ func Debian() Platform {
 			CronService:    "cron",
 			Tool:           "pam-auth-update",
 			Enable:         []string{"--package", "--enable"},
-			Disable:        []string{"--package", "--disable"},
+			Disable:        []string{"--package", "--remove"}, // --disable came with Debian 12
 			Regenerate:     "pam-auth-update --force",
 			Env:            []string{"DEBIAN_FRONTEND=noninteractive"},
 			StateDirs:      []string{"/var/lib/pam", "/var/cache/debconf"},

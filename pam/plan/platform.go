@@ -5,7 +5,6 @@ import "strings"
 // Platform holds everything that differs between the systems on which a host can enforce. Each system has a file with
 // its value, such as debian.go; no other Go code on a host names such a path, unit or package.
 type Platform struct {
-	Oldest     string // the oldest release that has every version that we need, for hints
 	LibExecDir string // our helper programs
 	UnitDirs   UnitDirs
 	NSSSystemd string // a pattern for the library that reads /run/userdb

@@ -63,7 +63,7 @@ func (s Server) run(ctx context.Context, args ...string) ([]byte, error) {
 	return system.Run(ctx, nil, "sshd", append(args, s.Args...)...)
 }
 
-// Settings is the output of `sshd -T`: the value of each line, by its keyword in lower case.
+// Settings is the output of `sshd -T`: the value of each line, by the presentName of its keyword.
 type Settings map[string][]string
 
 // ParseSettings reads the output of `sshd -T`. It takes keywords in any case, because versions of sshd differ in that.
@@ -71,15 +71,24 @@ func ParseSettings(output string) Settings {
 	settings := Settings{}
 	for line := range strings.Lines(output) {
 		if keyword, value, _ := strings.Cut(strings.TrimSpace(line), " "); keyword != "" {
-			keyword = strings.ToLower(keyword)
+			keyword = presentName(keyword)
 			settings[keyword] = append(settings[keyword], value)
 		}
 	}
 	return settings
 }
 
+// presentName returns a keyword in lower case, and by the name that it has today.
+func presentName(keyword string) string {
+	keyword = strings.ToLower(keyword)
+	if keyword == "pubkeyacceptedkeytypes" { // until OpenSSH 8.4
+		return "pubkeyacceptedalgorithms"
+	}
+	return keyword
+}
+
 // All returns every value of a keyword that sshd repeats, such as HostKey or AllowUsers.
-func (s Settings) All(keyword string) []string { return s[strings.ToLower(keyword)] }
+func (s Settings) All(keyword string) []string { return s[presentName(keyword)] }
 
 // Get returns the first value of a keyword, or "" if sshd did not print it.
 func (s Settings) Get(keyword string) string {
@@ -89,9 +98,9 @@ func (s Settings) Get(keyword string) string {
 	return ""
 }
 
-// SameValue reports whether a value means the wanted one. sshd prints prohibit-password as without-password, and may
-// leave out a file that is none.
+// SameValue reports whether a value means the wanted one. sshd prints prohibit-password as without-password. It may
+// leave out a file that is none, and leaves out a feature that it was built without, such as GSSAPI.
 func SameValue(got, want string) bool {
-	return strings.EqualFold(got, want) || want == "none" && got == "" ||
+	return strings.EqualFold(got, want) || got == "" && (want == "none" || want == "no") ||
 		want == "prohibit-password" && strings.EqualFold(got, "without-password")
 }

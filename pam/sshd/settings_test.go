@@ -12,8 +12,23 @@ func TestSettingsTakeKeywordsInAnyCase(t *testing.T) {
 		s.Get("ForceCommand") != "/bin/x  -y" || s.Get("Missing") != "" {
 		t.Errorf("%q", s)
 	}
-	if !SameValue(s.Get("PermitRootLogin"), "prohibit-password") || !SameValue("", "none") || SameValue("", "no") {
+	if !SameValue(s.Get("PermitRootLogin"), "prohibit-password") || !SameValue("", "none") || SameValue("", "yes") {
 		t.Error("values are not compared as sshd prints them")
+	}
+}
+
+func TestKeywordThatSSHDRenamesOrLacksIsNoDifference(t *testing.T) {
+	for _, printed := range []string{"pubkeyacceptedkeytypes", "PubkeyAcceptedAlgorithms"} {
+		s := ParseSettings(printed + " ssh-ed25519\n")
+		if s.Get("PubkeyAcceptedKeyTypes") != "ssh-ed25519" || s.Get("PubkeyAcceptedAlgorithms") != "ssh-ed25519" {
+			t.Errorf("%s: %q", printed, s)
+		}
+		if !SameValue(s.Get("GSSAPIAuthentication"), "no") {
+			t.Error("a feature that sshd lacks counts as on")
+		}
+		if SameValue(s.Get("TrustedUserCAKeys"), "/ca") || SameValue("yes", "no") {
+			t.Error("a setting that differs counts as the same")
+		}
 	}
 }
 
@@ -31,7 +46,7 @@ func FuzzParseSettings(f *testing.F) {
 				continue
 			}
 			values--
-			if !slices.Contains(settings.All(keyword), value) || !slices.Contains(settings[strings.ToLower(keyword)], value) {
+			if !slices.Contains(settings.All(keyword), value) || !slices.Contains(settings[presentName(keyword)], value) {
 				t.Errorf("%q is missing from %q", line, settings)
 			}
 		}

@@ -77,7 +77,8 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w Window) 
 // walked the tree.
 func (s Systemd) commands(w Window) [][]string {
 	remove := append([]string{s.Rm, "-f", "--"}, w.RemoveFiles...)
-	kill := []string{s.Systemctl, "kill", "--signal=SIGKILL", "--kill-whom=all", w.Stem.Unit()}
+	// kill reaches all processes by default. The option that says so has another name before systemd 252.
+	kill := []string{s.Systemctl, "kill", "--signal=SIGKILL", w.Stem.Unit()}
 	lines := [][]string{remove, w.RemoveGroups, kill, kill, w.KillMembers, {s.Systemctl, "stop", w.Stem.Unit()}}
 	return slices.DeleteFunc(lines, func(line []string) bool { return line == nil })
 }

@@ -34,11 +34,10 @@ func Properties(ctx context.Context, name string) (map[string]any, error) {
 	})
 }
 
-// SystemdVersion returns the beginning of the output of `systemctl --version`.
-func SystemdVersion(ctx context.Context) (string, error) {
-	return querySystemd(ctx, func(_ context.Context, c *sd.Conn) (string, error) {
-		version, err := c.GetManagerProperty("Version")
-		return "systemd " + version, err
+// ServiceProperties returns the properties that only services have.
+func ServiceProperties(ctx context.Context, name string) (map[string]any, error) {
+	return querySystemd(ctx, func(ctx context.Context, c *sd.Conn) (map[string]any, error) {
+		return c.GetUnitTypePropertiesContext(ctx, name, "Service")
 	})
 }
 

@@ -1,0 +1,65 @@
+package enforce
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/units"
+)
+
+// MissingMechanisms returns a finding for each thing that the kernel or systemd lacks, and that has no fallback. It
+// tries each one and reads no version, because vendors backport.
+func MissingMechanisms(ctx context.Context) []finding.Finding {
+	return slices.Concat(probePidfds(), probeUnits(ctx))
+}
+
+func probePidfds() []finding.Finding {
+	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err == nil {
+		err = errors.Join(unix.PidfdSendSignal(fd, 0, nil, 0), unix.Close(fd))
+	}
+	if err == nil {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.VersionKernel, "Linux",
+		"pidfds do not work here ("+err.Error()+"), so the agent cannot tell which process asks, and would refuse every session",
+		"boot Linux 5.10 or later; in a container, allow pidfd_open and pidfd_send_signal")}
+}
+
+// unitProperties are the newest of the properties that a grant's unit is started with.
+var unitProperties = []string{"DelegateControllers", "OOMPolicy", "RuntimeMaxUSec"}
+
+func probeUnits(ctx context.Context) []finding.Finding {
+	known, err := units.ServiceProperties(ctx, "pim-hostd.service")
+	if err != nil {
+		return []finding.Finding{finding.New(finding.VersionSystemd, "systemd",
+			"systemd does not answer, and only its timers can end a window: "+err.Error(), "systemctl status")}
+	}
+	for _, name := range unitProperties {
+		if _, has := known[name]; !has {
+			return []finding.Finding{finding.New(finding.VersionSystemd, "systemd",
+				"this systemd has no "+name+", so it cannot start the unit that ends a window",
+				"upgrade to a system with systemd 247 or later")}
+		}
+	}
+	return nil
+}
+
+// checkMergedUsr refuses a machine on which /bin and /lib are not those of /usr. Our module is installed below /usr,
+// where libpam would not find it, and a stack with a missing module refuses everybody.
+func checkMergedUsr() error {
+	for _, dir := range []string{"/bin", "/lib"} {
+		outer, errOuter := os.Stat(dir)
+		inner, errInner := os.Stat("/usr" + dir)
+		if errors.Join(errOuter, errInner) != nil || !os.SameFile(outer, inner) {
+			return withHint(dir+" is not a link to /usr"+dir+", so PAM would not find our module, or timers their programs",
+				"merge /usr; the package usrmerge does that")
+		}
+	}
+	return nil
+}
