@@ -8,6 +8,8 @@ PLATFORM_PACKAGES := rpm
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.3.0
 CC := gcc
+OUT := build
+ARCH = $(shell go env GOHOSTARCH)
 CFLAGS := -std=c11 -O2 -g -Wall -Wextra -Werror -Wshadow -Wconversion -Wcast-qual -Wstrict-prototypes -Wvla -fvisibility=hidden \
   -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection -Wl,-z,relro,-z,now,-z,noexecstack -ffile-prefix-map=$(CURDIR)=.
 GO_BUILD := go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$(VERSION) -X main.commit=$${COMMIT:-$$(git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)}"
@@ -24,7 +26,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package archives lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package portable archives lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -32,18 +34,22 @@ help: ## this list
 deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd pim-uplink build/pam_pim.so build/pim-principals ## everything we install, into build/
+build: pim-ssh pim-brokerd pim-hostd pim-uplink $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
 pim-ssh pim-brokerd: # neither needs C
-	@CGO_ENABLED=0 $(GO_BUILD) -o build/ ./cmd/$@
+	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 pim-hostd pim-uplink: # libpam, and the name service of libc
-	@CGO_ENABLED=1 $(GO_BUILD) -o build/ ./cmd/$@
-build/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile
-	@mkdir -p build && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
-build/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile
-	@mkdir -p build && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
+	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
+$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile $(TOOLCHAIN)
+	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
+$(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile $(TOOLCHAIN)
+	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@
 
-package: build ## the Debian packages, into build/: the same bytes for the same commit
-	@VERSION=$(VERSION) packaging/deb/build.sh
+package: build ## Debian packages for this machine's glibc and processor, into build/: the same bytes for the same commit
+	@VERSION=$(VERSION) ARCH=$$(go env GOARCH) DIR=build packaging/stage/pack.sh deb
+
+portable: pim-ssh ## deb and rpm for glibc 2.31 and later, into build/linux-ARCH/; ARCH=amd64 or arm64
+	@.ci/deps wget rpm
+	VERSION=$(VERSION) ARCH=$(ARCH) packaging/release/portable.sh
 
 archives: deps ## pim-ssh for macOS and Windows, into build/
 	@VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
@@ -51,7 +57,7 @@ archives: deps ## pim-ssh for macOS and Windows, into build/
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak,platforms ./...
-	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh pam/module/enter.sh .ci/*
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release}/*.sh packaging/release/portable-cc pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms ./...
 

@@ -1,0 +1,23 @@
+#!/bin/bash
+# pack.sh FORMAT…: packs the programs in DIR by packaging/FORMAT/build.sh, unless nothing has changed since the last time.
+# `make package` and `make portable` call it, in the top folder, with VERSION, ARCH and DIR.
+set -euo pipefail
+: "${VERSION:?make package sets it}" "${ARCH:?}" "${DIR:?}"
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+shopt -s nullglob
+
+# state: one word for everything that the packages are made of, and for the names of those that are there
+state() {
+  {
+    echo "$VERSION $ARCH $SOURCE_DATE_EPOCH $*" "$DIR"/*.{deb,rpm}
+    find "$DIR/pam_pim.so" "$DIR"/pim-{brokerd,hostd,principals,ssh,uplink} pam/module/enter.sh CHANGELOG.md LICENSE packaging \
+      -path packaging/lab -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum
+  } | sha256sum
+}
+
+[ "$(cat "$DIR/packaged" 2>/dev/null)" != "$(state "$@")" ] || exit 0
+rm -f "$DIR/packaged" "$DIR"/*.{deb,rpm}
+for format; do
+  [ ! -e "packaging/$format/build.sh" ] || "packaging/$format/build.sh"
+done
+state "$@" >"$DIR/packaged"
