@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
-PLATFORM_PACKAGES := rpm
+PLATFORM_PACKAGES := rpm gcc-aarch64-linux-gnu qemu-user apt-utils createrepo-c qemu-system-x86 e2fsprogs
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.3.0
 CC := gcc
@@ -71,7 +71,7 @@ test-more: deps ## what CI runs beside make test: the race detector, the runbook
 	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestHostsOfBothReleases|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
-	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout wine
+	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
 	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
 unit: deps ## the tests that boot no machines
 	@.ci/suite "$(UNIT_TESTS)"

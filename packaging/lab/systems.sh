@@ -1,7 +1,7 @@
 # systems.sh: the systems that a machine can have. All are made of Debian's packages: for Ubuntu, the RHEL family and
 # Windows they are stand-ins.
 # shellcheck shell=bash disable=SC2034
-SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout wine)
+SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine)
 
 COMMON_PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
 COMMON_PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,rsync,netcat-openbsd
@@ -22,7 +22,12 @@ describe_system() {
       SUITE=forky BASE=forky PACKAGES+=,login,sudo-rs,rust-coreutils
       [ "$1" = forky ] || ADAPTER=sudo-rs.sh
       ;;
-    rhel-layout) SUITE=trixie PACKAGES+=,login,authselect,rpm,dnf,python3,libpam-pwquality ADAPTER=rhel-layout.sh FORMAT=portable-rpm ;;
+    rhel-layout)
+      SUITE=trixie ADAPTER=rhel-layout.sh FORMAT=portable-rpm
+      PACKAGES+=,login,authselect,rpm,dnf,python3,libpam-pwquality,libpam-sss,libnss-sss,libsss-sudo,libnss-myhostname
+      ;;
+    # For a virtual machine, because a container has no SELinux of its own.
+    selinux) SUITE=trixie PACKAGES+=,opendoas,login,udev,kmod,tiny-initramfs,linux-image-cloud-amd64,selinux-policy-default,policycoreutils,selinux-utils ;;
     wine) SUITE=trixie PACKAGES+=,login,wine,wine64 ;;
     *) die "no system \"$1\": ${SYSTEMS[*]}" 2 ;;
   esac
