@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -36,7 +37,7 @@ func Find(ctx context.Context, platform plan.Platform) Found {
 	ofServices, servicesErr := services(ctx, platform)
 	var commandLines [][]string
 	for _, server := range running {
-		commandLines = append(commandLines, server.words)
+		commandLines = append(commandLines, rejoin(server.words, ofServices))
 	}
 	servers := []Server{{SSH: platform.SSH}}
 	for _, words := range append(commandLines, ofServices...) {
@@ -114,6 +115,23 @@ func serverWords(cmdline []byte) []string {
 	return strings.Fields(words)
 }
 
+// rejoin restores the arguments with blanks that a process's title has split, from the command lines of services. Such an
+// argument may have words that look like options, as in -o "AuthorizedKeysCommand /keys -f %f".
+func rejoin(title []string, services [][]string) []string {
+	title = slices.Clone(title)
+	arguments := slices.Concat(services...)
+	slices.SortStableFunc(arguments, func(a, b string) int { return len(b) - len(a) })
+	for _, argument := range arguments {
+		parts := strings.Fields(argument)
+		for i := 0; len(parts) > 1 && i+len(parts) <= len(title); i++ {
+			if slices.Equal(title[i:i+len(parts)], parts) {
+				title = slices.Replace(title, i, i+len(parts), argument)
+			}
+		}
+	}
+	return title
+}
+
 // services returns the command lines of sshd in systemd's services, running or not. If no other unit names an sshd, it
 // asks only for the system's own service, because asking for all takes twenty times as long.
 func services(ctx context.Context, platform plan.Platform) ([][]string, error) {
@@ -123,20 +141,26 @@ func services(ctx context.Context, platform plan.Platform) ([][]string, error) {
 	if onlyPackagedSSHD(platform, units.Dirs(platform)) {
 		return units.CommandLines(ctx, platform.SSH.Service)
 	}
-	out, err := system.Run(ctx, nil, "systemctl", "show", "--all", "--property=ExecStart", "*.service")
+	out, err := system.Run(ctx, nil, "systemctl", "show", "--all", "--property=Id,ExecStart", "*.service")
 	if err != nil {
 		return nil, err
 	}
 	var found [][]string
-	for line := range strings.Lines(string(out)) {
-		_, line, _ = strings.Cut(line, "argv[]=")
-		line, _, _ = strings.Cut(line, " ; ")
-		if words := strings.Fields(line); len(words) > 0 && filepath.Base(words[0]) == "sshd" {
-			found = append(found, words)
+	for properties := range strings.SplitSeq(string(out), "\n\n") {
+		id := idPattern.FindStringSubmatch(properties)
+		if id == nil || !strings.Contains(properties, "sshd") {
+			continue
 		}
+		lines, err := units.CommandLines(ctx, id[1]) // systemctl prints them without quotes
+		if err != nil {
+			return found, err
+		}
+		found = append(found, slices.DeleteFunc(lines, func(words []string) bool { return filepath.Base(words[0]) != "sshd" })...)
 	}
 	return found, nil
 }
+
+var idPattern = regexp.MustCompile(`(?m)^Id=(.+)$`)
 
 // onlyPackagedSSHD reports whether only the units of OpenSSH's package name an sshd. It returns false if it cannot
 // read a unit.
@@ -169,6 +193,19 @@ func namesNoSSHD(platform plan.Platform, unit string) error {
 		return errors.New(unit + " names an sshd")
 	}
 	return err
+}
+
+// Options returns the settings of the server's command line, which it reads before its file.
+func (s Server) Options() Config {
+	var options Config
+	for pair := range slices.Chunk(s.Args, 2) {
+		if pair[0] == "-o" {
+			d := parseDirective(pair[1])
+			d.File = "sshd's command line"
+			options = append(options, d)
+		}
+	}
+	return options
 }
 
 // withValue are sshd's options that take a value.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -60,6 +61,19 @@ func TestOnlyPackagedSSHD(t *testing.T) {
 		}
 		if got := onlyPackagedSSHD(plan.Debian(), []string{"/nowhere", dir}); got != c.only {
 			t.Errorf("%s: only Debian's sshd %v, want %v", name, got, c.only)
+		}
+	}
+}
+
+// The title of a running sshd has lost the quotes that its unit has.
+func TestArgumentsWithBlanksStayWhole(t *testing.T) {
+	for _, command := range []string{"/usr/share/ec2-instance-connect/eic_run_authorized_keys %u %f", "/keys -f %f",
+		"/keys --user %u  -o x", "/keys $HOME"} {
+		want := []string{"-o", "AuthorizedKeysCommand " + command, "-f", "/etc/ssh/two configs", "-o", "UsePAM=yes"}
+		unit := append([]string{"/usr/sbin/sshd", "-D"}, want[:4]...)
+		title := serverWords([]byte("sshd: " + strings.Join(unit, " ") + " -oUsePAM=yes [listener] 0 of 10-100 startups"))
+		if diff := cmp.Diff(want, configOptions(rejoin(title, [][]string{append(unit, "$SSHD_OPTS")}))); diff != "" {
+			t.Errorf("%s: %s", command, diff)
 		}
 	}
 }
