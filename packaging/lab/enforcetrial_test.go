@@ -13,8 +13,8 @@ import (
 // hostQuirks are hosts as images and hardening leave them, with the finding that keeps enforce from working, if any.
 var hostQuirks = []struct{ plant, back, finds, says string }{
 	{plant: appended(nsswitch, "sudoers: files sss"), finds: "sudoers_sources", says: "files sss"},
-	{plant: edited("/etc/pam.d/common-account", "/pam_pim.so/d; /pam_unix.so/i account required pam_access.so"),
-		finds: "pam_common", says: "common-"},
+	{plant: edited("/etc/pam.d/common-account", "/pam_pim.so/d; /pam_unix.so/i account required pam_access.so")},
+	{plant: edited("/etc/pam.d/su", "1i account sufficient pam_unix.so"), finds: "pam_ends_before_ours", says: "/su"},
 	{plant: added("/etc/cron.allow", "postgres"), finds: "scheduler_allows", says: "lets postgres schedule"},
 	{plant: `new /etc/systemd/system/ssh.service.d; mkdir /etc/systemd/system/ssh.service.d
 		printf '%s\n' [Service] ExecStart= 'ExecStart=/usr/sbin/sshd -D -o "AuthorizedKeysCommand /bin/true %%u %%f" ` +

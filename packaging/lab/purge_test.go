@@ -122,9 +122,8 @@ func (u cleanHost) installed(t *testing.T, files map[string]string) {
 	}
 }
 
-// pam-auth-update does not change a file that was edited by hand, and a stack with a missing module would refuse
-// everybody. So the package cannot be removed until the file is restored. The broker's package beside it starts nothing
-// by itself, and leaves nothing.
+// A stack with a missing module would refuse everybody. So the package cannot be removed while a line of an
+// administrator calls ours. The broker's package beside it starts nothing by itself, and leaves nothing.
 func (u cleanHost) removalBlocked(t *testing.T, files map[string]string) {
 	u.Put(t, u.host, "/root/package.deb", 0o644, read(t, files["pim-ssh-broker"]))
 	u.root(t, u.host, "dpkg -i /root/package.deb && rm /root/package.deb").Want(t, 0)
@@ -146,17 +145,15 @@ func (u cleanHost) removalBlocked(t *testing.T, files map[string]string) {
 	u.AwaitSSHD(t, u.host)
 	u.As(t, "mallory", "ssh", "-o", "BatchMode=yes", u.host, "sudo -n id").Refused(t)
 
-	u.root(t, u.host,
-		"sed -i '/^account.*pam_unix.so/i account required pam_nologin.so' /etc/pam.d/common-account").Want(t, 0)
+	u.root(t, u.host, "echo account required pam_pim.so >/etc/pam.d/vsftpd").Want(t, 0)
 	purge := u.root(t, u.host, "apt-get purge -y pim-ssh-host").Refused(t)
 	next := regexp.MustCompile(`try: (sed [^\r\n]*)`).FindStringSubmatch(purge.Out + purge.Err)
-	if !strings.Contains(purge.Out+purge.Err, "/etc/pam.d/common-account ") || next == nil {
+	if !strings.Contains(purge.Out+purge.Err, "/etc/pam.d/vsftpd ") || next == nil {
 		t.Fatalf("it does not say why and what to do:\n%s%s", purge.Out, purge.Err)
 	}
 	u.root(t, u.host, "test -e /usr/lib/*/security/pam_pim.so && systemctl is-active pim-hostd").Want(t, 0)
 	u.logins(t, u.host) // logins still work
-	u.root(t, u.host, next[1]+" && sed -i '/pam_nologin.so/d' /etc/pam.d/common-account && pim-hostd enforce").Want(t,
-		0)
+	u.root(t, u.host, next[1]+" && rm /etc/pam.d/vsftpd && pim-hostd enforce").Want(t, 0)
 	u.Kill(t, u.host)
 	u.root(t, u.host, "apt-get remove -y pim-ssh-host && test -d /var/lib/pim-ssh/host").Want(t, 0)
 	if diff := cmp.Diff(u.access, u.hostLab.access(t, u.host)); diff != "" {

@@ -67,7 +67,7 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 		if slices.Equal(strings.Fields(line.text), strings.Fields(plan.CustodianLine(phase))) {
 			continue // it ends the phase only for custodians
 		}
-		if mayEnd(line.text, phase) {
+		if plan.MayEnd(line.text, phase) {
 			return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMEndsBeforeOurs, line.file,
 				line.file+": \""+line.text+"\" may end "+service+"'s "+phase+" phase before pam_pim.so is called",
 				"move it in "+line.file+" after the line that includes "+pam.SharedStack(phase))}
@@ -83,22 +83,6 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 func beginsWith(lines []pamLine, start []string) bool {
 	return len(start) > 0 && len(lines) >= len(start) &&
 		slices.EqualFunc(lines[:len(start)], start, func(l pamLine, text string) bool { return l.text == text })
-}
-
-// mayEnd reports whether a line can keep later lines from running. An account phase that ends with a failure refuses.
-// But sshd ignores a failed session phase, and sudo ignores one of the codes.
-func mayEnd(text, phase string) bool {
-	_, control, _ := strings.Cut(text, " ")
-	if values, bracketed := strings.CutPrefix(control, "["); bracketed {
-		values, _, _ = strings.Cut(values, "]")
-		return slices.ContainsFunc(strings.Fields(values), func(pair string) bool {
-			_, action, _ := strings.Cut(pair, "=")
-			return !slices.Contains([]string{"ok", "ignore", "bad", "reset"}, action) &&
-				(action != "die" || phase == "session")
-		})
-	}
-	control, _, _ = strings.Cut(control, " ")
-	return control != "required" && control != "optional" && (control != "requisite" || phase == "session")
 }
 
 // maxIncludes is how many levels of includes readPhase follows.
@@ -175,21 +159,21 @@ func (p checker) verifyPAM() []Finding {
 			found = append(found, enforce.Unreadable(file, err)...)
 		} else if !stack.holds(lines) {
 			found = append(found, finding.NewAbout(stack.about, finding.PAMCommon, file, file+" does not "+stack.want,
-				"save local changes to it, then: "+pam.Regenerate))
+				enforce.RunEnforce))
 		}
 	}
 	return append(found, verifyServices(pam)...)
 }
 
 func hasInsideLines(session []string) bool {
-	open, inside := slices.Index(session, "session required pam_pim.so"),
-		slices.Index(session, "session [success=1 default=ignore] pam_pim.so inside")
+	open := slices.Index(session, "session required pam_pim.so")
 	for i, line := range session {
-		if plan.CallsSystemd(line) && i != inside+1 {
+		if plan.CallsSystemd(line) && (i <= open || i == 0 ||
+			session[i-1] != "session [success=1 default=ignore] pam_pim.so inside") {
 			return false
 		}
 	}
-	return open >= 0 && inside > open
+	return open >= 0
 }
 
 // readStack returns the lines of a PAM file without comments, with single spaces, and with phases and controls in lower

@@ -96,9 +96,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		h.writePenalties,
 		func() error { return h.writeSSHD(ctx) },
 		func() error { return h.writeSudoers(ctx) },
-		func() error {
-			return h.enableProfiles(ctx, h.Platform.PAM.ObserveProfile, h.Platform.PAM.EnforceProfile)
-		},
+		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		reload,
@@ -204,7 +202,7 @@ func Observe(ctx context.Context, platform plan.Platform) error {
 	if err := h.undo(ctx); err != nil {
 		return err
 	}
-	return h.enableProfiles(ctx, platform.PAM.ObserveProfile)
+	return h.addModuleLines(ctx, false)
 }
 
 // undo removes everything that enforce wrote from /etc. The module stops refusing first, so that nobody is locked out
@@ -213,7 +211,7 @@ func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
 		os.RemoveAll(plan.EnforcingDir),
 		endGroupMemberships(), // from now on the module no longer moves sessions whose groups a grant gives
-		h.disableProfiles(ctx),
+		h.removeModuleLines(ctx),
 		h.removeOurLines(),
 		h.removeBreakglass(ctx),
 		atomicfile.RemoveNoSync(plan.SudoersDropIn),

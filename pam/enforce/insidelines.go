@@ -1,7 +1,6 @@
 package enforce
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,44 +26,19 @@ func (h Host) ownStacks() ([]string, error) {
 }
 
 // addInsideLines puts our line before every pam_systemd line of these files.
-func (h Host) addInsideLines() error {
-	return h.rewriteStacks(func(lines []string) []string {
-		var out []string
-		for i, line := range lines {
-			if plan.CallsSystemd(line) && (i == 0 || lines[i-1] != plan.InsideLine) {
-				out = append(out, plan.InsideLine)
-			}
-			out = append(out, line)
-		}
-		return out
-	})
-}
+func (h Host) addInsideLines() error { return h.editOwnStacks(plan.WithInsideLines) }
 
 // removeOurLines removes exactly our lines.
 func (h Host) removeOurLines() error {
-	return h.rewriteStacks(func(lines []string) []string {
-		return slices.DeleteFunc(lines, func(line string) bool { return line == plan.InsideLine || isCustodianLine(line) })
+	return h.editOwnStacks(func(text string) string {
+		return plan.WithoutLines(text, plan.InsideLine, plan.CustodianLine("account"), plan.CustodianLine("session"))
 	})
 }
 
-func (h Host) rewriteStacks(edit func([]string) []string) error {
+func (h Host) editOwnStacks(edit func(text string) string) error {
 	files, err := h.ownStacks()
 	if err != nil {
 		return err
 	}
-	for _, path := range files {
-		info, err := os.Stat(path)
-		if err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		after := strings.Join(edit(slices.Collect(strings.Lines(string(text)))), "")
-		if err := writeKeepingOwner(path, after); err != nil {
-			return err
-		}
-	}
-	return nil
+	return editStacks(files, edit)
 }

@@ -70,13 +70,10 @@ func (h Host) verifyOwnStacks() []finding.Finding {
 			found = append(found, Unreadable(path, err)...)
 			continue
 		}
-		lines := slices.Collect(strings.Lines(string(text)))
-		for i, line := range lines {
-			if plan.CallsSystemd(line) && (i == 0 || lines[i-1] != plan.InsideLine) {
-				found = append(found, finding.New(finding.PAMMovesSessions, path,
-					path+" lacks our line before pam_systemd, which would move a session out of its grant's unit",
-					RunEnforce))
-			}
+		if plan.WithInsideLines(string(text)) != string(text) {
+			found = append(found, finding.New(finding.PAMMovesSessions, path,
+				path+" lacks our line before pam_systemd, which would move a session out of its grant's unit",
+				RunEnforce))
 		}
 	}
 	return found

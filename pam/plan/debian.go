@@ -30,7 +30,6 @@ func Debian() Platform {
 			Tool:           "pam-auth-update",
 			Enable:         []string{"--package", "--enable"},
 			Disable:        []string{"--package", "--remove"}, // --disable came with Debian 12
-			Regenerate:     "pam-auth-update --force",
 			Env:            []string{"DEBIAN_FRONTEND=noninteractive"},
 			StateDirs:      []string{"/var/lib/pam", "/var/cache/debconf"},
 			ProfileDir:     "/usr/share/pam-configs",

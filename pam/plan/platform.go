@@ -38,7 +38,6 @@ type PAM struct {
 
 	Tool            string
 	Enable, Disable []string // its arguments, before the names of profiles
-	Regenerate      string   // the command that overwrites local changes, for hints
 	Env             []string
 	StateDirs       []string // where it writes, besides /etc
 	ProfileDir      string

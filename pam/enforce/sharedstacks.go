@@ -1,0 +1,86 @@
+package enforce
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"pim-ssh/pam/plan"
+)
+
+// sharedStacks returns the files that services include for their account and session phases.
+func (h Host) sharedStacks() []string {
+	pam := h.Platform.PAM
+	var files []string
+	for _, name := range []string{pam.AccountStack, pam.SessionStack, pam.NoninteractiveStack} {
+		if file := filepath.Join(plan.PAMDir, name); !slices.Contains(files, file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// addModuleLines makes the shared stacks call our module, and with inside also keeps pam_systemd from moving sessions.
+// The system's tool does that where it can. But it skips files that were edited, and puts our lines behind those of an
+// administrator. Then all our lines are placed here: the tool takes a profile of which it finds no line as turned off,
+// and does not add it a second time.
+func (h Host) addModuleLines(ctx context.Context, inside bool) error {
+	profiles := []string{h.Platform.PAM.ObserveProfile}
+	if inside {
+		profiles = append(profiles, h.Platform.PAM.EnforceProfile)
+	}
+	// Without pam_systemd the tool adds the inside line all the same, for the day on which that is installed.
+	if calls, hasInside := h.callsModule(inside); calls && hasInside == inside {
+		return nil
+	}
+	if err := h.enableProfiles(ctx, profiles...); err != nil {
+		return err
+	}
+	if calls, _ := h.callsModule(inside); calls {
+		return nil
+	}
+	return editStacks(h.sharedStacks(), func(text string) string { return plan.WithModuleLines(text, inside) })
+}
+
+func (h Host) callsModule(inside bool) (calls, hasInside bool) {
+	for _, file := range h.sharedStacks() {
+		text, err := os.ReadFile(file)
+		if err != nil || !h.Platform.PAM.CallsModule(string(text), inside) {
+			return false, false
+		}
+		hasInside = hasInside || plan.WithoutLines(string(text), plan.InsideLine) != string(text)
+	}
+	return true, hasInside
+}
+
+// removeModuleLines also removes the lines that the tool leaves, in files that were edited before or since.
+func (h Host) removeModuleLines(ctx context.Context) error {
+	return errors.Join(h.disableProfiles(ctx), editStacks(h.sharedStacks(), plan.WithoutModuleLines))
+}
+
+// editStacks rewrites those of the PAM files that exist. A link stays, and its target changes.
+func editStacks(files []string, edit func(text string) string) error {
+	for _, file := range files {
+		file, err := filepath.EvalSymlinks(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		if err := writeKeepingOwner(file, edit(string(text))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
