@@ -223,8 +223,10 @@ func (c Cgroup) PIDs() ([]int, error) {
 
 // Kill kills every process in the cgroup and below it, and returns when none is left. cgroup.kill reaches all of them
 // at once. Where it does not exist (v1, Linux < 5.14), Kill signals the listed processes until the list is empty, so
-// that a process that was forked meanwhile does not escape.
+// that a process that was forked meanwhile does not escape. It freezes them first: one that forks and exits without end
+// could be gone each time its signal comes.
 func (c Cgroup) Kill(ctx context.Context) error {
+	defer c.setFreeze("0")
 	for {
 		for _, dir := range c.Dirs {
 			err := os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0)
@@ -237,12 +239,20 @@ func (c Cgroup) Kill(ctx context.Context) error {
 		if err != nil || len(pids) == 0 {
 			return err
 		}
+		c.setFreeze("1")
 		c.Signal(pids, unix.SIGKILL)
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%d processes of %s still run after SIGKILL: %w", len(pids), c.Dirs[0], ctx.Err())
 		case <-time.After(2 * time.Millisecond):
 		}
+	}
+}
+
+// setFreeze freezes or thaws the cgroup, unless it is gone or in v1. SIGKILL reaches a frozen process.
+func (c Cgroup) setFreeze(state string) {
+	for _, dir := range c.Dirs {
+		_ = os.WriteFile(filepath.Join(dir, "cgroup.freeze"), []byte(state), 0)
 	}
 }
 

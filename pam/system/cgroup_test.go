@@ -2,9 +2,13 @@ package system
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -123,6 +127,52 @@ func TestProcessesForkedDuringTheKillDie(t *testing.T) {
 			waitFor(t, "the session's cgroup stays empty", session.Remove)
 		})
 	}
+}
+
+// hopper starts a process that forks and exits without end in the cgroup whose cgroup.procs is its argument. Its first
+// process stays outside and reaps.
+const hopper = `if (fork) { 1 while wait > 0; exit }
+	open(my $procs, ">", $ARGV[0]) or die $!; print $procs 0; close($procs) or die $!;
+	$| = 1; print "in\n"; fork and exit while 1`
+
+// Linux 5.10 has no cgroup.kill. A process that forks and exits without end is never where a list of pids saw it.
+func TestProcessThatKeepsChangingItsPidDiesWithoutCgroupKill(t *testing.T) {
+	unit := newCgroup(t)
+	dir := unit.Dirs[slices.IndexFunc(unit.Dirs, func(dir string) bool {
+		_, err := os.Stat(dir + "/cgroup.freeze")
+		return err == nil
+	})]
+	runtime.LockOSThread() // for good: the thread ends with the test, and so do its mounts and the hopper
+	c := exec.CommandContext(t.Context(), "perl", "-e", hopper, dir+"/cgroup.procs")
+	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
+	out, err := c.StdoutPipe()
+	if err := errors.Join(err, c.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Wait() })
+	_, err = out.Read(make([]byte, 1))
+	if err := errors.Join(err, syscall.Unshare(syscall.CLONE_NEWNS)); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
+		t.Fatal(err)
+	}
+	err = syscall.Mount(os.DevNull, dir+"/cgroup.kill", "", syscall.MS_BIND, "")
+	if err != nil && !errors.Is(err, syscall.ENOENT) {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := unit.Kill(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if frozen, err := os.ReadFile(dir + "/cgroup.freeze"); string(frozen) != "0\n" {
+		t.Errorf("cgroup.freeze is %q afterwards: %v", frozen, err)
+	}
+	waitFor(t, "the cgroup stays empty", func() bool {
+		events, _ := os.ReadFile(dir + "/cgroup.events")
+		return strings.Contains(string(events), "populated 0")
+	})
 }
 
 func TestDeadProcessIsNotMoved(t *testing.T) {
