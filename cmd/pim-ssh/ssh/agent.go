@@ -57,12 +57,16 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 		slices.ContainsFunc(settings["identityfile"], a.mayCertify) {
 		return nil
 	}
-	accepted := slices.DeleteFunc(strings.Split(settings.first("pubkeyacceptedalgorithms"), ","),
+	keyword := "PubkeyAcceptedAlgorithms"
+	if settings[strings.ToLower(keyword)] == nil {
+		keyword = "PubkeyAcceptedKeyTypes" // before OpenSSH 8.5
+	}
+	accepted := slices.DeleteFunc(strings.Split(settings.first(strings.ToLower(keyword)), ","),
 		func(algorithm string) bool { return algorithm == keys.CertificateType || algorithm == "" })
 	if len(accepted) == 0 {
 		return nil
 	}
-	return []string{"PubkeyAcceptedAlgorithms " + strings.Join(accepted, ",")}
+	return []string{keyword + " " + strings.Join(accepted, ",")}
 }
 
 // mayCertify reports whether an IdentityFile may bring a certificate with it. ssh -G expands neither ~ nor tokens.

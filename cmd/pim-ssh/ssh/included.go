@@ -47,14 +47,18 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	options := slices.Concat(strictHostKeys, []string{"Include " + quotePath(filepath.Join(logins.dir, "*.conf"))})
+	if hasKnownHostsCommand(ctx) {
+		options = slices.Insert(options, 0, knownHostsCommand(program))
+	}
 	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
-		matchBlock(criteria, append(hostKeyOptions(program), "Include "+quotePath(filepath.Join(logins.dir, "*.conf"))))
+		matchBlock(criteria, options)
 	if err := cli.WriteFile(path, []byte(text), 0o600); err != nil {
 		return "", err
 	}
 	if _, err := askSSH(ctx, "-F", path, probeHost); err != nil {
 		os.Remove(path)
-		return "", cli.Invalid("install OpenSSH 8.5 or later", "ssh does not accept the settings: %v", err)
+		return "", cli.Invalid("install OpenSSH 8.4 or later", "ssh does not accept the settings: %v", err)
 	}
 	return path, nil
 }

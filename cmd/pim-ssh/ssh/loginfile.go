@@ -60,6 +60,13 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		return err
 	}
 	defer unlock()
+	if setupNeedsHostKeyFile(l.env) {
+		file, err := l.writeHostKeyFile(host)
+		if err != nil {
+			return err
+		}
+		options = append(options, "GlobalKnownHostsFile "+file+" /etc/ssh/ssh_known_hosts")
+	}
 	if d.hostName() != host.Token.Name {
 		return l.writeConfig(d, options)
 	}

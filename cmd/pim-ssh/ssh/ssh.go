@@ -63,10 +63,11 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if id.grant == nil {
 		options = a.withoutGrants(ctx)
 	}
-	args, err := sshArguments(a.host, id.account, options)
+	knownHosts, err := a.logins.knownHostsOption(ctx, a.host)
 	if err != nil {
 		return err
 	}
+	args := sshArguments(a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
 	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
 	return cli.Exec("ssh", "apt install openssh-client", append(args, rest...))
@@ -128,14 +129,10 @@ func (a *attempt) onlineIdentity(ctx context.Context, asked string, account stat
 	return collectIdentity(ctx, a.Connection, a.host, account)
 }
 
-// sshArguments tells ssh where the host is, which command knows its key, and what to offer.
-func sshArguments(host client.Host, account statement.Account, offer []string) ([]string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
+// sshArguments tells ssh where the host is, how it learns its key, and what to offer. Of two values ssh takes the first.
+func sshArguments(host client.Host, account statement.Account, knownHosts string, offer []string) []string {
 	address, port := cli.HostAddress(host)
-	options := slices.Concat(hostKeyOptions(self), offer, []string{"UserKnownHostsFile /dev/null",
+	options := slices.Concat([]string{knownHosts}, strictHostKeys, offer, []string{"UserKnownHostsFile /dev/null",
 		"GlobalKnownHostsFile /dev/null", "HostKeyAlias " + string(host.Token.Name), "HostName " + address})
 	var args []string
 	for _, option := range options {
@@ -144,14 +141,16 @@ func sshArguments(host client.Host, account statement.Account, offer []string) (
 	if port != "" {
 		args = append(args, "-p", port)
 	}
-	return append(args, fmt.Sprintf("%s@%s", account, host.Token.Name)), nil
+	return append(args, fmt.Sprintf("%s@%s", account, host.Token.Name))
 }
 
-// hostKeyOptions make ssh ask this program for a host's keys, and learn no others.
-func hostKeyOptions(program string) []string {
-	return []string{"KnownHostsCommand " + quotePath(program) + " known-hosts %H", "StrictHostKeyChecking yes",
-		"UpdateHostKeys no", "VerifyHostKeyDNS no"}
+// knownHostsCommand makes ssh ask this program for a host's keys.
+func knownHostsCommand(program string) string {
+	return "KnownHostsCommand " + quotePath(program) + " known-hosts %H"
 }
+
+// strictHostKeys make ssh learn no other keys.
+var strictHostKeys = []string{"StrictHostKeyChecking yes", "UpdateHostKeys no", "VerifyHostKeyDNS no"}
 
 // quotePath writes a path as one word of ssh_config(5).
 func quotePath(path string) string { return `"` + filepath.ToSlash(path) + `"` }

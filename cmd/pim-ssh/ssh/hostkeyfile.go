@@ -1,0 +1,55 @@
+package ssh
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/hostaddr"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// ssh before OpenSSH 8.5 has no KnownHostsCommand. For such an ssh each login writes the keys of its host into a file.
+
+// hasKnownHostsCommand reports whether the ssh in PATH knows that keyword.
+func hasKnownHostsCommand(ctx context.Context) bool {
+	_, err := askSSH(ctx, "-F", "none", "-o", "KnownHostsCommand none", probeHost)
+	return err == nil
+}
+
+// setupNeedsHostKeyFile reports whether setup found such an ssh.
+func setupNeedsHostKeyFile(env *cli.Env) bool {
+	path, _ := includedPath(env) // none without a home
+	text, err := os.ReadFile(path)
+	return err == nil && !bytes.Contains(text, []byte("\tKnownHostsCommand "))
+}
+
+// writeHostKeyFile returns the path of a file with a host's keys, as a word of ssh_config. The keys count for any name,
+// because ssh gets the file for this host alone. The caller holds the lock.
+func (l logins) writeHostKeyFile(host client.Host) (string, error) {
+	name := string(host.Token.Name)
+	var text strings.Builder
+	for line := range strings.Lines(hostaddr.KnownHosts([]string{name}, host.Keys)) {
+		text.WriteString("*" + strings.TrimPrefix(line, name))
+	}
+	path := filepath.Join(l.dir, name+".known_hosts")
+	return quotePath(path), cli.WriteFile(path, []byte(text.String()), 0o600)
+}
+
+// knownHostsOption returns the option by which the ssh in PATH learns a host's keys.
+func (l logins) knownHostsOption(ctx context.Context, host client.Host) (string, error) {
+	if hasKnownHostsCommand(ctx) {
+		self, err := os.Executable()
+		return knownHostsCommand(self), err
+	}
+	unlock, err := l.lockAndSweep()
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	file, err := l.writeHostKeyFile(host)
+	return "GlobalKnownHostsFile " + file, err
+}
