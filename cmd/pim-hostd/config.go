@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/policy"
@@ -15,10 +16,11 @@ import (
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
 type config struct {
-	Exempt  []plan.Exempt
-	Accept  []string // accepted findings of doctor, as "ID WHERE"
-	Broker  string   // host:port to dial instead of the policy's addresses; the broker's key must still match
-	Metrics metricsConfig
+	Exempt     []plan.Exempt
+	ExemptKeys []policy.ExemptKey
+	Accept     []string // accepted findings of doctor, as "ID WHERE"
+	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
+	Metrics    metricsConfig
 }
 
 // configYAML has the keys of the file.
@@ -27,14 +29,22 @@ type configYAML struct {
 		Account  string   `yaml:"account"`
 		As       string   `yaml:"as"` // default: root
 		Commands []string `yaml:"commands"`
+		Patterns []string `yaml:"patterns"`
 	} `yaml:"exempt"`
+	ExemptKeys []struct {
+		Account string `yaml:"account"`
+		Key     string `yaml:"key"`
+		Command string `yaml:"command"`
+		From    string `yaml:"from"`
+	} `yaml:"exempt_keys"`
 	Accept  []string      `yaml:"accept"`
 	Broker  string        `yaml:"broker"`
 	Metrics metricsConfig `yaml:"metrics"`
 }
 
 // configKeys are the valid keys.
-var configKeys = []string{"exempt", "account", "as", "commands", "accept", "broker", "metrics"}
+var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "exempt_keys", "key", "command", "from",
+	"accept", "broker", "metrics"}
 
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
@@ -80,12 +90,33 @@ func parseConfig(path string, data []byte) (config, error) {
 		exempt := plan.Exempt{Account: account, As: as}
 		for _, text := range e.Commands {
 			command, err := policy.ParseCommand(text)
+			if _, notPattern := policy.ParsePattern(text); notPattern == nil {
+				err = fmt.Errorf("command %q has a wildcard: list it under patterns", text)
+			}
 			if err != nil {
 				return config{}, fmt.Errorf("%s: exempt %s: %w", path, account, err)
 			}
 			exempt.Commands = append(exempt.Commands, command)
 		}
+		for _, text := range e.Patterns {
+			pattern, err := policy.ParsePattern(text)
+			if err != nil {
+				return config{}, fmt.Errorf("%s: exempt %s: %w", path, account, err)
+			}
+			exempt.Patterns = append(exempt.Patterns, pattern)
+		}
 		c.Exempt = append(c.Exempt, exempt)
+	}
+	for i, e := range w.ExemptKeys {
+		key, err := policy.ParseExemptKey(e.Account, e.Key, e.Command, e.From)
+		if err != nil {
+			return config{}, fmt.Errorf("%s: exempt_keys %d: %w", path, i+1, err)
+		}
+		if slices.ContainsFunc(c.ExemptKeys, func(k policy.ExemptKey) bool { return k.Account == key.Account && k.Key == key.Key }) {
+			return config{}, fmt.Errorf("%s: exempt_keys %d: %s has this key twice: give each command a key of its own",
+				path, i+1, key.Account)
+		}
+		c.ExemptKeys = append(c.ExemptKeys, key)
 	}
 	return c, nil
 }

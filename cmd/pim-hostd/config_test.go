@@ -13,6 +13,8 @@ import (
 )
 
 func TestReadConfigRefusesMistakes(t *testing.T) {
+	const dumpKey = "{account: postgres, command: dump, " +
+		"key: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl}"
 	for sentence, c := range map[string]struct{ text, want string }{
 		"empty":                     {"", ""},
 		"only a comment":            {"# nothing\n", ""},
@@ -26,6 +28,12 @@ func TestReadConfigRefusesMistakes(t *testing.T) {
 			"custodians need no exemption"},
 		"a command with a wildcard": {"exempt:\n  - {account: backup, commands: [\"/bin/* x\"]}\n", "command"},
 		"a relative command":        {"exempt:\n  - {account: backup, commands: [rsync]}\n", "command"},
+		"a pattern":                 {`exempt: [{account: nagios, patterns: ["/bin/df *"]}]`, ""},
+		"a pattern as a command":    {`exempt: [{account: nagios, commands: ["/bin/df *"]}]`, "under patterns"},
+		"a pattern for the path":    {`exempt: [{account: nagios, patterns: ["/bin/* *"]}]`, "path"},
+		"a key":                     {"exempt_keys: [" + dumpKey + "]", ""},
+		"the same key twice":        {"exempt_keys: [" + dumpKey + ", " + dumpKey + "]", "exempt_keys 2: postgres has this key twice"},
+		"a key for a shell":         {"exempt_keys: [" + strings.Replace(dumpKey, "command: dump, ", "", 1) + "]", "no command"},
 		"an accepted finding":       {"accept: [\"sshd_not_included /etc/ssh/two\"]\n", ""},
 		"one without its place":     {"accept: [sshd_not_included]\n", "ID WHERE"},
 		"not a map":                 {"- exempt\n", ":1:1: "},

@@ -110,7 +110,8 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 // hostState returns the state of this machine, enrolled or not.
 func hostState() doctor.HostState {
 	config, why := currentConfig(configFile, lastConfig)
-	p := doctor.HostState{Platform: platform, Exempt: config.Exempt, Accept: config.Accept, Settings: why,
+	p := doctor.HostState{Platform: platform, Exempt: config.Exempt, ExemptKeys: config.ExemptKeys,
+		Accept: config.Accept, Settings: why,
 		Broker: config.Broker, Uplink: uplink,
 		Entries: entryFiles, Since: enforce.ReadySince, Spool: spoolDir, RunDir: runDir, PAMSocket: pamSocket,
 		Tools:   tools,

@@ -43,9 +43,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
 		accounts(f.plan))
-	for _, e := range f.plan.Exempt {
-		fmt.Fprintf(stdout, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands))
-	}
+	printExemptions(stdout, os.Stderr, f.plan)
 	if begins {
 		f.printFirstEnforce(ctx, stdout, os.Stderr)
 	}
@@ -67,7 +65,7 @@ func planHere(config config) (hostPlan, error) {
 		return hostPlan{}, err
 	}
 	p := plan.For(platform, chain.Current(), host.Name, host.Labels)
-	p.Exempt, p.Accept = config.Exempt, config.Accept
+	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept
 	return hostPlan{host.Name, p, chain.Current()}, nil
 }
 

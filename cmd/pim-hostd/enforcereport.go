@@ -111,7 +111,8 @@ func (f hostPlan) belongsToPerson(account statement.Account) bool {
 
 func (f hostPlan) isExempt(r sudoCommand) bool {
 	return slices.ContainsFunc(f.plan.Exempt, func(e plan.Exempt) bool {
-		return e.Account == r.by && e.As == r.as && slices.Contains(e.Commands, policy.Command(r.command))
+		return e.Account == r.by && e.As == r.as && (slices.Contains(e.Commands, policy.Command(r.command)) ||
+			slices.ContainsFunc(e.Patterns, func(p policy.Pattern) bool { return patternMatches(p, r.command) }))
 	})
 }
 

@@ -29,7 +29,7 @@ func TestManualNamesEverySetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	documented, want := findNames(string(text), `(?m)^\.It Cm (\w+)$`), yamlKeys(reflect.TypeFor[configYAML]())
-	if slices.Sort(want); !slices.Equal(documented, want) {
+	if want = slices.Compact(slices.Sorted(slices.Values(want))); !slices.Equal(documented, want) {
 		t.Errorf("the manual names %v, the parser takes %v", documented, want)
 	}
 	example := findNames(string(text), `(?s)\.Bd [^\n]*\n(.*)\.Ed`)[0]

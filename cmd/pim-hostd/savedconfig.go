@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
@@ -43,13 +44,14 @@ func saveConfig(path, last string) error {
 	return enforce.WriteFile(last, string(text), 0o600)
 }
 
-// exemptions are the accounts that host.yaml exempts. The file is read again when it changes.
+// exemptions are the accounts and keys that host.yaml exempts. The file is read again when it changes.
 type exemptions struct {
 	path, last string
 	log        *slog.Logger
 	mu         sync.Mutex
 	seen       system.FileState
 	accounts   []statement.Account
+	keys       []policy.ExemptKey
 }
 
 func newExemptions(path, last string, log *slog.Logger) *exemptions {
@@ -67,6 +69,15 @@ func (e *exemptions) now() []statement.Account {
 	return e.accounts
 }
 
+func (e *exemptions) keysNow() []policy.ExemptKey {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if system.StateOf(e.path) != e.seen {
+		e.read()
+	}
+	return e.keys
+}
+
 // read keeps the last exemptions if the file cannot be read. The caller holds mu, or is the only user.
 func (e *exemptions) read() {
 	first := e.accounts == nil
@@ -78,7 +89,7 @@ func (e *exemptions) read() {
 			return
 		}
 	}
-	e.accounts = []statement.Account{}
+	e.accounts, e.keys = []statement.Account{}, c.ExemptKeys
 	for _, exempt := range c.Exempt {
 		e.accounts = append(e.accounts, exempt.Account)
 	}

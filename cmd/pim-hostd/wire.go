@@ -118,7 +118,7 @@ func run(ctx context.Context) error {
 	}
 	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Uplink: uplink, Broker: config.Broker,
 		MachineID: m.id, HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clocks, Log: log})
-	programs := platform.Programs
+	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
 		Ledger: l, Spool: m.spool, Observer: reporter, Connection: follower, Tools: tools, Clock: clocks, Log: log,
 		Units: system.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
@@ -126,7 +126,7 @@ func run(ctx context.Context) error {
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
 		RunDir: runDir, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
-		Exempt: newExemptions(configFile, lastConfig, log).now, ApplyPolicy: reapply,
+		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply,
 		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
 	})
 	if err != nil {

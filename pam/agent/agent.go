@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
@@ -64,6 +65,8 @@ type Config struct {
 	Lookup func(account statement.Account) (uid uint32, err error)
 	// Exempt returns the accounts whose sudo rules enforce keeps.
 	Exempt func() []statement.Account
+	// ExemptKeys returns the keys that host.yaml exempts. It may be nil.
+	ExemptKeys func() []policy.ExemptKey
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error

@@ -34,6 +34,9 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 		}
 		return a.moveIntoUnit(grants, session, p)
 	}
+	if a.isExemptLogin(account, q.AuthInfo) {
+		return verdict{allow: true}
+	}
 	cert, err := authCertificate(q.AuthInfo)
 	if err != nil {
 		return deny(err, a.suggestCommand("", account))
@@ -131,12 +134,15 @@ func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger
 	return a.awaitLogin(ctx, statement.Account(q.Account), cert)
 }
 
-// judgeLogin allows sshd to go on when anybody holds a live grant for the account. Whose certificate it is, sshd says
-// only in open_session.
+// judgeLogin allows sshd to go on when anybody holds a live grant for the account, or it has an exempt key. Whose
+// certificate or which key it is, sshd says only in open_session.
 func (a *Agent) judgeLogin(ctx context.Context, account statement.Account) (r verdict) {
 	if a.isPersonal(account) {
 		_, r := a.judgePersonalLogin(account)
 		return r
+	}
+	if len(a.exemptKeys(account)) > 0 {
+		return verdict{allow: true}
 	}
 	_ = a.retryWhenOpen(ctx, func() error {
 		r = a.judgeLoginNow(account)

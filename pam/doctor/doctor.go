@@ -23,14 +23,15 @@ type Finding = finding.Finding
 
 // HostState is what the checks know about the host.
 type HostState struct {
-	Platform plan.Platform
-	Host     broker.Host
-	Chain    policy.Chain
-	Unread   error // why Host and Chain are unknown; nil on an enrolled host
-	Exempt   []plan.Exempt
-	Accept   []string // names of findings that host.yaml accepts
-	Broker   string   // address to dial instead of the policy's; may be empty
-	Settings error    // why host.yaml cannot be read, so that the last copy counts; else nil
+	Platform   plan.Platform
+	Host       broker.Host
+	Chain      policy.Chain
+	Unread     error // why Host and Chain are unknown; nil on an enrolled host
+	Exempt     []plan.Exempt
+	ExemptKeys []policy.ExemptKey
+	Accept     []string // names of findings that host.yaml accepts
+	Broker     string   // address to dial instead of the policy's; may be empty
+	Settings   error    // why host.yaml cannot be read, so that the last copy counts; else nil
 
 	Uplink link.Uplink // brokers are reached through it
 
@@ -124,7 +125,7 @@ func (p HostState) report() Report {
 // host returns this machine with what it should enforce.
 func (p HostState) host() enforce.Host {
 	h := enforce.Host{Plan: plan.For(p.Platform, p.Chain.Current(), p.Host.Name, p.Host.Labels)}
-	h.Exempt, h.Accept = p.Exempt, p.Accept
+	h.Exempt, h.ExemptKeys, h.Accept = p.Exempt, p.ExemptKeys, p.Accept
 	return h
 }
 

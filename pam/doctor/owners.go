@@ -34,6 +34,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 		plan.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
 		system.PasswdFile, "/etc/group", "/etc/shadow", "/etc/gshadow",
 		plan.SSHDConfig, "/etc/ssh/sshd_config.d/*", plan.CAFile, plan.CustodianKeysFile, platform.EnterProgram(),
+		plan.ExemptKeysDir + "/*",
 		plan.EntriesDir, plan.RecordingsDir, plan.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,

@@ -18,7 +18,7 @@ const RunEnforce = "pim-hostd enforce"
 func (h Host) Changes() []string {
 	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "PAM's stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"user managers of accounts that only a grant opens (masked)"}
-	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn} {
+	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn, plan.ExemptKeysDir} {
 		if _, err := os.Lstat(file); err == nil {
 			files = append(files, file)
 		}
@@ -54,7 +54,7 @@ func (h Host) Verify() []finding.Finding {
 				"the PAM module does not know that "+string(a)+" needs a grant: "+err.Error(), RunEnforce))
 		}
 	}
-	return slices.Concat(found, h.verifyOwnStacks(), h.verifySchedulers())
+	return slices.Concat(found, h.verifyExemptKeys(), h.verifyOwnStacks(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.

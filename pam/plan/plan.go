@@ -20,8 +20,11 @@ type Plan struct {
 	Console    policy.ConsoleMode // whether root's password opens the console
 	Breakglass *policy.Breakglass // nil: no custodians
 
-	Exempt []Exempt // from host.yaml
-	Accept []string // from host.yaml: the names of accepted findings
+	PeoplesKeys []statement.Key // in no order
+
+	Exempt     []Exempt           // from host.yaml
+	ExemptKeys []policy.ExemptKey // from host.yaml
+	Accept     []string           // from host.yaml: the names of accepted findings
 
 	CAFileShared bool // sshd trusts CAFile for other accounts too, so it must have no key
 }
@@ -31,6 +34,7 @@ type Exempt struct {
 	Account  statement.Account
 	As       statement.Account
 	Commands []policy.Command // exact ones; never ALL
+	Patterns []policy.Pattern
 }
 
 // For returns the plan for a host by its name and its labels, which an operator signed. It has nothing of host.yaml.
@@ -44,6 +48,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 	}
 	for person := range maps.Values(doc.People) {
 		p.People = append(p.People, person.Account)
+		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
 	}
 	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
 	return p
@@ -77,7 +82,7 @@ func (p Plan) WithAliases(uids map[statement.Account]uint32) Plan {
 // revision may give an account that host.yaml exempts.
 func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 	var kept []Exempt
-	var refused []finding.Finding
+	keys, refused := p.keysOfNoPerson()
 	for _, e := range p.Exempt {
 		var why, next string
 		switch {
@@ -85,7 +90,7 @@ func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 			why, next = "belongs to a person", "remove it from host.yaml, and give that person a role with the command"
 		case slices.Contains(p.GrantOnly, e.Account):
 			why, next = "is given by a role here", "remove it from host.yaml, or from the role's accounts"
-		case len(e.Commands) == 0 || slices.Contains(e.Commands, policy.All):
+		case len(e.Commands)+len(e.Patterns) == 0 || slices.Contains(e.Commands, policy.All):
 			why, next = "must list exact commands, never ALL", "name each command with its arguments"
 		default:
 			kept = append(kept, e)
@@ -94,7 +99,7 @@ func (p Plan) WithoutRefusedExemptions() (Plan, []finding.Finding) {
 		refused = append(refused, finding.New(finding.ExemptionRefused, string(e.Account),
 			"host.yaml: exempt account "+string(e.Account)+" "+why, next))
 	}
-	p.Exempt = kept
+	p.Exempt, p.ExemptKeys = kept, keys
 	return p, refused
 }
 

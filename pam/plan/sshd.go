@@ -36,8 +36,9 @@ var publicKeyAlone = []Setting{
 	{"PermitEmptyPasswords", "no"},
 }
 
-// GrantOnlySettings returns sshd's settings for grant-only accounts: only certificates of our CA open them, and the
-// agent judges these. It does not forbid what a role here permits. For that the host's own setting counts, and the
+// GrantOnlySettings returns sshd's settings for grant-only accounts: only certificates of our CA and exempt keys open
+// them, and the agent judges these.
+// It does not forbid what a role here permits. For that the host's own setting counts, and the
 // certificate: the agent refuses one that permits more than its role.
 func (p Plan) GrantOnlySettings() []Setting {
 	all := slices.Concat([]Setting{
@@ -45,7 +46,7 @@ func (p Plan) GrantOnlySettings() []Setting {
 		{"AuthorizedPrincipalsCommand", p.Platform.PrincipalsProgram() + " %u %t %k %K"},
 		{"AuthorizedPrincipalsCommandUser", "pim-principals"},
 		{"AuthorizedPrincipalsFile", "none"},
-		{"AuthorizedKeysFile", "none"},
+		{"AuthorizedKeysFile", p.authorizedKeysFile()},
 		{"AuthorizedKeysCommand", "none"},
 		{"AuthenticationMethods", "publickey"},
 		{"PubkeyAuthentication", "yes"},

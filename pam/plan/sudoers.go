@@ -23,6 +23,9 @@ func (p Plan) Sudoers() string {
 		for _, c := range e.Commands {
 			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
 		}
+		for _, c := range e.Patterns {
+			b.WriteString(e.Account.Sudoers() + " ALL=(" + e.As.Sudoers() + ") NOPASSWD: " + c.Sudoers() + "\n")
+		}
 	}
 	b.WriteString("@includedir " + GrantRulesDir + "\n")
 	b.WriteString("Defaults:ALL," + notRoot + " passwd_tries=1, passprompt=\"" + noGrantPrompt + "\", authfail_message=\"" +

@@ -1,0 +1,62 @@
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// ExemptKey is a program's key that opens an account without a grant, for one command. It stands in a host's settings.
+type ExemptKey struct {
+	Account statement.Account
+	Key     statement.Key
+	Command string // sshd has the account's shell run it, whatever the client asks for
+	From    string // sshd's patterns of addresses, separated by commas; "": everywhere
+}
+
+// maxKeyOption is the longest command, and the longest list of addresses, in bytes.
+const maxKeyOption = 1024
+
+var (
+	printableLine = regexp.MustCompile(`^[ -~]*$`)
+	addressList   = regexp.MustCompile(`^!?[a-zA-Z0-9_.:/*?-]+(,!?[a-zA-Z0-9_.:/*?-]+)*$`)
+)
+
+// ParseExemptKey accepts only what AuthorizedKey can write so that sshd reads the same. The key may have a comment.
+func ParseExemptKey(account, key, command, from string) (ExemptKey, error) {
+	name, err := statement.ParseAccount(account)
+	if err != nil {
+		return ExemptKey{}, err
+	}
+	words := strings.Fields(key)
+	public, err := statement.ParseKey(strings.Join(words[:min(2, len(words))], " "))
+	switch {
+	case err != nil:
+	case name == BreakglassAccount:
+		err = fmt.Errorf("only custodians use %s: remove it", name)
+	case strings.TrimSpace(command) == "":
+		err = errors.New("the key has no command: name the one command that it runs")
+	case len(command) > maxKeyOption || len(from) > maxKeyOption:
+		err = fmt.Errorf("command or from is longer than %d bytes", maxKeyOption)
+	case !printableLine.MatchString(command) || strings.HasSuffix(command, `\`):
+		err = fmt.Errorf("command %q must be one line of printable ASCII that does not end in a backslash", command)
+	case from != "" && !addressList.MatchString(from):
+		err = fmt.Errorf("from %q: want addresses or networks separated by commas, such as 10.0.0.5,10.1.0.0/16", from)
+	}
+	if err != nil {
+		return ExemptKey{}, err
+	}
+	return ExemptKey{name, public, command, from}, nil
+}
+
+// AuthorizedKey returns the key's line for sshd, without a line end. restrict forbids a terminal and all forwarding.
+func (k ExemptKey) AuthorizedKey() string {
+	options := `restrict,command="` + strings.ReplaceAll(k.Command, `"`, `\"`) + `"`
+	if k.From != "" {
+		options += `,from="` + k.From + `"`
+	}
+	return options + " " + string(k.Key)
+}

@@ -1,0 +1,53 @@
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Pattern is a Command whose arguments have sudo's wildcards: *, ? and sets such as [a-z]. Its path is exact. Only an
+// exemption in a host's settings can hold one; no role can.
+type Pattern string
+
+var wildcard = regexp.MustCompile(`[*?]|\[([a-zA-Z0-9](-[a-zA-Z0-9])?)+\]`)
+
+// ParsePattern accepts what ParseCommand accepts once each wildcard is a letter.
+func ParsePattern(text string) (Pattern, error) {
+	path, args, _ := strings.Cut(text, " ")
+	if err := checkPath(path); err != nil {
+		return "", err
+	}
+	if len(text) > MaxCommand {
+		return "", fmt.Errorf("pattern is longer than %d bytes", MaxCommand)
+	}
+	if !wildcard.MatchString(args) {
+		return "", errors.New("a pattern needs *, ? or a set such as [a-z] in its arguments: list an exact command under commands")
+	}
+	if _, err := ParseCommand(path + " " + wildcard.ReplaceAllString(args, "x")); err != nil {
+		return "", fmt.Errorf("pattern %q, with x for each wildcard: %w", text, err)
+	}
+	return Pattern(text), nil
+}
+
+// Sudoers returns the pattern for a sudoers rule. It is only correct for patterns that ParsePattern accepts.
+func (p Pattern) Sudoers() string { return Command(p).Sudoers() }
+
+// OnlyLastStar reports whether the only wildcard is a last argument *. sudo-rs knows no other.
+func (p Pattern) OnlyLastStar() bool {
+	before, last := strings.CutSuffix(string(p), " *")
+	return last && !wildcard.MatchString(before)
+}
+
+// Warning says what the pattern allows that its reader may not expect, or is "". sudo joins the arguments with blanks,
+// and matches them as one text.
+func (p Pattern) Warning() string {
+	switch {
+	case strings.Contains(string(p), "*"):
+		return "* also matches blanks, slashes and .., so it allows further options and any file"
+	case strings.Contains(string(p), "?"):
+		return "? also matches a blank, a slash or a dot"
+	}
+	return ""
+}

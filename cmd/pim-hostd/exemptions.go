@@ -1,0 +1,40 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/plan"
+)
+
+// printExemptions prints what goes on without a grant, and warns of what wildcards open.
+func printExemptions(w, warn io.Writer, p plan.Plan) {
+	p, _ = p.WithoutRefusedExemptions() // the refused ones are findings
+	for _, e := range p.Exempt {
+		fmt.Fprintf(w, "exempt by host.yaml: %s as %s, %d commands\n", e.Account, e.As, len(e.Commands)+len(e.Patterns))
+		for _, pattern := range e.Patterns {
+			if warning := pattern.Warning(); warning != "" {
+				fmt.Fprintf(warn, "pim-hostd: %s runs %s as %s: %s\n", e.Account, pattern, e.As, warning)
+			}
+		}
+	}
+	for _, k := range p.ExemptKeys {
+		if slices.Contains(p.GrantOnly, k.Account) {
+			fmt.Fprintf(w, "exempt by host.yaml: key %s as %s, for %s\n", k.Key.Fingerprint(), k.Account, k.Command)
+		}
+	}
+}
+
+// patternMatches reports whether sudo allows a command of its log by a pattern.
+func patternMatches(p policy.Pattern, command string) bool {
+	if !strings.Contains(command, " ") {
+		command += " " // a lone * matches no arguments too
+	}
+	noSlashes := strings.NewReplacer("/", "\x00")                                      // in sudo's arguments a wildcard matches them
+	matches, _ := path.Match(noSlashes.Replace(string(p)), noSlashes.Replace(command)) // ParsePattern checked it
+	return matches
+}

@@ -1,0 +1,30 @@
+package agent
+
+import (
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// exemptKeys returns the keys by which host.yaml lets programs log in to an account without a grant. A person's key is
+// never exempt, also when host.yaml had it before the policy did.
+func (a *Agent) exemptKeys(account statement.Account) []statement.Key {
+	if a.config.ExemptKeys == nil {
+		return nil
+	}
+	var keys []statement.Key
+	for _, k := range a.config.ExemptKeys() {
+		if _, owned := a.Policy().KeyOwner(k.Key); k.Account == account && !owned {
+			keys = append(keys, k.Key)
+		}
+	}
+	return keys
+}
+
+// isExemptLogin reports whether sshd's SSH_AUTH_INFO_0 names one exempt key of the account and nothing else. sshd
+// forces the key's command; PAM does not see it.
+func (a *Agent) isExemptLogin(account statement.Account, authInfo string) bool {
+	return slices.ContainsFunc(a.exemptKeys(account), func(key statement.Key) bool {
+		return authInfo == "publickey "+string(key)+"\n"
+	})
+}

@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/wire"
+)
+
+func TestAnExemptKeyOpensItsAccountAlone(t *testing.T) {
+	d := brokertest.New(t, nil)
+	m := newMachine(t, d)
+	m.Enforce()
+	a := m.startAgent()
+	keyText := func() statement.Key {
+		key, err := statement.KeyOf(brokertest.Key(t).PublicKey())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return key
+	}
+	job, other, alices := keyText(), keyText(), a.Policy().People["alice"].Keys[0]
+	a.config.ExemptKeys = func() []policy.ExemptKey {
+		return []policy.ExemptKey{{Account: "postgres", Key: job}, {Account: "postgres", Key: alices}}
+	}
+	s := m.serveAgent(a)
+	s.settle()
+	sshd := hosttest.NewCaller(t, 0, 0)
+	by := func(key statement.Key) string { return "publickey " + string(key) + "\n" }
+	for sentence, c := range map[string]struct {
+		question wire.Question
+		allow    bool
+	}{
+		"the account phase":       {&wire.Account{Service: "sshd", User: "postgres"}, true},
+		"that of another account": {&wire.Account{Service: "sshd", User: "root"}, false},
+		"that of su":              {&wire.Account{Service: "su", User: "postgres"}, false},
+		"the key":                 {&wire.Open{Service: "sshd", User: "postgres", AuthInfo: by(job)}, true},
+		"for another account":     {&wire.Open{Service: "sshd", User: "root", AuthInfo: by(job)}, false},
+		"another key":             {&wire.Open{Service: "sshd", User: "postgres", AuthInfo: by(other)}, false},
+		"a person's key":          {&wire.Open{Service: "sshd", User: "postgres", AuthInfo: by(alices)}, false},
+		"a second key":            {&wire.Open{Service: "sshd", User: "postgres", AuthInfo: by(job) + by(other)}, false},
+		"a password":              {&wire.Open{Service: "sshd", User: "postgres", AuthInfo: "password\n"}, false},
+	} {
+		if got := sshd.Ask(s.pam, c.question); got.Allow != c.allow {
+			t.Errorf("%s: %+v", sentence, got)
+		}
+	}
+}
