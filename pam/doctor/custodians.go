@@ -67,7 +67,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		if !slices.Contains(from, c) {
 			continue // custodians need not enter from this machine itself
 		}
-		why, partly := refusalOfAccount(have, account, groups)
+		why, partly := have.Refusal(account, groups)
 		if admitted = admitted || why == ""; first == "" {
 			first, firstFrom = why+partly, c
 		}
@@ -83,7 +83,7 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 		"add User *,!"+account+" to that Match; to see it: "+s.SettingsCommand(account, firstFrom))}
 }
 
-// listKeywords add up: sshd uses the values of every Match block that matches. refusalOfAccount judges them.
+// listKeywords add up: sshd uses the values of every Match block that matches. Settings.Refusal judges them.
 var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroups"}
 
 // checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords.

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"os"
-	"path"
 	"slices"
 	"strings"
 
@@ -42,7 +41,7 @@ func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, accoun
 			if err != nil {
 				return ""
 			}
-			why, _ := refusalOfAccount(have, account, groups)
+			why, _ := have.Refusal(account, groups)
 			if why == "" {
 				why = p.refusalOfCertificates(have)
 			}
@@ -61,53 +60,6 @@ func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, accoun
 func groupsOf(ctx context.Context, account string) []string {
 	out, _ := system.Run(ctx, nil, "id", "-Gnz", "--", account) // a missing account has a finding of its own
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })
-}
-
-// refusalOfAccount returns the setting that refuses an account whatever its key. partly is a setting that refuses it
-// from some addresses only, as USER@HOST does.
-func refusalOfAccount(have sshd.Settings, account string, groups []string) (why, partly string) {
-	hasGroup := func(pattern string) bool {
-		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })
-	}
-	if have.Get("RefuseConnection") == "yes" { // since OpenSSH 9.9
-		return "sshd's RefuseConnection keeps it out", ""
-	}
-	for _, pattern := range have.All("DenyUsers") {
-		switch hosts, named := hostsOfUser(pattern, account); {
-		case named && hosts == "*":
-			return "sshd's DenyUsers " + pattern + " keeps it out", ""
-		case named && !sshd.IsLoopback(hosts):
-			partly = "sshd's DenyUsers " + pattern + " keeps it out"
-		}
-	}
-	if allowed := have.All("AllowUsers"); len(allowed) > 0 && !slices.ContainsFunc(allowed, func(pattern string) bool {
-		hosts, named := hostsOfUser(pattern, account)
-		return named && !sshd.IsLoopback(hosts)
-	}) {
-		return "sshd's AllowUsers does not name it", ""
-	}
-	if i := slices.IndexFunc(have.All("DenyGroups"), hasGroup); i >= 0 {
-		return "sshd's DenyGroups " + have.All("DenyGroups")[i] + " keeps it out", ""
-	}
-	if allowed := have.All("AllowGroups"); len(allowed) > 0 && !slices.ContainsFunc(allowed, hasGroup) {
-		return "sshd's AllowGroups names none of its groups", ""
-	}
-	return "", partly
-}
-
-// hostsOfUser reports whether a pattern USER or USER@HOSTS names an account, and from which hosts.
-func hostsOfUser(pattern, account string) (hosts string, named bool) {
-	at := strings.LastIndex(pattern, "@")
-	if at < 0 {
-		return "*", matchesPattern(pattern, account)
-	}
-	return pattern[at+1:], matchesPattern(pattern[:at], account)
-}
-
-// matchesPattern matches like sshd, which knows only * and ?.
-func matchesPattern(pattern, name string) bool {
-	is, _ := path.Match(strings.NewReplacer(`\`, `\\`, "[", `\[`).Replace(pattern), name) // escaped, so well formed
-	return is
 }
 
 // refusalOfCertificates returns the setting that keeps a certificate of our CAs from starting a session.

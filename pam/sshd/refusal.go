@@ -1,0 +1,54 @@
+package sshd
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// Refusal returns the setting that refuses an account whatever its key. partly is a setting that refuses it
+// from some addresses only, as USER@HOST does.
+func (s Settings) Refusal(account string, groups []string) (why, partly string) {
+	hasGroup := func(pattern string) bool {
+		return slices.ContainsFunc(groups, func(group string) bool { return matchesPattern(pattern, group) })
+	}
+	if s.Get("RefuseConnection") == "yes" { // since OpenSSH 9.9
+		return "sshd's RefuseConnection keeps it out", ""
+	}
+	for _, pattern := range s.All("DenyUsers") {
+		switch hosts, named := hostsOfUser(pattern, account); {
+		case named && hosts == "*":
+			return "sshd's DenyUsers " + pattern + " keeps it out", ""
+		case named && !IsLoopback(hosts):
+			partly = "sshd's DenyUsers " + pattern + " keeps it out"
+		}
+	}
+	if allowed := s.All("AllowUsers"); len(allowed) > 0 && !slices.ContainsFunc(allowed, func(pattern string) bool {
+		hosts, named := hostsOfUser(pattern, account)
+		return named && !IsLoopback(hosts)
+	}) {
+		return "sshd's AllowUsers does not name it", ""
+	}
+	if i := slices.IndexFunc(s.All("DenyGroups"), hasGroup); i >= 0 {
+		return "sshd's DenyGroups " + s.All("DenyGroups")[i] + " keeps it out", ""
+	}
+	if allowed := s.All("AllowGroups"); len(allowed) > 0 && !slices.ContainsFunc(allowed, hasGroup) {
+		return "sshd's AllowGroups names none of its groups", ""
+	}
+	return "", partly
+}
+
+// hostsOfUser reports whether a pattern USER or USER@HOSTS names an account, and from which hosts.
+func hostsOfUser(pattern, account string) (hosts string, named bool) {
+	at := strings.LastIndex(pattern, "@")
+	if at < 0 {
+		return "*", matchesPattern(pattern, account)
+	}
+	return pattern[at+1:], matchesPattern(pattern[:at], account)
+}
+
+// matchesPattern matches like sshd, which knows only * and ?.
+func matchesPattern(pattern, name string) bool {
+	is, _ := path.Match(strings.NewReplacer(`\`, `\\`, "[", `\[`).Replace(pattern), name) // escaped, so well formed
+	return is
+}
