@@ -6,7 +6,8 @@
 # shellcheck shell=bash
 
 # The capabilities that systemd-nspawn removes from all processes of a machine.
-readonly WITHOUT=-sys_time,-sys_module,-sys_rawio,-syslog,-mac_admin,-mac_override,-wake_alarm,-block_suspend,-sys_pacct,-ipc_lock,-perfmon,-bpf,-checkpoint_restore,-audit_read
+# perfmon, bpf and checkpoint_restore go by number: the setpriv of Debian 11 lacks their names.
+readonly WITHOUT=-sys_time,-sys_module,-sys_rawio,-syslog,-mac_admin,-mac_override,-wake_alarm,-block_suspend,-sys_pacct,-ipc_lock,-cap_38,-cap_39,-cap_40,-audit_read
 
 verb_as() { # PERSON [-t] -- CMD …
   local person=${1:-} uid
