@@ -72,6 +72,9 @@ func ParseSettings(output string) Settings {
 	for line := range strings.Lines(output) {
 		if keyword, value, _ := strings.Cut(strings.TrimSpace(line), " "); keyword != "" {
 			keyword = presentName(keyword)
+			if keyword == "pubkeyauthoptions" { // OpenSSH 10.6 adds this limit to every value; it refuses no key
+				value, _, _ = strings.Cut(value, " max-pk-ok:")
+			}
 			settings[keyword] = append(settings[keyword], value)
 		}
 	}

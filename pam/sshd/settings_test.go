@@ -32,6 +32,14 @@ func TestKeywordThatSSHDRenamesOrLacksIsNoDifference(t *testing.T) {
 	}
 }
 
+func TestLimitOfKeyQueriesIsNoPubkeyAuthOption(t *testing.T) {
+	for _, want := range []string{"none", "touch-required verify-required"} {
+		if got := ParseSettings("PubkeyAuthOptions " + want + " max-pk-ok:6\n").Get("PubkeyAuthOptions"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // No line is lost, and the case of a keyword changes nothing.
 func FuzzParseSettings(f *testing.F) {
 	f.Add("port 22\nAllowUsers a\nallowusers b c\n\n \nbare\r\n")
@@ -46,6 +54,9 @@ func FuzzParseSettings(f *testing.F) {
 				continue
 			}
 			values--
+			if strings.Contains(value, " max-pk-ok:") {
+				continue
+			}
 			if !slices.Contains(settings.All(keyword), value) || !slices.Contains(settings[presentName(keyword)], value) {
 				t.Errorf("%q is missing from %q", line, settings)
 			}
