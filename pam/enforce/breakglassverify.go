@@ -9,7 +9,6 @@ import (
 
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/units"
 )
 
@@ -69,13 +68,18 @@ func (h Host) verifySessionUnit(ctx context.Context) []finding.Finding {
 	if err != nil {
 		return found(err.Error())
 	}
-	additions, _ := unit["DropInPaths"].([]string)
-	if unit["FragmentPath"] != plan.BreakglassUnitFile || len(additions) > 0 || unit["NeedDaemonReload"] != false {
+	overruled := func(why, next string) []finding.Finding {
 		return []finding.Finding{finding.NewAbout(finding.AboutOthersFiles, finding.BreakglassUnit,
-			plan.BreakglassUnitFile,
-			fmt.Sprintf("systemd has not loaded %s as we wrote it: unit file %v, drop-ins [%s], reload needed: %v",
-				plan.BreakglassUnitFile, unit["FragmentPath"], strings.Join(additions, " "), unit["NeedDaemonReload"]),
-			"remove the other files; then: systemctl daemon-reload")}
+			plan.BreakglassUnitFile, "systemd has not loaded "+plan.BreakglassUnitFile+" as we wrote it: "+why, next)}
+	}
+	dropIns, _ := unit["DropInPaths"].([]string)
+	if lines := overrulingLines(h.BreakglassUnit(), dropIns); len(lines) > 0 {
+		return overruled(strings.Join(lines, "; "), "remove those lines, or hide a drop-in for all services by an empty "+
+			"file of its name in "+plan.BreakglassUnitFile+".d; then: systemctl daemon-reload")
+	}
+	if unit["FragmentPath"] != plan.BreakglassUnitFile || unit["NeedDaemonReload"] != false {
+		return overruled(fmt.Sprintf("unit file %v, reload needed: %v", unit["FragmentPath"], unit["NeedDaemonReload"]),
+			"remove any other unit file of that name; then: systemctl daemon-reload")
 	}
 	return nil
 }
@@ -86,12 +90,6 @@ func (h Host) loadedSessionUnit(ctx context.Context) (map[string]any, error) {
 	if !h.trial {
 		return units.Properties(ctx, "pim-breakglass@0-0.service")
 	}
-	var dropIns []string
-	for _, dir := range units.Dirs(h.Platform) {
-		for _, name := range []string{"service", "pim-.service", "pim-breakglass@.service"} {
-			files, _ := sshd.Glob(dir + "/" + name + ".d/*.conf") // the pattern is valid
-			dropIns = append(dropIns, files...)
-		}
-	}
-	return map[string]any{"FragmentPath": plan.BreakglassUnitFile, "DropInPaths": dropIns, "NeedDaemonReload": false}, nil
+	return map[string]any{"FragmentPath": plan.BreakglassUnitFile, "NeedDaemonReload": false,
+		"DropInPaths": sessionDropIns(units.Dirs(h.Platform))}, nil
 }

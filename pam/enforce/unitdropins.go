@@ -1,0 +1,55 @@
+package enforce
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/sshd"
+)
+
+// decisiveKeys match the settings of a service that decide whether the custodians' unit starts, holds their session
+// and ends it. Containers and distributions have drop-ins for all services that set others.
+var decisiveKeys = regexp.MustCompile(`^(Exec|Kill|Send|Runtime(Max|Randomized)|Condition|Assert|Root)|` +
+	`^(Type|User|DynamicUser|Slice|Delegate|DelegateSubgroup|Restart|RemainAfterExit|ExitType|FinalKillSignal|TimeoutSec|` +
+	`TimeoutStopSec|TimeoutAbortSec|OOMPolicy|DefaultDependencies|IgnoreOnIsolate|RefuseManualSt(art|op)|` +
+	`Requires|Requisite|BindsTo|PartOf|Conflicts|After)$`)
+
+// overrulingLines returns, as "FILE: LINE", what drop-ins set of decisiveKeys otherwise than the unit does.
+func overrulingLines(unit string, dropIns []string) []string {
+	ours := strings.Split(unit, "\n")
+	var found []string
+	for _, file := range dropIns {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			found = append(found, err.Error())
+		}
+		for line := range strings.Lines(string(text)) {
+			key, value, _ := strings.Cut(line, "=")
+			key, value = strings.TrimSpace(key), strings.TrimSpace(value)
+			if decisiveKeys.MatchString(key) && !slices.Contains(ours, key+"="+value) {
+				found = append(found, file+": "+key+"="+value)
+			}
+		}
+	}
+	return found
+}
+
+// sessionDropIns returns the drop-ins that systemd would apply to the custodians' unit. Of files with one name, the
+// first counts.
+func sessionDropIns(dirs []string) []string {
+	var dropIns []string
+	for _, name := range []string{"pim-breakglass@.service", "pim-.service", "service"} {
+		for _, dir := range dirs {
+			files, _ := sshd.Glob(dir + "/" + name + ".d/*.conf") // the pattern is valid
+			for _, file := range files {
+				if !slices.ContainsFunc(dropIns, func(f string) bool { return filepath.Base(f) == filepath.Base(file) }) {
+					dropIns = append(dropIns, file)
+				}
+			}
+		}
+	}
+	return dropIns
+}
