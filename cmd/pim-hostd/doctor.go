@@ -94,7 +94,7 @@ func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Re
 	err := withLock(ctx, func(ctx context.Context) error {
 		r = doctor.CheckEnforcement(ctx, p)
 		if !e.enforcement && p.Unread == nil && !enforce.Enforcing() {
-			r.Findings = append(r.Findings, trialFindings(ctx)...)
+			r.Findings = append(r.Findings, tryEnforce(ctx, doctorTrialArguments).Refusals...)
 		}
 		return nil
 	})
@@ -134,18 +134,22 @@ func printReport(w io.Writer, r doctor.Report) error {
 		fmt.Fprintf(&b, "the last break-glass drill was at %s\n", r.Drilled)
 	}
 	for _, f := range r.Findings {
-		if f.Accepted {
-			fmt.Fprintf(&b, "%s: %s\n  accepted in host.yaml\n", f.ID, f.What)
-			continue
-		}
-		fmt.Fprintf(&b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
-		printAccept(&b, f)
+		printFinding(&b, f)
 	}
 	if len(r.Findings) == 0 {
 		b.WriteString("no finding\n")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+func printFinding(b *strings.Builder, f finding.Finding) {
+	if f.Accepted {
+		fmt.Fprintf(b, "%s: %s\n  accepted in host.yaml\n", f.ID, f.What)
+		return
+	}
+	fmt.Fprintf(b, "%s: %s\n  try: %s\n", f.ID, f.What, f.Next)
+	printAccept(b, f)
 }
 
 // configFileHint names host.yaml where root is told to write it. Installing puts nothing into /etc, so its directory

@@ -6,37 +6,37 @@ import (
 	"syscall"
 
 	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/system"
 )
 
-// trialArguments make pim-hostd the process in which doctor tries enforce. People do not type them.
-var trialArguments = []string{"enforce", "--trial-for-doctor"}
+// These arguments make pim-hostd the process in which doctor or check tries enforce. People do not type them.
+var (
+	doctorTrialArguments = []string{"enforce", "--trial-for-doctor"}
+	checkTrialArguments  = []string{"enforce", "--trial-for-check"}
+)
 
-// trialFindings starts that process in a mount namespace of its own, and returns what enforce would refuse.
-func trialFindings(ctx context.Context) []doctor.Finding {
+// tryEnforce starts that process in a mount namespace of its own. A trial that fails is a refusal too.
+func tryEnforce(ctx context.Context, arguments []string) doctor.Outcome {
 	ctx, cancel := context.WithTimeout(ctx, enforceLimit)
 	defer cancel()
 	runner := system.Runner{Attr: &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}}
-	var found []doctor.Finding
-	out, err := runner.Run(ctx, "/proc/self/exe", trialArguments...)
+	var outcome doctor.Outcome
+	out, err := runner.Run(ctx, "/proc/self/exe", arguments...)
 	if err == nil {
-		err = json.Unmarshal(out, &found)
+		err = json.Unmarshal(out, &outcome)
 	}
 	if err != nil {
-		return []doctor.Finding{doctor.Untried(err)}
+		return doctor.Outcome{Outcome: enforce.Outcome{Refusals: []doctor.Finding{doctor.Untried(err)}}}
 	}
-	return found
+	return outcome
 }
 
 // printTrial is that process.
-func printTrial(ctx context.Context) error {
-	p := hostState()
-	if p.Unread != nil {
-		return p.Unread
-	}
-	found, err := doctor.CheckTrial(ctx, p)
+func printTrial(ctx context.Context, try func(context.Context, doctor.HostState) (doctor.Outcome, error)) error {
+	outcome, err := try(ctx, hostState())
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(stdout).Encode(found)
+	return json.NewEncoder(stdout).Encode(outcome)
 }

@@ -30,6 +30,11 @@ const maxShown = 20
 // printFirstEnforce prints what changed, what is refused from now on, and how to get back in.
 func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 	fmt.Fprintf(w, "changed: %s\n", strings.Join(enforce.Host{Plan: f.plan}.Changes(), ", "))
+	if host, err := (enforce.Host{Plan: f.plan}).WithAccounts(); err == nil {
+		for _, c := range host.Overrides(ctx) {
+			fmt.Fprintf(w, "%s: %s\n", c.Where, c.What)
+		}
+	}
 	f.printRefused(w, "from now on", countSudoCommands(readJournal(ctx, "sudo")), countLogins(readJournal(ctx, "sshd")))
 	fmt.Fprintln(w, "\nto get back in:")
 	if b := f.plan.Breakglass; b != nil {

@@ -11,14 +11,17 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/program"
+	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/plan"
 )
 
 const usage = `usage:
+  pim-hostd check [-o json]   say whether this machine can enforce, and what would change; changes nothing
   pim-hostd enrol TOKENFILE   make this machine a host of the deployment that the operator's token names
   pim-hostd run               serve PAM and sshd; systemd starts this
   pim-hostd enforce [--stop-services]
@@ -70,12 +73,17 @@ func printError(err error) {
 }
 
 func dispatch(ctx context.Context, args []string) error {
+	if !slices.Equal(args, []string{"run"}) { // its unit sets one
+		syscall.Umask(0o022) // under root's 027, helpers and sessions could not enter the directories that we make
+	}
 	switch {
 	case slices.Contains(args, "--help") || slices.Contains(args, "-h"):
 		fmt.Fprint(stdout, usage)
 		return nil
 	case len(args) == 2 && args[0] == "enrol":
 		return enrol(args[1])
+	case len(args) > 0 && args[0] == "check":
+		return runCheck(ctx, args[1:])
 	case len(args) > 0 && args[0] == "doctor":
 		return runDoctor(ctx, args[1:])
 	case len(args) > 0 && args[0] == "drilled":
@@ -84,8 +92,10 @@ func dispatch(ctx context.Context, args []string) error {
 		return printInventory(ctx)
 	case slices.Equal(args, []string{"enforce", "--stop-services"}):
 		return withLock(ctx, func(ctx context.Context) error { return enforceHere(ctx, true) })
-	case slices.Equal(args, trialArguments):
-		return printTrial(ctx)
+	case slices.Equal(args, doctorTrialArguments):
+		return printTrial(ctx, doctor.CheckTrial)
+	case slices.Equal(args, checkTrialArguments):
+		return printTrial(ctx, doctor.TryEnforce)
 	case len(args) != 1:
 		return errUsage
 	}

@@ -31,8 +31,6 @@ func codeShown(t *testing.T, s *labtest.Session, before string) (code string) {
 func (s fullLab) askOnTheHost(t *testing.T) {
 	shell := s.Begin(t, "alice", "ssh", "-a", "-tt", "alice@db1", "exec bash --norc")
 	shell.Type(t, "sudo systemctl restart postgresql; echo plain=$?")
-	shell.Expect(t, "To ask for one: pim-ssh sudo COMMAND", time.Minute)
-	shell.Type(t, "")
 	shell.Expect(t, "sudo: no grant; to ask for one: pim-ssh sudo COMMAND\r\nplain=1", time.Minute)
 	if got := s.ExecAs(t, "db1", "alice", "sudo", "-n", "id"); got.Code != 1 ||
 		got.Err != "sudo: a password is required\n" {

@@ -62,7 +62,7 @@ var (
 	// onlyLooks matches commands that a reader repeats until they show what the guide says.
 	onlyLooks = regexp.MustCompile(`^pim-ssh (cluster status|host list|audit|alerts$|inbox|status)`)
 	// question matches output that ends with a question.
-	question   = regexp.MustCompile(`(\[y/N\]|(?i:passphrase)[^\n]*:|the same again:|press Enter\)) $`)
+	question   = regexp.MustCompile(`(\[y/N\]|(?i:passphrase)[^\n]*:|the same again:) $`)
 	policyLine = regexp.MustCompile(`(?m)^ *"?([bc][0-9])"?: (?:\{address|"ssh-)[^\r\n]*`)
 )
 
@@ -151,8 +151,6 @@ func (r *guideReader) run(t *testing.T, c guideCommand) labtest.Result {
 			switch asked {
 			case "[y/N] ":
 				s.Type(t, "y")
-			case "press Enter) ":
-				s.Type(t, "")
 			default:
 				s.Type(t, "four words without meaning")
 			}

@@ -2,9 +2,7 @@ package doctor
 
 import (
 	"context"
-	"maps"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,7 +29,7 @@ func IsOfLogins(f Finding) bool {
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
-	accounts := p.loginAccounts()
+	accounts := p.host().Logins
 	bySSHD := checker{p.host()}.sshdRefusals(ctx, accounts)
 	for _, account := range accounts {
 		name := string(account)
@@ -48,19 +46,6 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 		}
 	}
 	return found
-}
-
-// loginAccounts returns the accounts that a role logs in as here, sorted.
-func (p HostState) loginAccounts() []statement.Account {
-	accounts := map[statement.Account]bool{}
-	for _, role := range p.Chain.Current().Roles {
-		if role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
-			for _, account := range role.Accounts {
-				accounts[account] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(accounts))
 }
 
 // dayOf counts days from 1970, like shadow(5).

@@ -78,11 +78,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 // nothing can bypass a grant, because it refuses nothing.
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
-	if p.Settings != nil {
-		r.Findings = append(r.Findings, finding.New(finding.SettingsUnread, "/etc/pim-ssh/host.yaml",
-			oneLine(p.Settings.Error())+"; its last valid content still counts",
-			"repair that line; then: pim-hostd doctor"))
-	}
+	r.Findings = append(r.Findings, p.checkSettings()...)
 	if p.Unread != nil {
 		r.Findings = append(r.Findings, finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
 			"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token"))
@@ -97,6 +93,14 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 		r.Findings = append(r.Findings, p.checkPAM("login", string(host.GrantOnly[0]))...)
 	}
 	return r
+}
+
+func (p HostState) checkSettings() []Finding {
+	if p.Settings == nil {
+		return nil
+	}
+	return []Finding{finding.New(finding.SettingsUnread, "/etc/pim-ssh/host.yaml",
+		oneLine(p.Settings.Error())+"; its last valid content still counts", "repair that line; then: pim-hostd doctor")}
 }
 
 // checkPAM asks libpam for an account that must not open without a grant.

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
 
@@ -23,9 +24,9 @@ func Findings(ctx context.Context, host enforce.Host) []Finding {
 	if enforce.Enforcing() {
 		host.Plan, refused = host.WithoutRefusedExemptions()
 	}
-	p := checker{host}
-	servers, shared, found := p.readSSHDConfigs(ctx)
-	p.CAFileShared = shared
+	all := sshd.Find(ctx, host.Platform)
+	p := checker{host.WithServers(all.Servers)}
+	servers, found := p.readSSHDConfigs(all)
 	found = slices.Concat(refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), p.Verify(),
 		verifyRuleFiles(plan.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
 		p.verifySudoRules(ctx), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers))

@@ -15,9 +15,8 @@ import (
 )
 
 // readSSHDConfigs reads the configuration of every sshd. It returns those that must also be asked with sshd -T: the
-// ones that read our drop-in. shared is true if one of them trusts our CA file for other accounts.
-func (p checker) readSSHDConfigs(ctx context.Context) (worth []sshd.Server, shared bool, found []Finding) {
-	servers := sshd.Find(ctx, p.Platform)
+// ones that read our drop-in.
+func (p checker) readSSHDConfigs(servers sshd.Found) (worth []sshd.Server, found []Finding) {
 	for _, other := range servers.Others {
 		found = append(found, finding.New(finding.SSHDOfAnotherMake, other.Name,
 			other.Name+" (process "+other.PID+") lets people in without asking pim-ssh",
@@ -37,14 +36,13 @@ func (p checker) readSSHDConfigs(ctx context.Context) (worth []sshd.Server, shar
 				"stop that sshd, or repair "+s.ConfigFile()))
 			continue
 		}
-		shared = shared || all.SharesCAFile()
 		found = append(found, p.verifyCA(all)...)
 		found = append(found, p.verifyFirst(s.ConfigFile(), all)...)
 		if len(p.GrantOnly) == 0 || all.IncludesOurs() {
 			worth = append(worth, s)
 		}
 	}
-	return worth, shared, found
+	return worth, found
 }
 
 // verifySSHDAnswers asks each sshd for its settings by account: grant-only accounts must open only with our

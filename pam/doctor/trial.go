@@ -3,17 +3,70 @@ package doctor
 import (
 	"context"
 
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
 )
 
-// CheckTrial finds what enforce would refuse on a host that observes. It calls enforce.Host.Trial, so it must run in
-// a process of its own.
-func CheckTrial(ctx context.Context, p HostState) ([]Finding, error) {
-	found, err := p.host().Trial(ctx, Findings)
-	for i, f := range finished(found) {
-		found[i].What, found[i].Withholds, found[i].Fails = "enforce would refuse: "+f.What, "", ""
+// Outcome is what a trial of enforce has shown.
+type Outcome struct {
+	enforce.Outcome
+	Logins []Finding // what would make logins fail afterwards; only TryEnforce looks for it
+}
+
+// CheckTrial finds what enforce would refuse on an enrolled host that observes. It calls enforce.Host.Trial, so it must
+// run in a process of its own.
+func CheckTrial(ctx context.Context, p HostState) (Outcome, error) {
+	if p.Unread != nil {
+		return Outcome{}, p.Unread
 	}
-	return found, err
+	outcome, err := trial(ctx, p.host())
+	for i, f := range outcome.Refusals {
+		outcome.Refusals[i].What = "enforce would refuse: " + f.What
+	}
+	return outcome, err
+}
+
+// TryEnforce is CheckTrial for a machine that may have neither an enrolment nor a running agent yet. Its changes
+// include the sudo rules that would give nothing.
+func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
+	host := p.trialHost()
+	host.BeforeAgent = true
+	outcome, err := trial(ctx, host)
+	if err != nil {
+		return outcome, err
+	}
+	outcome.Logins = CheckLogins(ctx, p) // this process now sees a host that enforces
+	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
+		outcome.Changes = append(outcome.Changes,
+			enforce.Change{Kind: enforce.SudoRule, Where: plan.SudoersFile, What: "no longer counts: " + oneLine(rule)})
+	}
+	return outcome, nil
+}
+
+func trial(ctx context.Context, host enforce.Host) (Outcome, error) {
+	outcome, err := host.Trial(ctx, Findings)
+	for i := range finished(outcome.Refusals) {
+		outcome.Refusals[i].Withholds, outcome.Refusals[i].Fails = "", ""
+	}
+	return Outcome{Outcome: outcome}, err
+}
+
+// trialHost returns this machine with its plan, or with assumedPlan before it is enrolled.
+func (p HostState) trialHost() enforce.Host {
+	if p.Unread == nil {
+		return p.host()
+	}
+	return enforce.Host{Plan: p.assumedPlan()}
+}
+
+// assumedPlan is that of a policy with custodians and a role with sudo as root, which takes every step of enforce. It
+// has no keys.
+func (p HostState) assumedPlan() plan.Plan {
+	return plan.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt, Accept: p.Accept,
+		Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}
 }
 
 // Untried is the finding that CheckTrial failed.

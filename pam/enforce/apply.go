@@ -62,7 +62,7 @@ func (h Host) refusalsBeforeWriting(ctx context.Context) []error {
 			errs = append(errs, &Error{refused})
 		}
 	}
-	if err := h.checkAgent(ctx); err != nil {
+	if err := h.checkAgent(ctx); err != nil && !h.BeforeAgent {
 		errs = append(errs, err)
 	}
 	return errs
@@ -71,7 +71,7 @@ func (h Host) refusalsBeforeWriting(ctx context.Context) []error {
 // write writes all files in /etc. The first time it stops at the first error. Later it does as much as it can: an error
 // in somebody's sshd_config must not keep the sudo rules from being repaired.
 func (h Host) write(ctx context.Context, first bool) error {
-	h.CAFileShared = h.caFileShared(ctx)
+	h = h.WithServers(sshd.Find(ctx, h.Platform).Servers)
 	var errs []error
 	for _, step := range h.steps(ctx, first) {
 		err := step()
@@ -99,6 +99,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.writeSudoers(ctx) },
 		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
+		addNoPasswordLines,
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		reload,
 		func() error { return h.endManagers(ctx) },
@@ -183,7 +184,7 @@ func (h Host) writeSSHD(ctx context.Context) error {
 	if err := WriteFile(plan.CAFile, h.CAKeys(), 0o644); err != nil {
 		return err
 	}
-	if err := WriteFile(plan.SSHDDropIn, h.SSHD(), 0o644); err != nil {
+	if err := WriteFile(plan.SSHDDropIn, h.SSHD(), dropInMode()); err != nil {
 		return err
 	}
 	return h.checkSSHD(ctx)

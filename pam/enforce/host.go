@@ -8,7 +8,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
 
@@ -17,6 +16,7 @@ type Host struct {
 	plan.Plan
 	Unattended   bool // the agent applies the plan, so sshd is reloaded only if our files for it change
 	StopServices bool // root asked to stop the user services of grant-only accounts
+	BeforeAgent  bool // a trial does not demand that the agent runs yet
 
 	passwd       system.Passwd
 	uids         map[statement.Account]uint32
@@ -51,14 +51,6 @@ func (h Host) withPasswd(passwd system.Passwd) Host {
 func (h Host) OtherAccounts() []statement.Account {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(h.uids)), func(a statement.Account) bool {
 		return slices.Contains(h.GrantOnly, a)
-	})
-}
-
-// caFileShared reports whether any sshd trusts our CA file outside of our drop-in.
-func (h Host) caFileShared(ctx context.Context) bool {
-	return slices.ContainsFunc(sshd.Find(ctx, h.Platform).Servers, func(s sshd.Server) bool {
-		config, _ := sshd.ReadConfig(s.ConfigFile()) // doctor reports one that cannot be read
-		return config.SharesCAFile()
 	})
 }
 

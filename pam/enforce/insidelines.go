@@ -31,7 +31,8 @@ func (h Host) addInsideLines() error { return h.editOwnStacks(plan.WithInsideLin
 // removeOurLines removes exactly our lines.
 func (h Host) removeOurLines() error {
 	return h.editOwnStacks(func(text string) string {
-		return plan.WithoutLines(text, plan.InsideLine, plan.CustodianLine("account"), plan.CustodianLine("session"))
+		return plan.WithoutLines(text, plan.InsideLine, plan.NoPasswordLine, plan.CustodianLine("account"),
+			plan.CustodianLine("session"))
 	})
 }
 

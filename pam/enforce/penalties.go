@@ -19,5 +19,5 @@ func (h Host) writePenalties() error {
 	}) {
 		return atomicfile.RemoveNoSync(plan.PenaltiesDropIn)
 	}
-	return WriteFile(plan.PenaltiesDropIn, plan.Penalties, 0o644)
+	return WriteFile(plan.PenaltiesDropIn, plan.Penalties, dropInMode())
 }

@@ -79,6 +79,7 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 					"remove "+string(a)+" from "+allow)
 			}
 		}
+		return nil // the deny file does not count, and hardening may forbid one
 	}
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -8,30 +8,45 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/sshd"
 )
 
-// Trial returns everything that a first Apply would refuse, and changes nothing. It runs the steps and checks of Apply
-// on a copy of the machine's files, because only sshd, visudo and PAM's tool know what they accept. The calling process
-// must have a mount namespace of its own, and is of no other use afterwards.
-func (h Host) Trial(ctx context.Context, check Check) ([]finding.Finding, error) {
+// Outcome is what a first Apply would do.
+type Outcome struct {
+	Refusals []finding.Finding
+	Changes  []Change
+}
+
+// Trial returns the Outcome, and changes nothing. It runs the steps and checks of Apply on a copy of the machine's
+// files, because only sshd, visudo and PAM's tool know what they accept. The calling process must have a mount namespace
+// of its own, and is of no other use afterwards.
+func (h Host) Trial(ctx context.Context, check Check) (Outcome, error) {
 	h, err := h.WithAccounts()
 	if err != nil {
-		return nil, err
+		return Outcome{}, err
 	}
 	errs := h.refusalsBeforeWriting(ctx)
 	if unix.Access("/etc", unix.W_OK) != nil {
 		errs = append(errs, withHint("/etc cannot be written", "mount it read-write"))
 	}
+	etc, err := os.OpenRoot("/etc") // stays below the overlay
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer etc.Close()
 	if err := h.mountCopies(); err != nil {
-		return nil, err
+		return Outcome{}, err
 	}
 	h.Plan, _ = h.WithoutRefusedExemptions()
-	h.CAFileShared, h.trial = h.caFileShared(ctx), true
+	own := hostSettings(sshd.Find(ctx, h.Platform).Servers)
+	h = h.withSettings(own)
+	h.trial = true
 	incomplete := false
 	for _, step := range h.steps(ctx, true) {
 		if err := step(); err != nil {
@@ -43,7 +58,8 @@ func (h Host) Trial(ctx context.Context, check Check) ([]finding.Finding, error)
 			errs = append(errs, &Error{f})
 		}
 	}
-	return asFindings(errs), nil
+	files, err := changedFiles("/etc", layerOf("/etc")+"/upper", etc)
+	return Outcome{asFindings(errs), append(files, h.overrides(own)...)}, err
 }
 
 // asFindings returns a finding for each error. Of two with the same text it keeps the later, which has its own id.
@@ -69,6 +85,8 @@ func (h Host) trialDirs() []string {
 // trialLayers is where a trial mounts the memory that takes its changes.
 const trialLayers = "/dev/shm"
 
+func layerOf(dir string) string { return filepath.Join(trialLayers, strings.ReplaceAll(dir, "/", "-")) }
+
 // mountCopies makes all files read-only for this process, and then covers each of trialDirs with an overlay in memory.
 // So a write to another place fails, and changes nothing.
 func (h Host) mountCopies() error {
@@ -87,8 +105,8 @@ func (h Host) mountCopies() error {
 	if err := unix.Mount("trial", trialLayers, "tmpfs", 0, "mode=0700"); err != nil {
 		return fmt.Errorf("mount tmpfs on %s: %w", trialLayers, err)
 	}
-	for i, dir := range h.trialDirs() {
-		if err := mountOverlay(dir, filepath.Join(trialLayers, strconv.Itoa(i))); err != nil {
+	for _, dir := range h.trialDirs() {
+		if err := mountOverlay(dir, layerOf(dir)); err != nil {
 			return fmt.Errorf("mount an overlay on %s: %w", dir, err)
 		}
 	}

@@ -33,7 +33,7 @@ type Kind string
 const (
 	// Written: somebody changed what enforce wrote. The agent writes it again, and withholds only if that fails.
 	Written Kind = "written"
-	// Mended: like Written, but the change only keeps custodians out or removes the end of their sessions.
+	// Mended: like Written, but the change only keeps somebody out, or removes the end of custodians' sessions.
 	Mended Kind = "mended"
 	// Widens: our own certificates, rules or groups would give more than a grant says. That part is withheld.
 	Widens Kind = "widens"

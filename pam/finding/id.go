@@ -56,6 +56,7 @@ const (
 	NotFollowing          ID = "not_following"
 	FileOwner             ID = "owner"
 	PackageUnknown        ID = "package_unknown"
+	PAMAsksPassword       ID = "pam_asks_password"
 	PAMCommon             ID = "pam_common"
 	PAMEndsBeforeOurs     ID = "pam_ends_before_ours"
 	PAMLetsPass           ID = "pam_lets_pass"

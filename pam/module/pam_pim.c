@@ -4,8 +4,8 @@
  * allows. The agent decides who may do what.
  *
  * It returns only PAM_SUCCESS or PAM_PERM_DENIED, because sudo lets other codes pass.
- * With `inside` or `breakglass` it also returns PAM_IGNORE. It has no authenticate
- * function, so an auth line with it fails.
+ * With `inside` or `breakglass` it also returns PAM_IGNORE. In an auth stack it never
+ * succeeds.
  *
  * The host enforces while the state directory exists. Then no answer is a refusal.
  * Otherwise the host observes: the agent is asked about sudo and sshd and logs what it
@@ -287,6 +287,25 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 }
 
 /* ---- functions that libpam calls ---- */
+
+/*
+ * sudo authenticates only a caller whom no grant's rule matches, and no password helps that caller. Refusing
+ * before any prompt keeps pam_faillock, or a directory, from counting a wrong password.
+ */
+EXPORT int pam_sm_authenticate(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+	(void)flags;
+	if (kind_of(item(pamh, PAM_SERVICE)) != SERVICE_SUDO || pim_observing(read_settings(argc, argv).state))
+		return PAM_IGNORE;
+	(void)pam_error(pamh, "pim-ssh: no grant lets you do this");
+	return PAM_MAXTRIES;
+}
+
+EXPORT int pam_sm_setcred(pam_handle_t *pamh, int flags, int argc, const char **argv)
+{
+	(void)pamh, (void)flags, (void)argc, (void)argv;
+	return PAM_IGNORE;
+}
 
 EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char **argv)
 {

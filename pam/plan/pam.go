@@ -43,6 +43,10 @@ func CallsSystemd(line string) bool {
 		slices.ContainsFunc(fields, func(word string) bool { return path.Base(word) == "pam_systemd.so" })
 }
 
+// NoPasswordLine stands first in sudo's auth phase. While the host enforces it refuses without a prompt, so that
+// pam_faillock counts nothing. It is ignored if the module is missing or older.
+const NoPasswordLine = "auth\t[maxtries=die default=ignore]\tpam_pim.so\n"
+
 // CustodianLine ends a PAM phase successfully for custodians, whose keys sshd has accepted, and ignores everybody else.
 // It must come first, so that /run/nologin, an expired account, a limit on groups or a dead logind cannot keep
 // custodians out.

@@ -46,6 +46,17 @@ func WithInsideLines(text string) string {
 	return s.String()
 }
 
+// WithNoPasswordLine returns a PAM file whose auth phase, if it has one, begins with NoPasswordLine.
+func WithNoPasswordLine(text string) string {
+	s := parsePAMFile(text)
+	first := slices.IndexFunc(s, func(line pamLine) bool { return line.phase() == "auth" || line.includes("auth") })
+	if first < 0 || s[first].is(NoPasswordLine) {
+		return text
+	}
+	s = parsePAMFile(WithoutLines(text, NoPasswordLine))
+	return s.insert(s.startOf("auth"), NoPasswordLine).String()
+}
+
 // WithoutLines returns a PAM file without these lines of ours, however they are spaced.
 func WithoutLines(text string, ours ...string) string {
 	s := parsePAMFile(text)

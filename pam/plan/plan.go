@@ -13,6 +13,7 @@ import (
 type Plan struct {
 	Platform  Platform
 	GrantOnly []statement.Account // accounts that a role logs in as or runs commands as here: sorted, unique
+	Logins    []statement.Account // those of them that a role logs in as
 	People    []statement.Account // accounts of people, who may hold a grant: sorted, unique
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	Permit    []policy.Permission // what any role here permits
@@ -26,7 +27,9 @@ type Plan struct {
 	ExemptKeys []policy.ExemptKey // from host.yaml
 	Accept     []string           // from host.yaml: the names of accepted findings
 
-	CAFileShared bool // sshd trusts CAFile for other accounts too, so it must have no key
+	CAFileShared    bool // sshd trusts CAFile for other accounts too, so it must have no key
+	OwnMaxAuthTries bool // the administrator has set it, and it stays
+	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
 }
 
 // Exempt lets a service account run named commands without a grant. No role may give the account.
@@ -43,6 +46,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 	for _, role := range doc.Roles {
 		if role.Hosts.Selects(name, labels) {
 			p.GrantOnly = append(p.GrantOnly, role.GrantOnlyAccounts()...)
+			p.Logins = append(p.Logins, role.Accounts...)
 			p.Permit = append(p.Permit, role.Permit...)
 		}
 	}
@@ -51,6 +55,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
 	}
 	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
+	p.Logins = sortedSet(p.Logins)
 	return p
 }
 
@@ -61,20 +66,24 @@ func sortedSet[T ~string](values []T) []T {
 // WithAliases adds every account that has the uid of a grant-only account: another name with uid 0 is root too (authd
 // CVE-2024-9313).
 func (p Plan) WithAliases(uids map[statement.Account]uint32) Plan {
-	grantOnly := map[uint32]bool{}
-	for _, account := range p.GrantOnly {
+	p.GrantOnly, p.Logins = withAliases(p.GrantOnly, uids), withAliases(p.Logins, uids)
+	return p
+}
+
+func withAliases(accounts []statement.Account, uids map[statement.Account]uint32) []statement.Account {
+	listed := map[uint32]bool{}
+	for _, account := range accounts {
 		if uid, exists := uids[account]; exists {
-			grantOnly[uid] = true
+			listed[uid] = true
 		}
 	}
-	all := slices.Clone(p.GrantOnly)
+	all := slices.Clone(accounts)
 	for account, uid := range uids {
-		if grantOnly[uid] {
+		if listed[uid] {
 			all = append(all, account)
 		}
 	}
-	p.GrantOnly = sortedSet(all)
-	return p
+	return sortedSet(all)
 }
 
 // WithoutRefusedExemptions removes the exemptions that would bypass grants, and returns a finding for each: those for

@@ -60,7 +60,28 @@ func (p Plan) GrantOnlySettings() []Setting {
 		{"PermitTunnel", "no"},
 		{"PermitUserRC", "no"},
 	})
-	return slices.DeleteFunc(all, func(s Setting) bool { return slices.Contains(p.Permit, forbiddenBy[s.Keyword]) })
+	return slices.DeleteFunc(all, p.leavesToHost)
+}
+
+// leavesToHost reports whether the host's own setting counts in place of one of ours. Ours loosens PermitRootLogin
+// only for a role that logs in as root.
+func (p Plan) leavesToHost(s Setting) bool {
+	switch s.Keyword {
+	case "PermitRootLogin":
+		return !slices.Contains(p.Logins, "root")
+	case "MaxAuthTries":
+		return p.OwnMaxAuthTries
+	}
+	return slices.Contains(p.Permit, forbiddenBy[s.Keyword])
+}
+
+// GlobalSettings returns our settings for all accounts. At INFO sshd does not log whose certificate it refused, and by
+// which CA.
+func (p Plan) GlobalSettings() []Setting {
+	if p.OwnLogLevel || len(p.GrantOnly) == 0 && p.Breakglass == nil {
+		return nil
+	}
+	return []Setting{{"LogLevel", "VERBOSE"}}
 }
 
 // forbiddenBy has the permission that a keyword of GrantOnlySettings forbids.
@@ -71,15 +92,16 @@ var forbiddenBy = map[string]policy.Permission{
 }
 
 // SSHD returns the sshd drop-in. It trusts our CA only inside Match blocks: outside, a certificate that names an
-// account would open it without asking the agent. Settings for other accounts stay as they were. Only the log level
-// changes, because at INFO sshd does not log whose certificate it refused, and by which CA.
+// account would open it without asking the agent. Settings for other accounts stay, but for GlobalSettings.
 func (p Plan) SSHD() string {
 	var b strings.Builder
 	b.WriteString(header)
 	if len(p.GrantOnly) == 0 && p.Breakglass == nil {
 		return b.String()
 	}
-	b.WriteString("LogLevel VERBOSE\n")
+	for _, s := range p.GlobalSettings() {
+		b.WriteString(s.Keyword + " " + s.Value + "\n")
+	}
 	if len(p.GrantOnly) > 0 {
 		b.WriteString("Match User " + joinAccounts(p.GrantOnly) + "\n")
 		for _, s := range p.GrantOnlySettings() {

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
+)
+
+// runCheck prints whether this machine can enforce, and what would change. It takes no lock, which would be a file.
+func runCheck(ctx context.Context, args []string) error {
+	asJSON := slices.Equal(args, []string{"-o", "json"})
+	if len(args) > 0 && !asJSON && !slices.Equal(args, []string{"-o", "text"}) {
+		return errUsage
+	}
+	if os.Geteuid() != 0 {
+		return fmt.Errorf("check reads the files of sshd and sudo: %w", fs.ErrPermission)
+	}
+	var trial doctor.Outcome
+	if !enforce.Enforcing() {
+		trial = tryEnforce(ctx, checkTrialArguments)
+	}
+	v := doctor.Judge(ctx, hostState(), trial)
+	var err error
+	if asJSON {
+		err = json.NewEncoder(stdout).Encode(v)
+	} else {
+		err = printVerdict(stdout, v, enforce.Enforcing())
+	}
+	if err == nil && !v.CanEnforce {
+		return errFindings
+	}
+	return err
+}
+
+// printVerdict prints the answer last, below the lists that may be long.
+func printVerdict(w io.Writer, v doctor.Verdict, enforcing bool) error {
+	var b strings.Builder
+	if v.Policy == 0 && !enforcing {
+		b.WriteString("not enrolled, so this assumes a policy with custodians and a role with sudo as root\n")
+	}
+	if len(v.Changes) > 0 {
+		b.WriteString("pim-hostd enforce would change:\n")
+	}
+	for _, c := range v.Changes {
+		fmt.Fprintf(&b, "  %s: %s\n", c.Where, c.What)
+	}
+	for _, f := range v.Warnings {
+		b.WriteString("warning: ")
+		printFinding(&b, f)
+	}
+	for _, f := range v.Findings {
+		printFinding(&b, f)
+	}
+	switch {
+	case !v.CanEnforce:
+		b.WriteString("this machine cannot enforce as it is; nothing was changed\n")
+	case enforcing:
+		b.WriteString("this machine enforces already; to see whether all is well: pim-hostd doctor\n")
+	default:
+		b.WriteString("this machine can enforce; nothing was changed\n")
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

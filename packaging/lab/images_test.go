@@ -1,0 +1,226 @@
+//go:build lab && platforms
+
+package lab
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// imageHost is db1 as a script of testdata/images leaves it.
+type imageHost struct {
+	*hostLab
+	etc, access string   // before our package
+	login       []string // alice's ssh under her grant
+}
+
+// bootImage boots that host and installs our package. Its policy has custodians and the role db-admin, which logs in
+// as postgres and has sudo as root.
+func bootImage(t *testing.T, system, script string) *imageHost {
+	s := &imageHost{hostLab: newPool([]string{"db1"}, "--system", "db1="+system).bareHostLab(t, anyHosts(1))}
+	_, listed := s.custodians(t, 2)
+	doc := s.deployment.NextPolicy(func(doc *policy.Document) {
+		doc.Breakglass = &policy.Breakglass{Needed: 2, Custodians: listed, Longest: 3600, Delay: 3600}
+		maps.DeleteFunc(doc.Roles, func(name statement.RoleName, _ policy.Role) bool { return name != "db-admin" })
+	})
+	doc.V = doc.MinVersion()
+	s.deployment.AdoptPolicy(s.deployment.SignPolicy(doc, "dave", "frank"))
+	s.Renew(t, "db1", "--bare")
+	s.run(t, string(read(t, "testdata/images/"+script)))
+	s.etc, s.access = s.listing(t, "db1"), s.hostLab.access(t, "db1")
+	s.Put(t, "db1", "/root/package.deb", 0o644, read(t, packages(t)["pim-ssh-host"]))
+	s.run(t, "umask 027; dpkg -i /root/package.deb")
+	return s
+}
+
+func (s *imageHost) run(t *testing.T, line string) string {
+	t.Helper()
+	return s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0).Out
+}
+
+// verdict is the output of pim-hostd check -o json.
+type verdict struct {
+	CanEnforce         bool `json:"can_enforce"`
+	Policy             uint64
+	Findings, Warnings []finding
+	Changes            []struct{ Kind, Where, What string }
+}
+
+// writtenSinceStamp lists what was written, made or removed since the stamp, but for the files of systemd and the journal.
+const writtenSinceStamp = `find /etc /usr /var /run /tmp /dev/shm /root /home \( -path /var/log/journal -o -path /run/log \
+	-o -path /run/systemd -o -path /run/user -o -path /run/host \) -prune -o -cnewer /srv/stamp -print`
+
+// check wants that pim-hostd check says these words, and changes nothing.
+func (s *imageHost) check(t *testing.T, code int, words ...string) (v verdict) {
+	t.Helper()
+	const state = "cat /proc/1/mounts; systemctl show -P MainPID ssh; journalctl -q -o cat _PID=1 | grep -c ^Reload || true"
+	before := s.run(t, "touch /srv/stamp; "+state)
+	got := s.root(t, "db1", "pim-hostd check -o json").Want(t, code)
+	if diff := s.run(t, writtenSinceStamp) + cmp.Diff(before, s.run(t, state)); diff != "" {
+		t.Errorf("check changed the host:\n%s", diff)
+	}
+	if err := json.Unmarshal([]byte(got.Out), &v); err != nil || v.CanEnforce != (code == 0) ||
+		v.CanEnforce != (len(v.Findings) == 0) || strings.Contains(got.Out, ":null") {
+		t.Fatalf("%v: %s", err, got.Out)
+	}
+	wantWords(t, got.Out, words...)
+	return v
+}
+
+func wantWords(t *testing.T, output string, words ...string) {
+	t.Helper()
+	for _, want := range words {
+		if !strings.Contains(output, want) {
+			t.Errorf("want %q in\n%s", want, output)
+		}
+	}
+}
+
+// enforce enrols the host, and wants that enforce changes the files that check named.
+func (s *imageHost) enforce(t *testing.T, accept string) string {
+	s.Put(t, "db1", "/etc/pim-ssh/host.yaml", 0o600, []byte(noBrokerConfig+"accept: ["+accept+"]\n"))
+	s.Put(t, "db1", "/root/token", 0o600, s.deployment.HostToken("db1", tier))
+	s.run(t, "umask 027; pim-hostd enrol /root/token")
+	v := s.check(t, 0)
+	var named []string
+	for _, c := range v.Changes {
+		if strings.HasPrefix(c.Kind, "file_") && !strings.HasSuffix(c.Where, "-") { // backups of passwd's tools
+			named = append(named, c.Where)
+		}
+	}
+	s.run(t, "systemctl enable --now pim-hostd.socket pim-hostd.service")
+	const files = `find /etc ! -type d ! -name '*-' -exec sh -c 'cksum "$@" 2>/dev/null' - {} + || true`
+	before := strings.Split(s.run(t, files), "\n")
+	said := s.run(t, "umask 027; pim-hostd enforce")
+	var changed []string
+	for _, line := range strings.Split(s.run(t, files), "\n") {
+		if !slices.Contains(before, line) {
+			changed = append(changed, strings.Fields(line)[2])
+		}
+	}
+	slices.Sort(named)
+	slices.Sort(changed)
+	if diff := cmp.Diff(named, changed); diff != "" || v.Policy == 0 {
+		t.Errorf("policy revision %d (-check +enforce):\n%s", v.Policy, diff)
+	}
+	key := newKey(t)
+	d := s.deployment.Dossier("alice", "db-admin", "db1", 3600, key, "bob")
+	s.addDossier(t, "db1", d)
+	s.login = append([]string{"ssh"}, s.putKey(t, "desk", "grant", key, s.deployment.Certificate(d, key, nil))...)
+	return said
+}
+
+// works wants a login and sudo under the grant, break-glass, and no finding. Then it calls kept, and does it all again
+// after a loss of power.
+func (s *imageHost) works(t *testing.T, kept func(*testing.T)) {
+	round := func(t *testing.T) {
+		s.AwaitSSHD(t, "db1")
+		s.awaitSudo(t, "db1")
+		wantWords(t, s.As(t, "alice", append(s.login, "postgres@db1", "cat /proc/self/cgroup")...).Want(t, 0).Out, "/pim-g-")
+		wantWords(t, s.As(t, "alice", sshLine("db1", "sudo -n -iu postgres cat /proc/self/cgroup")...).Want(t, 0).Out, "/pim-g-")
+		wantWords(t, s.Exec(t, "desk", append(s.custodianSSH("db1", "c1", "c2"),
+			"sudo -n id -un; sudo -n -i cat /proc/self/cgroup")...).Want(t, 0).Out, "root\n", "/pim-breakglass@")
+		s.As(t, "alice", sshLine("postgres@db1", "true")...).Want(t, 255)
+		kept(t)
+		for _, f := range parseDoctor(t, s.root(t, "db1", "pim-hostd doctor -o json")).Findings {
+			if !slices.Contains(withoutBrokers, f.ID) {
+				t.Errorf("doctor finds %+v", f)
+			}
+		}
+	}
+	t.Run("enforcing", round)
+	s.KillMachine(t, "db1")
+	s.Start(t, "db1")
+	t.Run("after a reboot", round)
+}
+
+// purge wants /etc and everybody's access as they were before our package.
+func (s *imageHost) purge(t *testing.T) {
+	s.run(t, "dpkg --purge pim-ssh-host")
+	if diff := cmp.Diff(s.etc, s.listing(t, "db1")) + cmp.Diff(s.access, s.hostLab.access(t, "db1")); diff != "" {
+		t.Errorf("-before +after:\n%s", diff)
+	}
+	s.AwaitSSHD(t, "db1")
+}
+
+func TestPlatformHardenedByCIS(t *testing.T) {
+	t.Parallel()
+	s := bootImage(t, "trixie", "cis.sh")
+	s.check(t, 0, `"policy":0`, "/etc/pam.d/common-account", "a sudo rule for mallory",
+		"AllowGroups sshusers does not hold for the account breakglass")
+	wantWords(t, s.ExecAs(t, "db1", "alice", "/usr/sbin/pim-hostd", "check").Want(t, 1).Err, "run it as root")
+	s.root(t, "db1", "pim-hostd check -o yaml").Want(t, 2)
+	const theirs = "cat /etc/pam.d/common-* | grep -v pam_pim.so | sed /pam_succeed_if/s/success=2/success=1/"
+	stacks := s.run(t, theirs)
+	s.run(t, "pim-hostd observe; grep -q pam_pim.so /etc/pam.d/common-account")
+	s.enforce(t, "")
+
+	s.works(t, func(t *testing.T) {
+		if diff := cmp.Diff(stacks, s.run(t, theirs)); diff != "" {
+			t.Errorf("the administrator's PAM lines:\n%s", diff)
+		}
+		for _, account := range []string{"root", "postgres", "alice"} {
+			wantWords(t, s.run(t, "sshd -T -C user="+account), "permitrootlogin no\n", "maxauthtries 4\n",
+				"disableforwarding yes\n", "logingracetime 60\n", "allowgroups sshusers\n", "denyusers nobody\n",
+				"banner /etc/issue.net\n")
+		}
+		s.As(t, "erin", sshLine("db1", "true")...).Want(t, 255)
+		s.run(t, `test -z "$(find /etc/ssh/sshd_config* -type f -perm /077)"; test ! -e /etc/cron.deny
+			findmnt -no OPTIONS /tmp | grep -q noexec`)
+		s.ExecAs(t, "db1", "mallory", "crontab", "-r").Refused(t)
+		// Her line still jumps over pam_systemd.
+		s.As(t, "mallory", sshLine("db1", `test -z "$XDG_SESSION_ID"`)...).Want(t, 0)
+		s.As(t, "alice", sshLine("db1", `test -n "$XDG_SESSION_ID"`)...).Want(t, 0)
+		wantWords(t, s.ExecAs(t, "db1", "mallory", "sh", "-c", "for i in 1 2 3 4; do echo | sudo -S id; done 2>&1").Out,
+			"pim-ssh sudo COMMAND")
+		if n := s.run(t, "faillock --user mallory | grep -c ' V$' || true"); n != "0\n" {
+			t.Errorf("sudo without a grant counts as a wrong password: %s", n)
+		}
+		wantWords(t, s.run(t, "cat /var/log/sudo.log"), "mallory : ", "alice : ", "breakglass : ")
+	})
+
+	s.purge(t)
+	s.ExecAs(t, "db1", "mallory", "sh", "-c", "echo Long-enough-4-quality | sudo -S true").Want(t, 0)
+	s.ExecAs(t, "db1", "mallory", "sh", "-c", "echo wrong | sudo -kS true").Want(t, 1)
+	s.run(t, "faillock --user mallory | grep -q ' V$'")
+}
+
+func TestPlatformEC2(t *testing.T) {
+	t.Parallel()
+	s := bootImage(t, "bookworm", "ec2.sh")
+	connect := func(line string) labtest.Result { return s.As(t, "alice", sshLine("admin@db1", line)...) }
+	s.AwaitSSHD(t, "db1")
+	connect("sudo -n true").Want(t, 0)
+
+	const weak, unit = "/etc/systemd/system/service.d/weak.conf", "/usr/lib/systemd/system/ssh.service.d/ec2-instance-connect.conf"
+	s.Put(t, "db1", weak, 0o644, []byte("[Service]\nKillMode=process\n"))
+	s.check(t, 1, "weak.conf: KillMode=process")
+	wantWords(t, s.root(t, "db1", "pim-hostd check").Want(t, 1).Out, "  try: ", "cannot enforce")
+	s.run(t, "rm "+weak+"; sed -i 's/%%u %%f/-u %%u -f %%f/' "+unit+"; systemctl daemon-reload; systemctl restart ssh")
+	s.check(t, 0, "-u %u -f %f does not hold for")
+	s.run(t, "sed -i 's/-u %%u -f %%f/%%u %%f/' "+unit+"; systemctl daemon-reload; systemctl restart ssh")
+	s.AwaitSSHD(t, "db1")
+	s.check(t, 0, "a sudo rule for admin", "root has no password here")
+	wantWords(t, s.enforce(t, "console_closed root"), "sshd's command line: AuthorizedKeysCommand ")
+
+	s.works(t, func(t *testing.T) {
+		connect("true").Want(t, 0)
+		connect("sudo -n true").Want(t, 1)
+		s.As(t, "alice", sshLine("root@db1", "true")...).Want(t, 255) // the stand-in offers her key for each account
+		// Another package's script leaves our lines as they are.
+		s.run(t, `DEBIAN_FRONTEND=noninteractive pam-auth-update --package
+			test "$(cat /etc/pam.d/common-account /etc/pam.d/common-session | grep -c pam_pim.so)" = 3`)
+	})
+
+	s.purge(t)
+	connect("sudo -n true").Want(t, 0)
+}

@@ -1,0 +1,39 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/enforce"
+)
+
+// Verdict is the output of `pim-hostd check -o json`. No list is null.
+type Verdict struct {
+	CanEnforce bool             `json:"can_enforce"`
+	Mode       string           `json:"mode"`
+	Version    string           `json:"version"`
+	Policy     uint64           `json:"policy"` // the revision that was tried; 0 for assumedPlan
+	CheckedAt  statement.Time   `json:"checked_at"`
+	Findings   []Finding        `json:"findings"` // why this machine cannot enforce
+	Warnings   []Finding        `json:"warnings"` // what would not work although it enforces
+	Changes    []enforce.Change `json:"changes"`
+}
+
+// Judge says whether this machine can enforce, from its probes and the outcome of TryEnforce. It needs neither an
+// enrolment nor the agent. On a host that enforces already the outcome is empty.
+func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
+	r := p.report()
+	v := Verdict{Mode: r.Mode, Version: r.Version, Policy: r.Policy, CheckedAt: r.CheckedAt, Findings: []Finding{},
+		Warnings: []Finding{}, Changes: append([]enforce.Change{}, trial.Changes...)}
+	for _, f := range slices.Concat(p.checkSettings(), finished(checkVersions(ctx, p)), trial.Refusals) {
+		if !slices.ContainsFunc(v.Findings, func(known Finding) bool { return known.What == f.What }) {
+			v.Findings = append(v.Findings, f)
+		}
+	}
+	v.CanEnforce = len(v.Findings) == 0
+	v.Warnings = append(v.Warnings, finished(checkGroupLookup(ctx, p))...)
+	v.Warnings = append(v.Warnings, CheckConsole(ctx, p.trialHost().Plan, p.Now())...)
+	v.Warnings = append(v.Warnings, trial.Logins...)
+	return v
+}

@@ -1,0 +1,68 @@
+package enforce
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
+)
+
+// sshd itself says what holds for root, with our drop-in before the administrator's settings.
+func TestAdministratorsSSHDSettingsStay(t *testing.T) {
+	dir := t.TempDir()
+	key, file := filepath.Join(dir, "key"), filepath.Join(dir, "sshd_config")
+	if out, err := exec.Command("ssh-keygen", "-t", "ed25519", "-N", "", "-f", key).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for sentence, c := range map[string]struct {
+		login              statement.Account
+		line, option, want string
+		named              bool // as overridden
+	}{
+		"no role logs in as root":     {login: "postgres", line: "PermitRootLogin no", want: "PermitRootLogin no"},
+		"nor with a forced command":   {login: "postgres", line: "PermitRootLogin forced-commands-only", want: "PermitRootLogin forced-commands-only"},
+		"a role does":                 {login: "root", line: "PermitRootLogin no", want: "PermitRootLogin prohibit-password", named: true},
+		"by another name of uid 0":    {login: "toor", line: "PermitRootLogin no", want: "PermitRootLogin prohibit-password", named: true},
+		"few attempts":                {login: "root", line: "MaxAuthTries 4", want: "MaxAuthTries 4"},
+		"on the command line":         {login: "root", option: "MaxAuthTries=3", want: "MaxAuthTries 3"},
+		"in a Match":                  {login: "root", line: "Match Address *\nMaxAuthTries 2", want: "MaxAuthTries 2"},
+		"no setting of attempts":      {login: "root", want: "MaxAuthTries 20"},
+		"more in the log":             {login: "root", line: "LogLevel DEBUG2", want: "LogLevel DEBUG2"},
+		"less in the log":             {login: "root", line: "LogLevel INFO", want: "LogLevel VERBOSE", named: true},
+		"no forwarding":               {login: "root", line: "DisableForwarding yes", want: "DisableForwarding yes"},
+		"a second way of logging in":  {login: "root", line: "AuthenticationMethods publickey,password", want: "AuthenticationMethods publickey", named: true},
+		"what we turn off is no news": {login: "root", line: "X11Forwarding yes", want: "X11Forwarding no"},
+	} {
+		write := func(text string) {
+			if err := os.WriteFile(file, []byte(text+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		server := sshd.Server{SSH: plan.Debian().SSH, Args: []string{"-f", file, "-o", "HostKey " + key}}
+		if c.option != "" {
+			server.Args = append(server.Args, "-o", c.option)
+		}
+		write(c.line)
+		h := Host{Plan: plan.Plan{Platform: plan.Debian(), GrantOnly: []statement.Account{c.login, "root"},
+			Logins: []statement.Account{c.login}}}
+		h = h.withPasswd(system.Passwd{{Name: "root"}, {Name: "toor"}, {Name: "postgres", UID: 900}})
+		if named := h.overrides(hostSettings([]sshd.Server{server})); (len(named) > 0) != c.named {
+			t.Errorf("%s: overridden are %v", sentence, named)
+		}
+		dropIn := file + ".ours"
+		if err := os.WriteFile(dropIn, []byte(h.WithServers([]sshd.Server{server}).SSHD()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		write("Include " + dropIn + "\n" + c.line)
+		have, err := server.Settings(t.Context(), "root", sshd.Remote())
+		if keyword, value, _ := strings.Cut(c.want, " "); err != nil || !sshd.SameValue(have.Get(keyword), value) {
+			t.Errorf("%s: %s is %q, %v", sentence, keyword, have.Get(keyword), err)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package enforce
+
+import (
+	"os"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// sudoStacks are the files of sudo's PAM services. Not every system has both.
+var sudoStacks = []string{plan.PAMDir + "/sudo", plan.PAMDir + "/sudo-i"}
+
+func addNoPasswordLines() error { return editStacks(sudoStacks, plan.WithNoPasswordLine) }
+
+func verifyNoPasswordLines() []finding.Finding {
+	var found []finding.Finding
+	for _, file := range sudoStacks {
+		text, _ := os.ReadFile(file) // verifyOwnStacks reports one that cannot be read
+		if plan.WithNoPasswordLine(string(text)) != string(text) {
+			found = append(found, finding.New(finding.PAMAsksPassword, file, file+
+				" does not begin its auth phase with pam_pim.so, so sudo without a grant counts as a wrong password",
+				RunEnforce))
+		}
+	}
+	return found
+}
