@@ -23,6 +23,10 @@ func runCheck(ctx context.Context, args []string) error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("check reads the files of sshd and sudo: %w", fs.ErrPermission)
 	}
+	if _, err := os.Stat(runDir); err != nil {
+		return fmt.Errorf("check needs the package %s installed, which changes nobody's access: %w",
+			platform.Packages.Host, err)
+	}
 	var trial doctor.Outcome
 	if !enforce.Enforcing() {
 		trial = tryEnforce(ctx, checkTrialArguments)

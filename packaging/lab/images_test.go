@@ -85,11 +85,15 @@ func wantWords(t *testing.T, output string, words ...string) {
 	}
 }
 
-// enforce enrols the host, and wants that enforce changes the files that check named.
-func (s *imageHost) enforce(t *testing.T, accept string) string {
-	s.Put(t, "db1", "/etc/pim-ssh/host.yaml", 0o600, []byte(noBrokerConfig+"accept: ["+accept+"]\n"))
+// enrolAccepting enrols the host, and does not start the agent.
+func (s *imageHost) enrolAccepting(t *testing.T, findings string) {
+	s.Put(t, "db1", "/etc/pim-ssh/host.yaml", 0o600, []byte(noBrokerConfig+"accept: ["+findings+"]\n"))
 	s.Put(t, "db1", "/root/token", 0o600, s.deployment.HostToken("db1", tier))
 	s.run(t, "umask 027; pim-hostd enrol /root/token")
+}
+
+// enforce wants that enforce changes the files that check named, and gives alice a grant.
+func (s *imageHost) enforce(t *testing.T) string {
 	v := s.check(t, 0)
 	var named []string
 	for _, c := range v.Changes {
@@ -145,7 +149,8 @@ func (s *imageHost) works(t *testing.T, kept func(*testing.T)) {
 
 // purge wants /etc and everybody's access as they were before our package.
 func (s *imageHost) purge(t *testing.T) {
-	s.run(t, "dpkg --purge pim-ssh-host")
+	s.run(t, "cp /usr/sbin/pim-hostd /root; dpkg --purge pim-ssh-host")
+	wantWords(t, s.root(t, "db1", "/root/pim-hostd check").Want(t, 1).Err, "needs the package pim-ssh-host")
 	if diff := cmp.Diff(s.etc, s.listing(t, "db1")) + cmp.Diff(s.access, s.hostLab.access(t, "db1")); diff != "" {
 		t.Errorf("-before +after:\n%s", diff)
 	}
@@ -162,7 +167,12 @@ func TestPlatformHardenedByCIS(t *testing.T) {
 	const theirs = "cat /etc/pam.d/common-* | grep -v pam_pim.so | sed /pam_succeed_if/s/success=2/success=1/"
 	stacks := s.run(t, theirs)
 	s.run(t, "pim-hostd observe; grep -q pam_pim.so /etc/pam.d/common-account")
-	s.enforce(t, "")
+	s.enrolAccepting(t, "")
+	s.run(t, "gpasswd -d postgres sshusers")
+	s.check(t, 0, "no grant can log in as postgres: sshd's AllowGroups")
+	s.run(t, "gpasswd -a postgres sshusers")
+	s.enforce(t)
+	wantWords(t, s.run(t, "pim-hostd check"), "enforces already")
 
 	s.works(t, func(t *testing.T) {
 		if diff := cmp.Diff(stacks, s.run(t, theirs)); diff != "" {
@@ -210,7 +220,8 @@ func TestPlatformEC2(t *testing.T) {
 	s.run(t, "sed -i 's/-u %%u -f %%f/%%u %%f/' "+unit+"; systemctl daemon-reload; systemctl restart ssh")
 	s.AwaitSSHD(t, "db1")
 	s.check(t, 0, "a sudo rule for admin", "root has no password here")
-	wantWords(t, s.enforce(t, "console_closed root"), "sshd's command line: AuthorizedKeysCommand ")
+	s.enrolAccepting(t, "console_closed root")
+	wantWords(t, s.enforce(t), "sshd's command line: AuthorizedKeysCommand ")
 
 	s.works(t, func(t *testing.T) {
 		connect("true").Want(t, 0)

@@ -72,8 +72,8 @@ type cleanHost struct {
 	host, etc, access string
 }
 
-// Installing changes nobody's access. What enforcing takes away is restored when the package is removed, which a PAM
-// stack that was edited by hand prevents, and when it is purged in a window.
+// Installing changes nobody's access. What enforcing takes away is restored when the package is removed, which an
+// administrator's line with our module prevents, and when it is purged in a window.
 func TestPurgeRestoresEtc(t *testing.T) {
 	t.Parallel()
 	files := packages(t)
@@ -155,7 +155,10 @@ func (u cleanHost) removalBlocked(t *testing.T, files map[string]string) {
 	u.logins(t, u.host) // logins still work
 	u.root(t, u.host, next[1]+" && rm /etc/pam.d/vsftpd && pim-hostd enforce").Want(t, 0)
 	u.Kill(t, u.host)
-	u.root(t, u.host, "apt-get remove -y pim-ssh-host && test -d /var/lib/pim-ssh/host").Want(t, 0)
+	// pam-auth-update leaves its lines in a file that was edited since.
+	u.root(t, u.host, `cd /etc/pam.d && sed -i '/^account.*pam_unix.so/i account required pam_nologin.so' common-account &&
+		apt-get remove -y pim-ssh-host && test -d /var/lib/pim-ssh/host &&
+		grep pam_nologin.so common-account && sed -i /pam_nologin.so/d common-account`).Want(t, 0)
 	if diff := cmp.Diff(u.access, u.hostLab.access(t, u.host)); diff != "" {
 		t.Errorf("access (-before +after):\n%s", diff)
 	}

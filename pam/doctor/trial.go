@@ -63,10 +63,10 @@ func (p HostState) trialHost() enforce.Host {
 }
 
 // assumedPlan is that of a policy with custodians and a role with sudo as root, which takes every step of enforce. It
-// has no keys.
+// has no keys of brokers or custodians.
 func (p HostState) assumedPlan() plan.Plan {
-	return plan.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt, Accept: p.Accept,
-		Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}
+	return plan.Plan{Platform: p.Platform, GrantOnly: []statement.Account{"root"}, Exempt: p.Exempt,
+		ExemptKeys: p.ExemptKeys, Accept: p.Accept, Breakglass: &policy.Breakglass{Needed: 2, Longest: 3600}}
 }
 
 // Untried is the finding that CheckTrial failed.
