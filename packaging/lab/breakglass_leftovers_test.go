@@ -12,7 +12,8 @@ import (
 // leavesNothing has custodians schedule jobs and pipe 100 MB through sudo, in the fifth entry of a host.
 func (s *hostLab) leavesNothing(t *testing.T, host string, enter func(line string)) {
 	enter(`set -e; if echo true | at now + 1 hour || echo '0 0 1 1 * true' | crontab -; then exit 1; fi
-		test "$(head -c 100M /dev/zero | sudo -n cat | wc -c)" = 104857600
+		got=$(head -c 100M /dev/zero | sudo -n cat | { dd bs=64k count=1598 iflag=fullblock status=none; sleep 1; cat; } | wc -c)
+		test "$got" = 104857600 || { echo "a slow reader got $got bytes of 100 MiB through sudo" >&2; exit 1; }
 		echo true | sudo -n at now + 1 hour
 		sudo -n systemctl start "user@$(id -u).service" && exit 1; true`)
 	left := s.awaitEntry(t, "e-5@"+host, func(e shownEntry) bool { return e.Over != "" })

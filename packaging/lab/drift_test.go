@@ -147,8 +147,8 @@ func (s *hostLab) caForEverybody(t *testing.T, host string, h hole, d broker.Dos
 		func() bool { return s.root(t, host, "grep -q ^ssh- /etc/ssh/pim-ssh-ca.pub").Code == 0 })
 }
 
-// oldSudo checks that a sudo older than the minimum starts nothing under grants and says why, and works again when it
-// is new enough.
+// oldSudo checks that a sudo that does not understand our rules starts nothing under grants and says why, and works
+// again when it does.
 func (s *hostLab) oldSudo(t *testing.T, host string, h hole) {
 	h.plant = strings.ReplaceAll(h.plant, "freeze;", "")
 	s.plantHole(t, host, h, "").Want(t, 0)
@@ -158,7 +158,7 @@ func (s *hostLab) oldSudo(t *testing.T, host string, h hole) {
 		output = got.Err
 		return got.Code != 0
 	})
-	if !strings.Contains(output, "sudo is 1.9.5, at least 1.9.13 is needed") {
+	if !strings.Contains(output, "this sudo does not understand the rules that pim-ssh needs") {
 		t.Errorf("it does not say why:\n%s", output)
 	}
 	s.removeHole(t, host, h)

@@ -89,6 +89,7 @@ type Agent struct {
 	openGrants   *index
 	sessions     *registry
 	removedRules removedRules
+	sudo         atomic.Pointer[sudoers.Tools] // Config.Tools, as this machine's sudo needs them
 	groups       *groups.Memberships
 	terminals    *notifier
 	status       func() string // Sockets.Status
@@ -142,7 +143,8 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 		a.ledger.SetFindings(ledger.NewFindings(findings))
 	}
 	a.loop.lostRights.checked = a.readCheckedRevision()
-	a.CheckSudoVersion(ctx)
+	a.sudo.Store(&c.Tools)
+	a.probeSudo(ctx)
 	if err := a.recover(ctx); err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -13,10 +12,8 @@ import (
 
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
-	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/ledger"
-	"pim-ssh/pam/sudoers"
 )
 
 // findingsFile saves the findings for the next agent, which uses them until its own first look.
@@ -75,23 +72,4 @@ func (a *Agent) loadFindings() []finding.Finding {
 		}
 	}
 	return findings
-}
-
-// CheckSudoVersion checks again whether this machine's sudo is new enough. While the version cannot be read, as
-// in the middle of an upgrade, the earlier answer counts.
-func (a *Agent) CheckSudoVersion(ctx context.Context) {
-	unfit := a.config.Tools.CheckVersion(ctx)
-	if errors.Is(unfit, sudoers.ErrVersionUnknown) {
-		if !a.throttle.Recently("fit", clock.LogPause) {
-			a.log.Error("cannot read sudo's version; the last result still counts", "error", unfit)
-		}
-		return
-	}
-	before := a.ledger.SetSudoError(unfit)
-	switch {
-	case unfit != nil && before == nil:
-		a.log.Error("sudo starts nothing under grants on this host", "why", unfit)
-	case unfit == nil && before != nil:
-		a.log.Warn("sudo's version is supported; sudo works under grants again")
-	}
 }

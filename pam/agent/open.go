@@ -41,7 +41,8 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if err := a.makeSocketDir(g); err != nil {
 		a.log.Warn("cannot make the directory for tmux and screen", "grant", g.ID, "error", err)
 	}
-	rulesHidden, err := a.openRules(ctx, w, g)
+	sudo := *a.sudo.Load()
+	rulesHidden, err := a.openRules(ctx, w, g, sudo)
 	if err != nil {
 		return err
 	}
@@ -54,7 +55,7 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	}
 
 	w.setOpen(&openWindow{cgroup: cgroup, end: end, sessionsEnd: sessionsEnd, grant: g, rulesHidden: rulesHidden,
-		membership: w.membership})
+		sudo: sudo, membership: w.membership})
 	w.withheld = false
 	a.openGrants.add(g, a.config.Lookup)
 	a.joinGroups(ctx, a.Snapshot(), w, g)
@@ -127,7 +128,7 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 	case isOver:
 		return g, shortPause
 	case a.isUpToDate(s, w, g):
-		if len(w.membership.Groups) > 0 || w.joined || a.hidesRules(s, g) != w.open.rulesHidden {
+		if len(w.membership.Groups) > 0 || w.joined || a.areRulesOutdated(s, w, g) {
 			return g, 0
 		}
 		return g, min(shortPause, s.Remaining(w.open.end))

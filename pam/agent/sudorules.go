@@ -46,12 +46,12 @@ func (a *Agent) accountsWithSudo() map[statement.Account]bool {
 
 // openRules writes a grant's sudo rules, or removes them while they must be hidden; updateRules brings them back. A
 // sudo that reads nothing now, as in the middle of an upgrade, keeps nobody from logging in.
-func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant) (hidden bool, err error) {
+func (a *Agent) openRules(ctx context.Context, w *window, g broker.Grant, sudo sudoers.Tools) (hidden bool, err error) {
 	if len(sudoers.RulesOf(g)) == 0 {
 		return false, atomicfile.Remove(a.sudoersPath(g.Stem))
 	}
 	if a.Snapshot().MayStartPart(finding.Sudo, g) == nil {
-		if err = a.config.Tools.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g); err == nil {
+		if err = sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g); err == nil {
 			return false, nil
 		}
 		a.retryRules(w, g, err)
@@ -66,11 +66,18 @@ func (a *Agent) hidesRules(s ledger.Snapshot, g broker.Grant) bool {
 			a.loop.maySudo[g.SudoCaller()] && s.MayStartPart(finding.Sudo, g) != nil)
 }
 
-// updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
-// after that.
-func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
+// areRulesOutdated reports whether an open grant's sudo rules must be removed, written again, or written for another
+// sudo.
+func (a *Agent) areRulesOutdated(s ledger.Snapshot, w *window, g broker.Grant) bool {
 	hide := a.hidesRules(s, g)
-	if hide == w.open.rulesHidden || !hide && s.Boot < w.nextOpenAt {
+	return hide != w.open.rulesHidden || !hide && len(g.Sudo) > 0 && w.open.sudo != *a.sudo.Load()
+}
+
+// updateRules removes a grant's sudo rules while PAM would allow their runs by another grant, and writes them again
+// after that, and when sudo has changed.
+func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g broker.Grant) {
+	hide, sudo := a.hidesRules(s, g), *a.sudo.Load()
+	if !a.areRulesOutdated(s, w, g) || !hide && s.Boot < w.nextOpenAt {
 		return
 	}
 	var err error
@@ -78,7 +85,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 		err = atomicfile.Remove(a.sudoersPath(g.Stem))
 		a.removedRules.add(g)
 	} else {
-		err = a.config.Tools.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
+		err = sudo.WriteRules(ctx, filepath.Join(a.config.RunDir, sudoersDir), g)
 	}
 	if err != nil {
 		a.retryRules(w, g, err)
@@ -86,7 +93,7 @@ func (a *Agent) updateRules(ctx context.Context, s ledger.Snapshot, w *window, g
 	}
 	w.failedOpens, w.nextOpenAt = 0, 0
 	open := *w.open
-	open.rulesHidden = hide
+	open.rulesHidden, open.sudo = hide, sudo
 	w.setOpen(&open)
 	if hide {
 		a.log.Info("removed the sudo rules of a grant that may start nothing now", "grant", g.ID)

@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
@@ -54,8 +55,9 @@ type window struct {
 type openWindow struct {
 	cgroup           system.Cgroup
 	end, sessionsEnd clock.Deadline
-	grant            broker.Grant // that the sudoers file was made from
-	rulesHidden      bool         // the grant is open without its sudo rules
+	grant            broker.Grant  // that the sudoers file was made from
+	rulesHidden      bool          // the grant is open without its sudo rules
+	sudo             sudoers.Tools // for which the rules were written
 	membership       groups.Membership
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
@@ -24,12 +25,16 @@ func Findings(ctx context.Context, host enforce.Host) []Finding {
 	if enforce.Enforcing() {
 		host.Plan, refused = host.WithoutRefusedExemptions()
 	}
+	host, sudo, unasked := host.WithSudo(ctx)
 	all := sshd.Find(ctx, host.Platform)
 	p := checker{host.WithServers(all.Servers)}
+	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool { // without sudo's answer its text is not known
+		return unasked != nil && f.ID == finding.FileChanged && f.Where == plan.SudoersDropIn
+	})
 	servers, found := p.readSSHDConfigs(all)
-	found = slices.Concat(refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), p.Verify(),
+	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), written,
 		verifyRuleFiles(plan.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
-		p.verifySudoRules(ctx), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers))
+		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers))
 	for i, f := range found {
 		found[i].Accepted = p.Accepts(f)
 	}
@@ -42,6 +47,7 @@ func checkAdvice(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil || !enforce.Enforcing() {
 		return nil
 	}
-	all, _ := allSudoers(ctx, p.Platform.Sudo) // Findings reports the error
+	sudo, _ := enforce.SudoTools(p.Platform.Sudo).Probe(ctx) // checkVersions reports the error
+	all, _ := allSudoers(ctx, sudo)                          // and Findings this one
 	return slices.Concat(verifyDefaults(all), verifySecrets(), p.host().VerifyLinger())
 }

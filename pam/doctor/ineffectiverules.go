@@ -15,7 +15,8 @@ func IneffectiveRules(ctx context.Context, sudo plan.Sudo) []string {
 	if !enforce.Enforcing() {
 		return nil
 	}
-	all, err := allSudoers(ctx, sudo)
+	tools, _ := enforce.SudoTools(sudo).Probe(ctx) // without an answer, cvtsudoers is tried
+	all, err := allSudoers(ctx, tools)
 	if err != nil {
 		return nil
 	}

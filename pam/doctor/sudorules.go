@@ -24,12 +24,12 @@ const openWindows = "/run/pim-ssh/open"
 
 // verifySudoRules reads all rules with sudo's own parser. Only exemptions and rules of grants may follow our rule that
 // denies everything.
-func (p checker) verifySudoRules(ctx context.Context) []Finding {
+func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
 	if err := enforce.CheckSudoers(ctx, p.Platform.Sudo, plan.SudoersFile); err != nil {
 		return []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(),
 			"repair that line; then: visudo -c")}
 	}
-	all, err := allSudoers(ctx, p.Platform.Sudo)
+	all, err := allSudoers(ctx, sudo)
 	if err != nil {
 		return enforce.Unreadable(plan.SudoersFile, err)
 	}
@@ -72,7 +72,7 @@ func verifyAsksPAM(all sudoers.File) []Finding {
 	return found
 }
 
-func allSudoers(ctx context.Context, sudo plan.Sudo) (sudoers.File, error) {
+func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
 	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", plan.SudoersFile)
 	if err != nil {
 		return sudoers.File{}, err

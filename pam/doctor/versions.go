@@ -10,7 +10,7 @@ import (
 // checkVersions reports what this machine's programs are too old for.
 func checkVersions(ctx context.Context, p HostState) []Finding {
 	var found []Finding
-	if err := p.Tools.CheckVersion(ctx); err != nil {
+	if _, err := p.Tools.Probe(ctx); err != nil {
 		found = append(found, finding.New(finding.VersionSudo, "sudo", oneLine(err.Error()),
 			p.Platform.Packages.Install(p.Platform.Packages.Sudo)))
 	}

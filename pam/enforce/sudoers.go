@@ -1,6 +1,7 @@
 package enforce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,19 +10,66 @@ import (
 	"slices"
 	"strings"
 
+	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
 )
 
-// writeSudoers lets visudo check the new text before sudo reads it, and the whole configuration afterwards.
+// SudoTools returns the programs that read this host's sudoers.
+func SudoTools(sudo plan.Sudo) sudoers.Tools {
+	return sudoers.Tools{Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile}
+}
+
+// SudoProbe is what this host's sudo answered.
+type SudoProbe struct {
+	Tools   sudoers.Tools     // as that sudo needs them
+	Refused []finding.Finding // the exemptions that it would misread
+}
+
+// WithSudo fits the plan to this host's sudo: it loses the settings that sudo lacks, and the refused exemptions.
+func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) {
+	if sudo.Tools, err = SudoTools(h.Platform.Sudo).Probe(ctx); err != nil {
+		return h, sudo, err
+	}
+	if h.UnknownSudoSettings, err = sudo.Tools.UnknownSettings(ctx, plan.SudoSettings()); err != nil {
+		return h, sudo, err
+	}
+	var kept []plan.Exempt
+	for _, e := range h.Exempt {
+		names := sudo.Tools.CheckNames(ctx, e.Account, e.As)
+		patterns := sudo.Tools.CheckPatterns(ctx, e.Patterns)
+		why := cmp.Or(names, patterns)
+		if errors.Is(why, sudoers.ErrNoAnswer) {
+			return h, sudo, why
+		}
+		if why != nil {
+			e.Patterns = nil
+			sudo.Refused = append(sudo.Refused, finding.New(finding.ExemptionRefused, string(e.Account),
+				"host.yaml: exempt account "+string(e.Account)+": "+why.Error(), "change it in host.yaml, or use classic sudo"))
+		}
+		if names == nil {
+			kept = append(kept, e)
+		}
+	}
+	h.Exempt = kept
+	return h, sudo, nil
+}
+
+// writeSudoers lets visudo check the new text before sudo reads it, and the whole configuration afterwards. The first
+// check leaves the rules of grants out: they may have been written for another sudo.
 func (h Host) writeSudoers(ctx context.Context) error {
+	h, _, err := h.WithSudo(ctx) // doctor reports the refused exemptions
+	if err != nil {
+		return withHint(err.Error(), h.Platform.Packages.Install(h.Platform.Packages.Sudo))
+	}
 	scratch, err := os.MkdirTemp("", "pim-ssh-sudoers-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(scratch)
 	trial := filepath.Join(scratch, "trial")
-	if err := os.WriteFile(trial, []byte(h.Sudoers()), 0o440); err != nil {
+	if err := os.WriteFile(trial, []byte(strings.Replace(h.Sudoers(), plan.IncludeGrantRules, "", 1)), 0o440); err != nil {
 		return err
 	}
 	if err := CheckSudoers(ctx, h.Platform.Sudo, trial); err != nil {

@@ -21,7 +21,8 @@ type Agent interface {
 	OwnFindings() []finding.Finding
 	// SetFindings hands over what Checks.Access found.
 	SetFindings([]finding.Finding)
-	CheckSudoVersion(context.Context)
+	// CheckSudo asks sudo what it understands, and returns when the rules of grants are written for it.
+	CheckSudo(context.Context)
 }
 
 // Reports takes what the record is to know.

@@ -32,6 +32,7 @@ func (w *trialWatch) poll(ctx context.Context, m *Monitor) {
 	if fingerprint == w.fingerprint && now < w.nextTrial {
 		return
 	}
+	m.c.Agent.CheckSudo(ctx)
 	found, err := m.c.Checks.Trial(ctx)
 	if ctx.Err() != nil {
 		return

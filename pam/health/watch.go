@@ -77,7 +77,7 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 // changed during a check that found something, it checks once more, because half of the findings may be older than the
 // change.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
-	w.m.c.Agent.CheckSudoVersion(ctx)
+	w.m.c.Agent.CheckSudo(ctx)
 	var tried []finding.Finding
 	for repeated := false; ; {
 		findings, err := w.m.c.Checks.Access(ctx)

@@ -111,7 +111,7 @@ const (
 	epochDamaged                     // the last restore cannot be read, so void requests are not known
 	policyBroken                     // a revision is missing, or the policy has a fork
 	diskUnwritable                   // an end could not be saved, and the next agent would undo it
-	sudoUnsafe                       // this machine's sudo is too old; the last reason, and it stops sudo alone
+	sudoUnsafe                       // this machine's sudo cannot enforce; the last reason, and it stops sudo alone
 )
 
 // stopReasons is the set of reasons that hold now, each with its cause.

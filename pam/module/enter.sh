@@ -82,12 +82,13 @@ last_number() { # prints the highest number that the files have
 }
 
 # write_file NAME TEXT: writes a file atomically, in the first directory that works. It replaces only the file last.
+# Without -d, the sync of uutils waits for every file system.
 write_file() {
   local dir new
   [ "$1" = last ] || [ ! -e "$spare/$1" ] || return 1
   for dir in "$spool" "$spare"; do
     new=$dir/.$1.$$
-    if mkdir -p "$dir" && echo "$2" >"$new" && sync "$new"; then
+    if mkdir -p "$dir" && echo "$2" >"$new" && sync -d "$new"; then
       if [ "$1" = last ]; then mv "$new" "$dir/last"; else ln "$new" "$dir/$1"; fi && rm -f "$new" && return
       [ ! -e "$dir/$1" ] || { rm -f "$new"; return 1; }
     fi

@@ -80,19 +80,6 @@ func (p Plan) CustodianKeys() string {
 	return b.String()
 }
 
-// custodiansRule returns the last rule of sudoers: custodians may run everything, whatever other rules say. sudo
-// records their sessions, and continues if it cannot.
-func (p Plan) custodiansRule() string {
-	if p.Breakglass == nil {
-		return ""
-	}
-	name := string(policy.BreakglassAccount)
-	return name + " ALL=(ALL:ALL) NOPASSWD: ALL\n" +
-		"Defaults:" + name + " log_input, log_output, !log_passwords, iolog_flush, !compress_io, ignore_iolog_errors, ignore_logfile_errors\n" +
-		"Defaults:" + name + " iolog_dir=" + RecordingsDir +
-		", iolog_file=\"%{seq}\", iolog_user=root, !requiretty, !noexec\n"
-}
-
 // BreakglassUnit returns the unit that holds a session of custodians. systemd ends it, whichever of our processes run.
 // It depends on no other unit, so that it starts on a machine that has not finished booting. Tools cannot stop it:
 // otherwise needrestart would, during an upgrade that custodians run in it.

@@ -49,7 +49,6 @@ func Debian() Platform {
 			Visudo:     "/usr/sbin/visudo",
 			Cvtsudoers: "/usr/bin/cvtsudoers",
 			PluginDirs: []string{"/usr/libexec/sudo", "/usr/lib/sudo"},
-			NotRoot:    `!\#0`,
 		},
 		Packages: Packages{
 			InstallCommand:   "apt-get install",

@@ -30,6 +30,8 @@ type Plan struct {
 	CAFileShared    bool // sshd trusts CAFile for other accounts too, so it must have no key
 	OwnMaxAuthTries bool // the administrator has set it, and it stays
 	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
+
+	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
 
 // Exempt lets a service account run named commands without a grant. No role may give the account.

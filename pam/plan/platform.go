@@ -62,11 +62,10 @@ type SSH struct {
 	Service, Socket, ConnectionService string // units
 }
 
-// Sudo is a system's kind of sudo.
+// Sudo is where a system has its sudo. What that sudo understands is asked of the machine.
 type Sudo struct {
 	Program, Visudo, Cvtsudoers string
 	PluginDirs                  []string
-	NotRoot                     string // how its sudoers spells "not uid 0"
 }
 
 // Packages is a system's package tool, and its names for the packages that we need.

@@ -33,7 +33,7 @@ func eachString(t *testing.T, v reflect.Value, name string, visit func(reflect.V
 // debianWords matches what only Debian has: each path, unit and command of its value, and the names of its tools.
 func debianWords(t *testing.T) *regexp.Regexp {
 	words := []string{`\bapt\b`, "dpkg", "(?i:debian|ubuntu)", "common-", "pam-auth-update", "linux-gnu",
-		"libnss-systemd", "openssh-server", `(start|reload|status|-u) ssh\b`, `!\\#0`}
+		"libnss-systemd", "openssh-server", `(start|reload|status|-u) ssh\b`}
 	eachString(t, reflect.ValueOf(Debian()), "Debian", func(v reflect.Value) {
 		if strings.ContainsAny(v.String(), "/.") {
 			words = append(words, regexp.QuoteMeta(v.String())+`(\b|$)`)

@@ -35,7 +35,7 @@ var (
 // writeNewerRules does what WriteRules does after sudo's parsers have accepted the text. The parsers are left out,
 // because they are programs of their own.
 func writeNewerRules(dir string) error {
-	text, err := render(newer.Stem, RulesOf(newer))
+	text, err := tools.render(newer.Stem, RulesOf(newer))
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func TestRuleWriteKilledAtEachSystemCall(t *testing.T) {
 	dir := t.TempDir()
 	want := map[string][]byte{}
 	for name, g := range map[string]broker.Grant{"old": older, "new": newer} {
-		text, err := render(g.Stem, RulesOf(g))
+		text, err := tools.render(g.Stem, RulesOf(g))
 		if err != nil {
 			t.Fatal(err)
 		}

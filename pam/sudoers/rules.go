@@ -47,15 +47,24 @@ func RulesOf(g broker.Grant) []Rule {
 // render formats the rules for sudo. A rule has an end (NOTAFTER) and no beginning. Only typed values are written:
 // each was parsed by a grammar without the special characters of sudoers, and is parsed again here, because sudo
 // obeys this text as root.
-func render(stem broker.Stem, rules []Rule) ([]byte, error) {
+//
+// A basic sudo has no NOTAFTER: the timers remove the file, and PAM refuses. Its ALL is without sudoedit, for which it
+// may ask no PAM: the editor would be in no grant's unit, and could save its file after the window.
+func (t Tools) render(stem broker.Stem, rules []Rule) ([]byte, error) {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# pim-ssh grant %s; written by pim-hostd, removed when its window ends\n", stem.Grant())
 	for _, r := range rules {
 		if err := r.check(); err != nil {
 			return nil, err
 		}
-		fmt.Fprintf(&b, "%s ALL=(%s) NOTAFTER=%s NOPASSWD: %s\n", r.Account.Sudoers(), r.As.Sudoers(), r.NotAfter,
-			r.Command.Sudoers())
+		end, command := "NOTAFTER="+r.NotAfter+" ", r.Command.Sudoers()
+		if t.Basic {
+			end = ""
+			if r.Command == policy.All {
+				command += ", !sudoedit"
+			}
+		}
+		fmt.Fprintf(&b, "%s ALL=(%s) %sNOPASSWD: %s\n", r.Account.Sudoers(), r.As.Sudoers(), end, command)
 	}
 	return b.Bytes(), nil
 }
@@ -163,19 +172,21 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 	return notAfter, nil
 }
 
-// Tools are the programs that read sudoers, and the log that sudo writes: absolute paths without special characters.
-type Tools struct {
-	Visudo     string
-	Cvtsudoers string
-	Log        string // where sudo logs what runs under a grant, on a persistent disk; empty: sudo logs nothing there
-}
-
-// verify has sudo's own parsers read the text, and compares the result with the intended rules.
+// verify has sudo's own parsers read the text, and compares the result with the intended rules. A basic sudo cannot
+// say what it has read, only whether it takes the text and its names.
 func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
-	runner := system.Runner{Stdin: text, Timeout: system.AgentTimeout}
-	if _, err := runner.Run(ctx, t.Visudo, "-c", "-s", "-f", "-"); err != nil {
+	if err := t.check(ctx, string(text)); err != nil {
 		return err
 	}
+	if t.Basic {
+		var names []statement.Account
+		for _, r := range want {
+			names = append(names, r.Account, r.As)
+		}
+		slices.Sort(names)
+		return t.CheckNames(ctx, slices.Compact(names)...)
+	}
+	runner := system.Runner{Stdin: text, Timeout: system.AgentTimeout}
 	parsed, err := runner.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json", "-")
 	if err != nil {
 		return err
@@ -200,7 +211,7 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 	if len(rules) == 0 {
 		return nil
 	}
-	text, err := render(g.Stem, rules)
+	text, err := t.render(g.Stem, rules)
 	if err != nil {
 		return err
 	}

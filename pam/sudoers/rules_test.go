@@ -46,7 +46,7 @@ func TestSudoReadsRulesAsMeant(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := drawGrant(t)
 		want := RulesOf(g)
-		text, err := render(g.Stem, want)
+		text, err := tools.render(g.Stem, want)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestSudoReadsRulesAsMeant(t *testing.T) {
 func TestSudoReadsAccountsOfDirectories(t *testing.T) {
 	for _, account := range []statement.Account{"ALICE", "NOPASSWD", `CORP\xab`, "o'brien@corp.example", "josé", "1.2.3.4"} {
 		want := []Rule{{account, account, "20301231235959Z", "ALL"}}
-		text, err := render("", want)
+		text, err := tools.render("", want)
 		if err = errors.Join(err, tools.verify(t.Context(), text, want)); err != nil {
 			t.Errorf("%v\n%s", err, text)
 		}
@@ -137,12 +137,12 @@ func TestRenderRefusesUnsafeValues(t *testing.T) {
 		t.Run(sentence, func(t *testing.T) {
 			r := good
 			edit(&r)
-			if text, err := render(stem27, []Rule{r}); err == nil {
+			if text, err := tools.render(stem27, []Rule{r}); err == nil {
 				t.Errorf("rendered:\n%s", text)
 			}
 		})
 	}
-	if _, err := render(stem27, []Rule{good}); err != nil {
+	if _, err := tools.render(stem27, []Rule{good}); err != nil {
 		t.Errorf("the good one: %v", err)
 	}
 }

@@ -1,5 +1,5 @@
 # finds: version_sudo
 freeze; mv /usr/sbin/visudo /usr/sbin/visudo.right
-printf '#!/bin/sh\n[ "$1" = -V ] && echo visudo version 1.9.5p2 || exec /usr/sbin/visudo.right "$@"\n' >/usr/sbin/visudo && chmod 755 /usr/sbin/visudo
+printf '#!/bin/sh\nsed "s/!sudoedit/(/" | /usr/sbin/visudo.right "$@"\n' >/usr/sbin/visudo && chmod 755 /usr/sbin/visudo
 # back
 mv /usr/sbin/visudo.right /usr/sbin/visudo

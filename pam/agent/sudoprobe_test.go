@@ -12,23 +12,23 @@ import (
 	"pim-ssh/pam/wire"
 )
 
-// A sudo that is too old starts nothing, and the refusal says why; logins go on. While its version cannot be read, as
-// in the middle of an upgrade, nothing changes.
-func TestOldSudoStartsNothing(t *testing.T) {
+// A sudo that does not understand our rules starts nothing, and the refusal says why; logins go on. While it gives no
+// answer, as in the middle of an upgrade, nothing changes.
+func TestUnfitSudoStartsNothing(t *testing.T) {
 	d := brokertest.New(t, nil)
 	m := newMachine(t, d)
 	m.Enforce()
 	m.visudo = filepath.Join(t.TempDir(), "visudo")
-	version := func(command string) {
+	visudo := func(command string) {
 		t.Helper()
-		script := []byte("#!/bin/sh\n[ \"$1\" != -V ] || { " + command + "; exit; }\nexec /usr/sbin/visudo \"$@\"\n")
+		script := []byte("#!/bin/sh\n" + command + "\n")
 		// The agent may be running it, so it is replaced.
 		err := errors.Join(os.WriteFile(m.visudo+".new", script, 0o755), os.Rename(m.visudo+".new", m.visudo))
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	version("echo visudo version 1.9.5")
+	visudo(`sed "s/!#0/(/" | /usr/sbin/visudo "$@"`)
 	stem := m.StoreDossier(hosttest.DBAdminDossier("alice", "db1")(d))
 	s := m.serve()
 	s.settle()
@@ -36,7 +36,7 @@ func TestOldSudoStartsNothing(t *testing.T) {
 	refused := func(want bool) {
 		t.Helper()
 		got := hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(s.pam, sudoAccount("alice"))
-		if got.Allow == want || want && !strings.Contains(got.Text, "sudo is 1.9.5") {
+		if got.Allow == want || want && !strings.Contains(got.Text, "does not understand") {
 			t.Errorf("%+v, want refused %v\n%s", got, want, m.Log)
 		}
 		if got := hosttest.NewCaller(t, 0, 0).Ask(s.pam, &wire.Account{Service: "sshd", User: "postgres"}); !got.Allow {
@@ -44,14 +44,14 @@ func TestOldSudoStartsNothing(t *testing.T) {
 		}
 	}
 	refused(true)
-	version("false")
-	s.CheckSudoVersion(t.Context())
+	visudo("false")
+	s.CheckSudo(t.Context())
 	refused(true)
-	version("echo visudo version 1.9.13")
-	s.CheckSudoVersion(t.Context())
+	visudo(`exec /usr/sbin/visudo "$@"`)
+	s.CheckSudo(t.Context())
 	s.settle()
 	refused(false)
-	version("false")
-	s.CheckSudoVersion(t.Context())
+	visudo("false")
+	s.CheckSudo(t.Context())
 	refused(false)
 }

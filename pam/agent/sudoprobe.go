@@ -1,0 +1,49 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/sudoers"
+)
+
+// maxRewrite is how long CheckSudo waits for the loop.
+const maxRewrite = 10 * time.Second
+
+// CheckSudo asks this machine's sudo again what it understands. If that has changed, it returns when the loop has
+// written the rules of open grants for it.
+func (a *Agent) CheckSudo(ctx context.Context) {
+	before := *a.sudo.Load()
+	if a.probeSudo(ctx); *a.sudo.Load() == before {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxRewrite)
+	defer cancel()
+	a.awaitRound(ctx)
+}
+
+// probeSudo changes nothing while sudo gives no answer, as during an upgrade.
+func (a *Agent) probeSudo(ctx context.Context) {
+	sudo, unfit := a.config.Tools.Probe(ctx)
+	if errors.Is(unfit, sudoers.ErrNoAnswer) {
+		if !a.throttle.Recently("fit", clock.LogPause) {
+			a.log.Error("sudo gives no answer; its last one still counts", "error", unfit)
+		}
+		return
+	}
+	if unfit == nil && *a.sudo.Swap(&sudo) != sudo {
+		a.log.Info("the rules of grants follow this host's sudo", "notafter", !sudo.Basic, "commands_from_log", sudo.Log != "")
+	}
+	before := a.ledger.SetSudoError(unfit)
+	switch {
+	case unfit != nil && before == nil:
+		a.log.Error("sudo starts nothing under grants on this host", "why", unfit)
+	case unfit == nil && before != nil:
+		a.log.Warn("sudo works under grants again")
+	}
+}
+
+// SudoLogsRuns reports whether sudo writes what runs under grants to our log.
+func (a *Agent) SudoLogsRuns() bool { return a.sudo.Load().Log != "" }

@@ -1,0 +1,168 @@
+package sudoers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// Tools are the programs that read sudoers, and the log that sudo writes: absolute paths without special characters.
+type Tools struct {
+	Visudo     string
+	Cvtsudoers string
+	Sudoers    string // the first file that sudo reads; needed with Log
+	Log        string // where sudo logs what runs under a grant, on a persistent disk; empty: sudo logs nothing there
+
+	// Basic is set by Probe for a sudo like sudo-rs. Its rules have no NOTAFTER, cvtsudoers is not its parser, and no
+	// setting makes it ask PAM for sudoedit.
+	Basic bool
+}
+
+// What Probe shows to visudo. Without neededSyntax no host can enforce.
+const (
+	neededSyntax  = "ALL, !#0 ALL=(ALL:ALL) !ALL\nnobody ALL=(root) NOPASSWD: /bin/true \"\", ALL, !sudoedit\n"
+	classicSyntax = "Defaults pam_acct_mgmt, pam_session\nnobody ALL=(root) NOTAFTER=20300101000000Z ALL\n"
+)
+
+// ErrNoAnswer means that visudo does not work just now, for example during an upgrade.
+var ErrNoAnswer = errors.New("cannot ask sudo what it understands")
+
+// Probe returns the tools as this machine's sudo needs them, or why that sudo cannot enforce grants. It asks visudo,
+// which comes from the same build: sudo itself does not start in a process that, like ours, may not change its uid.
+func (t Tools) Probe(ctx context.Context) (Tools, error) {
+	if err := t.check(ctx, neededSyntax); err != nil {
+		if _, silent := t.understands(ctx, ""); silent != nil || !isRefusal(err) {
+			return t, fmt.Errorf("%w: %w", ErrNoAnswer, err)
+		}
+		return t, fmt.Errorf("this sudo does not understand the rules that pim-ssh needs: %w", err)
+	}
+	classic, err := t.understands(ctx, classicSyntax)
+	if t.Basic = !classic; err != nil {
+		return t, err
+	}
+	if t.Log != "" {
+		free, err := t.isLogFree(ctx)
+		if err != nil {
+			return t, err
+		}
+		if !free {
+			t.Log = ""
+		}
+	}
+	return t, nil
+}
+
+// isLogFree reports whether sudo can write our log without taking anything from an administrator: sudo has one log
+// file, and one format for that file and syslog. Sudoers that cannot be read may set either.
+func (t Tools) isLogFree(ctx context.Context) (bool, error) {
+	if can, err := t.understands(ctx, logDefaults("nobody", t.Log)); !can || t.Basic {
+		return false, err
+	}
+	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
+		"-s", "aliases,privileges", t.Sudoers)
+	if err != nil && !isRefusal(err) {
+		return false, fmt.Errorf("%w: %w", ErrNoAnswer, err)
+	}
+	if err == nil && len(out) == 0 { // no Defaults
+		return true, nil
+	}
+	all, unread := Parse(out)
+	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, func(d Defaults) bool {
+		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log })
+		return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
+			return o["logfile"] != nil && o["logfile"] != false || o["log_format"] != nil
+		})
+	}), nil
+}
+
+// UnknownSettings returns those settings of Defaults, such as "!intercept", that this machine's sudo does not have.
+func (t Tools) UnknownSettings(ctx context.Context, settings []string) ([]string, error) {
+	all := ""
+	for _, setting := range settings {
+		all += "Defaults " + setting + "\n"
+	}
+	if known, err := t.understands(ctx, all); known || err != nil {
+		return nil, err
+	}
+	var unknown []string
+	for _, setting := range settings {
+		known, err := t.understands(ctx, "Defaults "+setting+"\n")
+		if err != nil {
+			return nil, err
+		}
+		if !known {
+			unknown = append(unknown, setting)
+		}
+	}
+	return unknown, nil
+}
+
+// CheckNames returns an error unless a basic sudo reads each name to its end. Within quotes sudo-rs stops at a
+// character that it does not know, and takes "o'brien" for the account o. Without quotes it refuses that character.
+func (t Tools) CheckNames(ctx context.Context, names ...statement.Account) error {
+	for _, name := range names {
+		if !t.Basic || name.IsPlain() {
+			continue
+		}
+		// The x keeps a name in capitals from being an alias.
+		known, err := t.understands(ctx, "x"+strings.ReplaceAll(string(name), `\`, `\\`)+" ALL=(root) ALL\n")
+		if err != nil {
+			return err
+		}
+		if !known {
+			return fmt.Errorf("this sudo would take the account %s for another", name)
+		}
+	}
+	return nil
+}
+
+// CheckPatterns returns an error unless this sudo matches each pattern as classic sudo does. A basic one knows a last *
+// at most. One that takes wildcards in other places compares them all as letters.
+func (t Tools) CheckPatterns(ctx context.Context, patterns []policy.Pattern) error {
+	if !t.Basic || len(patterns) == 0 {
+		return nil
+	}
+	asLetters, err := t.understands(ctx, "nobody ALL=(root) /bin/true a*z\n")
+	if err != nil {
+		return err
+	}
+	for _, p := range patterns {
+		if asLetters || !p.OnlyLastStar() {
+			return fmt.Errorf("this sudo does not have the wildcards of %q", p)
+		}
+	}
+	return nil
+}
+
+// understands reports whether visudo takes a text. A refusal counts only if visudo then takes the empty text: one that
+// is broken must not seem to know nothing.
+func (t Tools) understands(ctx context.Context, text string) (bool, error) {
+	err := t.check(ctx, text)
+	known := err == nil
+	if isRefusal(err) {
+		err = t.check(ctx, "")
+	}
+	if err != nil {
+		return false, fmt.Errorf("%w: %w", ErrNoAnswer, err)
+	}
+	return known, nil
+}
+
+// check has visudo read a text. Not every sudo-rs knows "-" as a file.
+func (t Tools) check(ctx context.Context, text string) error {
+	_, err := system.Runner{Stdin: []byte(text), Timeout: system.AgentTimeout}.Run(ctx, t.Visudo, "-c", "-s", "-f", "/dev/stdin")
+	return err
+}
+
+// isRefusal reports whether a tool ran to its end, and did not take its input.
+func isRefusal(err error) bool {
+	exit := new(exec.ExitError)
+	return errors.As(err, &exit) && exit.ExitCode() == 1
+}
