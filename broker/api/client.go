@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto"
-	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/tls"
 	"errors"
@@ -49,7 +48,7 @@ type Config struct {
 	Policy   *policy.Document // addresses and pinned identity keys of its brokers
 	Address  string           // dial only this host:port instead (PIM_SSH_BROKER); the keys stay pinned
 	Reader   *Reader          // signs a person's reads; nil can only read what anyone may
-	Identity crypto.Signer    // a host's ed25519 key for TLS; nil for people
+	Identity crypto.Signer    // a host's key for TLS; nil for people
 	Skip     int              // begin with a later broker, because a host refused the ones before
 	Blocks   statement.Hash   // of a host: see HeaderBlocks
 
@@ -126,7 +125,8 @@ func firstBroker(identity crypto.Signer, brokers int) int32 {
 	if identity == nil {
 		return 0
 	}
-	sum := sha256.Sum256(identity.Public().(ed25519.PublicKey))
+	key, _ := statement.KeyOfPublic(identity.Public()) // brokers refuse a key of another type
+	sum := sha256.Sum256([]byte(key))
 	return int32(int(sum[0]) % brokers)
 }
 

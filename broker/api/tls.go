@@ -14,8 +14,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/crypto/ssh"
-
 	"pim-ssh/broker/statement"
 )
 
@@ -55,21 +53,16 @@ func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certific
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: identity}, nil
 }
 
-// PeerKey returns the ed25519 key that the other side of the connection has proved, and whether there is one.
+// PeerKey returns the key that the other side of the connection has proved, and whether there is one.
 func PeerKey(state tls.ConnectionState) (statement.Key, bool) {
 	if len(state.PeerCertificates) == 0 {
 		return "", false
 	}
-	raw, isEd25519 := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
-	if !isEd25519 {
+	key, _ := statement.KeyOfPublic(state.PeerCertificates[0].PublicKey) // none is of no type
+	if key.Type() != statement.Ed25519.Algorithm() && key.Type() != statement.ECDSA.Algorithm() {
 		return "", false
 	}
-	public, err := ssh.NewPublicKey(raw)
-	if err != nil {
-		return "", false
-	}
-	key, err := statement.KeyOf(public)
-	return key, err == nil
+	return key, true
 }
 
 // ClientTLS is for connections to a broker that must have one of the pinned keys and use the protocol. Our own

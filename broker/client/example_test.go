@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"context"
-	"crypto/rand"
 	"log"
 	"os"
 	"time"
@@ -41,7 +40,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	private, key, err := client.NewKey(rand.Reader)
+	private, key, err := c.NewGrantKey()
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto"
 	"crypto/ed25519"
 	"encoding/hex"
 	"errors"
@@ -20,7 +21,7 @@ import (
 )
 
 // NewRequest drafts a request for a role on hosts, for the role's default duration. The caller adds a reason, the key
-// for the certificate (NewKey makes one) and what else the role wants, and passes it to Request.
+// for the certificate (NewGrantKey makes one) and what else the role wants, and passes it to Request.
 func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName) (statement.Request, error) {
 	role, known := c.Policy().Roles[name]
 	if !known {
@@ -309,7 +310,12 @@ func (t Touch) shownBy(proof statement.Proof) error {
 	return nil
 }
 
-// NewKey makes an ed25519 key in memory, such as a request names for its certificate.
+// NewGrantKey makes a key in memory for a request to name for its certificate, of the type that the deployment uses.
+func (c *Client) NewGrantKey() (crypto.Signer, statement.Key, error) {
+	return c.Policy().GrantKeyType().NewKey(c.config.Random)
+}
+
+// NewKey makes an ed25519 key in memory. Hosts under FIPS refuse it as the key of a grant: see NewGrantKey.
 func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 	_, private, err := ed25519.GenerateKey(random)
 	if err != nil {
@@ -321,9 +327,5 @@ func NewKey(random io.Reader) (ed25519.PrivateKey, statement.Key, error) {
 
 // PublicKey returns the public half of a key as statements name it.
 func PublicKey(private ed25519.PrivateKey) (statement.Key, error) {
-	public, err := ssh.NewPublicKey(private.Public())
-	if err != nil {
-		return "", fmt.Errorf("public key: %w", err)
-	}
-	return statement.KeyOf(public)
+	return statement.KeyOfPublic(private.Public())
 }

@@ -106,7 +106,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if t.rules == 4 && needsRules5(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", 5)
 	}
-	if t.rules < 6 && c.Kind == AnnounceDrill { // brokers of release 0.2.0 cannot read it
+	if t.rules < 6 && (c.Kind == AnnounceDrill || namesECDSAHost(o.Body)) { // brokers of release 0.2.0 cannot read it
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {

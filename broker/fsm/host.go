@@ -50,6 +50,13 @@ func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	return nil
 }
 
+// namesECDSAHost reports whether a statement enrols or removes a host whose identity is ECDSA.
+func namesECDSAHost(b statement.Body) bool {
+	enrolment, _ := b.(statement.Enrolment)
+	removal, _ := b.(statement.Removal)
+	return enrolment.Identity.Type() == statement.ECDSA.Algorithm() || removal.Identity.Type() == statement.ECDSA.Algorithm()
+}
+
 // enrolledBefore finds a host that enrols again, with the same token and identity, because it never got the answer.
 func (t *transition) enrolledBefore(b statement.Body) (*EnrolledHost, bool) {
 	e, is := b.(statement.Enrolment)

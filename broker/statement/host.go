@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"golang.org/x/crypto/ssh"
+	"strings"
 )
 
 // maxAddresses limits the addresses in a host token.
@@ -18,7 +17,7 @@ func (t HostToken) check() error {
 		checkParses("name", t.Name, ParseHostName),
 		CheckLabels(t.Labels),
 		checkSorted("addresses", t.Addresses, 1, maxAddresses, ParseAddress),
-		checkIdentity("key", t.Key),
+		checkKeyOf("key", t.Key, Ed25519),
 		checkBetween("expires", t.Expires, t.Created+1, t.Created.Add(MaxLifetime)),
 	)
 }
@@ -66,13 +65,19 @@ func (e Enrolment) checkToken(signers []Signer) error {
 	return nil
 }
 
-// checkIdentity accepts only ssh-ed25519, as all keys of machines are.
-func checkIdentity(field string, k Key) error {
+// checkIdentity accepts the keys that a host can prove in TLS.
+func checkIdentity(field string, k Key) error { return checkKeyOf(field, k, Ed25519, ECDSA) }
+
+func checkKeyOf(field string, k Key, types ...KeyType) error {
 	if err := checkParses(field, k, ParseKey); err != nil {
 		return err
 	}
-	if k.Type() != ssh.KeyAlgoED25519 {
-		return fmt.Errorf("%s: %s: want ssh-ed25519", field, k.Type())
+	var algorithms []string
+	for _, t := range types {
+		algorithms = append(algorithms, t.Algorithm())
+	}
+	if !slices.Contains(algorithms, k.Type()) {
+		return fmt.Errorf("%s: %s: want %s", field, k.Type(), strings.Join(algorithms, " or "))
 	}
 	return nil
 }

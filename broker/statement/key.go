@@ -95,6 +95,11 @@ func (k Key) SecurityKey() bool {
 	return k.Type() == ssh.KeyAlgoSKED25519 || k.Type() == ssh.KeyAlgoSKECDSA256
 }
 
+// IsEd25519 reports whether the key signs with Ed25519, from a file or in a security key.
+func (k Key) IsEd25519() bool {
+	return k.Type() == ssh.KeyAlgoED25519 || k.Type() == ssh.KeyAlgoSKED25519
+}
+
 // UnmarshalText parses strictly, so that decoding is parsing.
 func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKey) }
 

@@ -1,7 +1,6 @@
 package signer
 
 import (
-	"crypto/ed25519"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -14,22 +13,14 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Generate writes a new ed25519 key, without passphrase and readable by its owner only, to a path that does not exist
+// Generate writes a new key, without passphrase and readable by its owner only, to a path that does not exist
 // yet, and returns its public key once file and directory are on disk.
-func Generate(rand io.Reader, path, comment string) (statement.Key, error) {
-	public, private, err := ed25519.GenerateKey(rand)
+func Generate(rand io.Reader, keyType statement.KeyType, path, comment string) (statement.Key, error) {
+	private, key, err := keyType.NewKey(rand)
 	if err != nil {
 		return "", fmt.Errorf("new key %s: %w", path, err)
 	}
 	block, err := ssh.MarshalPrivateKey(private, comment)
-	if err != nil {
-		return "", fmt.Errorf("new key %s: %w", path, err)
-	}
-	converted, err := ssh.NewPublicKey(public)
-	if err != nil {
-		return "", fmt.Errorf("new key %s: %w", path, err)
-	}
-	key, err := statement.KeyOf(converted)
 	if err != nil {
 		return "", fmt.Errorf("new key %s: %w", path, err)
 	}

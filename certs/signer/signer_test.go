@@ -34,7 +34,7 @@ func keyFile(t *testing.T, text []byte, mode os.FileMode) string {
 
 func TestGeneratedKeyOpensAndSSHKeygenAgrees(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ca")
-	key, err := signer.Generate(rand.Reader, path, "ca of b1")
+	key, err := signer.Generate(rand.Reader, statement.Ed25519, path, "ca of b1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestGenerateReplacesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{there, link, dir, filepath.Join(dir, "no", "ca")} {
-		if _, err := signer.Generate(rand.Reader, path, ""); err == nil {
+		if _, err := signer.Generate(rand.Reader, statement.Ed25519, path, ""); err == nil {
 			t.Errorf("%s: generated", path)
 		}
 	}

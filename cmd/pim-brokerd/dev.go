@@ -113,7 +113,7 @@ func (d *deployment) listenAndMakeKeys(listen string) error {
 	d.people = map[statement.Person]ssh.Signer{}
 	for _, person := range devPeople {
 		path := filepath.Join(d.keysDir(), string(person))
-		public, err := makeKey(path, string(person))
+		public, err := makeKey(statement.Ed25519, path, string(person))
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (d *deployment) bootstrapOnce() error {
 }
 
 func (d *deployment) firstPolicy() (statement.Proof, error) {
-	listed, err := makeKeys(d.brokerDir(), devName)
+	listed, err := makeKeys(d.brokerDir(), devName, statement.Ed25519)
 	if err != nil {
 		return statement.Proof{}, err
 	}

@@ -103,7 +103,7 @@ func (d *deployment) hostIdentity(name statement.HostName) (ssh.Signer, statemen
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, "", err
 	}
-	public, err := makeKey(path, string(name))
+	public, err := makeKey(statement.Ed25519, path, string(name))
 	if err != nil {
 		return nil, "", err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
@@ -24,6 +25,8 @@ func initCommand(words *flag.FlagSet, args []string) error {
 	name := words.String("name", "", "")
 	address := words.String("address", "", "")
 	dir := words.String("dir", brokerDir, "")
+	var caType statement.KeyType
+	words.Var(&caType, "ca-type", "")
 	if _, err := parse(words, args, 0); err != nil {
 		return err
 	}
@@ -37,10 +40,11 @@ func initCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	return initialise(stdout, c, *name, *address)
+	return initialise(stdout, c, *name, *address, caType)
 }
 
-func initialise(out io.Writer, c config, called, address string) error {
+// initialise keeps a CA key that is there. Without a caType that may be of any type, and a new one is Ed25519.
+func initialise(out io.Writer, c config, called, address string, caType statement.KeyType) error {
 	name, err := statement.ParseBrokerName(called)
 	if err != nil {
 		return err
@@ -48,12 +52,16 @@ func initialise(out io.Writer, c config, called, address string) error {
 	if _, port, err := net.SplitHostPort(address); err != nil || port == "" {
 		return fmt.Errorf("address %q: want HOST:PORT", address)
 	}
-	listed, err := makeKeys(c.Dir, name)
+	listed, err := makeKeys(c.Dir, name, cmp.Or(caType, statement.Ed25519))
 	if err != nil {
 		return err
 	}
 	if listed.CA, err = openPublic(c.CA); err != nil {
 		return err
+	}
+	if caType != "" && listed.CA.Type() != caType.Algorithm() {
+		return fmt.Errorf("the CA key %s exists already, and is %s: to replace it, move it away and type this again", c.CA,
+			listed.CA.Type())
 	}
 	if listed.Log, err = openPublic(c.Log); err != nil {
 		return err
@@ -64,7 +72,7 @@ func initialise(out io.Writer, c config, called, address string) error {
 }
 
 // makeKeys makes what is missing of name, identity, CA and log key, and returns the public halves.
-func makeKeys(dir string, name statement.BrokerName) (listed policy.Broker, err error) {
+func makeKeys(dir string, name statement.BrokerName, caType statement.KeyType) (listed policy.Broker, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return listed, err
 	}
@@ -76,18 +84,18 @@ func makeKeys(dir string, name statement.BrokerName) (listed policy.Broker, err 
 			return listed, err
 		}
 	}
-	for file, key := range map[string]*statement.Key{identityFile: &listed.Identity, caFile: &listed.CA,
-		logFile: &listed.Log} {
-		if *key, err = makeKey(filepath.Join(dir, file), string(name)+" "+file); err != nil {
+	for file, key := range map[string]*statement.Key{identityFile: &listed.Identity, logFile: &listed.Log} {
+		if *key, err = makeKey(statement.Ed25519, filepath.Join(dir, file), string(name)+" "+file); err != nil {
 			return listed, err
 		}
 	}
-	return listed, nil
+	listed.CA, err = makeKey(caType, filepath.Join(dir, caFile), string(name)+" "+caFile)
+	return listed, err
 }
 
-func makeKey(path, comment string) (statement.Key, error) {
+func makeKey(keyType statement.KeyType, path, comment string) (statement.Key, error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		return signer.Generate(rand.Reader, path, comment)
+		return signer.Generate(rand.Reader, keyType, path, comment)
 	}
 	return openPublic(path)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
 
@@ -16,7 +17,7 @@ import (
 // run does.
 func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 	dir, ca := filepath.Join(t.TempDir(), "b1"), signtest.ECDSA("ca")
-	listed, err := makeKeys(dir, "b1")
+	listed, err := makeKeys(dir, "b1", statement.Ed25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +33,7 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 		t.Errorf("with the policy of before: %v, want %q", err, want)
 	}
 	var said bytes.Buffer
-	if err := initialise(&said, c, "b1", "b1:7443"); err != nil ||
+	if err := initialise(&said, c, "b1", "b1:7443", ""); err != nil ||
 		!strings.Contains(said.String(), string(signtest.Public(ca))) {
 		t.Errorf("init prints %s, %v", said.String(), err)
 	}
@@ -47,5 +48,24 @@ func TestCAKeyMayBeInAnSSHAgent(t *testing.T) {
 	c.CA = filepath.Join(dir, "gone")
 	if err := explainKeyError("b1", checkKeys(c, listed)); err == nil || strings.Contains(err.Error(), "sign again") {
 		t.Errorf("without its file: %v", err)
+	}
+}
+
+func TestInitMakesAnECDSACAOnlyWhereThereIsNone(t *testing.T) {
+	c := config{Dir: t.TempDir()}.withDefaults()
+	printed := func(caType statement.KeyType) (string, error) {
+		var said bytes.Buffer
+		err := initialise(&said, c, "b1", "b1:7443", caType)
+		return said.String(), err
+	}
+	first, err := printed(statement.ECDSA)
+	if err != nil || !strings.Contains(first, `ca: "ecdsa-sha2-nistp256 `) || strings.Count(first, `"ssh-ed25519 `) != 2 {
+		t.Fatalf("init prints %s, %v", first, err)
+	}
+	if again, err := printed(""); again != first {
+		t.Errorf("without the flag it prints %s, %v", again, err)
+	}
+	if said, err := printed(statement.Ed25519); said != "" || err == nil || !strings.Contains(err.Error(), "move it away") {
+		t.Errorf("with another type it prints %s, %v", said, err)
 	}
 }

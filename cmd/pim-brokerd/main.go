@@ -16,7 +16,8 @@ import (
 )
 
 const usage = `usage:
-  pim-brokerd init --name NAME --address HOST:PORT [--dir DIR]   make this broker's keys and print its lines for policy.yaml
+  pim-brokerd init --name NAME --address HOST:PORT [--dir DIR] [--ca-type ecdsa]
+                                                                 make this broker's keys and print its lines for policy.yaml
   pim-brokerd bootstrap CHAINFILE [--start | --dir DIR]          start a deployment: the same on each broker that the policy lists
   pim-brokerd join CHAINFILE [--start | --dir DIR]               make this broker's disk for a cluster that exists; print what an operator types
   pim-brokerd quarantine [--dir DIR]                             move this broker's disk aside, and delete nothing

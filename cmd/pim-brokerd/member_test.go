@@ -26,7 +26,7 @@ func (r *testCluster) initBroker(name statement.BrokerName) {
 	dir := r.t.TempDir()
 	b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: os.Args[0],
 		output: &processOutput{}}
-	keys, err := makeKeys(b.dir, name)
+	keys, err := makeKeys(b.dir, name, statement.Ed25519)
 	r.must(err)
 	keys.Address = b.address
 	b.config = write(r.t, dir, string(name)+".yaml", fmt.Sprintf("dir: %s\nlisten: %s\n", b.dir, b.address))
@@ -318,7 +318,7 @@ func allBrokersGetNewKeys(t *testing.T, r *testCluster) {
 	doc := r.deployment.Chain.Next(*current, current.Expires)
 	doc.Brokers = maps.Clone(doc.Brokers)
 	for _, name := range r.names {
-		key, err := makeKey(filepath.Join(r.brokers[name].dir, "identity.new"), "new")
+		key, err := makeKey(statement.Ed25519, filepath.Join(r.brokers[name].dir, "identity.new"), "new")
 		r.must(err)
 		listed := doc.Brokers[name]
 		listed.Identity = key

@@ -105,7 +105,7 @@ func newTestClusterWith(t testing.TB, dir, build string, change func(*policy.Doc
 	for _, name := range r.names {
 		b := &testBroker{dir: filepath.Join(dir, string(name)), address: freeAddress(), build: build,
 			output: &processOutput{}}
-		keys, err := makeKeys(b.dir, name)
+		keys, err := makeKeys(b.dir, name, statement.Ed25519)
 		r.must(err)
 		keys.Address = b.address
 		listed[name] = keys

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/doctor"
@@ -22,7 +23,8 @@ import (
 
 const usage = `usage:
   pim-hostd check [-o json]   say whether this machine can enforce, and what would change; changes nothing
-  pim-hostd enrol TOKENFILE   make this machine a host of the deployment that the operator's token names
+  pim-hostd enrol TOKENFILE [--key-type ecdsa]
+                              make this machine a host of the deployment that the operator's token names
   pim-hostd run               serve PAM and sshd; systemd starts this
   pim-hostd enforce [--stop-services]
                               refuse everything without a grant; stop user services of grant-only accounts
@@ -81,7 +83,13 @@ func dispatch(ctx context.Context, args []string) error {
 		fmt.Fprint(stdout, usage)
 		return nil
 	case len(args) == 2 && args[0] == "enrol":
-		return enrol(args[1])
+		return enrol(args[1], statement.Ed25519)
+	case len(args) == 4 && args[0] == "enrol" && args[2] == "--key-type":
+		var keyType statement.KeyType
+		if err := keyType.Set(args[3]); err != nil {
+			return err
+		}
+		return enrol(args[1], keyType)
 	case len(args) > 0 && args[0] == "check":
 		return runCheck(ctx, args[1:])
 	case len(args) > 0 && args[0] == "doctor":
@@ -121,7 +129,7 @@ func dispatch(ctx context.Context, args []string) error {
 }
 
 // enrol writes the spool. It contacts no broker: run sends the enrolment when it first reaches one.
-func enrol(tokenFile string) error {
+func enrol(tokenFile string, keyType statement.KeyType) error {
 	data, err := os.ReadFile(tokenFile)
 	if err != nil {
 		return err
@@ -138,7 +146,7 @@ func enrol(tokenFile string) error {
 	if spool.MayEnrolAgain() {
 		next = "systemctl restart pim-hostd"
 	}
-	host, err := spool.Enrol(text.Decode(data), machineID, random)
+	host, err := spool.Enrol(text.Decode(data), machineID, keyType, random)
 	if err != nil {
 		return err
 	}

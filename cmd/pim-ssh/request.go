@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto"
 	"errors"
 	"fmt"
 	"slices"
@@ -165,7 +165,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 	if body.Code, err = totp.ForRequest(ctx, c, flags.code, body); err != nil {
 		return err
 	}
-	private, key, err := client.NewKey(c.Random)
+	private, key, err := c.NewGrantKey()
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 
 // awaitGrant waits for the decision, unless told not to, and puts the certificate where ssh finds it. The private key
 // is that of the request; nil: it is not on this machine.
-func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private ed25519.PrivateKey, noWait bool,
+func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, noWait bool,
 	timeout time.Duration) error {
 	if noWait {
 		c.Term.Info("collect it with: pim-ssh cert %s", cli.ShortID(r.ID()))
@@ -282,7 +282,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 }
 
 // saveKeyIfOpen saves the key when the wait ended and the request did not, and says how to go on.
-func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private ed25519.PrivateKey) error {
+func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private crypto.Signer) error {
 	var late *cli.TimedOut
 	if !errors.As(reason, &late) && !errors.Is(reason, cli.ErrInterrupted) &&
 		broker.KindOf(reason) != broker.Unavailable {
@@ -293,7 +293,7 @@ func saveKeyIfOpen(c *cli.Connection, reason error, r client.Request, private ed
 	return saveKey(c, r, private)
 }
 
-func saveKey(c *cli.Connection, r client.Request, private ed25519.PrivateKey) error {
+func saveKey(c *cli.Connection, r client.Request, private crypto.Signer) error {
 	if private == nil {
 		return nil
 	}

@@ -58,7 +58,7 @@ func TestRandomSequences(t *testing.T) {
 	r := &real{t: t, world: brokertest.New(t, nil), clock: &hosttest.FakeClock{}, log: &hosttest.Journal{}, dir: t.TempDir(),
 		rand: mathrand.New(mathrand.NewPCG(seed, 0)),
 		live: map[broker.Stem]broker.Dossier{}, runs: map[broker.Stem][]*exec.Cmd{}}
-	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID,
+	if _, err := r.spool().Enrol(r.world.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"strconv"
@@ -34,15 +35,18 @@ func checkAccounts(ctx context.Context, p HostState) []Finding {
 	for _, account := range accounts {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))
-		if why == "" {
-			why, next = bySSHD[account], "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload "+p.Platform.SSH.ShortName()
+		what := "no grant can log in as "
+		if r := bySSHD[account]; why == "" {
+			why, next = r.why, cmp.Or(r.next, "change that in /etc/ssh/sshd_config or sshd_config.d; systemctl reload "+p.Platform.SSH.ShortName())
+			if r.partial {
+				what = "some grants cannot log in as "
+			}
 		}
 		if why == "" {
 			why, next = p.pamRefusal(name)
 		}
 		if why != "" && ctx.Err() == nil {
-			found = append(found, finding.New(finding.AccountUnusable, name, "no grant can log in as "+name+": "+why,
-				next))
+			found = append(found, finding.New(finding.AccountUnusable, name, what+name+": "+why, next))
 		}
 	}
 	return found

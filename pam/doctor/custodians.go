@@ -86,15 +86,17 @@ func (p checker) checkCustodianLogin(ctx context.Context, s sshd.Server) []Findi
 // listKeywords add up: sshd uses the values of every Match block that matches. Settings.Refusal judges them.
 var listKeywords = []string{"AllowUsers", "DenyUsers", "AllowGroups", "DenyGroups"}
 
-// checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords.
+// checkCustodianKeywords compares sshd's settings for custodians with ours, except for listKeywords and the
+// algorithms, of which sshd leaves out those that it lacks.
 func (p checker) checkCustodianKeywords(have sshd.Settings) error {
 	for _, want := range append(p.CustodianSettings(), plan.Setting{Keyword: "UsePAM", Value: "yes"}) {
 		got := have.Get(want.Keyword)
-		if !slices.Contains(listKeywords, want.Keyword) && !sshd.SameValue(got, want.Value) {
+		if !slices.Contains(listKeywords, want.Keyword) && want.Keyword != "PubkeyAcceptedKeyTypes" &&
+			!sshd.SameValue(got, want.Value) {
 			return fmt.Errorf("%s for %s is %q, not %q", want.Keyword, policy.BreakglassAccount, got, want.Value)
 		}
 	}
-	return nil
+	return p.checkCustodianAlgorithms(have, inFIPSMode())
 }
 
 // verifyCustodiansRule checks that sudo lets custodians run everything, and that no later rule denies it.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -16,20 +17,20 @@ import (
 // sshdRefusals returns, for each account that no certificate of our CAs could log in to, the setting of sshd that
 // refuses it. A host does not know where people connect from. So an account that one sshd admits from one network
 // counts as usable.
-func (p checker) sshdRefusals(ctx context.Context, accounts []statement.Account) map[statement.Account]string {
+func (p checker) sshdRefusals(ctx context.Context, accounts []statement.Account) map[statement.Account]refusal {
 	servers := sshd.Find(ctx, p.Platform).Servers // Findings reports what cannot be read
-	refusals := map[statement.Account]string{}
+	refusals := map[statement.Account]refusal{}
 	for _, account := range accounts {
-		if why := p.refusalByAll(ctx, servers, string(account)); why != "" {
-			refusals[account] = why
+		if found := p.refusalByAll(ctx, servers, string(account)); found.why != "" {
+			refusals[account] = found
 		}
 	}
 	return refusals
 }
 
-// refusalByAll returns the first refusal if every sshd refuses the account from everywhere. It returns "" if an sshd
+// refusalByAll returns the first refusal if every sshd refuses the account from everywhere. It returns none if an sshd
 // cannot be asked.
-func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string) (first string) {
+func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string) (first refusal) {
 	groups := groupsOf(ctx, account)
 	for _, s := range servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
@@ -39,18 +40,15 @@ func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, accoun
 		for _, c := range all.Origins() {
 			have, err := s.Settings(ctx, account, c)
 			if err != nil {
-				return ""
+				return refusal{}
 			}
 			why, _ := have.Refusal(account, groups)
-			if why == "" {
-				why = p.refusalOfCertificates(have)
+			found := cmp.Or(refusal{why: why}, refusal{why: refusalOfCertificates(have)}, p.refusalOfAlgorithms(have),
+				refusalOfHostKeys(ctx, s, have))
+			if found.why == "" {
+				return refusal{}
 			}
-			if why == "" {
-				return ""
-			}
-			if first == "" {
-				first = why
-			}
+			first = cmp.Or(first, found)
 		}
 	}
 	return first
@@ -63,10 +61,7 @@ func groupsOf(ctx context.Context, account string) []string {
 }
 
 // refusalOfCertificates returns the setting that keeps a certificate of our CAs from starting a session.
-func (p checker) refusalOfCertificates(have sshd.Settings) string {
-	accepted := func(ca statement.Key) bool { // of an RSA key, the algorithms have other names than the key
-		return ca.Type() == "ssh-rsa" || slices.Contains(strings.Split(have.Get("CASignatureAlgorithms"), ","), ca.Type())
-	}
+func refusalOfCertificates(have sshd.Settings) string {
 	unreadable := func(file string) bool {
 		_, err := os.Stat(file)
 		return file != "none" && err != nil
@@ -74,8 +69,6 @@ func (p checker) refusalOfCertificates(have sshd.Settings) string {
 	switch {
 	case !strings.Contains(have.Get("PubkeyAcceptedAlgorithms"), "-cert-"):
 		return "sshd's PubkeyAcceptedAlgorithms has no algorithm for certificates"
-	case len(p.CAs) > 0 && !slices.ContainsFunc(p.CAs, accepted):
-		return "sshd's CASignatureAlgorithms does not have " + p.CAs[0].Type()
 	case slices.ContainsFunc(strings.Fields(have.Get("RevokedKeys")), unreadable):
 		return "sshd's RevokedKeys " + have.Get("RevokedKeys") + " is missing, so sshd refuses every key"
 	case have.Get("MaxSessions") == "0":

@@ -24,7 +24,7 @@ func TestAHostWhoseEnrolmentIsRefusedTakesANewToken(t *testing.T) {
 	}
 	s.stop()
 	m.WriteSpoolFile([]byte("{}"), "enforce.json")
-	if _, err := m.Spool().Enrol(d.HostToken("db2", nil), hosttest.MachineID, rand.Reader); err != nil {
+	if _, err := m.Spool().Enrol(d.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	if !m.Spool().Has("enforce.json") || m.Spool().MayEnrolAgain() {

@@ -50,7 +50,7 @@ func NewMachine(t testing.TB, d *brokertest.Deployment) *Machine {
 	m := &Machine{T: t, Deployment: d, Dir: t.TempDir(), Clock: &FakeClock{}, BootID: "boot-1", Log: &Journal{}}
 	m.Units = NewCgroupUnits(t)
 	m.Units.Sudoers = filepath.Join(m.Dir, "run", "sudoers.d")
-	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), MachineID,
+	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}

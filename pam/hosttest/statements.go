@@ -1,7 +1,7 @@
 package hosttest
 
 import (
-	"crypto/ed25519"
+	"crypto"
 	"testing"
 
 	"github.com/go-json-experiment/json"
@@ -71,7 +71,7 @@ func DossierAfterRestore(deployment *brokertest.Deployment) broker.Dossier {
 }
 
 // SignRemoval returns dave's removal of the machine with this identity.
-func SignRemoval(machine ed25519.PrivateKey, d *brokertest.Deployment, edit func(*statement.Removal)) statement.Proof {
+func SignRemoval(machine crypto.Signer, d *brokertest.Deployment, edit func(*statement.Removal)) statement.Proof {
 	d.T.Helper()
 	identity, err := spool.PublicKey(machine)
 	if err != nil {

@@ -76,7 +76,7 @@ func TestATornRemovalStillCounts(t *testing.T) {
 		t.Error("it is a host again")
 	}
 	_ = a.Close()
-	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID,
+	if _, err := m.Spool().Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), hosttest.MachineID, statement.Ed25519,
 		rand.Reader); err != nil {
 		t.Fatal(err)
 	}
@@ -91,14 +91,14 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 	deployment := brokertest.New(t, hosttest.AddRoles)
 	m := hosttest.NewMachine(t, deployment)
 	token := deployment.HostToken("db1", map[string]string{"tier": "db"})
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, rand.Reader); err == nil ||
+	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil ||
 		!strings.Contains(err.Error(), spool.EnrolmentFile) {
 		t.Errorf("a host that no broker knows was enrolled again: %v", err)
 	}
 	if err := m.Spool().PutTime(spool.EnrolledFile, 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, rand.Reader); err == nil ||
+	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil ||
 		!strings.Contains(err.Error(), "pim-ssh host remove db1 --why TEXT") {
 		t.Errorf("a host that is one was enrolled again: %v", err)
 	}
@@ -114,10 +114,10 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = a.Close()
-	if _, err := m.Spool().Enrol([]byte("{}"), hosttest.MachineID, rand.Reader); err == nil || !m.Spool().MayEnrolAgain() {
+	if _, err := m.Spool().Enrol([]byte("{}"), hosttest.MachineID, statement.Ed25519, rand.Reader); err == nil || !m.Spool().MayEnrolAgain() {
 		t.Errorf("by no token: %v, removed %v", err, m.Spool().MayEnrolAgain())
 	}
-	if _, err := m.Spool().Enrol(token, hosttest.MachineID, rand.Reader); err != nil {
+	if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 		t.Fatal(err)
 	}
 	a = openLedger(m)
@@ -165,7 +165,7 @@ func TestANewEnrolmentKeepsTheNewerPolicy(t *testing.T) {
 			}
 			_ = a.Close()
 			c.of.Chain = c.token
-			if _, err := m.Spool().Enrol(c.of.HostToken("db2", nil), hosttest.MachineID, rand.Reader); err != nil {
+			if _, err := m.Spool().Enrol(c.of.HostToken("db2", nil), hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 				t.Fatal(err)
 			}
 			if got := m.LoadSpool(); got.Chain.Ref() != c.want.Ref() || got.PolicyError != nil {
@@ -187,7 +187,7 @@ func TestANewEnrolmentKeepsARestoreThatIsNewerThanItsToken(t *testing.T) {
 		proof := hosttest.SignRestore(d, func(r *statement.Restore) { r.Created -= age })
 		m.WriteSpoolFile(hosttest.Encode(t, proof), spool.EpochFile)
 		m.WriteSpoolFile(nil, spool.UnknownHostFile)
-		if _, err := m.Spool().Enrol(token, hosttest.MachineID, rand.Reader); err != nil {
+		if _, err := m.Spool().Enrol(token, hosttest.MachineID, statement.Ed25519, rand.Reader); err != nil {
 			t.Fatal(err)
 		}
 		if c := m.LoadSpool(); c.Epoch.IsZero() == kept || c.EpochError != nil {

@@ -3,7 +3,7 @@ package link
 import (
 	"cmp"
 	"context"
-	"crypto/ed25519"
+	"crypto"
 	"errors"
 	"fmt"
 	"time"
@@ -26,10 +26,13 @@ type Client struct {
 
 // Open begins a session, in which the uplink reuses its connections to brokers. It lasts until Close or the end of ctx.
 // The uplink shows brokers the identity, which may be nil, but gets only its public half.
-func (u Uplink) Open(ctx context.Context, route Route, identity ed25519.PrivateKey) (*Client, error) {
+func (u Uplink) Open(ctx context.Context, route Route, identity crypto.Signer) (*Client, error) {
 	call := Call{Op: OpOpen, Route: route}
 	if identity != nil {
-		call.Identity = identity.Public().(ed25519.PublicKey)
+		var err error
+		if call.Identity, err = statement.KeyOfPublic(identity.Public()); err != nil {
+			return nil, err
+		}
 	}
 	opened, err := u.dial(ctx, call)
 	if err != nil {

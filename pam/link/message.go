@@ -1,7 +1,6 @@
 package link
 
 import (
-	"crypto/ed25519"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -11,7 +10,7 @@ import (
 )
 
 // Version is that of the protocol. Both ends come in one package, and differ only in the middle of an upgrade.
-const Version = 1
+const Version = 2
 
 // Kind is the first byte of a message. Four bytes of length follow, big-endian, and then the body.
 type Kind byte
@@ -53,12 +52,12 @@ type Call struct {
 	Op      Op     `json:"op"`
 	Session string `json:"session,omitzero"` // from OpOpen
 
-	Route     Route             `json:"route,omitzero"`     // OpOpen
-	Identity  ed25519.PublicKey `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
-	Statement statement.Proof   `json:"statement,omitzero"` // OpSubmit
-	After     *uint64           `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
-	Path      string            `json:"path,omitzero"`      // OpRecord, OpRecordOnce
-	Endpoint  Endpoint          `json:"endpoint,omitzero"`  // OpMetrics
+	Route     Route           `json:"route,omitzero"`     // OpOpen
+	Identity  statement.Key   `json:"identity,omitzero"`  // OpOpen; without it the uplink shows brokers no key
+	Statement statement.Proof `json:"statement,omitzero"` // OpSubmit
+	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
+	Path      string          `json:"path,omitzero"`      // OpRecord, OpRecordOnce
+	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
 }
 
 // Route says which brokers to call.

@@ -38,9 +38,8 @@ func (p Plan) CustodianSettings() []Setting {
 		{"RevokedKeys", "/dev/null"},
 		{"PubkeyAuthentication", "yes"},
 		{"PubkeyAuthOptions", "none"},
-		{"PubkeyAcceptedKeyTypes", // every sshd takes this name; PubkeyAcceptedAlgorithms came with OpenSSH 8.5
-			"ssh-ed25519,sk-ssh-ed25519@openssh.com,ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521," +
-				"sk-ecdsa-sha2-nistp256@openssh.com,rsa-sha2-512,rsa-sha2-256"},
+		// every sshd takes this name; PubkeyAcceptedAlgorithms came with OpenSSH 8.5
+		{"PubkeyAcceptedKeyTypes", p.custodianAlgorithms()},
 		{"MaxAuthTries", "20"}, // ssh offers every key in the ssh-agent
 	}, publicKeyAlone, []Setting{
 		{"AllowUsers", string(policy.BreakglassAccount)},
@@ -54,6 +53,18 @@ func (p Plan) CustodianSettings() []Setting {
 		{"ExposeAuthInfo", "yes"},
 		{"PermitUserRC", "no"},
 	})
+}
+
+// custodianAlgorithms has Ed25519 only if a custodian needs it, so that a host which forbids it need make no exception.
+func (p Plan) custodianAlgorithms() string {
+	const others = "ecdsa-sha2-nistp256,ecdsa-sha2-nistp384,ecdsa-sha2-nistp521,sk-ecdsa-sha2-nistp256@openssh.com," +
+		"rsa-sha2-512,rsa-sha2-256"
+	for _, key := range p.Breakglass.Custodians {
+		if key.IsEd25519() {
+			return "ssh-ed25519,sk-ssh-ed25519@openssh.com," + others
+		}
+	}
+	return others
 }
 
 // custodiansBlock returns the Match block of the sshd drop-in for break-glass.

@@ -18,6 +18,7 @@ type Plan struct {
 	CAs       []statement.Key     // the brokers' CA keys: sorted, unique
 	Permit    []policy.Permission // what any role here permits
 
+	GrantKeys  statement.KeyType  // what clients make for grants
 	Console    policy.ConsoleMode // whether root's password opens the console
 	Breakglass *policy.Breakglass // nil: no custodians
 
@@ -44,7 +45,8 @@ type Exempt struct {
 
 // For returns the plan for a host by its name and its labels, which an operator signed. It has nothing of host.yaml.
 func For(platform Platform, doc *policy.Document, name statement.HostName, labels map[string]string) Plan {
-	p := Plan{Platform: platform, CAs: doc.CAKeys(), Console: doc.Console, Breakglass: doc.Breakglass}
+	p := Plan{Platform: platform, CAs: doc.CAKeys(), GrantKeys: doc.GrantKeyType(), Console: doc.Console,
+		Breakglass: doc.Breakglass}
 	for _, role := range doc.Roles {
 		if role.Hosts.Selects(name, labels) {
 			p.GrantOnly = append(p.GrantOnly, role.GrantOnlyAccounts()...)

@@ -2,7 +2,7 @@ package report
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -48,7 +48,7 @@ type Agent interface {
 // reports, which is not watched if the field is empty.
 type Config struct {
 	Host     Host
-	Identity ed25519.PrivateKey
+	Identity crypto.Signer
 	Spool    *spool.Spool
 	Clock    clock.Clock
 	Log      *slog.Logger

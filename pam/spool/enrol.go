@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"crypto"
 	"crypto/ed25519"
 	"encoding/base64"
 	"encoding/pem"
@@ -28,7 +29,7 @@ type TokenFile struct {
 // Enrolment is a verified token file together with the host's own identity.
 type Enrolment struct {
 	Host     broker.Host // name and labels as the operator signed them
-	Identity ed25519.PrivateKey
+	Identity crypto.Signer
 
 	Token  statement.Proof
 	Secret ed25519.PrivateKey
@@ -103,7 +104,8 @@ func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []s
 // Enrol verifies a token file and writes a new spool from it, with an identity made from random. It connects to no
 // broker: the agent posts the enrolment when it first reaches one. Enrol refuses a host that is enrolled already,
 // unless an operator has removed it, or the brokers refuse its enrolment or have forgotten it.
-func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (broker.Host, error) {
+func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.KeyType,
+	random io.Reader) (broker.Host, error) {
 	if _, err := s.Read(EnrolmentFile); !errors.Is(err, fs.ErrNotExist) && !s.MayEnrolAgain() {
 		return broker.Host{}, s.enrolledAlready()
 	}
@@ -123,7 +125,7 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, random io.Reader) (
 	if err := s.removeHostFiles(s.filesReplacedBy(enrolment)); err != nil {
 		return broker.Host{}, err
 	}
-	if err := s.newIdentity(random); err != nil {
+	if err := s.newIdentity(keyType, random); err != nil {
 		return broker.Host{}, err
 	}
 	for i, p := range enrolment.Chain.Proofs() {
@@ -153,8 +155,8 @@ func (s *Spool) enrolledAlready() error {
 		name)
 }
 
-func (s *Spool) newIdentity(random io.Reader) error {
-	_, private, err := ed25519.GenerateKey(random)
+func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
+	private, _, err := keyType.NewKey(random)
 	if err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
@@ -186,20 +188,16 @@ func (s *Spool) loadEnrolment() (Enrolment, error) {
 	return enrolment, err
 }
 
-func (s *Spool) loadIdentity() (ed25519.PrivateKey, error) {
+func (s *Spool) loadIdentity() (crypto.Signer, error) {
 	data, err := s.Read(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("identity: %w", err)
 	}
-	key, err := ssh.ParseRawPrivateKey(data)
+	key, err := statement.ParsePrivateKey(data)
 	if err != nil {
 		return nil, fmt.Errorf("identity: %w", err)
 	}
-	private, ok := key.(*ed25519.PrivateKey)
-	if !ok {
-		return nil, errors.New("identity: not an ed25519 key")
-	}
-	return *private, nil
+	return key, nil
 }
 
 // CheckMachine refuses a spool that was copied from another machine. It binds a spool that has no machine-id yet to
@@ -217,13 +215,9 @@ func (s *Spool) CheckMachine(machineID statement.Hash) error {
 	return nil
 }
 
-// PublicKey returns the public half of an ed25519 key in the form that statements use.
-func PublicKey(private ed25519.PrivateKey) (statement.Key, error) {
-	signer, err := ssh.NewSignerFromKey(private)
-	if err != nil {
-		return "", err
-	}
-	return statement.KeyOf(signer.PublicKey())
+// PublicKey returns the public half of a key in the form that statements use.
+func PublicKey(private crypto.Signer) (statement.Key, error) {
+	return statement.KeyOfPublic(private.Public())
 }
 
 // ReadAddresses returns the addresses in this host's token, which people's ssh dials. A host that is not enrolled has

@@ -67,7 +67,7 @@ func TestEnrolRefuses(t *testing.T) {
 			}
 			f := honest()
 			edit(&f)
-			if _, err := s.Enrol(encode(t, f), machineID, rand.Reader); err == nil {
+			if _, err := s.Enrol(encode(t, f), machineID, statement.Ed25519, rand.Reader); err == nil {
 				t.Error("enrolled")
 			}
 			if _, err := s.Load(); err == nil || !strings.Contains(err.Error(), "pim-hostd enrol") {
@@ -80,7 +80,7 @@ func TestEnrolRefuses(t *testing.T) {
 func TestEnrolTwiceIsRefused(t *testing.T) {
 	d := brokertest.New(t, nil)
 	s := newEnrolled(t, d, io.Discard)
-	if _, err := s.Enrol(d.HostToken("db2", nil), machineID, rand.Reader); err == nil {
+	if _, err := s.Enrol(d.HostToken("db2", nil), machineID, statement.Ed25519, rand.Reader); err == nil {
 		t.Error("a second token replaced the first")
 	}
 	if c := loadSpool(t, s); c.Enrolment.Host.Name != "db1" || c.Enrolment.Host.Labels["tier"] != "db" {

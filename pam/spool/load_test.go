@@ -23,7 +23,7 @@ func newEnrolled(t testing.TB, d *brokertest.Deployment, journal io.Writer) *Spo
 	t.Helper()
 	s, err := NewSpool(t.TempDir(), slog.New(slog.NewTextHandler(journal, nil)), time.Now)
 	if err == nil {
-		_, err = s.Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), machineID, rand.Reader)
+		_, err = s.Enrol(d.HostToken("db1", map[string]string{"tier": "db"}), machineID, statement.Ed25519, rand.Reader)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,7 @@
 package spool
 
 import (
-	"crypto/ed25519"
+	"crypto"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,7 +24,7 @@ func (d RemovedError) Error() string {
 }
 
 // IsRemovalOf reports whether a removal names the machine with this identity.
-func IsRemovalOf(identity ed25519.PrivateKey, r statement.Removal) bool {
+func IsRemovalOf(identity crypto.Signer, r statement.Removal) bool {
 	key, err := PublicKey(identity)
 	return err == nil && key == r.Identity
 }
@@ -82,7 +82,7 @@ func (s *Spool) removeHostFiles(names []string) error {
 
 // loadRemoval reads why this host was removed; nil when it was not. A removal that cannot be read still counts. One
 // for another identity is set aside: it is from an earlier enrolment of this machine.
-func (s *Spool) loadRemoval(identity ed25519.PrivateKey) error {
+func (s *Spool) loadRemoval(identity crypto.Signer) error {
 	proof, err := s.ReadProof(RemovalFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

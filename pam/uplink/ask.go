@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
@@ -80,18 +79,25 @@ func (a *asker) scrape(ctx context.Context) (link.Metrics, error) {
 
 // identity is the host's key as TLS needs it. Its private half is root's.
 type identity struct {
-	public ed25519.PublicKey
+	public crypto.PublicKey
 	root   *asker
 }
 
 // Public returns the public half.
 func (i identity) Public() crypto.PublicKey { return i.public }
 
-// Sign has root sign a handshake.
-func (i identity) Sign(_ io.Reader, message []byte, _ crypto.SignerOpts) ([]byte, error) {
+// Sign refuses: root signs no digest, since it cannot see of what. TLS prefers SignMessage.
+func (identity) Sign(io.Reader, []byte, crypto.SignerOpts) ([]byte, error) {
+	return nil, errNoHandshake
+}
+
+var errNoHandshake = errors.New("pim-hostd signs only TLS 1.3 handshakes")
+
+// SignMessage has root sign a handshake.
+func (i identity) SignMessage(_ io.Reader, message []byte, _ crypto.SignerOpts) ([]byte, error) {
 	hash, isHandshake := bytes.CutPrefix(message, []byte(link.HandshakePrefix))
 	if !isHandshake {
-		return nil, errors.New("pim-hostd signs only TLS 1.3 handshakes")
+		return nil, errNoHandshake
 	}
 	return i.root.ask(context.Background(), hash)
 }

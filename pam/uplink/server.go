@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -114,8 +115,8 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 func (s *Server) open(ctx context.Context, conn net.Conn, root *asker, call link.Call) error {
 	config := api.Config{Policy: &policy.Document{Brokers: call.Route.Brokers}, Address: call.Route.Address,
 		Skip: call.Route.Skip, Blocks: call.Route.Blocks}
-	if call.Identity != nil {
-		config.Identity = identity{call.Identity, root}
+	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
+		config.Identity = identity{key.CryptoPublicKey(), root}
 	}
 	brokers, err := api.NewClient(config)
 	if err != nil {

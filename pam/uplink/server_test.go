@@ -38,11 +38,15 @@ func must(t *testing.T, err error) {
 type host struct {
 	*link.Client
 	deployment *brokertest.Deployment
-	identity   ed25519.PublicKey
+	identity   statement.Key
 }
 
 // connect has the handler answer with the broker's key, or with another.
 func connect(t *testing.T, rightKey bool, handler http.HandlerFunc) host {
+	return connectWith(t, statement.Ed25519, rightKey, handler)
+}
+
+func connectWith(t *testing.T, keyType statement.KeyType, rightKey bool, handler http.HandlerFunc) host {
 	deployment := brokertest.New(t, nil)
 	key := deployment.BrokerKey
 	if !rightKey {
@@ -55,7 +59,8 @@ func connect(t *testing.T, rightKey bool, handler http.HandlerFunc) host {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	public, identity, _ := ed25519.GenerateKey(nil)
+	identity, public, err := keyType.NewKey(rand.Reader)
+	must(t, err)
 	client, err := uplinktest.Start(t).Open(t.Context(),
 		link.Route{Brokers: deployment.Chain.Current().Brokers, Address: server.Listener.Addr().String()}, identity)
 	must(t, err)
@@ -64,8 +69,14 @@ func connect(t *testing.T, rightKey bool, handler http.HandlerFunc) host {
 }
 
 func TestBrokersSeeTheHostsKeyOverOneConnection(t *testing.T) {
+	for _, keyType := range []statement.KeyType{statement.Ed25519, statement.ECDSA} {
+		t.Run(string(keyType), func(t *testing.T) { submitTwice(t, keyType) })
+	}
+}
+
+func submitTwice(t *testing.T, keyType statement.KeyType) {
 	requests := make(chan *http.Request, 2)
-	h := connect(t, true, func(w http.ResponseWriter, r *http.Request) {
+	h := connectWith(t, keyType, true, func(w http.ResponseWriter, r *http.Request) {
 		requests <- r
 		_ = json.MarshalWrite(w, api.Answer{Index: 9})
 	})
@@ -75,7 +86,7 @@ func TestBrokersSeeTheHostsKeyOverOneConnection(t *testing.T) {
 		}
 	}
 	first, second := <-requests, <-requests
-	if !h.identity.Equal(first.TLS.PeerCertificates[0].PublicKey) || first.RemoteAddr != second.RemoteAddr {
+	if shown, _ := api.PeerKey(*first.TLS); shown != h.identity || first.RemoteAddr != second.RemoteAddr {
 		t.Errorf("another key, or two connections: %s, %s", first.RemoteAddr, second.RemoteAddr)
 	}
 }

@@ -15,10 +15,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Warnings returns the Risks of a document that passes Check, and then the accounts that ssh cannot log in to.
+// Warnings returns the Risks of a document that passes Check, and then what keeps ssh from logging in.
 func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc, warnings: Risks(doc, now)}
 	l.logins()
+	l.mixedCAs()
 	return l.warnings
 }
 
@@ -79,6 +80,18 @@ func (l *linter) stewards() {
 		l.warn(path, "is 1: one stolen key can change the whole policy; set it to 2 or more")
 	case stewards.Threshold == len(stewards.People):
 		l.warn(path, "is all of the stewards: if one leaves or loses their key, the others cannot change the policy; name one more steward")
+	}
+}
+
+// mixedCAs warns of Ed25519 CAs in a deployment that has chosen ECDSA.
+func (l *linter) mixedCAs() {
+	if l.doc.GrantKeyType() != statement.ECDSA {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Brokers)) {
+		if l.doc.Brokers[name].CA.Type() == statement.Ed25519.Algorithm() {
+			l.warn([]string{"brokers", string(name), "ca"}, "is Ed25519 beside a CA that is ECDSA: hosts under FIPS refuse this broker's certificates; replace it with pim-brokerd init --ca-type ecdsa")
+		}
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
-	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -31,6 +30,7 @@ type keygenJSON struct {
 
 func keygenCommand(env *cli.Env) *cobra.Command {
 	var security, bare bool
+	keyType := statement.Ed25519
 	cmd := &cobra.Command{
 		Use:   "keygen NAME",
 		Short: "make a custodian's key, and a card to print",
@@ -53,9 +53,9 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 			}
 			var key statement.Key
 			if security {
-				key, err = makeSecurityKey(cmd.Context(), env, name)
+				key, err = makeSecurityKey(cmd.Context(), env, name, keyType)
 			} else {
-				key, err = makeKeyFile(cmd.Context(), env, name, bare)
+				key, err = makeKeyFile(cmd.Context(), env, name, keyType, bare)
 			}
 			if err == nil {
 				err = writeKeyCard(env, name, key)
@@ -71,6 +71,7 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 	cmd.Flags().BoolVar(&security, "security-key", false,
 		"keep the secret in the security key that is plugged in: PIN and touch open it")
 	cmd.Flags().BoolVar(&bare, "no-passphrase", false, "do not encrypt the key: whoever has the file can use it")
+	cmd.Flags().Var(&keyType, "key-type", "the `TYPE` of the key: ed25519, or ecdsa for hosts under FIPS")
 	cmd.MarkFlagsMutuallyExclusive("security-key", "no-passphrase")
 	return cmd
 }
@@ -78,8 +79,9 @@ func keygenCommand(env *cli.Env) *cobra.Command {
 // minPassphrase is how many characters a passphrase has at least: a stolen copy of the file can be tried for years.
 const minPassphrase = 12
 
-func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, bare bool) (statement.Key, error) {
-	private, key, err := client.NewKey(env.Random)
+func makeKeyFile(ctx context.Context, env *cli.Env, name policy.CustodianName, keyType statement.KeyType,
+	bare bool) (statement.Key, error) {
+	private, key, err := keyType.NewKey(env.Random)
 	if err != nil {
 		return "", err
 	}
@@ -126,9 +128,10 @@ func askNewPassphrase(ctx context.Context, env *cli.Env) ([]byte, error) {
 
 // makeSecurityKey has ssh-keygen make a key in the security key. It verifies its holder at each use, so that somebody
 // who finds it cannot use it.
-func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName) (statement.Key, error) {
+func makeSecurityKey(ctx context.Context, env *cli.Env, name policy.CustodianName,
+	keyType statement.KeyType) (statement.Key, error) {
 	env.Term.Info("type its PIN and touch the security key")
-	cmd := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", "ed25519-sk", "-O", "verify-required",
+	cmd := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", string(keyType)+"-sk", "-O", "verify-required",
 		"-O", "application=ssh:break-glass",
 		"-N", "", "-C", "break-glass "+string(name), "-f", string(name))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, env.Stderr, env.Stderr

@@ -15,7 +15,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/hostaddr"
@@ -30,6 +29,7 @@ type kit struct {
 	revision uint64
 	made     statement.Time
 	console  policy.ConsoleMode
+	keyType  statement.KeyType // of the deployment's grants
 	policy.Breakglass
 	hosts []kitHost
 }
@@ -149,7 +149,8 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 			chosen = append(chosen, host.Token.Name)
 		}
 	}
-	k := kit{revision: c.Chain().Ref().Revision, made: env.Clock(), console: c.Policy().Console, Breakglass: *b}
+	k := kit{revision: c.Chain().Ref().Revision, made: env.Clock(), console: c.Policy().Console, Breakglass: *b,
+		keyType: c.Policy().GrantKeyType()}
 	resolved := readAddresses(env)
 	for _, name := range chosen {
 		k.hosts = append(k.hosts, kitHost{name, resolveAddresses(ctx, env, known[name], resolved), known[name].Keys})
@@ -276,15 +277,10 @@ func (k kit) knownHosts() string {
 	return b.String()
 }
 
-// fingerprint is that of the key which ssh shows at the first login.
-func (h kitHost) fingerprint() string {
-	key := h.keys[0]
-	for _, other := range h.keys {
-		if other.Type() == ssh.KeyAlgoED25519 {
-			key = other
-		}
-	}
-	return key.Fingerprint()
+// fingerprint is that of the key which an ssh that prefers one type shows at the first login.
+func (h kitHost) fingerprint(preferred statement.KeyType) string {
+	at := slices.IndexFunc(h.keys, func(key statement.Key) bool { return key.Type() == preferred.Algorithm() })
+	return h.keys[max(at, 0)].Fingerprint()
 }
 
 // writeForSSH writes the files that ssh reads into a directory.

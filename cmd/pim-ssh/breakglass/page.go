@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -161,18 +162,22 @@ func (k kit) servers() []string {
 	}
 	var lines []string
 	for _, host := range k.hosts {
-		lines = append(lines, host.lines(min(widest, 14))...)
+		lines = append(lines, host.lines(min(widest, 14), k.keyType)...)
 	}
 	return lines
 }
 
-// lines are the host's name, fingerprint and addresses; those that are long stand on lines of their own.
-func (h kitHost) lines(width int) []string {
-	addresses := strings.Join(h.addresses, " ")
-	if whole := fmt.Sprintf("  %-*s  %s  %s", width, h.name, h.fingerprint(), addresses); len(whole) <= sheetColumns {
+// lines are the host's name, fingerprint and addresses; those that are long stand on lines of their own. In a
+// deployment with ECDSA there may be two fingerprints: ssh shows that of the Ed25519 key unless either end is under FIPS.
+func (h kitHost) lines(width int, keyType statement.KeyType) []string {
+	addresses, usual := strings.Join(h.addresses, " "), h.fingerprint(statement.Ed25519)
+	lines := []string{fmt.Sprintf("  %s", h.name), "      " + usual}
+	whole := fmt.Sprintf("  %-*s  %s  %s", width, h.name, usual, addresses)
+	if other := h.fingerprint(statement.ECDSA); keyType == statement.ECDSA && other != usual {
+		lines = append(lines, "   or "+other)
+	} else if len(whole) <= sheetColumns {
 		return []string{whole}
 	}
-	lines := []string{fmt.Sprintf("  %s", h.name), "      " + h.fingerprint()}
 	for _, line := range wrapped(addresses) {
 		lines = append(lines, "      "+line)
 	}

@@ -62,7 +62,7 @@ func TestThePageForCustodiansFitsOneSheet(t *testing.T) {
 				text += rest.text()
 			}
 			for _, host := range k.hosts {
-				if !strings.Contains(text, host.fingerprint()) || !strings.Contains(text, host.addresses[0]) {
+				if !strings.Contains(text, host.fingerprint(statement.Ed25519)) || !strings.Contains(text, host.addresses[0]) {
 					t.Errorf("%s is missing", host.name)
 				}
 			}

@@ -1,7 +1,7 @@
 package keys
 
 import (
-	"crypto/ed25519"
+	"crypto"
 	"errors"
 	"fmt"
 	"io"
@@ -121,7 +121,7 @@ func (e *AgentRefusal) Hint() string {
 func (e *AgentRefusal) Unwrap() error { return e.err }
 
 // load adds a private key with its certificate until the certificate's end.
-func (a *Agent) load(private ed25519.PrivateKey, certificate *ssh.Certificate, comment string,
+func (a *Agent) load(private crypto.Signer, certificate *ssh.Certificate, comment string,
 	now statement.Time) error {
 	left := statement.Time(certificate.ValidBefore).Sub(now)
 	if left <= 0 {
@@ -178,9 +178,9 @@ func (a *Agent) allCertificates() ([]*ssh.Certificate, error) {
 	return found, nil
 }
 
-func (a *Agent) hasOnlyGrants() bool {
+func (a *Agent) hasOnlyGrants(certificateType string) bool {
 	listed, _ := a.List() // an ssh-agent that lists nothing has no grant
-	listed = slices.DeleteFunc(listed, func(key *agent.Key) bool { return key.Format != CertificateType })
+	listed = slices.DeleteFunc(listed, func(key *agent.Key) bool { return key.Format != certificateType })
 	return len(listed) > 0 && !slices.ContainsFunc(listed, func(key *agent.Key) bool {
 		public, _ := ssh.ParsePublicKey(key.Blob)
 		certificate, parsed := public.(*ssh.Certificate)

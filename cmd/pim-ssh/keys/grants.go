@@ -2,7 +2,7 @@ package keys
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -47,7 +47,7 @@ func (g Grants) KeyPath(stem broker.Stem) (string, error) {
 }
 
 // SaveKey writes a private key for a later command.
-func (g Grants) SaveKey(stem broker.Stem, private ed25519.PrivateKey) error {
+func (g Grants) SaveKey(stem broker.Stem, private crypto.Signer) error {
 	path, err := g.KeyPath(stem)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (g Grants) SaveKey(stem broker.Stem, private ed25519.PrivateKey) error {
 }
 
 // SavedKey reads what SaveKey wrote; nil without an error when there is none.
-func (g Grants) SavedKey(stem broker.Stem) (ed25519.PrivateKey, error) {
+func (g Grants) SavedKey(stem broker.Stem) (crypto.Signer, error) {
 	path, err := g.KeyPath(stem)
 	if err != nil {
 		return nil, err
@@ -72,15 +72,11 @@ func (g Grants) SavedKey(stem broker.Stem) (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	parsed, err := ssh.ParseRawPrivateKey(data)
+	private, err := statement.ParsePrivateKey(data)
 	if err != nil {
 		return nil, fmt.Errorf("key %s: %w", path, err)
 	}
-	private, fits := parsed.(*ed25519.PrivateKey)
-	if !fits {
-		return nil, fmt.Errorf("key %s is not an Ed25519 key from pim-ssh", path)
-	}
-	return *private, nil
+	return private, nil
 }
 
 // SaveDossier saves what proves a grant, so that `pim-ssh ssh` needs no broker while the certificate lasts.
@@ -132,7 +128,7 @@ func (g Grants) Saved() ([]client.Request, error) {
 
 // Put puts a key with its certificate into the runtime directory, and if it is told so into the ssh-agent. It returns
 // InAgent, or else the path of the key.
-func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate,
+func (g Grants) Put(grant broker.Grant, private crypto.Signer, certificate *ssh.Certificate,
 	intoAgent bool) (string, error) {
 	path, err := g.KeyPath(grant.Stem)
 	if err != nil {
@@ -153,7 +149,7 @@ func (g Grants) Put(grant broker.Grant, private ed25519.PrivateKey, certificate 
 }
 
 // loadIntoAgent reports whether the ssh-agent has the certificate afterwards. Some say yes and keep only the key.
-func (g Grants) loadIntoAgent(grant broker.Grant, private ed25519.PrivateKey, certificate *ssh.Certificate) bool {
+func (g Grants) loadIntoAgent(grant broker.Grant, private crypto.Signer, certificate *ssh.Certificate) bool {
 	if storesKeys(g.Socket) {
 		return false
 	}
@@ -283,8 +279,8 @@ func (g Grants) RemoveFromAgent(stem broker.Stem) error {
 	return agent.removeCertificates(stem.Principal())
 }
 
-// CertificateType is the type of the certificates for the keys that pim-ssh makes.
-const CertificateType = ssh.CertAlgoED25519v01
+// CertificateType returns the type of the certificates for the keys that pim-ssh makes.
+func (g Grants) CertificateType() string { return g.Policy().GrantKeyType().CertificateAlgorithm() }
 
 // AgentHasOnlyGrants reports whether the ssh-agent has certificates of CertificateType, and all of them are of grants.
 func (g Grants) AgentHasOnlyGrants() bool {
@@ -293,7 +289,7 @@ func (g Grants) AgentHasOnlyGrants() bool {
 		return false
 	}
 	defer agent.Close()
-	return agent.hasOnlyGrants()
+	return agent.hasOnlyGrants(g.CertificateType())
 }
 
 // HasFiles reports whether the runtime directory holds anything that belongs to a request or grant.

@@ -21,7 +21,7 @@ func TestSavedKeysArePrivateAndRemoved(t *testing.T) {
 		t.Fatalf("%v, %v", info, err)
 	}
 	again, err := grants.SavedKey(stem)
-	if err != nil || !again.Equal(private) {
+	if err != nil || !private.Equal(again) {
 		t.Fatalf("the kept key is another: %v", err)
 	}
 	if err := grants.Remove(stem); err != nil {

@@ -57,12 +57,8 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 		slices.ContainsFunc(settings["identityfile"], a.mayCertify) {
 		return nil
 	}
-	keyword := "PubkeyAcceptedAlgorithms"
-	if settings[strings.ToLower(keyword)] == nil {
-		keyword = "PubkeyAcceptedKeyTypes" // before OpenSSH 8.5
-	}
-	accepted := slices.DeleteFunc(strings.Split(settings.first(strings.ToLower(keyword)), ","),
-		func(algorithm string) bool { return algorithm == keys.CertificateType || algorithm == "" })
+	accepted := slices.DeleteFunc(strings.Split(settings.first("pubkeyacceptedalgorithms"), ","),
+		func(algorithm string) bool { return algorithm == a.Grants.CertificateType() || algorithm == "" })
 	if len(accepted) == 0 {
 		return nil
 	}

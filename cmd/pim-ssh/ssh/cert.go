@@ -2,7 +2,7 @@ package ssh
 
 import (
 	"context"
-	"crypto/ed25519"
+	"crypto"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
@@ -102,19 +102,23 @@ func Collect(ctx context.Context, c *cli.Connection,
 		return certificate, where, c.Grants.LinkLogins()
 	}
 	private, err := c.Grants.SavedKey(r.Dossier.Stem())
-	if err == nil && private == nil { // the key of the request is not on this machine
-		private, _, err = client.NewKey(c.Random)
-	}
 	if err != nil {
 		return nil, "", err
 	}
 	return CollectFor(ctx, c, r, private)
 }
 
-// CollectFor is Collect with a key that this program has made.
+// CollectFor is Collect with a key that this program has made. It makes another if that is nil, or if the deployment
+// has changed the type of its keys since.
 func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
-	private ed25519.PrivateKey) (certificate *ssh.Certificate, where string, err error) {
-	key, err := client.PublicKey(private)
+	private crypto.Signer) (certificate *ssh.Certificate, where string, err error) {
+	var key statement.Key
+	if private != nil {
+		key, _ = statement.KeyOfPublic(private.Public()) // none is of no type
+	}
+	if key.Type() != c.Policy().GrantKeyType().Algorithm() {
+		private, key, err = c.NewGrantKey()
+	}
 	if err != nil {
 		return nil, "", err
 	}

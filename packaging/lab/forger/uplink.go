@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/pam/link"
 )
@@ -55,8 +56,8 @@ func (u *Uplink) answer(conn net.Conn) {
 	}
 	u.mu.Lock()
 	u.conns[conn] = true
-	if call.Identity != nil {
-		u.session, u.identity = conn, call.Identity
+	if key, given := call.Identity.Public().(ssh.CryptoPublicKey); given {
+		u.session, u.identity = conn, key.CryptoPublicKey().(ed25519.PublicKey)
 	}
 	if call.Op == link.OpWatch {
 		u.watches++

@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/sshd"
+)
+
+// A refusal is why a login fails, and what to do. The zero value refuses nothing.
+type refusal struct {
+	why, next string
+	partial   bool // some grants log in all the same
+}
+
+// seeFIPS is the next step for an sshd that takes no Ed25519.
+const seeFIPS = "allow it in sshd's settings; where FIPS forbids that, see fips.md in the manual"
+
+// accepts reports whether one of sshd's lists of algorithms has one for a key. Those of RSA have other names than the key.
+func accepts(have sshd.Settings, keyword string, key statement.Key) bool {
+	return slices.ContainsFunc(strings.Split(have.Get(keyword), ","), func(algorithm string) bool {
+		return algorithm == key.Type() || key.Type() == "ssh-rsa" && (algorithm == "rsa-sha2-256" || algorithm == "rsa-sha2-512")
+	})
+}
+
+// refusalOfAlgorithms returns the list of sshd's that lacks the algorithm of grants' keys or of a CA.
+func (p checker) refusalOfAlgorithms(have sshd.Settings) refusal {
+	certificate := p.GrantKeys.CertificateAlgorithm()
+	if !slices.Contains(strings.Split(have.Get("PubkeyAcceptedAlgorithms"), ","), certificate) {
+		return refusal{why: "sshd's PubkeyAcceptedAlgorithms does not have " + certificate + ", the type of grants' keys",
+			next: seeFIPS}
+	}
+	refused := slices.DeleteFunc(slices.Clone(p.CAs),
+		func(ca statement.Key) bool { return accepts(have, "CASignatureAlgorithms", ca) })
+	if len(refused) == 0 {
+		return refusal{}
+	}
+	return refusal{fmt.Sprintf("sshd's CASignatureAlgorithms does not have %s, the type of the CA %s", refused[0].Type(),
+		refused[0].Fingerprint()), seeFIPS, len(refused) < len(p.CAs)}
+}
+
+// refusalOfHostKeys finds an sshd that shows none of the keys that the host tells people of, so that their ssh refuses
+// it. Reading the keys takes a process for each, so an sshd that may show an Ed25519 key is not examined.
+func refusalOfHostKeys(ctx context.Context, s sshd.Server, have sshd.Settings) refusal {
+	if slices.Contains(strings.Split(have.Get("HostKeyAlgorithms"), ","), statement.Ed25519.Algorithm()) {
+		return refusal{}
+	}
+	keys, err := (&sshd.HostKeys{Server: s}).Read(ctx) // the agent reports keys that cannot be read
+	if err != nil || slices.ContainsFunc(keys, func(key statement.Key) bool { return accepts(have, "HostKeyAlgorithms", key) }) {
+		return refusal{}
+	}
+	return refusal{why: "sshd's HostKeyAlgorithms has the type of none of the host keys that people's ssh knows",
+		next: "ssh-keygen -t ecdsa -b 256 -N '' -f /etc/ssh/ssh_host_ecdsa_key; then reload sshd"}
+}
+
+// inFIPSMode reports whether the kernel was started with fips=1.
+func inFIPSMode() bool {
+	mode, _ := os.ReadFile("/proc/sys/crypto/fips_enabled") // most kernels lack it
+	return strings.TrimSpace(string(mode)) == "1"
+}
+
+// checkCustodianAlgorithms checks that sshd takes the key of every custodian. Our Match block lists their algorithms,
+// but in FIPS mode an sshd may be unable to verify Ed25519 whatever it is told. Whether the system forbids it shows in
+// CASignatureAlgorithms, which the block does not set.
+func (p checker) checkCustodianAlgorithms(have sshd.Settings, fips bool) error {
+	var refused []string
+	for _, name := range slices.Sorted(maps.Keys(p.Breakglass.Custodians)) {
+		key := p.Breakglass.Custodians[name]
+		if !accepts(have, "PubkeyAcceptedAlgorithms", key) ||
+			fips && key.IsEd25519() && !accepts(have, "CASignatureAlgorithms", key) {
+			refused = append(refused, string(name)+" ("+key.Type()+")")
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	return fmt.Errorf("PubkeyAcceptedAlgorithms or FIPS mode refuses the keys of %s; under FIPS, replace them: pim-ssh breakglass keygen NAME --key-type ecdsa",
+		strings.Join(refused, ", "))
+}

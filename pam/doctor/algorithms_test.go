@@ -1,0 +1,82 @@
+package doctor
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+)
+
+const (
+	edKey    statement.Key = "ssh-ed25519 AAAA"
+	ecdsaKey statement.Key = "ecdsa-sha2-nistp256 AAAA"
+	rsaKey   statement.Key = "ssh-rsa AAAA"
+
+	withoutEd25519 = "PubkeyAcceptedAlgorithms -*ed25519*\nCASignatureAlgorithms -*ed25519*\nHostKeyAlgorithms -*ed25519*\n"
+)
+
+func TestSSHDWithoutAnAlgorithmRefusesLogins(t *testing.T) {
+	dir := t.TempDir()
+	for name, args := range map[string]string{"ed25519": "-t ed25519", "p256": "-t ecdsa", "p384": "-t ecdsa -b 384"} {
+		keygen := exec.Command("ssh-keygen", append(strings.Fields(args), "-q", "-N", "", "-f", filepath.Join(dir, name))...)
+		if out, err := keygen.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	for name, c := range map[string]struct {
+		cas             []statement.Key
+		hostKey, config string
+		want            string
+		partial         bool
+	}{
+		"the defaults under FIPS":    {[]statement.Key{edKey}, "p256", withoutEd25519, "not have ssh-ed25519-cert", false},
+		"ECDSA under FIPS":           {[]statement.Key{ecdsaKey, rsaKey}, "p256", withoutEd25519, "", false},
+		"one CA was forgotten":       {[]statement.Key{ecdsaKey, edKey}, "p256", withoutEd25519, "CASignatureAlgorithms does not have ssh-ed25519", true},
+		"no host key that we report": {[]statement.Key{ecdsaKey}, "p384", withoutEd25519, "HostKeyAlgorithms", false},
+		"ECDSA without NIST's curves": {[]statement.Key{ecdsaKey}, "p256", "PubkeyAcceptedAlgorithms -ecdsa*",
+			"not have ecdsa-sha2-nistp256-cert", false},
+		"an RSA CA without RSA": {[]statement.Key{rsaKey}, "p256", "CASignatureAlgorithms ssh-ed25519", "not have ssh-rsa", false},
+	} {
+		doc := &policy.Document{Brokers: map[statement.BrokerName]policy.Broker{}}
+		for _, ca := range c.cas {
+			doc.Brokers[statement.BrokerName(ca)] = policy.Broker{CA: ca}
+		}
+		config := filepath.Join(dir, "config")
+		text := "HostKey " + filepath.Join(dir, "ed25519") + "\nHostKey " + filepath.Join(dir, c.hostKey) + "\n" + c.config
+		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := checkerOf(plan.For(plan.Debian(), doc, "db1", nil)).refusalByAll(t.Context(),
+			[]sshd.Server{{SSH: plan.Debian().SSH, Args: []string{"-f", config}}}, "root")
+		if !strings.Contains(got.why, c.want) || (got.why == "") != (c.want == "") || got.partial != c.partial {
+			t.Errorf("%s: %+v, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestCustodiansKeysThatSSHDRefuses(t *testing.T) {
+	const all, approved = "ssh-ed25519,ecdsa-sha2-nistp256,rsa-sha2-512", "ecdsa-sha2-nistp256,rsa-sha2-512"
+	p := checkerOf(plan.Plan{Breakglass: &policy.Breakglass{
+		Custodians: map[policy.CustodianName]statement.Key{"c1": ecdsaKey, "c2": edKey, "c3": rsaKey}}})
+	for name, c := range map[string]struct {
+		keys, cas     string
+		fips, refused bool
+	}{
+		"our block overrules the administrator": {all, approved, false, false},
+		"FIPS mode overrules our block":         {all, approved, true, true},
+		"a FIPS mode that has Ed25519":          {all, all, true, false},
+		"sshd drops what it lacks":              {approved, approved, false, true},
+	} {
+		have := sshd.ParseSettings("pubkeyacceptedalgorithms " + c.keys + "\ncasignaturealgorithms " + c.cas + "\n")
+		err := p.checkCustodianAlgorithms(have, c.fips)
+		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "keys of c2 (ssh-ed25519);") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
