@@ -109,9 +109,8 @@ func NewClient(config Config) (*Client, error) {
 		IdleConnTimeout:       90 * time.Second,
 		DisableCompression:    true,
 	}
-	httpClient := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return errors.New("brokers never redirect")
-	}}
+	httpClient := &http.Client{Transport: explainingTransport{transport},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return errors.New("brokers never redirect") }}
 	c := &Client{addresses: addresses, first: new(atomic.Int32), timeout: answer, blocks: config.Blocks,
 		reader: config.Reader,
 		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
@@ -374,6 +373,8 @@ func (c *Client) unreachable(causes []error) error {
 		hint = cmp.Or(answer.Hint, "try again in a moment; an operator finds the cause with pim-ssh cluster status")
 	} else if IsWrongBroker(all) {
 		hint = "check the broker's address; if brokers got new keys, ask a steward for the present chain and type pim-ssh join CHAINFILE"
+	} else if MayBeBalancer(all) {
+		hint = PlainTCPHint
 	}
 	return &broker.Error{Kind: broker.Unavailable, Msg: "no broker answered: " + summarize(causes), Hint: hint, Err: all}
 }

@@ -309,3 +309,10 @@ func TestTruncatedAnswerIsNotForwarded(t *testing.T) {
 		t.Errorf("it was taken for an answer of status %d", answer.Status())
 	}
 }
+
+func TestBrokerThatHangsUpLaterIsNoBalancer(t *testing.T) {
+	b := newFakeBroker(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	if err := newClient(t, Config{Policy: policyWith(b)}).Health(t.Context()); err == nil || MayBeBalancer(err) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -23,6 +23,9 @@ const (
 	ProtocolRaft = "pim-raft/1" // between brokers only
 )
 
+// commonName is in the certificates of all releases. It proves nothing, and only chooses the words of an error.
+const commonName = "pim-ssh"
+
 // SelfSigned wraps an ed25519 identity key in a certificate for TLS. The other side trusts only the key, which it has
 // pinned from the policy or the enrolment, so the certificate never expires and its name means nothing.
 func SelfSigned(random io.Reader, identity ed25519.PrivateKey) (tls.Certificate, error) {
@@ -42,7 +45,7 @@ func hostCertificate(identity crypto.Signer) (tls.Certificate, error) {
 func certificate(random io.Reader, identity, issuer crypto.Signer) (tls.Certificate, error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
-		Subject:      pkix.Name{CommonName: "pim-ssh"},
+		Subject:      pkix.Name{CommonName: commonName},
 		NotBefore:    time.Unix(0, 0).UTC(),
 		NotAfter:     time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // RFC 5280: no expiry
 	}
@@ -88,14 +91,20 @@ var errWrongBroker = errors.New("the broker's key is not in the policy")
 
 func checkPeer(state tls.ConnectionState, protocol string, pins []statement.Key) error {
 	if state.NegotiatedProtocol != protocol {
-		return fmt.Errorf("the TLS peer does not speak %s: it may be no broker", protocol)
+		return fmt.Errorf("%w (it does not speak %s)", errOtherTLS, protocol)
 	}
 	key, shown := PeerKey(state)
-	if !shown || !slices.Contains(pins, key) {
-		return errWrongBroker
+	switch {
+	case shown && slices.Contains(pins, key):
+		return nil
+	case len(state.PeerCertificates) > 0 && state.PeerCertificates[0].Subject.CommonName != commonName:
+		return fmt.Errorf("%w (it shows another program's certificate)", errOtherTLS)
 	}
-	return nil
+	return errWrongBroker
 }
+
+// ErrNoProtocol is a broker's error for a caller that is no program of ours.
+var ErrNoProtocol = errors.New("the TLS client offered no ALPN protocol of ours")
 
 // ServerTLS serves both protocols with one identity. Callers of raft must have one of the keys that brokers returns at
 // that time. HTTP callers may show a key or not; package server looks it up.
@@ -113,7 +122,7 @@ func ServerTLS(own tls.Certificate, brokers func() []statement.Key) *tls.Config 
 			case ProtocolRaft:
 				return checkPeer(state, ProtocolRaft, brokers())
 			default:
-				return errors.New("the TLS client offered no ALPN protocol of ours")
+				return ErrNoProtocol
 			}
 		},
 	}

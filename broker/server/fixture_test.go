@@ -90,7 +90,7 @@ func (s *testBroker) openNode(listener net.Listener) {
 	s.must(err)
 	s.listener = NewListener(listener, api.ServerTLS(own, func() []statement.Key {
 		return []statement.Key{s.deployment.Chain.Current().Brokers["b1"].Identity}
-	}))
+	}), slog.New(slog.DiscardHandler))
 	config := cluster.Config{Name: "b1", Dir: s.t.TempDir(), Now: brokertest.Now, Log: io.Discard}
 	config.Network.Listener = s.listener.Raft()
 	// no other broker has a key that it accepts

@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,13 +36,16 @@ type Listener struct {
 	raft        *queue
 	connections *connections
 	handshakes  chan struct{} // one slot for each handshake whose signature is being made
+
+	log *slog.Logger
+	balancerLogged atomic.Pointer[time.Time] // nil: never
 }
 
 // NewListener takes over a TCP listener. Run closes it.
-func NewListener(inner net.Listener, config *tls.Config) *Listener {
+func NewListener(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	l := &Listener{inner: inner, config: config.Clone(), handshakes: make(chan struct{}, handshakesAtOnce),
 		http: newQueue(inner.Addr()), raft: newQueue(inner.Addr()),
-		connections: newConnections(maxConnections, maxPerAddress)}
+		connections: newConnections(maxConnections, maxPerAddress), log: log}
 	l.config.GetConfigForClient = l.limitHandshakes
 	return l
 }
@@ -132,6 +137,7 @@ func (l *Listener) handshake(ctx context.Context, conn *connection) {
 	err := secure.HandshakeContext(ctx)
 	conn.endHandshake()
 	if err != nil {
+		l.logBalancer(conn.RemoteAddr(), err)
 		conn.Close()
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"io"
+	"log/slog"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -49,7 +50,7 @@ func TestNoHandshakeForCallersThatHungUp(t *testing.T) {
 		return &own, nil
 	}
 	config.Certificates = nil
-	front := NewListener(listener, config)
+	front := NewListener(listener, config, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- front.Run(ctx) }()

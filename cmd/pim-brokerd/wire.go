@@ -121,7 +121,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	if err := preflight(ctx, c.Dir); err != nil {
 		return withAdvice(err)
 	}
-	m.front = server.NewListener(listener, api.ServerTLS(held.certificate, m.brokers))
+	m.front = server.NewListener(listener, api.ServerTLS(held.certificate, m.brokers), m.log)
 	node, err := cluster.Open(cluster.Config{
 		Name: c.Name, Dir: c.Dir, Now: clock, Log: program.Stderr(),
 		Network: transport.Network{Listener: m.front.Raft(), Dial: m.dial, Identify: m.identify, Peers: m},

@@ -12,7 +12,7 @@ var checkedByDoctor = []finding.ID{finding.BrokersUnheard, finding.ClockSkew, fi
 	finding.MachineCopied, finding.PolicyExpired, finding.VersionSudo}
 
 // withAgentFindings adds what only the running agent knows, such as what brokers refused. The agent has just been asked
-// for its status. If it knows why it hears no broker, that replaces the advice to check the network.
+// for its status. If it knows why it hears no broker, that replaces the advice to read its log.
 func withAgentFindings(p HostState, found []Finding) []Finding {
 	own, err := health.ReadOwnFindings(p.RunDir)
 	if err != nil {

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,7 @@ func checkAgent(ctx context.Context, p HostState) []Finding {
 	}
 	if now.Sub(status.Heard) > maxSilence {
 		found = append(found, finding.New(finding.BrokersUnheard, "agent", lastContact(now, status.Heard),
-			"check the network; why: journalctl -u pim-hostd | grep 'not following'"))
+			"for the cause: journalctl -u pim-hostd | grep 'not following'"))
 	}
 	return withAgentFindings(p, found)
 }
@@ -157,7 +158,8 @@ func checkBrokers(ctx context.Context, p HostState) []Finding {
 		case err != nil:
 			found = append(found, finding.New(finding.BrokerUnreachable, string(name),
 				fmt.Sprintf("broker %s at %s: %v", name, address, err),
-				"from here: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; there: systemctl status pim-brokerd"))
+				cmp.Or(link.BalancerHint(err),
+					"from here: nc -vz "+strings.ReplaceAll(address, ":", " ")+"; there: systemctl status pim-brokerd")))
 		}
 	}
 	return found

@@ -29,6 +29,7 @@ type Failure struct {
 
 	WrongBroker bool `json:"wrong_broker,omitzero"` // a broker showed a key that the route does not list
 	UnknownHost bool `json:"unknown_host,omitzero"` // a broker refused a stream because no host has this identity
+	Balancer bool `json:"balancer,omitzero"` // a handshake failed as behind a balancer that does not pass plain TCP
 }
 
 // MaxText is how many bytes of each text of a Failure count.
@@ -52,6 +53,15 @@ func IsWrongBroker(err error) bool {
 func IsUnknownHost(err error) bool {
 	c, _ := errors.AsType[cause](err)
 	return c.UnknownHost
+}
+
+// BalancerHint returns the next step for an error that a balancer may have caused, and "" for any other.
+func BalancerHint(err error) string {
+	c, _ := errors.AsType[cause](err)
+	if !c.Balancer {
+		return ""
+	}
+	return printable(c.Hint)
 }
 
 // parseFailure returns the error in the body of KindFailed.

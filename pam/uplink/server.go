@@ -226,7 +226,7 @@ func send[Body any](root io.Writer, kind link.Kind, body Body) error {
 func failureOf(err error) link.Failure {
 	short := func(s string) string { return text.Shorten(text.Printable(s), link.MaxText) }
 	f := link.Failure{Kind: broker.Unavailable, Message: short(err.Error()), WrongBroker: api.IsWrongBroker(err),
-		UnknownHost: api.IsUnknownHost(err)}
+		UnknownHost: api.IsUnknownHost(err), Balancer: api.MayBeBalancer(err)}
 	if refusal, is := errors.AsType[*broker.Error](err); is {
 		f.Kind, f.Hint = refusal.Kind, short(refusal.Hint)
 		if refusal.Err != nil {

@@ -1,0 +1,62 @@
+package api
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+)
+
+// Both ends pin each other's key in TLS, and a broker reads nothing before the handshake. So a balancer works only if it
+// passes the bytes on as they are. This file recognises what the other kinds look like to a client.
+
+// PlainTCPHint is the next step after an error for which MayBeBalancer is true.
+const PlainTCPHint = "a balancer before a broker must pass plain TCP: no PROXY protocol, no TLS of its own; " +
+	"without one, check the address, and there: journalctl -u pim-brokerd"
+
+// handshakeError means that something accepted the connection, and did not shake hands as a broker does.
+type handshakeError string
+
+func (e handshakeError) Error() string { return string(e) }
+
+const (
+	errHungUp   handshakeError = "it closed the connection in the TLS handshake, as behind a balancer that sends PROXY"
+	errOtherTLS handshakeError = "it is no broker, or a balancer that ends TLS"
+)
+
+// MayBeBalancer reports whether an error is what a balancer causes that sends a PROXY header or ends TLS.
+func MayBeBalancer(err error) bool { return errors.As(err, new(handshakeError)) }
+
+// explainingTransport says why a handshake failed. net/http returns the same EOF for a connection that ends later.
+type explainingTransport struct{ *http.Transport }
+
+// RoundTrip sends one request.
+func (t explainingTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	var failed atomic.Pointer[error] // net/http dials in another goroutine
+	trace := &httptrace.ClientTrace{TLSHandshakeDone: func(_ tls.ConnectionState, err error) { failed.Store(&err) }}
+	response, err := t.Transport.RoundTrip(request.WithContext(httptrace.WithClientTrace(request.Context(), trace)))
+	if cause := failed.Load(); err != nil && cause != nil && errors.Is(err, *cause) {
+		err = explainHandshake(err)
+	}
+	return response, err
+}
+
+// alertInternalError is what a broker sends that has too many handshakes to do.
+const alertInternalError tls.AlertError = 80
+
+func explainHandshake(err error) error {
+	network, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.Is(err, io.EOF), network != nil && !network.Timeout() && (network.Op == "read" || network.Op == "write"):
+		return errHungUp
+	case errors.As(err, new(tls.RecordHeaderError)),
+		// crypto/tls does not export the type of an alert that it has received
+		network != nil && network.Op == "remote error" && network.Err.Error() != alertInternalError.Error():
+		return fmt.Errorf("%w (%v)", errOtherTLS, err)
+	}
+	return err
+}

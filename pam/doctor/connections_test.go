@@ -1,0 +1,26 @@
+package doctor
+
+import (
+	"io"
+	"log"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/uplink/uplinktest"
+)
+
+func TestDoctorNamesABalancerThatEndsTLS(t *testing.T) {
+	balancer := httptest.NewUnstartedServer(nil)
+	balancer.Config.ErrorLog = log.New(io.Discard, "", 0)
+	balancer.StartTLS()
+	defer balancer.Close()
+	var host HostState
+	host.Chain, host.Uplink, host.Broker = brokertest.New(t, nil).Chain, uplinktest.Start(t), balancer.Listener.Addr().String()
+	found := checkBrokers(t.Context(), host)
+	if len(found) != 1 || found[0].ID != finding.BrokerUnreachable || !strings.Contains(found[0].Next, "plain TCP") {
+		t.Errorf("found %+v", found)
+	}
+}
