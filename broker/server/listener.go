@@ -37,7 +37,7 @@ type Listener struct {
 	connections *connections
 	handshakes  chan struct{} // one slot for each handshake whose signature is being made
 
-	log *slog.Logger
+	log            *slog.Logger
 	balancerLogged atomic.Pointer[time.Time] // nil: never
 }
 

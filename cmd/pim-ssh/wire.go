@@ -7,7 +7,9 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +23,8 @@ func realEnv() *cli.Env {
 		UID: os.Getuid(), HostAgent: "/run/pim-ssh/ask.sock", LookupHost: net.DefaultResolver.LookupHost}
 	if runtime.GOOS == "windows" {
 		env.Windows, env.Getenv = true, cli.WindowsEnvironment(os.Getenv)
+		home := os.Getenv("HOME")
+		env.OtherHome = home != "" && !strings.EqualFold(filepath.Clean(home), filepath.Clean(env.Getenv("HOME")))
 	}
 	return env
 }

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"

@@ -29,7 +29,7 @@ type Failure struct {
 
 	WrongBroker bool `json:"wrong_broker,omitzero"` // a broker showed a key that the route does not list
 	UnknownHost bool `json:"unknown_host,omitzero"` // a broker refused a stream because no host has this identity
-	Balancer bool `json:"balancer,omitzero"` // a handshake failed as behind a balancer that does not pass plain TCP
+	Balancer    bool `json:"balancer,omitzero"`     // a handshake failed as behind a balancer that does not pass plain TCP
 }
 
 // MaxText is how many bytes of each text of a Failure count.

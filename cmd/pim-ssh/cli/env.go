@@ -16,12 +16,13 @@ import (
 // Env is what a command works with: everything outside the program that it depends on, the flags that every command
 // takes, and the terminal.
 type Env struct {
-	Stdout, Stderr *os.File
+	Stdout, Stderr *os.File // without a Stdout, results are dropped
 	Getenv         func(string) string
 	Now            func() time.Time
 	Random         io.Reader
 	UID            int
 	Windows        bool   // this is Windows; Getenv is then a WindowsEnvironment
+	OtherHome      bool   // on Windows: the variable HOME, which is ~ in ssh's Include, is not the person's profile
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
 
@@ -39,6 +40,9 @@ type Env struct {
 // OpenTerminal makes the terminal, with what the flags say so far.
 func (e *Env) OpenTerminal() {
 	e.Results.To = e.Stdout
+	if e.Stdout == nil {
+		e.Results.To = io.Discard
+	}
 	e.Term = term.New(&e.Results, e.Stderr, term.Options{Quiet: e.Quiet, NoInput: e.NoInput,
 		Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv)})
 }

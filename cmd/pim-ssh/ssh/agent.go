@@ -57,7 +57,11 @@ func (a *attempt) withoutGrants(ctx context.Context) []string {
 		slices.ContainsFunc(settings["identityfile"], a.mayCertify) {
 		return nil
 	}
-	accepted := slices.DeleteFunc(strings.Split(settings.first("pubkeyacceptedalgorithms"), ","),
+	keyword := "PubkeyAcceptedAlgorithms"
+	if settings[strings.ToLower(keyword)] == nil {
+		keyword = "PubkeyAcceptedKeyTypes" // before OpenSSH 8.5
+	}
+	accepted := slices.DeleteFunc(strings.Split(settings.first(strings.ToLower(keyword)), ","),
 		func(algorithm string) bool { return algorithm == a.Grants.CertificateType() || algorithm == "" })
 	if len(accepted) == 0 {
 		return nil

@@ -12,10 +12,15 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// ssh before OpenSSH 8.5 has no KnownHostsCommand. For such an ssh each login writes the keys of its host into a file.
+// ssh before OpenSSH 8.5 has no KnownHostsCommand, and Git's ssh on Windows runs none. For such an ssh each login
+// writes the keys of its host into a file.
 
-// hasKnownHostsCommand reports whether the ssh in PATH knows that keyword.
-func hasKnownHostsCommand(ctx context.Context) bool {
+// hasKnownHostsCommand reports whether the ssh in PATH knows that keyword. On Windows, where several share one
+// ssh_config, none counts as knowing it.
+func hasKnownHostsCommand(ctx context.Context, env *cli.Env) bool {
+	if env.Windows {
+		return false
+	}
 	_, err := askSSH(ctx, "-F", "none", "-o", "KnownHostsCommand none", probeHost)
 	return err == nil
 }
@@ -36,12 +41,12 @@ func (l logins) writeHostKeyFile(host client.Host) (string, error) {
 		text.WriteString("*" + strings.TrimPrefix(line, name))
 	}
 	path := filepath.Join(l.dir, name+".known_hosts")
-	return quotePath(path), cli.WriteFile(path, []byte(text.String()), 0o600)
+	return quotePath(path), l.renew(path, text.String())
 }
 
 // knownHostsOption returns the option by which the ssh in PATH learns a host's keys.
 func (l logins) knownHostsOption(ctx context.Context, host client.Host) (string, error) {
-	if hasKnownHostsCommand(ctx) {
+	if hasKnownHostsCommand(ctx, l.env) {
 		self, err := os.Executable()
 		return knownHostsCommand(self), err
 	}

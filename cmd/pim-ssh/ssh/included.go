@@ -47,8 +47,12 @@ func writeIncluded(ctx context.Context, env *cli.Env) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	options := slices.Concat(strictHostKeys, []string{"Include " + quotePath(filepath.Join(logins.dir, "*.conf"))})
-	if hasKnownHostsCommand(ctx) {
+	loginConfigs := quotePath(filepath.Join(logins.dir, "*.conf"))
+	if env.Windows {
+		loginConfigs = includeArgument(env, filepath.Join(logins.dir, "*.conf"))
+	}
+	options := slices.Concat(strictHostKeys, []string{"Include " + loginConfigs})
+	if hasKnownHostsCommand(ctx, env) {
 		options = slices.Insert(options, 0, knownHostsCommand(program))
 	}
 	text := writtenBySetup + matchBlock("originalhost "+probeHost, []string{"IdentityFile " + quotePath(path)}) +
@@ -81,16 +85,18 @@ func programPath() (string, error) {
 // neither a shell nor the program. ssh passes account and host to the shell, and they may come from a stranger's URL
 // (CVE-2023-51385). So it runs nothing for an account with characters that the shell would obey.
 func matchCriteria(program string, windows bool, addresses []string) (string, error) {
-	command, special := "test -x '"+program+"' && exec '"+program+"' match --port %p -- '%r@%h'", "'"
-	if windows { // cmd.exe knows only double quotes, and ssh_config cannot nest them
-		command, special = program+" match --port %p -- %r@%h", "&|<>^%() "
+	command, special := "test -x '"+program+"' && exec '"+program+"'", "'"
+	err := checkPaths(special, program)
+	if windows { // the shell is cmd.exe or sh
+		command, err = windowsCommand(program)
+		special += cmdSpecial
 	}
 	accounts := "*"
 	for _, c := range special {
 		accounts += ",!*" + string(c) + "*"
 	}
-	return fmt.Sprintf(`host "%s" user "%s" exec "%s"`, hostList(addresses), accounts, command),
-		checkPaths(special, program)
+	return fmt.Sprintf(`host "%s" user "%s" exec "%s match --port %%p -- '%%r@%%h'"`, hostList(addresses), accounts,
+		command), err
 }
 
 // hostList returns the patterns of ssh_config that match these names and addresses on any port, and nothing else.
@@ -151,7 +157,7 @@ func checkPaths(special string, paths ...string) error {
 	for _, path := range paths {
 		if at := strings.IndexAny(filepath.ToSlash(path), special); at >= 0 {
 			return cli.Invalid("move it to a path without that character, or log in with pim-ssh ssh",
-				"ssh_config cannot name %s, because the path contains %s", path, path[at:at+1])
+				"ssh_config cannot name %s, because the path contains %q", path, path[at:at+1])
 		}
 	}
 	return nil

@@ -65,7 +65,10 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 		if err != nil {
 			return err
 		}
-		options = append(options, "GlobalKnownHostsFile "+file+" /etc/ssh/ssh_known_hosts")
+		if !l.env.Windows { // there anybody can make C:\etc
+			file += " /etc/ssh/ssh_known_hosts"
+		}
+		options = append(options, "GlobalKnownHostsFile "+file)
 	}
 	if d.hostName() != host.Token.Name {
 		return l.writeConfig(d, options)
@@ -92,7 +95,12 @@ func (l logins) writeConfig(d destination, options []string) error {
 	if !l.env.Windows { // several hosts may have one address with different ports, and Match knows no port
 		criteria += ` exec "test %p = ` + d.port + `"`
 	}
-	path, text := l.configOf(d), matchBlock(criteria, options)
+	return l.renew(l.configOf(d), matchBlock(criteria, options))
+}
+
+// renew makes a file last for another minute. It replaces only one that differs: Windows refuses that while an ssh
+// reads it.
+func (l logins) renew(path, text string) error {
 	if old, _ := os.ReadFile(path); string(old) == text {
 		return os.Chtimes(path, time.Time{}, l.env.Now())
 	}

@@ -35,7 +35,8 @@ func MatchCommand(env *cli.Env, request Requester) *cobra.Command {
 			"and certificate where ssh reads them next. For another host it prints nothing and exits with 1.",
 		Args: cli.OneArg("ACCOUNT@HOST", "pim-ssh setup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			account, host := splitLogin(args[0])
+			account, host := splitLogin(unquoteLogin(env, args[0]))
+			env.Stdout = nil // on Windows it is that of ssh, which carries the data of scp and git
 			return match(cmd.Context(), env, destination{statement.Account(account), host, port}, request)
 		},
 	}

@@ -65,6 +65,7 @@ func Setup(ctx context.Context, env *cli.Env, agent bool) error {
 	if err := addInclude(ctx, env, included); err != nil {
 		return err
 	}
+	warnIfUnread(ctx, env, included)
 	if err := chooseAgent(c, agent); err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 	if err != nil {
 		return err
 	}
-	isRead := slices.Contains(settings["identityfile"], filepath.ToSlash(included))
+	isRead := settings.shows(included)
 	changed, err := editConfig(env, func(config string) string {
 		if isRead && !includeLines.MatchString(config) {
 			return config
@@ -115,6 +116,19 @@ func addInclude(ctx context.Context, env *cli.Env, included string) error {
 		return os.RemoveAll(former)
 	}
 	return nil
+}
+
+// shows reports whether the settings for probeHost come from the included file.
+func (s sshSettings) shows(included string) bool {
+	return slices.Contains(s["identityfile"], filepath.ToSlash(included))
+}
+
+// warnIfUnread asks ssh whether it follows the Include: it passes over a file that it does not find, without a word.
+func warnIfUnread(ctx context.Context, env *cli.Env, included string) {
+	if settings, err := askSSH(ctx, "-F", configPath(env), probeHost); err == nil && !settings.shows(included) {
+		env.Term.Warn("the ssh in PATH does not find %s by the Include in %s: log in with pim-ssh ssh, or use another ssh",
+			included, configPath(env))
+	}
 }
 
 // checkConfig returns what the person's ssh_config says for probeHost. It refuses one that ssh cannot read, and warns
@@ -174,9 +188,10 @@ func formerIncludedPath(env *cli.Env) (string, error) {
 	return filepath.Abs(filepath.Join(dir, "ssh_config"))
 }
 
-// includeArgument names a file by ~ where it can, so that machines with different homes can share an ssh_config.
+// includeArgument names a file by ~ where it can, so that machines with different homes can share an ssh_config. Git's
+// ssh on Windows finds it in no other way.
 func includeArgument(env *cli.Env, path string) string {
-	if below, err := filepath.Rel(env.Getenv("HOME"), path); err == nil && filepath.IsLocal(below) && !env.Windows {
+	if below, err := filepath.Rel(env.Getenv("HOME"), path); err == nil && filepath.IsLocal(below) && !env.OtherHome {
 		path = "~/" + below
 	}
 	return quotePath(path)

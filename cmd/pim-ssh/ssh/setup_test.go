@@ -39,6 +39,8 @@ func TestNamesDoNotReachTheShell(t *testing.T) {
 		{false, "a';id;'", ""},
 		{true, "root", "match --port 22 -- root@db1\n"},
 		{true, "a&id", ""},
+		{true, "a';id;'", ""},
+		{true, "`id`;$x", "match --port 22 -- `id`;$x@db1\n"}, // Git's ssh has sh
 	} {
 		dir := t.TempDir()
 		program, config := filepath.Join(dir, "program"), filepath.Join(dir, "config")

@@ -70,7 +70,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	args := sshArguments(a.host, id.account, knownHosts, options)
 	UpdateHostList(env)
 	_ = a.logins.notePrepared(a.ssh.pid, id.account) // else ssh's Match exec asks the brokers once more
-	return cli.Exec("ssh", "apt install openssh-client", append(args, rest...))
+	return cli.Exec("ssh", "install OpenSSH's client; on Debian: apt install openssh-client", append(args, rest...))
 }
 
 // checkShell reports why ssh cannot run Match exec: it does not look for SHELL in PATH.

@@ -1,0 +1,33 @@
+package ssh
+
+import (
+	"path/filepath"
+	"strings"
+	"unicode"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// On Windows two programs read one ssh_config: OpenSSH for Windows, and the ssh of Git for Windows. platform.md has what
+// each makes of paths and commands. This file writes both in the ways that they have in common.
+
+// cmdSpecial has the characters that cmd.exe obeys inside a word.
+const cmdSpecial = "&|<>^%() "
+
+// windowsCommand returns a program's path as one word without quotes, for cmd.exe and for sh: the only quotes that both
+// know are double ones, and ssh_config cannot nest those.
+func windowsCommand(program string) (string, error) {
+	const special = cmdSpecial + ",;='`${"
+	if strings.ContainsFunc(program, func(c rune) bool { return strings.ContainsRune(special, c) || c > unicode.MaxASCII }) {
+		program = shortPath(program)
+	}
+	return filepath.ToSlash(program), checkPaths(special, program)
+}
+
+// unquoteLogin removes the single quotes around the argument of pim-ssh match, which cmd.exe passes on.
+func unquoteLogin(env *cli.Env, login string) string {
+	if env.Windows {
+		return strings.Trim(login, "'")
+	}
+	return login
+}

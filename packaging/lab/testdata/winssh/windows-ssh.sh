@@ -1,0 +1,27 @@
+#!/bin/bash
+# Debian's ssh in the place of one on Windows, for the person whose wine this is. Like Git's ssh it takes C:/… for a
+# relative path, and it can open one: its directory has a link of that name.
+#
+#   windows-ssh.sh ARGUMENT …     be ssh
+#   windows-ssh.sh --files DIR    the same for ssh.exe, with arguments and results in files
+#   windows-ssh.sh -c COMMAND     be ssh's shell, as cmd.exe or, with MATCH_SHELL=sh, as Git's sh
+export PATH=/usr/bin:/bin WINEDEBUG=-all WINEPREFIX=/srv/wine
+case $1 in
+  -c)
+    exec >>/srv/wine/match.out
+    [ "${MATCH_SHELL:-}" = sh ] && eval "exec wine $2"
+    printf '@%s\r\n' "$2" >/srv/wine/drive_c/match.bat # an argument would get wine's own quotes
+    exec wine cmd /c 'C:\match.bat'
+    ;;
+  --files)
+    mapfile -d '' arguments <"$2/args"
+    "$0" "${arguments[@]}" >"$2/out" 2>"$2/err" </dev/null
+    echo $? >"$2/code"
+    ;;
+  *)
+    cd /srv/wine/links || exit
+    profile=/srv/wine/drive_c/users/$(id -un)
+    HOME=$profile SHELL=/usr/local/bin/windows-ssh.sh exec ssh -F "$profile/.ssh/config" -o IdentityAgent=none \
+      -o UserKnownHostsFile=/dev/null -o BatchMode=yes "${@//\\//}"
+    ;;
+esac
