@@ -1,0 +1,99 @@
+package sudoersfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/pam/sudoers"
+)
+
+// listKind is what a list names. Its value is the member by which an item names an alias of that kind.
+type listKind string
+
+const (
+	users    listKind = "useralias"
+	hosts    listKind = "hostalias"
+	targets  listKind = "runasalias"
+	commands listKind = "cmndalias"
+)
+
+type alias struct {
+	kind listKind
+	name string
+}
+
+// expandAliases runs when all files are read, because an alias may be used before its definition.
+func (r *reader) expandAliases() {
+	for i, d := range r.Defaults {
+		r.Defaults[i].Binding = r.expand(d.Binding, scopes[r.Scopes[i]], nil)
+	}
+	for i, s := range r.Specs {
+		r.Specs[i].Users, r.Specs[i].Hosts = r.expand(s.Users, users, nil), r.expand(s.Hosts, hosts, nil)
+		for j, c := range s.Commands {
+			s.Commands[j] = sudoers.SpecCommands{Users: r.expand(c.Users, targets, nil),
+				Groups: asGroups(r.expand(c.Groups, targets, nil)), Options: c.Options, Commands: r.expand(c.Commands, commands, nil)}
+		}
+	}
+	if r.items > maxItems {
+		r.Sudoers, r.failed = Sudoers{}, append(r.failed, fmt.Errorf("sudoers has more than %d names and commands", maxItems))
+	}
+}
+
+// expand replaces aliases by their members. As for sudo, one that is undefined, or used within itself, is a plain name
+// and no command.
+func (r *reader) expand(list []sudoers.Item, kind listKind, within []string) []sudoers.Item {
+	var all []sudoers.Item
+	for _, item := range list {
+		if r.items++; r.items > maxItems {
+			return nil
+		}
+		name, isAlias := item[string(kind)].(string)
+		members, defined := r.aliases[alias{kind, name}]
+		switch {
+		case !isAlias:
+			all = append(all, item)
+			continue
+		case defined && !slices.Contains(within, name):
+			members = r.expand(members, kind, append(slices.Clip(within), name))
+		case kind == commands:
+			continue
+		default:
+			members = []sudoers.Item{{plainName(kind): name}}
+		}
+		for _, member := range members {
+			if item["negated"] != nil {
+				member = negated(member)
+			}
+			all = append(all, member)
+		}
+	}
+	return all
+}
+
+// asGroups reads names and numbers as those of groups. One alias can serve for accounts and for groups.
+func asGroups(list []sudoers.Item) []sudoers.Item {
+	for i, item := range list {
+		list[i] = sudoers.Item{}
+		for kind, value := range item {
+			list[i][cmp.Or(map[string]string{"username": "usergroup", "userid": "usergid"}[kind], kind)] = value
+		}
+	}
+	return list
+}
+
+func plainName(kind listKind) string {
+	if kind == hosts {
+		return "hostname"
+	}
+	return "username"
+}
+
+func negated(item sudoers.Item) sudoers.Item {
+	other := maps.Clone(item)
+	if other["negated"] = true; item["negated"] != nil {
+		delete(other, "negated")
+	}
+	return other
+}

@@ -1,0 +1,131 @@
+// Package sudoersfile reads sudoers as classic sudo does, into the form of `cvtsudoers -e -f json`.
+//
+// cvtsudoers itself does not do: sudo-rs has none, it refuses files that sudo takes with a warning, and its JSON loses
+// options and the scope of Defaults. No grant rests on this package. Read read.go first, then parse.go.
+package sudoersfile
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"pim-ssh/pam/sudoers"
+)
+
+const (
+	maxFiles = 4096    // read for one sudoers
+	maxDepth = 8       // includes in includes
+	maxItems = 1 << 18 // after aliases are expanded
+)
+
+// Sudoers is a file with all that it includes, in sudo's order and with aliases expanded.
+type Sudoers struct {
+	sudoers.File
+	SpecsFrom    []Source // one for each of Specs
+	DefaultsFrom []Source // one for each of Defaults
+	Scopes       []string // one for each of Defaults: "", or the sign behind the word: @ : > !
+	Skipped      []error  // the lines that sudo warns of, and goes on without
+}
+
+// Source is the file that has a line.
+type Source struct {
+	Path    string
+	Changed time.Time
+}
+
+// Read reads a file and its includes. Paths are below root, and hostname is what %h stands for in them. If a file
+// cannot be read, it returns the rest with an error.
+func Read(root, hostname, path string) (Sudoers, error) {
+	short, _, _ := strings.Cut(hostname, ".")
+	r := &reader{root: root, host: short, aliases: map[alias][]sudoers.Item{}}
+	if err := r.readFile(path, 0); err != nil {
+		return Sudoers{}, err
+	}
+	r.expandAliases()
+	return r.Sudoers, errors.Join(r.failed...)
+}
+
+// Parse reads a text, and follows no include.
+func Parse(text []byte) (Sudoers, error) {
+	r := &reader{aliases: map[alias][]sudoers.Item{}}
+	(&parser{reader: r, text: string(text), source: Source{Path: "sudoers"}}).parse()
+	r.expandAliases()
+	return r.Sudoers, errors.Join(r.failed...)
+}
+
+// reader has what all files of one sudoers share.
+type reader struct {
+	Sudoers
+	root, host   string // without root, includes are not followed
+	aliases      map[alias][]sudoers.Item
+	files, items int
+	failed       []error
+}
+
+var errNotRoots = errors.New("sudo does not read it, because others than root can write it")
+
+func (r *reader) readFile(path string, depth int) error {
+	if r.files++; r.files > maxFiles || depth > maxDepth {
+		return fmt.Errorf("%s: sudoers includes more than %d files or %d levels", path, maxFiles, maxDepth)
+	}
+	info, err := os.Stat(filepath.Join(r.root, path))
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is no regular file: %w", path, fs.ErrNotExist)
+	}
+	if stat, _ := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || info.Mode()&0o002 != 0 || info.Mode()&0o020 != 0 && stat.Gid != 0 {
+		return fmt.Errorf("%s: %w", path, errNotRoots)
+	}
+	text, err := os.ReadFile(filepath.Join(r.root, path))
+	if err == nil {
+		(&parser{reader: r, text: string(text), source: Source{path, info.ModTime()}, depth: depth}).parse()
+	}
+	return err
+}
+
+// include reads the file, or the files of the directory, that a line of another file names.
+func (r *reader) include(from, path string, isDir bool, depth int) {
+	if r.root == "" {
+		return
+	}
+	if path = strings.ReplaceAll(path, "%h", r.host); !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(from), path)
+	}
+	files := []string{path}
+	if isDir {
+		files = r.filesIn(path)
+	}
+	for _, file := range files {
+		switch err := r.readFile(file, depth); {
+		case errors.Is(err, errNotRoots):
+			r.Skipped = append(r.Skipped, err)
+		case err != nil && !errors.Is(err, fs.ErrNotExist) && len(r.failed) < maxDepth:
+			r.failed = append(r.failed, err)
+		}
+	}
+}
+
+func (r *reader) filesIn(dir string) []string {
+	if info, err := os.Stat(filepath.Join(r.root, dir)); err == nil && info.Mode()&0o002 != 0 {
+		r.Skipped = append(r.Skipped, fmt.Errorf("%s: %w", dir, errNotRoots))
+		return nil
+	}
+	entries, err := os.ReadDir(filepath.Join(r.root, dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		r.failed = append(r.failed, err)
+	}
+	var files []string
+	for _, e := range entries {
+		if !strings.Contains(e.Name(), ".") && !strings.HasSuffix(e.Name(), "~") {
+			files = append(files, filepath.Join(dir, e.Name()))
+		}
+	}
+	return files
+}
