@@ -18,7 +18,6 @@ import (
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
-	"pim-ssh/pam/plan"
 )
 
 const usage = `usage:
@@ -39,8 +38,8 @@ const usage = `usage:
   pim-hostd version           print the version of pim-hostd
 `
 
-// platform is the system that this build is for.
-var platform = plan.Debian()
+// platform is this machine's kind of system.
+var platform = enforce.DetectPlatform()
 
 // errUsage makes the exit code 2.
 var errUsage = errors.New("usage")

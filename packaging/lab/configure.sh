@@ -59,6 +59,7 @@ configure_machine() {
     done
   else # nobody logs in there
     ln -s /dev/null "$root/etc/systemd/system/ssh.service"
+    [ -L "$root/etc/systemd/system/sshd.service" ] || ln -s /dev/null "$root/etc/systemd/system/sshd.service"
     ln -s /dev/null "$root/etc/systemd/system/cron.service"
     ln -s /dev/null "$root/etc/systemd/system/atd.service"
   fi

@@ -32,5 +32,5 @@ func checkClock(_ context.Context, p HostState) []Finding {
 		what = "adjtimex: " + err.Error()
 	}
 	return []Finding{finding.New(finding.ClockUnsynchronised, "clock", what,
-		p.Platform.Packages.Install(p.Platform.Packages.TimeSync)+", or chrony; then: timedatectl")}
+		p.Platform.Packages.Install(p.Platform.Packages.TimeSync)+", or another NTP client; then: timedatectl")}
 }

@@ -83,11 +83,14 @@ func checkPackageFiles(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	for line := range strings.Lines(string(out)) {
 		words := strings.Fields(line)
-		if len(words) < 2 || !strings.HasPrefix(words[len(words)-1], "/") ||
-			strings.HasPrefix(words[len(words)-1], "/usr/share/") { // images often leave out manuals
+		if len(words) < 2 || !strings.HasPrefix(words[len(words)-1], "/") {
 			continue
 		}
 		file := words[len(words)-1]
+		if strings.HasPrefix(file, "/usr/share/") { // images often leave out manuals
+			err = nil // rpm fails for them
+			continue
+		}
 		found = append(found, finding.New(finding.FileAltered, file, file+" is not what the package installed",
 			packages.Reinstall(packages.Host)))
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -20,10 +21,13 @@ const spoolDir = "/var/lib/pim-ssh/host"
 // requiredFiles returns the files that pim-ssh needs to work.
 func requiredFiles(platform plan.Platform) []string {
 	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
-	return []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
-		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", pam.ProfileDir + "/" + pam.ObserveProfile,
-		pam.ProfileDir + "/" + pam.EnforceProfile, spoolDir,
+	files := []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
+		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
 		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket"}
+	if pam.Tool == plan.Authselect { // enforce makes its profile
+		return files
+	}
+	return append(files, pam.ProfileDir+"/"+pam.ObserveProfile, pam.ProfileDir+"/"+pam.EnforceProfile)
 }
 
 // writableByRootOnly returns the files that only root may write: ours, and those that sshd, sudo, PAM and systemd rely
@@ -43,7 +47,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 	for _, dir := range platform.Sudo.PluginDirs {
 		files = append(files, dir+"/*")
 	}
-	return append(files, requiredFiles(platform)...)
+	return slices.Concat(files, platform.Settings, requiredFiles(platform))
 }
 
 // verifyOwners checks that only root can write these files and every directory above them.

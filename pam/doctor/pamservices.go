@@ -67,6 +67,12 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 		if slices.Equal(strings.Fields(line.text), strings.Fields(plan.CustodianLine(phase))) {
 			continue // it ends the phase only for custodians
 		}
+		if isAsStrict(service, phase, line) {
+			return nil
+		}
+		if line.text == rootShortcut && (service == "su" || service == "su-l") {
+			continue
+		}
 		if plan.MayEnd(line.text, phase) {
 			return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMEndsBeforeOurs, line.file,
 				line.file+": \""+line.text+"\" may end "+service+"'s "+phase+" phase before pam_pim.so is called",
@@ -76,7 +82,16 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 	file := "/etc/pam.d/" + service
 	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file,
 		file+" does not call pam_pim.so in its "+phase+" phase",
-		"put this line back into "+file+": "+pam.Include+" "+pam.SharedStack(phase))}
+		"put this line back into "+file+": "+pam.IncludeLine(phase))}
+}
+
+// rootShortcut ends the account phase of su for root, whom our module lets pass too.
+const rootShortcut = "account sufficient pam_succeed_if.so uid = 0 use_uid quiet"
+
+// isAsStrict reports whether a line refuses everybody in a service that has no file. Grants need sshd and sudo.
+func isAsStrict(service, phase string, line pamLine) bool {
+	return line == pamLine{otherService, phase + " required pam_deny.so"} &&
+		!slices.Contains([]string{"sshd", "sudo", "sudo-i"}, service)
 }
 
 // beginsWith reports whether a stack begins with these lines, of which there is at least one.
@@ -121,9 +136,16 @@ func readPhase(pam plan.PAM, service, phase string, depth int) ([]pamLine, error
 	return out, nil
 }
 
+// otherService is the file for services that have none.
+const otherService = "/etc/pam.d/other"
+
 // pamFile finds the file of a service as libpam does.
 func pamFile(pam plan.PAM, service string) (file string, lines []string, err error) {
-	for _, file = range []string{"/etc/pam.d/" + service, pam.VendorDir + "/" + service, "/etc/pam.d/other"} {
+	files := []string{"/etc/pam.d/" + service, pam.VendorDir + "/" + service, otherService}
+	if strings.HasPrefix(service, "/") { // an include may name a path
+		files = []string{service}
+	}
+	for _, file = range files {
 		lines, err = readStack(file)
 		if !os.IsNotExist(err) {
 			return file, lines, err
@@ -144,13 +166,19 @@ func (p checker) verifyPAM() []Finding {
 	}{
 		{pam.AccountStack, "call pam_pim.so first", "", func(lines []string) bool {
 			// behind pam_unix an expired password would end the phase first
-			return slices.Index(lines, "account required pam_pim.so") == 0
+			first := slices.IndexFunc(lines, func(line string) bool {
+				return strings.HasPrefix(strings.TrimPrefix(line, "-"), "account ") || strings.HasPrefix(line, "@include ")
+			})
+			return first >= 0 && lines[first] == "account required pam_pim.so"
 		}},
 		{pam.SessionStack, "call pam_pim.so and then pam_pim.so inside directly before pam_systemd",
 			finding.AboutLoginSessions,
 			hasInsideLines},
 		{pam.NoninteractiveStack, "call pam_pim.so", "", func(lines []string) bool {
 			return slices.Index(lines, "session required pam_pim.so") >= 0
+		}},
+		{pam.NoninteractiveStack, "call pam_pim.so inside directly before pam_systemd", "sudo", func(lines []string) bool {
+			return pam.Tool != plan.Authselect || hasInsideLines(lines) // there sudo passes pam_systemd
 		}},
 	} {
 		file := "/etc/pam.d/" + stack.name
@@ -162,7 +190,7 @@ func (p checker) verifyPAM() []Finding {
 				enforce.RunEnforce))
 		}
 	}
-	return append(found, verifyServices(pam)...)
+	return append(slices.Compact(found), verifyServices(pam)...)
 }
 
 func hasInsideLines(session []string) bool {

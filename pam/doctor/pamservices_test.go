@@ -44,3 +44,23 @@ func TestPAMLinesThatEndAPhase(t *testing.T) {
 		}
 	}
 }
+
+func TestRHELsOwnLinesEndNoPhaseForOthers(t *testing.T) {
+	ours, deny := pamLine{"/etc/pam.d/system-auth", "account required pam_pim.so"}, "account required pam_deny.so"
+	for sentence, c := range map[string]struct {
+		service string
+		lines   []pamLine
+		fine    bool
+	}{
+		"su lets root pass":                  {"su", []pamLine{{"/etc/pam.d/su", rootShortcut}, ours}, true},
+		"in sshd the same line lets all in":  {"sshd", []pamLine{{"/etc/pam.d/sshd", rootShortcut}, ours}, false},
+		"a service without a file is denied": {"doas", []pamLine{{otherService, deny}}, true},
+		"but grants need sudo":               {"sudo", []pamLine{{otherService, deny}}, false},
+		"a line before the denial": {"doas",
+			[]pamLine{{otherService, "account sufficient pam_unix.so"}, {otherService, deny}}, false},
+	} {
+		if got := verifyPhase(plan.RHEL().PAM, c.service, "account", c.lines); (got == nil) != c.fine {
+			t.Errorf("%s: %v", sentence, got)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func (h Host) disableProfiles(ctx context.Context) error {
 // callsOurModule matches a PAM file that names our module outside of a comment.
 var callsOurModule = regexp.MustCompile(`(?m)^[^#\n]*pam_pim\.so`)
 
-// verifyReleased checks that no PAM service calls our module. The tool changes no file if somebody changed one locally.
+// verifyReleased checks that no PAM service calls our module. Lines that somebody else wrote are left to them.
 func (h Host) verifyReleased() error {
 	files, err := filepath.Glob(plan.PAMDir + "/*")
 	if err != nil {
@@ -57,6 +57,5 @@ func (h Host) verifyReleased() error {
 		return nil
 	}
 	all := strings.Join(calling, " ")
-	return withHint(all+" still call pam_pim.so: "+h.Platform.PAM.Tool+" skips files that were changed locally",
-		"sed -i /pam_pim.so/d "+all)
+	return withHint(all+" still call pam_pim.so, in lines that pim-hostd did not write", "sed -i /pam_pim.so/d "+all)
 }

@@ -28,6 +28,9 @@ func (h Host) sharedStacks() []string {
 // administrator. Then all our lines are placed here: the tool takes a profile of which it finds no line as turned off,
 // and does not add it a second time.
 func (h Host) addModuleLines(ctx context.Context, inside bool) error {
+	if h.Platform.PAM.Tool == plan.Authselect {
+		return h.addWithAuthselect(ctx, inside)
+	}
 	profiles := []string{h.Platform.PAM.ObserveProfile}
 	if inside {
 		profiles = append(profiles, h.Platform.PAM.EnforceProfile)
@@ -58,6 +61,9 @@ func (h Host) callsModule(inside bool) (calls, hasInside bool) {
 
 // removeModuleLines also removes the lines that the tool leaves, in files that were edited before or since.
 func (h Host) removeModuleLines(ctx context.Context) error {
+	if h.Platform.PAM.Tool == plan.Authselect {
+		return h.removeWithAuthselect(ctx)
+	}
 	return errors.Join(h.disableProfiles(ctx), editStacks(h.sharedStacks(), plan.WithoutModuleLines))
 }
 

@@ -54,7 +54,7 @@ func (h Host) Verify() []finding.Finding {
 				"the PAM module does not know that "+string(a)+" needs a grant: "+err.Error(), RunEnforce))
 		}
 	}
-	return slices.Concat(found, h.verifyExemptKeys(), h.verifyOwnStacks(), verifyNoPasswordLines(), h.verifySchedulers())
+	return slices.Concat(found, h.verifyExemptKeys(), h.verifyAuthselect(), h.verifyOwnStacks(), verifyNoPasswordLines(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.

@@ -65,6 +65,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		if about == AboutLoginSessions {
 			return Widens, Logins // pam_systemd would move a login out of its grant's unit
 		}
+		if about == "sudo" {
+			return Widens, SudoRules // or a sudo run
+		}
 		return OtherWay, "" // services that lose our line have ids of their own
 	case PAMEndsBeforeOurs, PAMNotCalled:
 		switch about {

@@ -125,7 +125,7 @@ left() { # N-PID
   write_file "${1%-*}.left" "at: $(date +%s)
 recorded: $(recorded)"
   # cron and at never refuse root, and a job may be part of the repair. So such jobs are named, and not removed.
-  jobs=$(timeout 0.5 find /var/spool/cron/{crontabs,atjobs} /etc/crontab /etc/cron.d -type f ! -name '.*' -newer "$spool/${1%-*}" 2>/dev/null | head -n 10 | paste -sd ' ')
+  jobs=$(timeout 0.5 find /var/spool/{cron,at} /etc/crontab /etc/cron.d \( -name atspool -o -path /var/spool/at/spool \) -prune -o -type f ! -name '.*' -newer "$spool/${1%-*}" -print 2>/dev/null | head -n 10 | paste -sd ' ')
   [ -z "$jobs" ] || timeout 0.5 logger -p authpriv.alert -t pim-ssh -- "BREAK-GLASS: cron or at jobs changed during e-${1%-*} and still run after it; review them: $jobs"
 }
 

@@ -6,6 +6,8 @@ func Debian() Platform {
 		LibExecDir: "/usr/lib/pim-ssh",
 		UnitDirs:   UnitDirs{Packaged: "/usr/lib/systemd/system", Local: "/usr/local/lib/systemd/system"},
 		NSSSystemd: "/usr/lib/*/libnss_systemd.so.2",
+		Settings:   []string{"/etc/default/ssh"},
+		CronDir:    "/var/spool/cron/crontabs",
 		Programs: Programs{
 			Hostd:      "/usr/sbin/pim-hostd",
 			Systemctl:  "/usr/bin/systemctl",

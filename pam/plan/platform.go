@@ -1,13 +1,18 @@
 package plan
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Platform holds everything that differs between the systems on which a host can enforce. Each system has a file with
 // its value, such as debian.go; no other Go code on a host names such a path, unit or package.
 type Platform struct {
 	LibExecDir string // our helper programs
 	UnitDirs   UnitDirs
-	NSSSystemd string // a pattern for the library that reads /run/userdb
+	NSSSystemd string   // a pattern for the library that reads /run/userdb
+	Settings   []string // patterns for further files that decide what sshd and PAM do
+	CronDir    string   // the crontabs of accounts
 	Programs   Programs
 	PAM        PAM
 	SSH        SSH
@@ -32,7 +37,7 @@ type PAM struct {
 	SessionStack        string   // that of logins, which calls pam_systemd
 	NoninteractiveStack string   // that of other sessions
 	Generated           []string // patterns for the files in /etc/pam.d that the tool writes
-	Include             string   // followed by a shared stack, the line that includes it
+	Include             string   // followed by a shared stack, the line that includes it in all phases; "" if none is used
 	SessionStart        []string // the first lines of the shared session stacks, which jump but cannot skip our line
 	CronService         string
 
@@ -51,6 +56,11 @@ func (p PAM) SharedStack(phase string) string {
 		return p.AccountStack
 	}
 	return p.SessionStack
+}
+
+// IncludeLine returns the line by which a login service includes the shared stack of a phase.
+func (p PAM) IncludeLine(phase string) string {
+	return cmp.Or(p.Include, phase+" include") + " " + p.SharedStack(phase)
 }
 
 // SSH is a system's OpenSSH server.
@@ -73,6 +83,7 @@ type Packages struct {
 	InstallCommand, ReinstallCommand, RemoveCommand string   // for hints, before the name of a package
 	Verify                                          []string // prints a line that ends in its path for each altered file
 	FileLists                                       string   // a pattern for the files that list what packages installed
+	ListFiles                                       []string // where there are no such files, the command that prints their lines
 	HookDirs                                        []string // where root's programs can be hooked into the tool
 
 	Host, SSHD, Sudo, NSSSystemd, Libc, TimeSync string

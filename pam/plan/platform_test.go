@@ -15,6 +15,7 @@ import (
 // eachString calls visit for every string in a value. It fails the test if one is empty.
 func eachString(t *testing.T, v reflect.Value, name string, visit func(reflect.Value)) {
 	switch {
+	case name == "Debian.Packages.ListFiles": // it has FileLists
 	case v.IsZero():
 		t.Errorf("%s is not set", name)
 	case v.Kind() == reflect.Struct:
@@ -63,7 +64,8 @@ func TestOnlyDebianGoNamesWhatDebianHas(t *testing.T) {
 		t.Fatal("the sources have moved")
 	}
 	for _, path := range append(inPAM, inHostd...) {
-		if strings.HasSuffix(path, "_test.go") || path == "../plan/debian.go" || strings.HasPrefix(path, "../pamtest/") {
+		if strings.HasSuffix(path, "_test.go") || path == "../plan/debian.go" || path == "../plan/rhel.go" ||
+			strings.HasPrefix(path, "../pamtest/") {
 			continue
 		}
 		file, err := parser.ParseFile(positions, path, nil, parser.SkipObjectResolution)

@@ -16,6 +16,7 @@ type watchedPaths struct {
 func watched(platform plan.Platform) []watchedPaths {
 	return append([]watchedPaths{
 		{"PAM", []string{platform.PAM.ModuleDir, platform.PAM.ProfileDir}},
+		{"cron", []string{platform.CronDir}},
 		{"root's hook", platform.Packages.HookDirs},
 	}, watchedEverywhere...)
 }
@@ -31,12 +32,13 @@ var watchedEverywhere = []watchedPaths{
 	{"loader", []string{"/etc/ld.so.preload", "/etc/ld.so.conf", "/etc/ld.so.conf.d"}},
 	{"cron", []string{"/etc/crontab", "/etc/anacrontab", "/etc/cron.d", "/etc/cron.hourly", "/etc/cron.daily",
 		"/etc/cron.weekly", "/etc/cron.monthly", "/etc/cron.yearly",
-		"/etc/cron.allow", "/etc/cron.deny", "/var/spool/cron/crontabs", "/etc/at.allow", "/etc/at.deny"}},
+		"/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny"}},
 	{"at", []string{"/var/spool/cron/atjobs", "/var/spool/at"}},
 	{"unit", []string{"/etc/systemd", "/run/systemd/system", "/run/systemd/system.control", "/run/systemd/transient",
 		"/usr/local/lib/systemd", "/usr/lib/systemd",
 		"/etc/init.d", "/etc/rc.local", "/etc/rc?.d", "/etc/inittab", "/var/lib/systemd/linger"}},
-	{"shell start", []string{"/etc/profile", "/etc/profile.d", "/etc/bash.bashrc", "/etc/environment", "/etc/zsh",
+	{"shell start", []string{"/etc/profile", "/etc/profile.d", "/etc/bash.bashrc", "/etc/bashrc",
+		"/etc/environment", "/etc/zsh",
 		"/etc/update-motd.d"}},
 	{"kernel", []string{"/etc/modules", "/etc/modules-load.d", "/etc/modprobe.d", "/etc/sysctl.conf", "/etc/sysctl.d",
 		"/etc/udev", "/etc/binfmt.d", "/etc/tmpfiles.d",

@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/system"
 )
 
 // foreignFileSystems hold files of other machines, or no real files.
@@ -140,20 +142,28 @@ func capabilityOf(path string) string {
 }
 
 // packageFiles returns the files that belong to a package, by the package tool's lists.
-func (m Machine) packageFiles() (map[string]bool, error) {
+func (m Machine) packageFiles(ctx context.Context) (map[string]bool, error) {
+	files := map[string]bool{}
+	add := func(list []byte) {
+		for path := range strings.Lines(string(list)) {
+			files[usrMerged(strings.TrimSuffix(path, "\n"))] = true
+		}
+	}
+	if command := m.Platform.Packages.ListFiles; command != nil {
+		list, err := system.Run(ctx, nil, command[0], command[1:]...)
+		add(list)
+		return files, err
+	}
 	lists, err := filepath.Glob(m.path(m.Platform.Packages.FileLists))
 	if err != nil || len(lists) == 0 {
 		return nil, errors.Join(err, errors.New("cannot tell which files belong to packages: the package database has no file lists"))
 	}
-	files := map[string]bool{}
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
 		if err != nil {
 			return nil, err
 		}
-		for path := range strings.Lines(string(text)) {
-			files[usrMerged(strings.TrimSuffix(path, "\n"))] = true
-		}
+		add(text)
 	}
 	return files, nil
 }

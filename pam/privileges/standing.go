@@ -52,7 +52,7 @@ func (m Machine) StandingPrivileges(ctx context.Context, d Configuration, p Snap
 	c.addSudoRules(ctx)
 	c.addPolkitRules()
 	c.addKeysAndPasswords(ctx)
-	c.addUnpackaged(p)
+	c.addUnpackaged(ctx, p)
 	slices.SortStableFunc(c.items, func(a, b inventory.Privilege) int { return strings.Compare(a.String(), b.String()) })
 	return slices.CompactFunc(c.items, func(a, b inventory.Privilege) bool { return a.String() == b.String() }),
 		errors.Join(c.failed...)
@@ -271,8 +271,8 @@ func (c *collector) keyFiles(ctx context.Context, a system.Account) ([]string, e
 }
 
 // addUnpackaged adds setuid files and files with capabilities that belong to no package.
-func (c *collector) addUnpackaged(p Snapshot) {
-	packaged, err := c.packageFiles()
+func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
+	packaged, err := c.packageFiles(ctx)
 	if err != nil {
 		c.failed = append(c.failed, err)
 	}

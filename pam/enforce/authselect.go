@@ -1,0 +1,191 @@
+package enforce
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// authselect writes the shared PAM stacks and nsswitch.conf anew whenever it runs, so our lines must be in the selected
+// profile. It also overwrites what was edited in those files. So it runs only where they are as it made them; on other
+// hosts they are edited in place.
+
+const (
+	selectionFile = authselectDir + "/authselect.conf"
+	nsswitchFile  = "/etc/nsswitch.conf"
+)
+
+// selection is what was last given to `authselect select`. The profile is "" on a host that does not use authselect.
+type selection struct {
+	profile   string
+	features  []string
+	appliedAt time.Time
+}
+
+func readSelection() selection {
+	text, _ := os.ReadFile(selectionFile) // a missing file selects nothing
+	lines := settingLines(string(text))
+	info, err := os.Stat(selectionFile)
+	if err != nil || len(lines) == 0 {
+		return selection{}
+	}
+	return selection{lines[0], lines[1:], info.ModTime()}
+}
+
+// settingLines returns the lines that are neither empty nor comments, with single spaces.
+func settingLines(text string) []string {
+	var lines []string
+	for line := range strings.Lines(text) {
+		if words := strings.Fields(line); len(words) > 0 && words[0][0] != '#' {
+			lines = append(lines, strings.Join(words, " "))
+		}
+	}
+	return lines
+}
+
+// previewedFile begins each file in the output of `authselect test`.
+var previewedFile = regexp.MustCompile(`(?m)^File (/\S+):.*$`)
+
+// mayRunAuthselect reports whether all files are as the selection makes them, but for our changes.
+func (h Host) mayRunAuthselect(ctx context.Context, s selection) bool {
+	if s.profile == "" {
+		return false
+	}
+	out, err := h.run(ctx, plan.Authselect, append([]string{"test", s.profile}, s.features...)...)
+	files, contents := previewedFile.FindAllStringSubmatch(string(out), -1), previewedFile.Split(string(out), -1)
+	for i, file := range files {
+		have, err := os.ReadFile(file[1])
+		if err != nil ||
+			!slices.Equal(settingLines(withoutOurChanges(string(have))), settingLines(withoutOurChanges(contents[i+1]))) {
+			return false
+		}
+	}
+	return err == nil && len(files) > 0
+}
+
+// selectProfile needs --force because authselect 1.2 refuses files from which somebody removed our lines.
+func (h Host) selectProfile(ctx context.Context, name string, features []string) error {
+	args := slices.Concat([]string{"select", name}, features, []string{"--force", "--nobackup", "--quiet"})
+	if _, err := h.run(ctx, plan.Authselect, args...); err != nil {
+		return withHint(err.Error(), "authselect apply-changes")
+	}
+	return nil
+}
+
+// newBase returns the profile that ours must become a copy of: another one that is selected, or its base after a change.
+// Such a change counts once authselect has run, because somebody may still be editing.
+func (s selection) newBase() (name string, base profile, is bool) {
+	if s.profile != ourProfile {
+		base, err := readProfile(s.profile)
+		return s.profile, base, err == nil && s.profile != ""
+	}
+	o, base, follows := readOrigin()
+	return o.base, base, follows && base.digest() != o.digest && !base.changedAt.After(s.appliedAt)
+}
+
+// addWithAuthselect is addModuleLines for the RHEL family.
+func (h Host) addWithAuthselect(ctx context.Context, inside bool) error {
+	s := readSelection()
+	mayRun := h.mayRunAuthselect(ctx, s)
+	_, _, outdated := s.newBase()
+	var errs []error
+	if inside {
+		errs = append(errs, h.addUserManagerLine())
+	}
+	if mayRun || s.profile == ourProfile {
+		if err := h.updateOurProfile(s, inside); err != nil {
+			return err
+		}
+	}
+	if mayRun && (outdated || len(h.lackingOurChanges(inside)) > 0) {
+		errs = append(errs, h.selectProfile(ctx, ourProfile, s.features))
+	}
+	for _, file := range h.lackingOurChanges(inside) {
+		errs = append(errs, editStacks([]string{file}, func(text string) string {
+			return h.withOurChanges(filepath.Base(file), text, inside)
+		}))
+	}
+	return errors.Join(errs...)
+}
+
+func (h Host) updateOurProfile(s selection, inside bool) error {
+	if name, base, is := s.newBase(); is {
+		return errors.Join(h.writeOurProfile(base, inside),
+			WriteFile(filepath.Join(ourProfileDir, originFile), name+"\n"+base.digest()+"\n", 0o644))
+	}
+	ours, err := readProfile(ourProfile)
+	if err != nil {
+		return withHint("the selected authselect profile cannot be read: "+err.Error(),
+			"select another: authselect select PROFILE "+strings.Join(s.features, " "))
+	}
+	return h.writeOurProfile(ours, inside)
+}
+
+// generatedFiles returns the files that we change among those that authselect makes.
+func (h Host) generatedFiles() []string {
+	files := []string{nsswitchFile}
+	for _, name := range h.Platform.PAM.Generated {
+		files = append(files, filepath.Join(plan.PAMDir, name))
+	}
+	return files
+}
+
+func (h Host) lackingOurChanges(inside bool) []string {
+	return slices.DeleteFunc(h.generatedFiles(), func(file string) bool {
+		text, _ := os.ReadFile(file) // doctor reports a stack that services need and cannot read
+		if file == nsswitchFile {
+			return !inside || !sssLast.Match(text)
+		}
+		return h.Platform.PAM.CallsModule(string(text), inside)
+	})
+}
+
+// removeWithAuthselect is removeModuleLines for the RHEL family. It also takes our lines out of other custom profiles,
+// which may be copies of ours: once the module is gone, they would refuse everybody.
+func (h Host) removeWithAuthselect(ctx context.Context) error {
+	s := readSelection()
+	mayRun := h.mayRunAuthselect(ctx, s)
+	errs := []error{h.removeUserManagerLine(), editStacks(customTemplates(), withoutOurChanges)}
+	next := s.profile
+	if o, _, follows := readOrigin(); follows && s.profile == ourProfile {
+		next = o.base
+	}
+	if s.profile == ourProfile && (!mayRun || h.selectProfile(ctx, next, s.features) != nil) {
+		errs = append(errs, editStacks([]string{selectionFile}, func(text string) string {
+			return strings.Replace(text, ourProfile, next, 1)
+		}))
+	}
+	errs = append(errs, editStacks(h.generatedFiles(), withoutOurChanges))
+	if err := errors.Join(errs...); err != nil || next == ourProfile {
+		return err
+	}
+	return removeOurProfile()
+}
+
+// verifyAuthselect finds what addWithAuthselect would change. The agent repairs these findings, because joining a
+// domain selects a profile, and nobody could log in with a grant to repair it.
+func (h Host) verifyAuthselect() []finding.Finding {
+	if h.Platform.PAM.Tool != plan.Authselect {
+		return nil
+	}
+	found := h.verifyUserManagerLine()
+	for _, file := range h.lackingOurChanges(true) {
+		found = append(found, finding.New(finding.FileChanged, file,
+			file+" lacks our changes: somebody edited it, or selected another authselect profile", RunEnforce))
+	}
+	if s := readSelection(); s.profile == ourProfile {
+		if name, _, outdated := s.newBase(); outdated {
+			found = append(found, finding.New(finding.FileChanged, ourProfileDir,
+				"the authselect profile "+name+" has changed since it was copied to "+ourProfile, RunEnforce))
+		}
+	}
+	return found
+}

@@ -1,0 +1,142 @@
+package enforce
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/plan"
+)
+
+const (
+	authselectDir = "/etc/authselect"
+	// ourProfile is a copy of the profile that the administrator selected, its base, with our lines.
+	ourProfile    = "custom/pim-ssh"
+	ourProfileDir = authselectDir + "/" + ourProfile
+	// originFile lies in our profile. It has the name of the base, and the digest of its templates when they were copied.
+	originFile = "based-on"
+)
+
+// profile is an authselect profile without our changes.
+type profile struct {
+	templates map[string]string // by the names of their files
+	changedAt time.Time         // of the newest
+}
+
+// readProfile looks for a profile where authselect does.
+func readProfile(name string) (profile, error) {
+	dir := filepath.Join(authselectDir, name)
+	if !strings.HasPrefix(name, "custom/") {
+		dir = "/usr/share/authselect/vendor/" + name
+		if _, err := os.Stat(dir); err != nil {
+			dir = "/usr/share/authselect/default/" + name
+		}
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return profile{}, err
+	}
+	p := profile{templates: map[string]string{}}
+	for _, file := range files {
+		path := filepath.Join(dir, file.Name())
+		info, err := os.Stat(path)
+		if err != nil || !info.Mode().IsRegular() || file.Name() == originFile || file.Name()[0] == '.' {
+			continue
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return profile{}, err
+		}
+		p.templates[file.Name()] = withoutOurChanges(string(text))
+		if info.ModTime().After(p.changedAt) {
+			p.changedAt = info.ModTime()
+		}
+	}
+	return p, nil
+}
+
+func (p profile) digest() string {
+	sum := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(p.templates)) {
+		fmt.Fprintf(sum, "%q %q\n", name, p.templates[name])
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil))
+}
+
+// origin is the content of originFile.
+type origin struct{ base, digest string }
+
+// readOrigin returns what our profile was copied from, and that profile as it is now. It returns false if the base is
+// gone, or if somebody edited our copy, as hardening roles edit any custom profile that is selected. The copy is then
+// the only one with the administrator's settings.
+func readOrigin() (origin, profile, bool) {
+	text, _ := os.ReadFile(filepath.Join(ourProfileDir, originFile)) // without it no digest matches
+	var o origin
+	o.base, o.digest, _ = strings.Cut(strings.TrimSpace(string(text)), "\n")
+	ours, err := readProfile(ourProfile)
+	if err != nil || ours.digest() != o.digest {
+		return o, profile{}, false
+	}
+	base, err := readProfile(o.base)
+	return o, base, err == nil
+}
+
+// writeOurProfile makes our profile a copy of this one, with our changes.
+func (h Host) writeOurProfile(p profile, inside bool) error {
+	var errs []error
+	for name, text := range p.templates {
+		errs = append(errs, WriteFile(filepath.Join(ourProfileDir, name), h.withOurChanges(name, text, inside), 0o644))
+	}
+	files, err := os.ReadDir(ourProfileDir)
+	for _, file := range files {
+		if _, wanted := p.templates[file.Name()]; !wanted && file.Type().IsRegular() && file.Name() != originFile {
+			errs = append(errs, atomicfile.RemoveNoSync(filepath.Join(ourProfileDir, file.Name())))
+		}
+	}
+	return errors.Join(append(errs, err)...)
+}
+
+// removeOurProfile keeps the profile if another one links to its templates: authselect would write empty stacks.
+func removeOurProfile() error {
+	for _, file := range customTemplates() {
+		target, err := filepath.EvalSymlinks(file)
+		if err == nil && filepath.Dir(file) != ourProfileDir && filepath.Dir(target) == ourProfileDir {
+			return nil
+		}
+	}
+	return os.RemoveAll(ourProfileDir)
+}
+
+func customTemplates() []string {
+	files, _ := filepath.Glob(authselectDir + "/custom/*/*") // the pattern is valid
+	return files
+}
+
+// sssLast matches the line of the feature with-sudo. sudo obeys the last rule that matches, so SSSD's would override our
+// rule that denies everything. While the host enforces they come first, and give as little as older rules in files.
+var sssLast = regexp.MustCompile(`(?m)^(sudoers:[ \t]+)files sss([ \t]*(\{.*)?)$`)
+
+const sssFirst = "sss files # pim-ssh swapped: files sss"
+
+// withOurChanges changes a template, or the file that is made of it. With inside, the host enforces.
+func (h Host) withOurChanges(name, text string, inside bool) string {
+	switch {
+	case slices.Contains(h.Platform.PAM.Generated, name):
+		return plan.WithModuleLines(text, inside)
+	case name == filepath.Base(nsswitchFile) && inside:
+		return sssLast.ReplaceAllString(text, "${1}"+sssFirst+"${2}")
+	}
+	return text
+}
+
+func withoutOurChanges(text string) string {
+	return strings.ReplaceAll(plan.WithoutModuleLines(text), sssFirst, "files sss")
+}

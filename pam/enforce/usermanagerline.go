@@ -1,0 +1,68 @@
+package enforce
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// In the RHEL family the PAM service of user managers ends its account phase before it includes a shared stack. So it
+// gets our lines itself. RHEL 9 has its file in /etc; RHEL 10 has it among the vendor's, which a file in /etc hides.
+
+const userManagerStack = plan.PAMDir + "/systemd-user"
+
+// userManagerOverride returns the file that hides the vendor's. It includes that, so upgrades of systemd count.
+func (h Host) userManagerOverride() string {
+	text := "# Written by pim-hostd enforce; pim-hostd observe takes it away.\n\n"
+	for _, phase := range []string{"auth", "account", "session"} {
+		text += phase + "\tinclude\t" + h.vendorUserManagerStack() + "\n"
+	}
+	return plan.WithModuleLines(text, false)
+}
+
+func (h Host) vendorUserManagerStack() string {
+	return filepath.Join(h.Platform.PAM.VendorDir, filepath.Base(userManagerStack))
+}
+
+// wantedUserManagerStack returns what the file in /etc has and must have. Both are "" if the service has no file.
+func (h Host) wantedUserManagerStack() (have, want string, err error) {
+	text, err := os.ReadFile(userManagerStack)
+	if !errors.Is(err, fs.ErrNotExist) {
+		if string(text) == h.userManagerOverride() {
+			return string(text), string(text), nil
+		}
+		return string(text), plan.WithModuleLines(string(text), false), err
+	}
+	if _, err := os.Stat(h.vendorUserManagerStack()); err != nil {
+		return "", "", nil
+	}
+	return "", h.userManagerOverride(), nil
+}
+
+func (h Host) addUserManagerLine() error {
+	have, want, err := h.wantedUserManagerStack()
+	if err != nil || have == want {
+		return err
+	}
+	return writeKeepingOwner(userManagerStack, want)
+}
+
+func (h Host) removeUserManagerLine() error {
+	if text, _ := os.ReadFile(userManagerStack); string(text) == h.userManagerOverride() {
+		return atomicfile.RemoveNoSync(userManagerStack)
+	}
+	return editStacks([]string{userManagerStack}, plan.WithoutModuleLines)
+}
+
+func (h Host) verifyUserManagerLine() []finding.Finding {
+	if have, want, err := h.wantedUserManagerStack(); err != nil || have == want { // doctor reports the error
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.FileChanged, userManagerStack,
+		userManagerStack+" does not begin its account phase with pam_pim.so", RunEnforce)}
+}
