@@ -15,10 +15,12 @@ type Kind string
 const (
 	KindUID0       Kind = "uid 0"
 	KindSudoRule   Kind = "sudo rule"
-	KindExempt     Kind = "exempt" // a sudo rule that host.yaml allows
+	KindExempt     Kind = "exempt" // a sudo rule or a key that host.yaml allows
 	KindPolkitRule Kind = "polkit rule"
 	KindGroup      Kind = "group"
 	KindKey        Kind = "key"
+	KindCA         Kind = "ssh ca"    // sshd trusts it to sign certificates for the account
+	KindLogin      Kind = "ssh login" // sshd lets a program, other hosts or Kerberos decide who enters the account
 	KindPassword   Kind = "password"
 	KindSetuid     Kind = "setuid"
 	KindCapability Kind = "capability"
@@ -75,7 +77,7 @@ func KeyPrivilege(account, keyType, fingerprint, comment, file, why string) Priv
 // IsKey reports whether the privilege is the key with this fingerprint.
 func (p Privilege) IsKey(fingerprint string) bool {
 	words := strings.Fields(p.Detail)
-	return p.Kind == KindKey && len(words) > 1 && words[1] == fingerprint
+	return (p.Kind == KindKey || p.Kind == KindExempt) && len(words) > 1 && words[1] == fingerprint
 }
 
 // KeyFile returns the file of a KeyPrivilege; "" if its item was cut before that.

@@ -16,7 +16,7 @@ import (
 // companyHost gives a host the accounts and sudo rules of a company. $1 is the public key of Ansible.
 const companyHost = `
 useradd -m -p '*' ansible; install -d -o ansible /home/ansible/.ssh; echo "$1" >/home/ansible/.ssh/authorized_keys
-useradd -r nagios; groupadd -U alice,bob,dave,frank ops; chage -E 0 frank
+useradd -r nagios; groupadd -U alice,bob,dave,frank ops; chage -E 0 frank; echo erin:pw | chpasswd
 mkdir -p /root/.ssh; cat /home/dave/.ssh/authorized_keys >>/root/.ssh/authorized_keys 2>/dev/null || true
 echo 'nagios ALL=(root) NOPASSWD: /usr/bin/wc -l /etc/shadow' >/etc/sudoers.$(hostname)
 cat >/etc/sudoers.d/company <<END

@@ -3,79 +3,122 @@ package privileges
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"os/user"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
-
-	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/inventory"
-	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/system"
 )
 
 // Inventory returns all accounts with their keys and all sudo rules. If something cannot be read, it returns the rest
 // with an error.
 func (m Machine) Inventory(ctx context.Context) (inventory.Host, error) {
+	accounts, errAccounts := m.inventoryAccounts()
+	basic := m.hasBasicSudo(ctx)
+	read, errRules := m.readSudoers(ctx, basic)
+	doubts, errSources := m.doubtsOnAllRules(ctx, basic)
+	c := &collector{Machine: m, failed: []error{errAccounts, errRules, errSources}}
+	c.accounts, _ = m.readAccounts() // errAccounts has the error
+	host := inventory.Host{Host: strings.ToLower(m.Hostname), Format: inventory.Format, Defaults: read.defaults}
+	for _, a := range accounts {
+		if line, _ := c.account(a.Name); !RefusesLogins(line.Shell) {
+			a.Groups, a.GIDs = m.withDirectoryGroups(a)
+			a.Keys = c.judgedKeys(ctx, line, a.Groups)
+		}
+		host.Accounts = append(host.Accounts, a)
+	}
+	for _, r := range read.rules {
+		if strings.HasPrefix(r.File, "/run/pim-ssh/") || r.deniesAll || strings.HasPrefix(r.Who, "!") {
+			continue
+		}
+		r.Limits = append(r.Limits, doubts...)
+		host.Sudo = append(host.Sudo, r.SudoRule)
+	}
+	return host, errors.Join(c.failed...)
+}
+
+// inventoryAccounts returns the accounts of /etc/passwd without their keys.
+func (m Machine) inventoryAccounts() ([]inventory.Account, error) {
 	accounts, errAccounts := m.readAccounts()
 	groups, errGroups := m.readGroups()
-	rules, errRules := m.readSudoRules(ctx)
 	passwords, errShadow := m.passwords()
-	c := &collector{Machine: m, failed: []error{errAccounts, errGroups, errRules, errShadow}}
-	host := inventory.Host{Host: strings.ToLower(m.Hostname)}
+	shells, _ := os.ReadFile(m.path("/etc/shells")) // without it no shell counts as listed
+	var all []inventory.Account
 	for _, a := range accounts {
-		expires := passwords[a.Name].Expires
-		account := inventory.Account{Name: a.Name, UID: a.UID, Expired: !expires.IsZero() && expires.Before(m.Now())}
+		password, has := passwords[a.Name]
+		account := inventory.Account{Name: a.Name, UID: a.UID, GIDs: []uint32{a.GID}, NoPassword: has && !password.Usable,
+			Expired:       !password.Expires.IsZero() && password.Expires.Before(m.Now()),
+			UnlistedShell: !slices.Contains(strings.Split(string(shells), "\n"), a.Shell)}
 		for _, g := range groups {
 			if g.GID == a.GID || slices.Contains(g.Members, a.Name) {
 				account.Groups = append(account.Groups, g.Name)
 			}
+			if g.GID != a.GID && slices.Contains(g.Members, a.Name) {
+				account.GIDs = append(account.GIDs, g.GID)
+			}
 		}
-		if !RefusesLogins(a.Shell) {
-			c.eachKey(ctx, a, func(_ ssh.PublicKey, key inventory.Key, _ time.Time) {
-				account.Keys = append(account.Keys, key)
-			})
-		}
-		host.Accounts = append(host.Accounts, account)
+		all = append(all, account)
 	}
-	for _, r := range rules {
-		if !strings.HasPrefix(r.File, "/run/pim-ssh/") && !r.spec.DeniesAll() {
-			host.Sudo = append(host.Sudo, inventory.SudoRule{File: r.File, Who: r.Who, As: strings.Split(r.As, ", "),
-				Commands: itemTexts(r.part.Commands), Password: r.Password, Limits: m.limitsOf(r)})
+	return all, errors.Join(errAccounts, errGroups, errShadow)
+}
+
+// withDirectoryGroups adds the groups that an account has from a directory. It leaves out those of /etc/group, because
+// a grant can give them for a window.
+func (m Machine) withDirectoryGroups(a inventory.Account) ([]string, []uint32) {
+	if !m.isThisMachine() {
+		return a.Groups, a.GIDs
+	}
+	local, _ := m.readGroups()
+	ids, _ := (&user.User{Username: a.Name, Gid: fmt.Sprint(a.GIDs[0])}).GroupIds() // none, as for sudo
+	for _, id := range ids {
+		gid, err := strconv.ParseUint(id, 10, 32)
+		if err != nil || slices.ContainsFunc(local, func(g unixGroup) bool { return g.GID == uint32(gid) }) {
+			continue
+		}
+		if group, err := user.LookupGroupId(id); err == nil {
+			a.Groups, a.GIDs = append(a.Groups, group.Name), append(a.GIDs, uint32(gid))
 		}
 	}
-	return host, errors.Join(c.failed...)
+	return a.Groups, a.GIDs
+}
+
+// isThisMachine reports whether the running processes and the name service belong to the files that are read.
+func (m Machine) isThisMachine() bool { return m.Root == "/" }
+
+// doubtsOnAllRules returns the reasons for which any rule that was read may not count, as limits and as an error.
+func (m Machine) doubtsOnAllRules(ctx context.Context, basic bool) ([]string, error) {
+	if basic {
+		if _, err := system.Run(ctx, nil, m.Platform.Sudo.Visudo, "-c"); err != nil {
+			return []string{"the lines that this sudo skips"}, err
+		}
+		return nil, nil
+	}
+	sources, err := m.sudoersSources()
+	if !slices.Contains(sources, "files") {
+		return []string{"nsswitch.conf"}, err
+	}
+	return nil, err
+}
+
+// sudoersSources returns where sudo looks for rules, and an error if that is not only in files.
+func (m Machine) sudoersSources() ([]string, error) {
+	text, _ := os.ReadFile(m.path("/etc/nsswitch.conf")) // without it sudo reads files
+	for line := range strings.Lines(string(text)) {
+		line, _, _ = strings.Cut(line, "#")
+		rest, found := strings.CutPrefix(strings.TrimSpace(line), "sudoers:")
+		if sources := strings.Fields(rest); found && len(sources) > 0 && !slices.Equal(sources, []string{"files"}) {
+			return sources, fmt.Errorf("/etc/nsswitch.conf: sudo takes rules from %s, and only files were read",
+				strings.Join(sources, " "))
+		}
+	}
+	return []string{"files"}, nil
 }
 
 // RefusesLogins reports whether a shell is one that runs nothing.
 func RefusesLogins(shell string) bool {
 	return strings.HasSuffix(shell, "/nologin") || strings.HasSuffix(shell, "/false")
-}
-
-func itemTexts(items []sudoers.Item) []string {
-	var texts []string
-	for _, item := range items {
-		texts = append(texts, item.String())
-	}
-	return texts
-}
-
-func (m Machine) limitsOf(r sudoRule) []string {
-	var limits []string
-	short, _, _ := strings.Cut(m.Hostname, ".")
-	here := func(host string) bool { return host == "ALL" || host == short || host == m.Hostname }
-	if hosts := sudoers.FormatItems(r.spec.Hosts); strings.Contains(hosts, "!") ||
-		!slices.ContainsFunc(itemTexts(r.spec.Hosts), here) {
-		limits = append(limits, "hosts "+hosts)
-	}
-	if users := sudoers.FormatItems(r.spec.Users); strings.Contains(users, "!") {
-		limits = append(limits, "users "+users)
-	}
-	for _, name := range []string{"noexec", "notbefore", "notafter", "runchroot", "intercept", "sha224", "sha256",
-		"sha384", "sha512"} {
-		if slices.ContainsFunc(slices.Concat(r.part.Options, r.part.Commands),
-			func(item sudoers.Item) bool { return item[name] != nil && item[name] != false }) {
-			limits = append(limits, name)
-		}
-	}
-	return limits
 }

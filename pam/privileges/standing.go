@@ -8,16 +8,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"golang.org/x/crypto/ssh"
-
 	"pim-ssh/broker/inventory"
 	"pim-ssh/pam/plan"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
 
@@ -37,6 +33,7 @@ type collector struct {
 	accounts   []system.Account
 	privileged map[string]string // accounts with an effective privilege, and which one
 	failed     []error
+	sshds      []sshdView // nil: not looked for yet
 }
 
 // StandingPrivileges lists who and what is privileged without a grant. If something cannot be read, it returns the rest
@@ -126,31 +123,44 @@ func (c *collector) addGroups() {
 }
 
 func (c *collector) addSudoRules(ctx context.Context) {
-	rules, err := c.readSudoRules(ctx)
-	if err != nil {
-		c.failed = append(c.failed, err)
-	}
-	for _, r := range rules {
+	read, err := c.readSudoers(ctx, c.hasBasicSudo(ctx))
+	c.failed = append(c.failed, err)
+	host := inventory.Host{Defaults: read.defaults}
+	host.Accounts, _ = c.inventoryAccounts() // others report the errors
+	var effective []inventory.SudoRule
+	for _, r := range read.rules {
 		a, found := c.account(r.Who)
-		grants := strings.HasPrefix(r.File, "/run/pim-ssh/sudoers.d/g-")
-		if r.Commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
+		grants := strings.HasPrefix(r.File, plan.GrantRulesDir+"/g-")
+		commands := strings.Join(r.Commands, ", ")
+		if commands == "!ALL" || grants || found && a.UID == 0 || r.Who == "#0" {
 			continue
 		}
-		ask := ""
-		if !r.Password {
-			ask = "NOPASSWD: "
-		}
-		i := inventory.SudoPrivilege(r.Who, r.As, ask+r.Commands, r.File)
-		i.Since = r.Since
+		ask, others := "", host.OthersPassword(r.SudoRule)
 		switch {
-		case c.Enforcing && filepath.Base(r.File) == "zz-pim-ssh" && slices.Contains(c.Exempt, r.Who):
+		case !r.Password:
+			ask = "NOPASSWD: "
+		case others != "":
+			ask = "with " + others + ": "
+		}
+		i := inventory.SudoPrivilege(r.Who, strings.Join(r.As, ", "), ask+commands, r.File)
+		i.Since = r.since
+		switch {
+		case c.Enforcing && r.File == plan.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = inventory.KindExempt
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
 			i.Void = true
-		default:
+		case others == "":
 			c.markRuleHolders(r.Who)
+			effective = append(effective, r.SudoRule)
 		}
 		c.add(i)
+	}
+	for _, r := range effective { // also by ALL, by numbers and by a primary group
+		for _, a := range host.Accounts {
+			if c.privileged[a.Name] == "" && r.Names(a) == inventory.Yes {
+				c.privileged[a.Name] = "sudo, as " + r.Who
+			}
+		}
 	}
 }
 
@@ -194,41 +204,7 @@ func (c *collector) addKeysAndPasswords(ctx context.Context) {
 			}
 			c.add(i)
 		}
-		c.addKeys(ctx, a, by)
-	}
-}
-
-// addKeys adds the keys that sshd accepts for the account.
-func (c *collector) addKeys(ctx context.Context, a system.Account, by string) {
-	c.eachKey(ctx, a, func(key ssh.PublicKey, line inventory.Key, changed time.Time) {
-		i := inventory.KeyPrivilege(a.Name, key.Type(), ssh.FingerprintSHA256(key), line.Comment, line.File, by)
-		i.Since = changed
-		c.add(i)
-	})
-}
-
-func (c *collector) eachKey(ctx context.Context, a system.Account, visit func(ssh.PublicKey, inventory.Key, time.Time)) {
-	files, err := c.keyFiles(ctx, a)
-	if err != nil {
-		c.failed = append(c.failed, err)
-	}
-	for _, file := range files {
-		text, info, err := c.text(c.path(file))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			c.failed = append(c.failed, fmt.Errorf("%s: %w", file, err))
-			continue
-		}
-		for line := range strings.Lines(string(text)) {
-			key, comment, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
-			if err != nil {
-				continue // a comment, or a line that sshd ignores
-			}
-			written := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
-			visit(key, inventory.Key{Key: written, Comment: comment, Options: options, File: file}, info.ModTime())
-		}
+		c.addLogins(ctx, a, by)
 	}
 }
 
@@ -244,30 +220,6 @@ func (c *collector) text(path string) ([]byte, fs.FileInfo, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(f, c.Limits.Bytes))
 	return text, info, err
-}
-
-// keyFiles asks sshd where an account's keys are. Without sshd no key opens anything.
-func (c *collector) keyFiles(ctx context.Context, a system.Account) ([]string, error) {
-	if _, err := os.Stat(c.path("/etc/ssh/sshd_config")); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	server := sshd.Server{SSH: c.Platform.SSH, Args: []string{"-f", c.path(plan.SSHDConfig)}}
-	settings, err := server.Settings(ctx, a.Name, sshd.Local())
-	if err != nil {
-		return nil, fmt.Errorf("cannot ask sshd for the key files of %s: %w", a.Name, err)
-	}
-	var files []string
-	for _, pattern := range strings.Fields(settings.Get("AuthorizedKeysFile")) {
-		if pattern == "none" {
-			continue
-		}
-		path := strings.NewReplacer("%%", "%", "%h", a.Home, "%u", a.Name, "%U", fmt.Sprint(a.UID)).Replace(pattern)
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(a.Home, path)
-		}
-		files = append(files, path)
-	}
-	return files, nil
 }
 
 // addUnpackaged adds setuid files and files with capabilities that belong to no package.

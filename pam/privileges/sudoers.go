@@ -1,163 +1,202 @@
 package privileges
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"pim-ssh/broker/inventory"
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
 )
 
-// sudoRule is one sudo rule as cvtsudoers reads it, with the file that has it.
+// sudoRule is a rule for one word of its list of users.
 type sudoRule struct {
-	File     string
-	Since    time.Time // the file's last change
-	Who      string    // as in sudoers: alice, %sudo, #1001, ALL
-	As       string    // the account that the commands run as
-	Commands string
-	Password bool // sudo asks for it
-
-	spec sudoers.Spec // the whole line
-	part sudoers.SpecCommands
+	inventory.SudoRule
+	since     time.Time // the file's last change
+	deniesAll bool      // it is our rule that denies everything
 }
 
-const (
-	maxSudoersFiles = 256 // files
-	maxSudoersDepth = 8   // includes in includes
-)
-
-// sudoersFile is the text of one file without its includes.
-type sudoersFile struct {
-	path  string
-	text  string
-	since time.Time
+// sudoersRead is the rules of a machine, in sudo's order.
+type sudoersRead struct {
+	rules    []sudoRule
+	defaults []inventory.SudoDefaults
 }
 
-// sudoersFiles reads /etc/sudoers and its includes, in sudo's order.
-func (m Machine) sudoersFiles(path string, depth int) ([]sudoersFile, error) {
-	text, err := os.ReadFile(m.path(path))
-	if err != nil {
-		return nil, err
+// maxSkipped is how many skipped lines an error names.
+const maxSkipped = 5
+
+// hasBasicSudo reports whether this machine's sudo is one like sudo-rs.
+func (m Machine) hasBasicSudo(ctx context.Context) bool {
+	if !m.isThisMachine() {
+		return false
 	}
-	info, err := os.Stat(m.path(path))
-	if err != nil {
-		return nil, err
-	}
-	var own strings.Builder
-	var included []sudoersFile
-	for line := range strings.Lines(string(text)) {
-		files, is := m.included(path, line)
-		if !is {
-			own.WriteString(line)
-			continue
-		}
-		for _, file := range files {
-			more, err := m.sudoersFiles(file, depth+1)
-			if errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			if err != nil || depth > maxSudoersDepth || len(included) > maxSudoersFiles {
-				return nil, cmp.Or(err, fmt.Errorf("%s: includes more than %d files or %d levels", path, maxSudoersFiles, maxSudoersDepth))
-			}
-			included = append(included, more...)
-		}
-	}
-	return append([]sudoersFile{{path, own.String() + "\n", info.ModTime()}}, included...), nil
+	tools, _ := sudoers.Tools{Visudo: m.Platform.Sudo.Visudo}.Probe(ctx) // without an answer it counts as classic
+	return tools.Basic
 }
 
-// included returns the files that an include line names; false for any other line.
-func (m Machine) included(from, line string) ([]string, bool) {
-	words := strings.Fields(line)
-	if len(words) != 2 || !slices.Contains([]string{"@include", "#include", "@includedir", "#includedir"}, words[0]) {
-		return nil, false
+// readSudoers returns nothing for a machine without sudoers. A basic sudo ignores some Defaults, so none is sure.
+func (m Machine) readSudoers(ctx context.Context, basic bool) (sudoersRead, error) {
+	first := plan.SudoersFile
+	if _, err := os.Stat(m.path(plan.SudoersRSFile)); err == nil && basic {
+		first = plan.SudoersRSFile
 	}
-	short, _, _ := strings.Cut(m.Hostname, ".")
-	path := strings.ReplaceAll(strings.Trim(words[1], `"`), "%h", short)
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(filepath.Dir(from), path)
-	}
-	if !strings.HasSuffix(words[0], "dir") {
-		return []string{path}, true
-	}
-	entries, _ := os.ReadDir(m.path(path)) // a missing directory includes nothing
-	var files []string
-	for _, e := range entries {
-		if !strings.Contains(e.Name(), ".") && !strings.HasSuffix(e.Name(), "~") && !e.IsDir() {
-			files = append(files, filepath.Join(path, e.Name()))
-		}
-	}
-	return files, true
-}
-
-// readSudoRules returns all sudo rules, in sudo's order.
-func (m Machine) readSudoRules(ctx context.Context) ([]sudoRule, error) {
-	files, err := m.sudoersFiles("/etc/sudoers", 0)
+	all, err := sudoersfile.Read(m.Root, m.Hostname, first)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return sudoersRead{}, nil
 	}
-	if err != nil {
-		return nil, err
+	var read sudoersRead
+	here := m.hostMatcher(ctx, basic)
+	runAs := "root"
+	for i, d := range all.Defaults {
+		if found, counts := defaultsOf(d, all.Scopes[i], here); counts && all.DefaultsFrom[i].Path != plan.SudoersDropIn {
+			found.Unsure = found.Unsure || basic
+			read.defaults = append(read.defaults, found)
+			if name := found.Set["runas_default"]; name != "" && found.Scope == "" && !found.Unsure {
+				runAs = name
+			}
+		}
 	}
-	var text bytes.Buffer
-	for i, f := range files {
-		// A marker rule before each file: cvtsudoers keeps the order of rules but not their files.
-		fmt.Fprintf(&text, "%s%d ALL=(root) /bin/true\n%s", fileMarker, i, f.text)
+	for i, s := range all.Specs {
+		for _, user := range words(s.Users) {
+			for _, c := range s.Commands {
+				r := ruleOf(s, c, here)
+				if r.File, r.Who = all.SpecsFrom[i].Path, user; r.AsDefault {
+					r.As = []string{runAs}
+				}
+				if r.Commands != nil {
+					read.rules = append(read.rules, sudoRule{r, all.SpecsFrom[i].Changed, s.DeniesAll()})
+				}
+			}
+		}
 	}
-	out, err := system.Run(ctx, text.Bytes(), m.Platform.Sudo.Cvtsudoers, "-c", "/dev/null", "-e", "-f", "json", "-")
-	if err != nil {
-		return nil, fmt.Errorf("cvtsudoers: %w", err)
-	}
-	return parseRules(out, files)
+	// A later sudo may understand a line that we take for a mistake.
+	return read, errors.Join(append(all.Skipped[:min(len(all.Skipped), maxSkipped)], err)...)
 }
 
-const fileMarker = "pim-ssh-reads-file-"
-
-func parseRules(text []byte, files []sudoersFile) ([]sudoRule, error) {
-	read, err := sudoers.Parse(text)
-	if err != nil {
-		return nil, err
-	}
-	var rules []sudoRule
-	file := sudoersFile{}
-	for _, s := range read.Specs {
-		n, mark := strings.CutPrefix(sudoers.FormatItems(s.Users), fileMarker)
-		if !mark {
-			rules = append(rules, rulesOf(s, file)...)
-			continue
+// words returns items as sudoers writes them.
+func words(items []sudoers.Item) []string {
+	var all []string
+	for _, item := range items {
+		word := item.String()
+		if name, is := item["nonunixgroup"].(string); is {
+			word = strings.TrimSuffix(word, name) + "%:" + name
 		}
-		i, err := strconv.Atoi(n)
-		if err != nil || i >= len(files) {
-			return nil, fmt.Errorf("unexpected marker %q in the output of cvtsudoers", n)
-		}
-		file = files[i]
+		all = append(all, word)
 	}
-	return rules, nil
+	return all
 }
 
-func rulesOf(s sudoers.Spec, file sudoersFile) []sudoRule {
-	var rules []sudoRule
-	for _, user := range s.Users {
-		for _, c := range s.Commands {
-			r := sudoRule{File: file.path, Since: file.since, Who: user.String(), As: sudoers.FormatItems(c.Users),
-				Commands: sudoers.FormatItems(c.Commands), Password: true, spec: s, part: c}
-			if r.As == "" && len(c.Groups) == 0 {
-				r.As = "root"
-			}
-			for _, o := range c.Options {
-				r.Password = r.Password && o["authenticate"] != false
-			}
-			rules = append(rules, r)
+// conditions are the options of a rule, and the members of a command, by which it may not match.
+var conditions = []string{"notbefore", "notafter", "sha224", "sha256", "sha384", "sha512"}
+
+func ruleOf(s sudoers.Spec, c sudoers.SpecCommands, here func([]sudoers.Item) inventory.Match) inventory.SudoRule {
+	has := func(name string, value bool) bool {
+		return slices.ContainsFunc(c.Options, func(o sudoers.Item) bool { return o[name] == value })
+	}
+	where := here(s.Hosts)
+	r := inventory.SudoRule{As: words(c.Users), Commands: words(c.Commands), Password: !has("authenticate", false),
+		AsDefault: c.Users == nil && c.Groups == nil, Elsewhere: where == inventory.No}
+	if r.As == nil {
+		r.As = []string{""} // only the group changes
+	}
+	if has("authenticate", true) {
+		r.Tags = append(r.Tags, "PASSWD")
+	}
+	if has("noexec", false) {
+		r.Tags = append(r.Tags, "EXEC")
+	}
+	if where != inventory.Yes {
+		r.Limits = append(r.Limits, "hosts "+sudoers.FormatItems(s.Hosts))
+	}
+	if slices.ContainsFunc(s.Users, func(user sudoers.Item) bool { return user["negated"] != nil }) {
+		r.Users = words(s.Users)
+		r.Limits = append(r.Limits, "users "+strings.Join(r.Users, ", ")) // for a draft that does not know Users
+	}
+	for _, name := range slices.Concat(inventory.Confinements, conditions) {
+		if slices.ContainsFunc(slices.Concat(c.Options, c.Commands), func(item sudoers.Item) bool {
+			return item[name] != nil && item[name] != false && item[name] != "*" // with * the caller chooses
+		}) {
+			r.Limits = append(r.Limits, name)
 		}
 	}
-	return rules
+	return r
+}
+
+// flags are those of inventory.DecidingDefaults that take no value. sudo ignores one that has a value.
+var flags = []string{"noexec", "intercept", "rootpw", "runaspw", "targetpw", "authenticate", "runas_check_shell"}
+
+// defaultsOf returns a line of Defaults, and whether it may change who may do what here.
+func defaultsOf(d sudoers.Defaults, scope string, here func([]sudoers.Item) inventory.Match) (inventory.SudoDefaults, bool) {
+	found := inventory.SudoDefaults{Scope: scope, For: words(d.Binding), Set: map[string]string{}}
+	for _, option := range d.Options {
+		for _, name := range inventory.DecidingDefaults {
+			switch value, hasValue := option[name].(string); {
+			case option[name] == false:
+				found.Set[name] = ""
+			case option[name] == true && slices.Contains(flags, name):
+				found.Set[name] = "on"
+			case hasValue && !slices.Contains(flags, name):
+				found.Set[name] = value
+			}
+		}
+	}
+	where := inventory.Yes
+	if scope == "@" {
+		where, found.Scope, found.For = here(d.Binding), "", nil
+	}
+	found.Unsure = where == inventory.Maybe || slices.ContainsFunc(d.Binding, func(item sudoers.Item) bool {
+		return slices.ContainsFunc(conditions, func(digest string) bool { return item[digest] != nil })
+	})
+	return found, where != inventory.No && len(found.Set) > 0
+}
+
+// hostMatcher returns a function that says whether a list of hosts has this machine. sudo goes by the machine's name or
+// by what the resolver makes of that, as it was built and set up: so a word is sure only if both agree. Addresses and
+// netgroups are never sure, and for a basic sudo only the exact name is.
+func (m Machine) hostMatcher(ctx context.Context, basic bool) func([]sudoers.Item) inventory.Match {
+	var names []string
+	matches := func(word string) (answers inventory.Match) {
+		if names == nil { // most lists are ALL, and need no resolver
+			names = m.hostNames(ctx)
+		}
+		for _, name := range names {
+			if !strings.Contains(word, ".") {
+				name, _, _ = strings.Cut(name, ".")
+			}
+			is, err := path.Match(strings.ToLower(strings.ReplaceAll(word, "[!", "[^")), strings.ToLower(name))
+			if answers |= inventory.MatchIf(is); err != nil || strings.Contains(word, "[:") || basic && is && word != name {
+				return inventory.Maybe
+			}
+		}
+		return answers
+	}
+	return func(list []sudoers.Item) inventory.Match {
+		return inventory.MatchList(words(list), func(word string) inventory.Match {
+			isAddress := slices.ContainsFunc(list, func(item sudoers.Item) bool { return item["networkaddr"] == word })
+			if isAddress || strings.HasPrefix(word, "+") {
+				return inventory.Maybe
+			}
+			return matches(word)
+		})
+	}
+}
+
+// hostNames returns the machine's name, and its canonical one if the resolver has one.
+func (m Machine) hostNames(ctx context.Context) []string {
+	if m.isThisMachine() {
+		out, _ := system.Runner{Timeout: 10 * time.Second}.Run(ctx, m.Platform.Programs.Getent, "ahosts", m.Hostname)
+		first, _, _ := strings.Cut(string(out), "\n") // ADDRESS STREAM NAME
+		if fields := strings.Fields(first); len(fields) == 3 {
+			return []string{m.Hostname, fields[2]}
+		}
+	}
+	return []string{m.Hostname}
 }

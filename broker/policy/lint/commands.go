@@ -4,6 +4,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"pim-ssh/broker/policy"
 )
 
 // Reasons why a sudo rule for a well-known program gives everything, even with fixed arguments.
@@ -55,6 +57,14 @@ func givesEverything(command string) string {
 		return ""
 	}
 	return program + " " + why
+}
+
+// PatternWarning says what the pattern of an exemption allows that its reader may not expect, or is "".
+func PatternWarning(p policy.Pattern) string {
+	if why := givesEverything(string(p)); why != "" {
+		return "that gives everything, because " + why
+	}
+	return p.Warning()
 }
 
 // envGives is givesEverything for env: some variables, such as LD_PRELOAD, make any program do anything.

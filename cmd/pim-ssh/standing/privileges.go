@@ -215,7 +215,7 @@ func replaces(role policy.Role, p privilege) bool {
 		return all || slices.Contains(role.Groups, policy.UnixGroup(p.read.Group()))
 	case inventory.KindSudoRule, inventory.KindExempt:
 		return all || slices.ContainsFunc(role.Sudo, func(r policy.SudoRule) bool { return string(r.As) == p.read.RunAs() })
-	case inventory.KindKey, inventory.KindPassword:
+	case inventory.KindKey, inventory.KindPassword, inventory.KindCA, inventory.KindLogin:
 		return slices.Contains(role.Accounts, statement.Account(p.Subject)) || all
 	case inventory.KindUID0:
 		return all

@@ -20,12 +20,18 @@ type Options struct {
 // Draft is the access of a fleet in the terms of a policy.
 type Draft struct {
 	Options
-	holders  map[string]*holder        // by account
-	owners   map[statement.Key]*holder // of each key
-	roles    map[string]*role          // by what they give to whom
-	exempt   map[string][]exemption    // by host
-	shared   map[string]bool           // accounts that roles give
-	unmapped map[string][]string       // the hosts of each sentence
+	holders    map[string]*holder        // by account
+	owners     map[statement.Key]*holder // of each key
+	roles      map[string]*role          // by what they give to whom
+	exempt     map[string][]*exemption   // by host
+	exemptKeys map[string][]exemptKey    // by host
+	shared     map[string]bool           // accounts that roles give
+	unmapped   map[string][]string       // the hosts of each sentence
+
+	accounts     map[string]bool                   // of all hosts
+	sharedByKeys map[string]bool                   // accounts that are no person's by the keys in them
+	allowed      map[string]map[string][]allowance // by host and account
+	loginPeople  map[string]map[string][]string    // by host and shared account
 }
 
 // holder is an account with keys of its own: a person's, or a service's.
@@ -33,20 +39,28 @@ type holder struct {
 	name    statement.Person
 	account string
 	service bool
+	guessed bool                     // from the comment of a key in a shared account; no host has their account
 	keys    map[statement.Key]string // with where it was found first
 }
 
 // New drafts the access of hosts, whose names differ.
 func New(hosts []inventory.Host, options Options) *Draft {
 	d := &Draft{Options: options, holders: map[string]*holder{}, owners: map[statement.Key]*holder{},
-		roles: map[string]*role{}, exempt: map[string][]exemption{}, shared: map[string]bool{},
+		roles: map[string]*role{}, exempt: map[string][]*exemption{}, exemptKeys: map[string][]exemptKey{},
+		shared: map[string]bool{}, accounts: map[string]bool{}, sharedByKeys: map[string]bool{},
+		allowed: map[string]map[string][]allowance{}, loginPeople: map[string]map[string][]string{},
 		unmapped: map[string][]string{}}
-	hosts = d.withoutExpired(hosts)
+	for _, host := range hosts {
+		d.judgeSudo(host)
+	}
+	hosts = d.withoutExpired(hosts) // only now, because sudo runs commands as an expired account too
+	d.findSharedByKeys(hosts)
 	d.findHolders(hosts, false)
+	d.findTeams(hosts)
 	d.findHolders(hosts, true) // after the people: a person's key in a service's account stays the person's
 	for _, host := range hosts {
-		d.mapLogins(host)
-		d.markRunAs(host)
+		d.findLogins(host)
+		d.markRunAs(host.Host)
 	}
 	for _, host := range hosts {
 		d.mapSudo(host)
@@ -54,16 +68,19 @@ func New(hosts []inventory.Host, options Options) *Draft {
 		d.listRest(host)
 	}
 	for _, host := range hosts {
-		d.dropExemptionsOfRoleHolders(host.Host)
+		d.reviewExemptions(host.Host)
+		d.mapOtherKeys(host)
 	}
+	d.mergeOwnRoles()
 	return d
 }
 
-// withoutExpired leaves out the accounts of people who have left.
+// withoutExpired leaves out the accounts of people who have left, and notes the names of all accounts.
 func (d *Draft) withoutExpired(hosts []inventory.Host) []inventory.Host {
 	hosts = slices.Clone(hosts)
 	for i, host := range hosts {
 		hosts[i].Accounts = slices.DeleteFunc(slices.Clone(host.Accounts), func(a inventory.Account) bool {
+			d.accounts[a.Name] = true
 			if a.Expired && len(a.Keys) > 0 {
 				d.note(host.Host, "account %s has keys, but has expired", a.Name)
 			}
@@ -81,7 +98,8 @@ var serviceName = regexp.MustCompile(`(?i)^(svc|srv)[-_.]|^(ansible|awx|backup|b
 func (d *Draft) isService(a inventory.Account) bool {
 	const firstHuman = 1000
 	return !slices.Contains(d.People, a.Name) &&
-		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName.MatchString(a.Name))
+		(slices.Contains(d.Services, a.Name) || a.UID < firstHuman || serviceName.MatchString(a.Name) ||
+			imageAccount.MatchString(a.Name) || d.sharedByKeys[a.Name])
 }
 
 func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
@@ -89,6 +107,11 @@ func (d *Draft) findHolders(hosts []inventory.Host, services bool) {
 		for _, a := range host.Accounts {
 			if a.UID != 0 && d.isService(a) == services {
 				d.addKeys(host.Host, a)
+			}
+			if users := usersOf(a); !services && !d.isService(a) && len(users) > 1 && !slices.Contains(d.People, a.Name) &&
+				!slices.ContainsFunc(a.Keys, func(line inventory.Key) bool { return !strings.Contains(line.Comment, "@") }) {
+				d.note(host.Host, "%s has keys of %s, and is one person in the draft; if it is shared: --service %[1]s", a.Name,
+					strings.Join(users, ", "))
 			}
 		}
 	}
@@ -100,7 +123,7 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 		switch owner := d.owners[key]; {
 		case err == nil && owner == nil:
 			d.owners[key] = d.holderOf(a)
-			d.owners[key].keys[key] = strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
+			d.owners[key].keys[key] = placeOf(host, line)
 		case d.isService(a):
 		case err != nil:
 			d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
@@ -111,12 +134,25 @@ func (d *Draft) addKeys(host string, a inventory.Account) {
 	}
 }
 
-// usableKey refuses a key with options: in a policy it would be free of them.
+func placeOf(host string, line inventory.Key) string {
+	return strings.TrimSpace(fmt.Sprintf("%s:%s %s", host, line.File, line.Comment))
+}
+
+// isAsForRoles reports whether an option of a key forbids only what the roles of a draft forbid too.
+func isAsForRoles(option string) bool {
+	return slices.Contains([]string{"no-port-forwarding", "no-agent-forwarding", "no-x11-forwarding", "no-user-rc"},
+		strings.ToLower(option))
+}
+
+// usableKey refuses a key that sshd refuses, and one with options: in a policy it would be free of them.
 func usableKey(a inventory.Account, line inventory.Key) (statement.Key, error) {
 	if _, err := statement.ParseAccount(a.Name); err != nil {
 		return "", err
 	}
-	if len(line.Options) > 0 {
+	if line.Refused != "" {
+		return "", fmt.Errorf("it does not open %s: %s", a.Name, line.Refused)
+	}
+	if slices.ContainsFunc(line.Options, func(option string) bool { return !isAsForRoles(option) }) {
 		return "", fmt.Errorf("a policy cannot limit it by %s", strings.Join(line.Options, ","))
 	}
 	return statement.ParseKey(line.Key)
@@ -126,7 +162,8 @@ func (d *Draft) holderOf(a inventory.Account) *holder {
 	if d.holders[a.Name] == nil {
 		login, _, _ := strings.Cut(a.Name[strings.Index(a.Name, `\`)+1:], "@")
 		name := freeName(login, func(name string) bool { return d.accountOf(name) != "" })
-		d.holders[a.Name] = &holder{statement.Person(name), a.Name, d.isService(a), map[statement.Key]string{}}
+		d.holders[a.Name] = &holder{name: statement.Person(name), account: a.Name, service: d.isService(a),
+			keys: map[statement.Key]string{}}
 	}
 	return d.holders[a.Name]
 }
@@ -157,12 +194,16 @@ func freeName(from string, taken func(string) bool) string {
 	return name
 }
 
-// Humans returns the names of the people who are no services: first those who are root on most hosts.
+// Humans returns the names of the people who are no services: first those who are root on most hosts, and last
+// those who are guessed, because two of them may be one.
 func (d *Draft) Humans() []string {
-	rootOn := map[string]int{}
+	rootOn, guessed := map[string]int{}, map[string]int{}
 	for _, h := range d.holders {
 		if !h.service {
 			rootOn[string(h.name)] = 0
+		}
+		if h.guessed {
+			guessed[string(h.name)] = 1
 		}
 	}
 	for _, r := range d.roles {
@@ -173,7 +214,7 @@ func (d *Draft) Humans() []string {
 		}
 	}
 	return slices.SortedFunc(maps.Keys(rootOn), func(a, b string) int {
-		return cmp.Or(cmp.Compare(rootOn[b], rootOn[a]), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(guessed[a], guessed[b]), cmp.Compare(rootOn[b], rootOn[a]), cmp.Compare(a, b))
 	})
 }
 

@@ -82,6 +82,10 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 		}
 		return name
 	}
+	named := map[string]int{}
+	for _, r := range d.roles {
+		named[r.name]++
+	}
 	humans := d.Humans()
 	approvers := group("approvers", set(slices.Concat(stewards, humans[:min(3, len(humans))])),
 		"a guess: the stewards, and those who are root on most hosts")
@@ -89,6 +93,9 @@ func (d *Draft) groupsAndRoles(stewards []string) (groups, roles string) {
 		r := *d.roles[key]
 		if r.group != "" {
 			r.people = []string{group(r.group, r.people, someHosts(r.hosts)+":/etc/group")}
+		}
+		if named[r.name] > 1 { // the same people have other rules elsewhere, or a group has other members
+			r.name += "-" + r.hosts[0]
 		}
 		r.name = freeName(r.name, func(name string) bool { return taken[name] })
 		taken[r.name] = true
@@ -128,13 +135,32 @@ func typed[T ~string](words []string) []T {
 
 // Settings returns the host.yaml of a host, or "" if it needs none.
 func (d *Draft) Settings(host string) string {
-	if len(d.exempt[host]) == 0 {
+	var b strings.Builder
+	for i, e := range d.exempt[host] {
+		if i == 0 {
+			b.WriteString("exempt:\n")
+		}
+		fmt.Fprintf(&b, "  %s\n  - {account: %s, as: %s", comment(e.source), policyfile.Word(e.account), policyfile.Word(e.as))
+		if e.commands != nil {
+			b.WriteString(", commands: " + list(set(e.commands)))
+		}
+		if e.patterns != nil {
+			b.WriteString(", patterns: " + list(set(e.patterns)))
+		}
+		b.WriteString("}\n")
+	}
+	for i, k := range d.exemptKeys[host] {
+		if i == 0 {
+			b.WriteString("exempt_keys:\n")
+		}
+		fmt.Fprintf(&b, "  %s\n  - account: %s\n    key: %s\n    command: %q\n", comment(k.source), policyfile.Word(k.Account),
+			policyfile.Word(k.Key), k.Command)
+		if k.From != "" {
+			fmt.Fprintf(&b, "    from: %q\n", k.From)
+		}
+	}
+	if b.Len() == 0 {
 		return ""
 	}
-	text := comment("/etc/pim-ssh/host.yaml of "+host+": what services run without a grant.") + "\nexempt:\n"
-	for _, e := range d.exempt[host] {
-		text += fmt.Sprintf("  %s\n  - {account: %s, as: %s, commands: %s}\n", comment(e.source),
-			policyfile.Word(e.account), policyfile.Word(e.as), list(e.commands))
-	}
-	return text
+	return comment("/etc/pim-ssh/host.yaml of "+host+": what services run without a grant.") + "\n" + b.String()
 }

@@ -1,0 +1,185 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Confinements are the options, of a rule or of Defaults, under which a command can do less than it otherwise could.
+var Confinements = []string{"noexec", "intercept", "runchroot", "runcwd", "command_timeout", "role", "type",
+	"apparmor_profile"}
+
+// othersPasswords are the Defaults by which sudo asks for the password of another account than the caller's.
+var othersPasswords = []string{"rootpw", "runaspw", "targetpw"}
+
+// DecidingDefaults are the options of Defaults that change who may do what.
+var DecidingDefaults = slices.Concat(Confinements, othersPasswords,
+	[]string{"authenticate", "exempt_group", "passwd_tries", "runas_default", "runas_check_shell"})
+
+// Run is a use of sudo.
+type Run struct {
+	Caller, As Account
+	Command    string // as in sudoers, so it may stand for many
+}
+
+// Targets returns the words for the accounts that a caller may use by a rule.
+func (h Host) Targets(r SudoRule, caller Account) []string {
+	if !r.AsDefault {
+		return r.As
+	}
+	return h.values("runas_default", "root", Run{Caller: caller})
+}
+
+func (h Host) matchTarget(r SudoRule, run Run) Match {
+	if !r.AsDefault {
+		return MatchList(r.As, run.As.isNamed)
+	}
+	var m Match
+	for _, word := range h.Targets(r, run.Caller) {
+		m |= run.As.isNamed(word)
+	}
+	return m
+}
+
+// Judge says whether sudo surely allows all of a run by the rule h.Sudo[i], which has the run's command. It returns
+// why not, or "" and whether the caller may have to type their own password. What it cannot tell, it does not allow.
+func (h Host) Judge(i int, run Run) (password bool, whyNot string) {
+	rule := h.Sudo[i]
+	limits := slices.DeleteFunc(slices.Clone(rule.Limits), func(limit string) bool {
+		return rule.Users != nil && strings.HasPrefix(limit, "users ") // Names has judged that
+	})
+	switch {
+	case len(limits) > 0:
+		return false, "a role cannot limit it by " + strings.Join(limits, "; ")
+	case both(rule.Names(run.Caller), h.matchTarget(rule, run)) != Yes:
+		return false, "it may not count for this caller as " + run.As.Name
+	}
+	rule.Commands = rule.Commands[slices.Index(rule.Commands, run.Command):]
+	for _, r := range append([]SudoRule{rule}, h.Sudo[i+1:]...) { // the last rule that matches decides
+		if r.Names(run.Caller) == No || h.matchTarget(r, run) == No {
+			continue
+		}
+		for _, written := range r.Commands {
+			word, negated := strings.CutPrefix(written, "!")
+			if covers(word, run.Command) == No {
+				continue
+			}
+			if negated {
+				return false, r.File + " makes exceptions"
+			}
+			password = password || h.asksPassword(r, run) != No
+			if whyNot = h.narrowing(r, run); whyNot != "" {
+				return false, whyNot
+			}
+		}
+	}
+	return password, ""
+}
+
+// narrowing returns what keeps the caller from a free run if this rule is the one that matches, or "".
+func (h Host) narrowing(r SudoRule, run Run) string {
+	for _, option := range Confinements {
+		switch {
+		case slices.Contains(r.Limits, option):
+			return r.File + " limits it by " + option
+		case option == "noexec" && slices.Contains(r.Tags, "EXEC"):
+		case h.isOn(option, "", run) != No:
+			return "a role cannot limit it by Defaults " + option
+		}
+	}
+	if run.As.UnlistedShell && h.isOn("runas_check_shell", "", run) != No {
+		return "Defaults runas_check_shell refuses " + run.As.Name
+	}
+	if h.asksPassword(r, run) == No {
+		return ""
+	}
+	for _, option := range othersPasswords {
+		if h.isOn(option, "", run) != No {
+			return fmt.Sprintf("by Defaults %s sudo asks for another account's password: add those who know it yourself", option)
+		}
+	}
+	if run.Caller.NoPassword || slices.Contains(h.values("passwd_tries", "3", run), "0") {
+		return "sudo asks for a password, and none can be given"
+	}
+	return ""
+}
+
+func (h Host) asksPassword(r SudoRule, run Run) Match {
+	exempt := !slices.ContainsFunc(h.values("exempt_group", "", run), func(group string) bool {
+		return !slices.Contains(run.Caller.Groups, group)
+	})
+	switch {
+	case !r.Password || exempt:
+		return No
+	case slices.Contains(r.Tags, "PASSWD"):
+		return Yes
+	}
+	return h.isOn("authenticate", "on", run)
+}
+
+// OthersPassword returns the option by which a rule surely asks every caller for another account's password, or "".
+func (h Host) OthersPassword(r SudoRule) string {
+	anyRun := Run{}
+	if h.asksPassword(r, anyRun) != Yes || h.isOn("exempt_group", "", anyRun) != No {
+		return ""
+	}
+	for _, option := range othersPasswords {
+		if h.isOn(option, "", anyRun) == Yes {
+			return option
+		}
+	}
+	return ""
+}
+
+func (h Host) isOn(option, unset string, run Run) Match {
+	var m Match
+	for _, value := range h.values(option, unset, run) {
+		m |= MatchIf(value != "" && value != "*" && value != "0") // with * the caller chooses; a timeout of 0 is none
+	}
+	return m
+}
+
+// values returns what an option may be for a run. Defaults for commands count last. Those for targets count in the
+// order of the file or after those for callers, by the kind of sudo: so both orders are tried.
+func (h Host) values(option, unset string, run Run) []string {
+	var all []string
+	for _, passes := range [][]string{{":>", "!"}, {":", ">", "!"}} {
+		values := []string{unset}
+		for pass, scopes := range passes {
+			for _, d := range h.Defaults {
+				value, set := d.Set[option]
+				if !set || d.Scope == "" && pass > 0 || !strings.Contains(scopes, d.Scope) {
+					continue
+				}
+				switch h.applies(d, run) {
+				case Yes:
+					values = []string{value}
+				case Maybe:
+					values = append(values, value)
+				}
+			}
+		}
+		all = append(all, values...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(all)))
+}
+
+// applies reports whether Defaults count for a run. A part of the run that is empty may be anything.
+func (h Host) applies(d SudoDefaults, run Run) Match {
+	m := Maybe
+	switch {
+	case d.Scope == "":
+		m = Yes
+	case d.Scope == ":" && run.Caller.Name != "":
+		m = MatchList(d.For, run.Caller.isNamed)
+	case d.Scope == ">" && run.As.Name != "":
+		m = MatchList(d.For, run.As.isNamed)
+	case d.Scope == "!" && run.Command != "":
+		m = MatchList(d.For, func(word string) Match { return covers(word, run.Command) })
+	}
+	if d.Unsure {
+		return both(m, Maybe)
+	}
+	return m
+}

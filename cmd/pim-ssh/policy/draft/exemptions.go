@@ -1,0 +1,139 @@
+package draft
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// exemption is what a service runs without a grant.
+type exemption struct {
+	account, as, source string
+	commands, patterns  []string
+}
+
+// exemptKey is a program's key, with the line that it is from.
+type exemptKey struct {
+	policy.ExemptKey
+	source string
+}
+
+// addExemptions keeps the commands of a service as they are, with their wildcards.
+func (d *Draft) addExemptions(host, account string, allowed []allowance) {
+	for _, a := range allowed {
+		written := a.command
+		if !strings.Contains(written, " ") {
+			written += " *" // a path alone allows any arguments
+		}
+		command, errCommand := policy.ParseCommand(strings.TrimSuffix(written, ` ""`))
+		pattern, errPattern := policy.ParsePattern(written)
+		switch {
+		case errCommand == nil && isExact(written, command):
+			e := d.exemptionFor(host, account, a)
+			e.commands = append(e.commands, string(command))
+		case errPattern == nil:
+			e := d.exemptionFor(host, account, a)
+			e.patterns = append(e.patterns, string(pattern))
+		default:
+			d.noteInexact(host, a)
+		}
+	}
+}
+
+func (d *Draft) exemptionFor(host, account string, a allowance) *exemption {
+	for _, e := range d.exempt[host] {
+		if e.account == account && e.as == a.as && e.source == a.source() {
+			return e
+		}
+	}
+	e := &exemption{account: account, as: a.as, source: a.source()}
+	d.exempt[host] = append(d.exempt[host], e)
+	return e
+}
+
+// reviewExemptions keeps to the rule of hosts that no account of the policy's people is exempt, and notes what the
+// wildcards of the others open.
+func (d *Draft) reviewExemptions(host string) {
+	d.exempt[host] = slices.DeleteFunc(d.exempt[host], func(e *exemption) bool {
+		if d.inPolicy(e.account) {
+			d.note(host, "%s: %s has a role, so it cannot be exempt: give it a role for this too", e.source, e.account)
+		}
+		return d.inPolicy(e.account)
+	})
+	for _, e := range d.exempt[host] {
+		for _, pattern := range e.patterns {
+			if warning := lint.PatternWarning(policy.Pattern(pattern)); warning != "" {
+				d.note(host, "%s stays exempt for %s as %s: %s", e.account, pattern, e.as, warning)
+			}
+		}
+	}
+}
+
+// mapOtherKeys exempts the keys with a forced command in accounts that roles give, and notes those that stop working.
+func (d *Draft) mapOtherKeys(host inventory.Host) {
+	for _, a := range host.Accounts {
+		for _, line := range a.Keys {
+			if d.personWith(a, line) != "" {
+				continue
+			}
+			if !d.shared[a.Name] || line.Refused != "" {
+				d.noteNarrowedKey(host.Host, a, line)
+				continue
+			}
+			key, err := d.exemptKeyOf(a, line)
+			if err != nil {
+				d.note(host.Host, "%s: key %q stops working where a role gives %s: %v", line.File, line.Comment, a.Name, err)
+			} else if !slices.ContainsFunc(d.exemptKeys[host.Host], func(k exemptKey) bool { return k.ExemptKey == key }) {
+				d.exemptKeys[host.Host] = append(d.exemptKeys[host.Host], exemptKey{key, line.File + " " + line.Comment})
+			}
+		}
+	}
+}
+
+// noteNarrowedKey says why a person's key in a shared account gives them no role.
+func (d *Draft) noteNarrowedKey(host string, a inventory.Account, line inventory.Key) {
+	if owner := d.owners[statement.Key(line.Key)]; owner == nil || owner.service || !d.isService(a) {
+		return
+	}
+	if _, err := usableKey(a, line); err != nil {
+		d.note(host, "%s: key %q: %v", line.File, line.Comment, err)
+	} else if len(line.Limits) > 0 {
+		d.note(host, "%s: key %q: a policy cannot limit it by %s", line.File, line.Comment, strings.Join(line.Limits, "; "))
+	}
+}
+
+// coveredByRestrict are the options of a key that restrict has, or takes back.
+var coveredByRestrict = []string{"restrict", "pty", "no-pty", "port-forwarding", "agent-forwarding", "x11-forwarding",
+	"user-rc", "permitopen", "permitlisten", "tunnel", "no-touch-required"}
+
+// exemptKeyOf returns the exemption that allows no more than a line of authorized_keys.
+func (d *Draft) exemptKeyOf(a inventory.Account, line inventory.Key) (policy.ExemptKey, error) {
+	values := map[string]string{}
+	for _, option := range line.Options {
+		name, quoted, _ := strings.Cut(option, "=")
+		name = strings.ToLower(name)
+		_, twice := values[name]
+		switch isQuoted := len(quoted) > 2 && quoted[0] == '"' && quoted[len(quoted)-1] == '"'; {
+		case (name == "command" || name == "from") && isQuoted && !twice:
+			values[name] = strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+		case !slices.Contains(coveredByRestrict, name) && !isAsForRoles(name):
+			return policy.ExemptKey{}, fmt.Errorf("neither a role nor an exemption can limit it by %s", option)
+		}
+	}
+	key, err := policy.ParseExemptKey(a.Name, line.Key, values["command"], values["from"])
+	switch {
+	case len(line.Limits) > 0:
+		err = fmt.Errorf("neither a role nor an exemption can limit it by %s", strings.Join(line.Limits, "; "))
+	case values["command"] == "":
+		err = errors.New("it has options or belongs to no person, and has no forced command")
+	case err == nil && d.owners[key.Key] != nil && d.inPolicy(d.owners[key.Key].account):
+		err = fmt.Errorf("it belongs to %s, so it cannot be exempt", d.owners[key.Key].name)
+	}
+	return key, err
+}

@@ -1,0 +1,140 @@
+package draft
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+)
+
+// imageAccount is the first account of a cloud's or a distribution's image. People share it.
+var imageAccount = regexp.MustCompile(
+	`^(admin|debian|ubuntu|ec2-user|azureuser|vagrant|centos|rocky|almalinux|fedora|cloud-user|opc|core)$`)
+
+// userOf returns whom the comment of a key names: alice of alice@laptop.
+func userOf(line inventory.Key) string {
+	user, _, _ := strings.Cut(line.Comment, "@")
+	return user
+}
+
+// usersOf returns whom the usable keys of an account name. A key without a comment counts as somebody else's.
+func usersOf(a inventory.Account) []string {
+	var users []string
+	for _, line := range a.Keys {
+		if _, err := usableKey(a, line); err == nil {
+			users = append(users, cmp.Or(userOf(line), line.Key))
+		}
+	}
+	return set(users)
+}
+
+// findSharedByKeys takes an account for shared if it has the keys of two other accounts that have none in common.
+func (d *Draft) findSharedByKeys(hosts []inventory.Host) {
+	opens := map[string][]string{} // the accounts of each key
+	keys := map[string][]string{}  // and the other way round
+	for _, host := range hosts {
+		for _, a := range host.Accounts {
+			for _, line := range a.Keys {
+				if !d.isService(a) && !slices.Contains(opens[line.Key], a.Name) {
+					opens[line.Key], keys[a.Name] = append(opens[line.Key], a.Name), append(keys[a.Name], line.Key)
+				}
+			}
+		}
+	}
+	for account := range keys {
+		var others []string
+		for _, key := range keys[account] {
+			others = append(others, opens[key]...)
+		}
+		others = set(others)
+		isApart := func(one string) bool {
+			return slices.ContainsFunc(others, func(other string) bool {
+				return !slices.ContainsFunc(keys[one], func(key string) bool { return slices.Contains(opens[key], other) })
+			})
+		}
+		d.sharedByKeys[account] = slices.ContainsFunc(others, isApart)
+	}
+}
+
+// teamAccounts returns the accounts of images that have sudo, and others that may run anything by several users' keys.
+func (d *Draft) teamAccounts(hosts []inventory.Host) map[string]bool {
+	teams, users := map[string]bool{}, map[string][]string{}
+	for _, host := range hosts {
+		for _, a := range host.Accounts {
+			if d.mayRunAnything(host.Host, a.Name) {
+				users[a.Name] = set(append(users[a.Name], usersOf(a)...))
+			}
+			ofImage := imageAccount.MatchString(a.Name) && len(d.allowed[host.Host][a.Name]) > 0
+			teams[a.Name] = teams[a.Name] || d.isService(a) && (ofImage || len(users[a.Name]) > 1)
+		}
+	}
+	return teams
+}
+
+// findTeams makes a person of each unknown key in an account with sudo that several people share. As one service they
+// would need no approval. Two keys never become one person, because each may open other hosts.
+func (d *Draft) findTeams(hosts []inventory.Host) {
+	teams := d.teamAccounts(hosts)
+	for _, host := range hosts {
+		for _, a := range host.Accounts {
+			for _, line := range a.Keys {
+				key, err := usableKey(a, line)
+				if !teams[a.Name] || d.isPersonal(a.Name) || err != nil || d.owners[key] != nil {
+					continue
+				}
+				name := freeName(cmp.Or(userOf(line), a.Name), func(name string) bool {
+					return d.accounts[name] || d.accountOf(name) != ""
+				})
+				h := &holder{name: statement.Person(name), account: name, guessed: true,
+					keys: map[statement.Key]string{key: placeOf(host.Host, line)}}
+				d.holders[name], d.owners[key] = h, h
+				d.note(host.Host, "%s is shared, and its key %q became the person %s: correct the name, and make one person of those who are one",
+					a.Name, line.Comment, name)
+			}
+		}
+	}
+}
+
+// findLogins finds the people whose keys open each shared account of a host.
+func (d *Draft) findLogins(host inventory.Host) {
+	d.loginPeople[host.Host] = map[string][]string{}
+	for _, a := range host.Accounts {
+		if !d.isService(a) || d.isPersonal(a.Name) {
+			continue
+		}
+		if d.sharedByKeys[a.Name] {
+			d.note(host.Host, "%s has the keys of several accounts, and is shared in the draft; if it is a person's: --person %[1]s", a.Name)
+		}
+		for _, line := range a.Keys {
+			if person := d.personWith(a, line); person != "" {
+				d.loginPeople[host.Host][a.Name] = append(d.loginPeople[host.Host][a.Name], person)
+				d.shared[a.Name] = true
+			}
+		}
+	}
+}
+
+// personWith returns the person to whom a line of authorized_keys gives all of an account, or "".
+func (d *Draft) personWith(a inventory.Account, line inventory.Key) string {
+	key, err := usableKey(a, line)
+	if err != nil || len(line.Limits) > 0 || d.owners[key] == nil || d.owners[key].service {
+		return ""
+	}
+	return string(d.owners[key].name)
+}
+
+// addLoginRole makes a role of a shared account that people's keys open, with the sudo rules that it has.
+func (d *Draft) addLoginRole(host string, a inventory.Account, allowed []allowance) {
+	account := statement.Account(a.Name)
+	gives := policy.Role{Accounts: []statement.Account{account}, Sudo: d.sudoRules(host, allowed)}
+	if gives.Sudo != nil {
+		gives.SudoFrom = account
+	}
+	d.addRole(host, role{name: "login-" + a.Name, root: a.UID == 0 || givesRoot(gives.Sudo), source: a.Keys[0].File,
+		gives: policyfile.RoleLines(gives), people: d.loginPeople[host][a.Name]})
+}

@@ -1,0 +1,251 @@
+package draft
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+)
+
+// allowance is one command that a rule names for an account, and what sudo makes of it.
+type allowance struct {
+	rule     *inventory.SudoRule
+	as       string
+	command  string // as in sudoers
+	password bool   // the account must type its own
+	whyNot   string // "": sudo surely allows it
+}
+
+func (a allowance) source() string { return sourceOf(a.rule) }
+
+func sourceOf(rule *inventory.SudoRule) string {
+	return fmt.Sprintf("%s: %s (%s) %s", rule.File, rule.Who, strings.Join(rule.As, ", "), strings.Join(rule.Commands, ", "))
+}
+
+// judgeSudo finds what sudo allows each account of a host, and notes what its rules name and it may not allow.
+func (d *Draft) judgeSudo(host inventory.Host) {
+	if host.Format < inventory.Format {
+		d.note(host.Host, "its pim-hostd reads neither sudo's Defaults nor sshd's limits on keys, so the draft may give too much: upgrade it, and draft again")
+	}
+	judged, named := map[string][]allowance{}, map[int]bool{}
+	for _, a := range host.Accounts {
+		for i, rule := range host.Sudo {
+			rule.Elsewhere = false // Judge says so
+			if rule.Names(a) != inventory.Yes || rule.Who == "ALL" && len(a.Keys) == 0 {
+				continue
+			}
+			if named[i] = true; a.UID != 0 && !a.Expired {
+				judged[a.Name] = append(judged[a.Name], judgeRule(host, i, a)...)
+			}
+		}
+	}
+	for i, rule := range host.Sudo {
+		if !named[i] {
+			d.note(host.Host, "%s: names no account of /etc/passwd; add the people of a directory yourself", sourceOf(&rule))
+		}
+	}
+	d.allowed[host.Host] = map[string][]allowance{}
+	for account, all := range judged {
+		allowed := slices.DeleteFunc(slices.Clone(all), func(a allowance) bool { return a.whyNot != "" })
+		d.allowed[host.Host][account] = allowed
+		for _, a := range all {
+			if a.whyNot != "" && !slices.ContainsFunc(allowed, a.isWithin) {
+				d.noteLeftOut(host.Host, a, account, a.whyNot)
+			}
+		}
+	}
+}
+
+// noteLeftOut names the account only if the rule does not.
+func (d *Draft) noteLeftOut(host string, a allowance, account, why string) {
+	if a.rule.Who == account || a.rule.Who == "ALL" {
+		d.note(host, "%s: left out, because %s", a.source(), why)
+	} else {
+		d.note(host, "%s: left out for %s, because %s", a.source(), account, why)
+	}
+}
+
+func (a allowance) isWithin(other allowance) bool {
+	return a.as == other.as && (a.command == other.command || other.command == "ALL")
+}
+
+const namedTargets = "a role can run commands only as a named account that belongs to no person"
+
+func judgeRule(host inventory.Host, i int, caller inventory.Account) []allowance {
+	var all []allowance
+	rule := &host.Sudo[i]
+	for _, word := range host.Targets(*rule, caller) {
+		for _, command := range rule.Commands {
+			if strings.HasPrefix(word, "!") || strings.HasPrefix(command, "!") {
+				continue
+			}
+			target, found := targetOf(host, word)
+			a := allowance{rule: rule, as: target.Name, command: command, whyNot: namedTargets}
+			if _, err := statement.ParseAccount(a.as); err == nil && found {
+				a.password, a.whyNot = host.Judge(i, inventory.Run{Caller: caller, As: target, Command: command})
+			} else if err == nil {
+				a.whyNot = "/etc/passwd has no account " + word
+			}
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// targetOf returns the account that the draft takes for a word of sudoers. Whoever may be everybody may be root.
+func targetOf(host inventory.Host, word string) (_ inventory.Account, found bool) {
+	if word == "ALL" {
+		word = "root"
+	}
+	for _, a := range host.Accounts {
+		if word == a.Name || word == fmt.Sprint("#", a.UID) {
+			return a, true
+		}
+	}
+	return inventory.Account{Name: word}, false
+}
+
+// mayRunAnything reports whether an account has a rule for all commands that needs no password.
+func (d *Draft) mayRunAnything(host, account string) bool {
+	return slices.ContainsFunc(d.allowed[host][account], func(a allowance) bool { return a.command == "ALL" && !a.password })
+}
+
+// markRunAs notes the accounts that roles will run commands as. Only a grant opens them then.
+func (d *Draft) markRunAs(host string) {
+	for account, allowed := range d.allowed[host] {
+		hasRole := d.isPersonal(account) || d.loginPeople[host][account] != nil ||
+			d.holders[account] != nil && d.mayRunAnything(host, account)
+		for _, a := range allowed {
+			if hasRole && !d.isPersonal(a.as) {
+				d.shared[a.as] = true
+			}
+		}
+	}
+}
+
+// mapSudo turns what sudo allows on a host into roles and exemptions.
+func (d *Draft) mapSudo(host inventory.Host) {
+	roles := map[string]*role{} // people with the same rules share one
+	for _, account := range host.Accounts {
+		allowed := d.usable(host.Host, account)
+		switch h := d.holders[account.Name]; {
+		case d.loginPeople[host.Host][account.Name] != nil:
+			d.addLoginRole(host.Host, account, allowed)
+		case len(allowed) == 0:
+		case d.isPersonal(account.Name):
+			for _, r := range d.personsRoles(host.Host, account.Name, allowed) {
+				key := fmt.Sprint(r.group, r.gives)
+				roles[key] = cmp.Or(roles[key], &r)
+				roles[key].people = append(roles[key].people, string(h.name))
+			}
+		case d.shared[account.Name]:
+			d.note(host.Host, "%s: %s is an account that roles give, so it gets no sudo rules of its own", allowed[0].source(),
+				account.Name)
+		case d.isService(account) && !d.mayRunAnything(host.Host, account.Name):
+			d.addExemptions(host.Host, account.Name, allowed)
+		case h == nil:
+			d.noteNoKey(host.Host, account, allowed[0].source())
+		default:
+			d.addRole(host.Host, role{name: account.Name, people: []string{string(h.name)}, active: true,
+				gives: policyfile.RoleLines(policy.Role{Sudo: d.sudoRules(host.Host, allowed)}), source: allowed[0].source()})
+			d.note(host.Host, "%s may run anything, which no exemption allows: each of its jobs must begin with pim-ssh request, for its role with \"active\"", account.Name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(roles)) {
+		if r := *roles[key]; r.group != "" {
+			d.addRole(host.Host, r)
+		} else {
+			d.addOwnRoles(host.Host, r)
+		}
+	}
+}
+
+// usable returns the allowances of an account that the draft can keep, and notes the others.
+func (d *Draft) usable(host string, account inventory.Account) []allowance {
+	return slices.DeleteFunc(slices.Clone(d.allowed[host][account.Name]), func(a allowance) bool {
+		switch {
+		case d.isPersonal(a.as):
+			d.noteLeftOut(host, a, account.Name, namedTargets)
+		case a.password && d.isService(account) && !d.isPersonal(account.Name):
+			d.note(host, "%s: %s must type its password for this, so it cannot be a job; if it is a person: --person %[2]s",
+				a.source(), account.Name)
+		default:
+			if slices.Contains(a.rule.As, "ALL") {
+				d.note(host, "rules with (ALL) run as root only in the draft: add each other account that is used with sudo -u or become_user")
+			}
+			return false
+		}
+		return true
+	})
+}
+
+func (d *Draft) noteNoKey(host string, a inventory.Account, source string) {
+	if len(a.Keys) > 0 {
+		d.note(host, "%s: left out, because no key of %s can stand for it in a policy: add it with another key", source, a.Name)
+	} else {
+		d.note(host, "%s: %s has no key of its own; if it is a service: --service %[2]s", source, a.Name)
+	}
+}
+
+// personsRoles returns a role without people for each Unix group by which a person has rules, and one for the rules that
+// give them more.
+func (d *Draft) personsRoles(host, account string, allowed []allowance) []role {
+	byGroup := map[string][]allowance{}
+	for _, a := range allowed {
+		if group, is := strings.CutPrefix(a.rule.Who, "%"); is {
+			byGroup[group] = append(byGroup[group], a)
+		}
+	}
+	ofGroups := slices.Concat(slices.Collect(maps.Values(byGroup))...)
+	byGroup[""] = slices.DeleteFunc(allowed, func(a allowance) bool { return slices.ContainsFunc(ofGroups, a.isWithin) })
+	var roles []role
+	for group, allowed := range byGroup {
+		if rules := d.sudoRules(host, allowed); rules != nil {
+			roles = append(roles, role{name: "sudo-" + cmp.Or(group, account), group: group, source: allowed[0].source(),
+				gives: policyfile.RoleLines(policy.Role{Sudo: rules}), root: givesRoot(rules)})
+		}
+	}
+	return roles
+}
+
+func givesRoot(rules []policy.SudoRule) bool {
+	return slices.ContainsFunc(rules, func(r policy.SudoRule) bool { return r.As == "root" && r.Commands[0] == policy.All })
+}
+
+// sudoRules returns the allowances that a role can name, in an order that equal rules share, and notes the others.
+func (d *Draft) sudoRules(host string, allowed []allowance) []policy.SudoRule {
+	commands := map[string][]string{}
+	for _, a := range allowed {
+		command, err := policy.ParseCommand(strings.TrimSuffix(a.command, ` ""`))
+		switch {
+		case slices.ContainsFunc(allowed, allowance{as: a.as, command: "ALL"}.isWithin):
+			command = policy.All
+		case err != nil || !isExact(a.command, command):
+			d.noteInexact(host, a)
+			continue
+		case !strings.Contains(a.command, " "):
+			d.note(host, "%s: %s runs %s with any arguments, and in the draft with none", a.rule.File, a.rule.Who, a.command)
+		}
+		commands[a.as] = append(commands[a.as], string(command))
+	}
+	var rules []policy.SudoRule
+	for _, as := range slices.Sorted(maps.Keys(commands)) {
+		rules = append(rules, policy.SudoRule{As: statement.Account(as), Commands: typed[policy.Command](set(commands[as]))})
+	}
+	return rules
+}
+
+// isExact refuses `/bin/x y ""`: only directly behind the path "" means no arguments.
+func isExact(written string, command policy.Command) bool {
+	return written == string(command) || !strings.Contains(string(command), " ")
+}
+
+func (d *Draft) noteInexact(host string, a allowance) {
+	d.note(host, "%s: %s runs %s: write each exact command that is needed", a.rule.File, a.rule.Who, a.command)
+}

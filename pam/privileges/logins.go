@@ -1,0 +1,213 @@
+package privileges
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
+)
+
+// sshdView is one sshd as one kind of connection finds it.
+type sshdView struct {
+	server sshd.Server
+	from   sshd.Connection
+}
+
+// findSSHDs returns each sshd with a connection for each of its Match blocks. Without sshd there are none.
+func (c *collector) findSSHDs(ctx context.Context) []sshdView {
+	views := []sshdView{}
+	if _, err := os.Stat(c.path(plan.SSHDConfig)); errors.Is(err, fs.ErrNotExist) {
+		return views
+	}
+	servers := []sshd.Server{{SSH: c.Platform.SSH, Args: []string{"-f", c.path(plan.SSHDConfig)}}}
+	if c.isThisMachine() {
+		found := sshd.Find(ctx, c.Platform)
+		servers, c.failed = found.Servers, append(c.failed, found.ProcessesErr, found.ServicesErr)
+		for _, other := range found.Others {
+			c.failed = append(c.failed, fmt.Errorf("%s lets people in, and its settings were not read", other.Name))
+		}
+	}
+	for _, server := range servers {
+		config, err := sshd.ReadConfig(server.ConfigFile())
+		c.failed = append(c.failed, err)
+		from := config.Connections()
+		if len(from) > 1 {
+			from = append(from, config.Origins()...)
+		}
+		for _, connection := range from {
+			if view := (sshdView{server, connection}); !slices.ContainsFunc(views, view.equal) {
+				views = append(views, view)
+			}
+		}
+	}
+	return views
+}
+
+func (v sshdView) equal(other sshdView) bool {
+	return v.from == other.from && slices.Equal(v.server.Args, other.server.Args)
+}
+
+// sshdSettings returns an account's settings in each view.
+func (c *collector) sshdSettings(ctx context.Context, a system.Account) []sshd.Settings {
+	if c.sshds == nil {
+		c.sshds = c.findSSHDs(ctx)
+	}
+	var all []sshd.Settings
+	for _, view := range c.sshds {
+		settings, err := view.server.Settings(ctx, a.Name, view.from)
+		if err != nil {
+			c.failed = append(c.failed, fmt.Errorf("cannot ask sshd for the key files of %s: %w", a.Name, err))
+			break
+		}
+		all = append(all, settings)
+	}
+	return all
+}
+
+// value returns a setting that names a file or a program, or "" if it is off.
+func value(s sshd.Settings, keyword string) string {
+	if v := s.Get(keyword); !sshd.SameValue(v, "none") {
+		return v
+	}
+	return ""
+}
+
+// filesOf returns the files that a setting names for an account.
+func filesOf(s sshd.Settings, keyword string, a system.Account) []string {
+	var files []string
+	for _, pattern := range strings.Fields(value(s, keyword)) {
+		path := strings.NewReplacer("%%", "%", "%h", a.Home, "%u", a.Name, "%U", fmt.Sprint(a.UID)).Replace(pattern)
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(a.Home, path)
+		}
+		files = append(files, path)
+	}
+	return files
+}
+
+// keyLine is a line of a file with keys.
+type keyLine struct {
+	inventory.Key
+	public  ssh.PublicKey
+	changed time.Time // the file
+}
+
+// linesOf returns the lines of a file that may belong to somebody else. A missing one has none.
+func (c *collector) linesOf(file string) (lines []string, changed time.Time) {
+	text, info, err := c.text(c.path(file))
+	if err == nil {
+		return strings.Split(string(text), "\n"), info.ModTime()
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		c.failed = append(c.failed, fmt.Errorf("%s: %w", file, err))
+	}
+	return nil, time.Time{}
+}
+
+// keysIn returns the keys in the files that a setting names in any view, in sshd's order.
+func (c *collector) keysIn(views []sshd.Settings, keyword string, a system.Account) []keyLine {
+	var keys []keyLine
+	read := map[string]bool{}
+	for _, s := range views {
+		for _, file := range filesOf(s, keyword, a) {
+			if read[file] {
+				continue
+			}
+			read[file] = true
+			lines, changed := c.linesOf(file)
+			for _, line := range lines {
+				key, comment, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
+				if err != nil {
+					continue // a comment, or a line that sshd ignores
+				}
+				written := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
+				keys = append(keys, keyLine{inventory.Key{Key: written, Comment: comment, Options: options, File: file}, key, changed})
+			}
+		}
+	}
+	return keys
+}
+
+// addLogins adds the ways in which sshd opens a privileged account, except by password; by says what makes it
+// privileged.
+func (c *collector) addLogins(ctx context.Context, a system.Account, by string) {
+	views := c.sshdSettings(ctx, a)
+	for _, k := range c.keysIn(views, "AuthorizedKeysFile", a) {
+		kind, comment := inventory.KindKey, k.Comment
+		if filepath.Dir(k.File) == plan.ExemptKeysDir {
+			kind, comment = inventory.KindExempt, strings.Join(k.Options, ",")
+		}
+		c.addKey(kind, a, k, comment, by)
+	}
+	for _, s := range views {
+		if a.UID == 0 && s.Get("PermitRootLogin") == "no" {
+			continue
+		}
+		if principals := c.principals(s, a); principals != "" {
+			for _, k := range c.keysIn([]sshd.Settings{s}, "TrustedUserCAKeys", a) {
+				c.addKey(inventory.KindCA, a, k, principals, by)
+			}
+		}
+		for _, how := range c.delegations(s) {
+			c.add(inventory.Privilege{Kind: inventory.KindLogin, Subject: a.Name, Detail: how + "; " + by})
+		}
+	}
+}
+
+func (c *collector) addKey(kind inventory.Kind, a system.Account, k keyLine, comment, by string) {
+	i := inventory.KeyPrivilege(a.Name, k.public.Type(), ssh.FingerprintSHA256(k.public), comment, k.File, by)
+	i.Kind, i.Since = kind, k.changed
+	c.add(i)
+}
+
+// principals says which certificates of a trusted CA open an account. It is "" if none does, or only that of a grant.
+func (c *collector) principals(s sshd.Settings, a system.Account) string {
+	command, files := value(s, "AuthorizedPrincipalsCommand"), filesOf(s, "AuthorizedPrincipalsFile", a)
+	if command == "" && files == nil {
+		return "signs for the principal " + a.Name
+	}
+	var sources []string
+	for _, file := range files {
+		lines, _ := c.linesOf(file)
+		for _, line := range lines {
+			line, _, _ = strings.Cut(line, "#")
+			if words := strings.Fields(line); len(words) > 0 {
+				sources = append(sources, words[len(words)-1]) // options may stand before it
+			}
+		}
+	}
+	if command != "" && !strings.HasPrefix(command, c.Platform.PrincipalsProgram()+" ") {
+		sources = append(sources, "those that "+command+" prints")
+	}
+	if sources == nil {
+		return ""
+	}
+	return "signs for the principals " + strings.Join(sources, ", ")
+}
+
+// delegations returns the settings by which something that we cannot read decides who logs in.
+func (c *collector) delegations(s sshd.Settings) []string {
+	var all []string
+	if command := value(s, "AuthorizedKeysCommand"); command != "" {
+		all = append(all, "AuthorizedKeysCommand: the keys that "+command+" prints")
+	}
+	if s.Get("HostbasedAuthentication") == "yes" {
+		all = append(all, "HostbasedAuthentication: the users of hosts in shosts.equiv or .shosts")
+	}
+	if _, err := os.Stat(c.path("/etc/krb5.keytab")); err == nil && s.Get("GSSAPIAuthentication") == "yes" {
+		all = append(all, "GSSAPIAuthentication: its Kerberos principal, or those in .k5login")
+	}
+	return all
+}
