@@ -12,7 +12,7 @@ has_policy() {
 
 label() {
   selinuxenabled || return 0
-  restorecon -R -i /usr/lib/pim-ssh /usr/libexec/pim-ssh /var/lib/pim-ssh /run/pim-ssh
+  restorecon -R -i /usr/sbin/pim-hostd /usr/lib/pim-ssh /usr/libexec/pim-ssh /var/lib/pim-ssh /run/pim-ssh
 }
 
 # change ARGUMENT…: runs semodule. Priority 200 is that of packages: an administrator's module pim-ssh overrides ours.

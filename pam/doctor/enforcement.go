@@ -34,7 +34,7 @@ func Findings(ctx context.Context, host enforce.Host) []Finding {
 	servers, found := p.readSSHDConfigs(all)
 	found = slices.Concat(refused, sudo.Refused, found, verifySudoers(), verifySudoSources(), p.verifyPAM(), written,
 		verifyRuleFiles(plan.GrantRulesDir, openWindows), verifyOwners(p.Platform), p.verifySSHDAnswers(ctx, servers),
-		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers))
+		p.verifySudoRules(ctx, sudo.Tools), p.VerifyBreakglass(ctx), p.verifyCustodianLogin(ctx, servers), p.VerifySELinux())
 	for i, f := range found {
 		found[i].Accepted = p.Accepts(f)
 	}

@@ -70,6 +70,8 @@ const (
 	RecordNotBelieved     ID = "record_not_believed"
 	SchedulerAllows       ID = "scheduler_allows"
 	SchedulerOpen         ID = "scheduler_open"
+	SELinuxLabel          ID = "selinux_label"
+	SELinuxModule         ID = "selinux_module"
 	SettingsUnread        ID = "settings_unread"
 	SSHDCAElsewhere       ID = "sshd_ca_elsewhere"
 	SSHDCAForOthers       ID = "sshd_ca_for_others"

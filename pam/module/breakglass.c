@@ -28,6 +28,15 @@ enum { PIM_ENTER_SECONDS = 20 }; /* time limit of that program, whose steps have
 
 static const char account[] = "breakglass";
 
+/* pam_selinux may have chosen the domain of the shell for the next program. enter has its own. */
+static void forget_selinux_domain(void)
+{
+	int fd = access("/sys/fs/selinux/enforce", F_OK) == 0 ? open("/proc/self/attr/exec", O_WRONLY | O_CLOEXEC) : -1;
+
+	if (fd >= 0)
+		(void)dprintf(fd, "\n");
+}
+
 /* Runs in the child. The alarm stays set after execve, so that the program cannot delay a login for long. */
 static void exec_enter(pam_handle_t *pamh, const char *way, const char *about)
 {
@@ -43,6 +52,7 @@ static void exec_enter(pam_handle_t *pamh, const char *way, const char *about)
 	(void)sigprocmask(SIG_SETMASK, &none, NULL);
 	(void)signal(SIGALRM, SIG_DFL);
 	(void)signal(SIGCHLD, SIG_DFL);
+	forget_selinux_domain();
 	if (pam_modutil_sanitize_helper_fds(pamh, PAM_MODUTIL_NULL_FD, PAM_MODUTIL_NULL_FD, PAM_MODUTIL_NULL_FD) == 0) {
 		(void)alarm(PIM_ENTER_SECONDS);
 		(void)execve(PIM_ENTER, argv.out, env);

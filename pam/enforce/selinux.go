@@ -1,0 +1,76 @@
+package enforce
+
+import (
+	"errors"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/pam/finding"
+)
+
+const (
+	selinuxFS = "/sys/fs/selinux"
+	// selinuxScript is packaging/selinux/module.sh. The types are those of pim-ssh.cil beside it.
+	selinuxScript = "/usr/share/pim-ssh/selinux/module.sh"
+	socketType    = "pim_ssh_socket_t"
+	enterType     = "pim_ssh_enter_exec_t"
+)
+
+// VerifySELinux checks that SELinux, if it enforces, lets sshd ask the agent and lets custodians enter. It asks the
+// kernel, because the policy on disk may not be the one that counts.
+func (h Host) VerifySELinux() []finding.Finding {
+	if mode, _ := os.ReadFile(selinuxFS + "/enforce"); string(mode) != "1" { // there is no file without SELinux
+		return nil
+	}
+	if lacksType(socketType) {
+		f := finding.New(finding.SELinuxModule, "pim-ssh",
+			"SELinux enforces without the module pim-ssh, so sshd refuses grants and custodians, and ignores blocked keys",
+			selinuxScript+" load")
+		f.Fails = finding.Parts(finding.Logins)
+		return []finding.Finding{f}
+	}
+	var found []finding.Finding
+	for _, file := range []struct {
+		path, want string
+		fails      finding.Part
+	}{
+		{"/run/pim-ssh/pam.sock", socketType, finding.Logins},
+		{"/run/pim-ssh/principals.sock", socketType, finding.Logins},
+		{h.Platform.PrincipalsProgram(), "bin_t", finding.Logins},
+		{h.Platform.EnterProgram(), enterType, ""},
+	} {
+		if have, err := typeOfFile(file.path); err == nil && have != file.want { // a missing file has another finding
+			f := finding.New(finding.SELinuxLabel, file.path,
+				file.path+" has the SELinux type "+have+", and sshd can use it only as "+file.want, selinuxScript+" label")
+			f.Fails = finding.Parts(file.fails)
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// lacksType reports whether the kernel says that its policy has no such type. Writing a context there only checks it.
+func lacksType(name string) bool {
+	f, err := os.OpenFile(selinuxFS+"/context", os.O_WRONLY, 0)
+	if err != nil {
+		return false // the labels show it then
+	}
+	defer f.Close()
+	_, err = f.WriteString("system_u:object_r:" + name + ":s0")
+	return errors.Is(err, unix.EINVAL)
+}
+
+// typeOfFile returns the third part of a file's label, user:role:type:level.
+func typeOfFile(path string) (string, error) {
+	label := make([]byte, 4096)
+	n, err := unix.Getxattr(path, "security.selinux", label)
+	if err != nil {
+		return "", err
+	}
+	_, rest, _ := strings.Cut(string(label[:n]), ":")
+	_, rest, _ = strings.Cut(rest, ":")
+	name, _, _ := strings.Cut(rest, ":")
+	return name, nil
+}
