@@ -138,7 +138,7 @@ func (s rhelHost) secondDay(t *testing.T) {
 
 	s.sh(t, "sed -i /pam_pim/d /etc/authselect/system-auth")
 	s.await(t, "grep -q 'pam_pim.so inside' /etc/pam.d/system-auth")
-	s.awaitNoFindings(t, "db1")
+	s.await(t, "pim-hostd doctor --holes")
 	s.sh(t, "pim-hostd release; authselect check")
 	s.wantSelected(t, "custom/mine with-faillock")
 }
@@ -190,7 +190,9 @@ func (s rhelHost) upgradeAndErase(t *testing.T) {
 	s.wantSu(t, false)
 
 	s.sh(t, "rm /usr/share/man/man8/pim-hostd.8.gz")
-	s.awaitNoFindings(t, "db1")
+	if got := s.root(t, "db1", "pim-hostd doctor").Out; strings.Contains(got, "dnf ") {
+		t.Errorf("a missing manual is a finding:\n%s", got)
+	}
 	s.sh(t, "echo >>/usr/libexec/pim-ssh/enter; install -m 4755 /usr/bin/true /usr/local/bin/planted")
 	if got := s.root(t, "db1", "pim-hostd doctor").Out; !strings.Contains(got, "dnf reinstall pim-ssh-host") {
 		t.Errorf("doctor does not find the altered program:\n%s", got)

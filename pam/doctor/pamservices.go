@@ -82,7 +82,7 @@ func verifyPhase(pam plan.PAM, service, phase string, lines []pamLine) []Finding
 	file := "/etc/pam.d/" + service
 	return []Finding{finding.NewAbout(finding.Subject(service), finding.PAMNotCalled, file,
 		file+" does not call pam_pim.so in its "+phase+" phase",
-		"put this line back into "+file+": "+pam.IncludeLine(phase))}
+		"put this line back into "+file+": "+pam.IncludeLine(service, phase))}
 }
 
 // rootShortcut ends the account phase of su for root, whom our module lets pass too.

@@ -1,9 +1,6 @@
 package plan
 
-import (
-	"cmp"
-	"strings"
-)
+import "strings"
 
 // Platform holds everything that differs between the systems on which a host can enforce. Each system has a file with
 // its value, such as debian.go; no other Go code on a host names such a path, unit or package.
@@ -58,9 +55,15 @@ func (p PAM) SharedStack(phase string) string {
 	return p.SessionStack
 }
 
-// IncludeLine returns the line by which a login service includes the shared stack of a phase.
-func (p PAM) IncludeLine(phase string) string {
-	return cmp.Or(p.Include, phase+" include") + " " + p.SharedStack(phase)
+// IncludeLine returns the line by which a service includes the shared stack of a phase.
+func (p PAM) IncludeLine(service, phase string) string {
+	switch {
+	case p.Include != "":
+		return p.Include + " " + p.SharedStack(phase)
+	case service == "sshd":
+		return phase + " include " + p.SharedStack(phase)
+	}
+	return phase + " include " + p.NoninteractiveStack
 }
 
 // SSH is a system's OpenSSH server.
