@@ -49,8 +49,9 @@ func (s *ChangeDetector) Fingerprint() string {
 		last = fingerprint(s.files)
 	}
 	s.last = last
-	_, noLogin := os.Lstat("/run/nologin") // not among the watched files, because /run changes all the time
-	return fmt.Sprint(last, s.listeners.Describe(), unknownRuleFiles(), noLogin == nil)
+	_, noLogin := os.Lstat("/run/nologin")                    // not among the watched files, because /run changes all the time
+	sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // a change of sudo may move only a link in between
+	return fmt.Sprint(last, fingerprint([]string{sudo, plan.SudoersRSFile}), s.listeners.Describe(), unknownRuleFiles(), noLogin == nil)
 }
 
 // expand returns the files that match the patterns, and all directories where matching files are or could appear.

@@ -63,7 +63,20 @@ func verifySudoSources() []Finding {
 	if err != nil {
 		found = append(found, enforce.Unreadable(conf, err)...)
 	}
-	return append(found, verifySudoPlugins(conf, plugins)...)
+	return slices.Concat(found, verifySudoPlugins(conf, plugins), verifyOneSudoers(plan.SudoersFile, plan.SudoersRSFile))
+}
+
+// verifyOneSudoers checks that sudo-rs has no sudoers of its own. Anybody can run a sudo-rs that lies beside sudo.
+func verifyOneSudoers(ours, own string) []Finding {
+	other, err := os.Stat(own)
+	if err != nil {
+		return nil
+	}
+	if first, err := os.Stat(ours); err == nil && os.SameFile(first, other) {
+		return nil
+	}
+	return []Finding{finding.New(finding.SudoersSources, own, "sudo-rs reads "+own+" in place of "+ours,
+		"move its lines into "+ours+"; then: rm "+own)}
 }
 
 // verifySudoSource and verifySudoPlugins read lines like sudo, which ignores case and joins lines at a backslash.

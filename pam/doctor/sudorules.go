@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -16,24 +17,29 @@ import (
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sudoers"
+	"pim-ssh/pam/sudoers/sudoersfile"
 	"pim-ssh/pam/system"
 )
 
 // openWindows has the window file of each open grant.
 const openWindows = "/run/pim-ssh/open"
 
-// verifySudoRules reads all rules with sudo's own parser. Only exemptions and rules of grants may follow our rule that
-// denies everything.
+// verifySudoRules reads all rules. Only exemptions and rules of grants may follow our rule that denies everything.
+// sudo-rs refuses many lines that classic sudo takes, and goes on without them. So its other lines are still checked.
 func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
-	if err := enforce.CheckSudoers(ctx, p.Platform.Sudo, plan.SudoersFile); err != nil {
-		return []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(),
+	var refused []Finding
+	if err := enforce.CheckSudoers(ctx, sudo, plan.SudoersFile); err != nil {
+		refused = []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(),
 			"repair that line; then: visudo -c")}
+		if !sudo.Basic {
+			return refused
+		}
 	}
 	all, err := allSudoers(ctx, sudo)
 	if err != nil {
-		return enforce.Unreadable(plan.SudoersFile, err)
+		return append(refused, enforce.Unreadable(plan.SudoersFile, err)...)
 	}
-	return slices.Concat(p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
+	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
 }
 
 // asksPAM are the options that make sudo ask PAM, with the values that they must have.
@@ -72,12 +78,29 @@ func verifyAsksPAM(all sudoers.File) []Finding {
 	return found
 }
 
+// allSudoers reads the host's sudoers with sudo's own parser, where it has one that says what it read.
 func allSudoers(ctx context.Context, sudo sudoers.Tools) (sudoers.File, error) {
+	if sudo.Basic {
+		return readBasicSudoers("/")
+	}
 	out, err := system.Run(ctx, nil, sudo.Cvtsudoers, "-f", "json", plan.SudoersFile)
 	if err != nil {
 		return sudoers.File{}, err
 	}
 	return sudoers.Parse(out)
+}
+
+// readBasicSudoers reads sudoers with our own parser. Grants' rules have no end to tell them by, so it leaves out their
+// directory, which verifyRuleFiles checks. A line that the parser skips could mean anything to sudo.
+func readBasicSudoers(root string) (sudoers.File, error) {
+	read, err := sudoersfile.Read(root, "", plan.SudoersFile)
+	all := sudoers.File{Defaults: read.Defaults}
+	for i, rule := range read.Specs {
+		if filepath.Dir(read.SpecsFrom[i].Path) != plan.GrantRulesDir {
+			all.Specs = append(all.Specs, rule)
+		}
+	}
+	return all, errors.Join(append(read.Skipped, err)...)
 }
 
 // verifyOrder checks that only exemptions and rules with an end follow our rule that denies everything.

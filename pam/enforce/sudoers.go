@@ -18,7 +18,7 @@ import (
 
 // SudoTools returns the programs that read this host's sudoers.
 func SudoTools(sudo plan.Sudo) sudoers.Tools {
-	return sudoers.Tools{Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile}
+	return sudoers.Tools{Sudo: sudo.Program, Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile}
 }
 
 // SudoProbe is what this host's sudo answered.
@@ -59,7 +59,7 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 // writeSudoers lets visudo check the new text before sudo reads it, and the whole configuration afterwards. The first
 // check leaves the rules of grants out: they may have been written for another sudo.
 func (h Host) writeSudoers(ctx context.Context) error {
-	h, _, err := h.WithSudo(ctx) // doctor reports the refused exemptions
+	h, sudo, err := h.WithSudo(ctx) // doctor reports the refused exemptions
 	if err != nil {
 		return withHint(err.Error(), h.Platform.Packages.Install(h.Platform.Packages.Sudo))
 	}
@@ -72,13 +72,13 @@ func (h Host) writeSudoers(ctx context.Context) error {
 	if err := os.WriteFile(trial, []byte(strings.Replace(h.Sudoers(), plan.IncludeGrantRules, "", 1)), 0o440); err != nil {
 		return err
 	}
-	if err := CheckSudoers(ctx, h.Platform.Sudo, trial); err != nil {
+	if err := CheckSudoers(ctx, sudo.Tools, trial); err != nil {
 		return fmt.Errorf("visudo refuses the rules that pim-hostd generated: %w", err)
 	}
 	if err := WriteFile(plan.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
 		return err
 	}
-	if err := CheckSudoers(ctx, h.Platform.Sudo, plan.SudoersFile); err != nil {
+	if err := CheckSudoers(ctx, sudo.Tools, plan.SudoersFile); err != nil {
 		return withHint(err.Error(), "sudoers has an error outside pim-ssh; run: visudo -c")
 	}
 	return nil
@@ -86,7 +86,7 @@ func (h Host) writeSudoers(ctx context.Context) error {
 
 // CheckSudoers lets visudo read a file and its includes. The error has the file, the line and the reason. With -f
 // visudo does not check modes: sudo reads every file that only root can write.
-func CheckSudoers(ctx context.Context, sudo plan.Sudo, file string) error {
+func CheckSudoers(ctx context.Context, sudo sudoers.Tools, file string) error {
 	_, err := system.Run(ctx, nil, sudo.Visudo, "-c", "-f", file)
 	if err == nil {
 		return nil

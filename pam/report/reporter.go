@@ -38,6 +38,8 @@ type Agent interface {
 	IsEnforcing() bool
 	// SudoGrantOf returns the grant under which an account could run sudo at a time.
 	SudoGrantOf(account string, at statement.Time) (broker.Stem, bool)
+	// SudoLogsRuns reports whether sudo writes what runs under grants to Config.SudoLog.
+	SudoLogsRuns() bool
 	// UnitsWithSessions returns the cgroups of the grants that have sessions.
 	UnitsWithSessions() map[broker.Stem]system.Cgroup
 	// HasWindowFile reports whether the agent opened the grant, so that its unit ends with its window.

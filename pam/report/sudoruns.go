@@ -26,6 +26,9 @@ import (
 // the line was written, and whose sudo has the line's words at the end of its own command line. For sudo -i and -s
 // the words differ, and time alone decides. Only runs by one person as one account can be confused. They are under the
 // same grants, and each line is reported once, in the order in which the sessions were asked for.
+//
+// A session without a line is reported with the command as it was typed. That is every session where sudo cannot write our
+// log, or writes an administrator's.
 type sudoRuns struct {
 	out     *outbox
 	agent   Agent
@@ -169,19 +172,26 @@ func (r *sudoRuns) match(now time.Duration) {
 		}
 		return true
 	})
-	wall := r.clock.Wall()
+	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns()
 	r.sessions = slices.DeleteFunc(r.sessions, func(s system.Session) bool {
-		if wall.Sub(time.Unix(0, s.Asked)) < maxSessionWait {
+		switch {
+		case !isLogged:
+			r.report(s, typedCommand(s.Cmdline), asTyped)
+		case wall.Sub(time.Unix(0, s.Asked)) >= maxSessionWait:
+			r.report(s, typedCommand(s.Cmdline), unlogged)
+		default:
 			return false
 		}
-		r.report(s, unlogged)
 		return true
 	})
 }
 
-// unlogged replaces the command line that sudo should have logged: somebody made sudo log elsewhere, or removed the
-// line.
-const unlogged = "(sudo's log does not say what ran)"
+// Why a report has the command as it was typed, without the path that sudo found for it.
+const (
+	asTyped = "as typed"
+	// sudo should have logged the run: somebody made sudo log elsewhere, or removed the line.
+	unlogged = "as typed: sudo's log does not have this run"
+)
 
 // matchRules are tried in this order, each for all lines that have waited long enough.
 var matchRules = []struct {
@@ -207,7 +217,7 @@ func (r *sudoRuns) reportMatched(l logLine, fits func(logLine, system.Session) b
 		return true
 	}
 	if i >= 0 {
-		r.report(r.sessions[i], l.Command)
+		r.report(r.sessions[i], l.Command, "")
 		l.Argv = "" // it can be long
 		r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, r.sessions[i]})
 		r.sessions = slices.Delete(r.sessions, i, i+1)
@@ -219,7 +229,7 @@ func (r *sudoRuns) reportSubCommand(l logLine) bool {
 	for _, run := range slices.Backward(r.runs) {
 		if l.IsSubCommandOf(run.entry) {
 			run.session.Opened = statement.TimeOf(l.Logged)
-			r.report(run.session, l.Command)
+			r.report(run.session, l.Command, "")
 			return true
 		}
 	}
@@ -234,12 +244,12 @@ func (l logLine) mayBeOf(s system.Session) bool {
 	return string(s.Caller) == l.Caller && string(s.Account) == l.RunAs && s.Asked <= l.Logged.Add(slack).UnixNano()
 }
 
-func (r *sudoRuns) report(s system.Session, command string) {
+func (r *sudoRuns) report(s system.Session, command, why string) {
 	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.Stem.Grant(), "account", s.Account, "by", s.Caller,
 		"command", command)
 	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.Stem.Grant()), Session: s.Name(),
 		Service: s.Service, Account: s.Account,
-		At: s.Opened, Command: command})
+		At: s.Opened, Command: command, Why: why})
 }
 
 // reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no

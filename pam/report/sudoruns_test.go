@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,9 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 	d := brokertest.New(t, nil)
 	m := hosttest.NewMachine(t, d)
 	stem := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	if err := os.WriteFile(filepath.Join(m.Dir, "sudoers"), nil, 0o440); err != nil {
+		t.Fatal(err)
+	}
 	a := startReporter(m, Config{})
 	if err := os.WriteFile(a.sudoRuns.file.Path, []byte(entries), 0o600); err != nil {
 		t.Fatal(err)
@@ -108,10 +112,10 @@ func TestSudoLogEntriesMatchSessions(t *testing.T) {
 			[]system.Session{asked(3, "root"), asked(4, "root")}, []string{"ran s-1 root /a", "ran s-2 root /b"},
 			nil},
 		"a line of nobody's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"), []system.Session{asked(60, "root")},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root sudo " + unlogged}, nil},
 		"another caller's": {sudoLogEntry(now, 0, 6, "accept", "root", "/a"),
 			[]system.Session{{Caller: "erin", Account: "root", Asked: now.UnixNano(), Connected: true}},
-			[]string{"ran root /a no session that this agent knows of", "ran s-1 root " + unlogged}, nil},
+			[]string{"ran root /a no session that this agent knows of", "ran s-1 root sudo " + unlogged}, nil},
 		"what sudo refused": {sudoLogEntry(now, 0, 6, "reject", "root", "/a") +
 			sudoLogEntry(now, 7, 8, "reject", "root", "/a") + sudoLogEntry(now, 9, 10, "reject", "root", "/b"),
 			nil, []string{"refused alice sudo: command not allowed: /a as root",

@@ -13,7 +13,7 @@ import (
 // Run is what sudo's command line asks for. The caller cannot change the command line of a setuid program.
 type Run struct {
 	As    statement.Account // a guess until open_session: sudoers may have another runas_default
-	words []string          // nil: sudo chooses the program, as for -i and -s
+	Words []string          // nil: sudo chooses the program, as for -i and -s
 }
 
 // ParseCmdline reads sudo's /proc/PID/cmdline. It knows the common short options, and returns false for all else.
@@ -46,7 +46,7 @@ func ParseCmdline(cmdline string) (Run, bool) {
 		return Run{}, false
 	}
 	if !shell && len(words) > 0 {
-		run.words = words
+		run.Words = words
 	}
 	return run, true
 }
@@ -60,11 +60,11 @@ func (r Run) MayMatch(rules []policy.SudoRule) []policy.Command {
 		}
 	}
 	return slices.DeleteFunc(commands, func(command policy.Command) bool {
-		if command == policy.All || r.words == nil {
+		if command == policy.All || r.Words == nil {
 			return false
 		}
 		program, arguments, _ := strings.Cut(string(command), " ")
-		typed := strings.Join(r.words[1:], " ")
-		return path.Base(program) != path.Base(r.words[0]) || typed != arguments && typed != `""`
+		typed := strings.Join(r.Words[1:], " ")
+		return path.Base(program) != path.Base(r.Words[0]) || typed != arguments && typed != `""`
 	})
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,6 +17,7 @@ import (
 
 // Tools are the programs that read sudoers, and the log that sudo writes: absolute paths without special characters.
 type Tools struct {
+	Sudo       string // may be empty
 	Visudo     string
 	Cvtsudoers string
 	Sudoers    string // the first file that sudo reads; needed with Log
@@ -37,6 +40,7 @@ var ErrNoAnswer = errors.New("cannot ask sudo what it understands")
 // Probe returns the tools as this machine's sudo needs them, or why that sudo cannot enforce grants. It asks visudo,
 // which comes from the same build: sudo itself does not start in a process that, like ours, may not change its uid.
 func (t Tools) Probe(ctx context.Context) (Tools, error) {
+	t.Visudo, t.Cvtsudoers = t.ofSudo(t.Visudo), t.ofSudo(t.Cvtsudoers)
 	if err := t.check(ctx, neededSyntax); err != nil {
 		if _, silent := t.understands(ctx, ""); silent != nil || !isRefusal(err) {
 			return t, fmt.Errorf("%w: %w", ErrNoAnswer, err)
@@ -57,6 +61,23 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 		}
 	}
 	return t, nil
+}
+
+// ofSudo returns the tool that belongs to the program to which Sudo is a link: the one with its extension, as for
+// sudo.ws, or else the one in its directory. Whoever moved that link may have left the tool's own as it was.
+func (t Tools) ofSudo(tool string) string {
+	target, err := filepath.EvalSymlinks(t.Sudo)
+	if err != nil || t.Sudo == "" || target == t.Sudo {
+		return tool
+	}
+	own := filepath.Join(filepath.Dir(target), filepath.Base(tool))
+	if extension := filepath.Ext(target); extension != "" {
+		own = tool + extension
+	}
+	if _, err := os.Stat(own); err != nil {
+		return tool
+	}
+	return own
 }
 
 // isLogFree reports whether sudo can write our log without taking anything from an administrator: sudo has one log

@@ -82,3 +82,27 @@ func TestRulesOfABasicSudoHaveNoEndAndNoSudoedit(t *testing.T) {
 		t.Errorf("got:\n%s", got)
 	}
 }
+
+func TestToolsFollowTheLinkToSudo(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(dir+"/rs", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"sudo.ws", "visudo", "visudo.ws", "cvtsudoers.ws", "rs/sudo", "rs/visudo"} {
+		if err := os.WriteFile(filepath.Join(dir, file), nil, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for target, want := range map[string][2]string{
+		"sudo.ws": {dir + "/visudo.ws", dir + "/cvtsudoers.ws"},
+		"rs/sudo": {dir + "/rs/visudo", dir + "/cvtsudoers"},
+	} {
+		linked := Tools{Sudo: filepath.Join(t.TempDir(), "sudo")}
+		if err := os.Symlink(filepath.Join(dir, target), linked.Sudo); err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]string{linked.ofSudo(dir + "/visudo"), linked.ofSudo(dir + "/cvtsudoers")}; got != want {
+			t.Errorf("%s: %q", target, got)
+		}
+	}
+}

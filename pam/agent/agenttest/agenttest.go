@@ -33,7 +33,8 @@ type Agent struct {
 	reporter Reporter
 }
 
-// New returns an agent that has recovered and does not run yet. It dials no broker.
+// New returns an agent that has recovered and does not run yet. It dials no broker. Its rules make sudo log only if
+// the machine's directory has a file sudoers.
 func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *spool.Spool) (Reporter, error)) *Agent {
 	m.T.Helper()
 	must := func(err error) {
@@ -55,8 +56,9 @@ func New(m *hosttest.Machine, newReporter func(*ledger.Ledger, *spool.Spool) (Re
 	a, err := agent.New(m.T.Context(), agent.Config{
 		Ledger: l, Spool: files, Observer: reporter, Units: m.Units, Names: m.NameService(), Clock: clocks, Log: log,
 		Connection: follow.New(follow.Config{Ledger: l, Spool: files, Reports: reporter, Clock: clocks, Log: log}),
-		Tools:      sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers"},
-		RunDir:     runDir, BootID: m.BootID, OwnProcs: ownProcs, Helper: hosttest.HelperUID,
+		Tools: sudoers.Tools{Visudo: "/usr/sbin/visudo", Cvtsudoers: "/usr/bin/cvtsudoers",
+			Sudoers: filepath.Join(m.Dir, "sudoers"), Log: files.Path("sudo.json")},
+		RunDir: runDir, BootID: m.BootID, OwnProcs: ownProcs, Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return nil },
 	})
 	must(err)
