@@ -4,7 +4,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
-PLATFORM_PACKAGES := rpm gcc-aarch64-linux-gnu qemu-user apt-utils createrepo-c qemu-system-x86 e2fsprogs
+RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
+PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 e2fsprogs
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 VERSION := 0.3.0
 CC := gcc
@@ -26,7 +27,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package portable archives lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -51,8 +52,13 @@ portable: pim-ssh ## deb and rpm for glibc 2.31 and later, into build/linux-ARCH
 	@.ci/deps wget rpm
 	VERSION=$(VERSION) ARCH=$(ARCH) packaging/release/portable.sh
 
-archives: deps ## pim-ssh for macOS and Windows, into build/
-	@VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
+archives: ## pim-ssh for macOS and Windows, into build/
+	@.ci/deps zip
+	VERSION=$(VERSION) packaging/archives.sh $(GO_BUILD)
+
+release: ## packages and archives for all systems, their indexes, an SBOM and SHA256SUMS, into build/
+	@.ci/deps $(RELEASE_PACKAGES)
+	VERSION=$(VERSION) packaging/release/release.sh
 
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }

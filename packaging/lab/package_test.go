@@ -23,8 +23,15 @@ import (
 // top is the repository's top folder.
 const top = "../.."
 
-// packages builds the Debian packages, and returns their files by name. A lock keeps labs from building them meanwhile.
+// packages builds the Debian packages, and returns their files by name.
 func packages(t *testing.T) map[string]string {
+	t.Helper()
+	makeLocked(t, "package")
+	return debs(t, filepath.Join(top, "build"))
+}
+
+// makeLocked runs make in the top folder. A lock keeps labs from building meanwhile.
+func makeLocked(t *testing.T, args ...string) {
 	t.Helper()
 	cache := os.Getenv("LAB_CACHE")
 	if cache == "" {
@@ -33,8 +40,7 @@ func packages(t *testing.T) map[string]string {
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	tool(t, "flock", filepath.Join(cache, "build.lock"), "make", "-s", "-C", top, "package")
-	return debs(t, filepath.Join(top, "build"))
+	tool(t, "flock", append([]string{filepath.Join(cache, "build.lock"), "make", "-s", "-C", top}, args...)...)
 }
 
 func debs(t *testing.T, dir string) map[string]string {

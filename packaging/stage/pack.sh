@@ -16,8 +16,6 @@ state() {
 }
 
 [ "$(cat "$DIR/packaged" 2>/dev/null)" != "$(state "$@")" ] || exit 0
-rm -f "$DIR/packaged" "$DIR"/*.{deb,rpm}
-for format; do
-  [ ! -e "packaging/$format/build.sh" ] || "packaging/$format/build.sh"
-done
+packaging/release/forget.sh "$DIR"
+for format; do "packaging/$format/build.sh"; done
 state "$@" >"$DIR/packaged"

@@ -1,0 +1,26 @@
+#!/bin/bash
+# index.sh: writes the files with which build/ serves as an apt and a dnf repository, and SHA256SUMS. It removes the
+# signatures of earlier ones. Run it in the top folder, and again after signing the rpms, which changes their bytes.
+set -euo pipefail
+date=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+export LC_ALL=C
+umask 022
+compgen -G 'build/*.cdx.json' >/dev/null || { echo "index.sh: build/ holds no release; run: make release" >&2 && exit 1; }
+
+# Both indexers also search subfolders, so they get a folder with nothing but the packages.
+cd build
+rm -rf index Packages Packages.gz Release InRelease repodata SHA256SUMS SHA256SUMS.asc
+mkdir index
+ln ./*.{deb,rpm} index/
+touch -d "@$date" index/* # dnf's index has each file's time
+(
+  cd index
+  apt-ftparchive -o APT::FTPArchive::MD5=false -o APT::FTPArchive::SHA1=false packages . >Packages
+  gzip -9nk Packages
+  apt-ftparchive -o APT::FTPArchive::MD5=false -o APT::FTPArchive::SHA1=false -o APT::FTPArchive::Release::Origin=pim-ssh \
+    -o APT::FTPArchive::Release::Date="$(date -uR -d "@$date")" release . >../Release
+  createrepo_c --quiet --no-database --general-compress-type gz --revision "$date" --set-timestamp-to-revision .
+  mv Packages Packages.gz repodata ..
+)
+rm -rf index
+sha256sum -- *.{deb,rpm,tar.gz,zip,cdx.json} Packages Packages.gz Release repodata/* >SHA256SUMS

@@ -1,0 +1,19 @@
+#!/bin/bash
+# release.sh: builds all that a release consists of into build/. The same commit gives the same bytes. `make release` calls
+# it, in the top folder, with VERSION.
+set -euo pipefail
+: "${VERSION:?make release sets it}"
+export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+umask 022
+
+if [ -e .git ] && [ -n "$(git status --porcelain)" ]; then
+  echo "make release: the source has changes that are not committed, so nobody can rebuild this release from its commit" >&2
+fi
+packaging/release/forget.sh build
+rm -rf build/archives build/*.{tar.gz,zip}
+make -s portable ARCH=amd64
+make -s portable ARCH=arm64
+make -s archives >/dev/null
+install -m 644 build/linux-{amd64,arm64}/*.{deb,rpm} build/
+go run ./packaging/release/sbom "$VERSION" "$SOURCE_DATE_EPOCH" build/linux-{amd64,arm64}/stage build/archives >"build/pim-ssh_$VERSION.cdx.json"
+packaging/release/index.sh
