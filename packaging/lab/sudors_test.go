@@ -187,7 +187,7 @@ func (s twoSudos) oldest(t *testing.T) {
 	s.wantClosed(t, host)
 
 	// It would give the first rule to the account backup, and compare the star as a letter.
-	got := s.root(t, host, `cat >/etc/pim-ssh/host.yaml <<EOF
+	got := s.root(t, host, `mkdir -p /etc/pim-ssh; cat >/etc/pim-ssh/host.yaml <<EOF
 exempt:
   - {account: backup@corp.example, as: root, commands: [/usr/bin/true]}
   - {account: daemon, as: root, commands: [/usr/bin/id], patterns: ["/usr/bin/echo *"]}

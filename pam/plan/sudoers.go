@@ -69,9 +69,10 @@ func (p Plan) custodiansRule() string {
 // The settings of the drop-in, a line each.
 var (
 	noGrantSettings = []string{"passwd_tries=1", `passprompt="` + noGrantPrompt + `"`,
-		`authfail_message="` + noGrantFailure + `"`}
-	// Otherwise sudo -v asks for a password, and PAM is asked about another account than the caller's.
-	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw", "!runaspw"}
+		`authfail_message="` + noGrantFailure + `"`, "!runaspw"}
+	// Otherwise sudo -v asks for a password, and PAM is asked about another account than the caller's. sudo-rs knows
+	// these, so they count from the moment of a change. It lacks !runaspw, which would make it skip the line.
+	callerSettings = []string{"verifypw=any", "!targetpw", "!rootpw"}
 	// Without a password to ask for, sudo calls PAM also where no rule matches. So the agent can tell somebody in a
 	// role's account from where the role's sudo works.
 	roleAccountSettings = []string{"!authenticate"}
