@@ -98,12 +98,13 @@ func (g *attackedHost) windows(t *testing.T) {
 	g.end(t, shown...)
 }
 
-// wantEnd checks when an open grant ends, in its sudo rule and its timer.
+// wantEnd checks when an open grant ends, in its timer and in its sudo rule. sudo-rs has no end in a rule.
 func (g *attackedHost) wantEnd(t testing.TB, d broker.Dossier, until statement.Time) {
 	t.Helper()
 	stem := d.Stem()
 	rule := g.run(t, "cat /run/pim-ssh/sudoers.d/"+stem.SudoersFile())
-	if last := "NOTAFTER=" + (until - 1).Std().Format("20060102150405Z"); !strings.Contains(rule, last) {
+	if last := "NOTAFTER=" + (until - 1).Std().Format("20060102150405Z"); !strings.Contains(rule, last) &&
+		!strings.HasPrefix(g.run(t, "sudo -V 2>&1"), "sudo-rs") {
 		t.Errorf("%s: the sudo rule is not %s:\n%s", g.host, last, rule)
 	}
 	timer := g.run(t, "systemctl show -P NextElapseUSecRealtime "+stem.Principal()+"-end.timer")
