@@ -1,4 +1,1 @@
-dependencies:
-  - role: pim_ssh_packages
-    pim_ssh_install: [pim-ssh-broker]
-    tags: [packages]
+dependencies: [pim_ssh_inventory]

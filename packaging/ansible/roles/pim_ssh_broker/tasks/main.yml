@@ -1,11 +1,11 @@
-- name: Check whether this broker has a record
-  ansible.builtin.stat:
-    path: /var/lib/pim-ssh/broker/events.db
-    get_checksum: false
-  register: pim_ssh_record
+- ansible.builtin.import_tasks: preflight.yml
+
+- ansible.builtin.import_role: {name: pim_ssh_packages}
+  vars: {pim_ssh_install: [pim-ssh-broker]}
+  tags: [packages]
 
 - name: Prepare the first policy
-  when: not pim_ssh_record.stat.exists
+  when: not pim_ssh_record.stat.exists and not ansible_check_mode
   block:
     - name: Make the keys
       ansible.builtin.command:
@@ -23,7 +23,6 @@
       delegate_to: localhost
       become: false
       throttle: 1
-      when: not ansible_check_mode
 
 # Only on request: a broker with a new disk joins its cluster, and must not found it again.
 - name: Bootstrap the cluster
@@ -38,4 +37,10 @@
     name: pim-brokerd
     enabled: true
     state: started
-  when: pim_ssh_record.stat.exists or pim_ssh_bootstrap | bool
+  when: pim_ssh_record.stat.exists or pim_ssh_bootstrap | bool and not ansible_check_mode # the unit may be missing yet
+
+- name: Say what --check leaves out
+  ansible.builtin.debug:
+    msg: would bootstrap the cluster and run the broker
+  when: ansible_check_mode and not pim_ssh_record.stat.exists and pim_ssh_bootstrap | bool
+  changed_when: true

@@ -1,20 +1,10 @@
-- name: Read whether this host is enrolled, observes or enforces
-  ansible.builtin.shell: |
-    if [ ! -e /var/lib/pim-ssh/host/enrolment.json ]; then echo new
-    elif [ -d /var/lib/pim-ssh/enforcing ]; then echo enforce
-    elif grep -q pam_pim.so /etc/pam.d/common-account; then echo observe
-    else echo enrolled
-    fi
-  register: pim_ssh_state
-  changed_when: false
-  check_mode: false
+- ansible.builtin.import_tasks: preflight.yml
 
-- name: Check the mode
-  ansible.builtin.assert:
-    that: pim_ssh_mode in ['keep', 'observe'] or pim_ssh_mode == 'enforce' and pim_ssh_state.stdout in ['observe', 'enforce']
-    fail_msg: pim_ssh_mode must be keep, observe or enforce, and a host must observe before it enforces; run with pim_ssh_mode=observe first
-    quiet: true
+- ansible.builtin.import_role: {name: pim_ssh_packages}
+  vars: {pim_ssh_install: [pim-ssh-host, pim-ssh]}
+  tags: [packages]
 
+# Also of a host that cannot enforce yet, so that the draft has it.
 - name: Save today's access, for pim-ssh policy draft
   when: pim_ssh_state.stdout == 'new' and pim_ssh_mode == 'keep' and not ansible_check_mode
   block:
@@ -23,9 +13,9 @@
       register: pim_ssh_access
       changed_when: false
 
-    - name: Write the list, under the inventory's name of the host
+    - name: Write the list, under the host's name
       ansible.builtin.copy:
-        content: "{{ pim_ssh_access.stdout | from_json | combine({'host': inventory_hostname}) | to_json }}"
+        content: "{{ pim_ssh_access.stdout | from_json | combine({'host': pim_ssh_host_name}) | to_json }}"
         dest: "{{ pim_ssh_standing }}"
         mode: "0600"
       delegate_to: localhost
@@ -45,6 +35,17 @@
         src: "{{ pim_ssh_settings }}"
         dest: /etc/pim-ssh/host.yaml
         mode: "0644"
+      register: pim_ssh_settings_copy
+
+# After host.yaml, which check reads. Nothing holds back a host that goes from enforce to observe.
+- ansible.builtin.import_tasks: check.yml
+  when: pim_ssh_state.stdout != 'enforce' or pim_ssh_settings_copy is changed and pim_ssh_mode != 'observe'
+
+- name: Say what --check leaves out
+  ansible.builtin.debug:
+    msg: would {{ 'enrol and ' if pim_ssh_state.stdout == 'new' else '' }}{{ pim_ssh_mode }}
+  when: ansible_check_mode and pim_ssh_mode not in ['keep', pim_ssh_state.stdout]
+  changed_when: true
 
 - name: Enrol
   when: pim_ssh_state.stdout == 'new' and pim_ssh_mode == 'observe'

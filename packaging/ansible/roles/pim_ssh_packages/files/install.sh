@@ -1,0 +1,62 @@
+#!/bin/sh
+# install.sh deb|rpm list|install SECONDS PACKAGE…: prints each package whose file in /var/cache has another version than
+# the installed one, and with "install" installs these in one transaction. It waits SECONDS for the package manager's locks.
+set -eu
+export LC_ALL=C # for the two functions that recognize a held lock
+
+main() {
+  format=$1 action=$2 seconds=$3 files=''
+  shift 3
+  for package; do
+    file=/var/cache/$package.$format
+    if [ ! -e "$file" ] || ! "${format}_is_installed" "$package" "$file"; then
+      echo "$package"
+      files="$files $file"
+    fi
+  done
+  [ -n "$files" ] && [ "$action" = install ] || return 0
+  deadline=$(($(date +%s) + seconds))
+  # shellcheck disable=SC2086 # the names have no blanks
+  until said=$("${format}_install" $files 2>&1); do
+    "${format}_was_locked" $? "$said" || fail "$said"
+    [ "$(date +%s)" -lt "$deadline" ] || fail "$said" \
+      "another program still holds the package manager's lock after $seconds seconds; run again when it has ended, or raise pim_ssh_lock_timeout"
+    sleep 3
+  done
+  echo "$said" >&2
+}
+
+fail() {
+  printf '%s\n' "$@" >&2
+  exit 1
+}
+
+deb_is_installed() { # PACKAGE FILE
+  [ "$(dpkg-query -W -f '${db:Status-Status} ${Version}' "$1" 2>/dev/null)" = "installed $(dpkg-deb -f "$2" Version)" ]
+}
+
+# Ubuntu's needrestart would restart other services after apt.
+deb_install() { # FILE…
+  DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get install -q -y --no-remove --no-install-recommends \
+    -o Dpkg::Use-Pty=0 -o DPkg::Lock::Timeout=0 "$@"
+}
+
+deb_was_locked() { # STATUS OUTPUT
+  echo "$2" | grep -q -e 'Could not get lock' -e 'lock was locked by another process'
+}
+
+rpm_is_installed() { # PACKAGE FILE
+  [ "$(rpm -q "$1")" = "$(rpm -q -p "$2")" ]
+}
+
+# dnf would go back to an older version without a word, and wait for its lock without end.
+rpm_install() { # FILE…
+  rpm -U --test --nodeps "$@" &&
+    dnf install -y --setopt=exit_on_lock=True --setopt=install_weak_deps=False "$@"
+}
+
+rpm_was_locked() { # STATUS OUTPUT
+  [ "$1" = 200 ] || echo "$2" | grep -q 'transaction lock'
+}
+
+main "$@" </dev/null

@@ -1,0 +1,1 @@
+dependencies: [pim_ssh_inventory]
