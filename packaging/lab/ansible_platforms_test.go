@@ -13,9 +13,9 @@ import (
 // mixedInventory is a directory. It knows the rpm host by its address, and the deb host by a name that is no host's.
 const mixedInventory = `rm inventory; mkdir -p inventory/hosts; cat >inventory/hosts/all <<END
 [pim_ssh_brokers]
-b1
+b1 pim_ssh_ca_type=ecdsa
 [pim_ssh_hosts]
-$(getent hosts db1 | cut -d' ' -f1) pim_ssh_host_name=db1
+$(getent hosts db1 | cut -d' ' -f1) pim_ssh_host_name=db1 pim_ssh_key_type=ecdsa
 WEB_01 pim_ssh_host_name=web1 ansible_host=web1
 END`
 
@@ -55,7 +55,7 @@ func TestPlatformAnsible(t *testing.T) {
 	for _, machine := range []string{"b1", "db1"} {
 		s.Exec(t, machine, "systemctl", "-q", "is-active", "holder").Want(t, 4) // gone, so the role met the lock
 	}
-	c.mustRun(t, `[ "$(find inventory -type f)" = inventory/hosts/all ]
+	c.mustRun(t, `[ "$(find inventory -type f)" = inventory/hosts/all ]; grep ecdsa-sha2 brokers.yaml
 		pim-ssh policy draft db1.json web1.json --brokers brokers.yaml --steward dave
 		pim-ssh policy sign draft/policy.yaml --first -o chain
 		`+quickly+play+` -l b1 -e pim_ssh_bootstrap=true
@@ -66,7 +66,7 @@ func TestPlatformAnsible(t *testing.T) {
 	const weak = "/etc/systemd/system/service.d/weak.conf"
 	s.Put(t, "web1", weak, 0o644, []byte("[Service]\nKillMode=process\n"))
 	c.wantSays(t, false, quickly+play+" -l pim_ssh_hosts -e pim_ssh_mode=observe", "cannot enforce", "weak.conf: KillMode=process")
-	s.Exec(t, "db1", "test", "-e", "/var/lib/pim-ssh/host/enrolment.json").Want(t, 0)
+	s.Exec(t, "db1", "sh", "-c", "ssh-keygen -l -f $(find /var/lib/pim-ssh -name identity) | grep ECDSA").Want(t, 0)
 	s.Exec(t, "web1", "test", "-e", "/var/lib/pim-ssh/host/enrolment.json").Want(t, 1)
 	s.Exec(t, "web1", "rm", weak).Want(t, 0)
 	c.mustRun(t, quickly+play+" -l WEB_01 -e pim_ssh_mode=observe; "+play+" -l pim_ssh_hosts -e pim_ssh_mode=enforce")

@@ -9,7 +9,9 @@
   block:
     - name: Make the keys
       ansible.builtin.command:
-        argv: [pim-brokerd, init, --name, "{{ pim_ssh_broker_name }}", --address, "{{ pim_ssh_broker_address }}"]
+        argv: >-
+          {{ ['pim-brokerd', 'init', '--name', pim_ssh_broker_name, '--address', pim_ssh_broker_address]
+          + (['--ca-type', pim_ssh_ca_type] if pim_ssh_ca_type else []) }}
       register: pim_ssh_keys
       changed_when: false # new keys change the line below
 

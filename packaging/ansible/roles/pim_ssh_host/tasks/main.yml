@@ -58,7 +58,9 @@
       diff: false
 
     - name: Use and delete the token
-      ansible.builtin.shell: trap 'rm /run/pim-ssh.token' EXIT; pim-hostd enrol /run/pim-ssh.token
+      ansible.builtin.shell: |
+        trap 'rm /run/pim-ssh.token' EXIT
+        pim-hostd enrol /run/pim-ssh.token {{ '--key-type ' ~ pim_ssh_key_type | quote if pim_ssh_key_type else '' }}
       changed_when: true
 
 # This is the last task: after enforce, Ansible's own sudo needs a grant.
