@@ -63,7 +63,7 @@ release: ## packages and archives for all systems, their indexes, an SBOM and SH
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak,platforms ./...
-	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc pam/module/enter.sh .ci/*
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms ./...
 
