@@ -3,6 +3,7 @@ package ledger
 import (
 	"crypto/rand"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -121,9 +122,10 @@ func TestARemovedMachineIsEnrolledAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	a = openLedger(m)
-	if a.Snapshot().Removed != nil || a.enrolment.Identity.Equal(before) || a.newestTime < floor ||
+	same := reflect.DeepEqual(a.enrolment.Identity.Public(), before.Public())
+	if a.Snapshot().Removed != nil || same || a.newestTime < floor ||
 		a.Snapshot().Contact.Wall != 0 {
-		t.Errorf("removed: %v, the same identity: %v", a.Snapshot().Removed, a.enrolment.Identity.Equal(before))
+		t.Errorf("removed: %v, the same identity: %v", a.Snapshot().Removed, same)
 	}
 	if next, err := a.spool.NextSequence(1); next != 1 || err != nil {
 		t.Errorf("its next report is number %d, %v", next, err)

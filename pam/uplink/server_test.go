@@ -6,6 +6,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"log"
@@ -181,7 +182,7 @@ func TestAnAgentOfAnotherVersionIsToldSo(t *testing.T) {
 	conn, err := net.Dial("unix", uplinktest.Start(t).Socket)
 	must(t, err)
 	defer conn.Close()
-	must(t, link.Write(conn, link.KindCall, []byte(`{"version":2,"op":"open"}`)))
+	must(t, link.Write(conn, link.KindCall, fmt.Appendf(nil, `{"version":%d,"op":"open"}`, link.Version+1)))
 	if kind, body, err := link.Read(conn, 1000); kind != link.KindFailed || !strings.Contains(string(body), "systemctl restart pim-hostd") {
 		t.Errorf("%q %s %v", kind, body, err)
 	}
