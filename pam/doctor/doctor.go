@@ -74,14 +74,18 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	return r
 }
 
+func (p HostState) notEnrolled() Finding {
+	return finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
+		"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token")
+}
+
 // CheckEnforcement returns Findings, and checks that settings and enrolment can be read. On a host that only observes
 // nothing can bypass a grant, because it refuses nothing.
 func CheckEnforcement(ctx context.Context, p HostState) Report {
 	r := p.report()
 	r.Findings = append(r.Findings, p.checkSettings()...)
 	if p.Unread != nil {
-		r.Findings = append(r.Findings, finding.New(finding.NotEnrolled, p.Spool, oneLine(p.Unread.Error()),
-			"on an operator's machine: pim-ssh host token NAME; here: pim-hostd enrol NAME.token"))
+		r.Findings = append(r.Findings, p.notEnrolled())
 		return r
 	}
 	if !enforce.Enforcing() {

@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/spool"
 )
 
 // Verdict is the output of `pim-hostd check -o json`. No list is null.
@@ -30,6 +32,9 @@ func Judge(ctx context.Context, p HostState, trial Outcome) Verdict {
 		if !slices.ContainsFunc(v.Findings, func(known Finding) bool { return known.What == f.What }) {
 			v.Findings = append(v.Findings, f)
 		}
+	}
+	if p.Unread != nil && !errors.Is(p.Unread, spool.ErrNotEnrolled) { // enforce would fail to read it too
+		v.Findings = append(v.Findings, p.notEnrolled())
 	}
 	v.CanEnforce = len(v.Findings) == 0
 	v.Warnings = append(v.Warnings, finished(checkGroupLookup(ctx, p))...)

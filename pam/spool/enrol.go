@@ -171,7 +171,7 @@ func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
 func (s *Spool) loadEnrolment() (Enrolment, error) {
 	data, err := s.Read(EnrolmentFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Enrolment{}, errors.New("this host is not enrolled: pim-hostd enrol TOKENFILE")
+		return Enrolment{}, ErrNotEnrolled
 	}
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("spool: %w", err)

@@ -249,6 +249,9 @@ func (s *Spool) CheckForks(chain policy.Chain) error {
 	return errors.Join(forks...)
 }
 
+// ErrNotEnrolled means that the spool has no enrolment. One that is damaged gives another error.
+var ErrNotEnrolled = errors.New("this host is not enrolled: pim-hostd enrol TOKENFILE")
+
 // ReadPolicy is Policy for the spool in dir. Unlike NewSpool it makes no directories and changes no modes.
 func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error) {
 	return (&Spool{dir: dir, log: log}).Policy()

@@ -1,0 +1,33 @@
+package doctor
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/spool"
+)
+
+func TestADamagedEnrolmentCannotEnforceButAMissingOneCan(t *testing.T) {
+	p := HostState{Platform: plan.Debian(), Spool: t.TempDir(), Now: time.Now}
+	refuses := func() bool {
+		p.Chain, p.Host, p.Unread = spool.ReadPolicy(p.Spool, slog.New(slog.DiscardHandler))
+		return slices.ContainsFunc(Judge(t.Context(), p, Outcome{}).Findings, func(f Finding) bool {
+			return f.ID == finding.NotEnrolled
+		})
+	}
+	if refuses() {
+		t.Error("a machine is refused because it is not enrolled yet")
+	}
+	if err := os.WriteFile(filepath.Join(p.Spool, spool.EnrolmentFile), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !refuses() {
+		t.Error("a damaged enrolment is taken for none")
+	}
+}
