@@ -105,6 +105,7 @@ func (s rhelHost) asFound(t *testing.T) {
 			authselect select custom/cis with-pamaccess`, ours + kept + "grep pam_winbind /etc/pam.d/system-auth"},
 		{"generated files that were edited", ownLine + "/etc/pam.d/system-auth",
 			kept + "authselect current --raw | grep ^sssd"},
+		{"no cron.deny, so that cronie admits only root", "rm /etc/cron.deny", "test ! -e /etc/cron.deny"},
 		{"no authselect, as on Amazon Linux", "authselect opt-out; mv /usr/bin/authselect /root/program; " + ownLine +
 			"/etc/pam.d/system-auth", kept + "test ! -e /etc/authselect/custom/pim-ssh; mv /root/program /usr/bin/authselect"},
 	} {

@@ -49,7 +49,7 @@ func (h Host) lockSchedulers(ctx context.Context) error {
 		delete(u.Deny, atDeny)
 	}
 	for _, file := range denyFiles {
-		if err := denyIn(file, h.withoutSchedulers(), &u); err != nil {
+		if err := h.denyIn(file, &u); err != nil {
 			return err
 		}
 	}
@@ -70,7 +70,8 @@ func (h Host) withoutSchedulers() []statement.Account {
 	return append(slices.Clone(h.GrantOnly), policy.BreakglassAccount)
 }
 
-func denyIn(file string, grantOnly []statement.Account, u *undo) error {
+func (h Host) denyIn(file string, u *undo) error {
+	grantOnly := h.withoutSchedulers()
 	allow := strings.TrimSuffix(file, ".deny") + ".allow"
 	if text, err := os.ReadFile(allow); err == nil {
 		for _, a := range grantOnly {
@@ -85,8 +86,8 @@ func denyIn(file string, grantOnly []statement.Account, u *undo) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err != nil && file == atDeny {
-		return nil
+	if err != nil && (file == atDeny || !h.Platform.CronForAll) {
+		return nil // only root is admitted, and a deny file would admit everybody else
 	}
 	if err != nil && !slices.Contains(u.Created, file) {
 		u.Created = append(u.Created, file)

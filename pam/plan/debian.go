@@ -8,6 +8,7 @@ func Debian() Platform {
 		NSSSystemd: "/usr/lib/*/libnss_systemd.so.2",
 		Settings:   []string{"/etc/default/ssh"},
 		CronDir:    "/var/spool/cron/crontabs",
+		CronForAll: true,
 		Programs: Programs{
 			Hostd:      "/usr/sbin/pim-hostd",
 			Systemctl:  "/usr/bin/systemctl",

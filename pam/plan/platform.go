@@ -10,6 +10,7 @@ type Platform struct {
 	NSSSystemd string   // a pattern for the library that reads /run/userdb
 	Settings   []string // patterns for further files that decide what sshd and PAM do
 	CronDir    string   // the crontabs of accounts
+	CronForAll bool     // crontab admits everybody if there is neither cron.allow nor cron.deny; otherwise only root
 	Programs   Programs
 	PAM        PAM
 	SSH        SSH
