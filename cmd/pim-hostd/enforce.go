@@ -43,7 +43,10 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
 		accounts(f.plan))
-	printExemptions(stdout, os.Stderr, f.plan)
+	if fitted, _, err := host.WithSudo(ctx); err == nil { // Apply has just asked sudo the same
+		host = fitted
+	}
+	printExemptions(stdout, os.Stderr, host.Plan)
 	if begins {
 		f.printFirstEnforce(ctx, stdout, os.Stderr)
 	}

@@ -94,7 +94,7 @@ func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, err
 		tried = append(tried, findings...)
 		w.m.logFindings("A WAY PAST THE GRANTS: mending it",
 			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Written }))
-		w.m.logFindings("a break-glass file was changed: mending it",
+		w.m.logFindings("a file that enforce wrote has changed: mending it",
 			slices.DeleteFunc(slices.Clone(findings), func(f finding.Finding) bool { return f.Kind != finding.Mended }))
 		if err := w.m.c.Checks.Repair(ctx); err != nil {
 			w.m.c.Log.Error("cannot repair the files that enforce wrote; run pim-hostd enforce", "error", err)
