@@ -26,7 +26,7 @@ func eachString(t *testing.T, v reflect.Value, name string, visit func(reflect.V
 		for i := range v.Len() {
 			eachString(t, v.Index(i), name, visit)
 		}
-	default:
+	case v.Kind() == reflect.String:
 		visit(v)
 	}
 }
