@@ -20,6 +20,9 @@ export GOFLAGS += -trimpath
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 UNIT_TESTS := -short -vet=off -p 4 ./...
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
+# The lab's tests that make test has no time for. make test-more runs them.
+MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
+MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -71,10 +74,10 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) ./packaging/lab/..."
-test-more: deps ## what CI runs beside make test: the race detector, the runbooks, Debian 13, Ansible, Prometheus, and random sequences on a host
+	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
+test-more: deps ## what CI runs beside make test: the race detector, and the longer tests on machines
 	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^(TestAFleetByAnsibleAndADraft|TestHostsOfBothReleases|TestPrometheusAndTheJournal|TestRunbooks|TestSequencesOfGrants)$$ ./packaging/lab"
+	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|HostsOfBothReleases|PrometheusAndTheJournal|Runbooks|SequencesOfGrants)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine

@@ -30,7 +30,8 @@ func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
 	}
 
 	install("/root/old.deb", "pim-hostd")
-	if left := root("getent passwd pim-uplink || true; systemctl list-units --no-legend 'pim-uplink*'; find /run/pim-ssh -name 'uplink*'"); left != "" {
+	if left := root("getent passwd pim-uplink || true; systemctl list-units --no-legend 'pim-uplink*'; find /run/pim-ssh -name 'uplink*'; " +
+		"sed -n '/^auth.*pam_pim/p' /etc/pam.d/sudo /etc/pam.d/sudo-i"); left != "" {
 		t.Errorf("left after the downgrade:\n%s", left)
 	}
 	id := s.grant(t, "alice", "db-admin@db1", "10m", "bob")
