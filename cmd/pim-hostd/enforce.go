@@ -95,8 +95,7 @@ func observeHere(ctx context.Context) error {
 		fmt.Fprintln(os.Stderr, "pim-hostd:", why)
 	}
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
-		f.printRefused(stdout, "by enforce", countSudoCommands(readJournal(ctx, "sudo")),
-			countLogins(readJournal(ctx, "sshd")))
+		f.printRefused(stdout, "by enforce", recentSudoCommands(ctx), recentLogins(ctx))
 		printUserServices(stdout, "enforce would refuse", f.plan)
 		fmt.Fprintln(stdout, "to see whether enforce would work here: pim-hostd doctor")
 	}

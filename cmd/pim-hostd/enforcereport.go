@@ -35,7 +35,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 			fmt.Fprintf(w, "%s: %s\n", c.Where, c.What)
 		}
 	}
-	f.printRefused(w, "from now on", countSudoCommands(readJournal(ctx, "sudo")), countLogins(readJournal(ctx, "sshd")))
+	f.printRefused(w, "from now on", recentSudoCommands(ctx), recentLogins(ctx))
 	fmt.Fprintln(w, "\nto get back in:")
 	if b := f.plan.Breakglass; b != nil {
 		fmt.Fprintf(w, "  %d of the custodians %s: ssh breakglass@%s, then: sudo -i\n", b.Needed,
@@ -69,8 +69,8 @@ func custodianNames(custodians map[policy.CustodianName]statement.Key) string {
 	return strings.Join(all, ", ")
 }
 
-// printRefused lists what people and service accounts did on this host without a grant, which enforcement refuses. For
-// service accounts it prints the lines of host.yaml that would allow it.
+// printRefused lists what people and service accounts did on this host that needs a grant under enforcement. The
+// journal does not say which had one. For service accounts it prints the lines of host.yaml that would allow it.
 func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int, logins map[statement.Account]int) {
 	var exempt, people []string
 	for _, r := range byCount(ran) {
@@ -90,7 +90,7 @@ func (f hostPlan) printRefused(w io.Writer, when string, ran map[sudoCommand]int
 		}
 	}
 	if len(people) > 0 {
-		fmt.Fprintf(w, "\nseen here, and refused %s without a grant:\n%s\n", when,
+		fmt.Fprintf(w, "\nseen here (some may have had a grant), and refused %s without a grant:\n%s\n", when,
 			strings.Join(people[:min(len(people), maxShown)], "\n"))
 	}
 	if len(exempt) > 0 {

@@ -11,10 +11,21 @@ import (
 )
 
 // readJournal returns a program's log of the last 30 days, at most 20 000 lines. It is empty if there is no journal.
-func readJournal(ctx context.Context, program string) string {
+// otherName is a second name under which it may log.
+func readJournal(ctx context.Context, program, otherName string) string {
 	out, _ := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--since=-30d", "--lines=20000",
-		"--identifier="+program)
+		"--identifier="+program, "--identifier="+otherName)
 	return string(out)
+}
+
+// recentSudoCommands counts what the journal has. sudo-rs logs under the name by which it was called.
+func recentSudoCommands(ctx context.Context) map[sudoCommand]int {
+	return countSudoCommands(readJournal(ctx, "sudo", "sudo-rs"))
+}
+
+// recentLogins counts what the journal has. Since OpenSSH 9.8 sshd-session logs a login.
+func recentLogins(ctx context.Context) map[statement.Account]int {
+	return countLogins(readJournal(ctx, "sshd", "sshd-session"))
 }
 
 // sudoCommand is a command that somebody ran with sudo.
@@ -24,13 +35,14 @@ type sudoCommand struct {
 }
 
 // sudoRan matches the log line of a command that sudo ran. If sudo refused it, the reason comes before the first NAME=.
-var sudoRan = regexp.MustCompile(`^ *(\S+) : (?:[A-Z]+=.* ; )?USER=(\S+) ; (?:[A-Z]+=.* ; )?COMMAND=(/.*)$`)
+// sudo-rs leaves a space in place of a missing terminal, and of missing arguments.
+var sudoRan = regexp.MustCompile(`^ *(\S+) : +(?:[A-Z]+=.* ; )?USER=(\S+) ; (?:[A-Z]+=.* ; )?COMMAND=(/.*)$`)
 
 // countSudoCommands counts the sudo commands of everybody but root.
 func countSudoCommands(journal string) map[sudoCommand]int {
 	seen := map[sudoCommand]int{}
 	for line := range strings.Lines(journal) {
-		m := sudoRan.FindStringSubmatch(strings.TrimSuffix(line, "\n"))
+		m := sudoRan.FindStringSubmatch(strings.TrimRight(line, " \n"))
 		if m == nil || m[1] == "root" {
 			continue
 		}

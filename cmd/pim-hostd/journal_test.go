@@ -35,7 +35,7 @@ pam_unix(sudo:session): session opened for user root(uid=0) by alice(uid=1001)
 	var output strings.Builder
 	f.printRefused(&output, "from now on", countSudoCommands(sudo), countLogins(sshd))
 	want := `
-seen here, and refused from now on without a grant:
+seen here (some may have had a grant), and refused from now on without a grant:
   alice as root, once: /usr/bin/systemctl restart nginx
   ssh as root, once
 
@@ -60,5 +60,16 @@ func TestFirstEnforceWarnsIfNobodyCanBecomeRoot(t *testing.T) {
 	if !strings.Contains(warnings.String(), "nobody becomes root on db1, not even at its console") ||
 		strings.Contains(output.String(), "root's password") {
 		t.Errorf("%s\n%s", &output, &warnings)
+	}
+}
+
+func TestRunsOfSudoRsAreCounted(t *testing.T) {
+	got := countSudoCommands("zabbix :  PWD=/root ; USER=root ; COMMAND=/usr/bin/ls /root\n" +
+		"zabbix : TTY=/dev/pts/0 ; PWD=/root ; USER=root ; COMMAND=/usr/bin/ls /root\n" +
+		"zabbix :  PWD=/ ; USER=postgres ; COMMAND=/usr/bin/id \n" +
+		"root :  PWD=/ ; USER=alice ; COMMAND=/usr/bin/id \n")
+	want := map[sudoCommand]int{{"zabbix", "root", "/usr/bin/ls /root"}: 2, {"zabbix", "postgres", "/usr/bin/id"}: 1}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
