@@ -96,7 +96,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		h.writePenalties,
 		h.writeExemptKeys,
 		func() error { return h.writeSSHD(ctx) },
-		func() error { return h.writeSudoers(ctx) },
+		func() error { return h.writeSudoers(ctx, first) },
 		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
 		addNoPasswordLines,

@@ -58,7 +58,7 @@ func (h Host) WithSudo(ctx context.Context) (_ Host, sudo SudoProbe, err error) 
 
 // writeSudoers lets visudo check the new text before sudo reads it, and the whole configuration afterwards. The first
 // check leaves the rules of grants out: they may have been written for another sudo.
-func (h Host) writeSudoers(ctx context.Context) error {
+func (h Host) writeSudoers(ctx context.Context, first bool) error {
 	h, sudo, err := h.WithSudo(ctx) // doctor reports the refused exemptions
 	if err != nil {
 		return withHint(err.Error(), h.Platform.Packages.Install(h.Platform.Packages.Sudo))
@@ -78,7 +78,16 @@ func (h Host) writeSudoers(ctx context.Context) error {
 	if err := WriteFile(plan.SudoersDropIn, h.Sudoers(), 0o440); err != nil {
 		return err
 	}
-	if err := CheckSudoers(ctx, sudo.Tools, plan.SudoersFile); err != nil {
+	return checkOthersSudoers(ctx, sudo.Tools, first)
+}
+
+// checkOthersSudoers fails if visudo refuses the host's own lines. sudo-rs goes on without such a line, so it may stay
+// for months: there it stops only a first enforcement, and doctor reports it.
+func checkOthersSudoers(ctx context.Context, sudo sudoers.Tools, first bool) error {
+	if sudo.Basic && !first {
+		return nil
+	}
+	if err := CheckSudoers(ctx, sudo, sudo.Sudoers); err != nil {
 		return withHint(err.Error(), "sudoers has an error outside pim-ssh; run: visudo -c")
 	}
 	return nil
