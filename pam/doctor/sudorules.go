@@ -29,8 +29,7 @@ const openWindows = "/run/pim-ssh/open"
 func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Finding {
 	var refused []Finding
 	if err := enforce.CheckSudoers(ctx, sudo, plan.SudoersFile); err != nil {
-		refused = []Finding{finding.New(finding.SudoersRefused, plan.SudoersFile, err.Error(),
-			"repair that line; then: visudo -c")}
+		refused = []Finding{refusedLine(sudo, err)}
 		if !sudo.Basic {
 			return refused
 		}
@@ -40,6 +39,16 @@ func (p checker) verifySudoRules(ctx context.Context, sudo sudoers.Tools) []Find
 		return append(refused, enforce.Unreadable(plan.SudoersFile, err)...)
 	}
 	return slices.Concat(refused, p.verifyOrder(all.Specs), p.verifyCustodiansRule(all.Specs), verifyAsksPAM(all))
+}
+
+// refusedLine returns the finding for a line that visudo refuses. Where the other lines are still checked, it keeps no
+// earlier finding alive.
+func refusedLine(sudo sudoers.Tools, why error) Finding {
+	var about finding.Subject
+	if sudo.Basic {
+		about = finding.AboutSkippedLine
+	}
+	return finding.NewAbout(about, finding.SudoersRefused, plan.SudoersFile, why.Error(), "repair that line; then: visudo -c")
 }
 
 // asksPAM are the options that make sudo ask PAM, with the values that they must have.

@@ -14,7 +14,7 @@ import (
 
 // subjects has a subject for each case that meaning tells apart.
 var subjects = []Subject{"", AboutPrincipals, AboutServiceAccount, AboutLoginSessions, AboutRoot, AboutOthersFiles,
-	"pam_session", "sshd", "sudo", "sudo-i"}
+	AboutSkippedLine, "pam_session", "sshd", "sudo", "sudo-i"}
 
 func read(t *testing.T, path string) string {
 	t.Helper()

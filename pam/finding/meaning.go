@@ -11,6 +11,7 @@ const (
 	AboutLoginSessions  Subject = "login sessions"  // the shared PAM stack that calls pam_systemd
 	AboutRoot           Subject = "root"            // root's own user manager
 	AboutOthersFiles    Subject = "others' files"   // an account or a unit file that enforce may not change
+	AboutSkippedLine    Subject = "skipped line"    // a line of sudoers that sudo goes on without
 )
 
 // New returns a finding with the Kind and Withholds of its id.
@@ -89,6 +90,9 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case SSHDRefuses, SSHDUnread:
 		return Unread, Logins
 	case SudoersRefused:
+		if about == AboutSkippedLine {
+			return Unread, "" // the other lines are checked, or Unreadable says that they are not
+		}
 		return Unread, Sudo + " " + SudoRules
 	case Unreadable:
 		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount
