@@ -62,8 +62,11 @@ var uplink = link.Uplink{Socket: runDir + "/uplink.sock"}
 var entryFiles = report.EntryFiles{Spool: plan.EntriesDir, Spare: runDir + "/entries", Recordings: plan.RecordingsDir,
 	Cgroups: cgroupRoot}
 
-var tools = sudoers.Tools{Sudo: platform.Sudo.Program, Visudo: platform.Sudo.Visudo, Cvtsudoers: platform.Sudo.Cvtsudoers,
-	Sudoers: plan.SudoersFile, Log: spoolDir + "/sudo.json"}
+var tools = func() sudoers.Tools {
+	sudo := enforce.SudoTools(platform.Sudo)
+	sudo.Log = spoolDir + "/sudo.json"
+	return sudo
+}()
 
 func openSpool(log *slog.Logger) (*spool.Spool, error) {
 	if err := os.MkdirAll(stateDir, 0o755); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/inventory"
+	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/sudoers/sudoersfile"
@@ -38,7 +39,7 @@ func (m Machine) hasBasicSudo(ctx context.Context) bool {
 	if !m.isThisMachine() {
 		return false
 	}
-	tools, _ := sudoers.Tools{Visudo: m.Platform.Sudo.Visudo}.Probe(ctx) // without an answer it counts as classic
+	tools, _ := enforce.SudoTools(m.Platform.Sudo).Probe(ctx) // without an answer it counts as classic
 	return tools.Basic
 }
 
