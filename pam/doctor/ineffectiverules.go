@@ -30,7 +30,7 @@ func ineffectiveRules(rules []sudoers.Spec) []string {
 			continue
 		}
 		for _, before := range rules[:i] {
-			if who := before.UserNames(); who != "root" && !before.DeniesAll() {
+			if who := sudoers.FormatItems(before.Users); who != "root" && !before.DeniesAll() {
 				found = append(found, "a sudo rule for "+who+": "+before.CommandNames())
 			}
 		}

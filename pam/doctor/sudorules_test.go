@@ -125,7 +125,7 @@ func TestIneffectiveRules(t *testing.T) {
 	const deny = `{"User_List":[{"username":"ALL"},{"userid":0,"negated":true}],` +
 		`"Cmnd_Specs":[{"runasusers":[{"username":"ALL"}],"Commands":[{"command":"ALL","negated":true}]}]}`
 	rule := func(who string) string {
-		return `{"User_List":[{` + who + `}],"Cmnd_Specs":[{"Commands":[{"command":"/usr/bin/id"},{"cmndalias":"X"}]}]}`
+		return `{"User_List":[{` + who + `}],"Cmnd_Specs":[{"Commands":[{"cmndalias":"X"},{"command":"/bin/su","negated":true}]}]}`
 	}
 	var all sudoers.File
 	text := `{"User_Specs":[` + rule(`"username":"root"`) + "," + rule(`"usergroup":"sudo"`) + "," + deny + "," +
@@ -133,7 +133,7 @@ func TestIneffectiveRules(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &all); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff([]string{"a sudo rule for sudo: /usr/bin/id, X"}, ineffectiveRules(all.Specs)); diff != "" {
+	if diff := cmp.Diff([]string{"a sudo rule for %sudo: X, !/bin/su"}, ineffectiveRules(all.Specs)); diff != "" {
 		t.Error(diff)
 	}
 }

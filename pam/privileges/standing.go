@@ -147,6 +147,8 @@ func (c *collector) addSudoRules(ctx context.Context) {
 		switch {
 		case c.Enforcing && r.File == plan.SudoersDropIn && slices.Contains(c.Exempt, r.Who):
 			i.Kind = inventory.KindExempt
+		case c.Enforcing && r.File == plan.SudoersDropIn && slices.Contains(c.BreakGlass, r.Who):
+			// the custodians' rule follows the one that denies everything
 		case c.Enforcing && !strings.HasPrefix(r.File, "/run/pim-ssh/"):
 			i.Void = true
 		case others == "":

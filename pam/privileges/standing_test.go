@@ -91,6 +91,10 @@ func TestStanding(t *testing.T) {
 			[]string{"exempt: backup: (root) NOPASSWD: /usr/bin/rsync -a, in /etc/sudoers.d/zz-pim-ssh",
 				"sudo rule: %sudo: (ALL) ALL, in /etc/sudoers, " + voidNote,
 				"sudo rule: bob: (root) NOPASSWD: ALL, in /run/pim-ssh/sudoers.d/zz"}},
+		"the custodians' rule": {func(t *testing.T, m Machine) {
+			writeFile(t, m, "/etc/sudoers.d/zz-pim-ssh",
+				"ALL, !#0 ALL=(ALL:ALL) !ALL\nbreakglass ALL=(ALL:ALL) NOPASSWD: ALL\n", 0o440)
+		}, []string{"break-glass: breakglass: sudo rule: (ALL) NOPASSWD: ALL, in /etc/sudoers.d/zz-pim-ssh"}, nil},
 		"keys and passwords of root and of a grant-only account": {func(t *testing.T, m Machine) {
 			writeFile(t, m, "/root/.ssh/authorized_keys", "# me\n"+aKey+" laptop\n", 0o600)
 			writeFile(t, m, "/home/postgres/.ssh/authorized_keys", "from=\"10.0.0.1\" "+aKey+" jump\n", 0o600)

@@ -96,16 +96,12 @@ func (s Spec) UserNames() string {
 	return strings.Join(names, ",")
 }
 
-// CommandNames lists the commands of a rule, separated by commas.
+// CommandNames lists the commands of a rule as sudoers does.
 func (s Spec) CommandNames() string {
 	var names []string
 	for _, c := range s.Commands {
 		for _, command := range c.Commands {
-			name, is := command["command"]
-			if !is {
-				name = command["cmndalias"]
-			}
-			names = append(names, fmt.Sprint(name))
+			names = append(names, command.String())
 		}
 	}
 	return strings.Join(names, ", ")
