@@ -18,6 +18,7 @@ type accessWatch struct {
 	m           *Monitor
 	fingerprint string        // before the last check
 	nextCheckAt time.Duration // boottime of the next check without a change
+	hurried     bool          // the last check asked for the next one at once
 	trial       trialWatch
 }
 
@@ -51,12 +52,25 @@ func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	} else {
 		findings = append(findings, stillCounted(known, findings)...)
 	}
-	w.nextCheckAt = began + took + checkPause
-	if err != nil || !slices.Equal(known, findings) {
-		w.nextCheckAt = began + took + retryPause
-	}
+	w.scheduleCheck(began+took, err != nil || !slices.Equal(known, findings),
+		err == nil && slices.ContainsFunc(findings, finding.Finding.IsRepairable))
 	w.m.setFindings(findings, statement.Enforcing)
 	return max(pollPause, took)
+}
+
+// scheduleCheck sets the time of the next check. A change during a repair hides among the repair's own, and looks like
+// a repair that failed. So that is tried again at once, but not twice in a row.
+func (w *accessWatch) scheduleCheck(now time.Duration, unsettled, unrepaired bool) {
+	wasHurried := w.hurried
+	w.hurried = unsettled && unrepaired && !wasHurried
+	switch {
+	case w.hurried:
+		w.nextCheckAt = now
+	case unsettled || wasHurried:
+		w.nextCheckAt = now + retryPause
+	default:
+		w.nextCheckAt = now + checkPause
+	}
 }
 
 func isUnread(f finding.Finding) bool { return f.Kind == finding.Unread }
@@ -77,9 +91,9 @@ func stillCounted(before, now []finding.Finding) []finding.Finding {
 // changed during a check that found something, it checks once more, because half of the findings may be older than the
 // change.
 func (w *accessWatch) findAndRepair(ctx context.Context) ([]finding.Finding, error) {
-	w.m.c.Agent.CheckSudo(ctx)
 	var tried []finding.Finding
 	for repeated := false; ; {
+		w.m.c.Agent.CheckSudo(ctx) // after each new fingerprint, which may be that of another sudo
 		findings, err := w.m.c.Checks.Access(ctx)
 		if fingerprint := w.m.fingerprint(); len(findings) > 0 && fingerprint != w.fingerprint && !repeated {
 			w.fingerprint, repeated = fingerprint, true

@@ -141,3 +141,21 @@ func TestObservingHostIsNotChecked(t *testing.T) {
 		t.Errorf("%d checks, %v", l.checks, a.Snapshot().Findings.Past)
 	}
 }
+
+// If sudo is changed again during a repair, the same finding is back, and the fingerprint does not tell.
+func TestRepairIsTriedOnceMoreWithoutAPause(t *testing.T) {
+	a := newWatchedHost(t)
+	l := &scriptedCheck{fingerprint: "1", findings: []finding.Finding{{ID: "file_changed", Kind: finding.Written}}}
+	a.c.Checks = l.asChecks()
+	a.c.Checks.Repair = func(context.Context) error { l.repairs++; return nil }
+	w := accessWatch{m: a.Monitor}
+	for i, c := range []struct {
+		pass    time.Duration
+		repairs int
+	}{{0, 1}, {pollPause, 2}, {pollPause, 2}, {retryPause, 3}, {retryPause, 3}} {
+		a.m.Clock.Pass(c.pass)
+		if w.poll(t.Context()); l.repairs != c.repairs {
+			t.Fatalf("%d: %d repairs, want %d", i, l.repairs, c.repairs)
+		}
+	}
+}
