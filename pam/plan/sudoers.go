@@ -101,9 +101,9 @@ func (p Plan) defaults(scope string, settings []string) string {
 	return "Defaults" + scope + " " + strings.Join(known, ", ") + "\n"
 }
 
-// Texts of sudo if no rule matches. sudo then asks for a password before it refuses, and never calls PAM. Grants' rules
-// need no password, so on an enforcing host whoever is asked has no grant, and no password helps. `sudo -n` does not
-// ask, and a prompt set with -p stays.
+// Texts of sudo if no rule matches. sudo then runs PAM's auth phase (see NoPasswordLine) before it refuses. Grants'
+// rules need no password, so on an enforcing host whoever is asked for one has no grant, and no password helps.
+// `sudo -n` does not ask, and a prompt set with -p stays.
 const (
 	noGrantPrompt  = "pim-ssh: no grant lets you do this. To ask for one: pim-ssh sudo COMMAND (no password helps: press Enter) "
 	noGrantFailure = "no grant; to ask for one: pim-ssh sudo COMMAND"
