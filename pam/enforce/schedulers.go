@@ -20,7 +20,6 @@ import (
 // denyFiles are read by at and crontab: one account per line. They count only if there is no allow file.
 var denyFiles = []string{"/etc/cron.deny", atDeny}
 
-// atDeny is never created: without it and without at.allow only root may use at, and with it everybody else may too.
 const atDeny = "/etc/at.deny"
 
 // undoFile saves an undo.
@@ -70,6 +69,10 @@ func (h Host) withoutSchedulers() []statement.Account {
 	return append(slices.Clone(h.GrantOnly), policy.BreakglassAccount)
 }
 
+// onlyRootWithout reports whether only root may schedule jobs while a deny file and its allow file are missing. Such a
+// file is never created, because it would admit everybody else.
+func (h Host) onlyRootWithout(deny string) bool { return deny == atDeny || !h.Platform.CronForAll }
+
 func (h Host) denyIn(file string, u *undo) error {
 	grantOnly := h.withoutSchedulers()
 	allow := strings.TrimSuffix(file, ".deny") + ".allow"
@@ -86,8 +89,8 @@ func (h Host) denyIn(file string, u *undo) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err != nil && (file == atDeny || !h.Platform.CronForAll) {
-		return nil // only root is admitted, and a deny file would admit everybody else
+	if err != nil && h.onlyRootWithout(file) {
+		return nil
 	}
 	if err != nil && !slices.Contains(u.Created, file) {
 		u.Created = append(u.Created, file)
@@ -284,7 +287,7 @@ func (h Host) verifySchedulers() []finding.Finding {
 	var found []finding.Finding
 	for _, a := range h.withoutSchedulers() {
 		for _, file := range denyFiles {
-			found = append(found, verifyDenied(file, string(a))...)
+			found = append(found, h.verifyDenied(file, string(a))...)
 		}
 	}
 	kept := h.keptManagers()
@@ -311,7 +314,7 @@ func (h Host) VerifyLinger() []finding.Finding {
 }
 
 // verifyDenied checks that crontab and at refuse an account. They never refuse root.
-func verifyDenied(deny, account string) []finding.Finding {
+func (h Host) verifyDenied(deny, account string) []finding.Finding {
 	if account == "root" {
 		return nil
 	}
@@ -324,7 +327,7 @@ func verifyDenied(deny, account string) []finding.Finding {
 		return nil
 	}
 	text, err := os.ReadFile(deny)
-	if deny == atDeny && errors.Is(err, fs.ErrNotExist) {
+	if h.onlyRootWithout(deny) && errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil || !slices.Contains(strings.Fields(string(text)), account) {
