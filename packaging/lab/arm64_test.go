@@ -35,11 +35,16 @@ func TestPlatformArm64(t *testing.T) {
 	const pamcall = emulator + "/pamcall " + emulator + "/pam.d "
 	const sudo, sshd = pamcall + "sudo alice $(id -u alice) postgres ", pamcall + "sshd postgres 0 postgres "
 	call := func(line string) labtest.Result { return s.Exec(t, "db1", "sh", "-c", line) }
+	// qemu translates code when it first runs. The agent can then miss the module's deadline, and is asked again.
 	wantRefusal := func(line string) {
 		t.Helper()
-		if got := call(line+"echo ran").Want(t, 1); got.Out != "" || strings.Contains(got.Err, "did not answer") {
-			t.Errorf("want the agent's refusal of %s:\n%s%s", line, got.Out, got.Err)
-		}
+		labtest.WaitFor(t, "the agent's own refusal of "+line, timeout, func() bool {
+			got := call(line+"echo ran").Want(t, 1)
+			if got.Out != "" {
+				t.Fatalf("%s started: %s", line, got.Out)
+			}
+			return !strings.Contains(got.Err, "did not answer")
+		})
 	}
 	wantRefusal(sudo)
 	wantRefusal(sshd)
@@ -47,11 +52,13 @@ func TestPlatformArm64(t *testing.T) {
 
 	id := s.grant(t, "alice", "db-admin@db1", "1h", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
-	s.ssh(t, "alice", "postgres@db1", "setsid -f sleep 7601 >/dev/null 2>&1").Want(t, 0)
+	labtest.WaitFor(t, "alice's login", timeout, func() bool {
+		return s.ssh(t, "alice", "postgres@db1", "setsid -f sleep 7601 >/dev/null 2>&1").Code == 0
+	})
 	certificate := regexp.MustCompile(`\S+-cert-v01\S+ \S+`).FindString(s.As(t, "alice", "ssh-add", "-L").Want(t, 0).Out)
 	sshdWithCertificate := "SSH_AUTH_INFO_0='publickey " + certificate + "' " + sshd
-	call(sudo+"setsid -f sleep 7602 >/dev/null 2>&1").Want(t, 0)
-	call(sshdWithCertificate+"setsid -f sleep 7603 >/dev/null 2>&1").Want(t, 0)
+	s.awaitSuccess(t, "db1", "root", sudo+"setsid -f sleep 7602 >/dev/null 2>&1")
+	s.awaitSuccess(t, "db1", "root", sshdWithCertificate+"setsid -f sleep 7603 >/dev/null 2>&1")
 	wantRefusal(pamcall + "sudo mallory $(id -u mallory) postgres ")
 	wantRefusal(sshd)
 	sleepers := []string{"sleep 7601", "sleep 7602", "sleep 7603"}
