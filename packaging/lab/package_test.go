@@ -110,7 +110,8 @@ func read(t testing.TB, file string) []byte {
 var programs = map[string][]string{
 	"pim-ssh":        {"/usr/bin/pim-ssh"},
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
-	"pim-ssh-host":   {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals", "/usr/lib/pim-ssh/pim-uplink"},
+	"pim-ssh-host": {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals",
+		"/usr/lib/pim-ssh/pim-uplink", "/usr/share/pim-ssh/selinux/module.sh"},
 }
 
 // others are further files that each package must have.
@@ -146,8 +147,8 @@ func TestPackages(t *testing.T) {
 			for _, program := range programs[name] {
 				page := path.Base(program) + map[string]string{"/usr/bin": ".1", "/usr/sbin": ".8"}[path.Dir(program)] +
 					".gz"
-				if path.Dir(program) == "/usr/lib/pim-ssh" {
-					continue // called by sshd and PAM only
+				if strings.Contains(program, "/pim-ssh/") {
+					continue // called by sshd, PAM and the package's scripts
 				}
 				if !slices.ContainsFunc(files, func(f string) bool { return path.Base(f) == page }) {
 					t.Errorf("%s has no manual", program)
