@@ -23,6 +23,7 @@ LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # The lab's tests that make test has no time for. make test-more runs them.
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
+MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|HostLifecycle|MistakesLockNobodyOut|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
