@@ -18,12 +18,13 @@ GO_BUILD := go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$
 export GOFLAGS += -trimpath
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
-UNIT_TESTS := -short -vet=off -p 4 ./...
+# packaging/released builds every release anew, for which make test has no time. make test-more runs it.
+UNIT_TESTS = -short -vet=off -p 4 $(filter-out %/packaging/released,$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # The lab's tests that make test has no time for. make test-more runs them.
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
-MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|HostLifecycle|MistakesLockNobodyOut|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
+MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -76,15 +77,16 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	set -m; packaging/lab/lab trees bookworm </dev/null >/dev/null 2>&1 & set +m
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
-test-more: deps ## what CI runs beside make test: the race detector, and the longer tests on machines
-	@.ci/suite "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
+test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
+	@.ci/suite "-short -vet=off ./packaging/released" \
+	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|HostsOfBothReleases|PrometheusAndTheJournal|Runbooks|SequencesOfGrants)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
 	.ci/suite "-tags lab,platforms -count=1 -parallel 4 -timeout 60m -run ^TestPlatform ./packaging/lab"
 unit: deps ## the tests that boot no machines
-	@.ci/suite "$(UNIT_TESTS)"
+	@.ci/suite "$(UNIT_TESTS) ./packaging/released"
 lab-test: deps ## the tests on real machines; RUN=TestName picks
 	@.ci/suite "-tags lab,soak,platforms $(LAB_TESTS) -run $(RUN) ./packaging/lab/..."
 stress: deps ## make test RUNS (5) times without cached results, beside two busy processes
