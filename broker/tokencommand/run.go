@@ -1,0 +1,73 @@
+// Package tokencommand gets a machine's token from a command that its operator named, so that no program links a
+// cloud's SDK. It bounds the command's time and output, and verifies nothing. pim-ssh and pim-hostd both use it, so it
+// imports nothing of the network.
+package tokencommand
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/text"
+)
+
+// AudienceVariable is the environment variable in which the command finds the audience that its token must have.
+const AudienceVariable = "PIM_SSH_AUDIENCE"
+
+const (
+	timeout   = time.Minute
+	maxOutput = 64 << 10 // more than a token may have, so that whoever verifies it can name its size
+	maxShown  = 500
+)
+
+var errTimeout = errors.New("it did not end within a minute")
+
+// Run runs the command in the system's shell, and returns the one word that it prints. No error quotes that output.
+func Run(ctx context.Context, command, audience string) (token string, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
+	defer cancel()
+	stdout := &capped{full: cancel}
+	stderr := &capped{full: func() {}}
+	cmd := shell(ctx, command)
+	cmd.Env = append(os.Environ(), AudienceVariable+"="+audience)
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, time.Second
+	err = cmd.Run()
+	words := strings.Fields(string(text.Decode(stdout.data)))
+	switch {
+	case len(stdout.data) > maxOutput:
+		return "", fmt.Errorf("the token command printed more than %d bytes", maxOutput)
+	case ctx.Err() != nil:
+		return "", fmt.Errorf("the token command failed: %w%s", context.Cause(ctx), stderr.quoted())
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // a daemon that it started may keep the output open
+		return "", fmt.Errorf("the token command failed: %w%s", err, stderr.quoted())
+	case len(words) != 1:
+		return "", fmt.Errorf("the token command must print the token alone, and printed %d words%s", len(words),
+			stderr.quoted())
+	}
+	return words[0], nil
+}
+
+// capped keeps one byte more than maxOutput, and drops the rest.
+type capped struct {
+	data []byte
+	full func()
+}
+
+func (c *capped) Write(p []byte) (int, error) {
+	c.data = append(c.data, p[:min(len(p), maxOutput+1-len(c.data))]...)
+	if len(c.data) > maxOutput {
+		c.full()
+	}
+	return len(p), nil
+}
+
+func (c *capped) quoted() string {
+	if words := strings.Fields(string(c.data)); len(words) > 0 {
+		return ": " + text.Printable(text.Shorten(strings.Join(words, " "), maxShown))
+	}
+	return ""
+}
