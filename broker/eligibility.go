@@ -40,7 +40,7 @@ func eligibleSince(c policy.Chain, a SignedRequest, from statement.Time) (earlie
 		if role := doc.Roles[a.Role]; len(role.Dated) == 0 && len(role.Active) == 0 {
 			continue
 		}
-		eligibilities, until := eligibleAt(doc, a, from)
+		eligibilities, until := eligibleAt(doc.As(a.SignedIn), a, from)
 		if len(eligibilities) == 0 || unlessUnlimited(eligibilities) == nil {
 			continue
 		}
@@ -107,18 +107,40 @@ func checkRoleDemands(doc *policy.Document, role policy.Role, a SignedRequest) e
 	case !role.TicketFits(a.Ticket):
 		return Refuse(Denied, "ticket-unfit", fmt.Sprintf("%.40s", a.Ticket), a.Role, role.Ticket)
 	case doc.Preapproved(a.Request):
-		return nil
-	case role.NeedsTouch() && !a.Signer.Presence:
+		return checkSignInDemands(role, a.Role, policy.NoFactor, a.SignedIn, a.Created)
+	case a.needsTouch(role) && !a.Signer.Presence:
 		return Refuse(Denied, "touch-missing", a.Role)
+	}
+	asked := a.Created
+	if role.NeedsNoApproval() { // nobody would notice a request that is dated back
+		asked = a.EarliestStart()
+	}
+	if err := checkSignInDemands(role, a.Role, role.Factors.Ask, a.SignedIn, asked); err != nil {
+		return err
 	}
 	return checkSignerFactor(role.Factors.Ask, a.Signer, func(key string) error {
 		return Refuse(Denied, "security-key-missing-asked", key, a.Role)
 	})
 }
 
+// needsTouch reports whether a security key must sign. A machine has none; its role has to say that it trusts the issuer.
+func (a SignedRequest) needsTouch(role policy.Role) bool {
+	return role.NeedsTouch() && (a.SignedIn == nil || !a.SignedIn.Machine)
+}
+
 // checkCertificateSigner checks the signature under a certificate statement against what opened its grant: somebody who
-// stole a plain key must not add a key to a grant that a security key opened.
+// stole a plain key must not add a key to a grant that a security key opened. Of unlisted keys only the one that asked
+// may sign: else a provider, or another job of a machine, could join a grant after its approval.
 func checkCertificateSigner(doc *policy.Document, a SignedRequest, o statement.Opened) error {
+	if a.SignedIn.ProvidersWord() && o.Signers[0].Key == a.Signer.Key {
+		return nil
+	}
+	if err := CheckSigner(doc, o); err != nil {
+		if !o.Body.Header().SignIn.IsZero() {
+			return Refuse(Denied, "certificate-other-sign-in", a.Stem().Grant(), a.Signer.Key.Fingerprint(), a.Role)
+		}
+		return err
+	}
 	role := doc.Roles[a.Role]
 	if role.NeedsTouch() && !o.Signers[0].Presence && !doc.Preapproved(a.Request) {
 		return Refuse(Denied, "touch-missing-again", a.Role)
@@ -139,7 +161,7 @@ func checkFactor(kind policy.FactorKind, o statement.Opened) error {
 // checkSignerFactor checks that a signature shows a second factor. refusal makes the error from the key's fingerprint.
 func checkSignerFactor(kind policy.FactorKind, s statement.Signer, refusal func(key string) error) error {
 	switch kind {
-	case policy.NoFactor, policy.TOTP: // only brokers can check codes
+	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // only brokers can check codes; see checkSignInDemands
 		return nil
 	case policy.SecurityKey:
 		if s.Key.SecurityKey() && s.Presence && s.Verified {

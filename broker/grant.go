@@ -14,9 +14,9 @@ type Grant struct {
 	Stem     Stem                 `json:"stem"`
 	Request  statement.Hash       `json:"request"` // of the request's payload
 	Person   statement.Person     `json:"person"`
-	Account  statement.Account    `json:"account"` // the person's own login
+	Account  statement.Account    `json:"account,omitzero"` // the person's own login; a machine has none
 	Role     statement.RoleName   `json:"role"`
-	Hosts    []statement.HostName `json:"hosts"`    // sorted; at least one
+	Hosts    []statement.HostName `json:"hosts"`    // sorted; see Names
 	From     statement.Time       `json:"from"`     // the window is [From, Until)
 	Until    statement.Time       `json:"until"`    // strictly after From
 	Keys     []statement.Key      `json:"keys"`     // sorted; only these may get certificates
@@ -27,6 +27,9 @@ type Grant struct {
 	Permit   []policy.Permission  `json:"permit,omitempty"`
 	Offline  policy.Offline       `json:"offline"`
 	Reach    policy.Selector      `json:"reach"` // the role's selector: each host compares it with its own labels
+
+	Labels map[string]string `json:"labels,omitempty"` // what the request names in place of hosts
+	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // of the request, with those groups that the role names
 
 	// What makes the person eligible, if all of it is limited in time or hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
@@ -47,7 +50,18 @@ type Grant struct {
 // RaisesAlarm is Alarm, except for a grant that the stewards approved beforehand by an active assignment: the jobs of
 // services would bury the alarms of emergencies.
 func (g Grant) RaisesAlarm(doc *policy.Document) bool {
-	return g.Alarm && (doc.Roles[g.Role].Emergency || !doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From))
+	doc = doc.As(g.SignIn)
+	active := doc.ActiveFor(g.Person, g.Role, g.Hosts, g.From) || doc.ActiveEverywhere(g.Person, g.Role, g.From)
+	return g.Alarm && (doc.Roles[g.Role].Emergency || !active)
+}
+
+// Names reports whether request and approvals cover a host. A grant by label has Hosts only if an approver named some.
+// The role must reach the host as well.
+func (g Grant) Names(host statement.HostName, labels map[string]string) bool {
+	if len(g.Labels) == 0 {
+		return slices.Contains(g.Hosts, host)
+	}
+	return policy.Selector{Names: g.Hosts, Labels: g.Labels}.Selects(host, labels)
 }
 
 // SudoCaller returns the account from which the grant's sudo rules work: the role's shared account if it names one,
@@ -92,7 +106,8 @@ func (g Grant) Phase(now statement.Time) Phase {
 }
 
 // Host is one machine, as it knows itself. A request from before Admitted or Restored is void there: whoever made it
-// cannot have meant this machine, and the host cannot know whether a restored cluster had ended it.
+// cannot have meant this machine, and the host cannot know whether a restored cluster had ended it. A request by
+// label does mean the machines that are admitted later.
 type Host struct {
 	Name     statement.HostName
 	Labels   map[string]string
@@ -111,13 +126,13 @@ func (g Grant) LiveOn(h Host, now statement.Time) error {
 		return Refuse(Denied, "grant-ended", g.ID, g.Ended.How, g.Role)
 	case h.Restored != 0 && g.Asked <= h.Restored:
 		return Refuse(Denied, "grant-before-restore", g.ID, g.Asked, h.Restored, g.Role)
-	case g.Asked < h.Admitted:
+	case g.Asked < h.Admitted && (len(g.Labels) == 0 || len(g.Hosts) > 0):
 		return Refuse(Denied, "grant-before-host", g.ID, g.Asked, h.Name, h.Admitted, g.Role)
 	case g.Newest > now.Add(MaxAhead):
 		return Refuse(Denied, "grant-future", g.ID, g.Newest)
 	case now >= g.Expires:
 		return Refuse(Denied, "policy-expired", g.Expires)
-	case !slices.Contains(g.Hosts, h.Name):
+	case !g.Names(h.Name, h.Labels):
 		return Refuse(Denied, "grant-other-hosts", g.ID, h.Name, g.Role)
 	case !g.Reach.Selects(h.Name, h.Labels):
 		return Refuse(Denied, "role-elsewhere", g.Role, h.Name)

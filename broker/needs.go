@@ -50,7 +50,7 @@ func (t Tally) Needs(now statement.Time) []Need {
 			continue
 		}
 		left := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-			return p == t.asker || slices.Contains(people, p) || !t.doc.Approves(p, t.role, part, age)
+			return p == t.asker || slices.Contains(people, p) || !t.doc.As(nil).Approves(p, t.role, part, age)
 		})
 		needs = append(needs, Need{Count: part.Count - filled[i], From: left})
 	}
@@ -65,7 +65,7 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 		return nil
 	}
 	from := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
-		return slices.Contains(people, p) || !t.doc.Decides(p, t.role, now.Sub(t.asked)) || p == t.asker
+		return slices.Contains(people, p) || !t.doc.As(nil).Decides(p, t.role, now.Sub(t.asked)) || p == t.asker
 	})
 	return []Need{{Count: left, From: from}}
 }

@@ -8,12 +8,12 @@ import (
 )
 
 // Prove checks everything about a dossier that depends on neither host nor clock, under the chain's current policy:
-// every signature; that each key belongs to the person who signed; eligibility; a quorum of distinct current approvers,
+// every signature; that each key belongs to the person who signed (Identify); eligibility; a quorum of distinct current approvers,
 // never the requester; that nobody denied or ended it; limits, hosts, keys and the window. It refuses with Unavailable
 // when a statement names a newer policy than this chain has: get the newer policy, then ask again.
 //
 // The window only ever shrinks: another statement in the dossier or another revision in the chain may move its end
-// nearer, never further away.
+// nearer, never further away. It ends with the first sign-in to end that the request or an approval rests on.
 //
 // Prove is the only function that makes a Grant. Hosts call it for each dossier, brokers before a grant opens, and
 // auditors when they decide the record again. Grant.On and Grant.LiveOn then check host and clock.
@@ -25,14 +25,15 @@ func Prove(c policy.Chain, d Dossier) (Grant, error) {
 	if checked.Missing() > 0 {
 		return Grant{}, checked.QuorumError()
 	}
-	return checked.grant(c, d.Certificates)
+	return checked.grant(c.As(checked.Request.SignedIn), d.Certificates)
 }
 
 // SignedRequest is a request whose signature was verified and whose signer's key is the requester's.
 type SignedRequest struct {
 	statement.Request
-	Hash   statement.Hash
-	Signer statement.Signer
+	Hash     statement.Hash
+	Signer   statement.Signer
+	SignedIn *policy.SignIn // what the request's token says; nil without one
 }
 
 // Stem returns the stem that the request's bytes give.
@@ -49,6 +50,7 @@ type CheckedDossier struct {
 // CheckDossier checks a dossier against every rule but the complete quorum. It is the first half of Prove, by which
 // brokers learn what a pending request lacks. It gives no grant.
 func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
+	c = c.As(nil) // each statement counts by its own sign-in
 	if d.Ended != nil {
 		return CheckedDossier{}, Refuse(Denied, "request-ended", d.Stem().Request(), d.Ended.How, d.Ended.At)
 	}
@@ -67,7 +69,7 @@ func CheckDossier(c policy.Chain, d Dossier) (CheckedDossier, error) {
 	if err != nil {
 		return CheckedDossier{}, err
 	}
-	if err := checkRoleDemands(c.Current(), role, a); err != nil {
+	if err := checkRoleDemands(c.Current().As(a.SignedIn), role, a); err != nil {
 		return CheckedDossier{}, err
 	}
 	t, err := tallyDecisions(c, a, role, d.Decisions)
@@ -111,11 +113,11 @@ func CheckHead(c policy.Chain, h statement.Head) error {
 	}
 }
 
-// CheckSigner refuses a statement whose key does not belong, under this policy, to the person whom it names.
+// CheckSigner refuses a statement whose key this policy does not list for the person whom it names. No sign-in helps.
 func CheckSigner(doc *policy.Document, o statement.Opened) error {
 	h := o.Body.Header()
 	key := o.Signers[0].Key
-	if h.Person == "" || !doc.HoldsKey(h.Person, key) {
+	if h.Person == "" || !doc.ListsKey(h.Person, key) {
 		return Refuse(Denied, "key-foreign", h.Kind, h.Person, key.Fingerprint())
 	}
 	return nil
@@ -126,10 +128,11 @@ func openRequest(c policy.Chain, p statement.Proof) (SignedRequest, error) {
 	if err != nil {
 		return SignedRequest{}, err
 	}
-	if err := CheckSigner(c.Current(), o); err != nil {
+	signIn, err := Identify(c, o)
+	if err != nil {
 		return SignedRequest{}, err
 	}
-	return SignedRequest{Request: body, Hash: o.Hash, Signer: o.Signers[0]}, nil
+	return SignedRequest{Request: body, Hash: o.Hash, Signer: trustedSigner(o, signIn), SignedIn: signIn}, nil
 }
 
 // CheckEligible refuses a request for a role that the requester may not ask for today, and returns the role.
@@ -138,8 +141,11 @@ func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
 	if !known {
 		return role, Refuse(Missing, "role-missing", a.Role)
 	}
-	if !doc.Eligible(a.Person, a.Role) {
+	if !doc.As(a.SignedIn).Eligible(a.Person, a.Role) {
 		return role, Refuse(Missing, "not-eligible", a.Person, a.Role)
+	}
+	if len(a.Labels) > 0 && !role.ByLabel {
+		return role, Refuse(Denied, "labels-not-allowed", a.Role)
 	}
 	return role, checkKeyOwner(doc, a.Person, a.Keys...)
 }
@@ -169,31 +175,36 @@ func longestSince(c policy.Chain, a SignedRequest) (statement.Seconds, error) {
 	return longest, nil
 }
 
-// grant computes what a dossier with a complete quorum gives.
+// grant computes what a dossier with a complete quorum gives. The chain is As the request's sign-in.
 func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (Grant, error) {
 	from := max(d.Request.EarliestStart(), d.filledAt())
 	until := from.Add(min(d.Request.Duration, d.duration, d.longest))
 	entries, last := eligibleAt(c.Current(), d.Request, from)
 	earlier, before := eligibleSince(c, d.Request, from)
-	until = min(until, last, before)
+	signInsEnd := d.signInsEnd(d.Request)
+	until = min(until, last, before, signInsEnd)
 	switch {
 	case len(entries) == 0:
 		return Grant{}, Refuse(Missing, "not-eligible-then", d.Request.Person, d.Request.Role, from)
-	case len(d.hosts) == 0:
+	case len(d.hosts) == 0 && !d.allHosts:
 		return Grant{}, Refuse(Denied, "approvals-leave-no-host", d.Request.Stem().Request())
+	case signInsEnd <= from:
+		return Grant{}, Refuse(Expired, "sign-in-ends-first", d.Request.Stem().Request(), from, signInsEnd)
 	case until <= from:
 		return Grant{}, Refuse(Denied, "window-empty", d.Request.Stem().Request())
 	}
 	doc := c.Current()
+	holder, _ := doc.Entry(d.Request.Person)
 	g := Grant{
 		ID: d.Request.Stem().Grant(), Stem: d.Request.Stem(), Request: d.Request.Hash,
-		Person: d.Request.Person, Account: doc.People[d.Request.Person].Account, Role: d.Request.Role,
+		Person: d.Request.Person, Account: holder.Account, Role: d.Request.Role,
 		Hosts: d.hosts, From: from, Until: until, Keys: slices.Clone(d.Request.Keys),
 		Accounts: d.Role.Accounts, Sudo: d.Role.Sudo, Groups: d.Role.Groups, RootEquivalent: d.Role.RootEquivalent,
 		Permit: append([]policy.Permission(nil), d.Role.Permit...), Offline: d.Role.Offline, Reach: d.Role.Hosts,
 		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
-		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom,
+		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom, Labels: d.Request.Labels,
+		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()),
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)
@@ -210,9 +221,6 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 func (g *Grant) addKey(c policy.Chain, a SignedRequest, p statement.Proof) error {
 	body, o, err := OpenStatement[statement.Certificate](c, p)
 	if err != nil {
-		return err
-	}
-	if err := CheckSigner(c.Current(), o); err != nil {
 		return err
 	}
 	if err := checkCertificateSigner(c.Current(), a, o); err != nil {

@@ -30,6 +30,7 @@ type Approval struct {
 	Decision       statement.Hash // of the decision's payload
 	Person         statement.Person
 	Created, Until statement.Time
+	SignIn         *policy.SignIn // what the decision's token says; nil without one
 }
 
 func (a Approval) countsAt(at statement.Time) bool { return a.Created <= at && at <= a.Until }
@@ -44,19 +45,36 @@ type Tally struct {
 	approvals []Approval     // by current approvers, the earliest first
 	ignored   error          // why the last approval that does not count does not
 	hosts     []statement.HostName
+	allHosts  bool              // the request names labels, and no approver named hosts
 	duration  statement.Seconds // the shortest that the requester or an approver named
 	newest    statement.Time    // when the newest decision was created
 }
 
-// approversAt returns the distinct people whose approvals count at a moment.
+// approversAt returns the distinct people whose approvals count at a moment. Somebody whom their provider renamed counts
+// under the first name only.
 func (t Tally) approversAt(at statement.Time) []statement.Person {
 	var people []statement.Person
+	var signIns []*policy.SignIn
 	for _, a := range t.approvals {
-		if a.countsAt(at) && !slices.Contains(people, a.Person) {
-			people = append(people, a.Person)
+		if a.countsAt(at) && !slices.Contains(people, a.Person) && !slices.ContainsFunc(signIns, a.SignIn.SameSubject) {
+			people, signIns = append(people, a.Person), append(signIns, a.SignIn)
 		}
 	}
 	return people
+}
+
+// signInsEnd returns when the first sign-in ends that the request or an approval rests on; Never without one.
+func (t Tally) signInsEnd(a SignedRequest) statement.Time {
+	end := Never
+	if a.SignedIn != nil {
+		end = a.SignedIn.Until
+	}
+	for _, approval := range t.approvals {
+		if approval.SignIn != nil {
+			end = min(end, approval.SignIn.Until)
+		}
+	}
+	return end
 }
 
 // approvesPart returns a function that reports whether a person has an approval that counts at a moment, and that was
@@ -64,7 +82,8 @@ func (t Tally) approversAt(at statement.Time) []statement.Person {
 func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Part) bool {
 	return func(person statement.Person, part policy.Part) bool {
 		return slices.ContainsFunc(t.approvals, func(a Approval) bool {
-			return a.Person == person && a.countsAt(at) && t.doc.Approves(person, t.role, part, a.Created.Sub(t.asked))
+			return a.Person == person && a.countsAt(at) &&
+				t.doc.As(a.SignIn).Approves(person, t.role, part, a.Created.Sub(t.asked))
 		})
 	}
 }
@@ -105,7 +124,7 @@ func (t Tally) QuorumError() error {
 	return Refuse(Denied, "approvals-missing", t.Missing())
 }
 
-// TallyApprovals counts approvals that were verified when they were filed.
+// TallyApprovals counts approvals that were verified when they were filed. The document is As the request's sign-in.
 func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role, filed []Approval) Tally {
 	t := Tally{doc: doc, role: r.Role, asker: r.Person, asked: r.Created, parts: role.Quorum()}
 	if doc.Preapproved(r) {
@@ -119,8 +138,8 @@ func TallyApprovals(doc *policy.Document, r statement.Request, role policy.Role,
 // only denials of approvers. An approval may always narrow the request, but it counts only while its signer is an
 // approver.
 func tallyDecisions(c policy.Chain, a SignedRequest, role policy.Role, decisions []statement.Proof) (Tally, error) {
-	t := TallyApprovals(c.Current(), a.Request, role, nil)
-	t.hosts, t.duration, t.newest = slices.Clone(a.Hosts), a.Duration, a.Created
+	t := TallyApprovals(c.Current().As(a.SignedIn), a.Request, role, nil)
+	t.hosts, t.allHosts, t.duration, t.newest = slices.Clone(a.Hosts), len(a.Labels) > 0, a.Duration, a.Created
 	for _, p := range decisions {
 		if err := t.addDecision(c, a, p); err != nil {
 			return Tally{}, err
@@ -150,34 +169,43 @@ func (t *Tally) addDecision(c policy.Chain, a SignedRequest, p statement.Proof) 
 		return err
 	}
 	t.newest = max(t.newest, d.Created)
-	if err := CheckSigner(c.Current(), o); err != nil {
+	signIn, err := Identify(c, o)
+	if err != nil {
 		t.ignored = err
 		return nil
 	}
-	if err := t.checkApproval(a, d, o); err != nil {
+	if err := t.checkApproval(a, d, o, signIn); err != nil {
 		t.ignored = err
 		return nil
 	}
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
-	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter})
+	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn})
 	return nil
 }
 
 // checkApproval reports why an approval does not count.
-func (t *Tally) checkApproval(a SignedRequest, d statement.Decision, o statement.Opened) error {
-	if err := CheckApprover(t.doc, a.Request, d.Person, d.Created); err != nil {
+func (t *Tally) checkApproval(a SignedRequest, d statement.Decision, o statement.Opened, signIn *policy.SignIn) error {
+	if signIn.SameSubject(a.SignedIn) {
+		return Refuse(Denied, "decision-own")
+	}
+	if err := CheckApprover(t.doc.As(signIn), a.Request, d.Person, d.Created); err != nil {
 		return err
 	}
-	return CheckApproval(t.doc.Roles[a.Role], a.Role, d, o)
+	return CheckApproval(t.doc.Roles[a.Role], a.Request, d, o, signIn)
 }
 
-// CheckApproval checks an approval's reason and key against what the role demands of its approvers.
-func CheckApproval(role policy.Role, name statement.RoleName, d statement.Decision, o statement.Opened) error {
+// CheckApproval checks an approval's reason, key and sign-in against what the role demands of its approvers.
+func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, o statement.Opened,
+	signIn *policy.SignIn) error {
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
-		return Refuse(Denied, "decision-without-reason", d.Person, name)
+		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}
+	if err := checkSignInDemands(role, r.Role, role.Factors.Approve, signIn, max(d.Created, r.Created)); err != nil {
+		return err
+	}
+	o.Signers = []statement.Signer{trustedSigner(o, signIn)}
 	return checkFactor(role.Factors.Approve, o)
 }
 
@@ -185,12 +213,15 @@ func CheckApproval(role policy.Role, name statement.RoleName, d statement.Decisi
 // is refused.
 func (t *Tally) narrow(a SignedRequest, d statement.Decision) error {
 	for _, h := range d.Hosts {
-		if _, named := slices.BinarySearch(a.Hosts, h); !named {
+		if _, named := slices.BinarySearch(a.Hosts, h); !named && len(a.Labels) == 0 {
 			return Refuse(Invalid, "approval-foreign-host", d.Person, h)
 		}
 	}
 	if d.Duration > a.Duration {
 		return Refuse(Invalid, "approval-too-long", d.Person, d.Duration, a.Duration)
+	}
+	if d.Hosts != nil && t.allHosts {
+		t.hosts, t.allHosts = slices.Clone(d.Hosts), false
 	}
 	if d.Hosts != nil {
 		t.hosts = slices.DeleteFunc(t.hosts, func(h statement.HostName) bool { return !slices.Contains(d.Hosts, h) })

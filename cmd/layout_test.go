@@ -15,7 +15,7 @@ import (
 
 // pure packages hold the rules: same arguments, same answer, for ever.
 var pure = []string{"broker", "broker/fsm", "broker/event",
-	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement",
+	"broker/audit", "broker/audit/replay", "broker/policy", "broker/statement", "broker/idtoken",
 	"broker/alert", "broker/summary", "certs", "pam/wire", "pam/plan", "pam/finding", "broker/watch"}
 
 // forbiddenInPure are the ways in which the world leaks into a rule.
@@ -34,6 +34,7 @@ var dependencies = map[string]string{
 	"github.com/anishathalye/porcupine": "is there an order of what people were told that the rules allow; tests only",
 	"github.com/coreos/go-systemd/v22": "transient units, socket activation and sd_notify, as systemd's own " +
 		"authors speak them",
+	"github.com/go-jose/go-jose/v4":       "signatures of providers' tokens, and their keys; it links nothing else",
 	"github.com/go-json-experiment/json":  "the strict decoder: duplicate, unknown and case-variant names are errors",
 	"github.com/goccy/go-yaml":            "policy.yaml and the daemons' settings with line:column for every node",
 	"github.com/godbus/dbus/v5":           "go-systemd's own D-Bus: to tell its errors apart",

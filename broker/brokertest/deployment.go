@@ -22,6 +22,8 @@ type Deployment struct {
 	BrokerKey   ed25519.PrivateKey // the identity key of the one broker
 
 	TokenAge statement.Seconds // how long ago HostToken says that it was signed
+
+	signIns map[statement.Person]statement.SignIn // see SignedIn
 }
 
 // Everybody is the people of the default policy.

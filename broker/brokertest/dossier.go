@@ -13,8 +13,8 @@ import (
 // Head is the head of a new statement of a person under the current policy.
 func (d *Deployment) Head(kind statement.Kind, p statement.Person) statement.Head {
 	return statement.Head{V: statement.Version, Kind: kind, Deployment: d.Chain.Deployment(), Policy: d.Chain.Ref(),
-		Person: p,
-		Nonce:  Nonce(), Created: Now(), NotAfter: Now() + 3600}
+		Person: p, SignIn: d.signIns[p],
+		Nonce: Nonce(), Created: Now(), NotAfter: Now() + 3600}
 }
 
 // Ask returns a signed request for a role on one host. Edit may change it before it is signed.

@@ -103,7 +103,7 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	if d.Verdict != statement.Approve {
 		return nil
 	}
-	if err := broker.CheckApproval(role, r.Body.Role, d, o); err != nil {
+	if err := broker.CheckApproval(role, r.Body, d, o, nil); err != nil {
 		return err
 	}
 	if err := t.checkConditions(r.Body.Role, role); err != nil {

@@ -69,7 +69,7 @@ func TestThreatUnsafeBreakglassIsRefused(t *testing.T) {
 			"console: needs a document of version 4, not 3"},
 		"a console of another kind": {func(d *Document) { d.Console = "allow" },
 			"console: must be refuse, or left out"},
-		"a person's own account": {func(d *Document) { d.People["bob"] = PersonEntry{keys("bob"), "breakglass"} },
+		"a person's own account": {func(d *Document) { d.People["bob"] = PersonEntry{Keys: keys("bob"), Account: "breakglass"} },
 			"people.bob.account: breakglass is the break-glass account"},
 		"a role that gives it": {changingRole("root", func(r *Role) {
 			r.Accounts = []statement.Account{BreakglassAccount}

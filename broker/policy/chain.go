@@ -63,7 +63,9 @@ func (p Placement) String() string {
 // A Chain has no clock. A revision that custodians signed in place of the stewards (authority.go) counts only after a
 // delay, which each judge measures itself. Advance refuses such a revision with *Announced; Adopt accepts it.
 type Chain struct {
-	links []link // links[i] is revision i+1; never changed in place
+	links []link    // links[i] is revision i+1; never changed in place
+	keys  []KeySet  // see WithKeys
+	view  *Document // see As
 }
 
 type link struct {
@@ -124,7 +126,7 @@ func (c Chain) Adopt(p statement.Proof) (Chain, error) {
 		return Chain{}, fmt.Errorf("policy revision %d: %w", doc.Revision, err)
 	}
 	next := link{hash: p.Hash(), doc: doc, proof: p, by: by}
-	return Chain{links: append(slices.Clip(c.links), next)}, nil
+	return Chain{links: append(slices.Clip(c.links), next), keys: c.keys}, nil
 }
 
 // follows returns on whose authority doc is the next revision, or why it is not.
@@ -180,6 +182,9 @@ func (c Chain) Current() *Document {
 	if len(c.links) == 0 {
 		return &Document{}
 	}
+	if c.view != nil {
+		return c.view
+	}
 	return c.links[len(c.links)-1].doc
 }
 
@@ -202,7 +207,7 @@ func (c Chain) At(revision uint64) (*Document, bool) {
 // Until returns the chain as it was when revision was the newest: all of it if there is no later one, the zero Chain
 // for 0.
 func (c Chain) Until(revision uint64) Chain {
-	return Chain{c.links[:min(revision, uint64(len(c.links)))]}
+	return Chain{links: c.links[:min(revision, uint64(len(c.links)))], keys: c.keys}
 }
 
 // Proofs returns the signed bytes of every revision in order. They are enough to rebuild the chain elsewhere.

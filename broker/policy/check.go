@@ -51,7 +51,7 @@ type checker struct {
 
 // newChecker copies the document and indexes the copy: the document may have changed since it was indexed.
 func newChecker(d *Document) *checker {
-	indexed := *d
+	indexed := *d.As(nil)
 	indexed.index()
 	return &checker{doc: &indexed}
 }
@@ -114,6 +114,7 @@ func (c *checker) checkRules() {
 	c.checkBreakglass()
 	c.checkAlerts()
 	c.checkPins()
+	c.checkIssuers()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}
@@ -133,6 +134,7 @@ func (c *checker) checkPeople() {
 		}
 		c.checkKeys(path, entry.Keys, string(person), owners)
 		c.checkOwnAccount(path, entry.Account, grantOnly)
+		c.checkSubjects(path, person, entry)
 		if other, taken := accounts[entry.Account.Folded()]; taken {
 			c.report(below(path, "account"), "%s is already the account of %s: every person needs their own",
 				entry.Account, other)
@@ -254,12 +256,12 @@ func checkSet[T cmp.Ordered](c *checker, path []string, list []T) {
 	}
 }
 
-// checkNames checks that a list of groups and people is a set of known names.
-func (c *checker) checkNames(path []string, names []Name) bool {
+// checkNames checks that a list of groups and people is a set of names that each pass a check.
+func (c *checker) checkNames(path []string, names []Name, check func([]string, Name) bool) bool {
 	checkSet(c, path, names)
 	all := true
 	for _, name := range names {
-		all = c.checkName(below(path, string(name)), name) && all
+		all = check(below(path, string(name)), name) && all
 	}
 	return all
 }

@@ -23,7 +23,7 @@ const (
 )
 
 func (c *checker) checkEligible(path []string, role Role) {
-	c.checkNames(path, role.Eligible)
+	c.checkNames(path, role.Eligible, c.checkAsker)
 	if len(role.Eligible)+len(role.Dated)+len(role.Active) == 0 {
 		c.report(path, "names nobody who may ask")
 	}
@@ -41,7 +41,7 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 	}
 	for i, e := range eligibilities {
 		one := below(path, e.String())
-		c.checkName(below(one, "who"), e.Who)
+		c.checkAsker(below(one, "who"), e.Who)
 		if dated && e.From == 0 && e.Until == 0 && e.Hosts == nil {
 			c.report(one, "has no from, until or hosts: write the name alone")
 		}
@@ -64,16 +64,21 @@ func (c *checker) checkEligibility(path []string, eligibilities []Eligibility, d
 }
 
 func (c *checker) checkFactors(path []string, role Role) {
-	for _, kind := range []FactorKind{role.Factors.Ask, role.Factors.Approve} {
-		if kind != NoFactor && kind != SecurityKey && kind != TOTP {
-			c.report(path, "%q is not a second factor: write security-key or totp", kind)
+	kinds := []FactorKind{role.Factors.Ask, role.Factors.Approve}
+	for _, kind := range kinds {
+		if kind != NoFactor && kind != SecurityKey && kind != TOTP && kind != SignInFactor {
+			c.report(path, "%q is not a second factor: write security-key, totp or sign-in", kind)
 		}
+	}
+	if slices.Contains(kinds, SignInFactor) {
+		c.checkSomebodyShowsFactor(path)
 	}
 	if role.Factors.Approve != NoFactor && role.NeedsNoApproval() {
 		c.report(path, "asks approvers for a second factor, but the role opens without approval")
 	}
-	if f := role.Factors; f.Fresh < 0 || f.Fresh > MaxWindow || f.Fresh > 0 && f.Ask != TOTP && f.Approve != TOTP {
-		c.report(below(path, "fresh"), "must be at most 7d, and needs ask: totp or approve: totp")
+	if fresh := role.Factors.Fresh; fresh < 0 || fresh > MaxWindow ||
+		fresh > 0 && !slices.Contains(kinds, TOTP) && !slices.Contains(kinds, SignInFactor) {
+		c.report(below(path, "fresh"), "must be at most 7d, and needs totp or sign-in for ask or approve")
 	}
 	if role.Factors.Ask == SecurityKey {
 		c.checkSecurityKeys(path, role, "ask")
@@ -83,10 +88,7 @@ func (c *checker) checkFactors(path []string, role Role) {
 }
 
 func (c *checker) checkSecurityKeys(path []string, role Role, do string) {
-	names := slices.Clone(role.Eligible)
-	for _, e := range role.Dated {
-		names = append(names, e.Who)
-	}
+	names := slices.DeleteFunc(role.RequesterNames(), func(n Name) bool { return c.doc.IssuerOf(n) != "" }) // see checkTrusts
 	if len(names) > 0 && len(c.doc.FindMembers(names, 1, c.doc.HasSecurityKey)) == 0 {
 		c.report(path, "needs a security key, and nobody who may %s has one: enrol sk- keys%s", do,
 			map[bool]string{true: ", or write plain_key: true"}[role.NeedsNoApproval()])

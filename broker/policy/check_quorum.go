@@ -39,12 +39,12 @@ func (c *checker) checkQuorum(path []string, role Role) {
 	if slots := Slots(parts); sound && slots > maxSlots {
 		c.report(below(path, "count"), "needs %d approvals in all: at most %d", slots, maxSlots)
 	} else if sound {
-		c.checkReachable(path, role, parts)
+		c.checkReachable(path, role, slices.DeleteFunc(parts, Part.namesDirectory))
 	}
 }
 
 func (c *checker) checkPart(path []string, part Part) bool {
-	if !c.checkNames(below(path, "from"), part.From) {
+	if !c.checkNames(below(path, "from"), part.From, c.checkApprover) {
 		return false
 	}
 	if part.Count < 1 {
@@ -52,13 +52,16 @@ func (c *checker) checkPart(path []string, part Part) bool {
 			part.Count)
 		return false
 	}
-	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count {
+	if people := c.doc.FindMembers(part.From, part.Count, anybody); len(people) < part.Count && !part.namesDirectory() {
 		c.report(below(path, "count"), "is %d, but from names only %d people: nobody could ever be approved", part.Count,
 			len(people))
 		return false
 	}
 	return true
 }
+
+// namesDirectory reports whether people may approve whom the policy cannot count.
+func (p Part) namesDirectory() bool { return len(DirectoryGroups(p.From)) > 0 }
 
 func (c *checker) checkFallback(path []string, role Role) bool {
 	before := len(c.problems)
@@ -74,7 +77,7 @@ func (c *checker) checkFallback(path []string, role Role) bool {
 		if len(f.From) == 0 {
 			c.report(one, "names nobody")
 		}
-		c.checkNames(below(one, "from"), f.From)
+		c.checkNames(below(one, "from"), f.From, c.checkApprover)
 	}
 	return len(c.problems) == before
 }

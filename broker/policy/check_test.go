@@ -53,18 +53,18 @@ func TestThreatPolicyThatLocksPeopleOutIsRefused(t *testing.T) {
 			func(d *Document) { d.People["bob2"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "bob2"} },
 			"a key belongs to one person"},
 		"one account for two people": {func(d *Document) {
-			d.People["bob"] = PersonEntry{d.People["bob"].Keys, "alice"}
+			d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "alice"}
 		}, "already the account of alice"},
 		"an account called root": {func(d *Document) {
-			d.People["bob"] = PersonEntry{d.People["bob"].Keys, "root"}
+			d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "root"}
 		}, "root is uid 0"},
 		"an account a role gives": {func(d *Document) {
-			d.People["bob"] = PersonEntry{d.People["bob"].Keys, "deploy"}
+			d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: "deploy"}
 		}, "given by role web-deploy"},
-		"no account": {func(d *Document) { d.People["bob"] = PersonEntry{d.People["bob"].Keys, ""} },
+		"no account": {func(d *Document) { d.People["bob"] = PersonEntry{Keys: d.People["bob"].Keys, Account: ""} },
 			"people.bob.account"},
 		"a certificate as a key": {func(d *Document) {
-			d.People["bob"] = PersonEntry{[]statement.Key{"ssh-ed25519-cert-v01@openssh.com AAAA"}, "bob"}
+			d.People["bob"] = PersonEntry{Keys: []statement.Key{"ssh-ed25519-cert-v01@openssh.com AAAA"}, Account: "bob"}
 		}, "people.bob.keys"},
 		"an empty selector": {changingRole("root", func(r *Role) { r.Hosts = Selector{} }), "selects no host"},
 		"an empty label": {changingRole("root", func(r *Role) {

@@ -11,16 +11,17 @@ type FactorKind string
 
 // The closed set of second factors. The zero value is none: the signature of the statement is enough.
 const (
-	NoFactor    FactorKind = ""
-	SecurityKey FactorKind = "security-key" // a security key signs, with touch and verification; hosts check it
-	TOTP        FactorKind = "totp"         // a code of RFC 6238; only brokers can check it
+	NoFactor     FactorKind = ""
+	SecurityKey  FactorKind = "security-key" // a security key signs, with touch and verification; hosts check it
+	TOTP         FactorKind = "totp"         // a code of RFC 6238; only brokers can check it
+	SignInFactor FactorKind = "sign-in"      // the provider's token shows one; hosts check it
 )
 
 // Factors are the second factors that a role needs.
 type Factors struct {
 	Ask     FactorKind `json:"ask,omitzero"`
 	Approve FactorKind `json:"approve,omitzero"`
-	// how long one code counts for further statements; 0: each needs its own
+	// how long a code or a sign-in counts; 0: each statement needs its own code, and a sign-in counts while it lasts
 	Fresh statement.Seconds `json:"fresh,omitzero"`
 }
 
@@ -33,7 +34,9 @@ func (d *Document) RequestFactor(r statement.Request) FactorKind {
 }
 
 // NeedsTouch reports whether the role opens without approval, but only for a security key's signature.
-func (r Role) NeedsTouch() bool { return r.NeedsNoApproval() && !r.PlainKey }
+func (r Role) NeedsTouch() bool {
+	return r.NeedsNoApproval() && !r.PlainKey && r.Factors.Ask != SignInFactor
+}
 
 // Budget limits how long one person can have a role: Time within the last Per.
 type Budget struct {

@@ -9,7 +9,7 @@ import (
 // GroupName names a group of people: ^[a-z][a-z0-9-]{0,62}$, and never the name of a person.
 type GroupName string
 
-// Name is a group or a person, as written in a role.
+// Name is a group, a person, a machine, or a DirectoryGroup, as written in a role.
 type Name string
 
 // Document is one revision of the policy: the JSON object that stewards sign. One document has exactly one encoding:
@@ -37,7 +37,15 @@ type Document struct {
 	// From version 5 on. `policy sign` writes it, and policy.yaml has no word for it: see pins.go.
 	Pins map[statement.Key][]Pin `json:"pins,omitempty"`
 
-	owners map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
+	// From version 5 on.
+	Issuers       map[statement.IssuerName]Issuer `json:"issuers,omitempty"`
+	Machines      map[statement.Person]Machine    `json:"machines,omitempty"`
+	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // in directories
+
+	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
+	subjects map[issuerSubject]statement.Person // with owners
+	accounts map[statement.Account]bool         // with owners: see AccountIsTaken
+	signIn   *SignIn                            // see As
 }
 
 // Version is the newest version of documents, and OldestVersion the oldest that a release signed. The rules for an
@@ -51,6 +59,8 @@ const (
 type PersonEntry struct {
 	Keys    []statement.Key   `json:"keys"`    // each signs for the person; at least one
 	Account statement.Account `json:"account"` // the person's own login on every host
+	// from version 5 on: who the person is at each issuer; "": nobody
+	Subjects map[statement.IssuerName]string `json:"subjects,omitempty"`
 }
 
 // Stewards may sign the next revision: Threshold distinct people of People, however many keys each has.
@@ -76,7 +86,7 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
-	case len(d.Pins) > 0:
+	case len(d.Pins) > 0 || d.usesIssuers():
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

@@ -58,7 +58,16 @@ func (d *Document) eligibilitiesOf(all []Eligibility, person statement.Person) [
 
 // Preapproved reports whether the policy itself approves the whole request, by eligibilities of Active.
 func (d *Document) Preapproved(r statement.Request) bool {
+	if len(r.Labels) > 0 {
+		return d.ActiveEverywhere(r.Person, r.Role, r.EarliestStart())
+	}
 	return d.ActiveFor(r.Person, r.Role, r.Hosts, r.EarliestStart())
+}
+
+// ActiveEverywhere reports whether an eligibility of Active covers the person on every host of the role at a time.
+func (d *Document) ActiveEverywhere(person statement.Person, name statement.RoleName, from statement.Time) bool {
+	return slices.ContainsFunc(d.ActiveEligibilityOf(person, name),
+		func(e Eligibility) bool { return e.Hosts == nil && e.Covers("", nil, from) })
 }
 
 // ActiveFor reports whether eligibilities of Active cover the person on every one of the hosts at a time.
@@ -75,6 +84,12 @@ func (d *Document) ActiveFor(person statement.Person, name statement.RoleName, h
 
 // includes reports whether one of the names is the person, or a group with the person.
 func (d *Document) includes(names []Name, person statement.Person) bool {
+	if s := d.SignInOf(person); s != nil && slices.ContainsFunc(names, s.inGroup) {
+		return true
+	}
+	if !d.countsByName(person) {
+		return false
+	}
 	for _, name := range names {
 		members, isGroup := d.Groups[GroupName(name)]
 		if !isGroup && statement.Person(name) == person {

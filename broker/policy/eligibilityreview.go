@@ -42,7 +42,7 @@ func (c *checker) checkEligibilityReview(path []string, role Role) {
 	} else if review.Within < 1 || review.Within >= review.Every {
 		c.report(below(path, "within"), "must be shorter than every")
 	}
-	if !c.checkNames(below(path, "by"), review.By) {
+	if !c.checkNames(below(path, "by"), review.By, c.checkName) {
 		return
 	}
 	switch by := c.doc.Members(review.By); {

@@ -52,7 +52,7 @@ func (d *Document) peopleNamed(name Name) []statement.Person {
 
 // Eligible reports whether the person may ask for the role at some time, on some host.
 func (d *Document) Eligible(person statement.Person, role statement.RoleName) bool {
-	_, known := d.People[person]
+	_, known := d.Entry(person)
 	return known && len(d.EligibilityOf(person, role)) > 0
 }
 
@@ -77,19 +77,27 @@ func (r Role) ApproverNames() []Name {
 
 // Steward reports whether the person may sign the next revision.
 func (d *Document) Steward(person statement.Person) bool {
-	return slices.Contains(d.Stewards.People, person)
+	return d.countsByName(person) && slices.Contains(d.Stewards.People, person)
 }
 
 // Operator reports whether the person may enrol and remove hosts, and revoke.
 func (d *Document) Operator(person statement.Person) bool {
-	return slices.Contains(d.Operators, person)
+	return d.countsByName(person) && slices.Contains(d.Operators, person)
 }
 
 // Auditor reports whether the person may read everything.
-func (d *Document) Auditor(person statement.Person) bool { return slices.Contains(d.Auditors, person) }
+func (d *Document) Auditor(person statement.Person) bool {
+	return d.countsByName(person) && slices.Contains(d.Auditors, person) || d.includes(d.AuditorGroups, person)
+}
 
-// HoldsKey reports whether the key is one of the person's keys.
+// HoldsKey reports whether the key signs for the person, by the policy or by their sign-in.
 func (d *Document) HoldsKey(person statement.Person, key statement.Key) bool {
+	entry, _ := d.Entry(person)
+	return slices.Contains(entry.Keys, key)
+}
+
+// ListsKey reports whether the policy itself lists the key for the person.
+func (d *Document) ListsKey(person statement.Person, key statement.Key) bool {
 	return slices.Contains(d.People[person].Keys, key)
 }
 
@@ -109,6 +117,7 @@ func (d *Document) KeyOwner(key statement.Key) (statement.Person, bool) {
 
 // index prepares fast lookups of keys and members. The document must not change afterwards.
 func (d *Document) index() {
+	d.indexSignIns()
 	d.owners = make(map[statement.Key]statement.Person, len(d.People))
 	for person, entry := range d.People {
 		for _, key := range entry.Keys {

@@ -54,7 +54,7 @@ func (c Chain) BackingOf(p statement.Proof, key statement.Key, revision uint64) 
 
 // OperatorKey reports whether an operator holds the key.
 func (d *Document) OperatorKey(key statement.Key) bool {
-	return slices.ContainsFunc(d.Operators, func(p statement.Person) bool { return d.HoldsKey(p, key) })
+	return slices.ContainsFunc(d.Operators, func(p statement.Person) bool { return d.ListsKey(p, key) })
 }
 
 func (c *checker) checkPins() {

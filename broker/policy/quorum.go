@@ -50,16 +50,21 @@ func (r Role) NeedsNoApproval() bool { return r.Approvals.None || r.Emergency }
 // Approves reports whether a person's decision counts for a part of the role's quorum, for a request of this age.
 func (d *Document) Approves(person statement.Person, name statement.RoleName, part Part, age statement.Seconds) bool {
 	if d.includes(part.From, person) {
-		_, known := d.People[person]
-		return known
+		return d.isHuman(person)
 	}
 	return d.standsIn(person, d.Roles[name], age)
 }
 
+// isHuman reports whether the document knows the person, and not as a machine.
+func (d *Document) isHuman(person statement.Person) bool {
+	_, known := d.Entry(person)
+	_, isMachine := d.Machines[person]
+	return known && !isMachine
+}
+
 // standsIn reports whether a fallback lets the person approve requests of this age.
 func (d *Document) standsIn(person statement.Person, role Role, age statement.Seconds) bool {
-	_, known := d.People[person]
-	return known && slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
+	return d.isHuman(person) && slices.ContainsFunc(role.Fallback, func(f Fallback) bool {
 		return age >= f.After && d.includes(f.From, person)
 	})
 }

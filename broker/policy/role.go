@@ -49,7 +49,11 @@ type Role struct {
 
 	// From version 5 on.
 	// one of Accounts, from which Sudo works in a login of the holder; "": from the holder's own account
-	SudoFrom statement.Account `json:"sudo_from,omitzero"`
+	SudoFrom statement.Account      `json:"sudo_from,omitzero"`
+	Trusts   []statement.IssuerName `json:"trusts,omitempty"` // the issuers that may be able to open the role alone
+	// people who ask or approve must have signed in there, also with a listed key
+	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
+	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels in place of hosts
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -112,6 +116,10 @@ var roleFields = []roleField{
 		sort: sortReview, check: (*checker).checkEligibilityReview},
 
 	{key: "sudo_from", since: 5, used: func(r Role) bool { return r.SudoFrom != "" }, check: (*checker).checkSudoFrom},
+	{key: "trusts", since: 5, used: func(r Role) bool { return len(r.Trusts) > 0 },
+		sort: func(r *Role) { r.Trusts = sorted(r.Trusts) }, check: (*checker).checkTrusts},
+	{key: "sign_in", since: 5, used: func(r Role) bool { return r.SignIn != "" }, check: (*checker).checkSignIn},
+	{key: "by_label", since: 5, used: func(r Role) bool { return r.ByLabel }},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

@@ -67,6 +67,7 @@ func (h Head) check(kind Kind, author authorKind) error {
 	}
 	return firstError(
 		h.checkAuthor(author),
+		h.checkSignIn(),
 		checkBetween("created", h.Created, 1, maxTime),
 		checkBetween("not_after", h.NotAfter, h.Created, h.Created.Add(lifetime)),
 	)
@@ -81,7 +82,7 @@ func (h Head) checkAuthor(author authorKind) error {
 	case h.Host != "" && author == byPerson:
 		return errors.New("want a person, not a host")
 	case h.Person != "":
-		return checkParses("person", h.Person, ParsePerson)
+		return checkParses("person", h.Person, ParseAnyPerson)
 	default:
 		return checkParses("host", h.Host, ParseHostName)
 	}
@@ -91,7 +92,7 @@ func (r Request) check() error {
 	return firstError(
 		r.Head.check(KindRequest, byPerson),
 		checkParses("role", r.Role, ParseRoleName),
-		checkSorted("hosts", r.Hosts, 1, MaxHosts, ParseHostName),
+		r.checkHosts(),
 		checkDuration(r.Duration),
 		checkReason(r.Reason, true),
 		inField("ticket", CheckText(r.Ticket, MaxTicket)),
@@ -101,6 +102,16 @@ func (r Request) check() error {
 		r.checkExtends(),
 		checkCode("code", r.Code),
 	)
+}
+
+func (r Request) checkHosts() error {
+	switch {
+	case len(r.Labels) == 0:
+		return checkSorted("hosts", r.Hosts, 1, MaxHosts, ParseHostName)
+	case len(r.Hosts) > 0:
+		return errors.New("want hosts or labels, not both")
+	}
+	return CheckLabels(r.Labels)
 }
 
 func (r Request) checkExtends() error {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Person is a human in the policy: ^[a-z_][a-z0-9_-]{0,30}$.
+// Person is a human or a machine in the policy, ^[a-z_][a-z0-9_-]{0,30}$, or a DirectoryPerson.
 type Person string
 
 // HostName is a host's own name in the deployment: lower-case DNS labels, at most 253 bytes, never an address.
@@ -26,7 +26,7 @@ const (
 	digits = "0123456789"
 )
 
-// ParsePerson reads a person's name.
+// ParsePerson reads a name that the policy can list.
 func ParsePerson(s string) (Person, error) {
 	if !matches(s, lower+"_", lower+digits+"_-", 31) {
 		return "", fmt.Errorf("person %.40q: want a lower-case letter or _, then at most 30 of a-z 0-9 _ -", s)
@@ -76,7 +76,7 @@ func ParseHostName(s string) (HostName, error) {
 }
 
 // UnmarshalText parses strictly, so that decoding is parsing.
-func (p *Person) UnmarshalText(b []byte) error { return parseInto(p, b, ParsePerson) }
+func (p *Person) UnmarshalText(b []byte) error { return parseInto(p, b, ParseAnyPerson) }
 
 // UnmarshalText parses strictly, so that decoding is parsing.
 func (a *Account) UnmarshalText(b []byte) error { return parseInto(a, b, ParseAccount) }

@@ -41,7 +41,7 @@ type PolicyRef struct {
 }
 
 // Head is part of every statement but policy. Exactly one of Person and Host is set: a person's statement is signed by
-// one of that person's keys, a host's by its identity key.
+// one of that person's keys or by the key of SignIn, a host's by its identity key.
 type Head struct {
 	V          int       `json:"v"`
 	Kind       Kind      `json:"kind"`
@@ -52,6 +52,7 @@ type Head struct {
 	Nonce      string    `json:"nonce"` // 32 lower-case hex digits
 	Created    Time      `json:"created"`
 	NotAfter   Time      `json:"not_after"`
+	SignIn     SignIn    `json:"sign_in,omitzero"` // from rules 6 on
 }
 
 // Body is the content of one statement. Each Kind but the policy has a type.
@@ -62,11 +63,11 @@ type Body interface {
 	check() error
 }
 
-// Request asks for one role on named hosts for one duration.
+// Request asks for one role for one duration, on named hosts or on all that have some labels.
 type Request struct {
 	Head     `json:",embed"`
 	Role     RoleName   `json:"role"`
-	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; never a label or *
+	Hosts    []HostName `json:"hosts"` // 1–1000, sorted, unique; none with Labels
 	Duration Seconds    `json:"duration"`
 	Reason   string     `json:"reason"` // 1–1000 bytes of UTF-8
 	Ticket   string     `json:"ticket,omitzero"`
@@ -76,6 +77,8 @@ type Request struct {
 	// g-<stem>: a grant of the same role, whose sessions continue under this one
 	Extends string `json:"extends,omitzero"`
 	Code    string `json:"code,omitzero"` // a second factor that brokers check: six digits, or a recovery code
+	// from rules 6 on: every host that has all of these, also one that enrols during the window
+	Labels map[string]string `json:"labels,omitempty"`
 }
 
 // EarliestStart returns the earliest time at which the requested access can begin.

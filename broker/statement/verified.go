@@ -1,6 +1,7 @@
 package statement
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -75,7 +76,7 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 func copyOf(b Body) Body {
 	switch b := b.(type) {
 	case Request:
-		b.Hosts, b.Keys = slices.Clone(b.Hosts), slices.Clone(b.Keys)
+		b.Hosts, b.Keys, b.Labels = slices.Clone(b.Hosts), slices.Clone(b.Keys), maps.Clone(b.Labels)
 		return b
 	case Decision:
 		b.Hosts = slices.Clone(b.Hosts)

@@ -1,0 +1,135 @@
+package brokertest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Claims are the content of a token.
+type Claims map[string]any
+
+// Provider signs whatever tokens a test wants, as a compromised identity provider would. It has no server.
+type Provider struct {
+	T       testing.TB
+	Name    statement.IssuerName
+	Private *ecdsa.PrivateKey
+	Key     idtoken.Key
+}
+
+// NewProvider makes a provider with a fresh key.
+func NewProvider(t testing.TB, name statement.IssuerName) *Provider {
+	t.Helper()
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := idtoken.KeyOf(Nonce(), private.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Provider{T: t, Name: name, Private: private, Key: key}
+}
+
+// Issuer is the provider's entry in a policy. It lists the key, so that nobody fetches one.
+func (p *Provider) Issuer() policy.Issuer {
+	return policy.Issuer{URL: "https://" + string(p.Name) + ".test", Keys: []idtoken.Key{p.Key}, Client: "pim-ssh",
+		Subject: "sub", Name: "preferred_username", Account: "preferred_username", Groups: "groups",
+		SecondFactor: map[string][]string{"amr": {"mfa"}}, Lasts: statement.Day}
+}
+
+// AddTo lists the provider in a policy. Each listed person gets the subject "id-" and their name.
+func (p *Provider) AddTo(doc *policy.Document) {
+	if doc.Issuers == nil {
+		doc.Issuers = map[statement.IssuerName]policy.Issuer{}
+	}
+	doc.Issuers[p.Name] = p.Issuer()
+	for person, entry := range doc.People {
+		if entry.Subjects == nil {
+			entry.Subjects = map[statement.IssuerName]string{}
+		}
+		entry.Subjects[p.Name] = "id-" + string(person)
+		doc.People[person] = entry
+	}
+}
+
+// Token signs claims. Those that are nil are left out.
+func (p *Provider) Token(claims Claims) string {
+	p.T.Helper()
+	for name, value := range claims {
+		if value == nil {
+			delete(claims, name)
+		}
+	}
+	payload, err := json.Marshal(claims)
+	p.must(err)
+	key := jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: p.Private, KeyID: p.Key.ID}}
+	signer, err := jose.NewSigner(key, nil)
+	p.must(err)
+	signed, err := signer.Sign(payload)
+	p.must(err)
+	token, err := signed.CompactSerialize()
+	p.must(err)
+	return token
+}
+
+// SignIn signs somebody in just now, with the subject "id-" and their name. more replaces claims or adds some, such as
+// "groups".
+func (p *Provider) SignIn(deployment statement.Hash, name string, key ssh.Signer, more Claims) statement.SignIn {
+	p.T.Helper()
+	return p.commit(deployment, key, "nonce", Claims{"aud": "pim-ssh", "sub": "id-" + name, "preferred_username": name,
+		"auth_time": int64(Now())}, more)
+}
+
+// MachineSignIn is SignIn for a machine with these claims.
+func (p *Provider) MachineSignIn(deployment statement.Hash, key ssh.Signer, claims Claims) statement.SignIn {
+	p.T.Helper()
+	return p.commit(deployment, key, "aud", Claims{"sub": "job"}, claims)
+}
+
+func (p *Provider) commit(deployment statement.Hash, key ssh.Signer, claim string, claims, more Claims) statement.SignIn {
+	p.T.Helper()
+	public, err := statement.KeyOf(key.PublicKey())
+	p.must(err)
+	salt := Nonce()
+	claims[claim] = statement.Commitment(deployment, public, salt)
+	claims["iss"], claims["iat"], claims["exp"] = p.Issuer().URL, int64(Now()), int64(Now())+3600
+	for name, value := range more {
+		claims[name] = value
+	}
+	return statement.SignIn{Issuer: p.Name, Token: p.Token(claims), Salt: salt}
+}
+
+func (p *Provider) must(err error) {
+	p.T.Helper()
+	if err != nil {
+		p.T.Fatal(err)
+	}
+}
+
+// SignedIn makes a person whom the policy need not list sign with a key, and with a sign-in in each Head.
+func (d *Deployment) SignedIn(p statement.Person, key ssh.Signer, s statement.SignIn) {
+	if d.signIns == nil {
+		d.signIns = map[statement.Person]statement.SignIn{}
+	}
+	d.Keys[p], d.signIns[p] = key, s
+}
+
+// Join signs somebody in at a provider with a new key, as a member of groups, and returns them, such as zoe@corp.
+func (d *Deployment) Join(p *Provider, name string, groups ...string) statement.Person {
+	d.T.Helper()
+	person, err := statement.DirectoryPerson(name, p.Name)
+	d.must(err)
+	key := Key(d.T)
+	d.SignedIn(person, key, p.SignIn(d.Chain.Deployment(), name, key, Claims{"groups": groups}))
+	return person
+}

@@ -1,0 +1,65 @@
+package idtoken
+
+import (
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"pim-ssh/broker/statement"
+)
+
+// Claims are what a token says. A claim is named by its path: "a.b" is the claim of that name, or else b inside a.
+type Claims map[string]jsontext.Value
+
+// find returns nil for a claim that is missing.
+func (c Claims) find(path string) jsontext.Value {
+	if value, has := c[path]; has {
+		return value
+	}
+	for i := range len(path) {
+		var inner Claims
+		if path[i] == '.' && json.Unmarshal(c[path[:i]], &inner) == nil {
+			return inner.find(path[i+1:])
+		}
+	}
+	return nil
+}
+
+// Has reports whether there is such a claim.
+func (c Claims) Has(path string) bool { return c.find(path) != nil }
+
+// Text returns a string, or a number or boolean as it is written. Anything else is "".
+func (c Claims) Text(path string) string { return textOf(c.find(path)) }
+
+// Texts returns each member of a list as Text does. A single value is a list of one.
+func (c Claims) Texts(path string) []string {
+	value := c.find(path)
+	var members []jsontext.Value
+	if value != nil && json.Unmarshal(value, &members) != nil {
+		members = []jsontext.Value{value}
+	}
+	var texts []string
+	for _, member := range members {
+		texts = append(texts, textOf(member))
+	}
+	return texts
+}
+
+func textOf(value jsontext.Value) string {
+	var text string
+	switch value.Kind() {
+	case '0', 't', 'f':
+		return string(value)
+	case '"':
+		_ = json.Unmarshal(value, &text) // Parse has read it as JSON
+	}
+	return text
+}
+
+// Time returns a number of seconds since 1970. Anything else, and any time after the year 5000, is zero.
+func (c Claims) Time(path string) statement.Time {
+	var seconds float64
+	if json.Unmarshal(c.find(path), &seconds) != nil || seconds < 1 || seconds > 1e11 {
+		return 0
+	}
+	return statement.Time(seconds)
+}

@@ -1,0 +1,63 @@
+// Package idtoken checks the signature of an identity provider's token, and reads its claims.
+//
+// It is trusted code, and pure. The caller brings the keys: nothing in a token names a key or an address that is used.
+// What the claims must say is decided in package broker.
+package idtoken
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+)
+
+// ErrNoKey says that none of the given keys signed a token. The provider may have a new one.
+var ErrNoKey = errors.New("none of its known keys signed the token")
+
+// Token is a well-formed token. Its claims are anybody's word until Verify has succeeded.
+type Token struct {
+	Claims
+	signed *jose.JSONWebSignature
+}
+
+// Parse reads a token in compact form that is signed with RS256 or ES256. It refuses a claim that is there twice.
+func Parse(compact string) (Token, error) {
+	if len(compact) > statement.MaxToken {
+		return Token{}, fmt.Errorf("it has %d bytes: at most %d; have the provider send fewer groups", len(compact),
+			statement.MaxToken)
+	}
+	signed, err := jose.ParseSignedCompact(compact, []jose.SignatureAlgorithm{jose.RS256, jose.ES256})
+	var other *jose.ErrUnexpectedSignatureAlgorithm
+	if errors.As(err, &other) {
+		return Token{}, fmt.Errorf("its algorithm is %.20q: want RS256 or ES256", string(other.Got))
+	}
+	if err != nil {
+		return Token{}, fmt.Errorf("it is no signed JWT: %.200q", err.Error())
+	}
+	t := Token{signed: signed}
+	if err := json.Unmarshal(signed.UnsafePayloadWithoutVerification(), &t.Claims); err != nil {
+		return Token{}, fmt.Errorf("its claims: %.200q", err.Error())
+	}
+	return t, nil
+}
+
+// Verify returns the key that signed the token, or ErrNoKey. The token's key id only saves trying the other keys.
+func (t Token) Verify(keys []Key) (Key, error) {
+	id := t.signed.Signatures[0].Header.KeyID
+	for _, key := range keys {
+		if id != "" && key.ID != "" && key.ID != id {
+			continue
+		}
+		public, err := key.Parse()
+		if err != nil {
+			continue
+		}
+		if _, err := t.signed.Verify(public); err == nil {
+			return key, nil
+		}
+	}
+	return Key{}, ErrNoKey
+}

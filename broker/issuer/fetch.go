@@ -1,0 +1,80 @@
+package issuer
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"pim-ssh/broker/policy"
+)
+
+// timeout is how long one call to a provider may take.
+const timeout = 10 * time.Second
+
+// Dial makes the connection over which TLS then runs. It need not be trusted.
+type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+// HTTPClient returns a client that believes the certificates of ca, or the system's if that is empty, and follows no
+// redirect. Without dial it connects directly, or through HTTPS_PROXY.
+func HTTPClient(ca string, dial Dial) (*http.Client, error) {
+	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}}
+	if dial == nil {
+		transport.Proxy = http.ProxyFromEnvironment
+	}
+	if ca != "" {
+		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) {
+			return nil, errors.New("the issuer's ca has no certificate")
+		}
+	}
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: transport, Timeout: timeout, CheckRedirect: stay}, nil
+}
+
+// Fetch returns the keys that a provider lists now. dial may be nil: see HTTPClient.
+func Fetch(ctx context.Context, from policy.KeySource, dial Dial) (policy.KeySet, error) {
+	data, err := get(ctx, from, dial)
+	set := policy.KeySet{From: from}
+	if err == nil {
+		set.Keys, err = ParseKeySet(data)
+	}
+	if err != nil {
+		return policy.KeySet{}, fmt.Errorf("get the keys at %s: %w", from.URL, err)
+	}
+	return set, nil
+}
+
+func get(ctx context.Context, from policy.KeySource, dial Dial) ([]byte, error) {
+	client, err := HTTPClient(from.CA, dial)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, from.URL, nil)
+	if err != nil {
+		return nil, err
+	}
+	if request.URL.Scheme != "https" {
+		return nil, errors.New("it is no https address")
+	}
+	response, err := client.Do(request)
+	var withAddress *url.Error
+	if errors.As(err, &withAddress) {
+		err = withAddress.Err
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the provider answers %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+	}
+	return io.ReadAll(io.LimitReader(response.Body, MaxKeySet+1))
+}

@@ -1,0 +1,202 @@
+package policy
+
+import (
+	"crypto/x509"
+	"maps"
+	"net/url"
+	"reflect"
+	"slices"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/statement"
+)
+
+// Bounds of issuers and machines.
+const (
+	MaxIssuers = 16
+	MaxClaim   = 256 // bytes of a subject, a group, and the name or the value of a claim
+	maxClaims  = 32
+	maxCA      = 32 << 10 // bytes
+)
+
+// usesIssuers reports whether anything outside the roles needs version 5 because of sign-in.
+func (d *Document) usesIssuers() bool { return len(d.Issuers)+len(d.Machines)+len(d.AuditorGroups) > 0 }
+
+func (c *checker) checkIssuers() {
+	if c.doc.usesIssuers() {
+		c.checkVersion(at("issuers"), 5)
+	}
+	if len(c.doc.Issuers) > MaxIssuers {
+		c.report(at("issuers"), "has %d issuers: at most %d", len(c.doc.Issuers), MaxIssuers)
+	}
+	urls := map[string]statement.IssuerName{}
+	for _, name := range slices.Sorted(maps.Keys(c.doc.Issuers)) {
+		issuer, path := c.doc.Issuers[name], at("issuers", string(name))
+		if _, err := statement.ParseIssuerName(string(name)); err != nil {
+			c.report(path, "%v", err)
+		}
+		c.checkHTTPS(below(path, "url"), issuer.URL)
+		if other, taken := urls[issuer.URL]; taken {
+			c.report(below(path, "url"), "is already the url of %s, and one human would be two people: use one issuer", other)
+		}
+		urls[issuer.URL] = name
+		c.checkIssuerKeys(path, issuer)
+		c.checkIssuerClaims(path, issuer)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.doc.Machines)) {
+		c.checkMachine(name, c.doc.Machines[name])
+	}
+	checkSet(c, at("auditors"), c.doc.AuditorGroups)
+	for _, group := range c.doc.AuditorGroups {
+		c.checkDirectoryGroup(at("auditors", string(group)), group)
+	}
+}
+
+func (c *checker) checkHTTPS(path []string, address string) {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" ||
+		statement.CheckText(address, 500) != nil {
+		c.report(path, "must be an https URL")
+	}
+}
+
+func (c *checker) checkIssuerKeys(path []string, issuer Issuer) {
+	switch keys := below(path, "keys"); {
+	case (issuer.KeysURL == "") == (len(issuer.Keys) == 0):
+		c.report(keys, "must be the address of the provider's keys (jwks_uri in its openid-configuration), or a list of keys")
+	case issuer.KeysURL != "":
+		c.checkHTTPS(keys, issuer.KeysURL)
+	case len(issuer.Keys) > idtoken.MaxKeys:
+		c.report(keys, "has %d keys: at most %d", len(issuer.Keys), idtoken.MaxKeys)
+	case !slices.IsSortedFunc(issuer.Keys, idtoken.Compare) || len(slices.Compact(slices.Clone(issuer.Keys))) < len(issuer.Keys):
+		c.report(keys, "is out of order, or has a key twice")
+	}
+	for _, key := range issuer.Keys {
+		if _, err := key.Parse(); err != nil {
+			c.report(below(path, "keys"), "key %.40q: %v", key.ID, err)
+		}
+	}
+	if issuer.CA != "" && (len(issuer.CA) > maxCA || !x509.NewCertPool().AppendCertsFromPEM([]byte(issuer.CA))) {
+		c.report(below(path, "ca"), "must be certificates in PEM, of at most %d bytes", maxCA)
+	}
+}
+
+// checkIssuerClaims checks how an issuer's tokens speak of people.
+func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
+	if issuer.Client == "" {
+		issuer.URL, issuer.KeysURL, issuer.Keys, issuer.CA = "", "", nil, ""
+		if !reflect.ValueOf(issuer).IsZero() {
+			c.report(below(path, "client"), "is missing: an issuer for people needs one, and one for machines has only url, keys and ca")
+		}
+		return
+	}
+	c.checkClaimText(below(path, "client"), issuer.Client, true)
+	c.checkClaimText(below(path, "subject"), issuer.Subject, true)
+	c.checkClaimText(below(path, "name"), issuer.Name, true)
+	c.checkClaimText(below(path, "account"), issuer.Account, false)
+	c.checkClaimText(below(path, "groups"), issuer.Groups, false)
+	c.checkClaimText(below(path, "domain"), issuer.Domain, false)
+	c.checkClaimTexts(below(path, "scopes"), issuer.Scopes)
+	c.checkClaims(below(path, "claims"), issuer.Claims)
+	for _, claim := range slices.Sorted(maps.Keys(issuer.SecondFactor)) {
+		one := below(path, "second_factor", claim)
+		if claim != "amr" && claim != "acr" && claim != "acrs" || len(issuer.SecondFactor[claim]) == 0 {
+			c.report(one, "must be amr, acr or acrs, with the values that show a second factor")
+		}
+		c.checkClaimTexts(one, issuer.SecondFactor[claim])
+	}
+	c.checkDuration(below(path, "lasts"), issuer.Lasts)
+}
+
+func (c *checker) checkClaimText(path []string, text string, required bool) {
+	if err := statement.CheckText(text, MaxClaim); err != nil {
+		c.report(path, "%v", err)
+	} else if required && text == "" {
+		c.report(path, "is empty")
+	}
+}
+
+func (c *checker) checkClaimTexts(path []string, texts []string) {
+	checkSet(c, path, texts)
+	for _, text := range texts {
+		c.checkClaimText(path, text, true)
+	}
+}
+
+func (c *checker) checkClaims(path []string, claims map[string]string) {
+	if len(claims) > maxClaims {
+		c.report(path, "has %d claims: at most %d", len(claims), maxClaims)
+	}
+	for _, claim := range slices.Sorted(maps.Keys(claims)) {
+		c.checkClaimText(below(path, claim), claim, true)
+		c.checkClaimText(below(path, claim), claims[claim], true)
+	}
+}
+
+func (c *checker) checkMachine(name statement.Person, m Machine) {
+	path := at("machines", string(name))
+	if _, err := statement.ParsePerson(string(name)); err != nil {
+		c.report(path, "%v", err)
+	}
+	_, isPerson := c.doc.People[name]
+	if _, isGroup := c.doc.Groups[GroupName(name)]; isPerson || isGroup {
+		c.report(path, "%s is also a person or a group: rename the machine", name)
+	}
+	if _, known := c.doc.Issuers[m.Issuer]; !known {
+		c.report(below(path, "issuer"), "%q is not listed under issuers", m.Issuer)
+	}
+	if len(m.Claims) == 0 {
+		c.report(below(path, "claims"), "names none, so that every customer of the provider would be this machine")
+	}
+	c.checkClaims(below(path, "claims"), m.Claims)
+	c.checkDuration(below(path, "lasts"), m.Lasts)
+}
+
+// checkSubjects checks who a listed person is at the issuers.
+func (c *checker) checkSubjects(path []string, person statement.Person, entry PersonEntry) {
+	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
+		one, subject := below(path, "subjects", string(issuer)), entry.Subjects[issuer]
+		c.checkIssuerOfPeople(one, issuer)
+		c.checkClaimText(one, subject, false)
+		if owner, named := c.doc.SubjectOwner(issuer, subject); named && owner != person {
+			c.report(one, "is already the subject of %s: one human is one person", owner)
+		}
+	}
+}
+
+func (c *checker) checkIssuerOfPeople(path []string, name statement.IssuerName) bool {
+	issuer, known := c.doc.Issuers[name]
+	if !known {
+		c.report(path, "%q is not listed under issuers", name)
+	} else if issuer.Client == "" {
+		c.report(path, "issuer %s has no client, so it speaks for machines only", name)
+	}
+	return issuer.Client != ""
+}
+
+func (c *checker) checkDirectoryGroup(path []string, group Name) bool {
+	before := len(c.problems)
+	issuer, inDirectory := group.Issuer()
+	if !inDirectory {
+		c.report(path, "%q is no group of a directory, such as corp:dba", group)
+	} else if c.checkIssuerOfPeople(path, issuer) {
+		c.checkClaimText(path, string(group[len(issuer)+1:]), true)
+		if c.doc.Issuers[issuer].Groups == "" {
+			c.report(path, "issuer %s names no claim for groups: add groups to it", issuer)
+		}
+	}
+	return len(c.problems) == before
+}
+
+func sortedIssuers(issuers map[statement.IssuerName]Issuer) map[statement.IssuerName]Issuer {
+	issuers = maps.Clone(issuers)
+	for name, issuer := range issuers {
+		issuer.Keys = slices.SortedFunc(slices.Values(issuer.Keys), idtoken.Compare)
+		issuer.Scopes, issuer.SecondFactor = sorted(issuer.Scopes), maps.Clone(issuer.SecondFactor)
+		for claim, values := range issuer.SecondFactor {
+			issuer.SecondFactor[claim] = sorted(values)
+		}
+		issuers[name] = issuer
+	}
+	return issuers
+}

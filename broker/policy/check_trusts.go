@@ -1,0 +1,149 @@
+package policy
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// This file checks a role that rests on a provider's word.
+
+// checkAsker checks a name that may ask: also a group in a directory, or a machine.
+func (c *checker) checkAsker(path []string, name Name) bool {
+	_, isMachine := c.doc.Machines[statement.Person(name)]
+	return isMachine || c.checkApprover(path, name)
+}
+
+// checkApprover checks a name that may approve: also a group in a directory.
+func (c *checker) checkApprover(path []string, name Name) bool {
+	if _, inDirectory := name.Issuer(); inDirectory {
+		return c.checkDirectoryGroup(path, name)
+	}
+	if _, isMachine := c.doc.Machines[statement.Person(name)]; isMachine {
+		c.report(path, "%s is a machine, and machines never approve", name)
+		return false
+	}
+	return c.checkName(path, name)
+}
+
+// checkTrusts refuses a role that a provider can open alone, unless the role says so.
+func (c *checker) checkTrusts(path []string, role Role) {
+	checkSet(c, path, role.Trusts)
+	for _, issuer := range role.Trusts {
+		if _, known := c.doc.Issuers[issuer]; !known {
+			c.report(below(path, string(issuer)), "%q is not listed under issuers", issuer)
+		}
+	}
+	exposure := c.doc.Exposure(roleAt(path))
+	for _, issuer := range slices.Sorted(maps.Keys(exposure)) {
+		if exposure[issuer].Opens && !slices.Contains(role.Trusts, issuer) {
+			c.report(path, "whoever controls %s could open this role alone: have listed people approve, or write trusts: [%s]",
+				issuer, issuer)
+		}
+	}
+	if len(exposure) > 0 {
+		c.checkOneHuman(beside(path, "approvals"), role)
+		c.checkSignedInAskers(path, role)
+		c.checkSignedInFactor(beside(path, "second_factor"), role.Factors.Ask, role.RequesterNames())
+		c.checkSignedInFactor(beside(path, "second_factor"), role.Factors.Approve, role.ApproverNames())
+	}
+}
+
+// checkSignIn checks a role that only people who are still in a directory may ask for and approve.
+func (c *checker) checkSignIn(path []string, role Role) {
+	if role.SignIn == "" || !c.checkIssuerOfPeople(path, role.SignIn) {
+		return
+	}
+	for _, person := range c.doc.Members(role.Names()) {
+		if c.doc.People[person].Subjects[role.SignIn] == "" {
+			c.report(path, "%s could not sign in: add subjects: {%s: …} to the person; pim-ssh login --check shows it",
+				person, role.SignIn)
+			return
+		}
+	}
+	for _, issuer := range issuersOfGroups(role.Names()) {
+		if issuer != role.SignIn {
+			c.report(path, "the role also names groups of %s, whose people cannot sign in at %s", issuer, role.SignIn)
+		}
+	}
+}
+
+// checkOneHuman refuses a role in which one human could count as two: once by sign-in, and once by a listed key or by
+// another sign-in.
+func (c *checker) checkOneHuman(path []string, role Role) {
+	approving, listed := issuersOfGroups(role.ApproverNames()), role.ApproverNames()
+	if len(approving) > 0 {
+		listed = append(listed, role.RequesterNames()...)
+	}
+	issuers := issuersOfGroups(append(role.ApproverNames(), role.RequesterNames()...))
+	if len(approving) > 0 && len(issuers) > 1 {
+		c.report(path, "one human may be in the directories of both %s and %s, and would count twice: use one", issuers[0],
+			issuers[1])
+	}
+	for _, issuer := range issuers {
+		silent := c.doc.FindMembers(listed, 5, func(p statement.Person) bool {
+			_, says := c.doc.People[p].Subjects[issuer]
+			return !says
+		})
+		if len(silent) > 0 {
+			c.report(path, "%s could also sign in at %s, and would count twice: add subjects: {%s: …} to each, or {%s: none} for somebody who is not there",
+				list(silent), issuer, issuer, issuer)
+		}
+	}
+}
+
+// checkSignedInAskers refuses what askers without a listed key could never use.
+func (c *checker) checkSignedInAskers(path []string, role Role) {
+	needsAccount := len(role.Groups) > 0 || len(role.Sudo) > 0 && role.SudoFrom == ""
+	for _, name := range role.AskerNames() {
+		issuer, inDirectory := name.Issuer()
+		_, isMachine := c.doc.Machines[statement.Person(name)]
+		switch eligible := beside(path, "eligible"); {
+		case needsAccount && isMachine:
+			c.report(eligible, "machine %s has no account of its own for sudo or groups: write sudo_from, or give it a role of its own", name)
+		case needsAccount && inDirectory && c.doc.Issuers[issuer].Groups != "" && c.doc.Issuers[issuer].Account == "":
+			c.report(eligible, "people of %s have no account of their own for sudo or groups: add account to issuer %s", name, issuer)
+		}
+	}
+	if groups := DirectoryGroups(role.RequesterNames()); len(groups) > 0 && role.NeedsTouch() {
+		c.report(beside(path, "approvals"), "without approval a listed security key must ask, and people of %s have none: write second_factor: sign-in, or plain_key: true", groups[0])
+	}
+}
+
+// checkSignedInFactor refuses a second factor that one of the names could never show.
+func (c *checker) checkSignedInFactor(path []string, kind FactorKind, names []Name) {
+	for _, name := range names {
+		issuer, inDirectory := name.Issuer()
+		switch {
+		case kind == NoFactor || c.doc.IssuerOf(name) == "":
+		case !inDirectory:
+			c.report(path, "machine %s has no second factor: list it under active, or give it a role of its own", name)
+		case kind != SignInFactor:
+			c.report(path, "%s is for listed people, and the role names %s: write sign-in", kind, name)
+		case len(c.doc.Issuers[issuer].SecondFactor) == 0:
+			c.report(path, "issuer %s names no claim that shows one: add second_factor to it, such as {amr: [mfa]}", issuer)
+		}
+	}
+}
+
+// issuersOfGroups returns the issuers in whose directories some of the names are, sorted.
+func issuersOfGroups(names []Name) []statement.IssuerName {
+	var issuers []statement.IssuerName
+	for _, group := range DirectoryGroups(names) {
+		issuer, _ := group.Issuer()
+		issuers = append(issuers, issuer)
+	}
+	return slices.Compact(sorted(issuers))
+}
+
+// checkSomebodyShowsFactor refuses second_factor: sign-in where no issuer can show one.
+func (c *checker) checkSomebodyShowsFactor(path []string) {
+	c.checkVersion(path, 5)
+	for _, issuer := range c.doc.Issuers {
+		if len(issuer.SecondFactor) > 0 {
+			return
+		}
+	}
+	c.report(path, "sign-in needs an issuer with second_factor, such as {amr: [mfa]}")
+}

@@ -1,0 +1,68 @@
+package policy
+
+import (
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// Exposure says what a compromised provider could do to a role, beside keeping its people out.
+type Exposure struct {
+	Asks     bool `json:"asks"`     // in the name of anybody in the role's groups, or of its machines
+	Approves bool `json:"approves"` // some of the approvals that a request needs, or all
+	Opens    bool `json:"opens"`    // with nobody's help
+}
+
+// Exposure returns what each issuer that a role rests on could do to it. A provider can make up as many people as it
+// likes, and claim any second factor of its own; it cannot show a listed security key.
+func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Exposure {
+	role, all := d.Roles[name], map[statement.IssuerName]Exposure{}
+	for issuer, entry := range d.Issuers {
+		speaksFor := func(n Name) bool { return d.IssuerOf(n) == issuer }
+		isActive := func(e Eligibility) bool { return speaksFor(e.Who) }
+		givesFactor := len(entry.SecondFactor) > 0 && (role.Factors.Ask == SignInFactor || role.Factors.Approve == SignInFactor)
+		if role.SignIn != issuer && !givesFactor && !slices.ContainsFunc(role.Names(), speaksFor) {
+			continue
+		}
+		asks := role.Factors.Ask != SecurityKey && slices.ContainsFunc(role.RequesterNames(), speaksFor)
+		parts, filled := role.Quorum(), 0
+		for _, part := range parts {
+			standsIn := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, speaksFor) })
+			if role.Factors.Approve != SecurityKey && (standsIn || slices.ContainsFunc(part.From, speaksFor)) {
+				filled++
+			}
+		}
+		active := slices.ContainsFunc(role.Active, isActive)
+		all[issuer] = Exposure{Asks: asks || active, Approves: filled > 0, Opens: active || asks && filled == len(parts)}
+	}
+	return all
+}
+
+// IssuerOf returns the issuer that speaks for a directory's group or a machine, and "" for any other name.
+func (d *Document) IssuerOf(name Name) statement.IssuerName {
+	if issuer, inDirectory := name.Issuer(); inDirectory {
+		return issuer
+	}
+	return d.Machines[statement.Person(name)].Issuer
+}
+
+// RequesterNames returns who may ask for the role and is not Active.
+func (r Role) RequesterNames() []Name {
+	names := slices.Clone(r.Eligible)
+	for _, e := range r.Dated {
+		names = append(names, e.Who)
+	}
+	return names
+}
+
+// AskerNames returns everybody who may ask for the role.
+func (r Role) AskerNames() []Name {
+	names := r.RequesterNames()
+	for _, e := range r.Active {
+		names = append(names, e.Who)
+	}
+	return names
+}
+
+// Names returns everybody who may ask for the role or approve it.
+func (r Role) Names() []Name { return append(r.AskerNames(), r.ApproverNames()...) }

@@ -1,0 +1,162 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// SignIn is what a provider's token says of the key that signed a statement. Package broker makes it.
+type SignIn struct {
+	// a machine; the listed person who names Subject; or else somebody from the directory, such as zoe@corp
+	Person  statement.Person     `json:"person"`
+	Issuer  statement.IssuerName `json:"issuer"`
+	Subject string               `json:"subject"`
+	Account statement.Account    `json:"account,omitzero"` // their own login; "": none
+	Groups  []Name               `json:"groups,omitempty"` // such as corp:dba, sorted
+	Key     statement.Key        `json:"key"`
+	At      statement.Time       `json:"at"`    // when they proved themselves to the provider
+	Until   statement.Time       `json:"until"` // no window that rests on it ends later
+
+	Listed       bool `json:"listed,omitzero"` // the policy lists Key for Person; else this is the provider's word alone
+	Machine      bool `json:"machine,omitzero"`
+	SecondFactor bool `json:"second_factor,omitzero"`
+}
+
+// ProvidersWord reports whether only a provider vouches for the signer's key. It is false for nil.
+func (s *SignIn) ProvidersWord() bool { return s != nil && !s.Listed }
+
+// SameSubject reports whether two sign-ins are one human's, under whatever names. It is false for nil.
+func (s *SignIn) SameSubject(other *SignIn) bool {
+	return s != nil && other != nil && !s.Machine && !other.Machine && s.Issuer == other.Issuer &&
+		s.Subject == other.Subject
+}
+
+func (s *SignIn) inGroup(name Name) bool {
+	_, member := slices.BinarySearch(s.Groups, name)
+	return member
+}
+
+// Among returns a copy that has only those of its groups that are among the names. It is nil for nil.
+func (s *SignIn) Among(names []Name) *SignIn {
+	if s == nil {
+		return nil
+	}
+	few := *s
+	few.Groups = nil
+	for _, name := range DirectoryGroups(names) {
+		if s.inGroup(name) {
+			few.Groups = append(few.Groups, name)
+		}
+	}
+	return &few
+}
+
+// As returns the document as it applies to a statement with this sign-in; nil is a statement without one. It then also
+// knows the person who signed in, as a member of the token's groups. If their key is not listed, they have nothing that
+// the policy gives them by name, so that a provider cannot act as a listed approver or operator.
+func (d *Document) As(s *SignIn) *Document {
+	if d.signIn == s {
+		return d
+	}
+	view := *d
+	view.signIn = s
+	return &view
+}
+
+// As returns a chain whose Current is Document.As. Its other revisions, and chains made from it, have no sign-in.
+func (c Chain) As(s *SignIn) Chain {
+	c.view = nil
+	if s != nil {
+		c.view = c.Current().As(s)
+	}
+	return c
+}
+
+// SignInOf returns the person's sign-in if the document is As that, else nil.
+func (d *Document) SignInOf(person statement.Person) *SignIn {
+	if d.signIn == nil || d.signIn.Person != person {
+		return nil
+	}
+	return d.signIn
+}
+
+// Entry returns the keys that sign for a person, and their account. Unlike People, it knows who signed in.
+func (d *Document) Entry(person statement.Person) (entry PersonEntry, known bool) {
+	if s := d.SignInOf(person); s.ProvidersWord() {
+		return PersonEntry{Keys: []statement.Key{s.Key}, Account: s.Account}, true
+	}
+	entry, known = d.People[person]
+	return entry, known
+}
+
+// countsByName reports whether the person has what the policy gives to their name and to its own groups.
+func (d *Document) countsByName(person statement.Person) bool {
+	s := d.SignInOf(person)
+	return !s.ProvidersWord() || s.Machine
+}
+
+// DirectoryGroup returns the name of a group in an issuer's directory, such as corp:dba.
+func DirectoryGroup(issuer statement.IssuerName, group string) Name {
+	return Name(string(issuer) + ":" + group)
+}
+
+// Issuer returns in whose directory a group is. It is false for a name that the policy defines.
+func (n Name) Issuer() (statement.IssuerName, bool) {
+	issuer, _, inDirectory := strings.Cut(string(n), ":")
+	return statement.IssuerName(issuer), inDirectory
+}
+
+// DirectoryGroups returns those of the names that are groups in a directory, sorted, each once.
+func DirectoryGroups(names []Name) []Name {
+	own := func(n Name) bool { _, inDirectory := n.Issuer(); return !inDirectory }
+	return slices.Compact(slices.DeleteFunc(sorted(names), own))
+}
+
+// SubjectOwner returns the listed person who names a subject of an issuer as theirs.
+func (d *Document) SubjectOwner(issuer statement.IssuerName, subject string) (statement.Person, bool) {
+	person, named := d.indexed().subjects[issuerSubject{issuer, subject}]
+	return person, named
+}
+
+// AccountIsTaken reports whether an account, in any case of letters, is the system's, a role's or a listed person's.
+// Nobody from a directory can have it as their own. Hosts compare uids as well.
+func (d *Document) AccountIsTaken(account statement.Account) bool {
+	_, isReserved := reserved[account.Folded()]
+	return isReserved || d.indexed().accounts[account.Folded()]
+}
+
+type issuerSubject struct {
+	issuer  statement.IssuerName
+	subject string
+}
+
+// indexed returns the document, or an indexed copy if it was not parsed.
+func (d *Document) indexed() *Document {
+	if d.owners != nil {
+		return d
+	}
+	copied := *d
+	copied.index()
+	return &copied
+}
+
+// indexSignIns prepares SubjectOwner and AccountIsTaken, which only a policy with issuers needs.
+func (d *Document) indexSignIns() {
+	d.subjects, d.accounts = map[issuerSubject]statement.Person{}, map[statement.Account]bool{}
+	if len(d.Issuers) == 0 {
+		return
+	}
+	for person, entry := range d.People {
+		d.accounts[entry.Account.Folded()] = true
+		for issuer, subject := range entry.Subjects {
+			if other, shared := d.subjects[issuerSubject{issuer, subject}]; subject != "" && (!shared || person < other) {
+				d.subjects[issuerSubject{issuer, subject}] = person
+			}
+		}
+	}
+	for account := range d.accountsOfRoles() {
+		d.accounts[account] = true
+	}
+}

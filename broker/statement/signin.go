@@ -1,0 +1,93 @@
+package statement
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// MaxToken is the largest token of an identity provider in bytes. One with 200 groups has about 11 KB.
+const MaxToken = 16 << 10
+
+// IssuerName names an identity provider in the policy: ^[a-z][a-z0-9-]{0,30}$.
+type IssuerName string
+
+// ParseIssuerName reads the name of an issuer.
+func ParseIssuerName(s string) (IssuerName, error) {
+	if !matches(s, lower, lower+digits+"-", 31) {
+		return "", fmt.Errorf("issuer %.40q: want a lower-case letter, then at most 30 of a-z 0-9 -", s)
+	}
+	return IssuerName(s), nil
+}
+
+// UnmarshalText parses strictly, so that decoding is parsing.
+func (n *IssuerName) UnmarshalText(b []byte) error { return parseInto(n, b, ParseIssuerName) }
+
+// SignIn is a provider's word for the key that signs a statement. Only its form is checked here: broker.Identify says
+// what it proves.
+type SignIn struct {
+	Issuer IssuerName `json:"issuer"`
+	Token  string     `json:"token"` // a JWT in compact form, which has the Commitment of the key
+	Salt   string     `json:"salt"`  // 32 lower-case hex digits
+}
+
+// IsZero reports whether there is no sign-in.
+func (s SignIn) IsZero() bool { return s == SignIn{} }
+
+// Commitment returns what a token must have to speak for a key in a deployment: as its nonce for a person, as its
+// audience for a machine. The salt keeps the provider from learning the key.
+func Commitment(deployment Hash, key Key, salt string) string {
+	sum := HashOf(fmt.Appendf(nil, "pim-ssh sign-in 1\n%s\n%s\n%s\n", deployment, key, salt))
+	return "pim-ssh." + base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+// kindsWithSignIn are the statements that may rest on a provider's word. All others need a listed key.
+var kindsWithSignIn = []Kind{KindRequest, KindDecision, KindCertificate, KindEnd, KindSession, KindReview,
+	KindAcknowledgement, KindHostToken}
+
+func (h Head) checkSignIn() error {
+	s := h.SignIn
+	switch {
+	case s.IsZero() && h.Person.FromDirectory() && h.Kind != KindRead: // a read has it in its session
+		return fmt.Errorf("person %s: the policy lists nobody with @, and there is no sign-in", h.Person)
+	case s.IsZero():
+		return nil
+	case !slices.Contains(kindsWithSignIn, h.Kind):
+		return errors.New("sign_in: this statement needs a key that the policy lists")
+	case len(s.Token) > MaxToken:
+		return fmt.Errorf("sign_in: the token has %d bytes: at most %d; have the provider send fewer groups", len(s.Token),
+			MaxToken)
+	case s.Token == "" || !only(s.Token, labelValue):
+		return errors.New("sign_in: the token is no JWT in compact form")
+	case len(s.Salt) != 32 || !only(s.Salt, hexDigits):
+		return errors.New("sign_in: salt: want 32 lower-case hex digits")
+	}
+	return checkParses("sign_in", s.Issuer, ParseIssuerName)
+}
+
+// DirectoryPerson returns the person whom an issuer calls by a name, such as zoe@corp. A name is for people to read: the
+// issuer may give it to somebody else later.
+func DirectoryPerson(name string, issuer IssuerName) (Person, error) {
+	if !matches(name, lower+digits+"_", lower+digits+"._-+'@", 100) {
+		return "", fmt.Errorf("name %.40q: want at most 100 of a-z 0-9 . _ - + ' @", name)
+	}
+	return Person(name + "@" + string(issuer)), nil
+}
+
+// FromDirectory reports whether the person is known to an issuer alone.
+func (p Person) FromDirectory() bool { return strings.Contains(string(p), "@") }
+
+// ParseAnyPerson reads the name of a person whom the policy lists, of a machine, or of a person from a directory.
+func ParseAnyPerson(s string) (Person, error) {
+	at := strings.LastIndexByte(s, '@')
+	if at < 0 {
+		return ParsePerson(s)
+	}
+	issuer, err := ParseIssuerName(s[at+1:])
+	if err != nil {
+		return "", fmt.Errorf("person %.140q: %w", s, err)
+	}
+	return DirectoryPerson(s[:at], issuer)
+}
