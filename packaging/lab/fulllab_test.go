@@ -119,7 +119,12 @@ func (s fullLab) revise(t testing.TB, changes ...string) {
 		text = strings.Replace(text, changes[i], changes[i+1], 1)
 	}
 	s.Put(t, "desk", "/home/dave/policy.yaml", 0o644, []byte(text))
-	s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "next").Want(t, 0)
+	var signed labtest.Result
+	labtest.Poll(time.Minute, func() bool { // a host that has just booted has not said yet which versions it reads
+		signed = s.pim(t, "dave", "policy", "sign", "policy.yaml", "--yes", "-o", "next")
+		return !strings.Contains(signed.Err, "it is not known whether")
+	})
+	signed.Want(t, 0)
 	s.pim(t, "dave", "policy", "apply", "next").Want(t, 0)
 }
 
