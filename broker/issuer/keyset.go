@@ -1,4 +1,7 @@
 // Package issuer gets the keys of an identity provider, for brokers, hosts and people alike.
+//
+// It decides which server is the provider, by TLS alone, and which of its keys may sign tokens. It never reads a token,
+// and keeps nothing: each caller decides how long it believes a key. Read fetch.go first.
 package issuer
 
 import (

@@ -91,6 +91,7 @@ func (c *checker) checkIssuerClaims(path []string, issuer Issuer) {
 		return
 	}
 	c.checkClaimText(below(path, "client"), issuer.Client, true)
+	c.checkClaimText(below(path, "client_secret"), issuer.ClientSecret, false)
 	c.checkClaimText(below(path, "subject"), issuer.Subject, true)
 	c.checkClaimText(below(path, "name"), issuer.Name, true)
 	c.checkClaimText(below(path, "account"), issuer.Account, false)

@@ -15,14 +15,16 @@ type Issuer struct {
 	Keys    []idtoken.Key `json:"keys,omitempty"`    // in place of KeysURL
 	CA      string        `json:"ca,omitzero"`       // certificates in PEM, in place of the system's
 
-	Client  string            `json:"client,omitzero"`  // the only audience of people's tokens
-	Scopes  []string          `json:"scopes,omitempty"` // what pim-ssh login asks for beside openid
-	Subject string            `json:"subject,omitzero"` // the claim that is one human's for ever
-	Name    string            `json:"name,omitzero"`    // the claim by which people know them
-	Account string            `json:"account,omitzero"` // the claim with their login on hosts; "": they have none
-	Groups  string            `json:"groups,omitzero"`  // the claim with their groups
-	Domain  string            `json:"domain,omitzero"`  // "@" and this are cut from the end of name and account
-	Claims  map[string]string `json:"claims,omitempty"` // what every token must say
+	Client string `json:"client,omitzero"` // the only audience of people's tokens
+	// some providers want one from programs on a desktop too; it is as public as the policy
+	ClientSecret string            `json:"client_secret,omitzero"`
+	Scopes       []string          `json:"scopes,omitempty"` // what pim-ssh login asks for beside openid
+	Subject      string            `json:"subject,omitzero"` // the claim that is one human's for ever
+	Name         string            `json:"name,omitzero"`    // the claim by which people know them
+	Account      string            `json:"account,omitzero"` // the claim with their login on hosts; "": they have none
+	Groups       string            `json:"groups,omitzero"`  // the claim with their groups
+	Domain       string            `json:"domain,omitzero"`  // "@" and this are cut from the end of name and account
+	Claims       map[string]string `json:"claims,omitempty"` // what every token must say
 	// a token shows a second factor if one of these claims has one of its values
 	SecondFactor map[string][]string `json:"second_factor,omitempty"`
 	SinceIssued  bool                `json:"since_issued,omitzero"` // a sign-in dates from iat, not from auth_time
