@@ -13,18 +13,22 @@ import (
 
 // Need is a part of the quorum that is still missing: Count more distinct people of From.
 type Need struct {
-	Count int                `json:"count"`
-	From  []statement.Person `json:"from"` // who may approve now: sorted, without the requester and those who approved
+	Count  int                `json:"count"`
+	From   []statement.Person `json:"from"`             // who may approve now: sorted, without the requester and those who approved
+	Groups []policy.Name      `json:"groups,omitempty"` // in directories: their members may approve too
 }
 
 // String returns the need in words, such as "1 of bob, carol, gwen".
 func (n Need) String() string {
-	if len(n.From) == 0 {
+	if len(n.From)+len(n.Groups) == 0 {
 		return fmt.Sprintf("%d more, but nobody is left who may approve", n.Count)
 	}
 	names := make([]string, len(n.From))
 	for i, person := range n.From {
 		names[i] = string(person)
+	}
+	for _, group := range n.Groups {
+		names = append(names, string(group))
 	}
 	return fmt.Sprintf("%d of %s", n.Count, strings.Join(names, ", "))
 }
@@ -52,7 +56,7 @@ func (t Tally) Needs(now statement.Time) []Need {
 		left := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
 			return p == t.asker || slices.Contains(people, p) || !t.doc.As(nil).Approves(p, t.role, part, age)
 		})
-		needs = append(needs, Need{Count: part.Count - filled[i], From: left})
+		needs = append(needs, Need{Count: part.Count - filled[i], From: left, Groups: t.directoryGroups(age, part)})
 	}
 	return needs
 }
@@ -67,7 +71,24 @@ func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
 	from := slices.DeleteFunc(t.doc.Approvers(t.role), func(p statement.Person) bool {
 		return slices.Contains(people, p) || !t.doc.As(nil).Decides(p, t.role, now.Sub(t.asked)) || p == t.asker
 	})
-	return []Need{{Count: left, From: from}}
+	return []Need{{Count: left, From: from, Groups: t.directoryGroups(now.Sub(t.asked), t.doc.Roles[t.role].ReviewQuorum()...)}}
+}
+
+// directoryGroups returns the groups in directories that approve for the parts, or stand in at a request's age.
+func (t Tally) directoryGroups(age statement.Seconds, parts ...policy.Part) []policy.Name {
+	var names []policy.Name
+	for _, part := range parts {
+		names = append(names, part.From...)
+	}
+	for _, fallback := range t.doc.Roles[t.role].Fallback {
+		if age >= fallback.After {
+			names = append(names, fallback.From...)
+		}
+	}
+	if groups := policy.DirectoryGroups(names); len(groups) > 0 {
+		return groups
+	}
+	return nil
 }
 
 // HasExtra reports whether so many people more than the role's quorum approved.
