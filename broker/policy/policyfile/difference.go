@@ -22,8 +22,8 @@ func Difference(old, new *policy.Document) []string {
 	if new == nil {
 		new = &policy.Document{}
 	}
-	c := &changes{old: old, new: new, memberCache: map[memberKey][]statement.Person{},
-		changedCache: map[[2]string][2][]statement.Person{}, fields: fieldsInOrder(diffOrder)}
+	c := &changes{old: old, new: new, memberCache: map[memberKey][]string{},
+		changedCache: map[[2]string][2][]string{}, fields: fieldsInOrder(diffOrder)}
 	if old.Expires != new.Expires && new.Expires != 0 {
 		c.add("the policy expires %s%s", new.Expires, was(old.Expires.String()))
 	}
@@ -39,6 +39,7 @@ func Difference(old, new *policy.Document) []string {
 	c.office("an operator", old.Operators, new.Operators)
 	c.pins()
 	c.office("an auditor", old.Auditors, new.Auditors)
+	c.issuers()
 	for _, broker := range keysOfBoth(old.Brokers, new.Brokers) {
 		c.broker(broker)
 	}
@@ -56,8 +57,8 @@ type changes struct {
 	old, new     *policy.Document
 	lines        []string
 	fields       []roleField
-	memberCache  map[memberKey][]statement.Person
-	changedCache map[[2]string][2][]statement.Person
+	memberCache  map[memberKey][]string
+	changedCache map[[2]string][2][]string
 }
 
 func (c *changes) add(format string, args ...any) {
@@ -83,6 +84,7 @@ func (c *changes) people() {
 		for _, key := range removed {
 			c.add("%s no longer signs with the key %s", person, describeKey(key))
 		}
+		c.subjects(person)
 	}
 }
 

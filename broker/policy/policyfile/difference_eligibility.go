@@ -10,8 +10,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// eligibility reports for each person whether they may now ask for or approve the role, or no longer. Groups are
-// resolved.
+// eligibility reports for each person whether they may now ask for or approve the role, or no longer. The policy's
+// groups are resolved; a directory's group and a machine each count as one person.
 func (c *changes) eligibility(role statement.RoleName) {
 	before, after := c.old.Roles[role], c.new.Roles[role]
 	c.rights(role, "can now ask for", "can no longer ask for", right{before.Eligible, before.Dated},
@@ -56,8 +56,8 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 }
 
 // boundsOf returns the limits of a person's right. A right without limits is "" alone, as it covers all others.
-func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[statement.Person][]string,
-	person statement.Person) []string {
+func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[string][]string,
+	person string) []string {
 	_, free := slices.BinarySearch(c.members(d, names), person)
 	if own := bounds[person]; !free && !slices.Contains(own, "") {
 		return own
@@ -66,36 +66,43 @@ func (c *changes) boundsOf(d *policy.Document, names []policy.Name, bounds map[s
 }
 
 // bounds returns for each person of the eligibilities the limits in words: " until 2026-12-24T12:00:00Z", or "".
-func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[statement.Person][]string {
-	bounds := map[statement.Person][]string{}
+func bounds(d *policy.Document, eligibilities []policy.Eligibility) map[string][]string {
+	bounds := map[string][]string{}
 	for _, e := range eligibilities {
-		for _, person := range d.Members([]policy.Name{e.Who}) {
+		for _, person := range membersInWords(d, []policy.Name{e.Who}) {
 			bounds[person] = append(bounds[person], strings.TrimPrefix(e.String(), string(e.Who)))
 		}
 	}
 	return bounds
 }
 
-// members caches Document.Members, because many roles have the same names.
-func (c *changes) members(d *policy.Document, names []policy.Name) []statement.Person {
+// membersInWords returns, sorted, the listed people, the directory groups and the machines that names stand for.
+func membersInWords(d *policy.Document, names []policy.Name) []string {
+	words := append(texts(d.Members(names)), signedInNames(d, names, "people in ")...)
+	slices.Sort(words)
+	return words
+}
+
+// members caches membersInWords, because many roles have the same names.
+func (c *changes) members(d *policy.Document, names []policy.Name) []string {
 	asked := memberKey{d, list(names)}
 	people, known := c.memberCache[asked]
 	if !known {
-		people = d.Members(names)
+		people = membersInWords(d, names)
 		c.memberCache[asked] = people
 	}
 	return people
 }
 
 // changedMembers returns the people whom only the old names include, and those whom only the new names include.
-func (c *changes) changedMembers(before, after []policy.Name) (removed, added []statement.Person) {
+func (c *changes) changedMembers(before, after []policy.Name) (removed, added []string) {
 	asked := [2]string{list(before), list(after)}
 	if both, known := c.changedCache[asked]; known {
 		return both[0], both[1]
 	}
 	old, new := c.members(c.old, before), c.members(c.new, after)
 	removed, added = without(old, new), without(new, old)
-	c.changedCache[asked] = [2][]statement.Person{removed, added}
+	c.changedCache[asked] = [2][]string{removed, added}
 	return removed, added
 }
 

@@ -135,7 +135,16 @@ func (c roleChange) unixGroups() {
 func (c roleChange) secondFactor() {
 	c.value("asks requesters for %s", "asks requesters for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Ask) })
 	c.value("asks approvers for %s", "asks approvers for no second factor", func(r policy.Role) string { return describeFactor(r.Factors.Approve) })
-	c.value("accepts the same totp code for %s", "needs a new totp code every time", func(r policy.Role) string { return duration(r.Factors.Fresh) })
+	c.value("accepts the same totp code for %s", "needs a new totp code every time", func(r policy.Role) string {
+		return when(usesFactor(r, policy.TOTP) || !usesFactor(r, policy.SignInFactor), duration(r.Factors.Fresh))
+	})
+	c.value("takes a sign-in as a second factor for %s", "no longer needs a fresh sign-in", func(r policy.Role) string {
+		return when(usesFactor(r, policy.SignInFactor), duration(r.Factors.Fresh))
+	})
+}
+
+func usesFactor(r policy.Role, kind policy.FactorKind) bool {
+	return r.Factors.Ask == kind || r.Factors.Approve == kind
 }
 
 func describeFactor(kind policy.FactorKind) string {
@@ -146,6 +155,8 @@ func describeFactor(kind policy.FactorKind) string {
 		return "a security key with touch and verification"
 	case policy.TOTP:
 		return "a totp code"
+	case policy.SignInFactor:
+		return "a sign-in with a second factor"
 	}
 	return string(kind)
 }
@@ -183,6 +194,8 @@ func describeOpeningKeys(r policy.Role) string {
 		return ""
 	case r.NeedsTouch():
 		return "a touched security key only"
+	case !r.PlainKey:
+		return "any key after a sign-in with a second factor"
 	}
 	return "any key"
 }

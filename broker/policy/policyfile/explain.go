@@ -129,7 +129,7 @@ func (q Query) Eligibility() Rule {
 	}
 	switch {
 	case len(r.Lines) == 0:
-		r.Lines = []string{fmt.Sprintf("%s is not: a steward changes that with a new revision of the policy", q.Person)}
+		r.Lines = []string{fmt.Sprintf("%s is not: %s", q.Person, q.howToBecomeEligible())}
 		r.Stops = fmt.Sprintf("%s is not eligible for %s", q.Person, q.Name)
 	case !held && q.Host != "":
 		r.Stops = fmt.Sprintf("%s is not eligible for %s on %s now", q.Person, q.Name, q.Host)
@@ -142,7 +142,11 @@ func (q Query) Eligibility() Rule {
 // eligibilityText is one eligibility in words: "alice, without an end", "alice until …, on db1".
 func (q Query) eligibilityText(e policy.Eligibility, now statement.Time) string {
 	_, isGroup := q.Policy.Groups[policy.GroupName(e.Who)]
-	words := string(e.Who) + when(isGroup, " (a group)") + when(e.From > now, " from "+q.FormatTime(e.From, now))
+	words := string(e.Who) + when(isGroup, " (a group)")
+	if groups := q.eligibleGroups(); len(groups) > 0 && e == (policy.Eligibility{Who: policy.Name(q.Person)}) {
+		words += " (in " + list(groups) + ")"
+	}
+	words += when(e.From > now, " from "+q.FormatTime(e.From, now))
 	if e.Until == 0 {
 		words += ", without an end"
 	} else {
@@ -166,9 +170,15 @@ func ShortSelector(s policy.Selector) string {
 	return strings.Join(words, ",")
 }
 
+// isPreapproved reports whether an active assignment covers the person on the host, or on every host if there is none.
+func (q Query) isPreapproved() bool {
+	now := statement.TimeOf(q.Now)
+	return q.Policy.ActiveEverywhere(q.Person, q.Name, now) ||
+		q.Host != "" && q.Policy.ActiveFor(q.Person, q.Name, []statement.HostName{q.Host}, now)
+}
+
 func (q Query) active(policy.Role) Rule {
-	applies := q.Host != "" && q.Policy.ActiveFor(q.Person, q.Name, []statement.HostName{q.Host}, statement.TimeOf(q.Now))
-	return says(when(applies, "the stewards approved it beforehand: no approval and no second factor is needed here"))
+	return says(when(q.isPreapproved(), "the stewards approved it beforehand: no approval and no second factor is needed here"))
 }
 
 // Hosts describes which hosts the role reaches.
@@ -190,18 +200,15 @@ func (q Query) Approvals() Rule {
 	if role.Approvals.None {
 		return says("no approval")
 	}
-	others := func(names []policy.Name) string {
-		return list(without(q.Policy.Members(names), []statement.Person{q.Person}))
-	}
 	var lines []string
 	for _, part := range role.ReviewQuorum() {
-		lines = append(lines, fmt.Sprintf("%d of %s", part.Count, others(part.From)))
+		lines = append(lines, fmt.Sprintf("%d of %s", part.Count, q.approversOf(part.From)))
 	}
 	if len(lines) > 1 {
 		lines = append(lines, "these are different people")
 	}
 	for _, f := range role.Fallback {
-		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), others(f.From)))
+		lines = append(lines, fmt.Sprintf("after %s also %s", text.Duration(f.After), q.approversOf(f.From)))
 	}
 	if role.Emergency {
 		lines[0] = "reviewed afterwards by " + lines[0]
@@ -224,16 +231,25 @@ func (q Query) secondFactor(role policy.Role) Rule {
 			r.Lines = append(r.Lines, side.does+" wants a security key that verifies its holder")
 		case policy.TOTP:
 			r.Lines, r.CheckedBy = append(r.Lines, side.does+" wants a code of an authenticator app"), OnlyBrokers
+		case policy.SignInFactor:
+			r.Lines = append(r.Lines, side.does+" wants a sign-in with a second factor"+
+				when(f.Fresh > 0, ", at most "+text.Duration(f.Fresh)+" old"))
 		}
 	}
-	if f.Fresh > 0 {
+	if f.Fresh > 0 && usesFactor(role, policy.TOTP) {
 		r.Lines = append(r.Lines, "one code serves for "+text.Duration(f.Fresh))
 	}
-	r.Stops = when(f.Ask == policy.SecurityKey, q.lacksSecurityKey())
+	if !q.isPreapproved() {
+		r.Stops = when(f.Ask == policy.SecurityKey, q.lacksSecurityKey()) +
+			when(f.Ask == policy.SignInFactor, q.lacksSignInFactor(f.Fresh))
+	}
 	return r
 }
 
 func (q Query) lacksSecurityKey() string {
+	if q.Policy.SignInOf(q.Person).ProvidersWord() {
+		return "the policy does not list the key of " + string(q.Person) + ", so it cannot count as a security key"
+	}
 	return when(!q.Policy.HasSecurityKey(q.Person), "the policy lists no security key of "+string(q.Person))
 }
 
@@ -246,6 +262,8 @@ func (q Query) plainKey(role policy.Role) Rule {
 		return says("opens for any key of the person's: no touch is needed, and every alarm is raised")
 	case !role.NeedsTouch():
 		return Rule{}
+	case q.isMachine():
+		return says("opens without approval for the machine's token")
 	}
 	r := says("opens without approval, so a security key must sign; every alarm is raised")
 	r.Stops = q.lacksSecurityKey()

@@ -13,7 +13,8 @@ import (
 func FuzzParse(f *testing.F) {
 	for _, pattern := range []string{"testdata/good/*.yaml", "testdata/bad/yaml_*.yaml", "testdata/bad/key_*.yaml",
 		"testdata/bad/dated_*.yaml", "testdata/bad/hours_*.yaml",
-		"testdata/bad/approvals_*.yaml", "testdata/bad/fa*.yaml"} {
+		"testdata/bad/approvals_*.yaml", "testdata/bad/fa*.yaml", "testdata/bad/issuer_*.yaml",
+		"testdata/bad/machine_*.yaml"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
 			f.Fatal(pattern, err)

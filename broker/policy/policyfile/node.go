@@ -199,6 +199,8 @@ func kindOf(n ast.Node) string {
 		return "a list"
 	case *ast.StringNode:
 		return "text"
+	case *ast.LiteralNode:
+		return "block text"
 	case *ast.BoolNode:
 		return "true or false"
 	case *ast.IntegerNode, *ast.FloatNode, *ast.InfinityNode, *ast.NanNode:

@@ -30,9 +30,11 @@ func (r *reader) policy(root ast.Node) File {
 		field{"expires", false, func(n ast.Node) { file.Lifetime = r.lifetime(n) }},
 		field{"people", true, func(n ast.Node) { d.People = r.people(n) }},
 		field{"groups", false, func(n ast.Node) { d.Groups = r.groups(n) }},
+		field{"issuers", false, func(n ast.Node) { d.Issuers = r.issuers(n) }},
+		field{"machines", false, func(n ast.Node) { d.Machines = r.machines(n) }},
 		field{"stewards", true, func(n ast.Node) { d.Stewards = r.stewards(n) }},
 		field{"operators", true, func(n ast.Node) { d.Operators = textList(r, n, "operators", statement.ParsePerson) }},
-		field{"auditors", true, func(n ast.Node) { d.Auditors = textList(r, n, "auditors", statement.ParsePerson) }},
+		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
 		field{"brokers", true, func(n ast.Node) { d.Brokers = r.brokers(n) }},
 		field{"roles", false, func(n ast.Node) { d.Roles = r.roles(n) }},
 		field{"console", false, func(n ast.Node) { d.Console = r.console(n) }},
@@ -73,6 +75,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 			field{"account", false, func(n ast.Node) {
 				parseInto(r, n, "account", &one.Account, statement.ParseAccount)
 			}},
+			field{"subjects", false, func(n ast.Node) { one.Subjects = r.subjects(n) }},
 		)
 		people[person] = one
 	})

@@ -194,6 +194,14 @@ func (r *reader) active(n ast.Node) []policy.Eligibility {
 
 func (r *reader) eligibility(n ast.Node) policy.Eligibility {
 	var e policy.Eligibility
+	if pair, is := n.(*ast.MappingNode); is && len(pair.Values) == 1 {
+		key, value := pair.Values[0].Key.GetToken().Value, pair.Values[0].Value
+		if _, isText := value.(*ast.StringNode); isText && !slices.Contains([]string{"who", "from", "until", "hosts"}, key) {
+			r.report(placeOf(n), "write {who: NAME, …}, or a directory's group without a space: %q",
+				shorten(key+":"+value.GetToken().Value))
+			return e
+		}
+	}
 	r.object(n, "an eligibility", nil,
 		field{"who", true, func(n ast.Node) { parseInto(r, n, "who", &e.Who, anyName) }},
 		field{"from", false, func(n ast.Node) { parseInto(r, n, "from", &e.From, statement.ParseTime) }},
@@ -274,14 +282,14 @@ func completeSecondFactor(role *policy.Role, given ast.Node) {
 
 // factorWords are the words for second factors.
 var factorWords = map[string]policy.FactorKind{"none": policy.NoFactor, string(policy.SecurityKey): policy.SecurityKey,
-	string(policy.TOTP): policy.TOTP}
+	string(policy.TOTP): policy.TOTP, string(policy.SignInFactor): policy.SignInFactor}
 
 func (r *reader) factor(n ast.Node, what string) policy.FactorKind {
 	written, is := r.text(n, what)
 	kind, known := factorWords[written]
 	if is && !known {
-		r.report(placeOf(n), "%s must be none, security-key or totp, not %q%s", what, shorten(written),
-			didYouMean(written, []string{"none", "security-key", "totp"}))
+		r.report(placeOf(n), "%s must be none, security-key, totp or sign-in, not %q%s", what, shorten(written),
+			didYouMean(written, []string{"none", "security-key", "totp", "sign-in"}))
 	}
 	return kind
 }

@@ -265,6 +265,34 @@ var roleFields = []roleField{
 		diff:    diffValue("asks the hook %s", "no longer asks a hook", describeHook),
 		explain: Query.hook,
 	},
+	{
+		key: "sign_in",
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			parseInto(r, n, "sign_in", &role.SignIn, statement.ParseIssuerName)
+		},
+		write:   func(s style, r policy.Role) string { return when(r.SignIn != "", scalar(s, r.SignIn)) },
+		diff:    roleChange.signIn,
+		explain: Query.signIn,
+	},
+	{
+		key: "trusts",
+		read: func(r *reader, n ast.Node, role *policy.Role) {
+			role.Trusts = textList(r, n, "trusts", statement.ParseIssuerName)
+		},
+		write:   func(s style, r policy.Role) string { return flowList(s, r.Trusts) },
+		diff:    roleChange.trusts,
+		explain: Query.trusts,
+	},
+	{
+		key:   "by_label",
+		read:  func(r *reader, n ast.Node, role *policy.Role) { role.ByLabel = r.boolean(n, "by_label") },
+		write: func(_ style, r policy.Role) string { return when(r.ByLabel, "true") },
+		diff: diffFlag("may now be asked for by label: one grant then covers any number of hosts, also later ones"+widening,
+			"may no longer be asked for by label", func(r policy.Role) bool { return r.ByLabel }),
+		explain: func(_ Query, r policy.Role) Rule {
+			return says(when(r.ByLabel, "a request may name labels: it then covers every such host, also one that enrols during the window"))
+		},
+	},
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.

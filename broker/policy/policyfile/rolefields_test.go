@@ -97,11 +97,12 @@ func TestEveryRowIsWrittenDiffedAndExplained(t *testing.T) {
 }
 
 func TestWrittenPolicyCompilesToItself(t *testing.T) {
-	for _, name := range []string{"every_field", "lab", "smallest"} {
+	for _, name := range []string{"every_field", "lab", "sign_in", "smallest"} {
 		want := goodFile(t, name)
 		byHand := Write(&policy.Document{People: want.People, Groups: want.Groups, Stewards: want.Stewards,
 			Operators: want.Operators, Auditors: want.Auditors, Brokers: want.Brokers, Console: want.Console,
-			Breakglass: want.Breakglass, Alerts: want.Alerts}) + when(len(want.Roles) > 0, "roles:\n")
+			Breakglass: want.Breakglass, Alerts: want.Alerts, Issuers: want.Issuers, Machines: want.Machines,
+			AuditorGroups: want.AuditorGroups}) + when(len(want.Roles) > 0, "roles:\n")
 		for name, role := range want.Roles {
 			byHand += fmt.Sprintf("  %s:\n    %s\n", name, strings.Join(RoleLines(role), "\n    "))
 		}

@@ -101,7 +101,7 @@ func (r *reader) checkTokens(tokens token.Tokens) bool {
 				r.report(p, "text over several lines is refused: write it on one line")
 			}
 		}
-		if why, is := refusedTokens[t.Type]; is {
+		if why, is := refusedTokens[t.Type]; is && !beginsCertificates(tokens, i) {
 			r.report(p, "%s", why)
 		}
 		if nested > maxNested {
@@ -146,6 +146,12 @@ func onlyComments(tokens token.Tokens) bool {
 		}
 	}
 	return true
+}
+
+// beginsCertificates reports whether a token is the | of "ca: |". Only reader.certificates takes what follows.
+func beginsCertificates(tokens token.Tokens, i int) bool {
+	return i >= 2 && tokens[i].Type == token.LiteralType && tokens[i-1].Type == token.MappingValueType &&
+		tokens[i-2].Value == "ca"
 }
 
 // afterBlock reports whether the text follows | or >, which are refused separately.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 
@@ -12,7 +13,7 @@ import (
 	"pim-ssh/broker/text"
 )
 
-// suggest returns ": did you mean …?" if a problem's path leads to a person, group or alert rule that does not exist.
+// suggest returns ": did you mean …?" if a problem's path leads to a name or an alert rule that does not exist.
 func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	if len(path) < 2 {
 		return ""
@@ -20,7 +21,17 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 	word, parent := path[len(path)-1], path[len(path)-2]
 	people := texts(slices.Collect(maps.Keys(doc.People)))
 	inRole := path[0] == "roles" && len(path) > 3
-	switch {
+	issuers := texts(slices.Collect(maps.Keys(doc.Issuers)))
+	switch _, inDirectory := policy.Name(word).Issuer(); {
+	case path[0] == "auditors" && inDirectory:
+		return suggestDirectoryGroup(word, issuers)
+	case inRole && parent == "trusts", path[0] == "people" && parent == "subjects":
+		return didYouMean(word, issuers)
+	case len(path) == 3 && (path[0] == "machines" && word == "issuer" || path[0] == "roles" && word == "sign_in"):
+		if issuer, is := nodeAt(root, path...).(*ast.StringNode); is {
+			return didYouMean(issuer.Value, issuers)
+		}
+		return ""
 	case path[0] == "alerts", inRole && parent == "on_alert":
 		return didYouMean(word, texts(policy.AlertRules()))
 	case path[0] == "operators", path[0] == "auditors", len(path) == 3 && (path[0] == "stewards" || path[0] == "groups"):
@@ -38,10 +49,23 @@ func suggest(doc *policy.Document, root ast.Node, path []string) string {
 		return ""
 	}
 	groups := texts(slices.Collect(maps.Keys(doc.Groups)))
-	if slices.Contains(people, word) || slices.Contains(groups, word) {
+	machines := texts(slices.Collect(maps.Keys(doc.Machines)))
+	switch {
+	case slices.Contains(slices.Concat(people, groups, machines), word):
 		return ""
+	case strings.Contains(word, ":"):
+		return suggestDirectoryGroup(word, issuers)
+	case strings.Contains(word, "@") && len(issuers) > 0:
+		return fmt.Sprintf(": a role names people of a directory by their group, such as %s:dba", slices.Min(issuers))
 	}
-	return cmp.Or(didYouMean(word, groups), didYouMean(word, people))
+	return cmp.Or(didYouMean(word, groups), didYouMean(word, people), didYouMean(word, machines))
+}
+
+// suggestDirectoryGroup suggests the same group at the nearest issuer.
+func suggestDirectoryGroup(word string, issuers []string) string {
+	issuer, group, _ := strings.Cut(word, ":")
+	near, found := text.Nearest(issuer, issuers)
+	return when(found && !slices.Contains(issuers, issuer), fmt.Sprintf(": did you mean %q?", near+":"+group))
 }
 
 // didYouMean suggests the known word that is nearest to one that is not known.

@@ -17,7 +17,8 @@ func Write(doc *policy.Document) string {
 	y.line(0, "people:")
 	for _, name := range slices.Sorted(maps.Keys(doc.People)) {
 		entry := doc.People[name]
-		y.line(1, "%s: {keys: %s, account: %s}", scalar(signed, name), flowList(signed, entry.Keys), scalar(signed, entry.Account))
+		y.line(1, "%s: {keys: %s, account: %s%s}", scalar(signed, name), flowList(signed, entry.Keys),
+			scalar(signed, entry.Account), subjectsText(entry.Subjects))
 	}
 	if len(doc.Groups) > 0 {
 		y.line(0, "groups:")
@@ -25,9 +26,10 @@ func Write(doc *policy.Document) string {
 	for _, name := range slices.Sorted(maps.Keys(doc.Groups)) {
 		y.line(1, "%s: %s", scalar(signed, name), flowList(signed, doc.Groups[name]))
 	}
+	y.issuers(doc)
 	y.line(0, "stewards: {threshold: %d, people: %s}", doc.Stewards.Threshold, flowList(signed, doc.Stewards.People))
 	y.line(0, "operators: %s", flowList(signed, doc.Operators))
-	y.line(0, "auditors: %s", flowList(signed, doc.Auditors))
+	y.line(0, "auditors: %s", flowList(signed, append(texts(doc.Auditors), texts(doc.AuditorGroups)...)))
 	y.line(0, "brokers:")
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {
 		b := doc.Brokers[name]
@@ -113,6 +115,15 @@ func flowList[T ~string](s style, items []T) string {
 		words[i] = scalar(s, item)
 	}
 	return when(len(words) > 0, "["+list(words)+"]")
+}
+
+// flowMap writes "{a: b, c: d}".
+func flowMap[K ~string](s style, values map[K]string) string {
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		pairs = append(pairs, scalar(s, key)+": "+scalar(s, values[key]))
+	}
+	return "{" + list(pairs) + "}"
 }
 
 // block writes a value as indented lines below its key.

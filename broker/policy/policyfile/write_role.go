@@ -30,11 +30,7 @@ func (s style) selector(hosts policy.Selector) string {
 	case len(hosts.Names) > 0:
 		return "{names: " + flowList(s, hosts.Names) + "}"
 	}
-	var labels []string
-	for _, key := range slices.Sorted(maps.Keys(hosts.Labels)) {
-		labels = append(labels, scalar(s, key)+": "+scalar(s, hosts.Labels[key]))
-	}
-	return when(len(labels) > 0, "{labels: {"+list(labels)+"}}")
+	return when(len(hosts.Labels) > 0, "{labels: "+flowMap(s, hosts.Labels)+"}")
 }
 
 func (s style) sudo(r policy.Role) string {

@@ -30,4 +30,4 @@ roles:
     second_factor: totpp
     longest: 4h
     default: 1h
-# want: policy.yaml:30:20: second_factor must be none, security-key or totp, not "totpp": did you mean "totp"?
+# want: policy.yaml:30:20: second_factor must be none, security-key, totp or sign-in, not "totpp": did you mean "totp"?

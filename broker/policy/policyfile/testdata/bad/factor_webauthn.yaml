@@ -30,4 +30,4 @@ roles:
     second_factor: {ask: webauthn}
     longest: 4h
     default: 1h
-# want: policy.yaml:30:26: ask must be none, security-key or totp, not "webauthn"
+# want: policy.yaml:30:26: ask must be none, security-key, totp or sign-in, not "webauthn"

@@ -5,12 +5,13 @@ expires: 30d
 people:
   zoe:
     account: zoe_ops
+    subjects: {corp: 108234567890123456789, partner: none}
     keys:
       - ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAABgQCmCqkJLh/9FWi6D1ViVi2xO7UcMsDiCrMPd60HtRlqCsWsEp5I8VlAxpltgN5xmOWeolfjA8CSUX577tFbqiPZT8KjPEa6QKupIrO9+L9nEUWesAmYkW4guiFXr5Txe5JGHcXg8lmoKAdQJSGXJf5LJ4xKB9nl7V9HTJNA9Hd+DJzMcCwZo75UhxGUFtoNBY1tZ+34PuYeEWF7Y9h808n8pPn9Z61lMY3B4zQ6rKkuEg9S+fmW5ll8/k0l9SG8PanaTHyZyS0WdWQ2FMtWTjZerdNW3EWSHaXj2NrhAWJpuuhd8tTf/xch1HiGceTmxfWN1mNDzSzWCuwTY/X2LQqJz2TAp0Cf7hyHSbHrDQJ1HAe56/rxyFb/hDwTHN9JahWrIOCqyUrW2XOJlJG683COHEMovso+7HpV6MzGfY1t4fN7a46GFkuCgWKmGypV2gQ5tSbPP4XsEeiutzJZG3yZoDNtPoIPvDYtPcrfGCDMRkvb4amDnho/ElrkgGT/hL0= old laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIADZr+H6Gwd41OGWVAvpeanD9f+5wA5fodueLDgG85vGAAAABHNzaDo= zoe's security key
       - ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTItbmlzdHAyNTYAAAAIbmlzdHAyNTYAAABBBBOt5Uq1b5fB0li/5e6+3LdBv/Os+djqunRGCq99AE0e68lxOgJUiyl4bUs1b4N2ogoXouZnQOVZ6TSS2tEJ/yI=
       - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDmrtdEvDNK8qeHW20laJXJNFRXlVjs39H9pxaq+QZ1H   # a comment of YAML's
-  'on': {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPUUcjXsf2+/B35btz21Pme8wWDRfLNFo81vlue1KSKz"]}          # no YAML 1.1 here: on, yes and no are words
+  'on': {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPUUcjXsf2+/B35btz21Pme8wWDRfLNFo81vlue1KSKz"], subjects: {corp: 6f1c-on}}          # no YAML 1.1 here: on, yes and no are words
   _cron-owner: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFjY8mdv51BrJWviIaVm+1WxqZmp7XFMlSghKjx5D+XJ"], account: cron-owner}
 groups:
   everybody: [zoe, 'on', _cron-owner]
@@ -19,7 +20,44 @@ stewards:
   threshold: 2
   people: [zoe, on]
 operators: [zoe, on]
-auditors: [zoe]
+auditors: [zoe, "corp:Audit Team"]
+issuers:
+  corp:
+    url: https://login.corp.example/realms/staff
+    keys: https://login.corp.example/realms/staff/certs
+    ca: |
+      -----BEGIN CERTIFICATE-----
+      MIIBfzCCASWgAwIBAgIUYVOPHE0UcWXjl4zYU1jWpTSSMaMwCgYIKoZIzj0EAwIw
+      FDESMBAGA1UEAwwJQ29ycCBSb290MCAXDTI2MTIyNjA2MTY1MloYDzIxMjYxMjAy
+      MDYxNjUyWjAUMRIwEAYDVQQDDAlDb3JwIFJvb3QwWTATBgcqhkjOPQIBBggqhkjO
+      PQMBBwNCAAQWPji1bjyGEEypZVSjRfd7riqfl5Bs2szu+k7xbqqUql1DUV6yFKQY
+      7MSpfqvgYNvvcNqt9n0vOGoCBg3F3e03o1MwUTAdBgNVHQ4EFgQU/S03goYXK/Xr
+      3E7DFgjJoiF9V6MwHwYDVR0jBBgwFoAU/S03goYXK/Xr3E7DFgjJoiF9V6MwDwYD
+      VR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNIADBFAiAzFSdVT1NTP1hNWakVKoDE
+      371y9z/c/zB7sXdAWOwbqQIhAOi3o6mPoVW3BTBjbAsq9mhH8bB46BoF+037CfK3
+      ilc4
+      -----END CERTIFICATE-----
+    client: 0012345
+    client_secret: GOCSPX-of-a-desktop-client
+    scopes: [profile, email]
+    subject: oid
+    name: email
+    account: posix.login
+    groups: roles
+    domain: corp.example
+    claims: {hd: corp.example, guest: false}
+    second_factor: {amr: [mfa, hwk], acr: 2}
+    since: iat
+    lasts: 12h
+  partner: {url: "https://id.partner.example", keys: "https://id.partner.example/jwks", client: pim-ssh}
+  ci:
+    url: https://ci.corp.example
+    keys:
+      - {"kty":"RSA","kid":"b","use":"sig","alg":"RS256","key_ops":["verify"],"e":"AQAB","n":"xU5c9bUYJx-nC4rkKPD3IWT044olIZ4JqXGyZbGIPiejoz-WLvvdYJdG_gcjRzoZgt3CnDVCzY1B4TWpFZBDcJQVygz1pyl7g0BPMHvUY2sqfGKOwR7Qu8fIqAStxRt-dnaGThzdjaE6N3PihfFp1k9v-VwINJAoTnG2OYnMzkQXEPoOWfI8aI0TuU7gd78_IEWrbhDbTZmqS6FoSOl6Hh4d1wcpMcQe1AaXaQm_hbYulCFi5vMRo5OSfftm1Ex0WDxMkewBamCAor7t4cPHFo3JClPkuZlTBgDqn1bOtDLTjqYoNzeHWd5MSejzFmvKsh8JBkhu-FzWg_B2751RvQ"}
+      - {kty: EC, kid: 1, crv: P-256, x: "Fj44tW48hhBMqWVUo0X3e64qn5eQbNrM7vpO8W6qlKo", y: "XUNRXrIUpBjsxKl-q-Bg2-9w2q32fS84agIGDcXd7Tc"}
+machines:
+  deploy: {issuer: ci, claims: {repository_id: 042, ref: refs/heads/main, runner.version: 1.10}, lasts: 30m}
+  nightly: {issuer: ci, claims: {repository_id: "43"}}
 brokers:
   b2: {address: "192.0.2.7:7443", identity: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKBCCmw7v+3aYMMjfdUKDWFrAiiN9g+9kPsRWX4qHq3n", ca: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBZx/TUjFMIi3aLcu7C1FPybAMz24iYtNHkp5485j1Mq", log: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOad6gGPKFgUBH/NgnXXxoS3ioLlogamyOp8vJFN6XhF"}
   b1: {address: "b1.example.org:7443", identity: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAID0hKbg0g0EMi70ck3E/O5Wxb4E8Mp2AWWtRURFeza1I", ca: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIO1yTVYB3Y7hENZtUHJqQ61fepmZL1bXElbmYF807wPR", log: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ4emV8W7Puvs+KLsTPV36eAVgW7JWUwNVDEpC7LbPKe"}
@@ -129,6 +167,25 @@ roles:
     approvals: {count: 1, from: [zoe]}
     second_factor: totp
     longest: 1h
+  directory:
+    hosts: any
+    accounts: [reports]
+    eligible: [corp:dba, {who: "corp:interns", until: 2027-01-31T00:00:00Z}]
+    approvals: {count: 1, from: [zoe, "corp:leads"]}
+    fallback: [{after: 1h, from: ["corp:managers"]}]
+    second_factor: {ask: sign-in, approve: sign-in, fresh: 1h}
+    sign_in: corp
+    trusts: [corp]
+    longest: 1h
+  pipeline:
+    hosts: {labels: {tier: web}}
+    accounts: [release]
+    eligible: [deploy, on]
+    active: [nightly]
+    approvals: {count: 1, from: [zoe]}
+    trusts: [ci]
+    by_label: true
+    longest: 30m
 alerts:
   same_pair: {severity: off}
   denials: {threshold: 2}

@@ -1,0 +1,223 @@
+package policyfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// widening ends a line about a change by which a provider's word can give more than before.
+const widening = " (widens access)"
+
+// addMarked is add for a line that may widen access.
+func (c *changes) addMarked(widens bool, format string, args ...any) {
+	c.add("%s%s", fmt.Sprintf(format, args...), when(widens, widening))
+}
+
+// issuers reports changes of providers, and of the machines and auditors that they speak for.
+func (c *changes) issuers() {
+	for _, name := range keysOfBoth(c.old.Issuers, c.new.Issuers) {
+		c.issuer(name)
+	}
+	for _, name := range keysOfBoth(c.old.Machines, c.new.Machines) {
+		c.machine(name)
+	}
+	removed, added := removedAndAdded(c.old.AuditorGroups, c.new.AuditorGroups)
+	for _, group := range added {
+		c.addMarked(true, "everybody in %s becomes an auditor", group)
+	}
+	for _, group := range removed {
+		c.add("people in %s are no longer auditors", group)
+	}
+}
+
+// tokenChange reports what changes about the tokens of one issuer or machine. Of a new one only the first line is marked.
+type tokenChange struct {
+	*changes
+	what  string // "issuer corp"
+	isNew bool
+}
+
+func (c tokenChange) say(widens bool, format string, args ...any) {
+	c.addMarked(widens && !c.isNew, "%s %s", c.what, fmt.Sprintf(format, args...))
+}
+
+// value is roleChange.value. Any other value widens access: it can let in somebody else.
+func (c tokenChange) value(format, gone, before, after string) {
+	switch {
+	case before == after:
+	case after == "":
+		c.say(false, "%s%s", gone, was(quoted(before)))
+	default:
+		c.say(true, "%s%s", fmt.Sprintf(format, quoted(after)), was(quoted(before)))
+	}
+}
+
+// quoted writes a provider's text so that its ends show; "" for none.
+func quoted(text string) string { return when(text != "", strconv.Quote(text)) }
+
+func (c *changes) issuer(name statement.IssuerName) {
+	before, known := c.old.Issuers[name]
+	after, stays := c.new.Issuers[name]
+	if !stays {
+		c.add("issuer %s is gone, and its tokens no longer count", name)
+		return
+	}
+	if !known {
+		c.addMarked(true, "issuer %s is new: its tokens count for %smachines", name, when(after.Client != "", "people and "))
+	}
+	t := tokenChange{c, "issuer " + string(name), !known}
+	t.value("is %s", "has no url", before.URL, after.URL)
+	t.value("has its keys at %s", "no longer has its keys fetched", before.KeysURL, after.KeysURL)
+	t.keys(before.Keys, after.Keys)
+	if before.CA != after.CA {
+		t.say(true, "is checked in TLS by %s%s", describeCA(after.CA), when(known, was(describeCA(before.CA))))
+	}
+	t.value("signs people in for the client %s", "no longer signs people in", before.Client, after.Client)
+	if before.ClientSecret != after.ClientSecret { // changes are also sent to chat and mail
+		t.say(false, "has %s client_secret", cmp.Or(when(after.ClientSecret != "", "a new"), "no"))
+	}
+	t.people(before, after)
+	t.claims(before.Claims, after.Claims)
+	t.secondFactor(before.SecondFactor, after.SecondFactor)
+	if before.SinceIssued != after.SinceIssued {
+		t.say(after.SinceIssued, "dates a sign-in from %s%s", sinceClaim(after), when(known, was(sinceClaim(before))))
+	}
+	t.lasts("a sign-in", before.Lasts, after.Lasts)
+}
+
+func (c tokenChange) keys(before, after []idtoken.Key) {
+	for _, key := range after {
+		if !slices.Contains(before, key) {
+			c.say(true, "signs tokens with the key %s", describeWebKey(key))
+		}
+	}
+	for _, key := range before {
+		if !slices.Contains(after, key) {
+			c.say(false, "no longer lists the key %s", describeWebKey(key))
+		}
+	}
+}
+
+// people reports how tokens speak of people.
+func (c tokenChange) people(before, after policy.Issuer) {
+	c.value("tells people apart by the claim %s", "has no claim for subjects", before.Subject, after.Subject)
+	c.value("names people by the claim %s", "has no claim for names", before.Name, after.Name)
+	c.value("gives people the account in the claim %s", "no longer gives people an account", before.Account, after.Account)
+	c.value("has people's groups in the claim %s", "no longer says people's groups", before.Groups, after.Groups)
+	c.value("has the domain %s cut from names and accounts", "has no domain cut from names and accounts", before.Domain,
+		after.Domain)
+	removed, added := removedAndAdded(before.Scopes, after.Scopes)
+	for _, scope := range added {
+		c.say(false, "is asked for the scope %q", scope)
+	}
+	for _, scope := range removed {
+		c.say(false, "is no longer asked for the scope %q", scope)
+	}
+}
+
+func (c tokenChange) claims(before, after map[string]string) {
+	for _, claim := range keysOfBoth(before, after) {
+		old, had := before[claim]
+		switch value, has := after[claim]; {
+		case !has:
+			c.say(true, "takes tokens with any %s%s", claim, was(quoted(old)))
+		case !had || old != value:
+			c.say(had, "takes only tokens whose %s is %q%s", claim, value, was(quoted(old)))
+		}
+	}
+}
+
+func (c tokenChange) secondFactor(before, after map[string][]string) {
+	for _, claim := range keysOfBoth(before, after) {
+		removed, added := removedAndAdded(before[claim], after[claim])
+		for _, value := range added {
+			c.say(true, "shows a second factor by %s %q", claim, value)
+		}
+		for _, value := range removed {
+			c.say(false, "no longer shows a second factor by %s %q", claim, value)
+		}
+	}
+}
+
+func (c tokenChange) lasts(what string, before, after statement.Seconds) {
+	if before != after {
+		c.say(after > before, "gives access for %s after %s%s", cmp.Or(duration(after), "no time"), what, was(duration(before)))
+	}
+}
+
+func (c *changes) machine(name statement.Person) {
+	before, known := c.old.Machines[name]
+	after, stays := c.new.Machines[name]
+	if !stays {
+		c.add("machine %s is gone", name)
+		return
+	}
+	if !known {
+		c.addMarked(true, "machine %s is new", name)
+	}
+	t := tokenChange{c, "machine " + string(name), !known}
+	if before.Issuer != after.Issuer {
+		t.say(true, "shows tokens of %s%s", after.Issuer, was(string(before.Issuer)))
+	}
+	t.claims(before.Claims, after.Claims)
+	t.lasts("its token was issued", before.Lasts, after.Lasts)
+}
+
+// subjects reports who a listed person is at each issuer. A subject that nobody names is a person of the directory, so
+// taking one away widens access too: its owner then counts as a second person.
+func (c *changes) subjects(person statement.Person) {
+	before, after := c.old.People[person].Subjects, c.new.People[person].Subjects
+	_, stays := c.new.People[person]
+	for _, issuer := range keysOfBoth(before, after) {
+		old, had := before[issuer]
+		_, issuerStays := c.new.Issuers[issuer]
+		switch subject, has := after[issuer]; {
+		case had == has && old == subject:
+		case subject != "":
+			c.addMarked(true, "%s is the subject %q at %s%s", person, subject, issuer, was(quoted(old)))
+		case old != "":
+			c.addMarked(stays && issuerStays, "%s is no longer the subject %q at %s%s", person, old, issuer,
+				when(issuerStays, "; that subject can still sign in, with what its groups give"))
+		case has:
+			c.add("%s is nobody at %s", person, issuer)
+		default:
+			c.add("the policy no longer says that %s is nobody at %s", person, issuer)
+		}
+	}
+}
+
+// trusts reports the role's word on providers, and what they could do to it by all of its fields.
+func (c roleChange) trusts() {
+	removed, added := removedAndAdded(c.before.Trusts, c.after.Trusts)
+	for _, issuer := range added {
+		c.addMarked(true, "%s now trusts %s to open it alone", c.name, issuer)
+	}
+	for _, issuer := range removed {
+		c.add("%s no longer trusts %s to open it alone", c.name, issuer)
+	}
+	before, after := c.old.Exposure(c.name), c.new.Exposure(c.name)
+	for _, issuer := range slices.Sorted(maps.Keys(after)) {
+		old, had := before[issuer]
+		if e := after[issuer]; !had || e != old {
+			c.addMarked(e.Asks && !old.Asks || e.Approves && !old.Approves || e.Opens && !old.Opens, "%s: %s", c.name,
+				exposureText(c.new, c.after, issuer, e))
+		}
+	}
+}
+
+func (c roleChange) signIn() {
+	switch before, after := c.before.SignIn, c.after.SignIn; {
+	case before == after:
+	case after == "":
+		c.addMarked(true, "%s no longer needs a sign-in at %s", c.name, before)
+	default:
+		c.addMarked(before != "", "%s needs a sign-in at %s to ask and to approve%s", c.name, after, was(string(before)))
+	}
+}

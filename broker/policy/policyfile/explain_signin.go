@@ -1,0 +1,77 @@
+package policyfile
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// trusts describes what compromised providers could do to the role.
+func (q Query) trusts(role policy.Role) Rule {
+	lines := ExposureLines(q.Policy, q.Name)
+	if len(lines) == 0 && len(q.Policy.Issuers) > 0 {
+		lines = []string{"no provider: a compromised one could do nothing to this role"}
+	}
+	return says(append(lines, when(len(role.Trusts) > 0, "the stewards accept that "+list(role.Trusts)+" could open it alone"))...)
+}
+
+// signIn describes whether the person must sign in, and when a window that rests on their sign-in ends.
+func (q Query) signIn(role policy.Role) Rule {
+	s := q.Policy.SignInOf(q.Person)
+	r := says(when(role.SignIn != "", fmt.Sprintf("people ask and approve only after a sign-in at %s", role.SignIn)))
+	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
+		r.Stops = fmt.Sprintf("%s has not signed in at %s", q.Person, role.SignIn)
+	}
+	switch {
+	case s == nil:
+	case s.Machine:
+		r.Lines = append(r.Lines, fmt.Sprintf("a window ends at the latest %s after %s issued the token",
+			text.Duration(q.Policy.Machines[q.Person].Lasts), s.Issuer))
+	default:
+		r.Lines = append(r.Lines, fmt.Sprintf("a window that rests on a sign-in at %s ends at the latest %s after it", s.Issuer,
+			text.Duration(q.Policy.Issuers[s.Issuer].Lasts)))
+	}
+	return r
+}
+
+// lacksSignInFactor says why the person's sign-in does not do as a second factor now, or is "".
+func (q Query) lacksSignInFactor(fresh statement.Seconds) string {
+	switch s := q.Policy.SignInOf(q.Person); {
+	case s == nil || !s.SecondFactor:
+		return fmt.Sprintf("%s has not signed in with a second factor", q.Person)
+	case fresh > 0 && statement.TimeOf(q.Now) > s.At.Add(fresh):
+		return fmt.Sprintf("the sign-in of %s is older than %s", q.Person, text.Duration(fresh))
+	}
+	return ""
+}
+
+func (q Query) isMachine() bool {
+	_, is := q.Policy.Machines[q.Person]
+	return is
+}
+
+// eligibleGroups returns the directory groups of the person's sign-in that are eligible without limits.
+func (q Query) eligibleGroups() []policy.Name {
+	if s := q.Policy.SignInOf(q.Person).Among(q.Role().Eligible); s != nil {
+		return s.Groups
+	}
+	return nil
+}
+
+// howToBecomeEligible says what somebody who is not eligible can do.
+func (q Query) howToBecomeEligible() string {
+	groups := policy.DirectoryGroups(q.Role().AskerNames())
+	if len(groups) == 0 || q.isMachine() {
+		return "a steward changes that with a new revision of the policy"
+	}
+	return "that takes a sign-in as a member of " + list(groups) + ", or a new revision of the policy"
+}
+
+// approversOf lists who of the names may approve a request of the person.
+func (q Query) approversOf(names []policy.Name) string {
+	people := without(q.Policy.Members(names), []statement.Person{q.Person})
+	return list(slices.Concat(texts(people), each("people in ", policy.DirectoryGroups(names))))
+}

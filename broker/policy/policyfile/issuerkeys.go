@@ -1,0 +1,130 @@
+package policyfile
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-json-experiment/json"
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/issuer"
+)
+
+// This file reads, writes and describes an issuer's keys and certificates.
+
+// issuerKeys reads the address of a key set, or the list in one.
+func (r *reader) issuerKeys(n ast.Node) (address string, keys []idtoken.Key) {
+	if written, is := n.(*ast.StringNode); is {
+		return written.Value, nil
+	}
+	return "", items(r, n, "keys", "JSON Web Keys, or the address of the provider's keys", r.webKey)
+}
+
+// webKey reads one JSON Web Key, which is YAML as the provider serves it.
+func (r *reader) webKey(n ast.Node) idtoken.Key {
+	before, members := len(r.problems), map[string]string{}
+	r.eachKey(n, "each of an issuer's keys", func(e keyValue) {
+		switch e.key {
+		case "kty", "kid", "use", "crv", "x", "y", "n", "e":
+			members[e.key] = r.typed(e.value, e.key)
+		case "d", "k":
+			r.report(e.at, "this is a private key, which nobody else may see: use the key that the provider publishes")
+		}
+	})
+	if len(r.problems) > before {
+		return idtoken.Key{}
+	}
+	var key idtoken.Key
+	data, err := json.Marshal(members)
+	if err == nil {
+		key, err = issuer.ParseKey(data)
+	}
+	if err != nil {
+		r.report(placeOf(n), "this is no JSON Web Key that may sign tokens: %v", err)
+	}
+	return key
+}
+
+// webKey writes a key of a document that passes Check.
+func (s style) webKey(key idtoken.Key) string {
+	var members map[string]string
+	public, _ := key.Parse()
+	data, _ := jose.JSONWebKey{Key: public, KeyID: key.ID}.MarshalJSON()
+	_ = json.Unmarshal(data, &members) // a public key has only text
+	return flowMap(s, members)
+}
+
+func describeWebKey(key idtoken.Key) string {
+	der, err := base64.StdEncoding.DecodeString(key.Public)
+	if err != nil {
+		der = []byte(key.Public)
+	}
+	return fmt.Sprintf("%q (%s)", key.ID, fingerprint(der))
+}
+
+// fingerprint returns the hash of DER bytes as sha256sum prints it.
+func fingerprint(der []byte) string { return fmt.Sprintf("sha256 %x", sha256.Sum256(der)) }
+
+// certificates reads PEM. It returns the certificates alone, so that how they were pasted is no change of the policy.
+func (r *reader) certificates(n ast.Node) string {
+	written := n
+	if block, is := n.(*ast.LiteralNode); is {
+		written = block.Value
+	}
+	text, is := r.text(written, "ca")
+	if !is {
+		return ""
+	}
+	certificates, err := parseCertificates(text)
+	if err != nil {
+		r.report(placeOf(n), "%v", err)
+	}
+	var encoded []byte
+	for _, c := range certificates {
+		encoded = append(encoded, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return string(encoded)
+}
+
+func parseCertificates(text string) ([]*x509.Certificate, error) {
+	if strings.Contains(text, "PRIVATE KEY") {
+		return nil, errors.New("ca has a private key, and everybody can read the policy: keep only the certificates")
+	}
+	var certificates []*x509.Certificate
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("certificate %d of ca is damaged: %w", len(certificates)+1, err)
+		}
+		certificates = append(certificates, c)
+	}
+	if len(certificates) == 0 || len(certificates) != strings.Count(text, "-----BEGIN") {
+		return nil, errors.New("ca must be whole certificates in PEM: write ca: | and paste the content of their file below it, indented")
+	}
+	return certificates, nil
+}
+
+// describeCA names the certificates by which a provider's TLS is checked.
+func describeCA(ca string) string {
+	certificates, err := parseCertificates(ca)
+	switch {
+	case ca == "":
+		return "each machine's own root certificates"
+	case err != nil:
+		return "a text with " + fingerprint([]byte(ca))
+	}
+	names := map[string]bool{}
+	for _, c := range certificates {
+		names[fmt.Sprintf("%q (%s)", c.Subject, fingerprint(c.Raw))] = true
+	}
+	return list(slices.Sorted(maps.Keys(names)))
+}

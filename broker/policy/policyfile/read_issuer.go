@@ -1,0 +1,195 @@
+package policyfile
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Defaults of an issuer for people, and of a machine.
+const (
+	defaultSubject      = "sub"
+	defaultName         = "preferred_username"
+	defaultScope        = "profile" // it brings defaultName
+	defaultLasts        = statement.Day
+	defaultMachineLasts = statement.Seconds(3600)
+)
+
+// NoSubject is the subject of a person who has no account at an issuer.
+const NoSubject = "none"
+
+func (r *reader) issuers(n ast.Node) map[statement.IssuerName]policy.Issuer {
+	issuers := map[statement.IssuerName]policy.Issuer{}
+	r.eachKey(n, "issuers", func(e keyValue) {
+		name, err := statement.ParseIssuerName(e.key)
+		if err != nil {
+			r.report(e.at, "%v", err)
+			return
+		}
+		issuers[name] = r.issuer(e.value)
+	})
+	return issuers
+}
+
+func (r *reader) issuer(n ast.Node) policy.Issuer {
+	var i policy.Issuer
+	r.object(n, "an issuer", nil,
+		field{"url", true, func(n ast.Node) { i.URL, _ = r.text(n, "url") }},
+		field{"keys", true, func(n ast.Node) { i.KeysURL, i.Keys = r.issuerKeys(n) }},
+		field{"ca", false, func(n ast.Node) { i.CA = r.certificates(n) }},
+		field{"client", false, func(n ast.Node) { i.Client = r.typed(n, "client") }},
+		field{"client_secret", false, func(n ast.Node) { i.ClientSecret = r.typed(n, "client_secret") }},
+		field{"scopes", false, func(n ast.Node) { i.Scopes = textList(r, n, "scopes", parseScope) }},
+		field{"subject", false, func(n ast.Node) { i.Subject = r.typed(n, "subject") }},
+		field{"name", false, func(n ast.Node) { i.Name = r.typed(n, "name") }},
+		field{"account", false, func(n ast.Node) { i.Account = r.typed(n, "account") }},
+		field{"groups", false, func(n ast.Node) { i.Groups = r.groupsClaim(n) }},
+		field{"domain", false, func(n ast.Node) { parseInto(r, n, "domain", &i.Domain, parseDomain) }},
+		field{"claims", false, func(n ast.Node) { i.Claims = r.claims(n) }},
+		field{"second_factor", false, func(n ast.Node) { i.SecondFactor = r.factorClaims(n) }},
+		field{"since", false, func(n ast.Node) { i.SinceIssued = r.since(n) }},
+		field{"lasts", false, func(n ast.Node) { i.Lasts = r.duration(n, "lasts") }},
+	)
+	if i.Client == "" {
+		return i
+	}
+	i.Subject, i.Name, i.Lasts = cmp.Or(i.Subject, defaultSubject), cmp.Or(i.Name, defaultName), cmp.Or(i.Lasts, defaultLasts)
+	if i.Scopes == nil {
+		i.Scopes = []string{defaultScope}
+	}
+	return i
+}
+
+// typed reads a scalar as it was typed: a provider's 007, 1.10 and true are text.
+func (r *reader) typed(n ast.Node, what string) string {
+	switch n.(type) {
+	case *ast.StringNode, *ast.IntegerNode, *ast.FloatNode, *ast.BoolNode, *ast.InfinityNode, *ast.NanNode:
+	default:
+		r.report(placeOf(n), "%s must be one value, not %s", what, kindOf(n))
+		return ""
+	}
+	written := n.GetToken().Value
+	if written == "" {
+		r.report(placeOf(n), "%s is empty", what)
+	}
+	return written
+}
+
+func parseScope(written string) (string, error) {
+	if strings.Contains(written, " ") {
+		return "", errors.New("a scope has no space: put commas between scopes")
+	}
+	return written, nil
+}
+
+func parseDomain(written string) (string, error) {
+	if written == "" || strings.ContainsAny(written, "@/ ") {
+		return "", errors.New("domain must be what follows the @ of people's names, such as corp.example")
+	}
+	return written, nil
+}
+
+func (r *reader) groupsClaim(n ast.Node) string {
+	if _, is := n.(*ast.SequenceNode); is {
+		r.report(placeOf(n), "groups must be the name of the claim that lists them: roles name the groups, such as corp:dba")
+		return ""
+	}
+	return r.typed(n, "groups")
+}
+
+func (r *reader) claims(n ast.Node) map[string]string {
+	claims := map[string]string{}
+	r.eachKey(n, "claims", func(e keyValue) {
+		if _, is := e.value.(*ast.MappingNode); is {
+			r.report(e.at, "claim %q must be one value: name a claim inside it by its path, such as a.b", shorten(e.key))
+			return
+		}
+		claims[e.key] = r.typed(e.value, "claim "+shorten(e.key))
+	})
+	return claims
+}
+
+// factorClaims reads {amr: [mfa, hwk]}. One value needs no list.
+func (r *reader) factorClaims(n ast.Node) map[string][]string {
+	if _, is := n.(*ast.MappingNode); !is {
+		r.report(placeOf(n), "second_factor of an issuer must be claims with their values, such as {amr: [mfa]}, not %s", kindOf(n))
+		return nil
+	}
+	claims := map[string][]string{}
+	r.eachKey(n, "second_factor", func(e keyValue) {
+		value := func(n ast.Node) string { return r.typed(n, "a value of "+shorten(e.key)) }
+		if _, is := e.value.(*ast.SequenceNode); is {
+			claims[e.key] = items(r, e.value, shorten(e.key), "values", value)
+		} else {
+			claims[e.key] = []string{value(e.value)}
+		}
+	})
+	return claims
+}
+
+// since reports whether a sign-in dates from iat.
+func (r *reader) since(n ast.Node) bool {
+	written, is := r.text(n, "since")
+	if words := []string{"auth_time", "iat"}; is && !slices.Contains(words, written) {
+		r.report(placeOf(n), "since must be auth_time or iat, not %q%s", shorten(written), didYouMean(written, words))
+	}
+	return written == "iat"
+}
+
+func (r *reader) machines(n ast.Node) map[statement.Person]policy.Machine {
+	machines := map[statement.Person]policy.Machine{}
+	r.eachKey(n, "machines", func(e keyValue) {
+		name, err := statement.ParsePerson(e.key)
+		if err != nil {
+			r.report(e.at, "a machine is named like a %v", err)
+			return
+		}
+		m := policy.Machine{Lasts: defaultMachineLasts}
+		r.object(e.value, "a machine", nil,
+			field{"issuer", true, func(n ast.Node) { parseInto(r, n, "issuer", &m.Issuer, statement.ParseIssuerName) }},
+			field{"claims", true, func(n ast.Node) { m.Claims = r.claims(n) }},
+			field{"lasts", false, func(n ast.Node) { m.Lasts = r.duration(n, "lasts") }},
+		)
+		machines[name] = m
+	})
+	return machines
+}
+
+func (r *reader) subjects(n ast.Node) map[statement.IssuerName]string {
+	subjects := map[statement.IssuerName]string{}
+	r.eachKey(n, "subjects", func(e keyValue) {
+		issuer, err := statement.ParseIssuerName(e.key)
+		if err != nil {
+			r.report(e.at, "%v", err)
+			return
+		}
+		subject := r.typed(e.value, "the subject at "+e.key)
+		subjects[issuer] = when(subject != NoSubject, subject)
+	})
+	return subjects
+}
+
+// auditors reads one list of people and of groups in directories.
+func (r *reader) auditors(n ast.Node) (people []statement.Person, groups []policy.Name) {
+	names := textList(r, n, "auditors", func(written string) (policy.Name, error) {
+		if _, inDirectory := policy.Name(written).Issuer(); inDirectory {
+			return policy.Name(written), nil
+		}
+		person, err := statement.ParsePerson(written)
+		return policy.Name(person), err
+	})
+	for _, name := range names {
+		if _, inDirectory := name.Issuer(); inDirectory {
+			groups = append(groups, name)
+		} else {
+			people = append(people, statement.Person(name))
+		}
+	}
+	return people, groups
+}

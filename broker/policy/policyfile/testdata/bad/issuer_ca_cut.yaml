@@ -1,0 +1,51 @@
+version: 1
+people:
+  alice: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDmrtdEvDNK8qeHW20laJXJNFRXlVjs39H9pxaq+QZ1H"]}
+  bob: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIPUUcjXsf2+/B35btz21Pme8wWDRfLNFo81vlue1KSKz"], subjects: {corp: b0b}}
+  carol: {keys: ["ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFjY8mdv51BrJWviIaVm+1WxqZmp7XFMlSghKjx5D+XJ"], subjects: {corp: none}}
+groups:
+  approvers: [bob, carol]
+stewards:
+  threshold: 1
+  people: [carol]
+operators: [carol]
+auditors: [carol]
+brokers:
+  b1:
+    address: b1:7443
+    identity: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAID0hKbg0g0EMi70ck3E/O5Wxb4E8Mp2AWWtRURFeza1I
+    ca: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIO1yTVYB3Y7hENZtUHJqQ61fepmZL1bXElbmYF807wPR
+    log: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEvQUuRAkT36AJgTuhBqYJcnVD9LEsXBldab8Qzi8HLP
+issuers:
+  corp:
+    url: https://login.corp.example
+    keys: https://login.corp.example/jwks
+    client: pim-ssh
+    groups: groups
+    ca: |
+      -----BEGIN CERTIFICATE-----
+      MIIBfzCCASWgAwIBAgIUYVOPHE0UcWXjl4zYU1jWpTSSMaMwCgYIKoZIzj0EAwIw
+      FDESMBAGA1UEAwwJQ29ycCBSb290MCAXDTI2MTIyNjA2MTY1MloYDzIxMjYxMjAy
+      MDYxNjUyWjAUMRIwEAYDVQQDDAlDb3JwIFJvb3QwWTATBgcqhkjOPQIBBggqhkjO
+      PQMBBwNCAAQWPji1bjyGEEypZVSjRfd7riqfl5Bs2szu+k7xbqqUql1DUV6yFKQY
+      7MSpfqvgYNvvcNqt9n0vOGoCBg3F3e03o1MwUTAdBgNVHQ4EFgQU/S03goYXK/Xr
+      3E7DFgjJoiF9V6MwHwYDVR0jBBgwFoAU/S03goYXK/Xr3E7DFgjJoiF9V6MwDwYD
+      VR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNIADBFAiAzFSdVT1NTP1hNWakVKoDE
+      371y9z/c/zB7sXdAWOwbqQIhAOi3o6mPoVW3BTBjbAsq9mhH8bB46BoF+037CfK3
+      ilc4
+      -----END CERTIFICATE-----
+      -----BEGIN CERTIFICATE-----
+      MIIBfzCCASWgAwIBAgIUYVOPHE0UcWXjl4zYU1jWpTSSMaMwCgYIKoZIzj0EAwIw
+      FDESMBAGA1UEAwwJQ29ycCBSb290MCAXDTI2MTIyNjA2MTY1MloYDzIxMjYxMjAy
+  github: {url: "https://token.actions.githubusercontent.com", keys: "https://token.actions.githubusercontent.com/.well-known/jwks"}
+machines:
+  deploy: {issuer: github, claims: {repository_id: 42, ref: refs/heads/main}}
+roles:
+  db-admin:
+    hosts: {labels: {tier: db}}
+    accounts: [postgres]
+    eligible: ["corp:dba", deploy]
+    approvals: {count: 1, from: [approvers]}
+    longest: 30m
+    pending: 30m
+# want: policy.yaml:25:9: ca must be whole certificates in PEM: write ca: | and paste the content of their file below it, indented

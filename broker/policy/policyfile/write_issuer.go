@@ -1,0 +1,84 @@
+package policyfile
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func (y *yamlText) issuers(doc *policy.Document) {
+	if len(doc.Issuers) > 0 {
+		y.line(0, "issuers:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Issuers)) {
+		y.line(1, "%s:", scalar(signed, name))
+		y.issuer(doc.Issuers[name])
+	}
+	if len(doc.Machines) > 0 {
+		y.line(0, "machines:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Machines)) {
+		m := doc.Machines[name]
+		y.line(1, "%s: {issuer: %s, claims: %s, lasts: %s}", scalar(signed, name), scalar(signed, m.Issuer),
+			flowMap(signed, m.Claims), duration(m.Lasts))
+	}
+}
+
+func (y *yamlText) issuer(i policy.Issuer) {
+	text := func(key, value string) {
+		if value != "" {
+			y.line(2, "%s: %s", key, scalar(signed, value))
+		}
+	}
+	text("url", i.URL)
+	text("keys", i.KeysURL)
+	if len(i.Keys) > 0 {
+		y.line(2, "keys:")
+	}
+	for _, key := range i.Keys {
+		y.line(3, "- %s", signed.webKey(key))
+	}
+	text("ca", i.CA)
+	if i.Client == "" {
+		return
+	}
+	text("client", i.Client)
+	text("client_secret", i.ClientSecret)
+	y.line(2, "scopes: %s", cmp.Or(flowList(signed, i.Scopes), "[]"))
+	text("subject", i.Subject)
+	text("name", i.Name)
+	text("account", i.Account)
+	text("groups", i.Groups)
+	text("domain", i.Domain)
+	if len(i.Claims) > 0 {
+		y.line(2, "claims: %s", flowMap(signed, i.Claims))
+	}
+	if len(i.SecondFactor) > 0 {
+		y.line(2, "second_factor:")
+	}
+	for _, claim := range slices.Sorted(maps.Keys(i.SecondFactor)) {
+		y.line(3, "%s: %s", scalar(signed, claim), flowList(signed, i.SecondFactor[claim]))
+	}
+	y.line(2, "since: %s", sinceClaim(i))
+	y.line(2, "lasts: %s", duration(i.Lasts))
+}
+
+// sinceClaim returns the claim from which a sign-in dates.
+func sinceClaim(i policy.Issuer) string {
+	if i.SinceIssued {
+		return "iat"
+	}
+	return "auth_time"
+}
+
+// subjectsText writes the end of a person's mapping.
+func subjectsText(subjects map[statement.IssuerName]string) string {
+	written := map[statement.IssuerName]string{}
+	for issuer, subject := range subjects {
+		written[issuer] = cmp.Or(subject, NoSubject)
+	}
+	return when(len(written) > 0, ", subjects: "+flowMap(signed, written))
+}
