@@ -16,8 +16,8 @@ import (
 // Config says who the person is, how they sign, and where the program keeps what it verified.
 type Config struct {
 	Dir    string           // holds the policy chain and the hosts; made if need be
-	Person statement.Person // as the policy names them
-	Signer ssh.Signer       // one of the person's keys
+	Person statement.Person // as the policy lists them; "": whoever signs in, see UseSignIn
+	Signer ssh.Signer       // one of the person's keys, or the key of their sign-in
 	Keys   Keys             // chooses a key for each statement, in place of Signer
 
 	// SessionFile names a file that only the person can read. There the client keeps a key for reads where each
@@ -45,7 +45,10 @@ type shared struct {
 	warnedOf      statement.PolicyRef // the revision whose end the person was warned of
 	unsignedReads *api.Client         // signs no reads; nil before it is used
 	signedReads   *api.Client         // signs reads as the person; nil before it is used
-	signer        ssh.Signer          // the person's key, once it was chosen
+	readsUntil    statement.Time      // when the sign-in's session ends that signedReads rests on
+	signer        ssh.Signer          // the person's listed key, once it was chosen
+	signIn        *ownSignIn          // nil: none
+	keySources    map[policy.KeySource]*keySource
 }
 
 // Connect opens the deployment that the program joined, and updates its policy.
@@ -83,7 +86,9 @@ func newClient(config Config, chain policy.Chain) *Client {
 	if config.Random == nil {
 		config.Random = rand.Reader
 	}
-	return &Client{shared: &shared{config: config, chain: chain}}
+	c := &Client{shared: &shared{config: config, chain: chain, keySources: map[policy.KeySource]*keySource{}}}
+	c.loadSignIn()
+	return c
 }
 
 // Update asks a broker for newer policy revisions and follows those that verify.
@@ -134,14 +139,21 @@ func (c *Client) Close() {
 	}
 }
 
-// Person returns the person's name in the policy.
-func (c *Client) Person() statement.Person { return c.config.Person }
+// Person returns the person's name: in the policy, or by their sign-in. It is "" for somebody who has neither.
+func (c *Client) Person() statement.Person {
+	if s := c.SignedIn(); s != nil {
+		return s.Person
+	}
+	return c.config.Person
+}
 
-// Chain returns every policy revision that was verified, up to the one in force.
-func (c *Client) Chain() policy.Chain { return c.chain }
-
-// Policy returns the revision in force.
-func (c *Client) Policy() *policy.Document { return c.chain.Current() }
+// Policy returns the revision in force, as it applies to the person: with their sign-in, if they have one.
+func (c *Client) Policy() *policy.Document {
+	if c.actingSignIn() != nil {
+		return c.signIn.view
+	}
+	return c.chain.Current()
+}
 
 // Clock returns the present in whole seconds, as statements carry it.
 func (c *Client) Clock() statement.Time { return statement.TimeOf(c.config.Now()) }
@@ -149,16 +161,19 @@ func (c *Client) Clock() statement.Time { return statement.TimeOf(c.config.Now()
 // API returns a connection that reads as the person, for what this package has no call for. Its answers are unverified.
 func (c *Client) API(ctx context.Context) (*api.Client, error) {
 	if c.signedReads != nil {
-		return c.signedReads, nil
+		if c.Clock().Add(sessionMargin) < c.readsUntil {
+			return c.signedReads, nil
+		}
+		c.loadSignIn() // the person may have signed in again while this program ran
 	}
 	brokers, err := c.brokers()
 	if err != nil {
 		return nil, err
 	}
-	reader, err := c.Reader(ctx)
+	reader, until, err := c.reader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c.signedReads = brokers.As(reader)
+	c.signedReads, c.readsUntil = brokers.As(reader), until
 	return c.signedReads, nil
 }

@@ -12,10 +12,11 @@ import (
 
 // write replaces a file of Config.Dir, which it makes if need be.
 func (c *Client) write(name string, data []byte) error {
-	if err := os.MkdirAll(c.config.Dir, 0o700); err != nil {
+	path := filepath.Join(c.config.Dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.WriteNoDirSync(filepath.Join(c.config.Dir, name), data, 0o600)
+	return atomicfile.WriteNoDirSync(path, data, 0o600)
 }
 
 // lock keeps other programs of the same person from changing Config.Dir until unlock is called.

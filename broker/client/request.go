@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -20,11 +22,12 @@ type Request struct {
 	Dossier      broker.Dossier   // the signed statements
 	Hash         statement.Hash   // of the request's payload: a decision names it
 	Signer       statement.Signer // whose key signed the request
+	SignedIn     *policy.SignIn   // what its verified token says; nil without one
 	Decisions    []Decision       // the oldest first
 	Needs        []broker.Need    // approvals that are missing
 	Grant        *broker.Grant    // nil while it is none
 	Invalid      error            // why it cannot become a grant, apart from missing approvals
-	Under        *policy.Document // the revision in force, or for a grant that is over the last that allowed it
+	Under        *policy.Document // the revision in force, or for a grant that is over the last that allowed it; As SignedIn
 	AwaitsBroker bool             // the signed statements make it a grant, and the broker waits for more
 
 	// What brokers alone say of the request, and of its grant where Grant or Wait returned it. Nobody else can check
@@ -42,6 +45,10 @@ type Decision struct {
 	statement.Decision
 	Signer statement.Signer
 	Counts bool // by Request.Under the person could decide this request at that time
+
+	SignedIn *policy.SignIn // what its verified token says; nil without one
+	// Why its token cannot be verified here. Anybody may then have made it, in any name, and it does not count.
+	Unverified error
 }
 
 // ID returns the request's id.
@@ -50,26 +57,29 @@ func (r Request) ID() broker.RequestID { return r.Dossier.Stem().Request() }
 // GrantID returns the id of the grant that the request is, or may become.
 func (r Request) GrantID() broker.GrantID { return r.Dossier.Stem().Grant() }
 
-// VerifyDossier reads a dossier. Its person signed the request with a key that the policy lists for them, for this
-// deployment and under a policy of the chain, and each decision is on exactly these bytes. Anything else is an error.
+// VerifyDossier reads a dossier. Its person signed the request with a key that the policy lists for them or that
+// their provider vouches for, for this deployment and under a policy of the chain, and each decision is on exactly these
+// bytes. Anything else is an error. It asks nobody: it verifies tokens by the keys that the client has fetched before.
 func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
-	request, signer, err := openStatement[statement.Request](c.chain, d.Request)
+	chain := c.chainOfDossier(d)
+	request, by, err := openStatement[statement.Request](chain, d.Request)
 	if err != nil {
-		return Request{}, fmt.Errorf("the request: %w", err)
+		return Request{}, fmt.Errorf("the request: %w", c.explainNoKey(request.SignIn.Issuer, err))
 	}
-	r := Request{Request: request, Dossier: d, Hash: d.Request.Hash(), Signer: signer}
+	r := Request{Request: request, Dossier: d, Hash: d.Request.Hash(), Signer: by.signer, SignedIn: by.signIn}
 	for _, proof := range d.Decisions {
-		decision, signer, err := openStatement[statement.Decision](c.chain, proof)
-		if err != nil {
+		decision, by, err := openStatement[statement.Decision](chain, proof)
+		if err != nil && !errors.Is(err, idtoken.ErrNoKey) {
 			return Request{}, fmt.Errorf("a decision on %s: %w", r.ID(), err)
 		}
 		if decision.Request != r.Hash {
 			return Request{}, fmt.Errorf("a decision of %s names another request, not %s", decision.Person, r.ID())
 		}
-		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: signer})
+		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: by.signer, SignedIn: by.signIn,
+			Unverified: c.explainNoKey(decision.SignIn.Issuer, err)})
 	}
 	slices.SortStableFunc(r.Decisions, func(a, b Decision) int { return int(a.Created - b.Created) })
-	r.Under = r.prove(c.chain, c.Clock())
+	r.Under = r.prove(chain, c.Clock()).As(r.SignedIn)
 	for i, d := range r.Decisions {
 		doc := r.Under
 		if d.Verdict == statement.Deny && !r.decidesUnder(doc, d) { // a denial stays one after its key is replaced
@@ -77,12 +87,57 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 		}
 		r.Decisions[i].Counts = r.decidesUnder(doc, d)
 	}
+	if c.Owns(r) {
+		c.keepKeys(r)
+	}
 	return r, nil
 }
 
+// VerifyDossierContext is VerifyDossier, after it has fetched from providers the keys that the dossier needs.
+func (c *Client) VerifyDossierContext(ctx context.Context, d broker.Dossier) (Request, error) {
+	c.fetchForDossier(ctx, d)
+	return c.VerifyDossier(d)
+}
+
 func (r Request) decidesUnder(doc *policy.Document, d Decision) bool {
-	return doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
-		doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
+	doc = doc.As(d.SignedIn)
+	return d.Unverified == nil && doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
+		!d.SignedIn.SameSubject(r.SignedIn) && doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
+}
+
+// unverified returns why the token of a decision cannot be verified, and nil if all can.
+func (r Request) unverified() error {
+	for _, d := range r.Decisions {
+		if d.Unverified != nil {
+			return cannotVerify("a decision on "+string(r.ID()), d.Unverified)
+		}
+	}
+	return nil
+}
+
+// cannotVerify names what a result of explainNoKey is about.
+func cannotVerify(what string, err error) error {
+	var cause *broker.Error
+	if !errors.As(err, &cause) {
+		return err
+	}
+	return broker.Refusef(cause.Kind, cause.Hint, "%s cannot be verified: %w", what, cause)
+}
+
+// CutShortBy returns the sign-in whose end is that of the grant's window, and nil if none is.
+func (r Request) CutShortBy() *policy.SignIn {
+	if r.Grant == nil || r.Grant.From.Add(r.Duration) <= r.Grant.Until {
+		return nil
+	}
+	all := []*policy.SignIn{r.SignedIn}
+	for _, d := range r.Decisions {
+		all = append(all, d.SignedIn)
+	}
+	at := slices.IndexFunc(all, func(s *policy.SignIn) bool { return s != nil && s.Until == r.Grant.Until })
+	if at < 0 {
+		return nil
+	}
+	return all[at]
 }
 
 // prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
@@ -103,39 +158,67 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) *policy.Document
 	}
 	if r.Needs = broker.Needs(chain, open, now); len(r.Needs) == 0 {
 		r.Invalid = refused
+	} else if s := r.SignedIn; s != nil && now >= s.Until {
+		r.Needs, r.Invalid = nil, broker.Refuse(broker.Expired, "sign-in-over", s.Person, s.Until)
 	}
 	return chain.Current()
 }
 
 // openStatement opens a proof as one kind of statement: of this deployment, under a policy of the chain, signed with a
-// key that is its person's, or was under that policy.
-func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) (B, statement.Signer, error) {
+// key that is its person's, or was under that policy. With idtoken.ErrNoKey it also returns the unverified body.
+func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) (B, author, error) {
 	var none B
 	opened, err := statement.Open(proof)
 	if err != nil {
-		return none, statement.Signer{}, err
+		return none, author{}, err
 	}
 	body, fits := opened.Body.(B)
 	head := opened.Body.Header()
 	if !fits {
-		return none, statement.Signer{}, fmt.Errorf("it is a %s statement", head.Kind)
+		return none, author{}, fmt.Errorf("it is a %s statement", head.Kind)
 	}
 	if head.Deployment != chain.Deployment() {
-		return none, statement.Signer{}, fmt.Errorf("it is of another deployment")
+		return none, author{}, fmt.Errorf("it is of another deployment")
 	}
 	switch chain.Place(head.Policy) {
 	case policy.Ahead:
-		return none, statement.Signer{}, fmt.Errorf("it names policy revision %d, which is newer than the one known here", head.Policy.Revision)
+		return none, author{}, fmt.Errorf("it names policy revision %d, which is newer than the one known here", head.Policy.Revision)
 	case policy.Foreign:
-		return none, statement.Signer{}, fmt.Errorf("it names a policy revision %d that differs from the one known here", head.Policy.Revision)
+		return none, author{}, fmt.Errorf("it names a policy revision %d that differs from the one known here", head.Policy.Revision)
 	case policy.Known:
+	}
+	if !head.SignIn.IsZero() {
+		by, err := authorBySignIn(chain, opened)
+		return body, by, err
 	}
 	signer := opened.Signers[0]
 	then, _ := chain.At(head.Policy.Revision)
 	if !then.HoldsKey(head.Person, signer.Key) && !chain.Current().HoldsKey(head.Person, signer.Key) {
-		return none, statement.Signer{}, fmt.Errorf("key %s is not %s's", signer.Key.Fingerprint(), head.Person)
+		return none, author{}, fmt.Errorf("key %s is not %s's", signer.Key.Fingerprint(), head.Person)
 	}
-	return body, signer, nil
+	return body, author{signer: signer}, nil
+}
+
+// author is who made a statement.
+type author struct {
+	signer statement.Signer
+	signIn *policy.SignIn
+}
+
+func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error) {
+	by := author{signer: statement.Signer{Key: opened.Signers[0].Key}}
+	var err error
+	if by.signIn, err = broker.Identify(chain, opened); err != nil {
+		then, refused := broker.Identify(chain.Until(opened.Body.Header().Policy.Revision), opened)
+		if refused != nil {
+			return by, err
+		}
+		by.signIn = then
+	}
+	if by.signIn.Listed { // any software can claim a touch for another key
+		by.signer = opened.Signers[0]
+	}
+	return by, nil
 }
 
 // verifyView verifies what a broker shows under an id. The broker may wait for more than the signed statements need: a
@@ -147,8 +230,11 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 		return r, err
 	}
 	r.View = view
+	if err := r.unverified(); err != nil && r.Grant == nil && (view.State == api.Approved || view.State == api.Denied) {
+		return Request{}, err
+	}
 	if r.Grant != nil && r.Grant.Ended == nil && (view.State == api.Pending || view.State == api.Expired) {
-		r.AwaitsBroker, r.Grant, r.Needs, r.Under = true, nil, view.Needs, c.Policy()
+		r.AwaitsBroker, r.Grant, r.Needs, r.Under = true, nil, view.Needs, c.chain.Current().As(r.SignedIn)
 	}
 	return r, nil
 }
@@ -156,6 +242,9 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 // verifyNamed verifies a dossier, and that it is the one that was asked for by an id or its first characters.
 func (c *Client) verifyNamed(d broker.Dossier, id string) (Request, error) {
 	r, err := c.VerifyDossier(d)
+	if errors.Is(err, idtoken.ErrNoKey) {
+		return r, cannotVerify(string(d.Stem().Request()), err)
+	}
 	if err != nil {
 		return r, cmp.Or(c.refuseWhileBehind(id, err), error(broker.Refusef(broker.Denied,
 			"decide nothing on it; tell an operator", "what the broker shows of %s does not verify: %v", id, err)))
@@ -260,7 +349,12 @@ func (c *Client) Find(ctx context.Context, id string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	return c.verifyView(view, id)
+	c.fetchForDossier(ctx, view.Dossier)
+	r, err := c.verifyView(view, id)
+	if err == nil {
+		c.keepKeys(r)
+	}
+	return r, err
 }
 
 // Grant returns one grant by its id or the first characters of it. What the broker shows has to prove it.
@@ -276,11 +370,15 @@ func (c *Client) Grant(ctx context.Context, id string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	return c.verifyGrant(view, id)
+	return c.verifyGrant(ctx, view, id)
 }
 
-func (c *Client) verifyGrant(view api.GrantView, id string) (Request, error) {
+func (c *Client) verifyGrant(ctx context.Context, view api.GrantView, id string) (Request, error) {
+	c.fetchForDossier(ctx, view.Dossier)
 	r, err := c.verifyNamed(view.Dossier, id)
+	if err == nil && r.Grant == nil {
+		err = r.unverified()
+	}
 	if err == nil && r.Grant == nil {
 		err = broker.Refusef(broker.Missing, "pim-ssh show "+string(r.ID()),
 			"%s is not a grant: the statements that the broker shows do not prove one", r.ID())
@@ -289,7 +387,13 @@ func (c *Client) verifyGrant(view api.GrantView, id string) (Request, error) {
 	return r, err
 }
 
-// VerifyView verifies a request that a broker shows in a list.
+// VerifyViewContext is VerifyView, after it has fetched from providers the keys that the request needs.
+func (c *Client) VerifyViewContext(ctx context.Context, view api.RequestView) (Request, error) {
+	c.fetchForDossier(ctx, view.Dossier)
+	return c.VerifyView(view)
+}
+
+// VerifyView verifies a request that a broker shows in a list. Like VerifyDossier it asks nobody.
 func (c *Client) VerifyView(view api.RequestView) (Request, error) {
 	return c.verifyView(view, string(view.ID))
 }

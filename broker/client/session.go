@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
@@ -25,15 +26,33 @@ type Interactive interface{ Interactive() }
 type sessionKey struct {
 	Seed    []byte          `json:"seed"`
 	Session statement.Proof `json:"session"`
+
+	until statement.Time
 }
 
+// signInSessionSuffix, after Config.SessionFile, names the file for a session that carries a token.
+const signInSessionSuffix = "-sign-in"
+
+// sessionMargin is how many seconds before its end a session that carries a token is replaced.
+const sessionMargin = 5
+
 // Reader returns what signs the person's reads: their key, or a session's key where each signature of the person's
-// costs a touch or a passphrase.
+// costs a touch or a passphrase, or where they read by their sign-in.
 func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
+	reader, _, err := c.reader(ctx)
+	return reader, err
+}
+
+// reader also returns when the reader has to be replaced, because its sign-in's session ends.
+func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error) {
 	own := c.SignWith("")
-	signer, err := own.signerFor(ctx, NoTouch)
+	head, err := c.Head(statement.KindSession, sessionLife)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
+	}
+	signer, err := own.signerOf(ctx, head, NoTouch)
+	if err != nil {
+		return nil, 0, err
 	}
 	reader := &api.Reader{
 		Person: c.Person(), Deployment: c.chain.Deployment(), Signer: signer, Now: c.Clock, Random: c.config.Random,
@@ -41,42 +60,61 @@ func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 	}
 	key, err := statement.KeyOf(signer.PublicKey())
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	if _, interactive := signer.(Interactive); !interactive && !key.SecurityKey() || c.config.SessionFile == nil {
-		return reader, nil
+	_, interactive := signer.(Interactive)
+	saves := (interactive || key.SecurityKey()) && c.config.SessionFile != nil
+	if !saves && head.SignIn.IsZero() {
+		return reader, broker.Never, nil
 	}
-	session, err := own.session(ctx)
+	session, err := own.session(ctx, head, saves)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	reader.Session = &session.Session
-	reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed))
-	return reader, err
+	if reader.Signer, err = ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(session.Seed)); head.SignIn.IsZero() {
+		return reader, broker.Never, err
+	}
+	if err == nil && c.SignsByListedKey() && !c.brokersAccept(ctx, reader) {
+		c.signIn.refused = true
+		return c.reader(ctx)
+	}
+	return reader, session.until, err
 }
 
-// session returns the key in the session file while it is good, else a new one.
-func (c *Client) session(ctx context.Context) (sessionKey, error) {
+// brokersAccept tries the sign-in of somebody who can read without it. Nothing that happens at the provider may lock
+// out a listed key.
+func (c *Client) brokersAccept(ctx context.Context, reader *api.Reader) bool {
+	brokers, err := c.brokers()
+	if err == nil {
+		_, err = brokers.As(reader).Whoami(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.config.Warn("going on with your listed key alone, because brokers do not take your sign-in: %s", err)
+		return false
+	}
+	return true
+}
+
+// session returns a new key for reads. With saves it returns the one in the session file while that is good.
+func (c *Client) session(ctx context.Context, head statement.Head, saves bool) (sessionKey, error) {
+	if !saves {
+		return c.newSession(ctx, head)
+	}
 	path, err := c.config.SessionFile()
 	if err != nil {
 		return sessionKey{}, err
 	}
-	if kept, err := c.readSession(path); err == nil {
+	if !head.SignIn.IsZero() {
+		path += signInSessionSuffix
+	}
+	if kept, err := c.readSession(path, head); err == nil {
 		return kept, nil
 	}
-	head, err := c.Head(statement.KindSession, sessionLife)
+	made, err := c.newSession(ctx, head)
 	if err != nil {
 		return sessionKey{}, err
 	}
-	private, key, err := NewKey(c.config.Random)
-	if err != nil {
-		return sessionKey{}, err
-	}
-	proof, err := c.Sign(ctx, statement.Session{Head: head, Key: key, Until: head.Created.Add(sessionLife)}, NoTouch)
-	if err != nil {
-		return sessionKey{}, err
-	}
-	made := sessionKey{Seed: private.Seed(), Session: proof}
 	data, err := json.Marshal(made)
 	if err != nil {
 		return sessionKey{}, err
@@ -84,11 +122,29 @@ func (c *Client) session(ctx context.Context) (sessionKey, error) {
 	return made, atomicfile.WriteNoDirSync(path, data, 0o600)
 }
 
+func (c *Client) newSession(ctx context.Context, head statement.Head) (sessionKey, error) {
+	private, key, err := NewKey(c.config.Random)
+	if err != nil {
+		return sessionKey{}, err
+	}
+	until := c.sessionEnd(head)
+	proof, err := c.Sign(ctx, statement.Session{Head: head, Key: key, Until: until}, NoTouch)
+	return sessionKey{Seed: private.Seed(), Session: proof, until: until}, err
+}
+
+// sessionEnd returns when a session with this head ends: never after its sign-in.
+func (c *Client) sessionEnd(head statement.Head) statement.Time {
+	if head.SignIn.IsZero() {
+		return head.Created.Add(sessionLife)
+	}
+	return min(head.Created.Add(sessionLife), c.SignedIn().Until)
+}
+
 var errStaleSession = errors.New("the saved session has expired or belongs to somebody else")
 
-// readSession reads a session file, and checks that it is this person's, of this deployment, and good for another
-// minute.
-func (c *Client) readSession(path string) (sessionKey, error) {
+// readSession reads a session file, and checks that it has the person, deployment and sign-in of a new one with this
+// head, and is good for another minute or as long as that would be.
+func (c *Client) readSession(path string, head statement.Head) (sessionKey, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return sessionKey{}, err
@@ -106,11 +162,14 @@ func (c *Client) readSession(path string) (sessionKey, error) {
 		return sessionKey{}, errStaleSession
 	}
 	key, err := PublicKey(ed25519.NewKeyFromSeed(kept.Seed))
-	if err != nil || key != session.Key || session.Person != c.Person() || session.Deployment != c.chain.Deployment() {
+	if err != nil || key != session.Key || session.Person != head.Person || session.Deployment != head.Deployment ||
+		session.SignIn != head.SignIn {
 		return sessionKey{}, errStaleSession
 	}
-	if !c.Policy().HoldsKey(c.Person(), opened.Signers[0].Key) || c.Clock().Add(60) >= session.Until {
+	if !c.Policy().HoldsKey(c.Person(), opened.Signers[0].Key) ||
+		session.Until < min(c.Clock().Add(61), c.sessionEnd(head)) {
 		return sessionKey{}, errStaleSession
 	}
+	kept.until = session.Until
 	return kept, nil
 }

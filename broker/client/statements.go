@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ed25519"
@@ -32,13 +33,20 @@ func (c *Client) NewRequest(name statement.RoleName, hosts ...statement.HostName
 		Expires: head.Created.Add(role.Pending)}, err
 }
 
-// Request signs and files a request that NewRequest drafted.
+// Request signs and files a request that NewRequest drafted. One that rests on a sign-in expires with that.
 func (c *Client) Request(ctx context.Context, body statement.Request) (Request, error) {
+	signIn, err := c.SignInToAsk(body)
+	if err != nil {
+		return Request{}, err
+	}
+	if body.SignIn = c.tokenOf(signIn); signIn != nil {
+		body.Expires = min(body.Expires, signIn.Until)
+	}
 	answer, proof, err := c.submit(ctx, body, touchToRequest(c.Policy(), body))
 	if err != nil {
 		return Request{}, err
 	}
-	r, err := c.VerifyDossier(broker.Dossier{Request: proof})
+	r, err := c.VerifyDossierContext(ctx, broker.Dossier{Request: proof})
 	r.filed, r.granted, r.grantedAt = &answer.Index, answer.Granted, time.Now()
 	return r, err
 }
@@ -57,11 +65,14 @@ func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decis
 			touch = Verified
 		}
 	}
-	var err error
+	signIn, err := c.SignInToDecide(r, decision.Verdict)
+	if err != nil {
+		return api.Answer{}, err
+	}
 	if decision.Head, err = c.Head(statement.KindDecision, life); err != nil {
 		return api.Answer{}, err
 	}
-	decision.Request = r.Hash
+	decision.Request, decision.SignIn = r.Hash, c.tokenOf(signIn)
 	answer, _, err := c.submit(ctx, decision, touch)
 	return answer, err
 }
@@ -73,6 +84,9 @@ func (c *Client) End(ctx context.Context, end statement.End) (api.Answer, error)
 	if end.Head, err = c.Head(statement.KindEnd, FilingLife); err != nil {
 		return api.Answer{}, err
 	}
+	if end.How != statement.Revoke && c.SignsByListedKey() {
+		end.SignIn = statement.SignIn{}
+	}
 	return c.Submit(ctx, end)
 }
 
@@ -81,6 +95,9 @@ func (c *Client) End(ctx context.Context, end statement.End) (api.Answer, error)
 // and window and is signed by a CA of the policy: any other is an error.
 func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key) (*ssh.Certificate, error) {
 	if !slices.Contains(r.Grant.Keys, key) {
+		if c.Owns(*r) && !c.CanCertify(*r) {
+			return nil, broker.Refuse(broker.Denied, "certificate-other-sign-in", r.GrantID(), r.Signer.Key.Fingerprint(), r.Role)
+		}
 		head, err := c.Head(statement.KindCertificate, FilingLife)
 		if err != nil {
 			return nil, err
@@ -89,7 +106,7 @@ func (c *Client) Certificate(ctx context.Context, r *Request, key statement.Key)
 		answer, _, err := c.submit(ctx, named, touchToCertify(c.Policy(), r.Request))
 		if earlier := r.GrantView.Certificates; err == nil && answer.Granted != nil &&
 			len(answer.Granted.Dossier.Certificates) == len(r.GrantView.Dossier.Certificates)+1 { // no other key came
-			*r, err = c.verifyGrant(*answer.Granted, named.Grant)
+			*r, err = c.verifyGrant(ctx, *answer.Granted, named.Grant)
 			r.GrantView.Certificates = slices.Concat(earlier, r.GrantView.Certificates)
 		} else if err == nil {
 			*r, err = c.Grant(ctx, named.Grant)
@@ -163,7 +180,8 @@ type PayloadSigner interface {
 // are signed as before.
 func (c *Client) SignWith(key string) *Client { return &Client{shared: c.shared, key: key} }
 
-// Head returns the head of a statement of the person's under the policy in force, valid for life from now.
+// Head returns the head of a statement of the person's under the policy in force, valid for life from now. It
+// has their sign-in where they need that.
 func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.Head, error) {
 	nonce := make([]byte, 16)
 	if _, err := io.ReadFull(c.config.Random, nonce); err != nil {
@@ -172,7 +190,7 @@ func (c *Client) Head(kind statement.Kind, life statement.Seconds) (statement.He
 	now := c.Clock()
 	return statement.Head{
 		V: statement.Version, Kind: kind, Deployment: c.chain.Deployment(), Policy: c.undisputed(), Person: c.Person(),
-		Nonce: hex.EncodeToString(nonce), Created: now, NotAfter: now.Add(life),
+		Nonce: hex.EncodeToString(nonce), Created: now, NotAfter: now.Add(life), SignIn: c.tokenOf(c.usualSignIn(kind)),
 	}, nil
 }
 
@@ -201,6 +219,10 @@ func (c *Client) submit(ctx context.Context, body statement.Body, touch Touch) (
 
 // Sign makes a statement's proof with the person's key. It looks for no key before the statement is well formed.
 func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (statement.Proof, error) {
+	head := body.Header()
+	if err := c.checkMaySign(head); err != nil {
+		return statement.Proof{}, err
+	}
 	payload, err := statement.Encode(body)
 	if err != nil {
 		return statement.Proof{}, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and type the command again",
@@ -210,11 +232,11 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	if err := c.checkNotDisputed(body); err != nil {
 		return statement.Proof{}, err
 	}
-	signer, err := c.signerFor(ctx, touch)
+	signer, err := c.signerOf(ctx, head, touch)
 	if err != nil {
 		return statement.Proof{}, err
 	}
-	proof, err := SignPayload(ctx, body.Header().Kind, payload, signer)
+	proof, err := SignPayload(ctx, head.Kind, payload, signer)
 	if err == nil {
 		_, err = statement.Open(proof)
 	}
@@ -245,13 +267,59 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 	return proof, nil
 }
 
-// signerFor finds the key that signs a statement. One that may be any of the person's is found once.
-func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error) {
-	entry, known := c.Policy().People[c.Person()]
-	if !known {
-		return nil, broker.Refusef(broker.Denied, "ask a steward, or join again", "the policy no longer lists %s",
-			c.Person())
+// checkMaySign reports why no key of the client's would count under this head.
+func (c *Client) checkMaySign(head statement.Head) error {
+	if head.SignIn.IsZero() {
+		return c.CheckListedKey("a statement of the kind " + string(head.Kind))
 	}
+	_, err := c.liveSignIn(SignInNeed{})
+	return err
+}
+
+// signerOf finds the key that signs under a head.
+func (c *Client) signerOf(ctx context.Context, head statement.Head, touch Touch) (ssh.Signer, error) {
+	if err := c.checkMaySign(head); err != nil {
+		return nil, err
+	}
+	if !head.SignIn.IsZero() {
+		return c.signerOfSignIn(ctx, touch)
+	}
+	signer, err := c.signerFor(ctx, touch)
+	if s := c.SignedIn(); err != nil && s.ProvidersWord() && touch == NoTouch { // their listed key is elsewhere
+		return nil, c.signInOver(s, SignInNeed{Issuer: s.Issuer})
+	}
+	return signer, err
+}
+
+// signerOfSignIn finds the one key that the sign-in speaks for.
+func (c *Client) signerOfSignIn(ctx context.Context, touch Touch) (ssh.Signer, error) {
+	s := c.SignedIn()
+	again := c.LoginCommand(SignInNeed{Issuer: s.Issuer}) + " --key FILE"
+	if touch != NoTouch && (!s.Listed || !s.Key.SecurityKey()) {
+		return nil, broker.Refusef(broker.Denied, "with such a key: "+again,
+			"a security key that the policy lists must sign this, and your sign-in is for key %s", s.Key.Fingerprint())
+	}
+	if c.config.Keys == nil {
+		return c.config.Signer, nil
+	}
+	usual := c.key == "" && touch == NoTouch
+	if usual && c.signIn.signer != nil {
+		return c.signIn.signer, nil
+	}
+	signer, err := c.config.Keys.Signer(ctx, cmp.Or(c.key, c.signIn.KeyName), []statement.Key{s.Key}, touch)
+	if err != nil {
+		return nil, broker.Refusef(broker.Denied, "ssh-add that key, or: "+again,
+			"key %s, which your sign-in is for, cannot sign here: %w", s.Key.Fingerprint(), err)
+	}
+	if usual {
+		c.signIn.signer = signer
+	}
+	return signer, nil
+}
+
+// signerFor finds a listed key. One that may be any of the person's is found once.
+func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error) {
+	entry := c.chain.Current().People[c.Person()]
 	if c.config.Keys == nil {
 		return c.config.Signer, nil
 	}
@@ -270,10 +338,10 @@ func (c *Client) signerFor(ctx context.Context, touch Touch) (ssh.Signer, error)
 
 // touchToRequest is what the role demands of the signature on a request.
 func touchToRequest(doc *policy.Document, r statement.Request) Touch {
-	switch {
+	switch _, machine := doc.Machines[r.Person]; {
 	case doc.RequestFactor(r) == policy.SecurityKey:
 		return Verified
-	case doc.Roles[r.Role].NeedsTouch() && !doc.Preapproved(r):
+	case doc.Roles[r.Role].NeedsTouch() && !doc.Preapproved(r) && !machine:
 		return Touched
 	}
 	return NoTouch
@@ -281,6 +349,9 @@ func touchToRequest(doc *policy.Document, r statement.Request) Touch {
 
 // touchToCertify is what the role demands of the signature that names one more key for a certificate.
 func touchToCertify(doc *policy.Document, r statement.Request) Touch {
+	if doc.SignInOf(r.Person).ProvidersWord() { // the key that asked signs again
+		return NoTouch
+	}
 	if doc.Roles[r.Role].Factors.Ask == policy.SecurityKey {
 		return Verified
 	}

@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/idtoken"
 )
 
 // Wait waits until a request is decided, and returns it with its grant. One that ended in another way is an error of
@@ -14,11 +16,11 @@ import (
 // unless it is nil, whenever it has read the request and nothing has been decided yet.
 func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (Request, error) {
 	if r.granted != nil && time.Since(r.grantedAt) < time.Second { // a later call must see a revocation
-		return c.verifyGrant(*r.granted, string(r.GrantID()))
+		return c.verifyGrant(ctx, *r.granted, string(r.GrantID()))
 	}
 	changes := c.Changes(r.filed)
 	id, expires := string(r.ID()), r.Expires
-	for {
+	for warned := false; ; {
 		r, err := c.Find(ctx, id)
 		switch {
 		case ctx.Err() != nil:
@@ -30,6 +32,9 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 			progress(r)
 		case err != nil && broker.KindOf(err) != broker.Unavailable:
 			return r, err
+		case errors.Is(err, idtoken.ErrNoKey) && !warned:
+			c.config.Warn("still waiting: %s", err)
+			warned = true
 		}
 		if ctx.Err() == nil {
 			err = changes.Next(ctx)

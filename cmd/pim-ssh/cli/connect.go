@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"github.com/go-json-experiment/json"
@@ -23,15 +22,16 @@ import (
 
 // Settings is config.json: who the person is, and which of their keys signs.
 type Settings struct {
-	Person statement.Person `json:"person"`
-	Key    string           `json:"key,omitzero"` // as keys.Finder names it
+	Person statement.Person `json:"person,omitzero"` // "": whoever signs in
+	Key    string           `json:"key,omitzero"`    // as keys.Finder names it
 }
 
 // Connection is an Env with the client of the person who joined.
 type Connection struct {
 	*Env
 	*client.Client
-	Grants keys.Grants
+	Grants   keys.Grants
+	Settings Settings
 }
 
 // Clock returns the present in whole seconds.
@@ -70,8 +70,12 @@ func (e *Env) Offline() (*Connection, error) {
 	if err = cmp.Or(err, unset); err != nil {
 		return nil, err
 	}
-	return &Connection{Env: e, Client: c, Grants: keys.Grants{Client: c, Dir: e.RuntimeDir,
-		Socket: e.Getenv("SSH_AUTH_SOCK")}}, nil
+	return e.connection(c, settings), nil
+}
+
+func (e *Env) connection(c *client.Client, settings Settings) *Connection {
+	return &Connection{Env: e, Client: c, Settings: settings,
+		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, Socket: e.Getenv("SSH_AUTH_SOCK")}}
 }
 
 // ClientConfig returns the configuration of a client for the person that the settings name.
@@ -129,8 +133,7 @@ func (e *Env) WriteSettings(s Settings) error {
 // Oversees reports whether brokers show this person what hosts report of themselves.
 func (c *Connection) Oversees() bool {
 	doc := c.Policy()
-	return doc.Operator(c.Person()) || slices.Contains(doc.Auditors, c.Person()) ||
-		slices.Contains(doc.Stewards.People, c.Person())
+	return doc.Operator(c.Person()) || doc.Auditor(c.Person()) || doc.Steward(c.Person())
 }
 
 // LearnHosts updates the hosts and keys that ssh is told of.

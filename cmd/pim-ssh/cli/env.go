@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"time"
 
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/program"
@@ -25,6 +26,9 @@ type Env struct {
 	OtherHome      bool   // on Windows: the variable HOME, which is ~ in ssh's Include, is not the person's profile
 	HostAgent      string // socket of the pim-hostd on this machine, for pim-ssh sudo
 	LookupHost     func(ctx context.Context, name string) (addresses []string, err error)
+
+	// SignIn does what pim-ssh login does, for a command that finds that it needs a sign-in. It may be nil.
+	SignIn func(ctx context.Context, c *Connection, need client.SignInNeed) error
 
 	Format  Format
 	Quiet   bool

@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/cmd/pim-ssh/keys"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -116,7 +117,7 @@ func (e *Env) ShowError(err error) {
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
 	}
-	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) {
+	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !errors.Is(err, idtoken.ErrNoKey) {
 		e.showWayIn()
 	}
 }

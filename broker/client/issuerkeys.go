@@ -1,0 +1,238 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// keysDir, in Config.Dir, has the keys that this client got from providers: a file for each address, and one for each
+// grant that rests on a token. No key in it comes from a broker. Files are replaced whole, so nobody needs a lock.
+const keysDir = "issuer-keys"
+
+const (
+	keysRefresh statement.Seconds = 60 * 60       // keys of this age are fetched again
+	keysLife                      = statement.Day // and of this age no longer believed
+	fetchPause  statement.Seconds = 60            // after a fetch that failed
+
+	maxFetches   = 4               // from one address within fetchPause, however many unknown keys brokers show
+	maxKeyFiles  = 256             // beyond it, only the person's own grants keep their keys
+	refreshLimit = 2 * time.Second // for a fetch that can be done without
+)
+
+// savedKeys is a file of keysDir.
+type savedKeys struct {
+	Sets    []policy.KeySet `json:"sets"`
+	Fetched statement.Time  `json:"fetched,omitzero"` // none for a grant
+	Failed  statement.Time  `json:"failed,omitzero"`  // when a later fetch did
+	Until   statement.Time  `json:"until"`            // they count until then
+}
+
+// keySource is what the client knows of one address of keys.
+type keySource struct {
+	savedKeys
+	since   statement.Time // when the first of the fetches was
+	fetches int
+	err     error // of the last one
+}
+
+// Chain returns every policy revision that was verified, up to the one in force, with the keys that the client has
+// fetched from providers within the last day.
+func (c *Client) Chain() policy.Chain { return c.chain.WithKeys(c.believedKeys()) }
+
+func (c *Client) believedKeys() []policy.KeySet {
+	var sets []policy.KeySet
+	for _, entry := range c.chain.Current().Issuers {
+		if entry.KeysURL == "" {
+			continue
+		}
+		if source, now := c.sourceOf(entry), c.Clock(); source.Fetched <= now.Add(broker.MaxAhead) && now < source.Until {
+			sets = append(sets, source.Sets...)
+		}
+	}
+	return sets
+}
+
+func (c *Client) sourceOf(entry policy.Issuer) *keySource {
+	from := entry.KeySource()
+	if c.keySources[from] == nil {
+		c.keySources[from] = &keySource{savedKeys: c.readKeys(fileOfSource(from))}
+	}
+	return c.keySources[from]
+}
+
+func fileOfSource(from policy.KeySource) string {
+	return statement.HashOf([]byte(from.URL + "\n" + from.CA)).String()
+}
+
+// ChainFor is Chain, after it has fetched the keys that the tokens need. The error says why the signature of one of
+// them cannot be verified; it is idtoken.ErrNoKey if that is for lack of the key. The chain is good for the others.
+func (c *Client) ChainFor(ctx context.Context, tokens ...statement.SignIn) (policy.Chain, error) {
+	var first error
+	for _, token := range tokens {
+		c.fetchFor(ctx, token)
+		_, err := broker.KeyOfToken(c.Chain(), token)
+		first = cmp.Or(first, c.explainNoKey(token.Issuer, err))
+	}
+	return c.Chain(), first
+}
+
+// fetchFor fetches the keys of a token's issuer if they are old, or lack the token's.
+func (c *Client) fetchFor(ctx context.Context, token statement.SignIn) {
+	entry := c.chain.Current().Issuers[token.Issuer]
+	if entry.KeysURL == "" {
+		return
+	}
+	source, now := c.sourceOf(entry), c.Clock()
+	_, err := broker.KeyOfToken(c.Chain(), token)
+	switch {
+	case errors.Is(err, idtoken.ErrNoKey):
+		c.fetch(ctx, entry, source)
+	case err == nil && now.Sub(source.Fetched) >= keysRefresh && now.Sub(source.Failed) >= fetchPause:
+		soon, cancel := context.WithTimeout(ctx, refreshLimit)
+		defer cancel()
+		if c.fetch(soon, entry, source) && source.err != nil && ctx.Err() == nil {
+			c.config.Warn("%s does not answer, so its keys of %s verify sign-ins: %s", token.Issuer, source.Fetched, source.err)
+		}
+	}
+}
+
+// fetch asks a provider for its keys, unless the client did so too often. It reports whether it asked.
+func (c *Client) fetch(ctx context.Context, entry policy.Issuer, source *keySource) bool {
+	now := c.Clock()
+	if now.Sub(source.since) >= fetchPause || now < source.since {
+		source.since, source.fetches, source.err = now, 0, nil
+	}
+	if source.err != nil || source.fetches >= maxFetches {
+		return false
+	}
+	source.fetches++
+	set, err := issuer.Fetch(ctx, entry.KeySource(), nil)
+	name := fileOfSource(entry.KeySource())
+	if source.err = err; err == nil {
+		source.savedKeys = savedKeys{Sets: []policy.KeySet{set}, Fetched: now, Until: now.Add(keysLife)}
+	} else if saved := c.readKeys(name); saved.Fetched > source.Fetched { // another program had more luck
+		source.savedKeys = saved
+	}
+	if err != nil {
+		source.Failed = now
+	}
+	if len(source.Sets) > 0 {
+		c.saveKeys(name, source.savedKeys)
+	}
+	return true
+}
+
+// explainNoKey says why the client lacks the key of a token. It returns any other error as it is.
+func (c *Client) explainNoKey(name statement.IssuerName, err error) error {
+	entry := c.chain.Current().Issuers[name]
+	if !errors.Is(err, idtoken.ErrNoKey) {
+		return err
+	}
+	refusal := broker.Refusef(broker.Denied, "whoever signed in signs in again, with pim-ssh login, and repeats it",
+		"%s does not list the key that signed the token: it has withdrawn that key, or the token is forged", name)
+	if entry.KeysURL == "" {
+		refusal = broker.Refusef(broker.Denied, "if the provider has a new key, ask a steward to list it",
+			"none of the keys that the policy lists for %s signed the token", name)
+	} else if source := c.sourceOf(entry); source.err != nil {
+		refusal = broker.Refusef(broker.Unavailable, "try again when it answers; listed keys work without it",
+			"the provider %s does not answer, and no key that is saved here signed its token: %v", name, source.err)
+	} else if source.fetches == 0 {
+		refusal = broker.Refusef(broker.Unavailable, "pim-ssh status", "no key of %s that is saved here signed the token", name)
+	}
+	refusal.Err = idtoken.ErrNoKey
+	return refusal
+}
+
+// chainOfDossier is Chain, with the keys that proved the dossier's grant before. They count for no other dossier.
+func (c *Client) chainOfDossier(d broker.Dossier) policy.Chain {
+	if len(c.chain.Current().Issuers) == 0 {
+		return c.chain
+	}
+	return c.chain.WithKeys(append(c.believedKeys(), c.keysOfGrant(d)...))
+}
+
+func (c *Client) keysOfGrant(d broker.Dossier) []policy.KeySet {
+	if saved := c.readKeys(string(d.Stem().Grant())); c.Clock() < saved.Until {
+		return saved.Sets
+	}
+	return nil
+}
+
+// fetchForDossier is fetchFor for each token of a dossier, except those that proved its grant before.
+func (c *Client) fetchForDossier(ctx context.Context, d broker.Dossier) {
+	if len(broker.IssuersOf(c.chain, d)) == 0 {
+		return
+	}
+	proved := c.chain.WithKeys(c.keysOfGrant(d))
+	for _, token := range broker.SignInsOf(d) {
+		if _, err := broker.KeyOfToken(proved, token); err != nil {
+			c.fetchFor(ctx, token)
+		}
+	}
+}
+
+// keepKeys saves the keys that proved a grant, so that it verifies to its end whatever happens at the provider. They
+// stay for a day more, in which brokers still show it.
+func (c *Client) keepKeys(r Request) {
+	if r.Grant == nil || c.Clock() >= r.Grant.Until || len(broker.IssuersOf(c.chain, r.Dossier)) == 0 {
+		return
+	}
+	chain, sets := c.chainOfDossier(r.Dossier), c.keysOfGrant(r.Dossier)
+	had := len(sets)
+	for _, token := range broker.SignInsOf(r.Dossier) {
+		entry := chain.Current().Issuers[token.Issuer]
+		key, err := broker.KeyOfToken(chain, token)
+		if err == nil && !slices.Contains(chain.WithKeys(sets).KeysOf(entry), key) {
+			sets = append(sets, policy.KeySet{From: entry.KeySource(), Keys: []idtoken.Key{key}})
+		}
+	}
+	if len(sets) > had && (c.removeOldKeys() < maxKeyFiles || c.Owns(r)) {
+		c.saveKeys(string(r.GrantID()), savedKeys{Sets: sets, Until: r.Grant.Until.Add(statement.Day)})
+	}
+}
+
+// readKeys returns no keys for a file that is missing or damaged: they are fetched again.
+func (c *Client) readKeys(name string) savedKeys {
+	var saved savedKeys
+	data, err := os.ReadFile(filepath.Join(c.config.Dir, keysDir, name))
+	if err != nil || statement.DecodeStrict(data, &saved) != nil {
+		return savedKeys{}
+	}
+	return saved
+}
+
+func (c *Client) saveKeys(name string, keys savedKeys) {
+	data, err := json.Marshal(keys)
+	if err == nil {
+		err = c.write(filepath.Join(keysDir, name), data)
+	}
+	if err != nil {
+		c.config.Warn("cannot save a provider's keys: %s", err)
+	}
+}
+
+// removeOldKeys removes the files that no longer count, and returns how many are left.
+func (c *Client) removeOldKeys() (left int) {
+	dir := filepath.Join(c.config.Dir, keysDir)
+	files, _ := os.ReadDir(dir) // there is none at first
+	for _, file := range files {
+		if until := c.readKeys(file.Name()).Until; until == 0 || c.Clock() < until ||
+			os.Remove(filepath.Join(dir, file.Name())) != nil {
+			left++
+		}
+	}
+	return left
+}

@@ -1,0 +1,274 @@
+package client
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// This file decides which statements carry the sign-in. A token caps the window and needs its provider's keys, so
+// somebody with a listed key sends it only where their name is not enough.
+
+// SignInNeed says what a new sign-in has to be like.
+type SignInNeed struct {
+	Issuer       statement.IssuerName // "": any
+	Fresh        bool                 // the person has to prove themselves anew; a session at the provider is not enough
+	SecondFactor bool
+	Left         statement.Seconds // how long it should last from now
+}
+
+// SignInError is wrapped by each refusal that a new sign-in can mend.
+type SignInError struct{ Need SignInNeed }
+
+func (*SignInError) Error() string { return "a sign-in is needed" }
+
+// LoginCommand returns what a person types to get such a sign-in.
+func (c *Client) LoginCommand(need SignInNeed) string {
+	command := "pim-ssh login"
+	if need.Issuer != "" && len(c.PeoplesIssuers()) > 1 {
+		command += " " + string(need.Issuer)
+	}
+	if need.Fresh {
+		command += " --fresh"
+	}
+	return command
+}
+
+// PeoplesIssuers returns the issuers at which people sign in, sorted.
+func (c *Client) PeoplesIssuers() []statement.IssuerName {
+	var names []statement.IssuerName
+	for name, issuer := range c.chain.Current().Issuers {
+		if issuer.Client != "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// needSignIn makes a refusal say which sign-in would mend it.
+func (c *Client) needSignIn(refusal *broker.Error, need SignInNeed) error {
+	refusal.Hint, refusal.Err = c.LoginCommand(need), &SignInError{need}
+	return refusal
+}
+
+func (c *Client) signInOver(s *policy.SignIn, need SignInNeed) error {
+	over := broker.Refuse(broker.Expired, "sign-in-over", s.Person, s.Until)
+	if s.Machine {
+		over.Hint = "run the job again, for a new token"
+		return over
+	}
+	return c.needSignIn(over, need)
+}
+
+// liveSignIn returns the client's sign-in, or why there is none that counts now.
+func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
+	s := c.SignedIn()
+	if c.signIn == nil {
+		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "you have not signed in"), need)
+	}
+	if need.Issuer == "" && slices.Contains(c.PeoplesIssuers(), c.signIn.Issuer) {
+		need.Issuer = c.signIn.Issuer
+	}
+	switch {
+	case s == nil:
+		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "your sign-in no longer counts: %v", c.signIn.err), need)
+	case c.Clock() >= s.Until:
+		return nil, c.signInOver(s, need)
+	}
+	return s, nil
+}
+
+// CheckCanSign reports why the client can neither sign nor read: it has no listed key, and no sign-in that counts now.
+func (c *Client) CheckCanSign() error {
+	if c.SignsByListedKey() {
+		return nil
+	}
+	if c.signIn == nil && c.config.Person != "" && !c.config.Person.FromDirectory() || len(c.chain.Current().Issuers) == 0 {
+		return c.notListed()
+	}
+	_, err := c.liveSignIn(SignInNeed{})
+	return err
+}
+
+func (c *Client) notListed() error {
+	hint := "ask a steward, or join again"
+	if len(c.PeoplesIssuers()) > 0 {
+		hint = "pim-ssh login, or " + hint
+	}
+	if c.Person() == "" {
+		return broker.Refusef(broker.Denied, hint, "the policy has no issuer, and you have joined without a key that it lists")
+	}
+	return broker.Refusef(broker.Denied, hint, "the policy no longer lists %s", c.Person())
+}
+
+// SignInToAsk returns the sign-in that a request would rest on, or nil if a listed key is enough. It refuses what
+// brokers and hosts would refuse because of the sign-in.
+func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
+	r.Person = c.Person()
+	byName, view := c.chain.Current(), c.Policy()
+	role, factor := view.Roles[r.Role], view.RequestFactor(r)
+	demanded := role.SignIn != "" || factor == policy.SignInFactor
+	if c.SignsByListedKey() && !demanded && !c.groupsAddTo(r) {
+		if !byName.Eligible(r.Person, r.Role) {
+			return nil, c.suggestSignIn(role.AskerNames(), broker.Refusef(broker.Missing, "",
+				"you are not eligible for %s by name, and have not signed in as a member of a group", r.Role))
+		}
+		return nil, nil
+	}
+	at := c.Clock()
+	if role.NeedsNoApproval() {
+		at = max(at, r.At)
+	}
+	s, err := c.signInFor(r.Role, factor, at, max(r.At.Sub(c.Clock()), 0)+r.Duration)
+	if err != nil || r.At < s.Until {
+		return s, err
+	}
+	late := broker.Refusef(broker.Denied, "ask nearer to that time", "the window would begin at %s, and your sign-in ends at %s",
+		r.At, s.Until)
+	if s.Machine || c.Clock().Add(s.Until.Sub(s.At)) <= r.At {
+		return nil, late
+	}
+	return nil, c.needSignIn(late, SignInNeed{Issuer: s.Issuer, Fresh: true})
+}
+
+// groupsAddTo reports whether the groups of a listed person give a request more than their name does.
+func (c *Client) groupsAddTo(r statement.Request) bool {
+	byName, view := c.chain.Current(), c.Policy()
+	if view.Preapproved(r) != byName.Preapproved(r) {
+		return true
+	}
+	named, from := byName.EligibilityOf(r.Person, r.Role), r.EarliestStart()
+	whole := func(e policy.Eligibility) bool {
+		return e.Hosts == nil && e.From <= from && (e.Until == 0 || e.Until >= from.Add(r.Duration))
+	}
+	inGroups := func(e policy.Eligibility) bool { _, is := e.Who.Issuer(); return is }
+	role := view.Roles[r.Role]
+	member := slices.ContainsFunc(view.EligibilityOf(r.Person, r.Role), inGroups) || c.isAmong(role.Eligible)
+	return member && !slices.ContainsFunc(named, whole)
+}
+
+// isAmong reports whether the person is in one of the directory groups among the names.
+func (c *Client) isAmong(names []policy.Name) bool {
+	s := c.actingSignIn().Among(names)
+	return s != nil && len(s.Groups) > 0
+}
+
+// suggestSignIn returns the refusal if a listed person could sign in at the issuer of a group among the names, and has
+// not. Otherwise it returns nil.
+func (c *Client) suggestSignIn(names []policy.Name, refusal *broker.Error) error {
+	s := c.actingSignIn()
+	for _, group := range policy.DirectoryGroups(names) {
+		issuer, _ := group.Issuer()
+		if c.chain.Current().People[c.Person()].Subjects[issuer] != "" && (s == nil || s.Issuer != issuer) {
+			return c.needSignIn(refusal, SignInNeed{Issuer: issuer})
+		}
+	}
+	return nil
+}
+
+// SignInToDecide is SignInToAsk for a decision on a request.
+func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.SignIn, error) {
+	me, age := c.Person(), c.Clock().Sub(r.Created)
+	role, approves := c.Policy().Roles[r.Role], verdict == statement.Approve
+	demanded := approves && (role.SignIn != "" || role.Factors.Approve == policy.SignInFactor)
+	if c.SignsByListedKey() && !demanded {
+		enough := c.chain.Current().Decides(me, r.Role, age)
+		if approves && len(r.Needs) > 0 { // the part that their name fits may be full
+			enough = slices.ContainsFunc(r.Needs, func(n broker.Need) bool { return slices.Contains(n.From, me) })
+		}
+		if enough || !c.isAmong(role.ApproverNames()) {
+			return nil, nil
+		}
+	}
+	if !approves {
+		return c.liveSignIn(SignInNeed{})
+	}
+	return c.signInFor(r.Role, role.Factors.Approve, c.Clock(), max(r.At.Sub(c.Clock()), 0)+r.Duration)
+}
+
+// signInFor returns the client's sign-in if it meets what a role demands at a time.
+func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at statement.Time,
+	left statement.Seconds) (*policy.SignIn, error) {
+	role, asFactor := c.Policy().Roles[name], factor == policy.SignInFactor
+	need := SignInNeed{Issuer: role.SignIn, SecondFactor: asFactor, Fresh: asFactor && role.Factors.Fresh > 0, Left: left}
+	s := c.SignedIn()
+	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
+		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-missing", name, role.SignIn), need)
+	}
+	if asFactor && s == nil {
+		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-without-factor", name), need)
+	}
+	s, err := c.liveSignIn(need)
+	if err != nil || !asFactor {
+		return s, err
+	}
+	need.Issuer, need.Fresh = s.Issuer, true
+	switch fresh := role.Factors.Fresh; {
+	case s.Machine:
+		return nil, broker.Refusef(broker.Denied, "pim-ssh roles", "role %s needs a second factor, and a machine has none", name)
+	case !s.SecondFactor:
+		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-without-factor", name), need)
+	case fresh > 0 && at > c.Clock().Add(fresh):
+		return nil, broker.Refusef(broker.Denied, "ask nearer to that time",
+			"role %s needs a sign-in that is at most %s old when the window begins", name, fresh.Std())
+	case fresh > 0 && at > s.At.Add(fresh):
+		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-not-fresh", name, fresh.Std(), s.At), need)
+	}
+	return s, nil
+}
+
+// tokenOf returns what a head carries for a result of SignInToAsk or SignInToDecide.
+func (c *Client) tokenOf(s *policy.SignIn) statement.SignIn {
+	if s == nil {
+		return statement.SignIn{}
+	}
+	return c.signIn.SignIn.SignIn
+}
+
+// usualSignIn returns the sign-in that a kind of statement carries unless its content says otherwise.
+func (c *Client) usualSignIn(kind statement.Kind) *policy.SignIn {
+	s, byName, me := c.actingSignIn(), c.chain.Current(), c.Person()
+	if s == nil || !s.Listed {
+		return s
+	}
+	var approvers, askers []policy.Name
+	for name, role := range byName.Roles {
+		askers = append(askers, role.AskerNames()...)
+		if !slices.Contains(byName.Approvers(name), me) {
+			approvers = append(approvers, role.ApproverNames()...)
+		}
+	}
+	audits := !byName.Auditor(me) && c.isAmong(byName.AuditorGroups)
+	needed := false
+	switch kind {
+	case statement.KindSession:
+		needed = audits || c.isAmong(approvers) || c.isAmong(askers)
+	case statement.KindReview:
+		needed = audits || !byName.Auditor(me) && c.isAmong(approvers)
+	case statement.KindEnd:
+		needed = !byName.Operator(me) && c.isAmong(approvers)
+	case statement.KindAcknowledgement:
+		needed = audits && !byName.Operator(me)
+	}
+	if !needed {
+		return nil
+	}
+	return s
+}
+
+// CheckListedKey refuses to go on with something that only a key in the policy can do, if the client has none.
+func (c *Client) CheckListedKey(what string) error {
+	s := c.actingSignIn()
+	if !s.ProvidersWord() {
+		return c.CheckCanSign()
+	}
+	hint := "ask a steward to list a key of yours, then: pim-ssh join CHAINFILE"
+	if c.joinedAsListed() {
+		hint = "pim-ssh logout, to sign with your listed key again"
+	}
+	return broker.Refusef(broker.Denied, hint, "%s needs a key that the policy lists; %s signs with one that only %s vouches for",
+		what, s.Person, s.Issuer)
+}

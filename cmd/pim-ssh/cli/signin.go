@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// ConnectToSignIn is Connect for somebody who is about to sign in, and works without brokers. With a chain file it joins
+// that deployment first, which FinishSignIn then pins.
+func (e *Env) ConnectToSignIn(ctx context.Context, chainFile string) (*Connection, error) {
+	c, err := e.offlineOrJoin(chainFile)
+	if err != nil {
+		return nil, err
+	}
+	if err = c.Update(ctx); broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil {
+		e.Term.Warn("no broker answers: going by policy revision %d", c.Chain().Ref().Revision)
+		return c, nil
+	}
+	return c, err
+}
+
+func (e *Env) offlineOrJoin(chainFile string) (*Connection, error) {
+	if chainFile == "" {
+		return e.Offline()
+	}
+	data, err := os.ReadFile(chainFile)
+	if err != nil {
+		return nil, Invalid("ask a steward for the chain file", "chain file: %v", err)
+	}
+	settings, _ := e.ReadSettings() // joining makes them
+	config, err := e.ClientConfig(settings)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.Join(config, data)
+	if err != nil {
+		return nil, err
+	}
+	return e.connection(c, settings), nil
+}
+
+// FinishSignIn verifies a sign-in and saves it, with the deployment. This connection and later ones then work as whoever
+// it names.
+func (c *Connection) FinishSignIn(ctx context.Context, s client.SignIn) (*policy.SignIn, error) {
+	s.KeyName = cmp.Or(s.KeyName, s.Key.Fingerprint())
+	says, err := c.UseSignIn(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if says.Listed && c.Settings.Person != says.Person { // that key goes on working when the sign-in is over
+		c.Settings = Settings{Person: says.Person, Key: s.KeyName}
+	}
+	return says, errors.Join(c.Pin(), c.SaveSignIn(), c.WriteSettings(c.Settings))
+}
+
+// MaySignIn reports whether a command may run the sign-in itself: somebody is there to go through it.
+func (c *Connection) MaySignIn() bool {
+	s := c.SignedIn()
+	return c.Env.SignIn != nil && !c.NoInput && term.IsTerminal(c.Stderr) && (s == nil || !s.Machine)
+}
+
+// WithSignIn returns what check returns. If a new sign-in would mend that and MaySignIn, it runs one and checks again.
+func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
+	err := check()
+	var needed *client.SignInError
+	if !errors.As(err, &needed) || !c.MaySignIn() {
+		return err
+	}
+	c.Term.Warn("%s", err)
+	if err := c.Env.SignIn(ctx, c, needed.Need); err != nil {
+		return err
+	}
+	return check()
+}
