@@ -52,6 +52,10 @@ var prohibitions = []prohibition{{
 	what: []string{"github.com/goccy/go-yaml/..."},
 	why:  "YAML is for files that people write; what is signed or sent is strict JSON",
 }, {
+	who: []string{"..."}, except: []string{"cmd/pim-ssh/login"},
+	what: []string{"github.com/coreos/go-oidc/...", "golang.org/x/oauth2/...", "github.com/zitadel/..."},
+	why:  "only login talks OAuth; broker/idtoken verifies every token",
+}, {
 	who: []string{"..."}, what: testSupport,
 	why: "test support, the forger's tools included, stays out of programs",
 }}

@@ -32,6 +32,7 @@ var dependencies = map[string]string{
 	"filippo.io/age": "backups that nobody reads without the key; its authors' format, stable " +
 		"since 2021, and age itself opens them",
 	"github.com/anishathalye/porcupine": "is there an order of what people were told that the rules allow; tests only",
+	"github.com/coreos/go-oidc/v3":      "a provider's discovery, in the CLI alone; we bound the answer, which it reads whole",
 	"github.com/coreos/go-systemd/v22": "transient units, socket activation and sd_notify, as systemd's own " +
 		"authors speak them",
 	"github.com/go-jose/go-jose/v4":       "signatures of providers' tokens, and their keys; it links nothing else",
@@ -50,15 +51,17 @@ var dependencies = map[string]string{
 	"github.com/rogpeppe/go-internal":     "file locks on every system, and testscript for the CLI's tests",
 	"github.com/spf13/cobra":              "the CLI's commands and completions",
 	"github.com/spf13/pflag":              "cobra's flags: the manual names every one",
+	"github.com/zitadel/oidc/v3":          "a certified OpenID provider in the test's process; tests only",
 	"go.etcd.io/bbolt":                    "the event log beside raft's",
 	"golang.org/x/crypto":                 "ssh keys, signatures and certificates",
 	"golang.org/x/mod": "sumdb's tlog and note: the Merkle tree and signed notes that Go's own " +
 		"checksum database trusts; newest, past GO-2026-6179",
-	"golang.org/x/sync":  "errgroup stops all parts of a daemon when one fails",
-	"golang.org/x/sys":   "pidfd and peer credentials",
-	"golang.org/x/term":  "passphrases and terminal width",
-	"golang.org/x/time":  "the token bucket of each key's statements; it refills twice when time goes back, so callers prevent that",
-	"pgregory.net/rapid": "state machines against a naive model",
+	"golang.org/x/oauth2": "the code flow with PKCE, in the CLI alone",
+	"golang.org/x/sync":   "errgroup stops all parts of a daemon when one fails",
+	"golang.org/x/sys":    "pidfd and peer credentials",
+	"golang.org/x/term":   "passphrases and terminal width",
+	"golang.org/x/time":   "the token bucket of each key's statements; it refills twice when time goes back, so callers prevent that",
+	"pgregory.net/rapid":  "state machines against a naive model",
 }
 
 // TestNoProgramReachesThroughSeams: what lets tests break a broker stays out of every program.
@@ -80,7 +83,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/killtest", "pam/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger"}
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/issuer/issuertest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

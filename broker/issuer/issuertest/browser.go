@@ -1,0 +1,100 @@
+package issuertest
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/zitadel/oidc/v3/pkg/oidc"
+	"golang.org/x/oauth2"
+)
+
+// redirectURI is what the client has registered. zitadel takes it with any port, as RFC 8252 demands.
+const redirectURI = "http://127.0.0.1/callback"
+
+// Browse opens an address as the user's browser would: it signs in, follows each redirect and returns the last page.
+func (p *Provider) Browse(name, address string) (page string, err error) {
+	answer, err := p.get(name, address, nil)
+	if err != nil {
+		return "", err
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	return string(body), err
+}
+
+func (p *Provider) get(name, address string, redirect func(*http.Request, []*http.Request) error) (*http.Response, error) {
+	request, err := http.NewRequest(http.MethodGet, address, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.AddCookie(&http.Cookie{Name: userCookie, Value: url.QueryEscape(name)})
+	browser := http.Client{Transport: p.https.Client().Transport, CheckRedirect: redirect}
+	return browser.Do(request)
+}
+
+// BrowserCommand returns a program for $BROWSER. It hands its argument to this process, which browses as the user.
+func (p *Provider) BrowserCommand(t testing.TB, name string) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "browser")
+	check(t, syscall.Mkfifo(program+".fifo", 0o600))
+	addresses, err := os.OpenFile(program+".fifo", os.O_RDWR, 0)
+	check(t, err)
+	check(t, os.WriteFile(program, []byte(`printf '%s\n' "$1" >"$0.fifo"`+"\n"), 0o600))
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for lines := bufio.NewScanner(addresses); lines.Scan(); {
+			page, err := p.Browse(name, lines.Text())
+			t.Logf("the browser of %s shows: %s (error: %v)", name, page, err)
+		}
+	}()
+	t.Cleanup(func() { addresses.Close(); <-done })
+	return "sh " + program
+}
+
+// Token goes through the code flow as the user, who authenticates anew, and returns the ID token.
+func (p *Provider) Token(t testing.TB, name, nonce string) string {
+	t.Helper()
+	verifier := oauth2.GenerateVerifier()
+	code, err := p.code(name, url.Values{"client_id": {Client}, "redirect_uri": {redirectURI}, "response_type": {"code"},
+		"scope": {"openid"}, "nonce": {nonce}, "max_age": {"0"},
+		"code_challenge": {oidc.NewSHACodeChallenge(verifier)}, "code_challenge_method": {"S256"}})
+	check(t, err)
+	answer, err := p.https.Client().PostForm(p.URL+tokenPath, url.Values{"client_id": {Client},
+		"redirect_uri": {redirectURI}, "grant_type": {"authorization_code"}, "code": {code}, "code_verifier": {verifier}})
+	check(t, err)
+	defer answer.Body.Close()
+	var tokens oidc.AccessTokenResponse
+	check(t, json.NewDecoder(answer.Body).Decode(&tokens))
+	if tokens.IDToken == "" {
+		t.Fatalf("no token for %s: %s", name, answer.Status)
+	}
+	return tokens.IDToken
+}
+
+func (p *Provider) code(name string, query url.Values) (string, error) {
+	answer, err := p.get(name, p.URL+"/authorize?"+query.Encode(), func(next *http.Request, _ []*http.Request) error {
+		if strings.HasPrefix(next.URL.String(), redirectURI) {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	defer answer.Body.Close()
+	back, err := answer.Location()
+	if err != nil || !back.Query().Has("code") {
+		return "", fmt.Errorf("no code for %s: %s %v", name, answer.Status, back)
+	}
+	return back.Query().Get("code"), nil
+}

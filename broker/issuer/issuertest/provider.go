@@ -1,0 +1,187 @@
+package issuertest
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/zitadel/oidc/v3/pkg/oidc"
+	"github.com/zitadel/oidc/v3/pkg/op"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Client is the id of the provider's only client: a native application, with PKCE and any port on loopback.
+const Client = "pim-ssh"
+
+const (
+	tokenLife  = time.Hour
+	loginPath  = "/login"
+	tokenPath  = "/oauth/token"
+	userCookie = "user"
+)
+
+// User is somebody in the provider's directory.
+type User struct {
+	Name    string   // the claim preferred_username
+	Subject string   // the claim sub; "": id-NAME
+	Groups  []string // the claim groups, left out if there are none
+	AMR     []string // the claim amr
+	Claims  Claims   // further claims
+
+	// AuthTime is when they last proved who they are. The provider renews it if it is zero or older than max_age.
+	AuthTime time.Time
+}
+
+// Provider is an OpenID provider with the code flow.
+type Provider struct {
+	*Server
+	openID *op.Provider
+
+	users    map[string]User
+	requests map[string]*authRequest // by id, until their code is redeemed
+	amend    func(Claims)
+	secret   string
+}
+
+// New starts a provider on loopback, until the test ends.
+func New(t testing.TB) *Provider {
+	t.Helper()
+	return NewOn(t, loopback(t))
+}
+
+// NewOn starts a provider on a TCP listener of one address.
+func NewOn(t testing.TB, listener net.Listener) *Provider {
+	t.Helper()
+	p := &Provider{Server: newServer(t, listener, "/keys"), users: map[string]User{},
+		requests: map[string]*authRequest{}}
+	config := &op.Config{CodeMethodS256: true, AuthMethodPost: true}
+	rand.Read(config.CryptoKey[:])
+	var err error
+	p.openID, err = op.NewProvider(config, storage{p: p}, op.StaticIssuer(p.URL))
+	check(t, err)
+	mux := http.NewServeMux()
+	mux.Handle("/", p.openID)
+	mux.HandleFunc(loginPath, p.login)
+	mux.HandleFunc(tokenPath, p.token)
+	p.serve(t, mux)
+	return p
+}
+
+// Add puts somebody into the directory, in place of a user of that name.
+func (p *Provider) Add(user User) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	user.Subject = cmp.Or(user.Subject, "id-"+user.Name)
+	p.users[user.Name] = user
+}
+
+// Remove makes a user a leaver: the provider answers access_denied for them.
+func (p *Provider) Remove(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.users, name)
+}
+
+// Amend changes the claims of all later tokens, as a provider with another set-up would. nil ends that.
+func (p *Provider) Amend(amend func(Claims)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.amend = amend
+}
+
+// RequireSecret makes the client send a secret with its code, as Google does.
+func (p *Provider) RequireSecret(secret string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.secret = secret
+}
+
+// login is the provider's form. It believes the browser's cookie in place of a password.
+func (p *Provider) login(w http.ResponseWriter, r *http.Request) {
+	id := r.FormValue("id")
+	request, err := p.request(id)
+	cookie, noCookie := r.Cookie(userCookie)
+	if err = cmp.Or(err, noCookie); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	if name, _ := url.QueryUnescape(cookie.Value); !p.authenticate(request, name) {
+		op.AuthRequestError(w, r, request, oidc.ErrAccessDenied().WithDescription("no such user"), p.openID)
+		return
+	}
+	http.Redirect(w, r, op.AuthCallbackURL(p.openID)(op.ContextWithIssuer(r.Context(), p.URL), id), http.StatusFound)
+}
+
+func (p *Provider) authenticate(request *authRequest, name string) bool {
+	now, _ := p.clock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	user, known := p.users[name]
+	if !known {
+		return false
+	}
+	maxAge := request.asked.MaxAge
+	if user.AuthTime.IsZero() || maxAge != nil && now.Sub(user.AuthTime).Abs() >= time.Duration(*maxAge)*time.Second {
+		user.AuthTime = now
+	}
+	p.users[name], request.user = user, user
+	return true
+}
+
+// token passes zitadel's answer on. After SetClock or Amend it signs the token again: zitadel has only the real clock.
+func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
+	now, isReal := p.clock()
+	p.mu.Lock()
+	amend := p.amend
+	p.mu.Unlock()
+	if isReal && amend == nil {
+		p.openID.ServeHTTP(w, r)
+		return
+	}
+	recorded := httptest.NewRecorder()
+	p.openID.ServeHTTP(recorded, r)
+	var answer Claims
+	err := json.Unmarshal(recorded.Body.Bytes(), &answer)
+	if token, issued := answer["id_token"].(string); issued {
+		answer["id_token"], err = p.reissue(token, now, amend)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(recorded.Code)
+	writeJSON(w, answer)
+}
+
+func (p *Provider) reissue(token string, now time.Time, amend func(Claims)) (string, error) {
+	payload, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1])
+	var claims Claims
+	if err := cmp.Or(err, json.Unmarshal(payload, &claims)); err != nil {
+		return "", err
+	}
+	claims["iat"], claims["exp"] = now.Unix(), now.Add(tokenLife).Unix()
+	if amend != nil {
+		amend(claims)
+	}
+	return p.sign(claims)
+}
+
+// Issuer returns the provider's entry in a policy.
+func (p *Provider) Issuer() policy.Issuer {
+	entry := p.Server.Issuer()
+	entry.Client, entry.Subject, entry.Groups, entry.Lasts = Client, "sub", "groups", statement.Day
+	entry.Name, entry.Account = "preferred_username", "preferred_username"
+	entry.SecondFactor = map[string][]string{"amr": {"mfa"}}
+	return entry
+}
