@@ -1,0 +1,48 @@
+package broker_test
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestAGrantByLabelCoversLaterHosts(t *testing.T) {
+	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.ByLabel = true })
+	byLabel := func(r *statement.Request) { r.Hosts, r.Labels = nil, map[string]string{"site": "a"} }
+	approved := func(role statement.RoleName, only ...[]statement.HostName) broker.Dossier {
+		d := broker.Dossier{Request: c.Ask("alice", role, "", 3600, brokertest.Key(t), byLabel)}
+		for i, hosts := range only {
+			d.Decisions = append(d.Decisions, c.Approve([]statement.Person{"bob", "carol"}[i], d.Request,
+				func(d *statement.Decision) { d.Hosts = hosts }))
+		}
+		return d
+	}
+	all, one := c.prove(approved("db-admin", nil)), c.prove(approved("db-admin", []statement.HostName{"db1"}, nil))
+	now := brokertest.Now()
+	host := func(name statement.HostName, tier, site string, admitted statement.Time) broker.Host {
+		return broker.Host{Name: name, Labels: map[string]string{"tier": tier, "site": site}, Admitted: admitted}
+	}
+	restored := host("db1", "db", "a", 1)
+	restored.Restored = now + 1
+	for name, want := range map[string]struct {
+		host     broker.Host
+		all, one bool
+	}{
+		"the approver's host":       {host("db1", "db", "a", 1), true, true},
+		"another with the labels":   {host("db2", "db", "a", 1), true, false},
+		"one that enrolled later":   {host("db1", "db", "a", now+5), true, false},
+		"one with another label":    {host("db1", "db", "b", 1), false, false},
+		"one that the role lacks":   {host("db1", "web", "a", 1), false, false},
+		"one that knows of restore": {restored, false, false},
+	} {
+		errAll, errOne := all.LiveOn(want.host, now+10), one.LiveOn(want.host, now+10)
+		if (errAll == nil) != want.all || (errOne == nil) != want.one {
+			t.Errorf("%s: by label: %v; narrowed to db1: %v", name, errAll, errOne)
+		}
+	}
+	c.refuses(approved("db-admin", []statement.HostName{"db1"}, []statement.HostName{"db2"}), "approvals-leave-no-host")
+	c.refuses(approved("root", nil, nil), "labels-not-allowed")
+}

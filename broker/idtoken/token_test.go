@@ -1,0 +1,83 @@
+package idtoken_test
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/base64"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/statement"
+)
+
+func unsigned(claims string) string {
+	encode := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
+	return encode(`{"alg":"ES256"}`) + "." + encode(claims) + ".AAAA"
+}
+
+func TestClaimsAreFoundByTheirPath(t *testing.T) {
+	token, err := idtoken.Parse(unsigned(`{"a.b":"whole","a":{"b":"inner","c":[1,"x",{}]},"https://sts.example/":{"id":true},
+		"big":12345678901234567890,"none":null,"at":1.7e9,"late":1e18,"text":"1700000000"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]string{"a.b": "whole", "https://sts.example/.id": "true", "a.c": "", "a": "",
+		"big": "12345678901234567890", "none": "", "none.x": "", "A.B": ""} {
+		if got := token.Text(path); got != want {
+			t.Errorf("%s is %q, want %q", path, got, want)
+		}
+	}
+	if got := token.Texts("a.c"); !slices.Equal(got, []string{"1", "x", ""}) || token.Texts("missing") != nil {
+		t.Errorf("the list is %q", got)
+	}
+	if token.Time("at") != 1700000000 || token.Time("late") != 0 || token.Time("text") != 0 {
+		t.Error(token.Time("at"), token.Time("late"), token.Time("text"))
+	}
+}
+
+func TestMalformedTokensAreRefused(t *testing.T) {
+	for token, want := range map[string]string{
+		unsigned(`{"sub":"a","sub":"b"}`): "duplicate",
+		unsigned(`[]`):                    "its claims",
+		"a.b":                             "no signed JWT",
+		strings.Repeat("a", statement.MaxToken+1): "at most 16384; have the provider send fewer groups",
+	} {
+		if _, err := idtoken.Parse(token); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40s: %v; want %s", token, err, want)
+		}
+	}
+}
+
+func TestWeakAndForeignKeysAreRefused(t *testing.T) {
+	short, err := rsa.GenerateKey(rand.Reader, 1024)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, errShort := idtoken.KeyOf("", short.Public())
+	_, errType := idtoken.KeyOf("", make(ed25519.PublicKey, ed25519.PublicKeySize))
+	if errShort == nil || errType == nil {
+		t.Errorf("RSA with 1024 bits: %v; Ed25519: %v", errShort, errType)
+	}
+}
+
+func FuzzToken(f *testing.F) {
+	p := brokertest.NewProvider(f, "corp")
+	f.Add(p.Token(brokertest.Claims{"sub": "zoe"}), "sub")
+	f.Add(unsigned(`{"a":{"b":[1]}}`), "a.b")
+	f.Fuzz(func(t *testing.T, compact, path string) {
+		token, err := idtoken.Parse(compact)
+		if err != nil {
+			return
+		}
+		if !token.Has(path) && (token.Text(path) != "" || token.Texts(path) != nil || token.Time(path) != 0) {
+			t.Errorf("%q is missing, and has a value", path)
+		}
+		if _, err := token.Verify([]idtoken.Key{p.Key}); err == nil && (len(token.Claims) != 1 || token.Text("sub") != "zoe") {
+			t.Errorf("the provider never signed %v", token.Claims)
+		}
+	})
+}

@@ -1,0 +1,370 @@
+package broker_test
+
+import (
+	"encoding/base64"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// company has the directory corp, whose group dba may ask for db-admin, and the machine deploy of the issuer ci.
+type company struct {
+	*brokertest.Deployment
+	corp, ci *brokertest.Provider
+}
+
+// newCompany lets edit change db-admin, and anything else in the first policy.
+func newCompany(t *testing.T, edit func(*policy.Role, *policy.Document)) company {
+	t.Helper()
+	c := company{corp: brokertest.NewProvider(t, "corp"), ci: brokertest.NewProvider(t, "ci")}
+	c.Deployment = brokertest.New(t, func(doc *policy.Document) {
+		c.corp.AddTo(doc)
+		doc.Issuers["ci"] = policy.Issuer{URL: c.ci.Issuer().URL, Keys: c.ci.Issuer().Keys}
+		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "ci", Lasts: 600,
+			Claims: map[string]string{"repository_id": "42", "run.ref": "main"}}}
+		db, web := doc.Roles["db-admin"], doc.Roles["web-deploy"]
+		db.Eligible = []policy.Name{"corp:dba", "engineers"}
+		web.Eligible, web.PlainKey, web.Trusts = []policy.Name{"deploy"}, false, []statement.IssuerName{"ci"}
+		if edit != nil {
+			edit(&db, doc)
+		}
+		doc.Roles["db-admin"], doc.Roles["web-deploy"] = db, web
+	})
+	return c
+}
+
+// directoryApproves lets the group leads approve as well, and needs so many approvals.
+func directoryApproves(count int) func(*policy.Role, *policy.Document) {
+	return func(r *policy.Role, _ *policy.Document) {
+		r.Approvals = policy.Approvals{Count: count, From: []policy.Name{"approvers", "corp:leads"}}
+		r.Trusts = []statement.IssuerName{"corp"}
+	}
+}
+
+// signIn gives a person a new key and a token for it, which calls them by name.
+func (c company) signIn(person statement.Person, name string, claims brokertest.Claims) {
+	key, all := brokertest.Key(c.T), brokertest.Claims{"groups": []string{"dba", "staff"}}
+	maps.Copy(all, claims)
+	c.SignedIn(person, key, c.corp.SignIn(c.Chain.Deployment(), name, key, all))
+}
+
+func (c company) signInJob(claims brokertest.Claims) {
+	key, all := brokertest.Key(c.T), brokertest.Claims{"repository_id": 42, "run": map[string]string{"ref": "main"}}
+	maps.Copy(all, claims)
+	c.SignedIn("deploy", key, c.ci.MachineSignIn(c.Chain.Deployment(), key, all))
+}
+
+func (c company) dossier(asker statement.Person, approvers ...statement.Person) broker.Dossier {
+	return c.Dossier(asker, "db-admin", "db1", 3600, brokertest.Key(c.T), approvers...)
+}
+
+func (c company) prove(d broker.Dossier) broker.Grant {
+	c.T.Helper()
+	g, err := broker.Prove(c.Chain, d)
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	return g
+}
+
+// refuses checks the innermost code of Prove's refusal.
+func (c company) refuses(d broker.Dossier, want broker.Code) {
+	c.T.Helper()
+	_, err := broker.Prove(c.Chain, d)
+	if err == nil {
+		c.T.Fatalf("it is a grant; want %s", want)
+	}
+	why := broker.ReasonOf(err)
+	for why.Cause != nil && why.Cause.Code != "" {
+		why = *why.Cause
+	}
+	if why.Code != want {
+		c.T.Errorf("refused with %s, want %s: %v", why.Code, want, err)
+	}
+}
+
+func secondsAgo(s statement.Seconds) int64 { return int64(brokertest.Now().Add(-s)) }
+
+func TestSomebodyFromTheDirectoryGetsAGrant(t *testing.T) {
+	c := newCompany(t, func(_ *policy.Role, doc *policy.Document) {
+		corp := doc.Issuers["corp"]
+		corp.Domain = "corp.example"
+		doc.Issuers["corp"] = corp
+	})
+	c.signIn("zoe.o'neil@corp", "Zoe.O'Neil@Corp.Example", nil)
+	g := c.prove(c.dossier("zoe.o'neil@corp", "bob"))
+	if g.Account != "Zoe.O'Neil" || g.Until.Sub(g.From) != 3600 || !g.SignIn.ProvidersWord() ||
+		!slices.Equal(g.SignIn.Groups, []policy.Name{"corp:dba"}) {
+		t.Errorf("%+v with %+v", g, g.SignIn)
+	}
+	c.refuses(c.dossier(c.Join(c.corp, "yann"), "bob"), "not-eligible")
+	c.refuses(c.dossier(c.Join(c.corp, "engineers", "engineers", "approvers"), "bob"), "not-eligible")
+}
+
+func TestThreatATokenSaysSomethingElse(t *testing.T) {
+	for name, one := range map[string]struct {
+		claims brokertest.Claims
+		want   broker.Code
+	}{
+		"another issuer":             {brokertest.Claims{"iss": "https://corp.test/"}, "sign-in-claim-differs"},
+		"another audience":           {brokertest.Claims{"aud": "wiki"}, "sign-in-claim-differs"},
+		"a second audience":          {brokertest.Claims{"aud": []string{"pim-ssh", "wiki"}}, "sign-in-claim-differs"},
+		"issued to another client":   {brokertest.Claims{"azp": "wiki"}, "sign-in-claim-differs"},
+		"no nonce, as after refresh": {brokertest.Claims{"nonce": nil}, "sign-in-other-key"},
+		"no subject":                 {brokertest.Claims{"sub": nil}, "sign-in-claim-missing"},
+		"no auth_time":               {brokertest.Claims{"auth_time": nil}, "sign-in-claim-missing"},
+		"no iat":                     {brokertest.Claims{"iat": nil}, "sign-in-claim-missing"},
+		"issued tomorrow":            {brokertest.Claims{"iat": secondsAgo(-statement.Day)}, "sign-in-future"},
+		"valid from tomorrow":        {brokertest.Claims{"nbf": secondsAgo(-statement.Day)}, "sign-in-future"},
+		"a leaver's old session":     {brokertest.Claims{"auth_time": secondsAgo(statement.Day)}, "sign-in-over"},
+		"another name":               {brokertest.Claims{"preferred_username": "yann"}, "sign-in-of-another"},
+		"a name with a Kelvin sign":  {brokertest.Claims{"preferred_username": "zo\u212a"}, "sign-in-claim-unfit"},
+		"a listed person's subject":  {brokertest.Claims{"sub": "id-alice"}, "sign-in-of-another"},
+		"a role's account":           {brokertest.Claims{"preferred_username": "POSTGRES"}, "sign-in-account-taken"},
+		"a listed person's account":  {brokertest.Claims{"preferred_username": "Alice"}, "sign-in-account-taken"},
+		"the break-glass account":    {brokertest.Claims{"preferred_username": "breakglass"}, "sign-in-account-taken"},
+		"groups left out": {brokertest.Claims{"groups": nil, "_claim_names": map[string]string{"groups": "src1"}},
+			"sign-in-groups-left-out"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCompany(t, nil)
+			c.signIn("zoe@corp", "zoe", one.claims)
+			c.refuses(c.dossier("zoe@corp", "bob"), one.want)
+		})
+	}
+}
+
+func TestThreatATokenIsForged(t *testing.T) {
+	c := newCompany(t, nil)
+	key, forger := brokertest.Key(t), brokertest.NewProvider(t, "corp")
+	claims := brokertest.Claims{"groups": "dba"}
+	genuine := c.corp.SignIn(c.Chain.Deployment(), "zoe", key, claims)
+	parts := strings.Split(genuine.Token, ".")
+	payload, _ := base64.RawURLEncoding.DecodeString(parts[1])
+	signed := func(algorithm jose.SignatureAlgorithm, key any, options *jose.SignerOptions) string {
+		signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: key}, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		jws, _ := signer.Sign(payload)
+		token, _ := jws.CompactSerialize()
+		return token
+	}
+	header := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
+	with := func(name jose.HeaderKey, value string) *jose.SignerOptions {
+		return new(jose.SignerOptions).WithHeader(name, value)
+	}
+	try := func(token string) broker.Dossier {
+		c.SignedIn("zoe@corp", key, statement.SignIn{Issuer: "corp", Token: token, Salt: genuine.Salt})
+		return c.dossier("zoe@corp", "bob")
+	}
+	c.prove(try(signed(jose.ES256, c.corp.Private, nil)))
+	c.refuses(try(header(`{"alg":"none"}`)+"."+parts[1]+"."), "sign-in-unsound")
+	c.refuses(try(signed(jose.HS256, []byte(c.corp.Key.Public), nil)), "sign-in-unsound")
+	c.refuses(try(signed(jose.ES256, forger.Private, &jose.SignerOptions{EmbedJWK: true})), "sign-in-key-unknown")
+	c.refuses(try(signed(jose.ES256, forger.Private, with("jku", "https://b1.test/keys"))), "sign-in-key-unknown")
+	c.refuses(try(signed(jose.ES256, forger.Private, with("kid", c.corp.Key.ID))), "sign-in-key-unknown")
+	c.refuses(try(signed(jose.ES256, c.ci.Private, nil)), "sign-in-key-unknown")
+
+	c.SignedIn("zoe@corp", brokertest.Key(t), genuine)
+	c.refuses(c.dossier("zoe@corp", "bob"), "sign-in-other-key") // another key under a stolen token
+	c.SignedIn("zoe@corp", key, c.corp.SignIn(statement.HashOf([]byte("another deployment")), "zoe", key, claims))
+	c.refuses(c.dossier("zoe@corp", "bob"), "sign-in-other-key")
+	c.SignedIn("zoe@corp", c.Keys["alice"], c.corp.SignIn(c.Chain.Deployment(), "zoe", c.Keys["alice"], claims))
+	c.refuses(c.dossier("zoe@corp", "bob"), "key-taken")
+}
+
+func TestOnlyKeysFromThePolicysAddressCount(t *testing.T) {
+	from := policy.KeySource{URL: "https://corp.test/keys"}
+	c := newCompany(t, func(_ *policy.Role, doc *policy.Document) {
+		corp := doc.Issuers["corp"]
+		corp.Keys, corp.KeysURL = nil, from.URL
+		doc.Issuers["corp"] = corp
+	})
+	d, keys := c.dossier(c.Join(c.corp, "zoe", "dba"), "bob"), []idtoken.Key{c.corp.Key}
+	if got := broker.IssuersOf(c.Chain, d); !slices.Equal(got, []statement.IssuerName{"corp"}) {
+		t.Errorf("needs the keys of %v", got)
+	}
+	for _, other := range []policy.KeySource{{URL: "https://b1.test/keys"}, {URL: from.URL, CA: "another"}, {}} {
+		_, err := broker.Prove(c.Chain.WithKeys([]policy.KeySet{{From: other, Keys: keys}}), d)
+		if !errors.Is(err, idtoken.ErrNoKey) {
+			t.Errorf("with keys from %v: %v", other, err)
+		}
+	}
+	c.Chain = c.Chain.WithKeys([]policy.KeySet{{From: from, Keys: keys}})
+	c.AdoptPolicy(c.SignPolicy(c.NextPolicy(func(*policy.Document) {}), "dave"))
+	c.prove(d)
+}
+
+func TestThreatAWindowOutlastsItsSignIn(t *testing.T) {
+	c := newCompany(t, directoryApproves(1))
+	old := secondsAgo(statement.Day - 600)
+	end := statement.Time(old).Add(statement.Day)
+	c.signIn("zoe@corp", "zoe", brokertest.Claims{"auth_time": old})
+	asked := c.dossier("zoe@corp", "bob")
+	c.signIn("lea@corp", "lea", brokertest.Claims{"auth_time": old, "groups": "leads"})
+	for _, d := range []broker.Dossier{asked, c.dossier("alice", "lea@corp")} {
+		if g := c.prove(d); g.Until != end {
+			t.Errorf("%s's window ends at %s, and the sign-in at %s", g.Person, g.Until, end)
+		}
+	}
+
+	// A leaver and hostile brokers date a request back into the token's life.
+	then := brokertest.Now().Add(-2 * statement.Day)
+	c.signIn("zoe@corp", "zoe", brokertest.Claims{"auth_time": int64(then), "iat": int64(then)})
+	back := c.Ask("zoe@corp", "db-admin", "db1", 3600, brokertest.Key(t), func(r *statement.Request) {
+		r.Created, r.NotAfter = then, then+60
+	})
+	c.refuses(broker.Dossier{Request: back, Decisions: []statement.Proof{c.Approve("bob", back, nil)}}, "sign-in-ends-first")
+
+	c.AdoptPolicy(c.SignPolicy(c.NextPolicy(func(doc *policy.Document) {
+		corp := doc.Issuers["corp"]
+		corp.Lasts = 7 * statement.Day
+		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": corp, "ci": doc.Issuers["ci"]}
+	}), "dave"))
+	if g := c.prove(asked); g.Until != end {
+		t.Errorf("a longer lasts moved the end from %s to %s", end, g.Until)
+	}
+}
+
+func TestThreatOneHumanCountsTwice(t *testing.T) {
+	c := newCompany(t, directoryApproves(2))
+	both := brokertest.Claims{"groups": []string{"dba", "leads"}}
+	c.signIn("lea@corp", "lea", both)
+	c.signIn("lea.renamed@corp", "lea.renamed", brokertest.Claims{"groups": "leads", "sub": "id-lea"})
+	c.prove(c.dossier("alice", "lea@corp", "bob"))
+	c.refuses(c.dossier("alice", "lea@corp", "lea.renamed@corp"), "approvals-missing")
+	c.refuses(c.dossier("lea@corp", "lea.renamed@corp", "bob"), "decision-own")
+
+	listed := c.Keys["bob"]
+	c.signIn("bob", "robert", brokertest.Claims{"groups": both["groups"], "sub": "id-bob"})
+	own, alices := c.dossier("bob", "carol"), c.dossier("alice", "bob")
+	c.SignedIn("bob", listed, statement.SignIn{})
+	own.Decisions = append(own.Decisions, c.Approve("bob", own.Request, nil))
+	c.refuses(own, "decision-own")
+	alices.Decisions = append(alices.Decisions, c.Approve("bob", alices.Request, nil))
+	c.refuses(alices, "decision-repeated")
+}
+
+func TestThreatAProviderActsAsAListedPerson(t *testing.T) {
+	c := newCompany(t, nil)
+	listed := c.Keys["alice"]
+	for _, person := range []statement.Person{"alice", "bob", "dave", "frank"} {
+		c.signIn(person, string(person), brokertest.Claims{"groups": nil})
+	}
+	c.refuses(c.dossier("alice", "carol"), "not-eligible")
+	c.refuses(c.dossier("erin", "bob"), "decision-not-approver")
+	for _, person := range []statement.Person{"dave", "frank"} {
+		o, _ := statement.Open(c.dossier(person).Request)
+		signIn, err := broker.Identify(c.Chain, o)
+		doc := c.Chain.As(signIn).Current()
+		if err != nil || doc.Steward(person) || doc.Operator(person) || doc.Auditor(person) ||
+			doc.OperatorKey(signIn.Key) || broker.CheckSigner(doc, o) == nil {
+			t.Errorf("%s has an office by the provider's word: %v", person, err)
+		}
+	}
+
+	c.SignedIn("alice", listed, c.corp.SignIn(c.Chain.Deployment(), "alice", listed, nil))
+	if g := c.prove(c.dossier("alice", "carol")); g.SignIn.ProvidersWord() || g.Account != "alice" {
+		t.Errorf("with her listed key: %+v", g.SignIn)
+	}
+}
+
+func TestThreatAnotherSignInJoinsAnApprovedGrant(t *testing.T) {
+	c := newCompany(t, nil)
+	zoe := c.Join(c.corp, "zoe", "dba")
+	d := c.dossier(zoe, "bob")
+	withKey := func() broker.Dossier {
+		key, _ := statement.KeyOf(brokertest.Key(t).PublicKey())
+		more := d
+		more.Certificates = []statement.Proof{c.Sign(statement.Certificate{Head: c.Head(statement.KindCertificate, zoe),
+			Grant: string(d.Stem().Grant()), Key: key}, zoe)}
+		return more
+	}
+	if g := c.prove(withKey()); len(g.Keys) != 2 {
+		t.Errorf("the key that asked added none: %v", g.Keys)
+	}
+	c.Join(c.corp, "zoe", "dba")
+	c.refuses(withKey(), "certificate-other-sign-in")
+}
+
+func TestASecondFactorBySignIn(t *testing.T) {
+	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
+		directoryApproves(1)(r, doc)
+		r.Factors = policy.Factors{Ask: policy.SignInFactor, Approve: policy.SignInFactor, Fresh: 300}
+	})
+	mfa := []string{"pwd", "mfa"}
+	try := func(zoe, lea brokertest.Claims) broker.Dossier {
+		lea["groups"] = "leads"
+		c.signIn("zoe@corp", "zoe", zoe)
+		c.signIn("lea@corp", "lea", lea)
+		return c.dossier("zoe@corp", "lea@corp")
+	}
+	type claims = brokertest.Claims
+	c.prove(try(claims{"amr": mfa}, claims{"amr": mfa}))
+	c.refuses(try(claims{"amr": "pwd"}, claims{"amr": mfa}), "sign-in-without-factor")
+	c.refuses(try(claims{"amr": mfa}, claims{}), "sign-in-without-factor")
+	c.refuses(try(claims{"amr": mfa, "auth_time": secondsAgo(400)}, claims{"amr": mfa}), "sign-in-not-fresh")
+	c.refuses(try(claims{"amr": mfa}, claims{"amr": mfa, "auth_time": secondsAgo(400)}), "sign-in-not-fresh")
+	c.refuses(c.dossier("alice", "lea@corp"), "sign-in-without-factor")
+}
+
+func TestARoleCanNeedListedPeopleToSignIn(t *testing.T) {
+	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.Eligible, r.SignIn = []policy.Name{"alice"}, "corp" })
+	for _, person := range []statement.Person{"alice", "bob"} {
+		c.refuses(c.dossier("alice", "bob"), "sign-in-missing")
+		c.SignedIn(person, c.Keys[person], c.corp.SignIn(c.Chain.Deployment(), string(person), c.Keys[person], nil))
+	}
+	c.prove(c.dossier("alice", "bob"))
+}
+
+func TestAMachineGetsAGrantByExactClaims(t *testing.T) {
+	c := newCompany(t, directoryApproves(1))
+	job := func(claims brokertest.Claims) broker.Dossier {
+		c.signInJob(claims)
+		return c.Dossier("deploy", "web-deploy", "web1", 3600, brokertest.Key(t))
+	}
+	if g := c.prove(job(nil)); g.Account != "" || g.Until != g.SignIn.At.Add(600) {
+		t.Errorf("%+v", g)
+	}
+	c.refuses(job(brokertest.Claims{"repository_id": "421"}), "sign-in-claim-differs")
+	c.refuses(job(brokertest.Claims{"repository_id": []string{"42"}}), "sign-in-claim-differs")
+	c.refuses(job(brokertest.Claims{"run": nil}), "sign-in-claim-missing")
+	c.refuses(job(brokertest.Claims{"aud": "pim-ssh"}), "sign-in-other-key") // it commits to no key
+	c.signInJob(brokertest.Claims{"groups": "leads"})
+	c.refuses(c.dossier("alice", "deploy"), "decision-not-approver")
+
+	key := brokertest.Key(t)
+	c.SignedIn("deploy", key, c.corp.MachineSignIn(c.Chain.Deployment(), key,
+		brokertest.Claims{"repository_id": 42, "run.ref": "main"}))
+	c.refuses(c.Dossier("deploy", "web-deploy", "web1", 60, key), "machine-other-issuer")
+	c.SignedIn("zoe@ci", key, c.ci.SignIn(c.Chain.Deployment(), "zoe", key, brokertest.Claims{"aud": ""}))
+	c.refuses(c.dossier("zoe@ci", "bob"), "issuer-for-machines")
+}
+
+func TestThreatAnUnlistedKeyClaimsToBeASecurityKey(t *testing.T) {
+	listed := signtest.SecurityEd25519("alice").WithFlags(0x05)
+	c := newCompany(t, func(r *policy.Role, doc *policy.Document) {
+		alice := doc.People["alice"]
+		alice.Keys = []statement.Key{signtest.Public(listed)}
+		doc.People["alice"], r.Eligible = alice, []policy.Name{"corp:dba"}
+	})
+	for key, counts := range map[*signtest.SecurityKey]bool{&listed: true, new(signtest.SecurityEd25519("x").WithFlags(0x05)): false} {
+		c.SignedIn("alice", key, c.corp.SignIn(c.Chain.Deployment(), "alice", key, brokertest.Claims{"groups": "dba"}))
+		checked, err := broker.CheckDossier(c.Chain, c.dossier("alice", "bob"))
+		if signer := checked.Request.Signer; err != nil || signer.Presence != counts || signer.Verified != counts {
+			t.Errorf("listed: %v; the signer is %+v: %v", counts, signer, err)
+		}
+	}
+}
