@@ -32,7 +32,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -40,8 +40,8 @@ help: ## this list
 deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd pim-uplink $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
-pim-ssh pim-brokerd: # neither needs C
+build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
+pim-ssh pim-brokerd pim-keyfetch: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 pim-hostd pim-uplink: # libpam, and the name service of libc
 	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@

@@ -25,9 +25,13 @@ var prohibitions = []prohibition{{
 	what: []string{"broker/alert", "broker/summary", "broker/event", "broker/fsm", "broker/policy/*", "cmd/pim-ssh/..."},
 	why:  "root links nothing of the record, the alerts or the stewards' tools",
 }, {
-	who: []string{"cmd/pim-uplink"}, linked: true,
+	who: []string{"cmd/pim-uplink", "cmd/pim-keyfetch"}, linked: true,
 	what: []string{"pam/agent", "pam/ledger", "pam/spool", "pam/enforce"},
 	why:  "what touches the network decides nothing about the host, and reads none of its state",
+}, {
+	who: []string{"cmd/pim-keyfetch"}, linked: true,
+	what: []string{"broker/api", "pam/uplink"},
+	why:  "the agent believes the key fetcher, so that reads nothing of a broker but the provider's TLS",
 }, {
 	who: []string{"broker/...", "certs/...", "cluster/...", "cmd/pim-brokerd"}, what: []string{"pam/..."},
 	why: "pam is the host's code; what others need of it belongs under broker",

@@ -83,6 +83,7 @@ const (
 	RouteHostStates     RouteName = "host-states"
 	RoutePeerHostStates RouteName = "peer host-states"
 	RouteIdentityUse    RouteName = "identity-use"
+	RouteKeyPipe        RouteName = "key-pipe"
 	RouteCheckpoint     RouteName = "checkpoint"
 	RouteTile           RouteName = "tile"
 	RouteCluster        RouteName = "cluster"
@@ -163,6 +164,8 @@ func Routes() []Route {
 			"whether hosts would start a grant now, by their own word to any broker: all, or one with all it found"},
 		{RouteIdentityUse, http.MethodPost, "/v1/identity-use", nil, KeyHolder, 0,
 			"whether a host with the caller's TLS key has a stream here; such a stream is told so and ended"},
+		{RouteKeyPipe, http.MethodPost, "/v1/key-pipe/{issuer}", nil, Host, 0,
+			"upgrades the connection to a pipe to the address of an issuer's keys, through which the host speaks TLS"},
 		{RouteCheckpoint, http.MethodGet, "/v1/checkpoint", nil, OperatorAuditorOrHost, 0,
 			"the newest signed checkpoint of this broker's record"},
 		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,

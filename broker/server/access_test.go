@@ -291,6 +291,9 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RouteIdentityUse: // TestACopyOfARunningHostIsRefused has a stream open
 		_, err := c.client.ClaimIdentity(ctx)
 		return "own-key", err
+	case api.RouteKeyPipe: // TestKeyPipeLeadsToTheIssuersKeysWithinItsLimits has issuers
+		_, err := c.client.KeyPipe(ctx, "corp")
+		return "ok", err
 	case api.RouteCheckpoint:
 		text, err := c.client.Record(ctx)(audit.PathCheckpoint)
 		if err == nil {

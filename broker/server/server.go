@@ -108,6 +108,7 @@ type Server struct {
 	streams      streamCounts
 	hostStreams  hostStreams
 	hostStates   hostStates
+	keyPipes     keyPipes
 	events       eventCache
 	encoded      encodedPolicies
 	knownKeys    rateLimiter // for the keys of people and hosts
@@ -131,6 +132,7 @@ func New(config Config) *Server {
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		endKeys:    rateLimiter{keepAll: true},
+		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: rateLimiter{keepAll: true}},
 		formerKeys: config.FormerSeeds,
 		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
@@ -180,6 +182,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteHostStates:     s.hostStatesAnswer,
 		api.RoutePeerHostStates: s.peerHostStates,
 		api.RouteIdentityUse:    s.identityUse,
+		api.RouteKeyPipe:        s.keyPipe,
 		api.RouteCheckpoint:     s.recordFile,
 		api.RouteTile:           s.recordFile,
 		api.RouteCluster:        s.clusterStatus,

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/pam/doctor"
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/system"
 )
 
 // hostPlan is what a host must enforce. The first enforcement prints it, because it may lock out the person who runs
@@ -111,7 +112,7 @@ func (f hostPlan) belongsToPerson(account statement.Account) bool {
 			return true
 		}
 	}
-	return false
+	return f.plan.HasDirectory && !system.IsLocalSystemAccount(string(account))
 }
 
 func (f hostPlan) isExempt(r sudoCommand) bool {

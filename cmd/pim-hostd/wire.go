@@ -107,7 +107,8 @@ func run(ctx context.Context) error {
 	clocks := clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}
 
 	l, err := ledger.Open(ledger.Config{Spool: m.spool, RunDir: runDir, EnforcingDir: enforcingDir, MachineID: m.id,
-		BootID: m.bootID, Hierarchies: m.cgroups, Limits: ledger.DefaultLimits(), Clock: clocks, Random: random, Log: log})
+		BootID: m.bootID, Hierarchies: m.cgroups, Limits: ledger.DefaultLimits(), Clock: clocks, Random: random, Log: log,
+		KeyFetcher: link.KeyFetcher{Socket: runDir + "/keyfetch.sock"}})
 	if err != nil {
 		return err
 	}

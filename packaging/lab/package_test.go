@@ -111,7 +111,7 @@ var programs = map[string][]string{
 	"pim-ssh":        {"/usr/bin/pim-ssh"},
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
 	"pim-ssh-host": {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals",
-		"/usr/lib/pim-ssh/pim-uplink", "/usr/share/pim-ssh/selinux/module.sh"},
+		"/usr/lib/pim-ssh/pim-uplink", "/usr/lib/pim-ssh/pim-keyfetch", "/usr/share/pim-ssh/selinux/module.sh"},
 }
 
 // others are further files that each package must have.
@@ -124,6 +124,7 @@ var others = map[string][]string{
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
 	"pim-ssh-host": {"/usr/lib/systemd/system/pim-hostd.service", "/usr/lib/systemd/system/pim-hostd.socket",
 		"/usr/lib/systemd/system/pim-uplink.service", "/usr/lib/systemd/system/pim-uplink.socket",
+		"/usr/lib/systemd/system/pim-keyfetch@.service", "/usr/lib/systemd/system/pim-keyfetch.socket",
 		"/usr/lib/sysusers.d/pim-ssh-host.conf", "/usr/share/man/man5/host.yaml.5.gz",
 		"/usr/lib/tmpfiles.d/pim-ssh-host.conf", "/usr/share/pam-configs/pim-ssh",
 		"/usr/share/pam-configs/systemd+pim-ssh",

@@ -52,7 +52,7 @@ func (s *hostLab) access(t *testing.T, machine string) string {
 	done
 	grep -rv '^#' /etc/pam.d /etc/cron.deny /etc/at.deny
 	ls /var/lib/systemd/linger
-	systemctl list-unit-files --no-legend --state=enabled,masked,static,enabled-runtime | grep -v '^pim-uplink\.'`).Want(t, 0).Out
+	systemctl list-unit-files --no-legend --state=enabled,masked,static,enabled-runtime | grep -v -e '^pim-uplink\.' -e '^pim-keyfetch'`).Want(t, 0).Out
 }
 
 // logins tries the logins that worked before, and one that did not.
@@ -110,7 +110,7 @@ func (u cleanHost) installed(t *testing.T, files map[string]string) {
 		t.Errorf("units: %q, want neither enabled nor running", got)
 	}
 	u.root(t, u.host,
-		"systemd-analyze verify --man=no pim-hostd.service pim-hostd.socket pim-uplink.service pim-uplink.socket && ! grep -r pam_pim /etc/pam.d").Want(t, 0)
+		"systemd-analyze verify --man=no pim-hostd.service pim-hostd.socket pim-uplink.service pim-uplink.socket pim-keyfetch.socket pim-keyfetch@1.service && ! grep -r pam_pim /etc/pam.d").Want(t, 0)
 	if got := u.root(t, u.host, "dpkg --verify pim-ssh-host; dpkg --audit").Out; got != "" {
 		t.Errorf("dpkg says %s", got)
 	}
@@ -206,7 +206,7 @@ func (u cleanHost) wantNothingLeft(t *testing.T) {
 		find /usr /var/lib -path /var/lib/systemd/timers -prune -o -name '*pim-*' -print -o -name '*pam_pim*' -print
 		dpkg-query -W -f '${Package} ${Status}\n' 'pim-*' 2>/dev/null
 		systemctl list-unit-files --no-legend 'pim-[!g]*' ; systemctl list-units --all --no-legend 'pim-[!g]*' | grep -v ' not-found '
-		getent passwd pim-principals pim-uplink ; getent group pim-principals pim-uplink`).Out
+		getent passwd pim-principals pim-uplink pim-keyfetch ; getent group pim-principals pim-uplink pim-keyfetch`).Out
 	if left != "" {
 		t.Errorf("%s: left behind:\n%s", u.host, left)
 	}

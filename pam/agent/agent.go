@@ -37,8 +37,8 @@ type Units interface {
 
 // Connection is how this host hears from brokers.
 type Connection interface {
-	// CatchUp dials at once if there is no working stream. It reports whether the ledger has the brokers' list now and
-	// had none before.
+	// CatchUp dials at once if there is no working stream. It reports whether the ledger has just got the brokers' list,
+	// or a provider's keys.
 	CatchUp(context.Context) bool
 	// Findings returns what is wrong with the connection.
 	Findings() []finding.Finding
@@ -100,6 +100,8 @@ type Agent struct {
 	rounds   rounds
 	progress progress
 
+	claimsDue clock.Event // has checkClaims look at the ledger
+
 	applying sync.Mutex // one call of ApplyPolicy at a time
 
 	// maxConnections is how many connections stay open for sessions. Beyond it, sudo asks in open_session too.
@@ -124,6 +126,7 @@ func New(ctx context.Context, c Config) (*Agent, error) {
 	a := &Agent{config: c, ledger: c.Ledger, observer: c.Observer, clock: c.Clock, log: c.Log,
 		throttle: clock.NewThrottle(c.Clock), openGrants: newIndex(), terminals: newNotifier(c.Log),
 		wake: c.Ledger.Changed(), reload: clock.NewEvent(), startExpected: clock.NewEvent(), maxConnections: 4096}
+	a.claimsDue = clock.NewEvent()
 	a.rounds.done.L = &a.rounds.mu
 	_, err := os.Stat(filepath.Join(c.RunDir, sudoersDir))
 	isFirstSinceBoot := errors.Is(err, fs.ErrNotExist)
@@ -167,7 +170,7 @@ func (a *Agent) Run(ctx context.Context, s Sockets, tasks ...func(context.Contex
 	for _, task := range append([]func(context.Context){a.applyPolicies, a.ledger.RepairBlockFiles}, tasks...) {
 		slow.Go(func() { task(ctx) })
 	}
-	for _, task := range []func(context.Context){a.runLoop, a.keepCgroupLockFast, a.terminals.run} {
+	for _, task := range []func(context.Context){a.runLoop, a.checkClaims, a.keepCgroupLockFast, a.terminals.run} {
 		all.Go(func() { task(answering) })
 	}
 	all.Go(func() {

@@ -204,14 +204,15 @@ func (a *Agent) isGrantOnly(account statement.Account) bool {
 	return false
 }
 
-// isPersonal reports whether an account is a person's own and no role's here.
+// isPersonal reports whether an account is a person's own and no role's here. Somebody whom the policy does not list
+// has one while their grant is open.
 func (a *Agent) isPersonal(account statement.Account) bool {
 	for _, person := range a.Policy().People {
 		if person.Account == account {
 			return !a.isGrantOnly(account)
 		}
 	}
-	return false
+	return account != "" && len(a.openGrants.forHolder(account)) > 0 && !a.isGrantOnly(account)
 }
 
 // suggestCommand names what to type: a role here that the login's person may ask for, or any role that reaches the
@@ -223,13 +224,14 @@ func (a *Agent) suggestCommand(login, account statement.Account) string {
 	}
 	doc := s.Chain.Current()
 	ownsLogin := func(p statement.Person) bool { return doc.People[p].Account == login }
+	mayBeInDirectory := len(doc.Issuers) > 0 && !doc.AccountIsTaken(login)
 	var fitting []string
 	for name, role := range doc.Roles {
 		if !role.Hosts.Selects(s.Host.Name, s.Host.Labels) || account != "" && !slices.Contains(role.Accounts, account) {
 			continue
 		}
-		if login == "" || role.SudoFrom == login ||
-			role.SudoFrom == "" && len(role.Sudo) > 0 && slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) {
+		if login == "" || role.SudoFrom == login || role.SudoFrom == "" && len(role.Sudo) > 0 &&
+			(slices.ContainsFunc(doc.Members(role.Eligible), ownsLogin) || mayBeInDirectory && IsForDirectory(doc, role)) {
 			fitting = append(fitting, "pim-ssh request "+string(name)+"@"+string(s.Host.Name))
 		}
 	}

@@ -69,6 +69,9 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	}
 	isWanted := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
 	a.ledger.Maintain()
+	if len(a.Policy().Issuers) > 0 {
+		a.claimsDue.Set()
+	}
 	a.loop.extensions, a.loop.maySudo = a.ledger.Extensions(), a.accountsWithSudo()
 	a.checkNewRevision() // after accountsWithSudo: what it closes for a moment must bring no hidden rules back
 	pause := a.endSessionsWithoutRights(ctx)

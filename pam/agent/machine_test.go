@@ -60,7 +60,8 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 	m.T.Helper()
 	files, runDir := m.Spool(), cmp.Or(m.runDir, filepath.Join(m.Dir, "run"))
 	l, err := ledger.Open(ledger.Config{Spool: files, RunDir: runDir, EnforcingDir: filepath.Join(m.Dir, "enforcing"),
-		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: m.limits, Clock: clocks, Random: rand.Reader, Log: log})
+		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: m.limits, Clock: clocks, Random: rand.Reader, Log: log,
+		KeyFetcher: m.KeyFetcher()})
 	if err != nil {
 		return nil, err
 	}

@@ -138,7 +138,7 @@ func (a *Agent) untilDue(s ledger.Snapshot, w *window) (broker.Grant, time.Durat
 		}
 		return g, shortPause // refused for what only an event, or a clock that somebody sets, can change
 	default:
-		return g, w.nextOpenAt - s.Boot
+		return g, max(w.nextOpenAt-s.Boot, w.untilClaimIsChecked(s.Boot, held))
 	}
 }
 

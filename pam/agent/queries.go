@@ -68,7 +68,7 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 			found = append(found, g)
 		}
 	}
-	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return g.Person != found[0].Person }) {
+	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return !ledger.SameHolder(g.Grant, found[0].Grant) }) {
 		return "", false
 	}
 	return found[0].Stem, true

@@ -23,7 +23,7 @@ func (a *Agent) keepCallersGrants(live []ledger.Grant, r verdict, name statement
 	}
 	login, inside := a.grantOfProcess(p)
 	live = slices.DeleteFunc(live, func(g ledger.Grant) bool {
-		return g.SudoFrom != "" && (!inside || g.Person != login.Person)
+		return g.SudoFrom != "" && (!inside || !ledger.SameHolder(g.Grant, login.Grant))
 	})
 	if len(live) == 0 {
 		return nil, deny(fmt.Errorf("sudo from %s works only in a login of somebody whose grant gives it", name),
@@ -53,7 +53,7 @@ func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.G
 	if live[0].SudoFrom == "" || a.isAmong(login, live...) {
 		return live
 	}
-	samePerson := func(g broker.Grant) bool { return g.Person == live[0].Person }
+	samePerson := func(g broker.Grant) bool { return ledger.SameHolder(g, live[0].Grant) }
 	for _, g := range a.ledger.FindAmong(a.openGrants.forHolder(live[0].Account), samePerson) {
 		if a.isAmong(login, g) {
 			return append(live, g)

@@ -111,8 +111,8 @@ func (a *Agent) retryRules(w *window, g broker.Grant, err error) {
 }
 
 // removedRules holds the rules that accounts had, each with the clock tick after boot in which it was removed: the
-// kernel counts the starts of processes in these ticks, whatever Clock says. It holds no more rules than policies ever
-// gave. The zero value has none.
+// kernel counts the starts of processes in these ticks, whatever Clock says. It holds at most maxRemovedAccounts
+// accounts. The zero value has none.
 type removedRules struct {
 	mu        sync.RWMutex // guards byAccount
 	byAccount map[statement.Account]map[right]uint64
@@ -136,11 +136,35 @@ func (s *removedRules) add(g broker.Grant) {
 		s.byAccount = map[statement.Account]map[right]uint64{}
 	}
 	if s.byAccount[g.SudoCaller()] == nil {
+		s.makeRoom()
 		s.byAccount[g.SudoCaller()] = map[right]uint64{}
 	}
 	for _, r := range commands(g.Sudo) {
 		s.byAccount[g.SudoCaller()][r] = now
 	}
+}
+
+// maxRemovedAccounts bounds removedRules, to which everybody in a directory may add an account.
+const maxRemovedAccounts = 1024
+
+// makeRoom forgets the account whose rules were removed longest ago, if there are too many. That removal then counts
+// for everybody, which refuses only `exec sudo` in a shell that is older. The caller holds mu.
+func (s *removedRules) makeRoom() {
+	if len(s.byAccount) < maxRemovedAccounts {
+		return
+	}
+	oldest, oldestAt := statement.Account(""), uint64(math.MaxUint64)
+	for account, removed := range s.byAccount {
+		var last uint64
+		for _, at := range removed {
+			last = max(last, at)
+		}
+		if last <= oldestAt {
+			oldest, oldestAt = account, last
+		}
+	}
+	delete(s.byAccount, oldest)
+	s.before = max(s.before, oldestAt)
 }
 
 // lastRemoval returns the last tick in which an account lost a rule that it does not have now.

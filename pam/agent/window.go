@@ -49,6 +49,7 @@ type window struct {
 	// Boottimes.
 	nextOpenAt, nextEndAt, nextJoinAt time.Duration // before which what failed is not tried again
 	lateLoginsUntil                   time.Duration // until which logins may appear that began before the groups did
+	claimSeenAt                       time.Duration // at which the loop first waited for the check of the holder's account
 }
 
 // openWindow is what exists on this machine for a grant. It is replaced, and never changed.

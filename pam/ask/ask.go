@@ -206,11 +206,13 @@ func chooseRole(s ledger.Snapshot, r *request) (hint string, err error) {
 func roleFor(s ledger.Snapshot, r request) (found statement.RoleName, fits bool) {
 	doc := s.Chain.Current()
 	person := ownerOf(doc, r.account)
+	// Only a token says in which groups somebody from a directory is. Their request is refused if it is none of these.
+	mayBeInDirectory := person == "" && !doc.AccountIsTaken(r.account) && !(system.Account{UID: r.uid}).IsSystem()
 	best := notCovered
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		role := doc.Roles[name]
 		if r.Role != name && (r.Role != "" || role.Emergency) || !role.Hosts.Selects(s.Host.Name, s.Host.Labels) ||
-			!doc.Eligible(person, name) || role.SudoFrom != "" {
+			role.SudoFrom != "" || !doc.Eligible(person, name) && !(mayBeInDirectory && agent.IsForDirectory(doc, role)) {
 			continue
 		}
 		if fit := coverageOf(role.Sudo, r); fit > best {

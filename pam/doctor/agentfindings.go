@@ -20,15 +20,14 @@ func withAgentFindings(p HostState, found []Finding) []Finding {
 			"cannot read the agent's findings: "+oneLine(err.Error()), "df /run; journalctl -u pim-hostd -p err"))
 	}
 	isUnheard := func(f Finding) bool { return f.ID == finding.BrokersUnheard }
-	if slices.ContainsFunc(own, func(f Finding) bool {
-		return f.Kind == finding.Connection && !isUnheard(f) && f.ID != finding.ContactStale
-	}) {
+	explains := func(f Finding) bool {
+		return f.Kind == finding.Connection && f.ID != finding.ContactStale && f.ID != finding.ProviderUnreachable
+	}
+	if slices.ContainsFunc(own, func(f Finding) bool { return explains(f) && !isUnheard(f) }) {
 		found = slices.DeleteFunc(found, isUnheard)
 	}
 	// a stale contact is the effect of another finding about the connection
-	explained := slices.ContainsFunc(slices.Concat(found, own), func(f Finding) bool {
-		return f.Kind == finding.Connection && f.ID != finding.ContactStale
-	})
+	explained := slices.ContainsFunc(slices.Concat(found, own), explains)
 	for _, f := range own {
 		if slices.Contains(checkedByDoctor, f.ID) || f.ID == finding.ContactStale && explained {
 			continue

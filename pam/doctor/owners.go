@@ -23,7 +23,8 @@ func requiredFiles(platform plan.Platform) []string {
 	pam, unitDir := platform.PAM, platform.UnitDirs.Packaged
 	files := []string{platform.Programs.Hostd, platform.PrincipalsProgram(), pam.ModuleDir + "/pam_pim.so",
 		unitDir + "/pim-hostd.service", unitDir + "/pim-hostd.socket", spoolDir,
-		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket"}
+		platform.LibExecDir + "/pim-uplink", unitDir + "/pim-uplink.service", unitDir + "/pim-uplink.socket",
+		platform.LibExecDir + "/pim-keyfetch", unitDir + "/pim-keyfetch@.service", unitDir + "/pim-keyfetch.socket"}
 	if pam.Tool == plan.Authselect { // enforce makes its profile
 		return files
 	}

@@ -152,7 +152,8 @@ func (p checker) exempts(r sudoers.Spec) bool {
 func (p checker) ruleAbout(r sudoers.Spec) finding.Subject {
 	for _, user := range r.Users {
 		name, named := user["username"].(string)
-		if !named || name == "ALL" || user["negated"] != nil || slices.Contains(p.People, statement.Account(name)) {
+		if !named || name == "ALL" || user["negated"] != nil || slices.Contains(p.People, statement.Account(name)) ||
+			p.HasDirectory && !system.IsLocalSystemAccount(name) {
 			return ""
 		}
 	}

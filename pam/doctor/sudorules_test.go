@@ -152,3 +152,16 @@ func TestLineThatSudoSkipsKeepsNoFindingAlive(t *testing.T) {
 		}
 	}
 }
+
+func TestRuleForAnUnlistedAccountWithholdsSudoIfADirectoryMayHaveIt(t *testing.T) {
+	for _, c := range []struct {
+		account      string
+		hasDirectory bool
+		want         finding.Subject
+	}{{"zoe", false, finding.AboutServiceAccount}, {"zoe", true, ""}, {"daemon", true, finding.AboutServiceAccount}} {
+		rule := sudoers.Spec{Users: []sudoers.Item{{"username": c.account}}}
+		if got := checkerOf(plan.Plan{HasDirectory: c.hasDirectory}).ruleAbout(rule); got != c.want {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

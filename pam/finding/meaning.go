@@ -108,11 +108,11 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
 		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
 		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SELinuxLabel, SELinuxModule, SSHDNotListening, SSHDPort,
-		SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
+		KeyfetchDown, ProviderKeyUnlisted, SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
 		return Unfit, ""
 
 	case AgentSilent, AgentStuck, BrokerUnreachable, BrokersBehind, BrokersRefuse, BrokersUnheard, ContactStale,
-		HostUnknown, NotFollowing, PolicyDelayed, RecordNotBelieved, UplinkDown:
+		HostUnknown, NotFollowing, PolicyDelayed, ProviderUnreachable, RecordNotBelieved, UplinkDown:
 		return Connection, ""
 	}
 	return OtherWay, "" // an unknown id raises an alarm and locks nobody out

@@ -59,8 +59,13 @@ type connection struct {
 
 // CatchUp is for a host that is about to refuse somebody. If the host has no working stream, it may not have heard of
 // their grant: CatchUp has it dial at once, and waits until it has the brokers' list, the attempt fails, or ctx ends.
-// It reports whether the host has the list now and had none before.
+// It also waits for a provider's keys that a dossier lacks. It reports whether list or keys have come just now.
 func (f *Follower) CatchUp(ctx context.Context) bool {
+	hasList := f.awaitList(ctx)
+	return f.awaitKeys(ctx) || hasList
+}
+
+func (f *Follower) awaitList(ctx context.Context) bool {
 	settled := f.connection.dialNow(f.clock.Boot())
 	if settled == nil {
 		return false

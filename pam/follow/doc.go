@@ -5,5 +5,5 @@
 // a host that would not hear of a revocation (a copy of a running machine, or one that the brokers have forgotten) it
 // ends every grant.
 //
-// Read follower.go first, then connection.go (when to dial) and restore.go.
+// Read follower.go first, then connection.go (when to dial), providerkeys.go (when to fetch) and restore.go.
 package follow

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,6 +57,7 @@ type Follower struct {
 	connected  clock.Event
 	connection connection
 	warnings   warnings
+	providers  providers
 
 	// Only the goroutine of follow uses the rest.
 	receiver     *ledger.Receiver
@@ -69,6 +71,7 @@ type Follower struct {
 func New(c Config) *Follower {
 	f := &Follower{config: c, ledger: c.Ledger, spool: c.Spool, clock: c.Clock, log: c.Log,
 		throttle: clock.NewThrottle(c.Clock), connected: clock.NewEvent()}
+	f.providers.wake, f.providers.byName = clock.NewEvent(), map[statement.IssuerName]*provider{}
 	f.receiver = c.Ledger.NewReceiver(c.Reports, f.reportLostEntries)
 	return f
 }
@@ -155,6 +158,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var sending sync.WaitGroup
 	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
+	sending.Go(func() { f.fetchKeys(ctx, client) })
 	defer sending.Wait()
 	defer stop()
 
@@ -170,6 +174,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 			f.prepareNextStream(err)
 			return err
 		}
+		f.noteForKeys(frame)
 		if frame.CopyAt.IsValid() {
 			f.warnings.sawCopy(frame.CopyAt, f.clock.Boot())
 		}
@@ -225,7 +230,7 @@ func (l frameLimiter) wait(ctx context.Context) {
 	}
 }
 
-// Findings returns what is wrong with this host's connection to the brokers.
+// Findings returns what is wrong with this host's connection to the brokers, and through them to providers.
 func (f *Follower) Findings() []finding.Finding {
-	return append(f.warnings.list(f.clock.Boot()), f.disconnected()...)
+	return slices.Concat(f.warnings.list(f.clock.Boot()), f.disconnected(), f.providerFindings())
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"pim-ssh/broker"
@@ -33,6 +34,7 @@ type ScriptedBroker struct {
 	watchQueries []string               // queries of watches
 	hostKey      []statement.Key        // keys shown on watches
 	Record       Record                 // whose tiles it serves
+	PipeTo       atomic.Pointer[string] // the address to which its key pipes lead; nil: it reaches no provider
 }
 
 // NewScriptedBroker starts a broker with an identity, for the length of the test.
@@ -46,6 +48,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
 	mux.HandleFunc("GET /v1/watch", b.serveWatch)
+	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
 	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
 		data, err := b.Record.Source()(strings.TrimPrefix(r.URL.Path, "/v1/"))
 		if err != nil {
@@ -114,6 +117,19 @@ func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 			return
 		}
+	}
+}
+
+func (b *ScriptedBroker) serveKeyPipe(w http.ResponseWriter, _ *http.Request) {
+	address := b.PipeTo.Load()
+	if address == nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = w.Write(Encode(b.t, api.Problem{Kind: string(broker.Unavailable), Message: "no route to the provider"}))
+		return
+	}
+	if host, _, err := http.NewResponseController(w).Hijack(); err == nil {
+		_, _ = io.WriteString(host, "HTTP/1.1 101 \r\nConnection: Upgrade\r\nUpgrade: "+api.ProtocolKeyPipe+"\r\n\r\n")
+		carry(host, *address)
 	}
 }
 

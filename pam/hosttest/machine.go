@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/groups"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 )
 
@@ -27,19 +28,22 @@ type Machine struct {
 	Units      *CgroupUnits
 	BootID     string
 	Log        *Journal
+
+	keyFetcher link.KeyFetcher
 }
 
 // The uids of the accounts on a Machine.
 const (
 	AliceUID    = 61001
 	ErinUID     = 61002
+	ZoeUID      = 61003 // the policy does not list her
 	PostgresUID = 61010
 	HelperUID   = 61099
 )
 
 // Accounts is the user database of a Machine.
 var Accounts = map[statement.Account]uint32{"alice": AliceUID, "erin": ErinUID, "postgres": PostgresUID, "root": 0,
-	"toor": 0, "backup": 61020}
+	"toor": 0, "backup": 61020, "zoe": ZoeUID}
 
 // MachineID is the hash of the machine-id of every Machine.
 var MachineID = statement.HashOf([]byte("m1"))
@@ -87,7 +91,7 @@ func (m *Machine) Enforce() {
 // StoreDossier writes a dossier into the spool.
 func (m *Machine) StoreDossier(d broker.Dossier) broker.Stem {
 	m.T.Helper()
-	if err := m.Spool().PutDossier(d); err != nil {
+	if err := m.Spool().PutDossier(d, nil); err != nil {
 		m.T.Fatal(err)
 	}
 	return d.Stem()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"pim-ssh/broker"
 	"pim-ssh/pam/spool"
 )
 
@@ -92,16 +91,16 @@ func (l *Ledger) saveMissedFiles() {
 			errs = append(errs, l.spool.PutJSON(proof, spool.PolicyDir, name), l.spool.PutJSON(chain.Ref(), spool.NewestPolicyFile))
 		}
 	}
-	unsaved := map[*heldDossier]broker.Dossier{}
+	unsaved := map[*heldDossier]heldDossier{}
 	l.mu.RLock()
 	for _, h := range l.dossiers {
 		if h.dossierUnsaved {
-			unsaved[h] = h.dossier
+			unsaved[h] = *h
 		}
 	}
 	l.mu.RUnlock()
-	for h, dossier := range unsaved {
-		err := l.spool.PutDossier(dossier)
+	for h, was := range unsaved {
+		err := l.spool.PutDossier(was.dossier, was.grant.kept)
 		l.mu.Lock()
 		h.dossierUnsaved = err != nil
 		l.mu.Unlock()

@@ -6,9 +6,9 @@
 // keep a role's offline limit from doing so. The ledger does assume that only root can write the spool and
 // /run/pim-ssh, and that nobody can set the boottime clock.
 //
-// The package opens no connection, starts no process and kills none. pam/follow hands it frames through a Receiver.
-// pam/agent asks it, and makes the machine agree with it.
+// The package starts no process and kills none, and its only connection is to pim-keyfetch, from which alone it takes
+// providers' keys. pam/follow hands it frames through a Receiver. pam/agent asks it, and makes the machine agree with it.
 //
 // Read ledger.go first (the state and its locks), then maystart.go (the rule), stream.go (what each frame does) and
-// ends.go.
+// ends.go. Grants by sign-in add providerkeys.go, signin.go and account.go.
 package ledger

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -20,12 +21,21 @@ type Grant struct {
 	Refused      error            // why its dossier proves no grant under the policy in force
 	Tombstone    *spool.Tombstone // how it ended; set once and never changed
 	Unreported   bool             // it ended since this agent started, and MarkReported was not called yet
+
+	Claim          *broker.Grant // the grant with the account that a token claims; nil if none does. See account.go.
+	IsClaimChecked bool          // SetAccount was called for it
+
+	// See signin.go.
+	kept    spool.ProviderKeys   // that proved it
+	awaits  statement.IssuerName // it is refused, and this issuer's keys may change that
+	isAhead bool                 // it has the keys, and is dated ahead
 }
 
 // heldDossier is a dossier that this host received, and what it proves. The ledger's mu guards it.
 type heldDossier struct {
 	dossier broker.Dossier
 	grant   Grant
+	heldAt  time.Duration // boottime at which this agent first held it
 
 	dossierUnsaved bool   // a full disk did not take the dossier
 	endUnsaved     bool   // the disk did not take the tombstone
@@ -33,25 +43,25 @@ type heldDossier struct {
 }
 
 // prove is the only way from a dossier to a grant. When the policy changes, every dossier is proved again.
-func prove(chain policy.Chain, d broker.Dossier, host broker.Host) Grant {
-	whole, err := broker.Prove(chain, d)
-	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err}
+func prove(chain policy.Chain, d broker.Dossier, kept spool.ProviderKeys, host broker.Host) Grant {
+	whole, err := broker.Prove(withKeptKeys(chain, kept), d)
+	g := Grant{Grant: whole.On(host), Certified: whole.Until, Refused: err, kept: kept}
 	g.Stem, g.ID = d.Stem(), d.Stem().Grant()
-	return g
+	return g.withoutClaimedAccount(chain.Current())
 }
 
 // hold puts a dossier into the ledger with what it proves. A grant that has ended stays ended. The caller holds mu.
 func (l *Ledger) hold(d broker.Dossier, proved Grant) *heldDossier {
 	h := l.dossiers[proved.Stem]
 	if h == nil {
-		h = &heldDossier{}
+		h = &heldDossier{heldAt: l.clock.Boot()}
 		l.dossiers[proved.Stem] = h
 	}
 	proved.Tombstone, proved.Unreported = h.grant.Tombstone, h.grant.Unreported
 	if t, ended := l.tombstones[d.Request.Hash()]; ended && proved.Tombstone == nil {
 		proved.Tombstone = &t
 	}
-	h.dossier, h.grant = d, proved
+	h.dossier, h.grant = d, proved.withAccountOf(h.grant)
 	return h
 }
 
@@ -62,6 +72,9 @@ func (l *Ledger) logIfRefused(h *heldDossier) {
 		why = fmt.Errorf("it is over: %s", t.How)
 	} else if why == nil {
 		why = h.grant.LiveOn(l.host, l.clock.Now())
+	}
+	if h.grant.Tombstone == nil && h.grant.awaits != "" && !h.grant.isAhead {
+		why = l.whyWaiting(h.grant.awaits)
 	}
 	if why != nil && h.loggedReason != why.Error() {
 		h.loggedReason = why.Error()
@@ -88,8 +101,14 @@ func CheckHost(g broker.Grant, host broker.Host) error {
 // lapsed, because a third grant may extend it in turn.
 func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 	return g.Refused == nil && !g.EndedEarly() && g.Extends == earlier.ID &&
-		g.Person == earlier.Person && g.Role == earlier.Role &&
+		SameHolder(g.Grant, earlier) && g.Role == earlier.Role &&
 		g.From <= earlier.Until && g.Until > earlier.Until && CheckHost(g.Grant, host) == nil
+}
+
+// SameHolder reports whether two grants are one person's. A provider may give the name of somebody whom the policy does
+// not list to somebody else, so those are told apart by their subjects.
+func SameHolder(a, b broker.Grant) bool {
+	return a.Person == b.Person && (!a.Person.FromDirectory() || a.SignIn.SameSubject(b.SignIn))
 }
 
 // Stems returns the stems of all dossiers that the ledger holds, sorted.
@@ -119,6 +138,10 @@ func (l *Ledger) Proved(stem broker.Stem) (Grant, error) {
 		return Grant{}, unknownGrant(stem)
 	case g.Tombstone != nil:
 		return Grant{}, fmt.Errorf("grant %s is over: %s", g.ID, g.Tombstone.How)
+	case g.awaits != "" && !g.isAhead:
+		l.mu.RLock()
+		defer l.mu.RUnlock()
+		return Grant{}, fmt.Errorf("grant %s: %w", g.ID, l.whyWaiting(g.awaits))
 	case g.Refused != nil:
 		return Grant{}, fmt.Errorf("grant %s: %w", g.ID, g.Refused)
 	}

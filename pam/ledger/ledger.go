@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/finding"
+	"pim-ssh/pam/link"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/system"
 )
@@ -32,6 +33,7 @@ type Config struct {
 	MachineID    statement.Hash     // see HashMachineID
 	BootID       string             // the kernel's
 	Hierarchies  []system.Hierarchy // of cgroups, where logind keeps its sessions
+	KeyFetcher   link.KeyFetcher
 	Limits       Limits
 	Clock        clock.Clock
 	Random       io.Reader
@@ -40,8 +42,8 @@ type Config struct {
 
 // Ledger is everything that this host knows about grants. It is safe for concurrent use, and its methods return copies.
 //
-// The Receiver changes it, the agent's loop (EndLapsed, Maintain, Prune, Reload), and pam/health (SetFindings,
-// SetSudoError). The lock order is saving, then mu.
+// The Receiver changes it, the agent (EndLapsed, Maintain, Prune, Reload, SetAccount), pam/follow (FetchKeys) and
+// pam/health (SetFindings, SetSudoError). The lock order is saving, then mu.
 // The only code of a caller that runs under one of them is the fits of Find.
 type Ledger struct {
 	config    Config
@@ -82,6 +84,8 @@ type Ledger struct {
 	disk       diskState
 	findings   Findings
 	warnings   map[finding.ID]finding.Finding
+	keyCopies  map[statement.IssuerName]keyCopy
+	keyErrors  map[statement.IssuerName]error // of the last fetch
 }
 
 // Open takes the machine's one agent lock, reads the spool and proves every dossier in it. The caller calls Close.
@@ -116,9 +120,10 @@ func Open(c Config) (*Ledger, error) {
 	if saved.Removed != nil {
 		l.log.Error("granting has stopped on this host", "why", saved.Removed, "try", spool.RemovedHint)
 	}
-	for _, d := range saved.Dossiers {
-		l.logIfRefused(l.hold(d, prove(l.chain, d, l.host)))
+	for stem, d := range saved.Dossiers {
+		l.logIfRefused(l.hold(d, prove(l.chain, d, saved.ProviderKeys[stem], l.host)))
 	}
+	l.keyCopies, l.keyErrors = l.loadKeyCopies(), map[statement.IssuerName]error{}
 	l.blocks = openBlockList(blockConfig{StateDir: filepath.Dir(c.EnforcingDir), RunDir: c.RunDir,
 		CountFile: l.spool.Path(spool.BlockCountFile), Hierarchies: c.Hierarchies, IsEnforcing: l.IsEnforcing,
 		Clock: c.Clock, Log: c.Log})
@@ -127,6 +132,7 @@ func Open(c Config) (*Ledger, error) {
 	// This write shows whether the disk takes any, before anything may start.
 	l.spool.Reserve()
 	l.saveNewestTime(max(l.newestTime, l.clock.Now()))
+	l.proveWaiting()
 	return l, nil
 }
 
@@ -151,8 +157,11 @@ func (l *Ledger) Close() error {
 	return errors.Join(unix.Flock(int(l.lockFile.Fd()), unix.LOCK_UN), l.lockFile.Close())
 }
 
+var errNotInSpool = errors.New("its dossier is no longer in the spool")
+
 // Reload takes the spool's present content into the ledger. It never walks the policy back and never forgets an end.
 func (l *Ledger) Reload() error {
+	defer l.proveWaiting()
 	l.saving.Lock()
 	defer l.saving.Unlock()
 	saved, err := l.spool.Load()
@@ -164,7 +173,7 @@ func (l *Ledger) Reload() error {
 	}
 	proved := map[broker.Stem]Grant{}
 	for stem, d := range saved.Dossiers {
-		proved[stem] = prove(saved.Chain, d, saved.Enrolment.Host)
+		proved[stem] = prove(saved.Chain, d, saved.ProviderKeys[stem], saved.Enrolment.Host)
 	}
 
 	l.mu.Lock()
@@ -180,7 +189,7 @@ func (l *Ledger) Reload() error {
 	}
 	for stem, h := range l.dossiers {
 		if _, isSaved := saved.Dossiers[stem]; !isSaved && h.grant.Tombstone == nil && !h.dossierUnsaved {
-			h.grant.Refused = errors.New("its dossier is no longer in the spool")
+			h.grant.Refused = errNotInSpool
 		}
 		l.logIfRefused(h)
 	}

@@ -30,7 +30,7 @@ type testLedger struct {
 func configOf(m *hosttest.Machine) Config {
 	return Config{Spool: m.Spool(), RunDir: filepath.Join(m.Dir, "run"), EnforcingDir: filepath.Join(m.Dir, "enforcing"),
 		MachineID: hosttest.MachineID, BootID: m.BootID, Limits: DefaultLimits(), Clock: m.Clock.Clock(), Random: rand.Reader,
-		Log: m.Log.Logger()}
+		Log: m.Log.Logger(), KeyFetcher: m.KeyFetcher()}
 }
 
 func openLedger(m *hosttest.Machine) *testLedger {

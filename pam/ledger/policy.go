@@ -79,6 +79,7 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 	l.saving.Unlock()
 
 	l.revokeEach("the new policy revision does not allow it", lost)
+	l.proveWaiting()
 	r.forgetRefusedPolicy()
 	l.log.Info("policy followed", "revision", next.Ref().Revision)
 	l.policyChanged.Set()
@@ -97,7 +98,7 @@ func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.G
 			continue
 		}
 		wasProved := h.grant.Refused == nil
-		h.grant = prove(chain, h.dossier, l.host)
+		h.grant = prove(chain, h.dossier, h.grant.kept, l.host).withAccountOf(h.grant)
 		if wasProved && h.grant.Refused != nil && broker.KindOf(h.grant.Refused) != broker.Unavailable {
 			lost[h.grant.ID] = h
 		}

@@ -170,21 +170,23 @@ func (l *Ledger) dropIdleDossiers(onMachine []broker.Stem) {
 }
 
 // surplusDossiers chooses the dossiers to drop: first those of grants that ended, then those that prove no grant of
-// this host.
+// this host, and last those that wait for a provider's keys.
 func (l *Ledger) surplusDossiers(onMachine []broker.Stem) []broker.Stem {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	inUse := l.inUse(onMachine)
-	var ended, useless []broker.Stem
+	var ended, useless, waiting []broker.Stem
 	for _, stem := range slices.Sorted(maps.Keys(l.dossiers)) {
 		switch h := l.dossiers[stem]; {
 		case inUse[stem] || h.endUnsaved:
 		case h.grant.Tombstone != nil:
 			ended = append(ended, stem)
+		case h.grant.awaits != "":
+			waiting = append(waiting, stem)
 		case h.grant.Refused != nil || CheckHost(h.grant.Grant, l.host) != nil:
 			useless = append(useless, stem)
 		}
 	}
-	idle := append(ended, useless...)
+	idle := slices.Concat(ended, useless, waiting)
 	return idle[:min(len(idle), max(0, len(l.dossiers)-l.config.Limits.Dossiers))]
 }

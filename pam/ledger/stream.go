@@ -174,21 +174,34 @@ func (l *Ledger) addDossier(d broker.Dossier) (forgotten bool, err error) {
 	} else if l.forgotten.Covers(d.Span()) {
 		return true, nil
 	}
-	saveErr := l.spool.PutDossier(d)
+	return false, l.proveAndSave(d, true)
+}
+
+// proveAndSave proves a dossier, and holds it once it is saved with the keys that proved it. One that is not new is
+// saved only if it proves a grant now. The caller holds saving.
+func (l *Ledger) proveAndSave(d broker.Dossier, isNew bool) error {
+	before, _ := l.Lookup(d.Stem())
+	proved := l.proveWithCopies(d, before.kept) // without mu, so that answers do not wait for the signatures
+	mustSave := isNew || proved.Refused == nil
+	var saveErr error
+	if mustSave {
+		saveErr = l.spool.PutDossier(d, proved.kept)
+	}
 	if spool.IsFull(saveErr) {
 		l.diskFailed(saveErr) // the dossier is used now, and saved once there is room
 	} else if saveErr != nil {
-		return false, saveErr
+		return saveErr
 	}
-	proved := prove(l.Chain(), d, l.Host()) // without mu, so that answers do not wait for the signatures
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.hold(d, proved)
-	h.dossierUnsaved, h.loggedReason = saveErr != nil, ""
+	if mustSave {
+		h.dossierUnsaved, h.loggedReason = saveErr != nil, ""
+	}
 	l.logIfRefused(h)
 	l.changed.Set()
-	return false, nil
+	return nil
 }
 
 func (l *Ledger) dossierOf(stem broker.Stem) (d broker.Dossier, known bool) {

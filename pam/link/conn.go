@@ -26,6 +26,7 @@ type Uplink struct {
 type conn struct {
 	socket net.Conn
 	close  func()
+	detach func() bool       // the end of the call's context no longer closes it
 	failed func(error) error // makes the caller's error of a failed read or write
 }
 
@@ -47,7 +48,7 @@ func (u Uplink) dial(ctx context.Context, call Call) (*conn, error) {
 		return nil, failed(err)
 	}
 	stop := context.AfterFunc(ctx, func() { socket.Close() })
-	c := &conn{socket: socket, failed: failed, close: func() { stop(); socket.Close() }}
+	c := &conn{socket: socket, failed: failed, detach: stop, close: func() { stop(); socket.Close() }}
 	if err := c.write(KindCall, body); err != nil {
 		c.close()
 		return nil, err

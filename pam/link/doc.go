@@ -7,5 +7,6 @@
 // It is trusted code. It assumes that only root can open or replace the socket, and that callers verify every signature
 // in what it returns. The host's identity key stays here, and signs only TLS handshakes for the uplink.
 //
-// Read message.go first, then client.go. pam/uplink is the other end.
+// Read message.go first, then client.go. pam/uplink is the other end. keyfetch.go is root's call to pim-keyfetch, whose
+// answer it does believe.
 package link

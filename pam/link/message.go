@@ -43,6 +43,7 @@ const (
 	OpRecordOnce         Op = "record-once"         // the same, but no broker is asked twice
 	OpHealth             Op = "health"              // Done
 	OpWatch              Op = "watch"               // Done, then an Item for each frame; root sends lines with its state
+	OpKeyPipe            Op = "key-pipe"            // Done, then the bytes of a provider, without messages
 	OpMetrics            Op = "metrics"             // an Ask for each request; the port is open as long as this connection
 )
 
@@ -58,6 +59,8 @@ type Call struct {
 	After     *uint64         `json:"after,omitzero"`     // a policy revision, or for OpWatch an index of the record
 	Path      string          `json:"path,omitzero"`      // OpRecord, OpRecordOnce
 	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
+
+	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe
 }
 
 // Route says which brokers to call.

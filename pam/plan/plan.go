@@ -22,7 +22,8 @@ type Plan struct {
 	Console    policy.ConsoleMode // whether root's password opens the console
 	Breakglass *policy.Breakglass // nil: no custodians
 
-	PeoplesKeys []statement.Key // in no order
+	PeoplesKeys  []statement.Key // in no order
+	HasDirectory bool            // accounts that People lacks may hold grants too, by a provider's word
 
 	Exempt     []Exempt           // from host.yaml
 	ExemptKeys []policy.ExemptKey // from host.yaml
@@ -57,6 +58,9 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 	for person := range maps.Values(doc.People) {
 		p.People = append(p.People, person.Account)
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
+	}
+	for _, issuer := range doc.Issuers {
+		p.HasDirectory = p.HasDirectory || issuer.Account != ""
 	}
 	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
 	p.Logins = sortedSet(p.Logins)

@@ -23,7 +23,8 @@ type Forgotten struct {
 	Anybody broker.RequestSpan `json:"anybody,omitzero"`
 }
 
-// maxEarly is how many people Forgotten.Early tells apart. Only a broker that invents people gets there.
+// maxEarly is how many people Forgotten.Early tells apart. Those beyond it share Anybody, so the file does not
+// grow with a directory.
 const maxEarly = 1024
 
 // Covers reports whether a deleted tombstone may have been that of a request.

@@ -18,6 +18,7 @@ type Contents struct {
 	Enrolment         Enrolment
 	Chain             policy.Chain
 	Dossiers          map[broker.Stem]broker.Dossier
+	ProviderKeys      map[broker.Stem]ProviderKeys
 	Tombstones        map[statement.Hash]Tombstone
 	Contact           statement.Time
 	NewestTime        statement.Time
@@ -49,7 +50,7 @@ func (s *Spool) Load() (Contents, error) {
 	if c.Tombstones, err = s.loadTombstones(); err != nil {
 		return Contents{}, err
 	}
-	if c.Dossiers, err = s.loadDossiers(); err != nil {
+	if c.Dossiers, c.ProviderKeys, err = s.loadDossiers(); err != nil {
 		return Contents{}, err
 	}
 	if err := s.addTombstones(c); err != nil {
@@ -101,21 +102,21 @@ func (s *Spool) ReadProof(parts ...string) (statement.Proof, error) {
 }
 
 // loadDossiers reads all dossiers and sets aside those that cannot be read.
-func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, error) {
+func (s *Spool) loadDossiers() (map[broker.Stem]broker.Dossier, map[broker.Stem]ProviderKeys, error) {
 	names, err := s.List(DossierDir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	found := map[broker.Stem]broker.Dossier{}
+	found, keys := map[broker.Stem]broker.Dossier{}, map[broker.Stem]ProviderKeys{}
 	for _, name := range names {
 		d, err := s.readDossier(name)
 		if err != nil {
 			s.SetAside(err, DossierDir, name)
 			continue
 		}
-		found[d.Stem()] = d
+		found[d.Stem()], keys[d.Stem()] = d.Dossier, d.ProviderKeys
 	}
-	return found, nil
+	return found, keys, nil
 }
 
 // addTombstones writes a tombstone for every end that a dossier contains, because a broker may show the dossier again
@@ -150,17 +151,17 @@ func (s *Spool) addSpans(c Contents) {
 	}
 }
 
-func (s *Spool) readDossier(name string) (broker.Dossier, error) {
+func (s *Spool) readDossier(name string) (dossierFile, error) {
 	data, err := s.Read(DossierDir, name)
 	if err != nil {
-		return broker.Dossier{}, err
+		return dossierFile{}, err
 	}
-	var d broker.Dossier
+	var d dossierFile
 	if err := statement.DecodeStrict(data, &d); err != nil {
-		return broker.Dossier{}, err
+		return dossierFile{}, err
 	}
 	if want := string(d.Stem()) + ".json"; name != want {
-		return broker.Dossier{}, fmt.Errorf("holds the dossier of %s", want)
+		return dossierFile{}, fmt.Errorf("holds the dossier of %s", want)
 	}
 	return d, nil
 }

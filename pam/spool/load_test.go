@@ -93,7 +93,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 	for length := 0; length < len(whole); length += tearStep() {
 		torn++
 		writeSpoolFile(t, s, whole[:length], DossierDir, name)
-		found, err := s.loadDossiers()
+		found, _, err := s.loadDossiers()
 		if err != nil || len(found) != 0 {
 			t.Fatalf("torn at byte %d of %d: found %d, %v", length, len(whole), len(found), err)
 		}
@@ -108,7 +108,7 @@ func TestTornDossierOpensNothingAndIsKept(t *testing.T) {
 		t.Errorf("%d of %d were said", n, torn)
 	}
 	writeSpoolFile(t, s, whole, DossierDir, name)
-	if found, err := s.loadDossiers(); err != nil || len(found) != 1 {
+	if found, _, err := s.loadDossiers(); err != nil || len(found) != 1 {
 		t.Errorf("whole: found %d, %v", len(found), err)
 	}
 }
@@ -177,7 +177,7 @@ func TestAnInterruptedWriteLeavesTheOldFile(t *testing.T) {
 	deployment := brokertest.New(t, nil)
 	s := newEnrolled(t, deployment, io.Discard)
 	d := deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob")
-	if err := s.PutDossier(d); err != nil {
+	if err := s.PutDossier(d, nil); err != nil {
 		t.Fatal(err)
 	}
 	writeSpoolFile(t, s, []byte(`{"request":`), DossierDir, ".tmp-"+"0123456789abcdef")

@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -110,9 +111,18 @@ func (s *Spool) PutFork(fork *policy.Fork) error {
 	return s.PutJSON(fork.Other, forkDir, PolicyName(fork.Revision))
 }
 
-// PutDossier writes a dossier.
-func (s *Spool) PutDossier(d broker.Dossier) error {
-	return s.PutJSON(d, DossierDir, string(d.Stem())+".json")
+// ProviderKeys are the keys that signed the tokens of one dossier, and were their providers' when it was proved.
+type ProviderKeys map[statement.IssuerName][]idtoken.Key
+
+// dossierFile is a dossier on disk. Without keys it is what every release wrote.
+type dossierFile struct {
+	broker.Dossier
+	ProviderKeys ProviderKeys `json:"provider_keys,omitempty"`
+}
+
+// PutDossier writes a dossier, with the keys that proved it if it rests on a sign-in.
+func (s *Spool) PutDossier(d broker.Dossier, keys ProviderKeys) error {
+	return s.PutJSON(dossierFile{d, keys}, DossierDir, string(d.Stem())+".json")
 }
 
 // DropDossier removes a dossier; its tombstone stays.

@@ -1,12 +1,15 @@
 package system
 
 import (
+	"errors"
 	"os"
 	"os/user"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -66,7 +69,8 @@ func (p Passwd) Find(name string) (Account, bool) {
 // UIDs finds the uid of an account at each start of a session. It caches a passwd file until that changes, and asks
 // the name service for other accounts.
 type UIDs struct {
-	path string
+	path   string
+	asking atomic.Int32 // calls into libc that have not returned
 
 	mu     sync.Mutex // guards seen and byName
 	seen   FileState
@@ -97,12 +101,42 @@ func (u *UIDs) Lookup(account statement.Account) (uint32, error) {
 	if uid, found := u.local(account); found {
 		return uid, nil
 	}
-	found, err := user.Lookup(string(account))
+	if account == "" {
+		return 0, ErrNoAccount
+	}
+	found, err := u.askNameService(account)
 	if err != nil {
 		return 0, err
 	}
 	uid, err := strconv.ParseUint(found.Uid, 10, 32)
 	return uint32(uid), err
+}
+
+// maxHungLookups bounds the threads that wait for a directory. Beyond it Lookup fails at once.
+const maxHungLookups = 256
+
+var errNameServiceHangs = errors.New("the name service does not answer: check sssd and its directory")
+
+// askNameService waits for AgentTimeout at most. The call into libc cannot be ended, and goes on alone.
+func (u *UIDs) askNameService(account statement.Account) (*user.User, error) {
+	if u.asking.Add(1) > maxHungLookups {
+		u.asking.Add(-1)
+		return nil, errNameServiceHangs
+	}
+	var found *user.User
+	answered := make(chan error, 1)
+	go func() {
+		defer u.asking.Add(-1)
+		var err error
+		found, err = user.Lookup(string(account))
+		answered <- err
+	}()
+	select {
+	case err := <-answered:
+		return found, err
+	case <-time.After(AgentTimeout):
+		return nil, errNameServiceHangs
+	}
 }
 
 func (u *UIDs) local(account statement.Account) (uint32, bool) {

@@ -103,6 +103,9 @@ func (s *Server) answer(ctx context.Context, conn net.Conn) error {
 		case <-ctx.Done():
 		}
 	}()
+	if call.Op == link.OpKeyPipe {
+		return carryKeyPipe(ctx, conn, session.brokers, call.Issuer)
+	}
 	states := new(hoststate.Feed)
 	go func() {
 		defer cancel()
@@ -185,6 +188,26 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 	default:
 		return fmt.Errorf("pim-uplink does not know the call %q", call.Op)
 	}
+}
+
+// carryKeyPipe copies bytes between root's connection and a broker's pipe to a provider, until either ends. They are
+// the TLS of pim-keyfetch.
+func carryKeyPipe(ctx context.Context, conn net.Conn, brokers *api.Client, issuer statement.IssuerName) error {
+	pipe, err := brokers.KeyPipe(ctx, issuer)
+	if err != nil {
+		return err
+	}
+	defer pipe.Close()
+	defer context.AfterFunc(ctx, func() { pipe.Close() })()
+	if err := done(conn, struct{}{}, nil); err != nil {
+		return err
+	}
+	go func() { // it ends when Serve closes conn
+		defer pipe.Close()
+		_, _ = io.Copy(pipe, conn) // TLS notices a pipe that was cut
+	}()
+	_, _ = io.Copy(conn, pipe)
+	return nil
 }
 
 // readStates publishes the states that root sends, until root hangs up. Nothing is published in root's name, so brokers

@@ -1,0 +1,154 @@
+package server
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// A host fetches a provider's keys itself, by TLS through a pipe of its broker. The host names only an issuer: the
+// address comes from the current policy, so the pipe leads nowhere else.
+
+// Limits of key pipes.
+const (
+	maxKeyPipes     = 128 // at once; this also paces a fleet that asks in the same moment
+	keyPipeWeight   = 20  // of a rateLimiter: a host gets 30 at once, and then one in 2 s
+	keyPipeDialTime = 4 * time.Second
+	keyPipeLife     = 15 * time.Second
+	maxToProvider   = 32 << 10 // bytes: a handshake and one request
+	maxFromProvider = 1 << 20  // bytes: certificates and a key set
+)
+
+// keyPipes counts the pipes that are open.
+type keyPipes struct {
+	slots  chan struct{}
+	from   addressSlots
+	byHost rateLimiter
+}
+
+// keyPipe connects an enrolled host to the address of an issuer's keys, until either side closes or a limit is reached.
+func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
+	identity, _ := hostKey(r)
+	keys, err := s.addressOfKeys(r.Context(), identity, statement.IssuerName(r.PathValue("issuer")))
+	if err != nil {
+		return nil, err
+	}
+	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many fetches of providers' keys at once")
+	if s.keyPipes.byHost.take(identity, s.now(), keyPipeWeight) != nil {
+		return nil, tooMany
+	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address share one
+	release, err := s.takeShared(r.Context(), s.keyPipes.slots, &s.keyPipes.from, from.Addr())
+	if err != nil {
+		return nil, tooMany
+	}
+	defer release()
+	proxy, err := http.ProxyFromEnvironment(&http.Request{URL: keys})
+	if err != nil { // its text would show the proxy's password to the host
+		return nil, broker.Refusef(broker.Unavailable, "on the broker: systemctl edit pim-brokerd", "the broker's HTTPS_PROXY is no URL")
+	}
+	provider, err := dialProvider(r.Context(), keys, proxy)
+	if err != nil {
+		return nil, broker.Refusef(broker.Unavailable, "check the provider, and the brokers' route to it",
+			"the broker cannot connect to %s: %v", keys.Host, err)
+	}
+	defer provider.Close()
+	host, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return nil, err
+	}
+	defer host.Close()
+	keepConnection(r.Context()) // until it is closed
+	end := time.Now().Add(keyPipeLife)
+	_, _ = host.SetDeadline(end), provider.SetDeadline(end) // they fail only on closed connections, as the copies do
+	_, _ = io.WriteString(host, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ProtocolKeyPipe+"\r\n\r\n")
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		defer provider.Close()
+		_, _ = io.CopyN(provider, buffered, maxToProvider) // the host's TLS notices a pipe that was cut
+	}()
+	_, _ = io.CopyN(host, provider, maxFromProvider)
+	host.Close()
+	<-sent
+	return nil, nil
+}
+
+// addressOfKeys returns where the current policy says that an issuer's keys are, if an enrolled host asks.
+func (s *Server) addressOfKeys(ctx context.Context, identity statement.Key, name statement.IssuerName) (keys *url.URL, err error) {
+	err = s.readState(ctx, func(state *fsm.State) (err error) {
+		if _, enrolled := state.HostOf(identity); !enrolled {
+			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only enrolled hosts get a pipe to a provider")
+		}
+		address := state.Chain().Current().Issuers[name].KeysURL
+		if address == "" {
+			return broker.Refusef(broker.Missing, "pim-ssh policy show", "the policy has no issuer %.40q whose keys are fetched", name)
+		}
+		keys, err = url.Parse(address)
+		return err
+	})
+	return keys, err
+}
+
+// dialProvider connects to the host and port of an https address, through an HTTP proxy unless that is nil.
+func dialProvider(ctx context.Context, to, proxy *url.URL) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, keyPipeDialTime)
+	defer cancel()
+	address := net.JoinHostPort(to.Hostname(), cmp.Or(to.Port(), "443"))
+	if proxy == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	conn, err := dialProxy(ctx, proxy)
+	if err == nil {
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		if err = requestTunnel(conn, address, proxy.User); err != nil {
+			conn.Close()
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("proxy %s: %w", proxy.Host, cmp.Or(ctx.Err(), err))
+	}
+	return conn, nil
+}
+
+func dialProxy(ctx context.Context, proxy *url.URL) (net.Conn, error) {
+	switch proxy.Scheme {
+	case "http":
+		return new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "80")))
+	case "https":
+		return new(tls.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "443")))
+	}
+	return nil, fmt.Errorf("HTTPS_PROXY has the scheme %s: want http or https", proxy.Scheme)
+}
+
+// requestTunnel asks a proxy for a tunnel. Nothing follows its answer until the host has begun TLS, so the buffer
+// swallows no byte of the provider.
+func requestTunnel(proxy net.Conn, address string, user *url.Userinfo) error {
+	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
+	if user != nil {
+		password, _ := user.Password()
+		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
+	}
+	if err := request.Write(proxy); err != nil {
+		return err
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(proxy, maxHeader)), request)
+	if err == nil && answer.StatusCode != http.StatusOK {
+		err = fmt.Errorf("it answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	}
+	return err
+}

@@ -1,0 +1,186 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// The account of a holder whom the policy does not list is a claim of their provider. A directory may lead many
+// spellings to one uid, so the agent resolves the claim and compares uids. It does that beside the loop, because a
+// directory can hang. Until then, and after a refusal, the grant gives only what needs no own account.
+
+const (
+	// claimPatience is how long a new grant waits for the check, so that it mostly opens once and whole.
+	claimPatience = 300 * time.Millisecond
+	// The pauses before a claim is checked again. A new revision ends them.
+	refusedClaimPause  = 20 * time.Second
+	acceptedClaimPause = 10 * time.Minute
+)
+
+// errAccountTaken is wrapped by each refusal of a claim. Other errors say only that it could not be checked.
+var errAccountTaken = errors.New("the provider must name the person's own account")
+
+// claimCheck is the last check of a grant's claim.
+type claimCheck struct {
+	revision uint64
+	nextAt   time.Duration // boottime
+	reported string        // the error that was last reported
+}
+
+// needsAccount reports whether a grant gives something to its holder's own account.
+func needsAccount(g broker.Grant) bool {
+	return len(g.Sudo) > 0 && g.SudoFrom == "" || len(g.Groups) > 0
+}
+
+// IsForDirectory reports whether people whom the policy does not list may hold a role with an account of their own.
+func IsForDirectory(doc *policy.Document, role policy.Role) bool {
+	return slices.ContainsFunc(policy.DirectoryGroups(role.AskerNames()), func(group policy.Name) bool {
+		return doc.Issuers[doc.IssuerOf(group)].Account != ""
+	})
+}
+
+// untilClaimIsChecked returns how long the loop still leaves a grant as it is, because its claim is being checked. After
+// a restart of the agent that is longer if the holder is in groups: opening without them would end their sessions.
+func (w *window) untilClaimIsChecked(now time.Duration, g ledger.Grant) time.Duration {
+	if g.Claim == nil || g.IsClaimChecked || !needsAccount(*g.Claim) {
+		return 0
+	}
+	if w.claimSeenAt == 0 {
+		w.claimSeenAt = now
+	}
+	if len(w.membership.Groups) > 0 {
+		return w.claimSeenAt + system.NameServiceTimeout - now
+	}
+	return w.claimSeenAt + claimPatience - now
+}
+
+// checkClaims checks the claims that are due after each round of the loop, until ctx ends.
+func (a *Agent) checkClaims(ctx context.Context) {
+	checks := map[broker.Stem]claimCheck{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.claimsDue:
+			checks = a.checkDueClaims(ctx, checks)
+		}
+	}
+}
+
+// checkDueClaims returns the checks of the grants that have not ended.
+func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
+	s, checks := a.Snapshot(), map[broker.Stem]claimCheck{}
+	var others *otherAccounts // made for the first claim that is due
+	for _, g := range a.ledger.Claims() {
+		last := before[g.Stem]
+		checks[g.Stem] = last
+		isFresh := g.IsClaimChecked && last.revision == s.Chain.Ref().Revision && s.Boot < last.nextAt
+		if isFresh || !needsAccount(*g.Claim) || ledger.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
+			continue
+		}
+		if others == nil {
+			others = a.otherAccounts(ctx, s.Chain.Current())
+		}
+		account, err := a.resolveClaim(ctx, g.Claim.Account, others)
+		if ctx.Err() != nil {
+			break
+		}
+		check := claimCheck{revision: s.Chain.Ref().Revision, nextAt: a.clock.Boot() + acceptedClaimPause}
+		if err != nil {
+			check.nextAt, check.reported = a.clock.Boot()+refusedClaimPause, err.Error()
+			if !errors.Is(err, errAccountTaken) {
+				account = g.Account // a directory that is down takes nothing from a window that is open
+			}
+		}
+		if account == "" && check.reported != last.reported {
+			why := fmt.Sprintf("%s gets nothing as the account %s: %v", g.Person, g.Claim.Account, err)
+			a.log.Error("account refused", "grant", g.ID, "why", why)
+			a.observer.Refused("accounts", "", g.Stem, why)
+		}
+		checks[g.Stem] = check
+		a.ledger.SetAccount(g.Stem, g.Claim.Account, account)
+	}
+	return checks
+}
+
+// otherAccounts are the accounts that no claim may lead to.
+type otherAccounts struct {
+	whose map[statement.Account]string // by the names that the policy and host.yaml have
+	found system.Passwd                // those that exist here
+	err   error                        // why found is not known
+}
+
+func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherAccounts {
+	whose := map[statement.Account]string{policy.BreakglassAccount: "the custodians'"}
+	for _, account := range a.config.Exempt() {
+		whose[account] = "exempt in host.yaml"
+	}
+	if a.config.ExemptKeys != nil {
+		for _, key := range a.config.ExemptKeys() {
+			whose[key.Account] = "exempt in host.yaml"
+		}
+	}
+	for _, person := range doc.People {
+		whose[person.Account] = "a listed person's"
+	}
+	for _, role := range doc.Roles {
+		for _, account := range role.GrantOnlyAccounts() {
+			whose[account] = "a role's"
+		}
+	}
+	delete(whose, "")
+	found, err := system.Getent(a.config.Names.Getent).Accounts(ctx, slices.Sorted(maps.Keys(whose)))
+	return &otherAccounts{whose, found, err}
+}
+
+// resolveClaim returns the account of this host that a claim leads to, under the name by which sudo knows it.
+func (a *Agent) resolveClaim(ctx context.Context, claimed statement.Account, others *otherAccounts) (statement.Account, error) {
+	if _, err := statement.ParseAccount(string(claimed)); err != nil {
+		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
+	}
+	if err := others.checkName(string(claimed)); err != nil {
+		return "", err
+	}
+	if others.err != nil {
+		return "", others.err
+	}
+	found, err := system.Getent(a.config.Names.Getent).Account(ctx, claimed)
+	if err != nil {
+		return "", err
+	}
+	if err := others.checkName(found.Name); err != nil {
+		return "", err
+	}
+	if found.IsSystem() {
+		return "", fmt.Errorf("it is the system account %s (uid %d, shell %s); %w", found.Name, found.UID, found.Shell, errAccountTaken)
+	}
+	if slices.ContainsFunc(others.found, func(other system.Account) bool { return other.UID == found.UID }) {
+		return "", fmt.Errorf("it has uid %d, as has an account that the policy or host.yaml names; %w", found.UID, errAccountTaken)
+	}
+	account, err := statement.ParseAccount(found.Name)
+	if err != nil {
+		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
+	}
+	return account, nil
+}
+
+// checkName refuses the name of another account in any case, also if that account does not exist here yet.
+func (o *otherAccounts) checkName(name string) error {
+	for _, account := range slices.Sorted(maps.Keys(o.whose)) {
+		if strings.EqualFold(name, string(account)) {
+			return fmt.Errorf("the account %s is %s; %w", account, o.whose[account], errAccountTaken)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package agent
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
+)
+
+// directory is a getent that knows accounts as sssd does: in any case, and with or without their domain. While the file
+// down exists it fails, and while hung exists it waits.
+const directory = `#!/bin/sh
+[ "$1" = passwd ] || { grep "^$2:" "${0%/*}/group"; exit; }
+while [ -e "${0%/*}/hung" ]; do sleep 0.05; done
+[ ! -e "${0%/*}/down" ] || exit 2
+shift 2
+for key; do
+	case $key in
+		[Zz]oe | zoe@corp.example | 61003) echo zoe:x:61003:1::/home/zoe:/bin/sh ;;
+		alice | a.smith | 61001) echo alice:x:61001:1::/home/alice:/bin/sh ;;
+		postgres | postgres@corp.example | 61010) echo postgres:x:61010:1::/:/bin/sh ;;
+		dba | 61011) echo dba:x:61011:1::/:/bin/sh ;;
+		oracle@corp.example) echo dba:x:61011:1::/:/bin/sh ;;
+		backup | saver | 61020) echo saver:x:61020:1::/:/bin/sh ;;
+		breakglass | glass | 61030) echo glass:x:61030:1::/:/bin/sh ;;
+		cups | 120) echo cups:x:120:1::/:/bin/sh ;;
+		dynamic | 61500) echo dynamic:x:61500:1::/:/usr/sbin/nologin ;;
+	esac
+done
+`
+
+// newDirectoryMachine returns a host on which the group dba of a provider may be db-admin, with the Unix group www.
+func newDirectoryMachine(t *testing.T) (*machine, *brokertest.Provider) {
+	corp := brokertest.NewProvider(t, "corp")
+	m := newMachine(t, brokertest.New(t, func(doc *policy.Document) {
+		corp.AddTo(doc)
+		issuer, role := doc.Issuers["corp"], doc.Roles["db-admin"]
+		issuer.Account = "login"
+		role.Eligible, role.Groups = append([]policy.Name{"corp:dba"}, role.Eligible...), []policy.UnixGroup{"www"}
+		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+	}))
+	m.Enforce()
+	m.WriteFile(m.NameService().Getent, directory, 0o755)
+	return m, corp
+}
+
+// claiming returns a grant of zoe@corp, whose token claims an account.
+func claiming(m *machine, corp *brokertest.Provider, account string) broker.Dossier {
+	d, key := m.Deployment, brokertest.Key(m.T)
+	d.SignedIn("zoe@corp", key, corp.SignIn(d.Chain.Deployment(), "zoe", key, brokertest.Claims{"groups": "dba", "login": account}))
+	return hosttest.DBAdminDossier("zoe@corp", "db1")(d)
+}
+
+func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	a := m.startAgent()
+	for claimed, want := range map[string]statement.Account{"zoe": "zoe", "Zoe": "zoe", "zoe@corp.example": "zoe",
+		"postgres@corp.example": "", "a.smith": "", "saver": "", "BACKUP": "", "glass": "", "cups": "", "dynamic": "", "unknown": ""} {
+		d := claiming(m, corp, claimed)
+		if err := a.takeDossier(d); err != nil {
+			t.Fatal(err)
+		}
+		if g, err := a.ledger.Proved(d.Stem()); err != nil || g.Account != "" || g.Sudo != nil || g.Groups != nil {
+			t.Errorf("%s before the check: %+v, %v", claimed, g, err)
+		}
+		a.checkDueClaims(t.Context(), nil)
+		g, _ := a.ledger.Proved(d.Stem())
+		if g.Account != want || (g.Sudo != nil) != (want != "") || (g.Groups != nil) != (want != "") || len(g.Accounts) == 0 {
+			t.Errorf("%s: %+v; want the account %q", claimed, g, want)
+		}
+		if isLogged := strings.Contains(m.Log.String(), "as the account "+claimed+":"); isLogged != (want == "") {
+			t.Errorf("%s:\n%s", claimed, m.Log)
+		}
+		if err := a.ledger.EndLapsed(d.Stem()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	hung, down := filepath.Join(m.Dir, "hung"), filepath.Join(m.Dir, "down")
+	m.WriteFile(hung, "", 0o600)
+	stem := m.StoreDossier(claiming(m, corp, "Zoe"))
+	s := m.serve()
+	hosttest.WaitFor(t, "the grant open", func() bool { open, _ := s.windows.state(stem); return open != nil })
+	if _, hasRules, _ := m.Present(stem); hasRules || s.isPersonal("zoe") {
+		t.Fatal("the claim counts before it was checked")
+	}
+
+	if err := os.Remove(hung); err != nil {
+		t.Fatal(err)
+	}
+	maySudo := func() bool { return hosttest.NewCaller(t, hosttest.ZoeUID, 0).Ask(s.pam, sudoAccount("zoe")).Allow }
+	hosttest.WaitFor(t, "zoe's sudo and group", func() bool { return len(s.groupGrants("zoe", true)) == 1 && maySudo() })
+	if rules, _ := os.ReadFile(s.sudoersPath(stem)); !strings.Contains(string(rules), "\nzoe ALL=") || !s.isPersonal("zoe") {
+		t.Errorf("the rules:\n%s", rules)
+	}
+	if got := s.suggestCommand("zoe", ""); got != "pim-ssh request db-admin@db1" {
+		t.Errorf("zoe is told: %s", got)
+	}
+
+	m.WriteFile(down, "", 0o600)
+	s.checkDueClaims(t.Context(), nil)
+	if s.settle(); !maySudo() {
+		t.Errorf("a directory that is down took the account:\n%s", m.Log)
+	}
+}
+
+func TestRevisionThatGivesARoleTheClaimedUIDTakesTheAccount(t *testing.T) {
+	m, corp := newDirectoryMachine(t)
+	stem := m.StoreDossier(claiming(m, corp, "dba"))
+	s := m.serve()
+	m.WaitPresent(stem, true)
+	next := hosttest.NextRevision(m.Deployment, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.Accounts = []statement.Account{"oracle@corp.example", "postgres"}
+		doc.Roles["db-admin"] = role
+	})
+	if err := s.takePolicy(next.Proofs()[1]); err != nil {
+		t.Fatal(err)
+	}
+	hosttest.WaitFor(t, "the rules gone", func() bool { hasUnit, hasRules, _ := m.Present(stem); return hasUnit && !hasRules })
+}
+
+func TestRemovedRulesDoNotGrowWithTheDirectory(t *testing.T) {
+	var removed removedRules
+	rules := []policy.SudoRule{{As: "root", Commands: []policy.Command{policy.All}}}
+	for i := range maxRemovedAccounts + 100 {
+		removed.add(broker.Grant{Account: statement.Account(fmt.Sprint("u", i)), Sudo: rules})
+	}
+	for i := range maxRemovedAccounts + 100 {
+		if removed.lastRemoval(statement.Account(fmt.Sprint("u", i)), nil) == 0 {
+			t.Fatalf("the removal of u%d's rules is forgotten", i)
+		}
+	}
+	if n := len(removed.byAccount); n > maxRemovedAccounts {
+		t.Errorf("%d accounts", n)
+	}
+}

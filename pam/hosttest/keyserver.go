@@ -1,0 +1,138 @@
+package hosttest
+
+import (
+	"context"
+	"encoding/pem"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/keyfetch"
+	"pim-ssh/pam/link"
+)
+
+// KeyServer is the address at which a provider lists its keys.
+type KeyServer struct {
+	t       testing.TB
+	server  *httptest.Server
+	keys    atomic.Pointer[[]byte]
+	Fetches atomic.Int32 // requests so far
+}
+
+// NewKeyServer lists the key of a provider on loopback, for the length of the test.
+func NewKeyServer(t testing.TB, p *brokertest.Provider) *KeyServer {
+	s := &KeyServer{t: t}
+	s.List(p)
+	s.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		s.Fetches.Add(1)
+		if keys := s.keys.Load(); keys != nil {
+			_, _ = w.Write(*keys)
+		} else {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	s.server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	s.server.StartTLS()
+	t.Cleanup(s.server.Close)
+	return s
+}
+
+// List replaces the key that is listed. With nil the server answers 503.
+func (s *KeyServer) List(p *brokertest.Provider) {
+	if p == nil {
+		s.keys.Store(nil)
+		return
+	}
+	key, err := jose.JSONWebKey{Key: p.Private.Public(), KeyID: p.Key.ID}.MarshalJSON()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	set := []byte(`{"keys":[` + string(key) + `]}`)
+	s.keys.Store(&set)
+}
+
+// Address is the host and port of the server.
+func (s *KeyServer) Address() string { return s.server.Listener.Addr().String() }
+
+// AddTo lists a provider in a policy with the address of its keys, and makes its group dba eligible for db-admin.
+func (s *KeyServer) AddTo(doc *policy.Document, p *brokertest.Provider) {
+	p.AddTo(doc)
+	issuer := p.Issuer()
+	issuer.Keys, issuer.KeysURL = nil, s.server.URL+"/keys"
+	issuer.CA = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.server.Certificate().Raw}))
+	doc.Issuers[p.Name] = issuer
+	role := doc.Roles["db-admin"]
+	role.Eligible = append([]policy.Name{policy.DirectoryGroup(p.Name, "dba")}, role.Eligible...)
+	doc.Roles["db-admin"] = role
+}
+
+// Dial returns a connection to the server as a Unix socket, as a broker's pipe is.
+func (s *KeyServer) Dial() (*net.UnixConn, error) {
+	listener, err := net.Listen("unix", "@pim-test-"+brokertest.Nonce())
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		defer listener.Close()
+		if near, err := listener.Accept(); err == nil {
+			carry(near, s.Address())
+		}
+	}()
+	return net.DialUnix("unix", nil, listener.Addr().(*net.UnixAddr))
+}
+
+// carry copies bytes between a connection and an address until either ends, and closes the connection.
+func carry(near net.Conn, address string) {
+	defer near.Close()
+	far, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	go func() {
+		defer far.Close()
+		_, _ = io.Copy(far, near)
+	}()
+	_, _ = io.Copy(near, far)
+}
+
+// KeyFetcher is where the machine's agent finds pim-keyfetch. Nothing listens there before StartKeyFetcher.
+func (m *Machine) KeyFetcher() link.KeyFetcher { return m.keyFetcher }
+
+// StartKeyFetcher serves what systemd starts pim-keyfetch for, inside the test's process.
+func (m *Machine) StartKeyFetcher() {
+	m.T.Helper()
+	dir, err := os.MkdirTemp("", "keyfetch") // the path of a socket must be short
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	m.keyFetcher.Socket = filepath.Join(dir, "sock")
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: m.keyFetcher.Socket})
+	if err != nil {
+		m.T.Fatal(err)
+	}
+	var calls sync.WaitGroup
+	calls.Go(func() {
+		for {
+			root, err := listener.AcceptUnix()
+			if err != nil {
+				return
+			}
+			calls.Go(func() {
+				defer root.Close()
+				_ = keyfetch.Answer(context.Background(), root) // root may have hung up
+			})
+		}
+	})
+	m.T.Cleanup(func() { listener.Close(); calls.Wait(); os.RemoveAll(dir) })
+}

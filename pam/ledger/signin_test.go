@@ -1,0 +1,153 @@
+package ledger
+
+import (
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+)
+
+// signInLedger is a ledger in a deployment whose provider's keys are fetched.
+type signInLedger struct {
+	*testLedger
+	t    *testing.T
+	corp *brokertest.Provider
+	keys *hosttest.KeyServer
+}
+
+func newSignInLedger(t *testing.T) *signInLedger {
+	l := &signInLedger{t: t, corp: brokertest.NewProvider(t, "corp")}
+	l.keys = hosttest.NewKeyServer(t, l.corp)
+	m := hosttest.NewMachine(t, brokertest.New(t, func(doc *policy.Document) { l.keys.AddTo(doc, l.corp) }))
+	m.StartKeyFetcher()
+	l.testLedger = openLedger(m)
+	return l
+}
+
+func (l *signInLedger) fetch() error {
+	return l.FetchKeys(l.t.Context(), "corp", func(context.Context, statement.IssuerName) (*net.UnixConn, error) { return l.keys.Dial() })
+}
+
+func (l *signInLedger) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l *signInLedger) send(frame watch.Frame) { l.must(l.NewStream(false, nil).Take(frame)) }
+
+// approve gives the ledger a grant of somebody who has just signed in at a provider.
+func (l *signInLedger) approve(at *brokertest.Provider) broker.Stem {
+	deployment := l.machine.Deployment
+	d := hosttest.DBAdminDossier(deployment.Join(at, "zoe", "dba"), "db1")(deployment)
+	l.send(watch.Frame{Dossier: &d})
+	return d.Stem()
+}
+
+func (l *signInLedger) revise(edit func(*policy.Issuer)) {
+	deployment := l.machine.Deployment
+	deployment.Chain = hosttest.NextRevision(deployment, func(doc *policy.Document) {
+		issuer := doc.Issuers["corp"]
+		edit(&issuer)
+		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": issuer}
+	})
+	proofs := deployment.Chain.Proofs()
+	l.send(watch.Frame{Policy: &proofs[len(proofs)-1]})
+}
+
+func (l *signInLedger) wantProved(stem broker.Stem, want bool) {
+	l.t.Helper()
+	if _, err := l.Proved(stem); (err == nil) != want {
+		l.t.Errorf("want it proved: %v; got %v\n%s", want, err, l.machine.Log)
+	}
+}
+
+func TestKeyThatProvedAGrantCountsForItAloneToItsEnd(t *testing.T) {
+	l := newSignInLedger(t)
+	first := l.approve(l.corp)
+	l.testLedger = l.reopen()
+	l.wantProved(first, false)
+	l.must(l.fetch())
+	l.wantProved(first, true)
+
+	l.keys.List(brokertest.NewProvider(t, "corp"))
+	l.must(l.fetch())
+	second := l.approve(l.corp)
+	for sentence, change := range map[string]func(){
+		"a reload":                    func() { l.must(l.Reload()) },
+		"a restart":                   func() { l.testLedger = l.reopen() },
+		"a reboot":                    func() { l.machine.BootID += "+"; l.testLedger = l.reopen() },
+		"another address of the keys": func() { l.revise(func(i *policy.Issuer) { i.KeysURL += "2" }) },
+	} {
+		t.Log("after", sentence)
+		change()
+		l.wantProved(first, true)
+		l.wantProved(second, false)
+	}
+	if g, _ := l.Lookup(second); g.Tombstone != nil || len(l.WaitingForKeys()) != 1 {
+		t.Errorf("the dossier that lacks its key: %+v; waiting: %v", g, l.WaitingForKeys())
+	}
+
+	l.revise(func(i *policy.Issuer) {
+		i.KeysURL, i.CA, i.Keys = "", "", brokertest.NewProvider(t, "corp").Issuer().Keys
+	})
+	l.wantProved(first, false) // stewards say now which keys count
+}
+
+func TestCopyOfKeysProvesNewGrantsForADay(t *testing.T) {
+	for sentence, c := range map[string]struct {
+		then   func(*signInLedger)
+		proves bool
+	}{
+		"23 hours later": {func(l *signInLedger) { l.machine.Clock.Pass(23 * time.Hour) }, true},
+		"after a restart and a fetch that failed": {func(l *signInLedger) {
+			l.testLedger = l.reopen()
+			if l.keys.List(nil); l.fetch() == nil {
+				l.t.Error("the fetch succeeded")
+			}
+		}, true},
+		"a day later by a wall clock that stood still": {func(l *signInLedger) {
+			l.machine.Clock.Set(0, KeysLife)
+			l.testLedger = l.reopen()
+		}, false},
+		"a day later in a machine that was paused": {func(l *signInLedger) { l.machine.Clock.Set(KeysLife, 0) }, false},
+		"after a reboot": {func(l *signInLedger) { l.machine.BootID += "+"; l.testLedger = l.reopen() }, false},
+		"from a damaged file": {func(l *signInLedger) {
+			l.must(os.WriteFile(filepath.Join(l.config.RunDir, keysFile), []byte("{"), 0o600))
+			l.testLedger = l.reopen()
+		}, false},
+		"after the policy has moved the keys": {func(l *signInLedger) { l.revise(func(i *policy.Issuer) { i.KeysURL += "2" }) }, false},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			l := newSignInLedger(t)
+			l.must(l.fetch())
+			c.then(l)
+			l.wantProved(l.approve(l.corp), c.proves)
+		})
+	}
+}
+
+func TestDossierThatIsDatedAheadKeepsNoKey(t *testing.T) {
+	l := newSignInLedger(t)
+	l.machine.Clock.Set(-time.Hour, 0)
+	l.must(l.fetch())
+	ahead := l.approve(l.corp)
+	l.keys.List(brokertest.NewProvider(t, "corp"))
+	l.machine.Clock.Pass(time.Hour)
+	l.must(l.fetch())
+	l.wantProved(ahead, false)
+
+	l.keys.List(l.corp) // then only this host's clock was wrong
+	l.must(l.fetch())
+	l.wantProved(ahead, true)
+}

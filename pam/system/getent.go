@@ -1,0 +1,87 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/statement"
+)
+
+// NameServiceTimeout is how long one run of getent may take. A directory can hang; a process can be ended, and a call
+// into libc cannot.
+const NameServiceTimeout = 10 * time.Second
+
+// ErrNoAccount means that the name service knows no account of a name. It also says so when its directory is down.
+var ErrNoAccount = errors.New("this host has no such account")
+
+// Getent is the path of getent(1), which asks the name service as sshd and sudo do.
+type Getent string
+
+// Account returns the account that a name leads to, under the name that its uid has. A directory may know one account
+// by many spellings, and sudo matches its rules against this one.
+func (g Getent) Account(ctx context.Context, name statement.Account) (Account, error) {
+	found, err := g.passwd(ctx, []string{string(name)})
+	if err == nil && len(found) == 1 {
+		uid := found[0].UID
+		if found, err = g.passwd(ctx, []string{strconv.FormatUint(uint64(uid), 10)}); len(found) == 1 && found[0].UID == uid {
+			return found[0], nil
+		}
+	}
+	if err != nil {
+		return Account{}, err
+	}
+	return Account{}, ErrNoAccount
+}
+
+// Accounts returns the accounts of those names that have one.
+func (g Getent) Accounts(ctx context.Context, names []statement.Account) (all Passwd, err error) {
+	for some := range slices.Chunk(names, 500) {
+		keys := make([]string, len(some))
+		for i, name := range some {
+			keys[i] = string(name)
+		}
+		found, err := g.passwd(ctx, keys)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+func (g Getent) passwd(ctx context.Context, keys []string) (Passwd, error) {
+	const someNotFound = 2 // getent's exit code
+	out, err := Runner{Timeout: NameServiceTimeout}.Run(ctx, string(g), append([]string{"passwd", "--"}, keys...)...)
+	exit, hasRun := errors.AsType[*exec.ExitError](err)
+	switch {
+	case err == nil, hasRun && exit.ExitCode() == someNotFound:
+	case hasRun && !exit.Exited():
+		return nil, fmt.Errorf("the name service did not answer within %s: check sssd and its directory", NameServiceTimeout)
+	default:
+		return nil, fmt.Errorf("cannot ask the name service: %w", errors.Unwrap(err))
+	}
+	var found Passwd
+	for line := range strings.Lines(string(out)) { // by line: two sources may have one name with different uids
+		found = append(found, ParsePasswd(line)...)
+	}
+	return found, nil
+}
+
+// IsLocalSystemAccount reports whether PasswdFile has the name, as an account of the system.
+func IsLocalSystemAccount(name string) bool {
+	accounts, _ := ReadPasswd(PasswdFile) // then it has none
+	account, found := accounts.Find(name)
+	return found && account.IsSystem()
+}
+
+// IsSystem reports whether no person has this account: its uid is one that Linux systems reserve, or it has no shell.
+func (a Account) IsSystem() bool {
+	return a.UID < 1000 || a.UID == 65534 || a.UID == 65535 || a.UID >= 1<<32-2 ||
+		strings.HasSuffix(a.Shell, "/nologin") || strings.HasSuffix(a.Shell, "/false")
+}
