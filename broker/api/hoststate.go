@@ -54,8 +54,8 @@ type HostRefusal struct {
 	Next string             `json:"next"` // what root does on the host
 }
 
-// HostStates returns the states of all hosts, with only those findings that refuse something. If host is not empty,
-// it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
+// HostStates returns the states of all hosts, with only those findings that refuse something or name an issuer. If
+// host is not empty, it returns the whole state of that one. Brokers before 0.3.0 refuse with broker.Missing.
 func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]HostStateView, error) {
 	path := "/v1/host-states"
 	if host != "" {
@@ -70,7 +70,7 @@ func (c *Client) HostStates(ctx context.Context, host statement.HostName) ([]Hos
 const MaxNamedHosts = 100
 
 // HostStates asks a broker for the whole states of some hosts. Without names it returns those of all hosts, with only
-// the findings that refuse something. Unknown members of the answer are ignored: the broker may be a later build.
+// the findings that refuse something or name an issuer. Unknown members are ignored: the broker may be a later build.
 func (p *Peers) HostStates(ctx context.Context, from policy.Broker, hosts []statement.HostName) ([]HeardState, error) {
 	path := "/v1/peer/host-states"
 	if len(hosts) > 0 {

@@ -35,6 +35,9 @@ type Finding struct {
 	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxFindingRoles
 
 	WayPast bool `json:"way_past,omitzero"` // it says how to get privileges without a grant: not for everybody
+
+	// The host cannot get this provider's keys. Only grants by its sign-in may wait, so Refuses is empty.
+	Issuer statement.IssuerName `json:"issuer,omitzero"`
 }
 
 // RefusesEverything returns a finding under which no new grant works on a host.

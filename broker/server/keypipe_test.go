@@ -6,11 +6,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -118,5 +120,28 @@ func TestKeyPipeGoesThroughAProxy(t *testing.T) {
 	if _, err := dialProvider(t.Context(), keys, through); err == nil || !strings.Contains(err.Error(), "407") ||
 		strings.Contains(err.Error(), "secret") {
 		t.Errorf("with a wrong password: %v", err)
+	}
+}
+
+func TestLoginAndHostListLearnThatAHostLacksAProvidersKeys(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		role := doc.Roles["db-admin"]
+		role.Approvals.From = append(role.Approvals.From, "corp:leads")
+		slices.Sort(role.Approvals.From)
+		doc.Roles["db-admin"] = role
+	}, nil)
+	view, err := s.clientOf("alice").Grant(t.Context(), string(s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")))
+	s.must(err)
+	feed, _ := s.sendStates("db1")
+	for issuer, want := range map[statement.IssuerName]string{"corp": "it is down", "other": ""} {
+		s.publish("db1", feed, readyState(hoststate.Finding{ID: string(issuer), What: "it is down", Issuer: issuer}), string(issuer))
+		if got, err := s.clientOf("").Login(t.Context(), view.Dossier.Request.Hash(), "db1"); err != nil || got.Refusal.What != want {
+			t.Errorf("%s: %+v, %v", issuer, got.Refusal, err)
+		}
+		all, err := s.clientOf("dave").HostStates(t.Context(), "")
+		if err != nil || len(all[0].State.Findings) != 1 || !all[0].State.Granting() {
+			t.Errorf("%s: operators see %+v, %v", issuer, all, err)
+		}
 	}
 }

@@ -27,6 +27,7 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 	var doc *policy.Document
 	var host fsm.EnrolledHost
 	var role statement.RoleName
+	var signIn *policy.SignIn
 	err = s.cluster.ReadLinearizable(r.Context(), func(state *fsm.State) {
 		answer.Policy, doc = state.Chain().Ref(), state.Chain().Current()
 		found, _ := state.Request(broker.StemOf(hash).Request())
@@ -36,10 +37,11 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		host, _ = state.Host(name)
 		answer.Phase, answer.Token, role = found.Grant.Phase(s.now()), host.Token, found.Grant.Role
+		signIn = found.Grant.SignIn
 		answer.Restored = found.Grant.Asked <= state.Epoch().Begun
 	})
 	if err == nil && answer.Phase == broker.PhaseActive && !answer.Token.IsZero() {
-		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role)
+		answer.Refusal = s.loginRefusal(r.Context(), doc, host, role, signIn)
 	}
 	return answer, err
 }
@@ -50,7 +52,7 @@ const loginGatherTimeout = 200 * time.Millisecond
 // loginRefusal returns why a host would refuse a login under a role, as a request is told it. A host is not called
 // silent while a broker that may serve it has not answered.
 func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fsm.EnrolledHost,
-	role statement.RoleName) api.HostRefusal {
+	role statement.RoleName, signIn *policy.SignIn) api.HostRefusal {
 	ctx, cancel := context.WithTimeout(ctx, loginGatherTimeout)
 	defer cancel()
 	heard := s.gather(ctx, doc, []fsm.EnrolledHost{host}, true)
@@ -58,11 +60,17 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	if !known || view.Silent && len(heard.unanswered) > 0 {
 		return api.HostRefusal{}
 	}
+	var lacksKeys api.HostRefusal
+	for _, f := range view.State.Findings {
+		if signIn != nil && signIn.Issuer == f.Issuer || doc.Exposure(role)[f.Issuer].Approves {
+			lacksKeys = api.HostRefusal{Host: host.Name, What: f.What, Next: f.Next}
+		}
+	}
 	view.State.Findings = slices.DeleteFunc(slices.Clone(view.State.Findings),
 		func(c hoststate.Finding) bool { return !slices.Contains(c.Refuses, "logins") })
 	var unready api.Unready
 	if addUnready(&unready, host.Name, view.State, role, true); len(unready.Refusing) == 0 {
-		return api.HostRefusal{}
+		return lacksKeys
 	}
 	return unready.Refusing[0]
 }

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
@@ -115,6 +116,10 @@ func TestDossierWaitsWhileTheProviderIsDownAndListedKeysWork(t *testing.T) {
 	d := h.approve(zoe)
 	if f := h.waitFinding(finding.ProviderUnreachable, "no route to the provider", 0); f.Fails != "" || f.Withholds != "" {
 		t.Errorf("the finding refuses something: %+v", f)
+	}
+	isOfCorp := func(f hoststate.Finding) bool { return f.Issuer == "corp" }
+	if state := h.monitor().State(); !slices.ContainsFunc(state.Findings, isOfCorp) || !state.Granting() {
+		t.Errorf("brokers are told %+v", state)
 	}
 	if got := h.logIn(zoe, d); got.Allow || !strings.Contains(got.Text, "cannot get the keys of the provider corp: no route") {
 		t.Errorf("%+v", got)

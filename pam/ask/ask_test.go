@@ -277,3 +277,20 @@ func TestThreatFullRequestSocketDelaysNobodyElse(t *testing.T) {
 		t.Errorf("alice: %+v", got)
 	}
 }
+
+func TestAnAccountThatThePolicyLacksGetsACodeIfADirectoryMayAsk(t *testing.T) {
+	for eligible, want := range map[policy.Name]bool{"corp:dba": true, "alice": false} {
+		s := newAskedHost(t, func(doc *policy.Document) {
+			brokertest.NewProvider(t, "corp").AddTo(doc)
+			role := doc.Roles["db-admin"]
+			role.Eligible = []policy.Name{eligible}
+			doc.Roles["db-admin"] = role
+		})
+		for account, uid := range map[string]int{"zoe": hosttest.ZoeUID, "postgres": hosttest.PostgresUID} {
+			got := hosttest.NewCaller(t, uid, uid).Ask(s.asks, &wire.Ask{User: account, As: "root", Command: restart})
+			if hasCode := got.Seconds > 0; hasCode != (want && account == "zoe") {
+				t.Errorf("%s, where %s is eligible: %+v", account, eligible, got)
+			}
+		}
+	}
+}

@@ -90,6 +90,9 @@ func (m *Monitor) stateOf(now assessment) hoststate.State {
 		for _, part := range c.Parts {
 			sent.Refuses = append(sent.Refuses, string(part))
 		}
+		if c.ID == finding.ProviderUnreachable || c.ID == finding.KeyfetchDown {
+			sent.Issuer = statement.IssuerName(c.Where)
+		}
 		if !sent.AllRoles {
 			sent.Roles = c.Roles
 		}

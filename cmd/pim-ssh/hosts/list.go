@@ -52,6 +52,7 @@ type Host struct {
 	cures    []string // of Findings, if it is live
 	// what its last signed report says, and its state does not
 	onlySigned []string
+	lacksKeys  []hoststate.Finding // about providers
 }
 
 // freshFor is for how many seconds a host counts as fresh after a broker saw it. Hosts are connected all the time.
@@ -124,6 +125,7 @@ func list(ctx context.Context, c *cli.Connection) error {
 		c.Term.Table([]string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION",
 			"READY"}, rows)
 		warnOfRefusals(c, shown)
+		warnOfProviders(c, shown)
 	} else if !c.JSON() {
 		c.Term.Info("no host is enrolled; make a token with: pim-ssh host token NAME")
 	}

@@ -62,6 +62,7 @@ func (h *Host) setState(state hoststate.State) {
 	h.Count = len(state.Findings) + state.More
 	h.Refusals = slices.DeleteFunc(slices.Clone(state.Findings),
 		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
+	h.lacksKeys = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return c.Issuer == "" })
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking), new(state.Granting())
 }
 
@@ -206,6 +207,21 @@ func warnOfRefusals(c *cli.Connection, all []Host) bool {
 		c.Term.Info("for the other causes: pim-ssh host list, then pim-ssh host show HOST")
 	}
 	return len(firsts) > 0
+}
+
+// warnOfProviders says once for each provider which hosts cannot get its keys.
+func warnOfProviders(c *cli.Connection, all []Host) {
+	first, names := map[statement.IssuerName]hoststate.Finding{}, map[statement.IssuerName][]statement.HostName{}
+	for _, h := range all {
+		for _, f := range h.lacksKeys {
+			if names[f.Issuer] = append(names[f.Issuer], h.Name); len(names[f.Issuer]) == 1 {
+				first[f.Issuer] = f
+			}
+		}
+	}
+	for _, issuer := range slices.Sorted(maps.Keys(names)) {
+		c.Term.Warn("%s: %s; try: %s", summary.Some(names[issuer], ", "), first[issuer].What, first[issuer].Next)
+	}
 }
 
 // refusedText says what does not start because of a finding.
