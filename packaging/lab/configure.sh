@@ -91,4 +91,5 @@ write_hosts() {
   while read -r machine; do
     echo "$(address_of "$machine") $machine"
   done < <(machines)
+  ! has_directory || echo "$LDAP_ADDRESS ldap"
 }

@@ -99,6 +99,7 @@ daemon_of() {
   case $(kind_of "$1") in
     broker) echo pim-brokerd.service ;;
     host) echo pim-hostd.socket pim-hostd.service ;;
+    provider) echo lab-provider.service ;;
     desk) die "desk has no daemon of pim-ssh" 2 ;;
   esac
 }

@@ -7,9 +7,12 @@ STATE=/run/pim-lab/$LAB     # the lab's files: one directory per machine, and:
 DISKS=$STATE/disks          # …the machines' trees: a tmpfs mounted in the holder's mount namespace only
 
 PEOPLE=(alice erin bob carol gwen dave frank mallory)
+DIRECTORY_PEOPLE=(zoe yann xavier wanda victor) # not in the policy; on desk only, and only with --directory
 CUSTODIANS=(c1 c2 c3)       # of break-glass keys: their files lie in /root/custodians on desk
 FIRST_UID=1001              # people's uids, in that order, the same on every machine
 GATEWAY=10.77.0.1           # every lab has its own network namespace, so all use the same addresses
+LDAP_ADDRESS=10.77.0.202    # the second address of idp
+LAB_BROWSER=/usr/local/bin/lab-browser # on desk, with --directory
 
 # The lab counts and kills processes in the unified hierarchy. A hybrid machine also has systemd's v1 tree.
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
@@ -36,10 +39,11 @@ need_root() {
   [[ $LAB =~ ^[a-z][a-z0-9-]{0,30}$ ]] || die "a lab's name is lower case letters, digits and dashes, not \"$LAB\"" 2
 }
 
-# address_of MACHINE: brokers from .11, hosts from .21, desk .200
+# address_of MACHINE: brokers from .11, hosts from .21, desk .200, the provider .201
 address_of() {
   case $1 in
     desk) echo 10.77.0.200 ;;
+    idp) echo 10.77.0.201 ;;
     db1) echo 10.77.0.21 ;;
     web1) echo 10.77.0.22 ;;
     h*) echo 10.77.0.$((20 + ${1#h})) ;;
@@ -47,10 +51,11 @@ address_of() {
   esac
 }
 
-# kind_of MACHINE: broker, host or desk
+# kind_of MACHINE: broker, host, provider or desk
 kind_of() {
   case $1 in
     desk) echo desk ;;
+    idp) echo provider ;;
     b[0-9]*) echo broker ;;
     *) echo host ;;
   esac
@@ -82,12 +87,15 @@ tier_of() {
 }
 
 uid_of() { # PERSON
-  local i
-  for i in "${!PEOPLE[@]}"; do
-    [ "${PEOPLE[i]}" = "$1" ] && echo $((FIRST_UID + i)) && return
+  local i people=("${PEOPLE[@]}")
+  ! has_directory || people+=("${DIRECTORY_PEOPLE[@]}")
+  for i in "${!people[@]}"; do
+    [ "${people[i]}" = "$1" ] && echo $((FIRST_UID + i)) && return
   done
-  die "no person \"$1\": ${PEOPLE[*]}" 2
+  die "no person \"$1\": ${people[*]}" 2
 }
+
+has_directory() { [ -d "$STATE/machines/idp" ]; }
 
 need_machine() { # MACHINE: it is one of this lab's
   [ -d "$STATE" ] || die "lab $LAB is not up: $0 up"

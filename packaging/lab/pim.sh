@@ -11,6 +11,7 @@ install_layers() {
   [ -n "${LAB_PACKAGED:-}" ] || make -s -C "$REPO" package 8>&-
   layers=$LAB_CACHE/layers-$(digest "$(<"$HERE/pim.sh") $(sha256sum <"$REPO/build/packaged")")
   while read -r machine; do
+    [ "$(kind_of "$machine")" != provider ] || continue
     name=$(layer_of "$machine")
     [[ ! -d $layers/$name && $names != *" $name "* ]] || continue
     [ "$names" != ' ' ] || echo "lab: installing pim-ssh's packages (once)" >&2
@@ -81,7 +82,7 @@ forget_old_layers() {
 # set_up_pim: start the brokers with a policy, let people join and hosts enforce. Does nothing in a lab without a
 # broker.
 set_up_pim() {
-  local machine person jobs=()
+  local machine person people=("${PEOPLE[@]}") jobs=()
   [ -d "$STATE/machines/b1" ] || return 0
   fill_policy >"$STATE/policy"
   put desk dave policy.yaml <"$STATE/policy"
@@ -95,7 +96,8 @@ set_up_pim() {
   await "${jobs[@]}"
   jobs=()
   on desk install -m 644 /dev/stdin /srv/chain <"$STATE/chain"
-  for person in "${PEOPLE[@]}"; do
+  ! has_directory || people+=("${DIRECTORY_PEOPLE[@]}")
+  for person in "${people[@]}"; do
     as "$person" pim-ssh join --quiet /srv/chain &
     jobs+=($!)
   done
@@ -140,6 +142,7 @@ set_up_host() { # MACHINE
 fill_policy() {
   local policy person machine stanzas='' stanza
   policy=$(<"$STATE/policy.yaml")$'\n'
+  ! has_directory || policy=$(fill_issuer "$policy")$'\n'
   for person in "${PEOPLE[@]}" "${CUSTODIANS[@]}"; do
     policy=${policy//"@$person@"/"$(<"$STATE/keys/$person.pub")"}
   done

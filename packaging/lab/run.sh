@@ -14,7 +14,7 @@ verb_as() { # PERSON [-t] -- CMD …
   [ -n "$person" ] || die "usage: lab as PERSON -- CMD" 2
   shift
   uid=$(uid_of "$person")
-  ENV=(XDG_RUNTIME_DIR="/run/user/$uid" SSH_AUTH_SOCK="/run/lab-agent/$person/socket")
+  ENV=(XDG_RUNTIME_DIR="/run/user/$uid" SSH_AUTH_SOCK="/run/lab-agent/$person/socket" BROWSER="$LAB_BROWSER")
   run_in desk --as "$person" "$@"
 }
 
@@ -53,7 +53,7 @@ run_in() { # MACHINE [--as ACCOUNT] [-t] -- CMD …   with ENV
     env -C "$HOME_DIR" LANG=C.UTF-8 ${terminal:+SHELL=/bin/bash TERM="${TERM:-xterm}"} "${ENV[@]}" "$@"
 }
 
-# account_in MACHINE ACCOUNT: set GID and HOME_DIR from that machine's passwd file
+# account_in MACHINE ACCOUNT: set GID and HOME_DIR from that machine's passwd file, or from its sssd
 account_in() {
   local name gid home rest
   while IFS=: read -r name _ _ gid rest; do
@@ -63,5 +63,6 @@ account_in() {
     [ -d "/proc/$INIT/root$HOME_DIR" ] || HOME_DIR=/
     return
   done <"/proc/$INIT/root/etc/passwd"
-  die "no account \"$2\" on $1"
+  IFS=: read -r _ _ _ GID _ HOME_DIR _ < <(nsenter -t "$INIT" -a getent passwd "$2") || die "no account \"$2\" on $1"
+  [ -d "/proc/$INIT/root$HOME_DIR" ] || HOME_DIR=/
 }

@@ -5,12 +5,13 @@
 . "$HERE/pim.sh"
 . "$HERE/saved.sh"
 . "$HERE/renew.sh"
+. "$HERE/directory.sh"
 
 verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
-  local brokers=1 hosts=2 bare='' policy=$HERE/policy.yaml hybrid='' keep='' idle='' off=() systems=() choice machine
+  local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' off=() systems=() choice machine
   while [ $# -gt 0 ]; do
     case $1 in
       --brokers) brokers=${2:?}; shift 2 ;;
@@ -18,6 +19,7 @@ verb_up() {
       --policy) policy=$(readlink -f "${2:?}"); shift 2 ;;
       --hybrid) hybrid=${2:?}; shift 2 ;;
       --bare) bare=y; shift ;;
+      --directory) directory=y; shift ;;
       --keep) keep=y; shift ;;
       --idle) idle=y; shift ;;
       --system) systems+=("${2:?}"); shift 2 ;;
@@ -41,8 +43,8 @@ verb_up() {
   remove_lab
   make_directories
   chmod 700 "$STATE"
-  name_machines "$brokers" "$hosts" >"$STATE/order"
-  plan "$bare" "$policy" "$hybrid"
+  name_machines "$brokers" "$hosts" "$directory" >"$STATE/order"
+  plan "$bare" "${policy:-$HERE/${directory:+directory/}policy.yaml}" "$hybrid"
   [ -z "$idle" ] || touch "$STATE/idle"
   for machine in "${off[@]}"; do
     need_machine "$machine"
@@ -89,12 +91,13 @@ make_directories() {
   done
 }
 
-name_machines() { # BROKERS HOSTS
+name_machines() { # BROKERS HOSTS DIRECTORY
   local i
   for ((i = 1; i <= $1; i++)); do echo "b$i"; done
   for ((i = 1; i <= $2; i++)); do
     case $i in 1) echo db1 ;; 2) echo web1 ;; *) echo "h$i" ;; esac
   done
+  [ -z "$3" ] || echo idp
   echo desk
 }
 
@@ -102,6 +105,11 @@ name_machines() { # BROKERS HOSTS
 plan() {
   local machine
   while read -r machine; do mkdir "$STATE/machines/$machine"; done < <(machines)
+  if has_directory; then
+    while read -r machine; do
+      [ "$(kind_of "$machine")" = broker ] || echo directory >"$STATE/machines/$machine/system"
+    done < <(machines)
+  fi
   if [ -n "$3" ]; then
     need_machine "$3"
     touch "$STATE/machines/$3/hybrid"
@@ -118,7 +126,7 @@ build() {
   trap - EXIT INT TERM HUP
   join_cgroup up
   for system in $(for machine in $(machines); do system_of "$machine"; done | sort -u); do
-    ensure_tree "$system"
+    if [ "$system" = directory ]; then hush_sssd ensure_tree directory; else ensure_tree "$system"; fi
   done
   [ ! -e "$STATE/policy.yaml" ] || install_layers
   start_holder
@@ -167,6 +175,7 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
     write_hosts >"$STATE/hosts"
     while read -r machine; do configure_machine "$machine"; done < <(machines)
     configure_desk
+    ! has_directory || configure_directory
   fi
   if [ -e "$STATE/idle" ]; then
     boot desk
@@ -179,6 +188,7 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
     booted+=("$machine")
   done < <(machines)
   await_boot "${booted[@]}"
+  ! has_directory || await_sssd
 }
 
 # make_room: raise the limit of inotify instances. Each machine's systemd uses seven, and root has 128. The limit stays

@@ -148,7 +148,8 @@ func (l *Lab) AwaitSSHD(t testing.TB, machine string) {
 // As runs a command on desk as a person, with the person's account, keys and ssh-agent.
 func (l *Lab) As(t testing.TB, person string, command ...string) Result {
 	t.Helper()
-	const env = "XDG_RUNTIME_DIR=/run/user/$uid SSH_AUTH_SOCK=/run/lab-agent/%s/socket"
+	const env = "XDG_RUNTIME_DIR=/run/user/$uid SSH_AUTH_SOCK=/run/lab-agent/%s/socket " +
+		"BROWSER=/usr/local/bin/lab-browser"
 	return l.inShell(t, "desk", as(person, fmt.Sprintf(env, person), command),
 		append([]string{"as", person, "--"}, command...))
 }

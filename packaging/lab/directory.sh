@@ -1,0 +1,150 @@
+# directory.sh: what `lab up --directory` adds. The machine idp runs LemonLDAP::NG on slapd, hosts know the directory's
+# accounts through sssd, and the directory's people have an account and a browser on desk.
+#
+# idp has two addresses: `idp` for the provider and `ldap` for slapd. Hosts have no route to the first, so they get the
+# provider's keys through a broker or not at all.
+# shellcheck shell=bash
+
+verb_directory() {
+  [ -d "$STATE" ] || die "lab $LAB is not up: $0 up --directory"
+  has_directory || die "lab $LAB has no directory: $0 down, then $0 up --directory" 2
+  exec "$HERE/lab" exec idp -- lab-directory "$@"
+}
+
+# configure_directory: call it when all machines are configured. Runs in the holder's namespaces.
+configure_directory() {
+  local machine root
+  make_certificates
+  while read -r machine; do
+    root=$DISKS/$machine/root
+    case $(kind_of "$machine"):$(system_of "$machine") in
+      provider:*) configure_provider "$root" ;;
+      desk:*) configure_browsers "$root" ;;
+      host:directory) configure_sssd "$root" ;;&
+      host:*) echo "route add unreachable $(address_of idp)" >>"$root/etc/lab-net" ;;
+    esac
+  done < <(machines)
+}
+
+make_certificates() {
+  local new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650) keys=$STATE/keys said
+  said=$({
+    "${new[@]}" -subj '/CN=Lab CA' -keyout "$keys/ca.key" -out "$keys/ca.pem" &&
+      "${new[@]}" -subj /CN=idp -keyout "$keys/tls.key" -out "$keys/tls.pem" -CA "$keys/ca.pem" -CAkey "$keys/ca.key" \
+        -addext subjectAltName=DNS:idp,DNS:ldap -addext basicConstraints=CA:FALSE
+  } 2>&1) || die "openssl: $said"
+}
+
+configure_provider() { # ROOT
+  local etc=$1/etc/lab-directory units=$1/etc/systemd/system
+  install -D -m 644 -t "$etc" "$STATE/keys"/tls.{key,pem} "$HERE/directory/provider.psgi"
+  install "$HERE/directory/admin.sh" "$1/usr/local/sbin/lab-directory"
+  echo "address add $LDAP_ADDRESS/24 dev host0" >>"$1/etc/lab-net"
+  rm -f "$1"/var/lib/ldap/*
+  cat >"$etc/slapd.conf" <<'CONF'
+include /etc/ldap/schema/core.schema
+include /etc/ldap/schema/cosine.schema
+include /etc/ldap/schema/nis.schema
+include /etc/ldap/schema/inetorgperson.schema
+moduleload /usr/lib/ldap/back_mdb.so
+loglevel none
+TLSCertificateFile /etc/lab-directory/tls.pem
+TLSCertificateKeyFile /etc/lab-directory/tls.key
+database mdb
+suffix dc=corp,dc=example
+rootdn gidNumber=0+uidNumber=0,cn=peercred,cn=external,cn=auth
+directory /var/lib/ldap
+access to attrs=userPassword by * auth
+access to * by * read
+CONF
+  cat >"$units/lab-ldap.service" <<'UNIT'
+[Unit]
+Description=Lab: the directory
+[Service]
+RuntimeDirectory=slapd
+ExecStart=/usr/sbin/slapd -d 0 -f /etc/lab-directory/slapd.conf -h "ldapi:/// ldap://127.0.0.1 ldaps://ldap"
+ExecStartPost=/usr/local/sbin/lab-directory _ldap-started
+UNIT
+  cat >"$units/lab-provider.service" <<'UNIT'
+[Unit]
+Description=Lab: the OpenID provider
+Wants=lab-ldap.service
+After=lab-ldap.service
+Before=lab.service
+[Service]
+User=www-data
+AmbientCapabilities=CAP_NET_BIND_SERVICE
+ExecStartPre=+/usr/local/sbin/lab-directory _provider-starts
+ExecStart=/usr/bin/starman --preload-app --workers 4 --disable-keepalive --listen idp:443:ssl \
+  --ssl-cert /etc/lab-directory/tls.pem --ssl-key /etc/lab-directory/tls.key /etc/lab-directory/provider.psgi
+ExecStartPost=/usr/local/sbin/lab-directory _provider-started
+UNIT
+  ln -s ../lab-provider.service "$units/multi-user.target.wants/"
+}
+
+# configure_sssd ROOT: names are not case-sensitive, as with Active Directory. The host sees a change after a second,
+# and also an LDAP server that booted later than itself.
+configure_sssd() {
+  install -D -m 644 -t "$1/etc/lab-directory" "$STATE/keys/ca.pem"
+  install -m 600 /dev/stdin "$1/etc/sssd/sssd.conf" <<'CONF'
+[sssd]
+domains = corp
+services = nss, pam
+[nss]
+memcache_timeout = 0
+entry_negative_timeout = 1
+[domain/corp]
+id_provider = ldap
+sudo_provider = none
+ldap_uri = ldaps://ldap
+ldap_search_base = dc=corp,dc=example
+ldap_tls_cacert = /etc/lab-directory/ca.pem
+case_sensitive = false
+entry_cache_timeout = 1
+offline_timeout = 1
+offline_timeout_max = 1
+offline_timeout_random_offset = 0
+CONF
+  echo 'session optional pam_mkhomedir.so' >>"$1/etc/pam.d/common-session"
+  ln -s /usr/lib/systemd/system/sssd.service "$1/etc/systemd/system/multi-user.target.wants/"
+}
+
+# configure_browsers ROOT: the directory's people get an account on desk, with an ssh-agent and without a key. It is a
+# local account, so that a leaver still has their computer.
+configure_browsers() {
+  local units=$1/etc/systemd/system person uid
+  install -D -m 644 -t "$1/etc/lab-directory" "$STATE/keys/ca.pem"
+  install "$HERE/directory/browser.pl" "$1$LAB_BROWSER"
+  for person in "${DIRECTORY_PEOPLE[@]}"; do
+    uid=$(uid_of "$person")
+    hush_sssd chroot "$1" useradd --create-home --shell /bin/bash --uid "$uid" --user-group --password '*' "$person"
+    mkdir "$units/lab-agent@$person.service.d"
+    printf '[Service]\nExecStartPost=\n' >"$units/lab-agent@$person.service.d/no-key.conf"
+    ln -s ../lab-agent@.service "$units/multi-user.target.wants/lab-agent@$person.service"
+    echo "d /run/user/$uid 0700 $person $person" >>"$1/etc/tmpfiles.d/lab-people.conf"
+  done
+}
+
+# hush_sssd CMD …: in a tree with sssd's tools, each useradd complains twice that sssd has never run
+hush_sssd() { "$@" 2> >(exec grep --line-buffered -vE "^\[sss_cache\]|was SSSD configured" >&2 7>&- 8>&-); }
+
+# await_sssd: wait until each running host with sssd has reached the directory
+await_sssd() {
+  local machine deadline=$((SECONDS + 60))
+  for machine in $(machines); do
+    [ "$(kind_of "$machine"):$(system_of "$machine")" = host:directory ] || continue
+    init_of "$machine"
+    until [ -z "$INIT" ] || on "$machine" getent passwd zoe >/dev/null; do
+      [ $SECONDS -lt $deadline ] || die "sssd on $machine does not find zoe: lab exec $machine -- sssctl domain-status corp"
+      pause 0.3
+    done
+  done
+}
+
+# fill_issuer POLICY: print it with the provider's CA and bob's subject
+fill_issuer() {
+  local ca policy
+  ca=$(<"$STATE/keys/ca.pem")
+  policy=${1//@ca@/"${ca//$'\n'/\\n}"}
+  printf %s "${policy//@subject@/"$(on idp lab-directory subject bob)"}"
+}

@@ -1,0 +1,118 @@
+#!/bin/bash
+# admin.sh: the directory's administrator, on the machine idp. `lab directory` runs it, and `lab help` has its commands.
+set -euo pipefail
+BASE=dc=corp,dc=example
+ADMIN=(-H ldapi:/// -Q -Y EXTERNAL)
+
+die() {
+  echo "lab: $1" >&2
+  exit 2
+}
+
+dn_of() { echo "uid=$1,ou=people,$BASE"; }
+
+values() { # FILTER ATTRIBUTE
+  ldapsearch "${ADMIN[@]}" -LLL -o ldif-wrap=no -b $BASE "$1" "$2" | sed -n "s/^$2: //p"
+}
+
+change() { ldapmodify -a "${ADMIN[@]}" >/dev/null; } # by the LDIF on stdin
+
+exists() { [ -n "$(values "(uid=$1)" uid)" ]; }
+
+need_person() { exists "$1" || die "the directory has no \"$1\"; it has: $(values '(uid=*)' uid | xargs)"; }
+
+# new_person NAME UID. The provider sends `description` as the account claim.
+new_person() {
+  change <<LDIF
+dn: $(dn_of "$1")
+objectClass: inetOrgPerson
+objectClass: posixAccount
+cn: $1
+sn: $1
+mail: $1@corp.example
+description: $1
+uidNumber: $2
+gidNumber: 100
+homeDirectory: /home/$1
+loginShell: /bin/bash
+userPassword: $1-password
+LDIF
+}
+
+set_groups() { # NAME GROUP …
+  local member group
+  member=$(dn_of "$1")
+  for group in $(values "(member=$member)" cn); do
+    printf 'dn: %s\nchangetype: modify\ndelete: member\nmember: %s\n\n' "cn=$group,ou=groups,$BASE" "$member"
+  done | change
+  for group in "${@:2}"; do
+    # A groupOfNames cannot be empty, so the directory itself is a member.
+    [ -n "$(values "(&(objectClass=groupOfNames)(cn=$group))" cn)" ] ||
+      printf 'dn: %s\nobjectClass: groupOfNames\nmember: %s\n\n' "cn=$group,ou=groups,$BASE" $BASE
+    printf 'dn: %s\nchangetype: modify\nadd: member\nmember: %s\n\n' "cn=$group,ou=groups,$BASE" "$member"
+  done | change
+}
+
+add() { # NAME [GROUP …]
+  local uid
+  if ! exists "$1"; then
+    uid=$(($(</var/lib/ldap/last-uid) + 1))
+    echo $uid >/var/lib/ldap/last-uid
+    new_person "$1" $uid
+  fi
+  set_groups "$@"
+}
+
+# fill: make the first entries, once
+fill() {
+  [ ! -e /var/lib/ldap/last-uid ] || return 0
+  echo 20000 >/var/lib/ldap/last-uid
+  change <<LDIF
+dn: $BASE
+objectClass: domain
+
+dn: ou=people,$BASE
+objectClass: organizationalUnit
+
+dn: ou=groups,$BASE
+objectClass: organizationalUnit
+LDIF
+  add zoe dba
+  add yann
+  add xavier dba-approvers
+  add wanda audit
+  add bob dba
+  # A role's account is in the directory too, with the hosts' uid, so that sssd knows it by other spellings.
+  new_person postgres 900
+}
+
+new_signing_key() {
+  openssl genpkey -quiet -algorithm RSA -out /etc/lab-directory/signing.pem -outpubkey /etc/lab-directory/signing.pub
+  chown www-data /etc/lab-directory/signing.*
+}
+
+await_port() { # PORT: a unit counts as started when its program listens
+  until [ -n "$(ss -Hltn "sport = :$1")" ]; do
+    kill -0 "$MAINPID"
+    sleep 0.1
+  done
+}
+
+verb=${1:-}
+[ $# = 0 ] || shift
+case $verb:$# in
+  add:[1-9] | remove:1 | subject:1 | account:2)
+    [[ $1 =~ ^[a-z][a-z0-9]*$ ]] || die "a name in the directory is lower case letters and digits, not \"$1\""
+    [ "$verb" = add ] || need_person "$1"
+    ;;&
+  add:[1-9]) add "$@" ;;
+  remove:1) set_groups "$1"; ldapdelete "${ADMIN[@]}" "$(dn_of "$1")" ;;
+  subject:1) values "(uid=$1)" entryUUID ;;
+  account:2) printf 'dn: %s\nchangetype: modify\nreplace: description\ndescription: %s\n' "$(dn_of "$1")" "$2" | change ;;
+  rotate:0) new_signing_key; systemctl try-restart lab-provider ;;
+  stop:0 | start:0) systemctl "$verb" lab-provider ;;
+  _ldap-started:0) await_port 636; fill ;;
+  _provider-starts:0) [ -e /etc/lab-directory/signing.pem ] || new_signing_key ;;
+  _provider-started:0) await_port 443 ;;
+  *) die "usage: lab directory add|remove|account|subject|rotate|stop|start … (see: lab help)" ;;
+esac

@@ -1,0 +1,32 @@
+#!/usr/bin/perl
+# lab-browser URL: a person at their browser. It opens the address, fills in the provider's forms, and follows them
+# until another server answers. It keeps its cookies, so the session at the provider goes on until the next call.
+# The person is the account that runs it, or LAB_PERSON.
+use strict;
+use warnings;
+use HTML::Form;
+use HTTP::Cookies;
+use LWP::UserAgent;
+
+my $person  = $ENV{LAB_PERSON} // getpwuid $<;
+my %typed   = ( user => $person, password => "$person-password", code => "$person-code" );
+my $browser = LWP::UserAgent->new(
+    cookie_jar            => HTTP::Cookies->new( file => "$ENV{HOME}/.lab-browser-$person", autosave => 1, ignore_discard => 1 ),
+    ssl_opts              => { SSL_ca_file => '/etc/lab-directory/ca.pem' },
+    requests_redirectable => [qw(GET POST)],
+    allow_downgrade       => 1,    # to pim-ssh's port on loopback
+    default_headers       => HTTP::Headers->new( Accept => 'text/html' ),
+);
+
+sub give_up { print STDERR "lab-browser: $_[0]\n"; exit 1 }
+
+my $page = $browser->get( $ARGV[0] // give_up('usage: lab-browser URL') );
+for ( 1 .. 8 ) {
+    exit 0 if $page->request->uri->host ne 'idp';
+    my $html = $page->decoded_content;
+    give_up("the provider refuses $person, with its error $1") if $html =~ /message-negative[^>]*><span trmsg="(\d+)"/;
+    my ($form) = HTML::Form->parse($page) or give_up( 'the provider shows no form: ' . $page->status_line );
+    $form->find_input($_) and $form->value( $_, $typed{$_} ) for keys %typed;
+    $page = $browser->request( $form->click );
+}
+give_up('the provider shows form after form');
