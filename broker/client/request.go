@@ -126,18 +126,22 @@ func cannotVerify(what string, err error) error {
 
 // CutShortBy returns the sign-in whose end is that of the grant's window, and nil if none is.
 func (r Request) CutShortBy() *policy.SignIn {
-	if r.Grant == nil || r.Grant.From.Add(r.Duration) <= r.Grant.Until {
+	s := r.FirstSignInToEnd()
+	if s == nil || r.Grant == nil || s.Until != r.Grant.Until || r.Grant.From.Add(r.Duration) <= s.Until {
 		return nil
 	}
-	all := []*policy.SignIn{r.SignedIn}
+	return s
+}
+
+// FirstSignInToEnd returns the first to end of the sign-ins that the request and its approvals rest on; nil if none does.
+func (r Request) FirstSignInToEnd() *policy.SignIn {
+	first := r.SignedIn
 	for _, d := range r.Decisions {
-		all = append(all, d.SignedIn)
+		if s := d.SignedIn; s != nil && d.Counts && d.Verdict == statement.Approve && (first == nil || s.Until < first.Until) {
+			first = s
+		}
 	}
-	at := slices.IndexFunc(all, func(s *policy.SignIn) bool { return s != nil && s.Until == r.Grant.Until })
-	if at < 0 {
-		return nil
-	}
-	return all[at]
+	return first
 }
 
 // prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
@@ -385,6 +389,11 @@ func (c *Client) verifyGrant(ctx context.Context, view api.GrantView, id string)
 	}
 	r.GrantView = view
 	return r, err
+}
+
+// VerifyGrantView verifies a grant that a broker shows in a list, and fetches from providers the keys that it needs.
+func (c *Client) VerifyGrantView(ctx context.Context, view api.GrantView) (Request, error) {
+	return c.verifyGrant(ctx, view, string(view.ID))
 }
 
 // VerifyViewContext is VerifyView, after it has fetched from providers the keys that the request needs.

@@ -180,3 +180,9 @@ func (c *Client) CanCertify(r Request) bool {
 	s := c.actingSignIn()
 	return r.Person == c.Person() && (!s.ProvidersWord() || s.Key == r.Signer.Key)
 }
+
+// MayOwn reports whether a request that brokers list under a name can be the person's own. Leaving out the others
+// before they are verified saves asking their providers.
+func (c *Client) MayOwn(person statement.Person) bool {
+	return person == c.Person() || person.FromDirectory() && c.SignedIn() != nil
+}

@@ -66,6 +66,9 @@ func (c *Client) signInOver(s *policy.SignIn, need SignInNeed) error {
 // liveSignIn returns the client's sign-in, or why there is none that counts now.
 func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 	s := c.SignedIn()
+	if s == nil && len(c.PeoplesIssuers()) == 0 && (c.signIn == nil || c.signIn.Machine == "") {
+		return nil, c.notListed()
+	}
 	if c.signIn == nil {
 		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "you have not signed in"), need)
 	}
@@ -73,6 +76,8 @@ func (c *Client) liveSignIn(need SignInNeed) (*policy.SignIn, error) {
 		need.Issuer = c.signIn.Issuer
 	}
 	switch {
+	case s == nil && c.signIn.Machine != "":
+		return nil, c.signIn.err
 	case s == nil:
 		return nil, c.needSignIn(broker.Refusef(broker.Denied, "", "your sign-in no longer counts: %v", c.signIn.err), need)
 	case c.Clock() >= s.Until:
@@ -86,7 +91,7 @@ func (c *Client) CheckCanSign() error {
 	if c.SignsByListedKey() {
 		return nil
 	}
-	if c.signIn == nil && c.config.Person != "" && !c.config.Person.FromDirectory() || len(c.chain.Current().Issuers) == 0 {
+	if c.signIn == nil && c.config.Person != "" && !c.config.Person.FromDirectory() {
 		return c.notListed()
 	}
 	_, err := c.liveSignIn(SignInNeed{})
@@ -122,16 +127,23 @@ func (c *Client) SignInToAsk(r statement.Request) (*policy.SignIn, error) {
 	if role.NeedsNoApproval() {
 		at = max(at, r.At)
 	}
-	s, err := c.signInFor(r.Role, factor, at, max(r.At.Sub(c.Clock()), 0)+r.Duration)
+	return c.signInForWindow(r, factor, at)
+}
+
+// signInForWindow is signInFor, and refuses a sign-in that ends before the request's window begins.
+func (c *Client) signInForWindow(r statement.Request, factor policy.FactorKind, at statement.Time) (*policy.SignIn, error) {
+	left := max(r.At.Sub(c.Clock()), 0) + r.Duration
+	s, err := c.signInFor(r.Role, factor, at, left)
 	if err != nil || r.At < s.Until {
 		return s, err
 	}
-	late := broker.Refusef(broker.Denied, "ask nearer to that time", "the window would begin at %s, and your sign-in ends at %s",
+	late := broker.Refusef(broker.Denied, "try again nearer to that time",
+		"the window would begin at %s, and your sign-in ends at %s",
 		r.At, s.Until)
 	if s.Machine || c.Clock().Add(s.Until.Sub(s.At)) <= r.At {
 		return nil, late
 	}
-	return nil, c.needSignIn(late, SignInNeed{Issuer: s.Issuer, Fresh: true})
+	return nil, c.needSignIn(late, SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: left})
 }
 
 // groupsAddTo reports whether the groups of a listed person give a request more than their name does.
@@ -186,7 +198,7 @@ func (c *Client) SignInToDecide(r Request, verdict statement.Verdict) (*policy.S
 	if !approves {
 		return c.liveSignIn(SignInNeed{})
 	}
-	return c.signInFor(r.Role, role.Factors.Approve, c.Clock(), max(r.At.Sub(c.Clock()), 0)+r.Duration)
+	return c.signInForWindow(r.Request, role.Factors.Approve, c.Clock())
 }
 
 // signInFor returns the client's sign-in if it meets what a role demands at a time.

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -16,12 +17,14 @@ import (
 func checkMayDecide(c *cli.Connection, r client.Request) error {
 	now := c.Clock()
 	state := r.State(now)
-	switch {
-	case r.Person == c.Person():
+	switch s := c.SignedIn(); {
+	case s != nil && s.Machine:
+		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox", "%s is a machine, and machines never decide", s.Person)
+	case r.Person == c.Person() || c.Owns(r):
 		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox",
 			"you cannot approve or deny your own request")
-	case !slices.Contains(c.Policy().Approvers(r.Role), c.Person()):
-		return cli.Denied("pim-ssh inbox", "you are not an approver of %s", r.Role)
+	case !approves(c.Policy(), c.Person(), r.Role):
+		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
 		return cli.Denied("pim-ssh inbox", "you may decide for the approvers of %s from %s on", r.Role,
 			cli.Time(fallbackFrom(c, r), now))
@@ -68,13 +71,13 @@ func approversText(r client.Request) string {
 	return " by " + strings.Join(names, ", ")
 }
 
-// peopleText names the people who may give the approvals that are missing.
+// peopleText names the people and directory groups that may give the approvals that are missing.
 func peopleText(needs []broker.Need) string {
 	var names []string
 	for _, need := range needs {
-		for _, person := range need.From {
-			if !slices.Contains(names, string(person)) {
-				names = append(names, string(person))
+		for _, name := range append(cli.Strings(need.From), cli.Strings(need.Groups)...) {
+			if !slices.Contains(names, name) {
+				names = append(names, name)
 			}
 		}
 	}
@@ -102,10 +105,10 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 	var lines []string
 	for _, f := range doc.Roles[r.Role].Fallback {
 		from := r.Created.Add(f.After)
-		people := without(doc.Members(f.From), r.Person)
+		people := othersOf(doc, f.From, r.Person)
 		if from > now && from < r.Expires && len(people) > 0 {
 			lines = append(lines, fmt.Sprintf("%s: also %s", cli.Time(from, now),
-				strings.Join(cli.Strings(people), ", ")))
+				strings.Join(people, ", ")))
 		}
 	}
 	return lines
@@ -115,13 +118,15 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	doc := c.Policy()
 	for _, f := range doc.Roles[r.Role].Fallback {
-		if slices.Contains(doc.Members(f.From), c.Person()) {
+		if doc.Decides(c.Person(), r.Role, f.After) {
 			return r.Created.Add(f.After)
 		}
 	}
 	return 0
 }
 
-func without(people []statement.Person, person statement.Person) []statement.Person {
-	return slices.DeleteFunc(people, func(one statement.Person) bool { return one == person })
+// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
+func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
+	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
+	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -27,7 +28,9 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
 		{Label: "state", Lines: []string{stateText(r, now)}},
-		{Label: "who", Lines: []string{fmt.Sprintf("%s, account %s", r.Person, r.Under.People[r.Person].Account)}},
+		{Label: "who", Lines: []string{whoText(r)}},
+	}
+	fields = slices.Concat(fields, askerFields(r, now), []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}},
 		{Label: "hosts", Lines: cli.Strings(r.Hosts)},
 		{Label: "gives", Lines: cli.RoleGives(role)},
@@ -40,7 +43,7 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 		{Label: "expires", Lines: expiresText(r, now)},
 		{Label: "signed by", Lines: append([]string{cli.Fingerprint(r.Signer.Key)}, touchText(r.Signer)...)},
 		{Label: "for key", Lines: cli.Fingerprints(r.Keys)},
-	}
+	})
 	for _, d := range r.Decisions {
 		fields = append(fields, decisionFields(d, r.State(now) == api.Pending, now)...)
 	}
@@ -108,8 +111,13 @@ func touchText(s statement.Signer) []string {
 }
 
 func decisionFields(d client.Decision, pending bool, now statement.Time) []term.Field {
+	if d.Unverified != nil {
+		return []term.Field{{Label: "unverified", Lines: []string{
+			fmt.Sprintf("a decision in the name of %s, which does not count here:", d.Person), d.Unverified.Error()}}}
+	}
 	verb := map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}[d.Verdict]
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, cli.Time(d.Created, now))}, touchText(d.Signer)...)
+	text = append(text, cli.NonEmpty(providersWordText(d.SignedIn))...)
 	if d.Duration > 0 {
 		text = append(text, "for no longer than "+cli.Duration(d.Duration))
 	}
@@ -134,7 +142,7 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 	case r.Grant != nil:
 		return []term.Field{
 			{Label: "grant", Lines: []string{fmt.Sprintf("%s, %s", r.Grant.ID, r.Grant.Phase(now))}},
-			{Label: "window", Lines: []string{windowText(*r.Grant, now)}},
+			{Label: "window", Lines: append([]string{windowText(*r.Grant, now)}, cutShortText(r, now)...)},
 			{Label: "ended", Lines: endedText(r)},
 			{Label: "alarm", Lines: alarmText(r)},
 			{Label: "longer", Lines: extendText(c, r)},
@@ -142,7 +150,7 @@ func outcomeFields(c *cli.Connection, r client.Request) []term.Field {
 	case r.Invalid != nil:
 		return []term.Field{{Label: "no grant", Lines: []string{r.Invalid.Error()}}}
 	}
-	return nil
+	return []term.Field{{Label: "window", Lines: cutShortText(r, c.Clock())}}
 }
 
 // windowText is a grant's window, with the time to its start or to its end.
@@ -170,7 +178,7 @@ func alarmText(r client.Request) []string {
 
 // extendText is the command with which the holder asks for more time.
 func extendText(c *cli.Connection, r client.Request) []string {
-	if r.Person != c.Person() || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
+	if !c.Owns(r) || r.Grant.Phase(c.Clock()) != broker.PhaseActive {
 		return nil
 	}
 	return []string{extendCommandLine(r)}

@@ -19,7 +19,7 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 	views, err := brokers.AllRequests(ctx)
 	var found []client.Request
 	for _, view := range views {
-		if r, err := c.VerifyView(view); err == nil {
+		if r, err := c.VerifyViewContext(ctx, view); err == nil {
 			found = append(found, r)
 		}
 	}
@@ -29,7 +29,7 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 func ownRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	found, err := anyRequests(ctx, c)
 	return slices.DeleteFunc(found, func(r client.Request) bool {
-		return r.Person != c.Person() || !isOpen(r, c.Clock())
+		return !c.Owns(r) || !isOpen(r, c.Clock())
 	}), err
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -49,11 +50,17 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err != nil {
 		return err
 	}
+	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
+		return err
+	}
 	asked, hosts, err := readHostRequest(ctx, c, code)
 	if err != nil {
 		return err
 	}
 	role := asked.Asked.Role
+	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
+		return err
+	}
 	if err := checkEligible(c, role); err != nil {
 		return err
 	}
@@ -116,13 +123,13 @@ func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	}
 	host, enrolled := hosts[report.Host]
 	now := c.Clock()
-	switch own := c.Policy().People[c.Person()].Account; {
+	switch own := c.OwnAccount(); {
 	case !enrolled || host.Enrolment.Identity != opened.Signers[0].Key:
 		return hostRequest{}, cli.Denied(hint, "what the broker shows for %s is not signed by the enrolled host %s",
 			code.Display(), report.Host)
 	case report.Account != own:
 		return hostRequest{}, cli.Denied(hint, "code %s belongs to the account %s on %s, but your account is %s", code.Display(),
-			report.Account, report.Host, own)
+			report.Account, report.Host, cmp.Or(string(own), "none"))
 	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
 		return hostRequest{}, broker.Refusef(broker.Expired, "type it on the host again: pim-ssh sudo COMMAND",
 			"code %s has expired: it was valid for ten minutes from %s",

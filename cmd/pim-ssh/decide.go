@@ -78,6 +78,10 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err != nil {
 		return err
 	}
+	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
+		return err
+	}
+	warnOfEndedSignIn(c)
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
 		return cli.Missing("pim-ssh inbox", "%v", err) // brokers name pim-ssh status, which lists one's own
@@ -90,6 +94,9 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	}
 	decision, err := newDecision(c, r, flags)
 	if err != nil {
+		return err
+	}
+	if err := signInToDecide(ctx, c, r, decision, flags.yes); err != nil {
 		return err
 	}
 	if err := confirmDecision(ctx, c, r, decision, flags.yes); err != nil {

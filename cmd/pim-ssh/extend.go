@@ -43,6 +43,9 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	if err != nil {
 		return err
 	}
+	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
+		return err
+	}
 	r, err := ssh.FindGrant(ctx, c, id)
 	if err != nil {
 		return err
@@ -58,6 +61,9 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	}
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
+		return err
+	}
+	if err := signInToBeEligible(ctx, c, r.Role, flags); err != nil {
 		return err
 	}
 	if err := checkEligible(c, r.Role); err != nil {

@@ -35,6 +35,7 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 				return err
 			}
 			warnStewardsOfBlocks(cmd.Context(), c)
+			warnOfEndedSignIn(c)
 			reminded := eligibility.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
@@ -76,7 +77,7 @@ type renewalJSON struct {
 }
 
 func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
-	items, err := inboxItems(ctx, c)
+	items, whole, err := inboxItems(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 		return nil
 	}
 	if len(rows) == 0 {
-		if !reminded {
+		if !reminded && whole {
 			c.Term.Info("nothing waits for you")
 		}
 		return nil
@@ -136,7 +137,7 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 	if err := c.Update(ctx); err != nil {
 		return err
 	}
-	items, err := inboxItems(ctx, c)
+	items, _, err := inboxItems(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -156,18 +157,18 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 	return nil
 }
 
-// inboxItems returns everything that waits for the person, the requests first.
-func inboxItems(ctx context.Context, c *cli.Connection) ([]inboxItem, error) {
+// inboxItems returns everything that waits for the person, the requests first, and whether all of those verify.
+func inboxItems(ctx context.Context, c *cli.Connection) (items []inboxItem, whole bool, err error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	views, err := brokers.Inbox(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	var items []inboxItem
-	for _, r := range verifiedRequests(c, views) {
+	verified := verifiedRequests(ctx, c, views)
+	for _, r := range verified {
 		if checkMayDecide(c, r) == nil {
 			items = append(items, requestItem(r, c.Clock()))
 		}
@@ -184,13 +185,16 @@ func inboxItems(ctx context.Context, c *cli.Connection) ([]inboxItem, error) {
 	if c.Policy().Steward(c.Person()) {
 		more = append(more, proposalItems(ctx, c)...)
 	}
-	return append(items, more...), nil
+	return append(items, more...), len(verified) == len(views), nil
 }
 
 func requestItem(r client.Request, now statement.Time) inboxItem {
 	asked, start := cli.RoughDuration(now.Sub(r.Created))+" ago", ""
 	if r.At > now {
 		start = "starts in " + cli.RoughDuration(r.At.Sub(now)) + ": "
+	}
+	if word := providersWordText(r.SignedIn); word != "" {
+		start = word + ": " + start
 	}
 	return inboxItem{
 		key: string(r.ID()), json: newRequestJSON(r, now),

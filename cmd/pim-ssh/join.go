@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +25,7 @@ import (
 type joinJSON struct {
 	Deployment statement.Hash      `json:"deployment"`
 	Policy     statement.PolicyRef `json:"policy"`
-	Person     statement.Person    `json:"person"`
+	Person     statement.Person    `json:"person,omitzero"` // none before the first sign-in
 }
 
 func joinCommand(env *cli.Env) *cobra.Command {
@@ -35,16 +37,23 @@ func joinCommand(env *cli.Env) *cobra.Command {
 		Long: "Verifies the policy chain in CHAINFILE from its first revision, pins that deployment for ever, and\n" +
 			"finds who you are by the keys in your ssh-agent. Compare the deployment's id with the one your steward\n" +
 			"tells you. Only if the file does not list you, it asks the brokers for newer revisions. Join again with\n" +
-			"a newer file of the same deployment to follow it.",
+			"a newer file of the same deployment to follow it. If the policy lists no key of yours and has an issuer,\n" +
+			"go on with pim-ssh login.",
 		Args: cli.OneArg("CHAINFILE", "ask a steward for the chain file"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := join(cmd.Context(), env, args[0], settings); err != nil {
+			person, err := join(cmd.Context(), env, args[0], settings)
+			if err != nil {
 				return err
+			}
+			if person == "" {
+				defer env.Term.Info("go on with: pim-ssh login; but if the policy lists you: %s", keys.Hint)
 			}
 			if setup {
 				return ssh.Setup(cmd.Context(), env, false)
 			}
-			env.Term.Info("go on with: pim-ssh whoami, and for plain ssh: pim-ssh setup")
+			if person != "" {
+				env.Term.Info("go on with: pim-ssh whoami, and for plain ssh: pim-ssh setup")
+			}
 			return nil
 		},
 	}
@@ -56,66 +65,88 @@ func joinCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings) error {
+// join returns who has joined; "" if they have yet to sign in.
+func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings) (statement.Person, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		return cli.Invalid("ask a steward for the chain file", "chain file: %v", err)
+		return "", cli.Invalid("ask a steward for the chain file", "chain file: %v", err)
 	}
 	config, err := env.ClientConfig(settings)
 	if err != nil {
-		return err
+		return "", err
 	}
 	c, err := client.Join(config, data)
 	if err != nil {
-		return err
+		return "", err
 	}
 	// a path must hold wherever later commands are typed
 	if settings.Key != "" && !strings.HasPrefix(settings.Key, "SHA256:") {
 		if settings.Key, err = filepath.Abs(settings.Key); err != nil {
-			return err
+			return "", err
 		}
 	}
 	person, err := findPerson(ctx, env, c.Policy(), settings)
-	if kind := broker.KindOf(err); kind == broker.Denied || kind == broker.Missing {
+	kind := broker.KindOf(err)
+	if kind == broker.Denied || kind == broker.Missing || kind == broker.Invalid && !errors.Is(err, client.ErrArgument) &&
+		maySignIn(env, c.Policy(), settings) {
 		c, person, err = joinNewer(ctx, env, config, c, settings, err)
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
 	settings.Person = person
-	if err := errors.Join(c.Pin(), env.WriteSettings(settings)); err != nil {
-		return err
+	if s := c.SignedIn(); s != nil && person != "" && (s.Person != person || !s.Listed) {
+		err = c.ForgetSignIn() // it would hide the listed key
 	}
+	if err := errors.Join(err, c.Pin(), env.WriteSettings(settings)); err != nil {
+		return "", err
+	}
+	person = cmp.Or(person, c.Person())
 	deployment, ref := c.Chain().Deployment(), c.Chain().Ref()
 	if env.JSON() {
-		return env.Term.JSON(joinJSON{Deployment: deployment, Policy: ref, Person: settings.Person})
+		return person, env.Term.JSON(joinJSON{Deployment: deployment, Policy: ref, Person: person})
 	}
 	env.Term.Result("%s", deployment)
 	env.Term.Info("joined as %s, policy revision %d; compare the deployment's id above with your steward's",
-		settings.Person, ref.Revision)
-	return nil
+		cmp.Or(string(person), "whoever signs in"), ref.Revision)
+	return person, nil
+}
+
+// maySignIn reports whether somebody whose key the policy does not list joins in order to sign in. Somebody who names a
+// person or a key, or has joined as a listed person before, is told that their key is missing instead.
+func maySignIn(env *cli.Env, doc *policy.Document, typed cli.Settings) bool {
+	before, _ := env.ReadSettings() // there are none at first
+	_, listed := doc.People[before.Person]
+	forPeople := func(issuer policy.Issuer) bool { return issuer.Client != "" }
+	return !listed && typed == cli.Settings{} && slices.ContainsFunc(slices.Collect(maps.Values(doc.Issuers)), forPeople)
 }
 
 // joinNewer joins with the revisions that the brokers have after a chain file which does not list the person. They are
-// verified from the file on, as any later command would. Nothing is pinned unless they list the person.
+// verified from the file on, as any later command would. Nothing is pinned unless they list the person, or let them
+// sign in: then it returns no person.
 func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *client.Client, settings cli.Settings,
 	unlisted error) (*client.Client, statement.Person, error) {
 	known := old.Chain().Ref().Revision
 	newer, err := old.NewerChain(ctx)
+	if err != nil && maySignIn(env, old.Policy(), settings) {
+		return old, "", nil // the next command that reaches a broker follows them
+	}
 	if err != nil {
 		env.Term.Warn("%s", err)
 		return nil, "", broker.Refusef(broker.KindOf(unlisted), "ask a steward for the present file, which this writes: pim-ssh policy chain -o chain. Or: "+keys.Hint,
 			"%v; the file ends with revision %d, and no broker showed a newer one", unlisted, known)
 	}
 	person, err := findPerson(ctx, env, newer.Current(), settings)
-	if err != nil {
+	if err != nil && (errors.Is(err, client.ErrArgument) || !maySignIn(env, newer.Current(), settings)) {
 		return nil, "", err
 	}
 	data, err := client.FormatChainFile(newer.Proofs())
 	if err != nil {
 		return nil, "", err
 	}
-	env.Term.Info("the file ends with revision %d, which does not list you; the brokers have revision %d, which follows from it", known, newer.Ref().Revision)
+	if person != "" {
+		env.Term.Info("the file ends with revision %d, which does not list you; the brokers have revision %d, which follows from it", known, newer.Ref().Revision)
+	}
 	c, err := client.Join(config, data)
 	return c, person, err
 }
@@ -128,6 +159,10 @@ func findPerson(ctx context.Context, env *cli.Env, doc *policy.Document,
 	finder := env.Keys(settings.Key)
 	if settings.Person != "" {
 		entry, known := doc.People[settings.Person]
+		if settings.Person.FromDirectory() {
+			return "", cli.Usage("pim-ssh join CHAINFILE, then pim-ssh login", "%s is a person of a directory: the sign-in says who you are",
+				settings.Person)
+		}
 		if !known {
 			return "", cli.Missing("ask a steward to add you", "the policy lists no %s%s", settings.Person,
 				cli.DidYouMean(string(settings.Person), peopleOf(doc)))

@@ -30,6 +30,10 @@ type requestJSON struct {
 	Factor  secondFactorJSON `json:"factor,omitzero"`      // what its signature shows beside the key
 	Brokers *unverifiedJSON  `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
+	Asker *askerJSON `json:"asker,omitzero"` // where the policy has issuers
+	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
+	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
+
 	Activity []hosts.Activity `json:"activity,omitempty"` // with show
 }
 
@@ -50,6 +54,9 @@ type grantJSON struct {
 	EndedBy  statement.Person     `json:"ended_by"` // "" when nobody did, or it is not known
 	EndedOn  []broker.EndedOn     `json:"ended_on,omitempty"`
 	Activity []hosts.Activity     `json:"activity,omitempty"` // with show
+
+	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // of the holder
+	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {
@@ -57,12 +64,16 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Person: r.Person, State: r.State(now),
 		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration,
 		FiledAt: r.Created, ExpiresAt: r.Expires, Needs: r.Needs,
-		At: r.At, Extends: broker.GrantID(r.Extends),
+		At: r.At, Extends: broker.GrantID(r.Extends), Asker: newAskerJSON(r),
 	}
 	if r.Signer.Verified {
 		out.Factor = secondFactorJSON(policy.SecurityKey)
 	}
 	for _, d := range r.Decisions {
+		if d.Unverified != nil {
+			out.Unverified = append(out.Unverified, d.Person)
+			continue
+		}
 		out.Decisions = append(out.Decisions, api.DecisionView{Person: d.Person, Verdict: d.Verdict, Reason: d.Reason,
 			At: d.Created})
 	}
@@ -75,8 +86,13 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 // newGrantJSON is the grant as its signed bytes say, and how it ended as brokers say.
 func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	g := r.Grant
-	return grantJSON{
+	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts,
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy, EndedOn: r.GrantView.EndedOn,
+		SignIn: g.SignIn,
 	}
+	if s := r.CutShortBy(); s != nil {
+		out.CutShortBy = s.Person
+	}
+	return out
 }

@@ -28,7 +28,7 @@ func checkEligible(c *cli.Connection, role statement.RoleName) error {
 			cli.DidYouMean(string(role), cli.RoleNames(doc)))
 	}
 	if !doc.Eligible(c.Person(), role) {
-		return cli.Missing("pim-ssh roles", "you are not eligible for %s", role)
+		return cli.Missing(groupsHint(c, "pim-ssh roles", doc.Roles[role].AskerNames()), "you are not eligible for %s", role)
 	}
 	return nil
 }
@@ -83,8 +83,11 @@ func warnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 	now := c.Clock()
 	for _, role := range roles {
 		if end := eligibleUntil(c, role); end > now && end.Sub(now) <= eligibilityNotice {
-			c.Term.Warn("your eligibility for %s ends %s: pim-ssh renew %s --until DATE --why …", role,
-				cli.Time(end, now), role)
+			next := fmt.Sprintf("pim-ssh renew %s --until DATE --why …", role)
+			if !c.SignsByListedKey() {
+				next = "ask a steward for more"
+			}
+			c.Term.Warn("your eligibility for %s ends %s: %s", role, cli.Time(end, now), next)
 		}
 	}
 }

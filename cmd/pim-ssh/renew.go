@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -59,7 +60,7 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkEligible(c, role); err != nil {
+	if err := cmp.Or(c.CheckListedKey("pim-ssh renew"), checkEligible(c, role)); err != nil {
 		return err
 	}
 	switch ends := eligibleUntil(c, role); {

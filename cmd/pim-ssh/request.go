@@ -98,6 +98,9 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
+	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
+		return err
+	}
 	if err := checkEligible(c, role); err != nil {
 		return err
 	}
@@ -146,8 +149,12 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 	if err := checkBudget(ctx, c, body); err != nil {
 		return err
 	}
+	body, err := signInToAsk(ctx, c, body)
+	if err != nil {
+		return err
+	}
 	warnOfEligibilityEnd(c, body.Role)
-	err := submitRequest(ctx, c, body, flags)
+	err = submitRequest(ctx, c, body, flags)
 	if broker.KindOf(err) != broker.Conflict {
 		return err
 	}
@@ -202,7 +209,7 @@ func findPending(ctx context.Context, c *cli.Connection, body statement.Request)
 	}
 	for _, view := range views {
 		r, err := c.VerifyView(view)
-		if err == nil && r.Person == c.Person() && requestsTheSame(r.Request, body) &&
+		if err == nil && c.Owns(r) && c.CanCertify(r) && requestsTheSame(r.Request, body) &&
 			r.State(c.Clock()) == api.Pending && r.Invalid == nil {
 			return &r, nil
 		}
@@ -303,6 +310,10 @@ func saveKey(c *cli.Connection, r client.Request, private crypto.Signer) error {
 // printApprovals prints the approvals after the first so many, and returns how many there are.
 func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 	for _, d := range r.Decisions[min(printed, len(r.Decisions)):] {
+		if d.Unverified != nil {
+			c.Term.Warn("a decision in the name of %s cannot be verified: %s", d.Person, d.Unverified)
+			continue
+		}
 		c.Term.Info("%s approved", d.Person)
 		printMissing(c, r)
 	}
@@ -323,6 +334,10 @@ func printMissing(c *cli.Connection, r client.Request) {
 func printGrant(c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
 	c.Term.Info("%s until %s; certificate in: %s", r.Grant.ID, cli.Time(r.Grant.Until, now), where)
+	if s := r.CutShortBy(); s != nil {
+		c.Term.Warn("the window was cut short to %s: the sign-in of %s ends then", cli.RoughDuration(r.Grant.Until.Sub(r.Grant.From)),
+			s.Person)
+	}
 	if r.Grant.From > now {
 		c.Term.Info("it starts at %s; checked again then", cli.Time(r.Grant.From, now))
 	}
@@ -353,7 +368,7 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 func loginCommands(g broker.Grant) []string {
 	var out []string
 	accounts := g.Accounts
-	if len(accounts) == 0 {
+	if len(accounts) == 0 && g.Account != "" {
 		accounts = []statement.Account{g.Account}
 	}
 	for _, host := range g.Hosts {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
@@ -77,6 +79,8 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
+	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // no later try would differ
+		c.Term.Warn("%s; it is in the record: pim-ssh audit show %s", err, stem.Grant())
 	} else {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -41,6 +42,10 @@ type roleJSON struct {
 	Hours     *policy.Hours     `json:"hours,omitzero"`
 	Networks  []string          `json:"networks,omitempty"`
 	Budget    *api.BudgetView   `json:"budget,omitzero"`
+
+	ApproverGroups []policy.Name         `json:"approver_groups,omitempty"` // in directories
+	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // where people must have signed in
+	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
 }
 
 func rolesCommand(env *cli.Env) *cobra.Command {
@@ -108,7 +113,8 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	out := roleJSON{
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
 		Default: role.Default, SudoFrom: role.SudoFrom,
-		Eligible: doc.Eligible(c.Person(), name),
+		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
+		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name),
 	}
 	if parts := role.Quorum(); len(parts) > 0 {
 		out.Approvals = policy.Slots(parts)
@@ -161,7 +167,7 @@ func shortApprovals(doc *policy.Document, name statement.RoleName, asker stateme
 	}
 	var parts []string
 	for _, part := range role.Quorum() {
-		from := slices.DeleteFunc(doc.Members(part.From), func(one statement.Person) bool { return one == asker })
+		from := othersOf(doc, part.From, asker)
 		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
 	}
 	return strings.Join(parts, " + ")
@@ -173,7 +179,12 @@ func (r roleJSON) extras(now statement.Time) []string {
 	if r.Until > now {
 		parts = append(parts, "until "+r.Until.String())
 	}
-	if r.Factors.Ask != policy.NoFactor {
+	if r.SignIn != "" {
+		parts = append(parts, "sign-in at "+string(r.SignIn))
+	}
+	if r.Factors.Ask == policy.SignInFactor {
+		parts = append(parts, "second factor at sign-in")
+	} else if r.Factors.Ask != policy.NoFactor {
 		parts = append(parts, string(r.Factors.Ask))
 	}
 	if r.Ticket != "" {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -56,8 +57,10 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	enrolled, unknownHosts := c.Hosts(ctx)
 	now := c.Clock()
 	var own []client.Request
-	for _, r := range verifiedRequests(c, views) {
-		if r.Person != c.Person() {
+	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
+	verified := verifiedRequests(ctx, c, views)
+	for _, r := range verified {
+		if !c.Owns(r) {
 			continue
 		}
 		collectIfReady(ctx, c, r)
@@ -77,7 +80,9 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	defer hosts.WarnOfEntries(c, entered)
 	if len(own) == 0 {
-		c.Term.Info("nothing is open; ask with: pim-ssh request ROLE@HOST --for 1h --why …")
+		if len(verified) == len(views) {
+			c.Term.Info("nothing is open; ask with: pim-ssh request ROLE@HOST --for 1h --why …")
+		}
 		return nil
 	}
 	rows := make([][]string, len(own))
@@ -90,10 +95,10 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 }
 
 // verifiedRequests returns the requests of a list that verify, and warns of the others.
-func verifiedRequests(c *cli.Connection, views []api.RequestView) []client.Request {
+func verifiedRequests(ctx context.Context, c *cli.Connection, views []api.RequestView) []client.Request {
 	var all []client.Request
 	for _, view := range views {
-		r, err := c.VerifyView(view)
+		r, err := c.VerifyViewContext(ctx, view)
 		if err != nil {
 			c.Term.Warn("left out: %s", err)
 			continue
@@ -180,7 +185,7 @@ func showStatus(ctx context.Context, c *cli.Connection, id string) error {
 	if err != nil {
 		return err
 	}
-	if r.Person == c.Person() {
+	if c.Owns(r) {
 		collectIfReady(ctx, c, r)
 	}
 	return printInFull(ctx, c, r, id)

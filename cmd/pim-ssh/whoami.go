@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,6 +30,8 @@ type whoamiJSON struct {
 	Keys       []statement.Key      `json:"keys"`
 	Ends       []endingJSON         `json:"ends,omitempty"` // the dated ones of Eligible
 	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // unverified
+
+	SignIn *policy.SignIn `json:"sign_in,omitzero"` // with the groups that the policy names; it may be over
 }
 
 // endingJSON is a role that the person may ask for until then.
@@ -65,21 +69,29 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 			known.Deployment)
 	}
 	me := whoamiOf(c)
-	me.Codes = totp.StatusOf(c.Person(), known)
+	var codes []string
+	if c.SignsByListedKey() {
+		me.Codes = totp.StatusOf(c.Person(), known)
+		codes = []string{totp.StatusText(me.Codes, c.Clock())}
+	}
 	if c.JSON() {
 		return c.Term.JSON(me)
 	}
-	c.Term.Card(term.Card{Title: string(me.Person), Fields: []term.Field{
-		{Label: "account", Lines: []string{string(me.Account)}},
+	card := term.Card{Title: string(me.Person), Fields: []term.Field{{Label: "account", Lines: cli.NonEmpty(string(me.Account))}}}
+	if me.SignIn != nil {
+		known := term.Field{Label: "known by", Lines: []string{knownByText(c.Policy().SignInOf(me.Person))}}
+		card = card.With([]term.Field{known}).With(signInFields(me.SignIn, c.Clock()))
+	}
+	c.Term.Card(card.With([]term.Field{
 		{Label: "may ask", Lines: me.mayAsk(c.Clock())},
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
 		{Label: "also", Lines: me.duties()},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
-		{Label: "codes", Lines: []string{totp.StatusText(me.Codes, c.Clock())}},
+		{Label: "codes", Lines: codes},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
 			cli.Time(me.Expires, c.Clock()))}},
 		{Label: "deployment", Lines: []string{me.Deployment.String()}},
-	}})
+	}))
 	warnOfEligibilityEnd(c, me.Eligible...)
 	return nil
 }
@@ -87,7 +99,8 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 // whoamiOf describes the person as the verified policy knows them.
 func whoamiOf(c *cli.Connection) whoamiJSON {
 	doc := c.Policy()
-	entry := doc.People[c.Person()]
+	entry, _ := doc.Entry(c.Person())
+	named := slices.Clone(doc.AuditorGroups)
 	me := whoamiJSON{
 		Person: c.Person(), Account: entry.Account, Deployment: c.Chain().Deployment(), Policy: c.Chain().Ref(),
 		Expires: doc.Expires,
@@ -96,6 +109,7 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 	}
 	for _, name := range cli.RoleNames(doc) {
 		role := statement.RoleName(name)
+		named = append(named, doc.Roles[role].Names()...)
 		if doc.Eligible(c.Person(), role) {
 			me.Eligible = append(me.Eligible, role)
 		}
@@ -106,6 +120,7 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 			me.Approves = append(me.Approves, role)
 		}
 	}
+	me.SignIn = c.SignedIn().Among(named)
 	return me
 }
 
@@ -122,13 +137,9 @@ func (w whoamiJSON) mayAsk(now statement.Time) []string {
 	return lines
 }
 
+// approves reports whether the person may decide requests for a role, at once or as a stand-in.
 func approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
-	for _, approver := range doc.Approvers(role) {
-		if approver == person {
-			return true
-		}
-	}
-	return false
+	return doc.Decides(person, role, math.MaxInt32)
 }
 
 func (w whoamiJSON) duties() []string {

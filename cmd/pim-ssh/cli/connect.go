@@ -74,6 +74,7 @@ func (e *Env) Offline() (*Connection, error) {
 }
 
 func (e *Env) connection(c *client.Client, settings Settings) *Connection {
+	e.client = c
 	return &Connection{Env: e, Client: c, Settings: settings,
 		Grants: keys.Grants{Client: c, Dir: e.RuntimeDir, Socket: e.Getenv("SSH_AUTH_SOCK")}}
 }
@@ -139,4 +140,10 @@ func (c *Connection) Oversees() bool {
 // LearnHosts updates the hosts and keys that ssh is told of.
 func (c *Connection) LearnHosts(ctx context.Context) {
 	_, _ = c.Hosts(ctx) // the caller has its own reads, which report a broker's or a key's fault
+}
+
+// OwnAccount returns the person's own login on hosts. A machine has none, and a person of a directory may have none.
+func (c *Connection) OwnAccount() statement.Account {
+	entry, _ := c.Policy().Entry(c.Person())
+	return entry.Account
 }

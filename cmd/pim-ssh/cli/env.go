@@ -39,6 +39,8 @@ type Env struct {
 
 	Command string // the words that were typed, such as "policy sign"
 	Subject string // its first argument
+
+	client *client.Client // of the command's last connection
 }
 
 // OpenTerminal makes the terminal, with what the flags say so far.

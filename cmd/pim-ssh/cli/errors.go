@@ -120,6 +120,7 @@ func (e *Env) ShowError(err error) {
 	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !errors.Is(err, idtoken.ErrNoKey) {
 		e.showWayIn()
 	}
+	e.showSigner(err)
 }
 
 // showWayIn says how to enter a host while no broker answers, by the policy that was seen last.

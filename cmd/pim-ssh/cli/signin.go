@@ -79,3 +79,16 @@ func (c *Connection) WithSignIn(ctx context.Context, check func() error) error {
 	}
 	return check()
 }
+
+// showSigner adds to a refusal what may be its cause: the person did not act as whom the policy lists.
+func (e *Env) showSigner(err error) {
+	c, kind := e.client, broker.KindOf(err)
+	if c == nil || kind != broker.Denied && kind != broker.Missing || errors.As(err, new(*client.SignInError)) {
+		return
+	}
+	doc := c.Policy()
+	_, listed := doc.People[c.Person()]
+	if s := doc.SignInOf(c.Person()); listed && s.ProvidersWord() {
+		e.Term.Warn("  you sign by the word of %s: what the policy gives to %s by name needs a key that it lists", s.Issuer, s.Person)
+	}
+}

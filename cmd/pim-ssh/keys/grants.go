@@ -114,7 +114,7 @@ func (g Grants) Saved() ([]client.Request, error) {
 			continue
 		}
 		r, err := g.VerifyDossier(dossier)
-		if err != nil || r.Grant == nil || r.Person != g.Person() {
+		if err != nil || r.Grant == nil || !g.Owns(r) {
 			continue
 		}
 		if g.Clock() >= r.Grant.Until {

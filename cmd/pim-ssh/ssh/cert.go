@@ -138,7 +138,7 @@ func CollectFor(ctx context.Context, c *cli.Connection, r client.Request,
 // CheckUsable reports why the person cannot use a grant, now or once it starts.
 func CheckUsable(c *cli.Connection, r client.Request) error {
 	switch phase := r.Grant.Phase(c.Clock()); {
-	case r.Grant.Person != c.Person():
+	case !c.Owns(r):
 		return cli.Denied("pim-ssh status", "%s belongs to %s, not to you", r.GrantID(), r.Grant.Person)
 	case phase == broker.PhaseWaiting || phase == broker.PhaseActive:
 		return nil

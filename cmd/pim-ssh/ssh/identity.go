@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
@@ -96,6 +97,11 @@ func collectIdentity(ctx context.Context, c *cli.Connection, host client.Host,
 	if err != nil {
 		return identity{}, err
 	}
+	// Several jobs of one machine, or two computers of one person, each have grants that only they can use.
+	usable := slices.DeleteFunc(slices.Clone(live), func(r client.Request) bool { return !c.CanCertify(r) })
+	if r, _, _ := chooseGrant(c, slices.Clone(usable), host, account); r != nil {
+		live = usable
+	}
 	chosen, account, err := chooseGrant(c, live, host, account)
 	if err != nil || chosen == nil {
 		return identity{account: account}, err
@@ -164,7 +170,7 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 // unless a grant opens that too.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
-	own := c.Policy().People[c.Person()].Account
+	own := c.OwnAccount()
 	now := c.Clock()
 	here := slices.DeleteFunc(live, func(r client.Request) bool {
 		phase := r.Grant.Phase(now)
@@ -192,6 +198,10 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		default:
 			return &r, account, nil
 		}
+	}
+	if account == "" {
+		return nil, "", cli.Missing("pim-ssh roles", "no live grant lets you log in on %s, and %s has no own account",
+			host.Token.Name, c.Person())
 	}
 	if account == own {
 		return nil, own, nil
@@ -266,12 +276,16 @@ func opens(role policy.Role, host client.Host, account statement.Account) bool {
 
 // OwnGrants returns the person's waiting and active grants.
 func OwnGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
-	all, err := AllGrants(ctx, c)
-	return slices.DeleteFunc(all, func(r client.Request) bool { return r.Person != c.Person() }), err
+	all, err := grantsOf(ctx, c, c.MayOwn)
+	return slices.DeleteFunc(all, func(r client.Request) bool { return !c.Owns(r) }), err
 }
 
 // AllGrants returns the waiting and active grants that concern the person.
 func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+	return grantsOf(ctx, c, func(statement.Person) bool { return true })
+}
+
+func grantsOf(ctx context.Context, c *cli.Connection, wanted func(statement.Person) bool) ([]client.Request, error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
@@ -279,8 +293,13 @@ func AllGrants(ctx context.Context, c *cli.Connection) ([]client.Request, error)
 	views, err := brokers.Grants(ctx)
 	var found []client.Request
 	for _, view := range views {
-		if r, err := c.VerifyDossier(view.Dossier); err == nil && r.Grant != nil {
+		if !wanted(view.Person) {
+			continue
+		}
+		if r, err := c.VerifyGrantView(ctx, view); err == nil {
 			found = append(found, r)
+		} else if errors.Is(err, idtoken.ErrNoKey) {
+			c.Term.Warn("left out: %s", err)
 		}
 	}
 	return found, err

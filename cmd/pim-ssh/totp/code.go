@@ -54,6 +54,9 @@ func askCode(ctx context.Context, c *cli.Connection, typed string, role statemen
 
 // checkEnrolled says early why the brokers would take no code of the person's.
 func checkEnrolled(ctx context.Context, c *cli.Connection, role statement.RoleName) error {
+	if err := c.CheckListedKey("the code that " + string(role) + " wants"); err != nil {
+		return err
+	}
 	factor, err := readFactor(ctx, c)
 	switch now := c.Clock(); {
 	case err != nil:

@@ -59,6 +59,9 @@ func enrolCommand(env *cli.Env) *cobra.Command {
 }
 
 func enrol(ctx context.Context, c *cli.Connection, old string) error {
+	if err := c.CheckListedKey("an authenticator app"); err != nil {
+		return err
+	}
 	var brokers []statement.Key
 	doc := c.Policy()
 	for _, name := range slices.Sorted(maps.Keys(doc.Brokers)) {

@@ -1,0 +1,156 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// This file tells approvers who vouches for the asker.
+
+// knownBy is who vouches for the key that signed a statement.
+type knownBy string
+
+const (
+	byListedKey knownBy = "listed-key"
+	byProvider  knownBy = "provider"
+)
+
+// askerJSON is part of a request in a deployment that has issuers.
+type askerJSON struct {
+	KnownBy  knownBy               `json:"known_by"`
+	SignIn   *policy.SignIn        `json:"sign_in,omitzero"` // with the groups that the role names
+	Claims   map[string]string     `json:"claims,omitempty"` // of a machine: those of the policy, and jobClaims
+	Exposure []policyfile.Exposure `json:"exposure,omitempty"`
+}
+
+func newAskerJSON(r client.Request) *askerJSON {
+	if len(r.Under.Issuers) == 0 && r.SignedIn == nil {
+		return nil
+	}
+	out := &askerJSON{KnownBy: byListedKey, SignIn: r.SignedIn.Among(r.Under.Roles[r.Role].AskerNames()),
+		Claims: machineClaims(r), Exposure: policyfile.Exposures(r.Under, r.Role)}
+	if r.SignedIn.ProvidersWord() {
+		out.KnownBy = byProvider
+	}
+	return out
+}
+
+// jobClaims are the claims by which GitHub Actions and Forgejo describe a job, with their labels on a card.
+var jobClaims = []struct{ claim, label string }{
+	{"repository", "repository"}, {"ref", "ref"}, {"sha", "commit"}, {"workflow_ref", "workflow"},
+	{"job_workflow_ref", "job"}, {"environment", "deploys to"}, {"run_id", "run"}, {"run_attempt", "attempt"},
+	{"event_name", "event"}, {"actor", "started by"},
+}
+
+// machineClaims returns what a machine's verified token says of the job.
+func machineClaims(r client.Request) map[string]string {
+	if r.SignedIn == nil || !r.SignedIn.Machine {
+		return nil
+	}
+	token, err := idtoken.Parse(r.SignIn.Token)
+	if err != nil {
+		return nil
+	}
+	names := slices.Collect(maps.Keys(r.Under.Machines[r.Person].Claims))
+	for _, known := range jobClaims {
+		names = append(names, known.claim)
+	}
+	claims := map[string]string{}
+	for _, name := range names {
+		if text := token.Text(name); text != "" {
+			claims[name] = text
+		}
+	}
+	return claims
+}
+
+// whoText names the asker with their own account.
+func whoText(r client.Request) string {
+	entry, _ := r.Under.Entry(r.Person)
+	switch {
+	case r.SignedIn != nil && r.SignedIn.Machine:
+		return fmt.Sprintf("%s, a machine", r.Person)
+	case r.SignedIn != nil && entry.Account == "":
+		return fmt.Sprintf("%s, without an own account", r.Person)
+	}
+	return fmt.Sprintf("%s, account %s", r.Person, entry.Account)
+}
+
+// askerFields is askerJSON for a card. What a provider or a job's author chose is quoted, each under a label of ours.
+func askerFields(r client.Request, now statement.Time) []term.Field {
+	asker := newAskerJSON(r)
+	if asker == nil {
+		return nil
+	}
+	fields := []term.Field{{Label: "known by", Lines: []string{knownByText(r.SignedIn)}}}
+	if s := asker.SignIn; s != nil {
+		fields = append(fields, signInFields(s, now)...)
+	}
+	for _, known := range jobClaims {
+		fields = append(fields, term.Field{Label: known.label, Lines: cli.NonEmpty(asker.Claims[known.claim]), Quoted: true})
+	}
+	if r.SignedIn != nil && r.SignedIn.Machine {
+		fields = append(fields, term.Field{Label: "matches", Lines: claimLines(r.Under.Machines[r.Person])})
+	}
+	return append(fields, term.Field{Label: "trust", Lines: policyfile.ExposureLines(r.Under, r.Role)})
+}
+
+func claimLines(m policy.Machine) []string {
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(m.Claims)) {
+		lines = append(lines, name+": "+m.Claims[name])
+	}
+	return lines
+}
+
+func knownByText(s *policy.SignIn) string {
+	if s.ProvidersWord() {
+		return fmt.Sprintf("the word of %s alone: the policy does not list this key", s.Issuer)
+	}
+	return "a key that the policy lists"
+}
+
+// signInFields describes a sign-in, with the groups that it has.
+func signInFields(s *policy.SignIn, now statement.Time) []term.Field {
+	when := fmt.Sprintf("at %s, %s", s.Issuer, cli.Time(s.At, now))
+	if s.SecondFactor {
+		when += ", with a second factor"
+	}
+	end := "until " + cli.Time(s.Until, now)
+	if now >= s.Until {
+		end = "ended " + cli.Time(s.Until, now)
+	}
+	return []term.Field{
+		{Label: "signed in", Lines: []string{when, end}},
+		{Label: "subject", Lines: cli.NonEmpty(s.Subject), Quoted: true},
+		{Label: "member of", Lines: cli.Strings(s.Groups)},
+	}
+}
+
+// providersWordText marks, in a table or beside a decision, somebody whose key the policy does not list.
+func providersWordText(s *policy.SignIn) string {
+	if !s.ProvidersWord() {
+		return ""
+	}
+	return fmt.Sprintf("by the word of %s", s.Issuer)
+}
+
+// cutShortText says that a sign-in ends the window early, or would.
+func cutShortText(r client.Request, now statement.Time) []string {
+	if s := r.CutShortBy(); s != nil {
+		return []string{fmt.Sprintf("cut short: the sign-in of %s ends then", s.Person)}
+	}
+	if s := r.FirstSignInToEnd(); r.Grant == nil && s != nil && isOpen(r, now) && s.Until < max(now, r.At).Add(r.Duration) {
+		return []string{fmt.Sprintf("cut short at %s, when the sign-in of %s ends", s.Until, s.Person)}
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// This file makes sure, before anything is signed, that a request or an approval has the sign-in that it needs.
+
+// signInToBeEligible signs in somebody who can ask for a role only that way. It goes by the role's demands from the
+// start, so that they go to the browser once.
+func signInToBeEligible(ctx context.Context, c *cli.Connection, name statement.RoleName, flags requestFlags) error {
+	role, known := c.Policy().Roles[name]
+	if !known {
+		return nil
+	}
+	return c.WithSignIn(ctx, func() error {
+		doc := c.Policy()
+		mayHelp := doc.SignInOf(c.Person()) == nil && !doc.Eligible(c.Person(), name) &&
+			len(policy.DirectoryGroups(role.AskerNames())) > 0
+		if err := c.CheckCanSign(); !needsSignIn(err) && (err != nil || !mayHelp) {
+			return nil
+		}
+		body, err := newRequest(c, flags, name, nil)
+		if err == nil {
+			_, err = c.SignInToAsk(body)
+		}
+		return err
+	})
+}
+
+func needsSignIn(err error) bool { return errors.As(err, new(*client.SignInError)) }
+
+// signInToAsk returns the request as it has to be signed after whatever sign-in it needed.
+func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request) (statement.Request, error) {
+	before, _ := c.LastSignIn()
+	err := signInFor(ctx, c, body, true, func() (*policy.SignIn, error) { return c.SignInToAsk(body) })
+	if after, _ := c.LastSignIn(); err != nil || after == before {
+		return body, err
+	}
+	asked := body.Created // brokers refuse a statement that is as old as a sign-in may take
+	if body.Head, err = c.Head(statement.KindRequest, client.FilingLife); err != nil {
+		return body, err
+	}
+	if body.Extends == "" {
+		body.Expires = body.Expires.Add(body.Created.Sub(asked))
+	}
+	if body.At != 0 {
+		body.At = max(body.At, body.Created)
+	}
+	return body, checkEligible(c, body.Role)
+}
+
+// signInToDecide is signInToAsk for a decision.
+func signInToDecide(ctx context.Context, c *cli.Connection, r client.Request, decision statement.Decision, yes bool) error {
+	window := r.Request
+	if decision.Duration > 0 {
+		window.Duration = decision.Duration
+	}
+	if decision.Verdict == statement.Deny {
+		window.At, window.Duration = 0, 0
+	}
+	return signInFor(ctx, c, window, !yes, func() (*policy.SignIn, error) { return c.SignInToDecide(r, decision.Verdict) })
+}
+
+// worthSigningIn is how much later a new sign-in has to end before it is suggested.
+const worthSigningIn statement.Seconds = 5 * 60
+
+// signInFor signs in if restsOn says so, and warns if the sign-in would cut the request's window short.
+func signInFor(ctx context.Context, c *cli.Connection, r statement.Request, mayAsk bool,
+	restsOn func() (*policy.SignIn, error)) error {
+	var s *policy.SignIn
+	check := func() (err error) { s, err = restsOn(); return err }
+	if err := c.WithSignIn(ctx, check); err != nil || s == nil {
+		return err
+	}
+	now := c.Clock()
+	from := max(now, r.At)
+	if from.Add(r.Duration) <= s.Until {
+		return nil
+	}
+	c.Term.Warn("the window will be cut short: the sign-in of %s ends at %s, so it lasts at most %s, not %s", s.Person,
+		s.Until, cli.RoughDuration(s.Until.Sub(from)), cli.Duration(r.Duration))
+	if s.Machine || now.Sub(s.At) < worthSigningIn {
+		return nil
+	}
+	need := client.SignInNeed{Issuer: s.Issuer, Fresh: true, SecondFactor: s.SecondFactor, Left: from.Sub(now) + r.Duration}
+	if !mayAsk || !c.MaySignIn() {
+		c.Term.Warn("for a longer one, type first: %s", c.LoginCommand(need))
+		return nil
+	}
+	answer, err := c.Term.Ask(ctx, "sign in again first, for a longer one? [y/N]")
+	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(answer)) {
+		return context.Cause(ctx)
+	}
+	if err := c.Env.SignIn(ctx, c, need); err != nil {
+		return err
+	}
+	return signInFor(ctx, c, r, false, restsOn)
+}
+
+// groupsHint adds to a hint what somebody types who is in one of the directory groups among the names. A token has the
+// groups of the moment when it was made.
+func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
+	groups := policy.DirectoryGroups(names)
+	if s := c.SignedIn(); len(groups) == 0 || s != nil && s.Machine {
+		return hint
+	}
+	issuer, _ := groups[0].Issuer()
+	again := client.SignInNeed{Issuer: issuer, Fresh: c.Policy().SignInOf(c.Person()) != nil}
+	return fmt.Sprintf("%s; if you are in %s by now: %s", hint, strings.Join(cli.Strings(groups), " or "), c.LoginCommand(again))
+}
+
+// warnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
+func warnOfEndedSignIn(c *cli.Connection) {
+	s := c.SignedIn()
+	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {
+		return
+	}
+	var approvers []policy.Name
+	for _, role := range c.Policy().Roles {
+		approvers = append(approvers, role.ApproverNames()...)
+	}
+	if groups := s.Among(approvers).Groups; len(groups) > 0 {
+		c.Term.Warn("your sign-in ended at %s, so what waits for %s is not listed: %s", s.Until, cli.List(groups),
+			c.LoginCommand(client.SignInNeed{Issuer: s.Issuer}))
+	}
+}
