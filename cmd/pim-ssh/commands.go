@@ -12,6 +12,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cluster"
 	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/login"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/standing"
@@ -21,6 +22,7 @@ import (
 
 // commands returns every command, grouped by the people who type it.
 func commands(env *cli.Env) *cobra.Command {
+	env.SignIn = login.OnDemand
 	root := &cobra.Command{
 		Use:     "pim-ssh",
 		Version: versionText(),
@@ -49,12 +51,13 @@ func commands(env *cli.Env) *cobra.Command {
 		id, title string
 		commands  []*cobra.Command
 	}{
-		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), whoamiCommand(env), rolesCommand(env),
+		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), login.Command(env), login.LogoutCommand(env),
+			whoamiCommand(env), rolesCommand(env),
 			ssh.SetupCommand(env), explainCommand(env), totp.Command(env), versionCommand(env)}},
 		{"engineers", "For engineers:", []*cobra.Command{requestCommand(env), confirmCommand(env), sudo.Command(env),
 			statusCommand(env),
 			extendCommand(env), withdrawCommand(env), returnCommand(env), renewCommand(env), ssh.Command(env),
-			ssh.CertCommand(env)}},
+			ssh.CertCommand(env), pipelineCommand(env)}},
 		{"approvers", "For approvers:", []*cobra.Command{inboxCommand(env), showCommand(env), approveCommand(env),
 			denyCommand(env),
 			revokeCommand(env), reviewCommand(env), eligibility.Command(env)}},

@@ -66,6 +66,9 @@ func (e *TimedOut) Error() string {
 // ErrNo makes a command exit with 1 and print nothing: the program that ran it asked a question.
 var ErrNo = errors.New("no")
 
+// ErrProviderDown is wrapped where an identity provider is unavailable, and brokers may be well.
+var ErrProviderDown = errors.New("is down or cannot be reached")
+
 // ErrInterrupted is the cause of a context that Ctrl-C ended.
 var ErrInterrupted = errors.New("interrupted")
 
@@ -117,7 +120,8 @@ func (e *Env) ShowError(err error) {
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
 	}
-	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !errors.Is(err, idtoken.ErrNoKey) {
+	ofProvider := errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, ErrProviderDown)
+	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !ofProvider {
 		e.showWayIn()
 	}
 	e.showSigner(err)

@@ -1,0 +1,82 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// GitHub Actions and Forgejo tell a job in these where it gets tokens.
+const (
+	actionsURL    = "ACTIONS_ID_TOKEN_REQUEST_URL"
+	actionsBearer = "ACTIONS_ID_TOKEN_REQUEST_TOKEN"
+)
+
+// actionsPauses lie between the tries while the service is down, so that a short outage fails no job.
+var actionsPauses = []time.Duration{100 * time.Millisecond, time.Second, 4 * time.Second}
+
+// actionsToken asks the job's token service for a token with an audience.
+func actionsToken(ctx context.Context, getenv func(string) string, p *provider, audience string) (string, error) {
+	address, bearer := getenv(actionsURL), getenv(actionsBearer)
+	switch {
+	case address == "" || bearer == "":
+		return "", cli.Usage("on GitHub give the job permissions: {id-token: write}; on Forgejo enable-openid-connect: true; elsewhere add --token-command",
+			"this job gets no token: %s or %s is not set", actionsURL, actionsBearer)
+	case !isHTTPS(address):
+		return "", cli.Invalid("serve the CI over TLS", "%s is no https address", actionsURL)
+	}
+	separator := "?"
+	if strings.Contains(address, "?") {
+		separator = "&"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address+separator+"audience="+url.QueryEscape(audience), nil)
+	if err != nil {
+		return "", err
+	}
+	request.Header.Set("Authorization", "Bearer "+bearer)
+	request.Header.Set("Accept", "application/json")
+	answer, err := doPatiently(p.client, request)
+	var token string
+	if err == nil {
+		defer answer.Body.Close()
+		token, err = readActionsAnswer(answer)
+	}
+	if err != nil {
+		return "", p.failure("gave this job no token", err)
+	}
+	return token, nil
+}
+
+func doPatiently(client *http.Client, request *http.Request) (*http.Response, error) {
+	for _, pause := range actionsPauses {
+		if answer, err := client.Do(request); err == nil {
+			return answer, nil
+		}
+		select {
+		case <-time.After(pause):
+		case <-request.Context().Done():
+		}
+	}
+	return client.Do(request)
+}
+
+func readActionsAnswer(answer *http.Response) (string, error) {
+	if answer.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("it answers %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
+	}
+	var body struct {
+		Token string `json:"value"`
+	}
+	if err := json.UnmarshalRead(answer.Body, &body); err != nil || body.Token == "" {
+		return "", errors.New("its answer is no JSON object with a value")
+	}
+	return body.Token, nil
+}

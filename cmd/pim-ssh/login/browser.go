@@ -1,0 +1,84 @@
+package login
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/text"
+)
+
+// browserCommand returns the command that opens an address, or nil where no browser would appear before the person.
+func browserCommand(getenv func(string) string, system, address string) []string {
+	switch chosen := strings.TrimSpace(getenv("BROWSER")); {
+	case chosen != "":
+		return withAddress(chosenBrowser(chosen), address)
+	case system != "darwin" && system != "windows" && getenv("DISPLAY")+getenv("WAYLAND_DISPLAY") != "":
+		return []string{"xdg-open", address}
+	case getenv("SSH_CONNECTION") != "":
+		return nil
+	case system == "darwin":
+		return []string{"open", address}
+	case system == "windows": // cmd's start would split the address at each &
+		return []string{"rundll32", "url.dll,FileProtocolHandler", address}
+	}
+	return nil
+}
+
+// chosenBrowser returns the first command in $BROWSER whose program exists. Each is a path, or words between blanks.
+func chosenBrowser(list string) []string {
+	for _, command := range filepath.SplitList(list) {
+		for _, words := range [][]string{{command}, strings.Fields(command)} {
+			if len(words) > 0 && isProgram(words[0]) {
+				return words
+			}
+		}
+	}
+	return []string{list}
+}
+
+func isProgram(name string) bool {
+	_, err := exec.LookPath(name)
+	return err == nil
+}
+
+func withAddress(words []string, address string) []string {
+	if at := slices.Index(words, "%s"); at > 0 {
+		return slices.Replace(words, at, at+1, address)
+	}
+	return append(words, address)
+}
+
+// maxComplaint is how much of a failed browser's stderr is shown.
+const maxComplaint = 500
+
+// startBrowser runs the command. The channel gets an error if it fails, and nothing otherwise. A browser may outlive
+// this program, so its stderr is a file without a name: a pipe would break under it.
+func startBrowser(words []string) <-chan error {
+	failed := make(chan error, 1)
+	cmd := exec.Command(words[0], words[1:]...)
+	detach(cmd)
+	stderr, err := unnamedFile()
+	if err == nil {
+		cmd.Stderr = stderr
+	}
+	go func() { // ends with the browser, or with the process
+		defer stderr.Close()
+		if err := cmd.Run(); err != nil {
+			failed <- fmt.Errorf("the browser %s failed: %w%s", words[0], err, complaint(stderr))
+		}
+	}()
+	return failed
+}
+
+func complaint(stderr *os.File) string {
+	said, _ := io.ReadAll(io.NewSectionReader(stderr, 0, 4*maxComplaint)) // the exit status says enough without it
+	if words := strings.Fields(string(said)); len(words) > 0 {
+		return ": " + text.Shorten(strings.Join(words, " "), maxComplaint)
+	}
+	return ""
+}

@@ -1,0 +1,20 @@
+//go:build unix
+
+package login
+
+import (
+	"os"
+	"os/exec"
+	"syscall"
+)
+
+// detach keeps a Ctrl-C at our terminal from closing the person's browser.
+func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
+
+func unnamedFile() (*os.File, error) {
+	file, err := os.CreateTemp("", "pim-ssh-browser")
+	if err != nil {
+		return nil, err
+	}
+	return file, os.Remove(file.Name())
+}

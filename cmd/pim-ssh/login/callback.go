@@ -1,0 +1,108 @@
+package login
+
+import (
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// usualPorts are tried in turn. They are fixed because some providers compare the port of a redirect address.
+var usualPorts = []int{7480, 7481, 7482}
+
+const callbackPath = "/callback"
+
+// callback is the page on loopback to which the provider sends the browser back.
+type callback struct {
+	port   int
+	server *http.Server
+	state  string
+
+	answers chan url.Values // the provider's answer; taken once
+	page    chan string     // what the browser that brought it is told
+	shown   chan struct{}   // closed when that is written
+	closed  chan struct{}
+}
+
+// listen serves the page at a port, or with 0 at the first usual one that is free, else at any.
+func listen(port int, state string) (*callback, error) {
+	ports := []int{port}
+	if port == 0 {
+		ports = append(usualPorts[:len(usualPorts):len(usualPorts)], 0)
+	}
+	var failures error
+	for _, port := range ports {
+		listener, err := net.Listen("tcp4", "127.0.0.1:"+strconv.Itoa(port))
+		if err == nil {
+			return serve(listener, state), nil
+		}
+		failures = errors.Join(failures, err)
+	}
+	return nil, cli.Invalid("end the program that has the port, or name another with --port",
+		"cannot wait for the browser: %w", failures)
+}
+
+func serve(listener net.Listener, state string) *callback {
+	c := &callback{port: listener.Addr().(*net.TCPAddr).Port, state: state, answers: make(chan url.Values),
+		page: make(chan string), shown: make(chan struct{}), closed: make(chan struct{})}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+callbackPath, c.receive)
+	c.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second,
+		MaxHeaderBytes: 64 << 10, ErrorLog: log.New(io.Discard, "", 0)}
+	go c.server.Serve(listener) // until close
+	return c
+}
+
+func (c *callback) address() string {
+	return fmt.Sprintf("http://127.0.0.1:%d%s", c.port, callbackPath)
+}
+
+// receive hands on the first answer that has our state. Any web page can send a browser here, so another request does
+// not end the sign-in.
+func (c *callback) receive(w http.ResponseWriter, r *http.Request) {
+	answer := r.URL.Query()
+	if subtle.ConstantTimeCompare([]byte(answer.Get("state")), []byte(c.state)) != 1 {
+		show(w, http.StatusBadRequest, "pim-ssh waits for another sign-in. Open the address that it printed last.")
+		return
+	}
+	select {
+	case c.answers <- answer:
+		defer close(c.shown)
+		show(w, http.StatusOK, <-c.page)
+	case <-c.closed:
+	}
+}
+
+// reply tells the result to the browser whose answer was taken.
+func (c *callback) reply(page string) {
+	c.page <- page
+	select {
+	case <-c.shown:
+	case <-time.After(time.Second):
+	}
+}
+
+func (c *callback) close() {
+	close(c.closed)
+	c.server.Close()
+}
+
+// show writes plain text, in which nothing from the provider can run.
+func show(w http.ResponseWriter, status int, page string) {
+	page += "\n"
+	for name, value := range map[string]string{"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store",
+		"X-Content-Type-Options": "nosniff", "Content-Length": strconv.Itoa(len(page))} {
+		w.Header().Set(name, value)
+	}
+	w.WriteHeader(status)
+	io.WriteString(w, page)
+	_ = http.NewResponseController(w).Flush() // the terminal says the same
+}

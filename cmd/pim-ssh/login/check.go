@@ -1,0 +1,138 @@
+package login
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// check signs in once with a key that it throws away, and reports what hosts would make of it.
+func check(ctx context.Context, env *cli.Env, o options) error {
+	doc, err := policyToCheck(ctx, env, o.file)
+	if err != nil {
+		return err
+	}
+	name, err := chooseIssuer(doc, o.issuer)
+	if err != nil {
+		return err
+	}
+	r := &report{Issuer: name}
+	if err := r.examine(ctx, env, doc, o.browsing); err != nil {
+		if ctx.Err() != nil {
+			return err
+		}
+		r.refused("provider", err)
+	}
+	if env.JSON() {
+		err = env.Term.JSON(r)
+	} else {
+		r.print(env)
+	}
+	if len(r.Problems) > 0 {
+		return cli.Invalid("", "the set-up of %s has %s", name, cli.Count(len(r.Problems), "problem"))
+	}
+	env.Term.Info("the set-up of %s is sound; nothing was saved", name)
+	return err
+}
+
+// policyToCheck reads a policy.yaml or a chain file, or without one the policy that this account follows.
+func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Document, error) {
+	if file == "" {
+		c, err := env.ConnectToSignIn(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		return c.Policy(), nil
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, cli.Invalid(checkHint+" policy.yaml", "%v", err)
+	}
+	if !bytes.HasPrefix(bytes.TrimSpace(text.Decode(data)), []byte("{")) {
+		doc, err := policyfile.Read(file, data)
+		return &doc, err
+	}
+	chain, err := client.ReadChain(data)
+	if err != nil {
+		return nil, cli.Invalid("ask a steward for the chain file", "%s: %v", file, err)
+	}
+	return chain.Current(), nil
+}
+
+// examine returns an error for what keeps it from looking further.
+func (r *report) examine(ctx context.Context, env *cli.Env, doc *policy.Document, b browsing) error {
+	p, err := discover(ctx, r.Issuer, doc.Issuers[r.Issuer])
+	if err != nil {
+		return err
+	}
+	t := trial{doc: doc, providerKeys: r.checkDiscovery(ctx, p), head: statement.Head{SignIn: statement.SignIn{Issuer: r.Issuer}}}
+	if r.Keys = len(t.providerKeys); p.Client == "" {
+		return nil
+	}
+	if _, t.key, err = client.NewKey(env.Random); err != nil {
+		return err
+	}
+	if t.head.SignIn.Salt, err = newSalt(env.Random); err != nil {
+		return err
+	}
+	began := env.Clock()
+	flow := codeFlow{provider: p, browsing: b, maxAge: anew, nonce: statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt)}
+	return flow.run(ctx, env, func(token string) (string, error) {
+		t.head.SignIn.Token, t.head.Created, t.took = token, env.Clock(), env.Clock().Sub(began)
+		r.checkToken(t)
+		return fmt.Sprintf("The check found %s, and saved nothing.", cli.Count(len(r.Problems), "problem")), nil
+	})
+}
+
+// refused makes a problem of an error and its hint.
+func (r *report) refused(about string, err error) {
+	cure := "show this to the provider's administrator"
+	if refusal := new(*broker.Error); errors.As(err, refusal) && (*refusal).Hint != checkHint {
+		cure = (*refusal).Hint
+	}
+	r.problem(about, cure, "%v", err)
+}
+
+func (r *report) print(env *cli.Env) {
+	card := term.Card{Title: "issuer " + string(r.Issuer)}
+	add := func(label, line string) {
+		card.Fields = append(card.Fields, term.Field{Label: label, Lines: cli.NonEmpty(line)})
+	}
+	if r.Keys > 0 {
+		add("keys", fmt.Sprint(r.Keys))
+	}
+	if r.TokenBytes > 0 {
+		add("token", cli.Count(r.TokenBytes, "byte"))
+	}
+	add("claims", strings.Join(r.Claims, " "))
+	add("subject", r.Subject)
+	if s := r.SignIn; s != nil {
+		add("person", string(s.Person))
+		add("account", string(s.Account))
+		add("groups", strings.Join(cli.Strings(s.Groups), " "))
+		add("factor", map[bool]string{true: "a second factor is shown", false: "no second factor is shown"}[s.SecondFactor])
+		add("lasts", "from "+cli.Time(s.At, env.Clock())+" until "+cli.Time(s.Until, env.Clock()))
+	}
+	env.Term.Card(card)
+	for _, one := range r.Problems {
+		env.Term.Result("problem: %s: %s\n  try: %s", one.About, one.Text, one.Cure)
+	}
+	for _, one := range r.Warnings {
+		env.Term.Result("warning: %s: %s\n  try: %s", one.About, one.Text, one.Cure)
+	}
+	if r.Subject != "" {
+		env.Term.Info("if the policy lists you, a steward adds to your entry: subjects: {%s: %s}", r.Issuer, policyfile.Word(r.Subject))
+	}
+}

@@ -1,0 +1,133 @@
+package login
+
+import (
+	"crypto/ed25519"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+func TestCheckOfAnUnsignedPolicyPrintsTheSubjectAndSavesNothing(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	file := filepath.Join(t.TempDir(), "policy.yaml")
+	c.must(os.WriteFile(file, []byte(policyfile.Write(c.deployment.Chain.Current())), 0o600))
+	sound := c.login("--check", file).want(0, "subjects: {corp: id-zoe}", "zoe@corp", "corp:all corp:dba", "is sound")
+	c.login("--check", "github", file).want(0, "the set-up of github is sound")
+	env := c.env()
+	env.Format = cli.JSON
+	c.run(t.Context(), env, Command, "--check", c.chain).want(0, `"subject":"id-zoe"`, `"problems":[]`)
+	if len(c.files()) > 0 || strings.Contains(sound.output, "warning") {
+		t.Errorf("it saved %v, and printed:\n%s", c.files(), sound.output)
+	}
+}
+
+func TestCheckNamesWhatIsWrong(t *testing.T) {
+	t.Parallel()
+	set := func(name string, value any) func(*computer, *policy.Document) {
+		return amending(func(c issuertest.Claims) { c[name] = value })
+	}
+	drop := func(names ...string) func(*computer, *policy.Document) {
+		return amending(func(c issuertest.Claims) {
+			for _, name := range names {
+				delete(c, name)
+			}
+		})
+	}
+	skew := func(by time.Duration) func(*computer, *policy.Document) {
+		return func(c *computer, _ *policy.Document) { c.corp.SetClock(func() time.Time { return time.Now().Add(by) }) }
+	}
+	listed := func(then func(*computer)) func(*computer, *policy.Document) {
+		return func(c *computer, doc *policy.Document) {
+			keys, err := issuer.ParseKeySet(c.corp.KeySet())
+			c.must(err)
+			withCorp(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", keys })(c, doc)
+			then(c)
+		}
+	}
+	for name, test := range map[string]struct {
+		edit func(*computer, *policy.Document)
+		says []string
+	}{
+		"a slash after url": {withCorp(func(corp *policy.Issuer) { corp.URL += "/" }), []string{"problem: provider: corp calls itself"}},
+		"keys elsewhere": {withCorp(func(corp *policy.Issuer) { corp.KeysURL += "2" }),
+			[]string{"problem: keys: the policy has the keys at", "problem: keys: get the keys at"}},
+		"too many keys": {func(c *computer, _ *policy.Document) {
+			for range idtoken.MaxKeys {
+				c.corp.Rotate(c.t)
+			}
+		}, []string{"problem: keys: get the keys at"}},
+		"listed keys that are outdated": {listed(func(c *computer) { c.corp.Rotate(c.t); c.corp.Withdraw() }),
+			[]string{"problem: keys: the provider has withdrawn", "problem: keys: none of", "warning: keys: the policy lacks"}},
+		"another algorithm": {func(c *computer, _ *policy.Document) {
+			c.corp.RotateTo(jose.SigningKey{Algorithm: jose.EdDSA, Key: ed25519.NewKeyFromSeed(make([]byte, 32))})
+		}, []string{"problem: provider: the provider signs with EdDSA", `problem: token: the token cannot be read: its algorithm is "EdDSA"`}},
+		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, []string{"problem: provider: the provider corp at"}},
+		"another issuer":       {set("iss", "https://sts.example"), []string{"problem: iss:"}},
+		"another audience":     {set("aud", "wiki"), []string{`problem: aud: the token is for "wiki"`}},
+		"a second audience":    {set("aud", []string{"pim-ssh", "wiki"}), []string{"problem: aud: the token has several"}},
+		"another party":        {set("azp", "wiki"), []string{"problem: token: the token of corp has azp"}},
+		"a changed nonce":      {set("nonce", "x"), []string{"problem: nonce: the provider changed"}},
+		"several at once": {drop("nonce", "auth_time", "preferred_username"), []string{"problem: nonce: the provider dropped",
+			"problem: auth_time: the token has no", "problem: name: the token lacks the claim preferred_username", "problem: account:"}},
+		"a claim that the policy wants": {withCorp(func(corp *policy.Issuer) { corp.Claims = map[string]string{"hd": "corp.example"} }),
+			[]string{"problem: claims: the token lacks the claim hd"}},
+		"the account of a role": {set("preferred_username", "postgres"), []string{"problem: token: corp gives postgres@corp the account"}},
+		"max_age is ignored":    {set("auth_time", time.Now().Add(-3*time.Hour).Unix()), []string{"problem: auth_time: the provider ignored max_age"}},
+		"a clock ahead":         {skew(5 * time.Minute), []string{"problem: clock: the provider's clock is"}},
+		"a clock behind":        {skew(-time.Hour), []string{"problem: clock: the provider's clock is"}},
+		"overage":               {set("_claim_names", map[string]string{"groups": "src1"}), []string{"problem: groups: you are in too many"}},
+		"a token too large":     {set("groups", strings.Repeat("g", statement.MaxToken)), []string{"problem: token: the token has"}},
+		"a large token":         {set("more", strings.Repeat("g", statement.MaxToken/2)), []string{"warning: token: the token has"}},
+		"no groups":             {drop("groups"), []string{"warning: groups: the token lacks"}},
+		"groups spelt as paths": {set("groups", []string{"/dba"}), []string{"warning: groups: you are in none"}},
+		"a password alone":      {set("amr", []string{"pwd"}), []string{"warning: second_factor: the token shows no second factor: amr is [pwd]"}},
+		"a subject that changes": {withCorp(func(corp *policy.Issuer) { corp.Subject = "preferred_username" }),
+			[]string{"warning: subject:"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, code := newComputer(t, test.edit), 0
+			if strings.HasPrefix(test.says[0], "problem") {
+				code = 1
+			}
+			output := c.login("--check", c.chain).want(code, test.says...).output
+			if remarks := strings.Count(output, "\nproblem: ") + strings.Count(output, "\nwarning: "); remarks != len(test.says) {
+				t.Errorf("want %d remarks:\n%s", len(test.says), output)
+			}
+		})
+	}
+}
+
+// A token without a valid signature is never sound, whatever it claims.
+func FuzzCheckToken(f *testing.F) {
+	f.Add(`{"iss":"https://corp.test","aud":["pim-ssh"],"iat":1e9,"auth_time":1e9,"sub":"s","groups":["a"],"_claim_names":{}}`)
+	corp := brokertest.NewProvider(f, "corp")
+	doc := brokertest.New(f, corp.AddTo).Chain.Current()
+	encode := base64.RawURLEncoding.EncodeToString
+	f.Fuzz(func(t *testing.T, claims string) {
+		token := fmt.Sprintf("%s.%s.AAAA", encode([]byte(`{"alg":"ES256"}`)), encode([]byte(claims)))
+		r := report{Issuer: "corp"}
+		r.checkToken(trial{doc: doc, providerKeys: []idtoken.Key{corp.Key},
+			head: statement.Head{Created: 1e9, SignIn: statement.SignIn{Issuer: "corp", Token: token}}})
+		if len(r.Problems) == 0 || r.SignIn != nil || slices.ContainsFunc(r.Problems, func(p remark) bool { return p.Cure == "" }) {
+			t.Errorf("%+v", r)
+		}
+	})
+}

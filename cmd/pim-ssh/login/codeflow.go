@@ -1,0 +1,156 @@
+package login
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"runtime"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// browsing says how the person's browser is reached.
+type browsing struct {
+	port      int // 0: see listen
+	noBrowser bool
+	timeout   statement.Seconds // 0: defaultTimeout
+}
+
+const defaultTimeout statement.Seconds = 5 * 60
+
+// anew is the max_age that makes a person authenticate again. Some providers ignore 0, and Google refuses prompt=login.
+const anew statement.Seconds = 1
+
+// codeFlow is one authorization code flow with PKCE.
+type codeFlow struct {
+	*provider
+	browsing
+	nonce  string
+	maxAge statement.Seconds
+}
+
+// run sends the person to the provider and hands the ID token to accept, whose text or error the browser then shows.
+func (f codeFlow) run(ctx context.Context, env *cli.Env, accept func(token string) (string, error)) error {
+	state, verifier := oauth2.GenerateVerifier(), oauth2.GenerateVerifier()
+	back, err := listen(f.port, state)
+	if err != nil {
+		return err
+	}
+	defer back.close()
+	config := f.config(back.address())
+	address := config.AuthCodeURL(state, oauth2.S256ChallengeOption(verifier), oidc.Nonce(f.nonce),
+		oauth2.SetAuthURLParam("max_age", strconv.FormatInt(int64(f.maxAge), 10)))
+	answer, err := f.await(ctx, env, back, address)
+	if err != nil {
+		return err
+	}
+	var page string
+	token, err := f.redeem(ctx, config, answer, verifier)
+	if err == nil {
+		page, err = accept(token)
+	}
+	if err != nil {
+		page = "You are not signed in: " + err.Error() + "."
+	}
+	back.reply("pim-ssh: " + page + "\nClose this page, and go back to the terminal.")
+	return err
+}
+
+func (f codeFlow) config(redirect string) *oauth2.Config {
+	scopes := []string{oidc.ScopeOpenID}
+	for _, scope := range f.Scopes {
+		if scope != oidc.ScopeOpenID {
+			scopes = append(scopes, scope)
+		}
+	}
+	// Left to guess the style, oauth2 sends the code twice, and strict providers void it at the first try.
+	return &oauth2.Config{ClientID: f.Client, ClientSecret: f.ClientSecret, RedirectURL: redirect, Scopes: scopes,
+		Endpoint: oauth2.Endpoint{AuthURL: f.says.AuthURL, TokenURL: f.says.TokenURL, AuthStyle: oauth2.AuthStyleInParams}}
+}
+
+// await opens the address and returns what the browser brings back.
+func (f codeFlow) await(ctx context.Context, env *cli.Env, back *callback, address string) (url.Values, error) {
+	env.Term.Warn("sign in at %s, in your browser:\n  %s", f.name, address)
+	var failed <-chan error
+	if command := browserCommand(env.Getenv, runtime.GOOS, address); command != nil && !f.noBrowser {
+		failed = startBrowser(command)
+	} else {
+		sayForwarding(env, back.port)
+	}
+	timeout := cmp.Or(f.timeout, defaultTimeout)
+	late := time.NewTimer(timeout.Std())
+	defer late.Stop()
+	for {
+		select {
+		case answer := <-back.answers:
+			return answer, nil
+		case err := <-failed:
+			if strings.TrimSpace(env.Getenv("BROWSER")) != "" {
+				return nil, cli.Invalid("correct BROWSER, or open the address yourself after: pim-ssh login --no-browser", "%v", err)
+			}
+			env.Term.Warn("%s; open the address yourself", err)
+			sayForwarding(env, back.port)
+		case <-late.C:
+			return nil, broker.Refusef(broker.Expired,
+				"pim-ssh login; if the provider's page refused the redirect address, its administrator registers "+back.address(),
+				"no browser came back from %s within %s", f.name, cli.Duration(timeout))
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func sayForwarding(env *cli.Env, port int) {
+	env.Term.Warn("if the browser is on another computer, first type there: ssh -N -L %d:127.0.0.1:%d THIS-HOST", port, port)
+}
+
+// redeem exchanges the code in the provider's answer for the ID token, and drops the other tokens.
+func (f codeFlow) redeem(ctx context.Context, config *oauth2.Config, answer url.Values, verifier string) (string, error) {
+	switch {
+	case answer.Has("iss") && answer.Get("iss") != f.URL: // RFC 9207: never show one provider another's code
+		return "", cli.Denied(checkHint, "the browser came back from %q, and not from %s", quoted(answer.Get("iss")), f.name)
+	case answer.Has("error"):
+		return "", f.refusal("the sign-in", answer.Get("error"), answer.Get("error_description"))
+	case answer.Get("code") == "":
+		return "", cli.Invalid(checkHint, "the browser came back from %s without a code", f.name)
+	}
+	tokens, err := config.Exchange(oidc.ClientContext(ctx, f.client), answer.Get("code"), oauth2.VerifierOption(verifier))
+	var refused *oauth2.RetrieveError
+	if errors.As(err, &refused) && refused.ErrorCode != "" {
+		return "", f.refusal("its own code", refused.ErrorCode, refused.ErrorDescription)
+	}
+	if err != nil {
+		return "", f.failure("gave no tokens for its code", err)
+	}
+	token, _ := tokens.Extra("id_token").(string)
+	if token == "" {
+		return "", cli.Invalid("ask its administrator to allow the scope openid for client "+f.Client, "%s gave no ID token", f.name)
+	}
+	return token, nil
+}
+
+// refusal explains an error of RFC 6749.
+func (f codeFlow) refusal(what, code, description string) error {
+	said := quoted(strings.TrimSuffix(code+": "+description, ": "))
+	hint := "show this to the provider's administrator"
+	switch code {
+	case "server_error", "temporarily_unavailable":
+		return providerDown(f.name, f.URL, errors.New(said))
+	case "access_denied":
+		hint = "ask the provider's administrator whether you may use client " + f.Client
+	case "invalid_client", "unauthorized_client":
+		hint = "have client " + f.Client + " registered as a native, public client with the code flow; Google needs client_secret in the policy"
+	case "invalid_scope":
+		hint = "ask a steward to correct the issuer's scopes in the policy"
+	}
+	return cli.Denied(hint, "%s refused %s: %s", f.name, what, said)
+}

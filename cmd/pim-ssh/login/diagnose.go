@@ -1,0 +1,238 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// report is what login --check finds, and what it prints with -o json.
+type report struct {
+	Issuer     statement.IssuerName `json:"issuer"`
+	Keys       int                  `json:"keys"`
+	TokenBytes int                  `json:"token_bytes,omitzero"`
+	Claims     []string             `json:"claims,omitempty"` // their names
+	Subject    string               `json:"subject,omitzero"`
+	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // nil: hosts would refuse the token, or there is none
+	Problems   []remark             `json:"problems"`
+	Warnings   []remark             `json:"warnings"`
+}
+
+// remark is one thing that is wrong, or may be, and what to do about it.
+type remark struct {
+	About string `json:"about"` // a key of the issuer in the policy, a claim, or: provider, token, clock
+	Text  string `json:"text"`
+	Cure  string `json:"cure"`
+}
+
+func (r *report) problem(about, cure, format string, args ...any) {
+	r.Problems = append(r.Problems, remark{about, fmt.Sprintf(format, args...), cure})
+}
+
+func (r *report) warning(about, cure, format string, args ...any) {
+	r.Warnings = append(r.Warnings, remark{about, fmt.Sprintf(format, args...), cure})
+}
+
+// checkDiscovery compares what the provider says of itself with the policy, and returns the keys that hosts would use.
+func (r *report) checkDiscovery(ctx context.Context, p *provider) []idtoken.Key {
+	if offered := p.says.Algorithms; len(offered) > 0 && !slices.Contains(offered, "RS256") && !slices.Contains(offered, "ES256") {
+		r.problem("provider", algorithmCure, "the provider signs with %s only", quoted(cli.List(offered)))
+	}
+	if offered := p.says.ChallengeMethods; p.Client != "" && len(offered) > 0 && !slices.Contains(offered, "S256") {
+		r.problem("provider", "switch PKCE with S256 on", "the provider offers PKCE with %s only", quoted(cli.List(offered)))
+	}
+	if p.KeysURL == "" {
+		r.checkListedKeys(ctx, p)
+		return p.Keys
+	}
+	if p.KeysURL != p.says.KeysURL {
+		r.problem("keys", "write the provider's address under keys", "the policy has the keys at %s, and the provider at %s",
+			p.KeysURL, quoted(p.says.KeysURL))
+	}
+	set, err := issuer.Fetch(ctx, p.KeySource(), nil)
+	if err != nil {
+		r.problem("keys", "correct keys in the policy, or the provider's key set", "%v", err)
+	}
+	return set.Keys
+}
+
+const algorithmCure = "have the provider sign this client's ID tokens with RS256 or ES256"
+
+func (r *report) checkListedKeys(ctx context.Context, p *provider) {
+	set, err := issuer.Fetch(ctx, policy.KeySource{URL: p.says.KeysURL, CA: p.CA}, nil)
+	if err != nil {
+		r.warning("keys", "compare them yourself", "the keys in the policy were not compared with the provider's: %s", quoted(err.Error()))
+		return
+	}
+	for _, key := range set.Keys {
+		if !slices.Contains(p.Keys, key) {
+			r.warning("keys", "list it before the provider signs with it", "the policy lacks the provider's key %q", key.ID)
+		}
+	}
+	for _, key := range p.Keys {
+		if !slices.Contains(set.Keys, key) {
+			r.problem("keys", "remove it from the policy", "the provider has withdrawn key %q, and hosts still believe it", key.ID)
+		}
+	}
+}
+
+// trial is a sign-in that is made to be looked at.
+type trial struct {
+	doc          *policy.Document
+	head         statement.Head // with the token, made when it arrived
+	key          statement.Key
+	providerKeys []idtoken.Key
+	took         statement.Seconds
+}
+
+// checkToken names everything that is wrong with a token. The hosts' own check has the last word, so that no token
+// passes here and fails there.
+func (r *report) checkToken(t trial) {
+	entry, before := t.doc.Issuers[r.Issuer], len(r.Problems)
+	r.TokenBytes = len(t.head.SignIn.Token)
+	token, err := idtoken.Parse(t.head.SignIn.Token)
+	switch {
+	case r.TokenBytes > statement.MaxToken:
+		r.problem("token", groupsCure, "the token has %d bytes: at most %d", r.TokenBytes, statement.MaxToken)
+		return
+	case err != nil:
+		r.problem("token", algorithmCure+", and not encrypt them", "the token cannot be read: %v", err)
+		return
+	case r.TokenBytes > statement.MaxToken/2:
+		r.warning("token", groupsCure, "the token has %d of at most %d bytes: somebody in more groups could not sign in",
+			r.TokenBytes, statement.MaxToken)
+	}
+	r.Claims, r.Subject = slices.Sorted(maps.Keys(token.Claims)), token.Text(entry.Subject)
+	_, unsigned := token.Verify(t.providerKeys)
+	if unsigned != nil && len(t.providerKeys) > 0 {
+		r.problem("keys", "correct keys in the policy", "none of the policy's keys for %s signed the token", r.Issuer)
+	}
+	r.checkAddressee(entry, token.Claims, statement.Commitment(t.head.Deployment, t.key, t.head.SignIn.Salt))
+	r.checkTimes(entry, token.Claims, t.head.Created, t.took)
+	r.checkNamedClaims(entry, token.Claims)
+	r.checkGroups(entry, token.Claims)
+	signIn, err := broker.ReadSignIn(t.doc, t.head, t.key)
+	switch {
+	case err != nil && len(r.Problems) == before:
+		r.refused("token", err)
+	case err == nil && unsigned == nil:
+		r.SignIn = signIn
+		r.checkUse(t.doc, token.Claims)
+	}
+}
+
+const groupsCure = "have the provider send only the groups or app roles that are assigned to this client"
+
+// checkAddressee checks who made the token, for whom, and for which key.
+func (r *report) checkAddressee(entry policy.Issuer, claims idtoken.Claims, nonce string) {
+	if got := claims.Text("iss"); got != entry.URL {
+		r.problem("iss", "write that as url", "the token is from %q, and url is %q", quoted(got), entry.URL)
+	}
+	switch audience := claims.Texts("aud"); {
+	case !slices.Contains(audience, entry.Client):
+		r.problem("aud", "have the provider name the client id as the audience", "the token is for %q, and client is %q",
+			quoted(cli.List(audience)), entry.Client)
+	case len(audience) > 1:
+		r.problem("aud", "remove the other audiences from this client's ID tokens", "the token has several audiences: %q",
+			quoted(cli.List(audience)))
+	}
+	const nonceCure = "have the provider copy the nonce into the ID token unchanged"
+	if !claims.Has("nonce") {
+		r.problem("nonce", nonceCure, "the provider dropped the nonce, so the token commits to no key")
+	} else if claims.Text("nonce") != nonce {
+		r.problem("nonce", nonceCure, "the provider changed the nonce, so the token commits to no key")
+	}
+}
+
+// maxBehind allows for providers that date their tokens back.
+const maxBehind statement.Seconds = 10 * 60
+
+func (r *report) checkTimes(entry policy.Issuer, claims idtoken.Claims, now statement.Time, took statement.Seconds) {
+	const clockCure = "set the clock that is wrong, here or at the provider"
+	issued, authenticated := claims.Time("iat"), claims.Time("auth_time")
+	switch ahead := max(issued, claims.Time("nbf")).Sub(now); {
+	case issued == 0:
+		r.problem("iat", "have the provider send it", "the token has no iat")
+	case ahead > broker.MaxAhead:
+		r.problem("clock", clockCure, "the provider's clock is %s ahead of this machine's", cli.RoughDuration(ahead))
+	case now.Sub(issued) > maxBehind:
+		r.problem("clock", clockCure, "the provider's clock is %s behind this machine's", cli.RoughDuration(now.Sub(issued)))
+	}
+	switch {
+	case entry.SinceIssued:
+	case authenticated == 0:
+		r.problem("auth_time", "switch the claim on at the provider; if it has none, write since: iat", "the token has no auth_time")
+	case issued.Sub(authenticated) > took+maxBehind:
+		r.problem("auth_time", "have the provider obey max_age; if it cannot, write since: iat",
+			"the provider ignored max_age: it did not ask who you are, and last did so %s ago",
+			cli.RoughDuration(issued.Sub(authenticated)))
+	}
+}
+
+// checkNamedClaims checks the claims that the policy names.
+func (r *report) checkNamedClaims(entry policy.Issuer, claims idtoken.Claims) {
+	for _, named := range [][2]string{{"subject", entry.Subject}, {"name", entry.Name}, {"account", entry.Account}} {
+		if key, claim := named[0], named[1]; claim != "" && claims.Text(claim) == "" {
+			r.problem(key, claimCure, "the token lacks the claim %s", claim)
+		}
+	}
+	for _, claim := range slices.Sorted(maps.Keys(entry.Claims)) {
+		if !claims.Has(claim) {
+			r.problem("claims", claimCure, "the token lacks the claim %s", claim)
+		} else if got := claims.Text(claim); got != entry.Claims[claim] {
+			r.problem("claims", "sign in with another account, or correct claims", "the token has %s %q, and the policy wants %q",
+				claim, quoted(got), entry.Claims[claim])
+		}
+	}
+}
+
+const claimCure = "add its scope to scopes, have the provider put it into the ID token, or name a claim that the token has"
+
+func (r *report) checkGroups(entry policy.Issuer, claims idtoken.Claims) {
+	switch {
+	case entry.Groups == "":
+	case claims.Has("_claim_names."+entry.Groups) || entry.Groups == "groups" && claims.Has("hasgroups"):
+		r.problem("groups", groupsCure, "you are in too many groups, so the provider left out the claim %s", entry.Groups)
+	case !claims.Has(entry.Groups):
+		r.warning("groups", "if you are in one: "+claimCure, "the token lacks the claim %s, so you are in no group", entry.Groups)
+	}
+}
+
+// checkUse warns of a sound sign-in that would not give what the stewards may expect.
+func (r *report) checkUse(doc *policy.Document, claims idtoken.Claims) {
+	entry := doc.Issuers[r.Issuer]
+	if len(entry.SecondFactor) > 0 && !r.SignIn.SecondFactor {
+		var shown []string
+		for _, claim := range slices.Sorted(maps.Keys(entry.SecondFactor)) {
+			shown = append(shown, fmt.Sprintf("%s is [%s]", claim, quoted(cli.List(claims.Texts(claim)))))
+		}
+		r.warning("second_factor", "have the provider demand one for this client and send the claim, or correct second_factor",
+			"the token shows no second factor: %s", strings.Join(shown, ", "))
+	}
+	if slices.Contains([]string{"email", "preferred_username", "upn", "name"}, entry.Subject) {
+		r.warning("subject", "name a claim that is never given out again, such as sub or oid",
+			"%s can change, and can pass to somebody else", entry.Subject)
+	}
+	if named := namedGroups(doc, r.Issuer); len(named) > 0 && len(r.SignIn.Groups) > 0 && len(r.SignIn.Among(named).Groups) == 0 {
+		r.warning("groups", "if you should be in one, compare the spellings", "you are in none of the groups that the policy names: %s",
+			quoted(cli.List(named)))
+	}
+}
+
+// namedGroups returns the groups in an issuer's directory that a policy gives something to.
+func namedGroups(doc *policy.Document, name statement.IssuerName) []policy.Name {
+	names := slices.Clone(doc.AuditorGroups)
+	for _, role := range doc.Roles {
+		names = append(names, role.Names()...)
+	}
+	return slices.DeleteFunc(policy.DirectoryGroups(names), func(n policy.Name) bool { return doc.IssuerOf(n) != name })
+}

@@ -1,0 +1,131 @@
+package login
+
+import (
+	"context"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/keys"
+)
+
+// The keys that this package makes, in the state directory. Neither opens anything without a token that commits to it.
+const (
+	personKeyFile = "sign-in-key"
+	jobKeyFile    = "job-key"
+)
+
+// chooseKey returns a sign-in that has only its key: the one that was named; else one that the policy lists; else the
+// last sign-in's, since only that one can collect what it asked for; else our own.
+func chooseKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName, named string) (client.SignIn, error) {
+	if named != "" {
+		return namedKey(ctx, c, named)
+	}
+	last, hasLast := c.LastSignIn()
+	if hasLast {
+		_, err := c.Keys("").Find(ctx, last.KeyName, []statement.Key{last.Key})
+		hasLast = err == nil && last.Machine == ""
+	}
+	reused := client.SignIn{Key: last.Key, KeyName: last.KeyName}
+	if _, isListed := c.Policy().KeyOwner(last.Key); hasLast && isListed {
+		return reused, nil
+	}
+	if listed, found := listedKey(ctx, c, issuer); found {
+		return listed, nil
+	}
+	if hasLast {
+		return reused, nil
+	}
+	return ownKey(ctx, c)
+}
+
+func namedKey(ctx context.Context, c *cli.Connection, name string) (client.SignIn, error) {
+	if !strings.HasPrefix(name, "SHA256:") {
+		return fileKey(ctx, c, name)
+	}
+	held, err := c.Keys("").InAgent()
+	if err != nil {
+		return client.SignIn{}, cli.Invalid("eval $(ssh-agent); ssh-add, or: pim-ssh login --key FILE", "%v", err)
+	}
+	for key := range held {
+		if key.Fingerprint() == name {
+			return client.SignIn{Key: key}, nil
+		}
+	}
+	return client.SignIn{}, cli.Missing("ssh-add -l", "key %s is not in the ssh-agent", name)
+}
+
+func fileKey(ctx context.Context, c *cli.Connection, path string) (client.SignIn, error) {
+	path, err := filepath.Abs(path) // it must hold wherever later commands are typed
+	if err != nil {
+		return client.SignIn{}, err
+	}
+	file, err := keys.OpenFile(ctx, c.Term, path)
+	if err != nil {
+		return client.SignIn{}, err
+	}
+	return client.SignIn{Key: file.Key, KeyName: file.Path}, nil
+}
+
+// listedKey finds a key of the person who joined. If nobody did, it looks in the ssh-agent for the key of somebody who
+// has a subject at the issuer. A plain key comes first, because a security key costs a touch for each statement.
+func listedKey(ctx context.Context, c *cli.Connection, issuer statement.IssuerName) (client.SignIn, bool) {
+	if c.Settings.Key != "" {
+		chosen, err := namedKey(ctx, c, c.Settings.Key)
+		return chosen, err == nil
+	}
+	held, _ := c.Keys("").InAgent() // without an ssh-agent, none
+	var found client.SignIn
+	for _, key := range slices.Sorted(maps.Keys(held)) {
+		owner, isListed := c.Policy().KeyOwner(key)
+		fits := owner == c.Settings.Person || c.Settings.Person == "" && c.Policy().People[owner].Subjects[issuer] != ""
+		if isListed && fits && (found.Key == "" || found.Key.SecurityKey() && !key.SecurityKey()) {
+			found.Key = key
+		}
+	}
+	return found, found.Key != ""
+}
+
+func ownKey(ctx context.Context, c *cli.Connection) (client.SignIn, error) {
+	dir, err := c.StateDir()
+	if err != nil {
+		return client.SignIn{}, err
+	}
+	path := filepath.Join(dir, personKeyFile)
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		own, err := fileKey(ctx, c, path)
+		if err != nil {
+			return own, cli.Invalid("remove it, and sign in again: rm "+path, "%v", err)
+		}
+		return own, nil
+	}
+	own, save, err := newKey(c, path)
+	if err == nil {
+		err = save()
+	}
+	if err == nil {
+		c.Term.Info("made a key for you: %s", path)
+	}
+	return own, err
+}
+
+// newKey makes a key, and returns what saves it at a path.
+func newKey(c *cli.Connection, path string) (made client.SignIn, save func() error, err error) {
+	private, key, err := client.NewKey(c.Random)
+	if err != nil {
+		return made, nil, err
+	}
+	block, err := ssh.MarshalPrivateKey(private, "pim-ssh sign-in")
+	save = func() error { return cli.WriteFile(path, pem.EncodeToMemory(block), 0o600) }
+	return client.SignIn{Key: key, KeyName: path}, save, err
+}

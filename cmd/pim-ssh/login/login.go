@@ -1,0 +1,242 @@
+package login
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
+)
+
+type options struct {
+	browsing
+	issuer              statement.IssuerName // "": the only one for people
+	file, key           string
+	fresh, check, setup bool
+}
+
+// Command is pim-ssh login.
+func Command(env *cli.Env) *cobra.Command {
+	var o options
+	var timeout string
+	cmd := &cobra.Command{
+		Use:   "login [ISSUER] [CHAINFILE]",
+		Short: "sign in at your company's identity provider",
+		Long: "Opens your browser at the provider that the policy names. The provider then vouches for one SSH key of\n" +
+			"yours: a key that the policy lists for you, or else one that this makes. The first time, name the\n" +
+			"CHAINFILE that a steward hands out. Name the ISSUER if the policy has several.\n\n" +
+			"With --check it saves nothing, names what is wrong with the provider's set-up, and prints your subject.\n" +
+			"The file may then be a policy.yaml that is not signed yet.",
+		Example: "  pim-ssh login chain --setup\n  pim-ssh login\n  pim-ssh login --check policy.yaml",
+		Args:    cli.AtMostTwoArgs("argument", "pim-ssh login --help"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.read(env, args, timeout); err != nil {
+				return err
+			}
+			if o.check {
+				return check(cmd.Context(), env, o)
+			}
+			return login(cmd.Context(), env, o)
+		},
+	}
+	flags := cmd.Flags()
+	flags.BoolVar(&o.check, "check", false, "save nothing, and name what is wrong with the provider's set-up")
+	flags.BoolVar(&o.fresh, "fresh", false, "have the provider ask who you are, also if your browser is signed in")
+	flags.StringVar(&o.key, "key", "", "the `KEY` to vouch for: a file, or SHA256:… in the ssh-agent")
+	flags.BoolVar(&o.noBrowser, "no-browser", false, "only print the address")
+	flags.IntVar(&o.port, "port", 0, "the `PORT` on 127.0.0.1 to which the browser comes back (default: 7480, 7481 or 7482)")
+	flags.BoolVar(&o.setup, "setup", false, "then do what pim-ssh setup does")
+	flags.StringVar(&timeout, "timeout", "", "stop waiting for the browser after a `DURATION` (default: 5m)")
+	return cmd
+}
+
+// read takes the arguments, and checks the flags.
+func (o *options) read(env *cli.Env, args []string, timeout string) (err error) {
+	switch {
+	case len(args) == 2:
+		o.issuer, o.file = statement.IssuerName(args[0]), args[1]
+	case len(args) == 1 && namesIssuer(env, args[0]):
+		o.issuer = statement.IssuerName(args[0])
+	case len(args) == 1:
+		o.file = args[0]
+	}
+	switch {
+	case o.port < 0 || o.port > math.MaxUint16:
+		return cli.Usage("pim-ssh login --port 7480", "--port %d: want 1 to 65535", o.port)
+	case o.check && (o.setup || o.key != ""):
+		return cli.Usage(checkHint, "--check saves nothing, so it takes neither --setup nor --key")
+	case timeout != "":
+		o.timeout, err = cli.ParseDuration(timeout)
+	}
+	return err
+}
+
+// namesIssuer tells a lone ISSUER from a lone CHAINFILE, whose name may look alike.
+func namesIssuer(env *cli.Env, word string) bool {
+	name, err := statement.ParseIssuerName(word)
+	c, notJoined := env.Offline()
+	if err != nil || notJoined != nil {
+		return false
+	}
+	_, known := c.Policy().Issuers[name]
+	_, noFile := os.Stat(word)
+	return known || noFile != nil
+}
+
+// resultJSON is what `login -o json` prints.
+type resultJSON struct {
+	Deployment statement.Hash `json:"deployment"`
+	*policy.SignIn
+}
+
+func login(ctx context.Context, env *cli.Env, o options) error {
+	c, err := env.ConnectToSignIn(ctx, o.file)
+	if err != nil {
+		return err
+	}
+	s, err := signIn(ctx, c, o, 0)
+	if err != nil {
+		return err
+	}
+	if o.file != "" {
+		env.Term.Info("joined deployment %s; compare this id with your steward's", c.Chain().Deployment())
+	}
+	if env.JSON() {
+		err = env.Term.JSON(resultJSON{c.Chain().Deployment(), s})
+	} else {
+		env.Term.Result("%s", s.Person)
+	}
+	switch {
+	case err != nil:
+		return err
+	case o.setup:
+		return ssh.Setup(ctx, env, false)
+	case ssh.IsSetUp(env):
+		env.Term.Info("go on with: pim-ssh roles")
+	default:
+		env.Term.Info("go on with: pim-ssh roles, and for plain ssh: pim-ssh setup")
+	}
+	return nil
+}
+
+// OnDemand signs the person in during another command, which needs that. It is cli.Env's SignIn.
+func OnDemand(ctx context.Context, c *cli.Connection, need client.SignInNeed) error {
+	_, err := signIn(ctx, c, options{issuer: need.Issuer, fresh: need.Fresh || need.SecondFactor}, need.Left)
+	return err
+}
+
+// signIn gets, verifies and saves a sign-in that should last for at least so long.
+func signIn(ctx context.Context, c *cli.Connection, o options, least statement.Seconds) (*policy.SignIn, error) {
+	doc := c.Policy()
+	name, err := chooseIssuer(doc, o.issuer)
+	if err != nil {
+		return nil, err
+	}
+	if doc.Issuers[name].Client == "" {
+		return nil, cli.Invalid("pim-ssh pipeline --help", "issuer %s has no client, so only machines sign in there", name)
+	}
+	p, err := discover(ctx, name, doc.Issuers[name])
+	if err != nil {
+		return nil, err
+	}
+	made, err := chooseKey(ctx, c, name, o.key)
+	if err != nil {
+		return nil, err
+	}
+	made.Issuer = name
+	if made.Salt, err = newSalt(c.Random); err != nil {
+		return nil, err
+	}
+	flow := codeFlow{provider: p, browsing: o.browsing, maxAge: anew,
+		nonce: statement.Commitment(c.Chain().Deployment(), made.Key, made.Salt)}
+	if !o.fresh {
+		flow.maxAge = maxAge(doc, name, least)
+	}
+	var s *policy.SignIn
+	err = flow.run(ctx, c.Env, func(token string) (page string, err error) {
+		made.Token = token
+		s, err = c.FinishSignIn(ctx, made)
+		if errors.As(err, new(*client.SignInError)) { // signing in again would bring the same token
+			return "", broker.Refusef(broker.Expired, "sign out of the provider in your browser, and in again; then: "+checkHint,
+				"%v: %s ignored max_age, or a clock is wrong", err, name)
+		}
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintf("You are signed in as %s.", s.Person), nil
+	})
+	if err == nil {
+		describe(c, s)
+	}
+	return s, err
+}
+
+func newSalt(random io.Reader) (string, error) {
+	var salt [16]byte
+	_, err := io.ReadFull(random, salt[:])
+	return hex.EncodeToString(salt[:]), err
+}
+
+// chooseIssuer returns the issuer that was named, or else the only one for people, or else the only one.
+func chooseIssuer(doc *policy.Document, named statement.IssuerName) (statement.IssuerName, error) {
+	all := slices.Sorted(maps.Keys(doc.Issuers))
+	forPeople := slices.DeleteFunc(slices.Clone(all), func(n statement.IssuerName) bool { return doc.Issuers[n].Client == "" })
+	switch {
+	case len(all) == 0:
+		return "", cli.Missing("with a key that the policy lists: pim-ssh join CHAINFILE", "the policy names no issuer to sign in at")
+	case slices.Contains(all, named):
+		return named, nil
+	case named != "":
+		return "", cli.Missing("pim-ssh login "+string(append(forPeople, all...)[0]),
+			"the policy has no issuer %s; it has %s", named, cli.List(all))
+	case len(forPeople) == 1:
+		return forPeople[0], nil
+	case len(all) == 1:
+		return all[0], nil
+	}
+	return "", cli.Usage("pim-ssh login "+string(append(forPeople, all...)[0]), "the policy has several issuers: name one of %s",
+		cli.List(all))
+}
+
+// usualWait is how long a plain login expects that approvers may take.
+const usualWait statement.Seconds = 60 * 60
+
+// maxAge returns how long ago the person may have authenticated, so that the sign-in still covers the wait and the
+// longest window of each role that rests on the issuer.
+func maxAge(doc *policy.Document, issuer statement.IssuerName, least statement.Seconds) statement.Seconds {
+	for name, role := range doc.Roles {
+		if _, rests := doc.Exposure(name)[issuer]; rests {
+			least = max(least, role.Longest+min(role.Pending, usualWait))
+		}
+	}
+	return max(anew, doc.Issuers[issuer].Lasts-max(least, usualWait)-defaultTimeout)
+}
+
+func describe(c *cli.Connection, s *policy.SignIn) {
+	c.Term.Info("signed in at %s as %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	groups := s.Among(namedGroups(c.Policy(), s.Issuer)).Groups
+	_, isListed := c.Policy().People[s.Person]
+	switch {
+	case len(groups) > 0:
+		c.Term.Info("your groups that the policy names: %s", cli.List(groups))
+	case !s.Listed:
+		c.Term.Warn("%s has you in no group that the policy names; once it does, type again: pim-ssh login --fresh", s.Issuer)
+	}
+	if isListed && !s.Listed {
+		c.Term.Warn("the policy does not list key %s for %s, so only your groups at %s count; with a listed key: pim-ssh login --key FILE",
+			s.Key.Fingerprint(), s.Person, s.Issuer)
+	}
+}

@@ -1,0 +1,321 @@
+package login
+
+import (
+	"context"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/crypto/ssh/agent"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	c.login(c.chain).want(0, "made a key for you", c.corp.URL+"/authorize?", "\nzoe@corp\n", "names: corp:dba\n",
+		"joined deployment "+c.deployment.Chain.Deployment().String())
+	first := c.signedIn()
+	info, err := os.Stat(filepath.Join(c.variables["HOME"], ".local/state/pim-ssh", personKeyFile))
+	if c.must(err); info.Mode().Perm() != 0o600 {
+		t.Errorf("the key has mode %s", info.Mode())
+	}
+
+	c.corp.Rotate(t)
+	c.corp.Add(issuertest.User{Name: "zoe"})
+	c.login("corp").want(0, "corp has you in no group that the policy names")
+	if second := c.signedIn(); second.Key != first.Key || len(second.Groups) != 0 {
+		t.Errorf("the first sign-in is %+v, and the second %+v", first, second)
+	}
+
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "signed out of corp")
+	if c.signedIn() != nil || slices.Contains(c.files(), personKeyFile) {
+		t.Errorf("after logout there are %v", c.files())
+	}
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not signed in")
+}
+
+func TestLoginPrefersAListedKey(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	c.corp.Add(issuertest.User{Name: "robert", Subject: "id-bob"})
+	c.variables["BROWSER"] = c.corp.BrowserCommand(t, "robert")
+	c.login(c.chain).want(0, "\nbob\n", "so only your groups at corp count")
+
+	c.startAgent("bob")
+	c.login().want(0, "\nbob\n")
+	if !c.signedIn().Listed {
+		t.Errorf("with bob's key in the ssh-agent: %+v", c.signedIn())
+	}
+
+	c.variables["BROWSER"] = c.corp.BrowserCommand(t, "zoe")
+	c.login().want(3, "bob")
+	if c.signedIn().Person != "bob" {
+		t.Errorf("zoe's token replaced bob's: %+v", c.signedIn())
+	}
+}
+
+func (c *computer) startAgent(person statement.Person) {
+	keys := agent.NewKeyring()
+	c.must(keys.Add(agent.AddedKey{PrivateKey: c.deployment.PrivateKeys[person]}))
+	c.variables["SSH_AUTH_SOCK"] = filepath.Join(c.t.TempDir(), "agent")
+	listener, err := net.Listen("unix", c.variables["SSH_AUTH_SOCK"])
+	c.must(err)
+	c.t.Cleanup(func() { listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go agent.ServeAgent(keys, conn)
+		}
+	}()
+}
+
+func TestLoginKeepsTheKeyThatWasNamed(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	private, key, err := client.NewKey(c.env().Random)
+	c.must(err)
+	block, err := ssh.MarshalPrivateKey(private, "")
+	c.must(err)
+	path := filepath.Join(t.TempDir(), "id")
+	c.must(os.WriteFile(path, pem.EncodeToMemory(block), 0o600))
+	for _, args := range [][]string{{c.chain, "--key", path}, {}} {
+		if c.login(args...).want(0); c.signedIn().Key != key {
+			t.Errorf("login %v took another key", args)
+		}
+	}
+	c.run(t.Context(), c.env(), LogoutCommand).want(0)
+	_, err = os.Stat(path)
+	c.must(err)
+}
+
+func TestProviderAsksAgainWhenTheWindowWouldNotFit(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	c.login(c.chain).want(0)
+	window := c.deployment.Chain.Current().Roles["db-admin"].Longest.Std()
+	onDemand := func(need client.SignInNeed) func() {
+		return func() {
+			connection, err := c.env().Offline()
+			c.must(err)
+			c.must(OnDemand(t.Context(), connection, need))
+		}
+	}
+	for name, test := range map[string]struct {
+		age       time.Duration
+		signIn    func()
+		asksAgain bool
+	}{
+		"an hour old":                    {time.Hour, func() { c.login().want(0) }, false},
+		"an hour old, with --fresh":      {time.Hour, func() { c.login("--fresh").want(0) }, true},
+		"room for a window, but no wait": {24*time.Hour - window - time.Minute, func() { c.login().want(0) }, true},
+		"a request that fits":            {time.Hour, onDemand(client.SignInNeed{Left: 3600}), false},
+		"a request for late tonight":     {time.Hour, onDemand(client.SignInNeed{Left: 23 * 3600}), true},
+	} {
+		before := time.Now().Add(-test.age)
+		c.corp.Add(issuertest.User{Name: "zoe", AuthTime: before})
+		test.signIn()
+		if asked := c.signedIn().At != statement.TimeOf(before); asked != test.asksAgain {
+			t.Errorf("%s: asked again: %v", name, asked)
+		}
+	}
+}
+
+func TestLoginSendsTheClientSecretOfThePolicy(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, withCorp(func(corp *policy.Issuer) { corp.ClientSecret = "for everybody" }))
+	c.corp.RequireSecret("another")
+	c.login(c.chain).want(3, "invalid_client", "client_secret")
+	c.corp.RequireSecret("for everybody")
+	c.login(c.chain).want(0)
+}
+
+func TestLoginThatFailsSaysWhyAndSavesNoSignIn(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		edit func(*computer, *policy.Document)
+		args []string
+		code int
+		says string
+	}{
+		"a leaver":        {func(c *computer, _ *policy.Document) { c.corp.Remove("zoe") }, nil, 3, "corp refused the sign-in: access_denied"},
+		"a dropped nonce": {amending(func(c issuertest.Claims) { delete(c, "nonce") }), nil, 3, "does not commit to key"},
+		"a session that is over": {amending(func(c issuertest.Claims) { c["auth_time"] = time.Now().AddDate(0, 0, -2).Unix() }),
+			nil, 6, "corp ignored max_age"},
+		"keys of somebody else": {func(c *computer, doc *policy.Document) {
+			withCorp(func(corp *policy.Issuer) { corp.KeysURL, corp.CA = c.github.KeysURL, corp.CA+c.github.CA })(c, doc)
+		}, nil, 3, "does not list the key that signed the token"},
+		"another CA": {func(c *computer, doc *policy.Document) {
+			withCorp(func(corp *policy.Issuer) { corp.CA = c.github.CA })(c, doc)
+		}, nil, 3, "the TLS certificate of corp is refused"},
+		"the provider is down": {func(c *computer, _ *policy.Document) { c.corp.Down() }, nil, 69, "keys that the policy lists work"},
+		"the browser fails": {func(c *computer, _ *policy.Document) { c.variables["BROWSER"] = "ls -d /no-display %s" }, nil, 1,
+			"/no-display"},
+		"nobody comes back":  {nil, []string{"--no-browser", "--timeout", "1s"}, 6, "ssh -N -L"},
+		"a key that is gone": {nil, []string{"--key", "/no/key"}, 1, "reading the key"},
+		"no port":            {nil, []string{"--port", "70000"}, 2, "want 1 to 65535"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newComputer(t, test.edit)
+			c.login(append(test.args, c.chain)...).want(test.code, test.says)
+			if slices.Contains(c.files(), "sign-in") || slices.Contains(c.files(), "chain") {
+				t.Errorf("it saved %v", c.files())
+			}
+		})
+	}
+}
+
+func TestOutageOfTheProviderKeepsTheSignInAndNamesNoBreakGlass(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	c.login(c.chain).want(0)
+	c.corp.Down()
+	down := c.login().want(69, "the provider corp at "+c.corp.URL+" is down")
+	if c.signedIn() == nil || strings.Contains(down.output, "break-glass") {
+		t.Errorf("signed in: %v, after:\n%s", c.signedIn(), down.output)
+	}
+}
+
+func TestLoginNamesTheIssuersThatThereAre(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, func(c *computer, doc *policy.Document) { doc.Issuers["partner"] = issuertest.New(t).Issuer() })
+	c.login(c.chain).want(2, "several issuers", "try: pim-ssh login corp")
+	c.login("copr", c.chain).want(4, "no issuer copr")
+	c.login("github", c.chain).want(1, "only machines sign in there")
+	c.login("corp").want(1, "chain file")
+	c.login("corp", c.chain).want(0)
+}
+
+// begin starts a login, and returns the address that it prints and how it will end.
+func (c *computer) begin(ctx context.Context, args ...string) (*url.URL, <-chan result) {
+	env, ended := c.env(), make(chan result, 1)
+	go func() { ended <- c.run(ctx, env, Command, append(args, "--no-browser", c.chain)...) }()
+	for {
+		output, _ := os.ReadFile(env.Stdout.Name())
+		for word := range strings.FieldsSeq(string(output)) {
+			if address, err := url.Parse(word); err == nil && address.Query().Has("state") {
+				return address, ended
+			}
+		}
+		select {
+		case early := <-ended:
+			c.t.Fatal(early.output)
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
+
+func (c *computer) browse(address, want string) {
+	c.t.Helper()
+	if page, err := c.corp.Browse("zoe", address); !strings.Contains(page, want) {
+		c.t.Errorf("the browser shows %q (%v), want %q", page, err, want)
+	}
+}
+
+func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	address, ended := c.begin(t.Context())
+	query, other := address.Query(), *address
+	if query.Get("code_challenge_method") != "S256" || !strings.HasPrefix(query.Get("redirect_uri"), "http://127.0.0.1:") {
+		t.Errorf("it asks with %v", query)
+	}
+	c.browse(query.Get("redirect_uri")+"?error=access_denied", "waits for another sign-in")
+	query.Set("state", "of another sign-in")
+	other.RawQuery = query.Encode()
+	c.browse(other.String(), "waits for another sign-in")
+	c.browse(address.String(), "You are signed in as zoe@corp.")
+	(<-ended).want(0)
+}
+
+func TestBrowserIsToldOfARefusal(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	for answer, want := range map[string]string{
+		"code=1&iss=https://other.example": `the browser came back from "https://other.example"`,
+		"code=made-up":                     "corp refused its own code: invalid_grant",
+		"":                                 "the browser came back from corp without a code",
+		"error=temporarily_unavailable":    "the provider corp at",
+	} {
+		address, ended := c.begin(t.Context())
+		query := address.Query()
+		c.browse(query.Get("redirect_uri")+"?state="+query.Get("state")+"&"+answer, "You are not signed in: "+want)
+		if r := <-ended; r.code == 0 {
+			t.Errorf("%s: %s", answer, r.output)
+		}
+	}
+}
+
+func TestCtrlCEndsLoginAndFreesItsPort(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	free, err := net.Listen("tcp", "127.0.0.1:0")
+	c.must(err)
+	port := fmt.Sprint(free.Addr().(*net.TCPAddr).Port)
+	c.login(c.chain, "--port", port).want(1, "cannot wait for the browser")
+	free.Close()
+	ctx, interrupt := context.WithCancelCause(t.Context())
+	_, ended := c.begin(ctx, "--port", port)
+	interrupt(cli.ErrInterrupted)
+	(<-ended).want(1, "interrupted", "-L "+port+":127.0.0.1:"+port)
+	c.login(c.chain, "--port", port).want(0)
+}
+
+func TestDiscoveryThatWillNotDoIsRefused(t *testing.T) {
+	t.Parallel()
+	for want, answer := range map[string]func(w http.ResponseWriter, self string){
+		"endpoints that are not https": func(w http.ResponseWriter, self string) {
+			fmt.Fprintf(w, `{"issuer":%q,"authorization_endpoint":"file:///etc/passwd","token_endpoint":%[1]q}`, self)
+		},
+		"body too large":                   func(w http.ResponseWriter, _ string) { w.Write(make([]byte, maxAnswer+1)) },
+		"is down or cannot be reached: it": func(w http.ResponseWriter, _ string) { w.WriteHeader(http.StatusBadGateway) },
+		"no openid-configuration": func(w http.ResponseWriter, _ string) {
+			http.Error(w, strings.Repeat("long ", 1000), http.StatusNotFound)
+		},
+	} {
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answer(w, "https://"+r.Host) }))
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+		_, err := discover(t.Context(), "corp", policy.Issuer{URL: server.URL, CA: string(ca), Client: "us"})
+		if server.Close(); err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 2*maxQuoted {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestBrowserOfEachSystem(t *testing.T) {
+	for _, test := range []struct{ system, variables, want string }{
+		{"linux", "DISPLAY=:0", "xdg-open ADDRESS"},
+		{"linux", "WAYLAND_DISPLAY=wayland-0", "xdg-open ADDRESS"},
+		{"linux", "", ""},
+		{"darwin", "", "open ADDRESS"},
+		{"darwin", "SSH_CONNECTION=1", ""},
+		{"windows", "", "rundll32 url.dll,FileProtocolHandler ADDRESS"},
+		{"darwin", "BROWSER=true", "true ADDRESS"},
+		{"linux", "BROWSER=not-installed:true --new %s -x", "true --new ADDRESS -x"},
+	} {
+		getenv := func(name string) string {
+			if value, isSet := strings.CutPrefix(test.variables, name+"="); isSet {
+				return value
+			}
+			return ""
+		}
+		if got := strings.Join(browserCommand(getenv, test.system, "ADDRESS"), " "); got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package login
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/tokencommand"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// Job is a run of a pipeline that wants a role.
+type Job struct {
+	ChainFile    string // "": this account has joined
+	Role         statement.RoleName
+	Machine      statement.Person // "": the one that may ask for Role and whose claims the token has
+	TokenCommand string           // "": the token service of GitHub Actions or Forgejo
+}
+
+// SignIn signs the job in with a new key, so that later commands of this account act as its machine.
+func (j Job) SignIn(ctx context.Context, env *cli.Env) error {
+	c, err := env.ConnectToSignIn(ctx, j.ChainFile)
+	if err != nil {
+		return err
+	}
+	if s := c.SignedIn(); s != nil && !s.Machine && c.Clock() < s.Until {
+		return cli.Denied("run the job under an account of its own, or first: pim-ssh logout",
+			"%s is signed in under this account, and a job would replace that sign-in", s.Person)
+	}
+	machines, err := j.candidates(c.Policy())
+	if err != nil {
+		return err
+	}
+	dir, err := env.StateDir()
+	if err != nil {
+		return err
+	}
+	made, saveKey, err := newKey(c, filepath.Join(dir, jobKeyFile))
+	if err != nil {
+		return err
+	}
+	made.Issuer = c.Policy().Machines[machines[0]].Issuer
+	if made.Salt, err = newSalt(env.Random); err != nil {
+		return err
+	}
+	audience := statement.Commitment(c.Chain().Deployment(), made.Key, made.Salt)
+	if made.Token, err = j.token(ctx, c, made.Issuer, audience); err != nil {
+		return err
+	}
+	if made.Machine, err = matchMachine(c, made, machines); err != nil {
+		return err
+	}
+	s, err := c.FinishSignIn(ctx, made)
+	if err != nil {
+		return err
+	}
+	env.Term.Info("signed in at %s as machine %s, until %s", s.Issuer, s.Person, cli.Time(s.Until, c.Clock()))
+	return saveKey()
+}
+
+// candidates returns the machines that the job may be, which have one issuer.
+func (j Job) candidates(doc *policy.Document) ([]statement.Person, error) {
+	machines := slices.Sorted(maps.Keys(doc.Machines))
+	role, known := doc.Roles[j.Role]
+	switch {
+	case !known:
+		return nil, cli.Missing("pim-ssh policy show", "the policy has no role %s%s", j.Role, cli.DidYouMean(string(j.Role), cli.RoleNames(doc)))
+	case slices.Contains(machines, j.Machine):
+		return []statement.Person{j.Machine}, nil
+	case j.Machine != "":
+		return nil, cli.Missing("ask a steward to add it under machines", "the policy has no machine %s%s", j.Machine,
+			cli.DidYouMean(string(j.Machine), cli.Strings(machines)))
+	}
+	askers := role.AskerNames()
+	machines = slices.DeleteFunc(machines, func(m statement.Person) bool { return !slices.Contains(askers, policy.Name(m)) })
+	if len(machines) == 0 {
+		return nil, cli.Denied("ask a steward to add yours under machines, and to the role's eligible", "no machine may ask for %s", j.Role)
+	}
+	if slices.ContainsFunc(machines, func(m statement.Person) bool { return doc.Machines[m].Issuer != doc.Machines[machines[0]].Issuer }) {
+		return nil, cli.Usage("add --machine NAME", "machines of several issuers may ask for %s: %s", j.Role, cli.List(machines))
+	}
+	return machines, nil
+}
+
+func (j Job) token(ctx context.Context, c *cli.Connection, issuer statement.IssuerName, audience string) (string, error) {
+	if j.TokenCommand != "" {
+		token, err := tokencommand.Run(ctx, j.TokenCommand, audience)
+		if err != nil {
+			return "", cli.Invalid("have it print a token whose audience is $"+tokencommand.AudienceVariable, "%w", err)
+		}
+		return token, nil
+	}
+	p, err := newProvider(issuer, c.Policy().Issuers[issuer])
+	if err != nil {
+		return "", err
+	}
+	return actionsToken(ctx, c.Getenv, p, audience)
+}
+
+// matchMachine returns the one machine whose claims the token has. Its signature is verified later.
+func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Person) (statement.Person, error) {
+	token, err := idtoken.Parse(s.Token)
+	if err != nil {
+		return "", cli.Invalid("the token must be a JWT, signed with RS256 or ES256", "the job's token is refused: %v", err)
+	}
+	audience := statement.Commitment(c.Chain().Deployment(), s.Key, s.Salt)
+	if got := token.Texts("aud"); !slices.Equal(got, []string{audience}) {
+		return "", cli.Denied("have the token command ask for the audience $"+tokencommand.AudienceVariable+" alone; a CI that cannot needs a listed key",
+			"the job's token has the audience %q, which does not commit to the job's key", quoted(cli.List(got)))
+	}
+	var matched []statement.Person
+	var causes []string
+	for _, machine := range machines {
+		head := statement.Head{Deployment: c.Chain().Deployment(), Person: machine, Created: c.Clock(), SignIn: s.SignIn}
+		if _, err := broker.ReadSignIn(c.Policy(), head, s.Key); err != nil {
+			causes = append(causes, "not machine "+string(machine)+": "+err.Error())
+		} else {
+			matched = append(matched, machine)
+		}
+	}
+	switch len(matched) {
+	case 0:
+		return "", cli.Denied("run the job where the policy allows it, or ask a steward to correct machines", "this job is %s",
+			strings.Join(causes, "; "))
+	case 1:
+		return matched[0], nil
+	}
+	return "", cli.Usage("add --machine "+string(matched[0]), "this job has the claims of several machines: %s", cli.List(matched))
+}

@@ -1,0 +1,106 @@
+package login
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// job signs in as a job on GitHub whose tokens have these claims.
+func (c *computer) job(job Job, claims issuertest.Claims) result {
+	for _, variable := range c.github.Job(claims) {
+		if name, value, _ := strings.Cut(variable, "="); !strings.HasPrefix(c.variables[name], "wrong:") {
+			c.variables[name] = value
+		}
+	}
+	job.ChainFile, job.Role = c.chain, "db-admin"
+	env := c.env()
+	return c.ended(env, job.SignIn(c.t.Context(), env))
+}
+
+// withStaging adds a second machine that may ask, in the same repository.
+func withStaging(claims map[string]string) func(*computer, *policy.Document) {
+	return func(_ *computer, doc *policy.Document) {
+		doc.Machines["staging"] = policy.Machine{Issuer: "github", Lasts: 3600, Claims: claims}
+		role := doc.Roles["db-admin"]
+		role.Eligible = append(role.Eligible, "staging")
+		doc.Roles["db-admin"] = role
+	}
+}
+
+func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, withStaging(map[string]string{"repository_id": "42", "ref": "refs/heads/next"}))
+	var keys []statement.Key
+	for ref, machine := range map[string]statement.Person{"refs/heads/main": "deploy", "refs/heads/next": "staging"} {
+		c.github.FailNext(1)
+		c.job(Job{}, issuertest.Claims{"ref": ref}).want(0, "as machine "+string(machine))
+		s := c.signedIn()
+		if s.Person != machine || slices.Contains(keys, s.Key) || !slices.Contains(c.files(), jobKeyFile) {
+			t.Errorf("%s: %+v, after keys %v", ref, s, keys)
+		}
+		keys = append(keys, s.Key)
+	}
+}
+
+func TestJobThatIsRefusedSaysWhyAndSavesNoSignIn(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		edit   func(*computer, *policy.Document)
+		job    Job
+		claims issuertest.Claims
+		code   int
+		says   string
+	}{
+		"another branch":   {claims: issuertest.Claims{"ref": "refs/heads/try"}, code: 3, says: `has ref "refs/heads/try"`},
+		"a fork":           {claims: issuertest.Claims{"repository_id": "43"}, code: 3, says: "not machine deploy"},
+		"a fixed audience": {claims: issuertest.Claims{"aud": "https://gitlab.example"}, code: 3, says: "needs a listed key"},
+		"two machines fit": {edit: withStaging(map[string]string{"repository_id": "42"}), code: 2, says: "try: add --machine deploy"},
+		"a misspelt name":  {job: Job{Machine: "depoly"}, code: 4, says: "did you mean deploy?"},
+		"a command fails":  {job: Job{TokenCommand: "echo no credentials >&2; false"}, code: 1, says: "no credentials"},
+		"no JWT":           {job: Job{TokenCommand: "echo token"}, code: 1, says: "no signed JWT"},
+		"another bearer": {edit: func(c *computer, _ *policy.Document) { c.variables[actionsBearer] = "wrong:" }, code: 1,
+			says: "401 Unauthorized"},
+		"no TLS": {edit: func(c *computer, _ *policy.Document) { c.variables[actionsURL] = "wrong:" }, code: 1, says: "no https address"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newComputer(t, test.edit)
+			c.job(test.job, test.claims).want(test.code, test.says)
+			if len(c.files()) > 0 {
+				t.Errorf("it saved %v", c.files())
+			}
+		})
+	}
+}
+
+func TestJobWithoutThePermissionIsToldWhichItLacks(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	env := c.env()
+	c.ended(env, Job{ChainFile: c.chain, Role: "db-admin"}.SignIn(t.Context(), env)).want(2, "id-token: write")
+}
+
+func TestJobDoesNotReplaceAPersonsSignIn(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	c.login(c.chain).want(0)
+	c.job(Job{}, nil).want(3, "zoe@corp is signed in under this account")
+}
+
+func FuzzActionsAnswer(f *testing.F) {
+	f.Add([]byte(`{"count":1,"value":"a.b.c"}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		token, err := readActionsAnswer(&http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))})
+		if (token == "") == (err == nil) {
+			t.Errorf("%q, %v", token, err)
+		}
+	})
+}
