@@ -86,7 +86,7 @@ func (c *Client) eachBroker(try func(address string) error) error {
 	for i := range c.addresses {
 		at := (first + i) % len(c.addresses)
 		err := try(c.addresses[at])
-		if kind := broker.KindOf(err); err == nil || kind != "" && kind != broker.Unavailable {
+		if err == nil || broker.KindOf(err) != "" && !unavailable(err) {
 			c.first.Store(int32(at))
 			return err
 		}

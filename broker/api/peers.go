@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -67,6 +68,16 @@ func (p *Peers) ResealedSeed(ctx context.Context, from policy.Broker,
 	var answer event.ResealedSeed
 	err := p.get(ctx, from, "/v1/peer/seed/"+url.PathEscape(string(of)), &answer)
 	return answer, err
+}
+
+// FetchProviderKeys has the leader fetch and record an issuer's keys, for a token that was issued at a time.
+func (p *Peers) FetchProviderKeys(ctx context.Context, leader policy.Broker, issuer statement.IssuerName,
+	issued statement.Time) error {
+	err := p.get(ctx, leader, fmt.Sprintf("/v1/peer/keys/%s?issued=%d", issuer, int64(issued)), &struct{}{})
+	if err != nil && broker.KindOf(err) == "" {
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "the leader did not answer: %w", err)
+	}
+	return err
 }
 
 // Forwarded is another broker's whole answer to a forwarded request.

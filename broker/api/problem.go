@@ -9,6 +9,15 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// ErrProvider is the cause of a refusal for lack of an identity provider's keys. Every broker would answer the same, so
+// a client asks no other.
+var ErrProvider = errors.New("the keys of an identity provider are missing")
+
+// ProviderRefusal returns a refusal whose cause is ErrProvider.
+func ProviderRefusal(hint, message string) *broker.Error {
+	return &broker.Error{Kind: broker.Unavailable, Msg: message, Hint: hint, Err: ErrProvider}
+}
+
 // ProblemOf is the JSON form of an error. An error that is no *broker.Error becomes a general one: its cause belongs in
 // the broker's own log.
 func ProblemOf(err error) (status int, problem Problem) {
@@ -17,7 +26,8 @@ func ProblemOf(err error) (status int, problem Problem) {
 		known = &broker.Error{Kind: broker.Unavailable, Msg: "the broker failed with an internal error",
 			Hint: "try again in a moment; an operator finds the cause in the broker's journal"}
 	}
-	return known.Kind.HTTPStatus(), Problem{Kind: string(known.Kind), Message: known.Msg, Hint: known.Hint}
+	return known.Kind.HTTPStatus(), Problem{Kind: string(known.Kind), Message: known.Msg, Hint: known.Hint,
+		Provider: errors.Is(err, ErrProvider)}
 }
 
 // problem reads the body of an answer that is not 2xx.
@@ -30,6 +40,9 @@ func problem(status int, data []byte) error {
 	if kind.HTTPStatus() != status {
 		return &broker.Error{Kind: broker.Unavailable,
 			Msg: fmt.Sprintf("the broker answered %d with kind %.40q", status, answer.Kind)}
+	}
+	if answer.Provider {
+		return ProviderRefusal(truncate(answer.Hint), truncate(answer.Message))
 	}
 	return &broker.Error{Kind: kind, Msg: truncate(answer.Message), Hint: truncate(answer.Hint)}
 }
@@ -51,5 +64,5 @@ func truncate(text string) string {
 
 func unavailable(err error) bool {
 	var known *broker.Error
-	return errors.As(err, &known) && known.Kind == broker.Unavailable
+	return errors.As(err, &known) && known.Kind == broker.Unavailable && !errors.Is(err, ErrProvider)
 }

@@ -14,7 +14,7 @@ type Who int
 const (
 	Nobody                   Who = iota
 	Anyone                       // unknown; the answer is public, or the statement in the request proves its author
-	Person                       // a person of the current policy, by a read proof
+	Person                       // a person or machine, by a read proof with a listed key or a sign-in
 	PersonConcerned              // a person, who sees only what concerns them
 	PersonOrHost                 // a person by a read proof, or an enrolled host by its TLS key
 	OperatorOrAuditor            // an operator or an auditor, by a read proof
@@ -58,46 +58,47 @@ type RouteName string
 
 // All routes.
 const (
-	RoutePolicy         RouteName = "policy"
-	RouteStatements     RouteName = "statements"
-	RouteWhoami         RouteName = "whoami"
-	RouteRoles          RouteName = "roles"
-	RouteRequests       RouteName = "requests"
-	RouteRequest        RouteName = "request"
-	RouteGrants         RouteName = "grants"
-	RouteGrant          RouteName = "grant"
-	RouteLogin          RouteName = "login"
-	RouteInbox          RouteName = "inbox"
-	RouteReviews        RouteName = "reviews"
-	RouteEntries        RouteName = "entries"
-	RouteBlockedKeys    RouteName = "blocked-keys"
-	RouteActivity       RouteName = "activity"
-	RouteUnready        RouteName = "unready"
-	RouteRenewals       RouteName = "renewals"
-	RouteProposals      RouteName = "proposals"
-	RouteHosts          RouteName = "hosts"
-	RouteHostReports    RouteName = "standing"
-	RouteAsk            RouteName = "ask"
-	RouteWatch          RouteName = "watch"
-	RouteHostWatch      RouteName = "host-watch"
-	RouteHostStates     RouteName = "host-states"
-	RoutePeerHostStates RouteName = "peer host-states"
-	RouteIdentityUse    RouteName = "identity-use"
-	RouteKeyPipe        RouteName = "key-pipe"
-	RouteCheckpoint     RouteName = "checkpoint"
-	RouteTile           RouteName = "tile"
-	RouteCluster        RouteName = "cluster"
-	RouteHealth         RouteName = "health"
-	RouteAlerts         RouteName = "alerts"
-	RouteEligibility    RouteName = "eligibility"
-	RouteEventsOf       RouteName = "events-of"
-	RouteDeliveries     RouteName = "deliveries"
-	RoutePeerDeliveries RouteName = "peer deliveries"
-	RoutePeerIndex      RouteName = "peer index"
-	RoutePeerEvents     RouteName = "peer events"
-	RoutePeerSum        RouteName = "peer sum"
-	RoutePeerSeed       RouteName = "peer seed"
-	RoutePeerStatus     RouteName = "peer status"
+	RoutePolicy           RouteName = "policy"
+	RouteStatements       RouteName = "statements"
+	RouteWhoami           RouteName = "whoami"
+	RouteRoles            RouteName = "roles"
+	RouteRequests         RouteName = "requests"
+	RouteRequest          RouteName = "request"
+	RouteGrants           RouteName = "grants"
+	RouteGrant            RouteName = "grant"
+	RouteLogin            RouteName = "login"
+	RouteInbox            RouteName = "inbox"
+	RouteReviews          RouteName = "reviews"
+	RouteEntries          RouteName = "entries"
+	RouteBlockedKeys      RouteName = "blocked-keys"
+	RouteActivity         RouteName = "activity"
+	RouteUnready          RouteName = "unready"
+	RouteRenewals         RouteName = "renewals"
+	RouteProposals        RouteName = "proposals"
+	RouteHosts            RouteName = "hosts"
+	RouteHostReports      RouteName = "standing"
+	RouteAsk              RouteName = "ask"
+	RouteWatch            RouteName = "watch"
+	RouteHostWatch        RouteName = "host-watch"
+	RouteHostStates       RouteName = "host-states"
+	RoutePeerHostStates   RouteName = "peer host-states"
+	RouteIdentityUse      RouteName = "identity-use"
+	RouteKeyPipe          RouteName = "key-pipe"
+	RouteCheckpoint       RouteName = "checkpoint"
+	RouteTile             RouteName = "tile"
+	RouteCluster          RouteName = "cluster"
+	RouteHealth           RouteName = "health"
+	RouteAlerts           RouteName = "alerts"
+	RouteEligibility      RouteName = "eligibility"
+	RouteEventsOf         RouteName = "events-of"
+	RouteDeliveries       RouteName = "deliveries"
+	RoutePeerDeliveries   RouteName = "peer deliveries"
+	RoutePeerIndex        RouteName = "peer index"
+	RoutePeerEvents       RouteName = "peer events"
+	RoutePeerSum          RouteName = "peer sum"
+	RoutePeerSeed         RouteName = "peer seed"
+	RoutePeerProviderKeys RouteName = "peer provider-keys"
+	RoutePeerStatus       RouteName = "peer status"
 )
 
 // Route is one route of a broker's API.
@@ -151,7 +152,8 @@ func Routes() []Route {
 			"the policy revision that waits for stewards' signatures"},
 		{RouteBlockedKeys, http.MethodGet, "/v1/blocked-keys", nil, PersonConcerned, 0,
 			"blocked keys: the caller's own; all for operators, auditors and stewards"},
-		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0, "the enrolled hosts with their enrolment proofs"},
+		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0,
+			"the enrolled hosts with their enrolment proofs; none for somebody from a directory who has no rights"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"what hosts reported of their readiness, and of what is privileged there without a grant: those after a name, or one"},
 		{RouteAsk, http.MethodGet, "/v1/asks/{code}", nil, PersonConcerned, 0,
@@ -195,6 +197,8 @@ func Routes() []Route {
 			"the sum of the first so many events"},
 		{RoutePeerSeed, http.MethodGet, "/v1/peer/seed/{person}", nil, Broker, 0,
 			"a person's seed, sealed again to the brokers of the policy"},
+		{RoutePeerProviderKeys, http.MethodGet, "/v1/peer/keys/{issuer}", []string{"issued"}, Broker, 0,
+			"has the leader fetch an issuer's keys, for a token of that time whose key is unknown"},
 		{RoutePeerStatus, http.MethodGet, "/v1/peer/status", []string{"after"}, Broker, 0,
 			"how this broker is, by its own word"},
 	}
@@ -220,5 +224,8 @@ const HeaderRules = "PIM-Rules"
 // counts only on a connection of a broker in the policy.
 const HeaderSource = "PIM-Source"
 
-// MaxHeaderProof is the largest decoded header proof in bytes.
-const MaxHeaderProof = 12 << 10
+// The largest decoded proofs in headers, in bytes. A session has room for a token of statement.MaxToken.
+const (
+	MaxHeaderProof   = 12 << 10
+	MaxHeaderSession = 28 << 10
+)

@@ -31,12 +31,14 @@ type Problem struct {
 	Kind    string `json:"kind"` // a broker.Kind's word
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
+
+	Provider bool `json:"provider,omitzero"` // see ErrProvider; only in answers to a sign-in
 }
 
 // Whoami answers GET /v1/whoami.
 type Whoami struct {
 	Person     statement.Person     `json:"person"`
-	Account    statement.Account    `json:"account"`
+	Account    statement.Account    `json:"account,omitzero"` // a machine has none
 	Deployment statement.Hash       `json:"deployment"`
 	Policy     statement.PolicyRef  `json:"policy"`
 	Eligible   []statement.RoleName `json:"eligible"` // sorted
@@ -47,6 +49,7 @@ type Whoami struct {
 	Factor     FactorView           `json:"factor,omitzero"`
 	// brokers of the policy that the person's seed is not sealed to; only for callers that know rules 6
 	SeedUnreadableBy []statement.BrokerName `json:"seed_unreadable_by,omitempty"`
+	SignIn           *policy.SignIn         `json:"sign_in,omitzero"` // of the caller's session
 }
 
 // FactorView is the state of a person's codes.

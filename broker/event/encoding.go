@@ -98,6 +98,7 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"RevisionProposed":    newEvent[RevisionProposed],
 	"RevisionSigned":      newEvent[RevisionSigned],
 	"RevisionDeclined":    newEvent[RevisionDeclined],
+	"ProviderKeysChanged": newEvent[ProviderKeysChanged],
 	"HostEnrolled":        newEvent[HostEnrolled],
 	"HostReported":        newEvent[HostReported],
 	"BrokerAdded":         newEvent[BrokerAdded],

@@ -20,7 +20,7 @@ func (t *transition) actOnAlert(alert event.GrantAlert) {
 		return
 	}
 	action := t.chain.Current().Roles[r.Body.Role].OnAlert[alert.Rule]
-	if action == "" || action == policy.DemandReview && t.state.openReviews(r.Body.Person, true) >= MaxOpen {
+	if action == "" || action == policy.DemandReview && t.state.openReviews(r.Asker(), true) >= MaxOpen {
 		return
 	}
 	t.addEvent(&event.GrantAlerted{GrantAlert: alert, Action: action})
@@ -35,8 +35,8 @@ func (s *State) applyAlert(e *event.GrantAlerted) {
 	s.changeRequest(e.Grant.Stem(), func(r *Request) {
 		r.Alerted = append(slices.Clip(r.Alerted), e.Rule)
 		if _, open := s.reviews[e.Grant]; e.Action == policy.DemandReview && !open {
-			s.reviews[e.Grant] = broker.Review{Grant: e.Grant, Person: r.Body.Person, Role: r.Body.Role,
-				At: r.FiledAt, Reason: r.Body.Reason, Alert: e.Rule}
+			s.reviews[e.Grant] = review{broker.Review{Grant: e.Grant, Person: r.Body.Person, Role: r.Body.Role,
+				At: r.FiledAt, Reason: r.Body.Reason, Alert: e.Rule}, r.SignIn}
 		}
 	})
 }

@@ -9,11 +9,36 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// approvalIn returns who made a decision, and until when it may count.
-func approvalIn(p statement.Proof) broker.Approval {
-	d := bodyOf[statement.Decision](p)
-	return broker.Approval{Decision: p.Hash(), Person: d.Person, Created: d.Created, Until: d.NotAfter}
+// approval is who made a decision, and until when it may count. It has no SignIn, because what a token says depends on
+// the policy: see approvalsOf.
+type approval struct {
+	broker.Approval
+	signedIn bool
 }
+
+func approvalIn(p statement.Proof) approval {
+	d := bodyOf[statement.Decision](p)
+	return approval{broker.Approval{Decision: p.Hash(), Person: d.Person, Created: d.Created, Until: d.NotAfter},
+		!d.SignIn.IsZero()}
+}
+
+// approvalsOf returns a request's approvals with what their sign-ins say under the current policy. It leaves out those
+// whose sign-in no longer counts.
+func (s *State) approvalsOf(r *Request) []broker.Approval {
+	all := make([]broker.Approval, 0, len(r.approvals))
+	for i, a := range r.approvals {
+		if a.signedIn {
+			signer, counts := SignerOf(s.chain.Current(), r.Dossier.Decisions[i])
+			if a.SignIn = signer.SignIn; !counts {
+				continue
+			}
+		}
+		all = append(all, a.Approval)
+	}
+	return all
+}
+
+func approverOf(a broker.Approval) Signer { return Signer{a.Person, a.SignIn} }
 
 // lacksCode returns a function that reports whether a decision does not count because the role now demands its
 // approvers' codes and the decision came without one. Only brokers know that.
@@ -31,42 +56,42 @@ func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier,
 	})
 }
 
-// hasDecided reports whether a decision of the person still counts.
-func (s *State) hasDecided(r *Request, doc *policy.Document, person statement.Person, now statement.Time) bool {
-	lacksCode := s.lacksCode(doc, r)
-	return slices.ContainsFunc(r.approvals, func(d broker.Approval) bool {
-		return d.Person == person && now <= d.Until && !lacksCode(d.Decision)
+// hasDecided reports whether a decision of the approver still counts.
+func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool {
+	lacksCode := s.lacksCode(s.chain.Current(), r)
+	return slices.ContainsFunc(s.decisionsOf(r, approver), func(d broker.Approval) bool {
+		return now <= d.Until && !lacksCode(d.Decision)
 	})
 }
 
-func (r *Request) decisionsOf(person statement.Person) int {
-	n := 0
-	for _, d := range r.approvals {
-		if d.Person == person {
-			n++
-		}
-	}
-	return n
+// decisionsOf returns the approver's earlier decisions, under whatever name. One on a provider's word does not keep a
+// listed key from deciding, which may count for more.
+func (s *State) decisionsOf(r *Request, approver Signer) []broker.Approval {
+	return slices.DeleteFunc(s.approvalsOf(r), func(d broker.Approval) bool {
+		return !approver.mayBe(approverOf(d)) || approver.Listed() && !approverOf(d).Listed()
+	})
 }
 
 // fileDecision decides an approver's yes or no. The yes that completes the quorum opens the grant.
 func (t *transition) fileDecision(d statement.Decision, o statement.Opened, p statement.Proof) error {
 	id := broker.StemOf(d.Request).Request()
-	r, err := t.requestFor(d.Person, id)
+	r, err := t.requestFor(id)
 	if err != nil {
 		return err
 	}
-	doc := t.chain.Current()
-	if err := broker.CheckApprover(doc, r.Body, d.Person, d.Created); err != nil {
+	if t.signer.mayBe(r.Asker()) {
+		return broker.Refuse(broker.Denied, "decision-own")
+	}
+	if err := broker.CheckApprover(t.chain.Current(), r.Body, d.Person, d.Created); err != nil {
 		return err
 	}
 	if err := t.checkPending(r); err != nil {
 		return err
 	}
-	if t.state.hasDecided(r, doc, d.Person, t.now) {
+	if t.state.hasDecided(r, t.signer, t.now) {
 		return broker.Refuse(broker.Conflict, "decision-filed", d.Person, id)
 	}
-	if r.decisionsOf(d.Person) >= maxApprovalsOfOne {
+	if len(t.state.decisionsOf(r, t.signer)) >= maxApprovalsOfOne {
 		return broker.Refuse(broker.Conflict, "decisions-filed", d.Person, id, maxApprovalsOfOne)
 	}
 	if err := t.checkApproval(r, d, o); err != nil {
@@ -103,7 +128,7 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	if d.Verdict != statement.Approve {
 		return nil
 	}
-	if err := broker.CheckApproval(role, r.Body, d, o, nil); err != nil {
+	if err := broker.CheckApproval(role, r.Body, d, o, t.signer.SignIn); err != nil {
 		return err
 	}
 	if err := t.checkConditions(r.Body.Role, role); err != nil {

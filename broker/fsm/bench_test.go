@@ -63,7 +63,7 @@ func newCrowd(b *testing.B, hosts, people, roles int) *deployment {
 
 func BenchmarkDecide(b *testing.B) {
 	dep := newCrowd(b, 10_000, 100_000, 1_000)
-	pending := dep.state.Inbox("bob", dep.now)[0].Dossier.Request
+	pending := dep.state.Inbox(Signer{Person: "bob"}, dep.now)[0].Dossier.Request
 	half := dep.signRequest("alice", "root", "db3", "db5")
 	dep.accept(half)
 	dep.accept(dep.signApproval("bob", half))

@@ -14,10 +14,37 @@ import (
 type usage struct {
 	Person  statement.Person   `json:"person"`
 	Role    statement.RoleName `json:"role"`
-	Windows []usedWindow       `json:"spans"` // in the order in which the grants opened
-
-	sum statement.Hash
+	Windows []usedWindow       `json:"spans"`            // in the order in which the grants opened
+	Subject Holder             `json:"subject,omitzero"` // of somebody whom only a directory knows
 }
+
+// usageKey names a usage. One human has one budget, whichever way they sign and whatever their provider calls them.
+type usageKey struct {
+	holder Holder
+	role   statement.RoleName
+}
+
+func usageKeyOf(who Signer, role statement.RoleName) usageKey {
+	if who.Person.FromDirectory() {
+		return usageKey{who.Holder(), role}
+	}
+	return usageKey{Holder(who.Person), role}
+}
+
+func (u *usage) key() usageKey { return usageKey{cmp.Or(u.Subject, Holder(u.Person)), u.Role} }
+
+// dropAt returns after when nothing of a directory person's usage counts. Others go with a revision: dropOldUsage.
+func (u *usage) dropAt() (at statement.Time) {
+	if u.Subject == "" {
+		return broker.Never
+	}
+	for _, one := range u.Windows {
+		at = max(at, one.Until.Add(policy.MaxPer))
+	}
+	return at - at%3600 + 3600 // so that sweepUsage runs at most once an hour
+}
+
+func holderOf(g broker.Grant) Signer { return Signer{g.Person, g.SignIn} }
 
 // usedWindow is one grant's window, cut where the grant ended.
 type usedWindow struct {
@@ -35,18 +62,12 @@ func (one usedWindow) over(now statement.Time) bool {
 // each change.
 const maxWindows = 2000
 
-// personRole is a person with a role.
-type personRole struct {
-	person statement.Person
-	role   statement.RoleName
-}
-
 // Used returns how much window time a person had of a role within the last per seconds before now. It includes what is
 // still to come of open grants.
-func (s *State) Used(person statement.Person, role statement.RoleName, per statement.Seconds,
+func (s *State) Used(who Signer, role statement.RoleName, per statement.Seconds,
 	now statement.Time) statement.Seconds {
 	total := statement.Seconds(0)
-	if windows := s.usage[personRole{person, role}]; windows != nil {
+	if windows := s.usage[usageKeyOf(who, role)]; windows != nil {
 		for _, one := range windows.Windows {
 			total += max(0, one.Until.Sub(max(one.From, now.Add(-per))))
 		}
@@ -55,18 +76,18 @@ func (s *State) Used(person statement.Person, role statement.RoleName, per state
 }
 
 // checkBudget refuses more time than the role's budget allows.
-func (t *transition) checkBudget(person statement.Person, name statement.RoleName, role policy.Role,
+func (t *transition) checkBudget(who Signer, name statement.RoleName, role policy.Role,
 	more statement.Seconds) error {
-	b := role.Budget
+	b, person := role.Budget, who.Person
 	if b == (policy.Budget{}) {
 		return nil
 	}
-	if windows := t.state.usage[personRole{person, name}]; windows != nil && len(windows.Windows) >= maxWindows &&
+	if windows := t.state.usage[usageKeyOf(who, name)]; windows != nil && len(windows.Windows) >= maxWindows &&
 		!slices.ContainsFunc(windows.Windows, func(one usedWindow) bool { return one.over(t.now) }) {
 		return broker.Refuse(broker.Denied, "windows-too-many", person, len(windows.Windows), name,
 			policy.MaxPer/statement.Day)
 	}
-	used := t.state.Used(person, name, b.Per, t.now) + t.timeOpened(person, name)
+	used := t.state.Used(who, name, b.Per, t.now) + t.timeOpened(usageKeyOf(who, name))
 	if used+more <= b.Time {
 		return nil
 	}
@@ -81,10 +102,10 @@ func (t *transition) checkBudget(person statement.Person, name statement.RoleNam
 
 // timeOpened returns how much window time this command has already given a person of a role: a policy may complete the
 // quorum of several requests.
-func (t *transition) timeOpened(person statement.Person, role statement.RoleName) statement.Seconds {
+func (t *transition) timeOpened(key usageKey) statement.Seconds {
 	total := statement.Seconds(0)
 	for _, e := range t.events {
-		if opened, is := e.(*event.GrantOpened); is && opened.Grant.Person == person && opened.Grant.Role == role {
+		if opened, is := e.(*event.GrantOpened); is && usageKeyOf(holderOf(opened.Grant), opened.Grant.Role) == key {
 			total += opened.Grant.Until.Sub(opened.Grant.From)
 		}
 	}
@@ -96,8 +117,11 @@ func (s *State) addUsage(g broker.Grant) {
 	if s.chain.Current().Roles[g.Role].Budget == (policy.Budget{}) {
 		return
 	}
-	key := personRole{g.Person, g.Role}
+	key := usageKeyOf(holderOf(g), g.Role)
 	after := &usage{Person: g.Person, Role: g.Role}
+	if g.Person.FromDirectory() {
+		after.Subject = key.holder
+	}
 	if before := s.usage[key]; before != nil {
 		after.Windows = slices.DeleteFunc(slices.Clone(before.Windows),
 			func(one usedWindow) bool { return one.over(s.now) })
@@ -108,11 +132,11 @@ func (s *State) addUsage(g broker.Grant) {
 
 // cutUsage gives back what a grant that ended early did not use.
 func (s *State) cutUsage(g *broker.Grant) {
-	if g == nil || s.usage[personRole{g.Person, g.Role}] == nil {
+	before := s.usage[usageKeyOf(holderOf(*g), g.Role)]
+	if before == nil {
 		return
 	}
-	before := s.usage[personRole{g.Person, g.Role}]
-	after := &usage{Person: g.Person, Role: g.Role, Windows: slices.Clone(before.Windows)}
+	after := &usage{Person: before.Person, Role: g.Role, Windows: slices.Clone(before.Windows), Subject: before.Subject}
 	for i, one := range after.Windows {
 		if one.Grant == g.ID {
 			after.Windows[i].Until = max(one.From, min(one.Until, s.now))
@@ -123,10 +147,28 @@ func (s *State) cutUsage(g *broker.Grant) {
 
 // putUsage stores a usage. Nobody changes it from now on.
 func (s *State) putUsage(u *usage) {
-	u.sum = digestOf(u)
-	s.usage[personRole{u.Person, u.Role}] = u
+	s.usageSums.Set(u.key(), u)
+	s.usage[u.key()] = u
+	s.usageSweepAt = min(s.usageSweepAt, u.dropAt())
+}
+
+func (s *State) deleteUsage(key usageKey) {
+	s.usageSums.Set(key, nil)
+	delete(s.usage, key)
+}
+
+// sweepUsage forgets directory people whose usage no longer counts. They come and go without a revision.
+func (s *State) sweepUsage() {
+	s.usageSweepAt = broker.Never
+	for key, u := range s.usage {
+		if at := u.dropAt(); s.now > at {
+			s.deleteUsage(key)
+		} else {
+			s.usageSweepAt = min(s.usageSweepAt, at)
+		}
+	}
 }
 
 func compareUsage(a, b *usage) int {
-	return cmp.Or(cmp.Compare(a.Person, b.Person), cmp.Compare(a.Role, b.Role))
+	return cmp.Or(cmp.Compare(a.Person, b.Person), cmp.Compare(a.Role, b.Role), cmp.Compare(a.Subject, b.Subject))
 }

@@ -24,7 +24,7 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 		"1h0m0s left: role db-admin allows 2h0m0s per 24h0m0s, alice used 1h0m0s and asks for 1h0m1s more")
 	dep.now += 1800
 	dep.accept(dep.signEnd("alice", statement.Return, first)) // half of it was not used
-	if used := dep.state.Used("alice", "db-admin", statement.Day, dep.now); used != 1800 {
+	if used := dep.state.Used(Signer{Person: "alice"}, "db-admin", statement.Day, dep.now); used != 1800 {
 		t.Errorf("used %d s", used)
 	}
 	second := dep.signRequestFor(5400)
@@ -38,7 +38,7 @@ func TestABudgetLimitsTheTimeOfAllGrants(t *testing.T) {
 	refuseBecause(t, dep, broker.Denied, dep.signRequestWith(func(r *statement.Request) {
 		r.Duration, r.Hosts = 901, []statement.HostName{"db2"}
 	}), "15m0s left")
-	if used := dep.state.Used("erin", "db-admin", statement.Day, dep.now); used != 0 {
+	if used := dep.state.Used(Signer{Person: "erin"}, "db-admin", statement.Day, dep.now); used != 0 {
 		t.Errorf("erin used %d s", used)
 	}
 }
@@ -57,7 +57,7 @@ func TestABudgetIsCheckedAgainWhenAGrantOpens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := DecodeState(data); err != nil || s.Used("alice", "db-admin", statement.Day, dep.now) != 3600 ||
+	if s, err := DecodeState(data); err != nil || s.Used(Signer{Person: "alice"}, "db-admin", statement.Day, dep.now) != 3600 ||
 		s.Digest() != dep.state.Digest() {
 		t.Errorf("the state from a snapshot lacks it: %v", err)
 	}
@@ -78,7 +78,7 @@ func TestAPolicyOpensNoMoreThanTheBudgetAllows(t *testing.T) {
 	if (dep.requestOf(one).Grant == nil) == (dep.requestOf(other).Grant == nil) {
 		t.Errorf("opened: %v, and %v", dep.requestOf(one).Grant, dep.requestOf(other).Grant)
 	}
-	if used := dep.state.Used("alice", "db-admin", statement.Day, dep.now); used > 3600 {
+	if used := dep.state.Used(Signer{Person: "alice"}, "db-admin", statement.Day, dep.now); used > 3600 {
 		t.Errorf("used %d s", used)
 	}
 }

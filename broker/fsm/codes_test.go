@@ -45,7 +45,7 @@ func TestAnApprovalWithoutACodeDoesNotCountOnceTheRoleWantsOne(t *testing.T) {
 	if needs := dep.state.Needs(dep.requestOf(p).ID, dep.now); len(needs) != 1 || needs[0].Count != 2 {
 		t.Errorf("needs %v", needs)
 	}
-	if len(dep.state.Inbox("bob", dep.now)) != 1 {
+	if len(dep.state.Inbox(Signer{Person: "bob"}, dep.now)) != 1 {
 		t.Error("bob is not asked again")
 	}
 	dep.accept(dep.signApprovalWithCode("carol", p), withChecks(rightCode(101)))

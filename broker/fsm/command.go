@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -30,6 +31,7 @@ const (
 	BeginEpoch        CommandKind = "BeginEpoch" // the first command on restored disks
 	ChangeFactor      CommandKind = "ChangeFactor"
 	ResealFactors     CommandKind = "ResealFactors"
+	SetProviderKeys   CommandKind = "SetProviderKeys"
 	ReviewGrant       CommandKind = "ReviewGrant"
 	AskRenewal        CommandKind = "AskRenewal"
 	RemoveHost        CommandKind = "RemoveHost"
@@ -56,6 +58,7 @@ type Command struct {
 	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only, by the leader
 	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
 	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
+	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same

@@ -67,6 +67,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		t.actOnAlert(c.Alert)
 	case ResealFactors:
 		err = t.resealFactors(c.Seeds)
+	case SetProviderKeys:
+		err = t.setProviderKeys(c.Keys)
 	case Tick:
 		out, err = t.tick(c.State)
 	default:
@@ -78,7 +80,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 // transition decides one command: it reads the state and collects events.
 type transition struct {
 	state  *State
-	chain  policy.Chain // of the state, or with the policy just adopted
+	chain  policy.Chain // of the state, or with the policy just adopted; As the signer's sign-in
+	signer Signer       // of a person's statement, once it is known to be authentic
 	now    statement.Time
 	rules  int // of the command: those in force, or the next ones when it raises them
 	checks broker.ProposerChecks
@@ -106,7 +109,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if t.rules == 4 && needsRules5(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", 5)
 	}
-	if t.rules < 6 && (c.Kind == AnnounceDrill || namesECDSAHost(o.Body)) { // brokers of release 0.2.0 cannot read it
+	if t.rules < 6 && needsRules6(o.Body) {
 		return Outcome{}, broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
 	if out, err, seen := t.state.outcomeBefore(o); seen {
@@ -132,7 +135,8 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	return outcomeOf(o.Hash, t.events), err
 }
 
-// checkAuthentic refuses a statement that the person or host in its head did not sign.
+// checkAuthentic refuses a statement that the person or host in its head did not sign. A person's is from then on
+// decided by the policy as it applies to its signer.
 func (t *transition) checkAuthentic(o statement.Opened) error {
 	h := o.Body.Header()
 	if h.Deployment != t.chain.Deployment() {
@@ -154,7 +158,9 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 		}
 		return nil
 	default:
-		return broker.CheckSigner(t.chain.Current(), o)
+		signer, err := t.state.Identify(o, t.now)
+		t.signer, t.chain = signer, t.chain.As(signer.SignIn)
+		return err
 	}
 }
 

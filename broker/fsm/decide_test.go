@@ -35,7 +35,7 @@ func (c refusal) run(t *testing.T) {
 		return
 	}
 	wantKinds(t, d.Events, "StatementRefused")
-	if diff := cmp.Diff(requests, dep.state.Requests(), cmp.AllowUnexported(Request{}, broker.Approval{})); diff != "" {
+	if diff := cmp.Diff(requests, dep.state.Requests(), cmp.AllowUnexported(Request{}, approval{}, broker.Approval{})); diff != "" {
 		t.Fatalf("a refused statement changed requests: %s", diff)
 	}
 	again, repeated := dep.file(p)

@@ -421,7 +421,7 @@ func TestARequestIsApprovedOpensAndLapses(t *testing.T) {
 		needs[0].String() != "1 of bob, carol, gwen" {
 		t.Fatalf("needs %v", needs)
 	}
-	if inbox := dep.state.Inbox("bob", dep.now); len(inbox) != 1 {
+	if inbox := dep.state.Inbox(Signer{Person: "bob"}, dep.now); len(inbox) != 1 {
 		t.Fatalf("bob's inbox holds %d", len(inbox))
 	}
 	dep.now += 30

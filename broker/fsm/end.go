@@ -9,10 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// MaySee reports whether a person may see a request and its grant: the requester, who approves the role today, and
+// MaySee reports whether somebody may see a request and its grant: the requester, who approves the role today, and
 // operators, auditors and stewards. Nobody else learns that it exists.
-func MaySee(doc *policy.Document, r statement.Request, person statement.Person) bool {
-	return person == r.Person || doc.Decides(person, r.Role, policy.MaxWindow) ||
+func MaySee(doc *policy.Document, r *Request, who Signer) bool {
+	doc, person := doc.As(who.SignIn), who.Person
+	return who.Owns(r.Asker()) || doc.Decides(person, r.Body.Role, policy.MaxWindow) ||
 		doc.Operator(person) || doc.Auditor(person) || doc.Steward(person)
 }
 
@@ -22,7 +23,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if e.How == statement.Withdraw {
 		return t.withdraw(e, p)
 	}
-	r, err := t.grantFor(e.Person, broker.GrantID(e.Grant))
+	r, err := t.grantFor(broker.GrantID(e.Grant))
 	if err != nil {
 		return err
 	}
@@ -30,7 +31,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		return t.reasonFor(broker.Refuse(broker.Conflict, "ended-with-extended", of, e.Person))
 	}
 	if e.How == statement.Return {
-		if e.Person != r.Body.Person {
+		if !t.signer.Owns(r.Asker()) {
 			return broker.Refuse(broker.Denied, "return-not-holder", r.Body.Person, e.Grant)
 		}
 		if err := t.checkLive(r); err != nil {
@@ -75,11 +76,11 @@ func (t *transition) endExtensions(of broker.GrantID, by statement.Person, reaso
 }
 
 func (t *transition) withdraw(e statement.End, p statement.Proof) error {
-	r, err := t.requestFor(e.Person, broker.RequestID(e.Request))
+	r, err := t.requestFor(broker.RequestID(e.Request))
 	if err != nil {
 		return err
 	}
-	if e.Person != r.Body.Person {
+	if !t.signer.Owns(r.Asker()) {
 		return broker.Refuse(broker.Denied, "withdraw-not-asker", r.Body.Person, e.Request)
 	}
 	if err := t.checkPending(r); err != nil {
@@ -96,11 +97,11 @@ func mayRevoke(doc *policy.Document, person statement.Person, role statement.Rol
 
 // issueCertificate decides whether one more key of the holder may be certified.
 func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof) error {
-	r, err := t.grantFor(c.Person, broker.GrantID(c.Grant))
+	r, err := t.grantFor(broker.GrantID(c.Grant))
 	if err != nil {
 		return err
 	}
-	if c.Person != r.Body.Person {
+	if !t.signer.Owns(r.Asker()) {
 		return broker.Refuse(broker.Denied, "certificate-not-holder", c.Person, c.Grant, r.Body.Person)
 	}
 	if err := t.checkLive(r); err != nil {
@@ -115,10 +116,10 @@ func (t *transition) issueCertificate(c statement.Certificate, p statement.Proof
 	return nil
 }
 
-// grantFor finds a grant that the person may see. Any other is refused as if it did not exist.
-func (t *transition) grantFor(person statement.Person, id broker.GrantID) (*Request, error) {
+// grantFor finds a grant that the signer may see. Any other is refused as if it did not exist.
+func (t *transition) grantFor(id broker.GrantID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
-	if !filed || r.Grant == nil || !MaySee(t.chain.Current(), r.Body, person) {
+	if !filed || r.Grant == nil || !MaySee(t.chain.Current(), r, t.signer) {
 		return nil, broker.Refuse(broker.Missing, "grant-missing", id)
 	}
 	return r, nil

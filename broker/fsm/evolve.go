@@ -26,6 +26,9 @@ func Evolve(s *State, e event.Event) {
 	if s.now > s.sweepAt {
 		s.sweep()
 	}
+	if s.now > s.usageSweepAt {
+		s.sweepUsage()
+	}
 }
 
 func (s *State) apply(e event.Event) {
@@ -42,6 +45,8 @@ func (s *State) apply(e event.Event) {
 		s.setProposalProof(nil)
 	case *event.PolicyForked:
 		s.forked = e.Revision
+	case *event.ProviderKeysChanged:
+		s.changeProviderKeys(e)
 	case *event.HostEnrolled:
 		s.enrolHost(e)
 	case *event.HostReported:
@@ -54,6 +59,7 @@ func (s *State) apply(e event.Event) {
 		s.changeRequest(e.Request.Stem(), func(r *Request) {
 			r.approvals = append(slices.Clip(r.approvals), approvalIn(e.Proof))
 			r.Dossier.Decisions = append(slices.Clip(r.Dossier.Decisions), e.Proof)
+			s.updateSignInsEnd(r)
 			r.ExtraApprovals = max(r.ExtraApprovals, e.Checks.ExtraApprovals())
 			if s.chain.Current().Roles[r.Body.Role].Factors.Approve == policy.TOTP {
 				r.ApprovedWithCode = append(slices.Clip(r.ApprovedWithCode), e.Proof.Hash())
@@ -147,7 +153,8 @@ func (s *State) recordRefusedCode(e *event.StatementRefused) {
 // putReview keeps an emergency grant until somebody has reviewed it.
 func (s *State) putReview(g broker.Grant) {
 	if r, filed := s.requests[g.Stem]; filed && s.chain.Current().Roles[g.Role].Emergency {
-		s.reviews[g.ID] = broker.Review{Grant: g.ID, Person: g.Person, Role: g.Role, At: s.now, Reason: r.Body.Reason}
+		s.reviews[g.ID] = review{broker.Review{Grant: g.ID, Person: g.Person, Role: g.Role, At: s.now,
+			Reason: r.Body.Reason}, r.SignIn}
 	}
 }
 
@@ -172,7 +179,7 @@ func (s *State) putRequest(r *Request) {
 		return
 	}
 	if _, counted := s.open[r.ID.Stem()]; !counted {
-		s.openBy[r.Body.Person]++
+		s.openBy[r.Asker().Holder()]++
 	}
 	s.open[r.ID.Stem()] = r.dueAt()
 }
@@ -182,8 +189,9 @@ func (s *State) closeRequest(r *Request) {
 	r.ClosedAt = s.now
 	if _, counted := s.open[r.ID.Stem()]; counted {
 		delete(s.open, r.ID.Stem())
-		if s.openBy[r.Body.Person]--; s.openBy[r.Body.Person] == 0 {
-			delete(s.openBy, r.Body.Person)
+		holder := r.Asker().Holder()
+		if s.openBy[holder]--; s.openBy[holder] == 0 {
+			delete(s.openBy, holder)
 		}
 	}
 	s.sweepAt = min(s.sweepAt, r.dropAt())
@@ -205,7 +213,7 @@ func (s *State) endPending(id broker.RequestID, state broker.RequestState, by st
 
 // deletePendingKey allows the same request again, unless a later one has taken its place.
 func (s *State) deletePendingKey(r *Request) {
-	if key := s.requestKeyOf(r.Body); s.pending[key] == r.ID.Stem() {
+	if key := s.requestKeyOf(r.Body, r.Asker()); s.pending[key] == r.ID.Stem() {
 		delete(s.pending, key)
 	}
 }
@@ -246,12 +254,15 @@ func (s *State) recomputeGrant(r *Request) {
 }
 
 func (s *State) addRequest(e *event.RequestFiled) {
-	coded := s.chain.Current().RequestFactor(bodyOf[statement.Request](e.Proof)) == policy.TOTP
+	body := bodyOf[statement.Request](e.Proof)
+	signIn := s.signInOf(body.Head, e.Proof)
+	coded := s.chain.Current().As(signIn).RequestFactor(body) == policy.TOTP
 	r := &Request{
 		ID: e.Request, Index: e.Index, FiledAt: e.At, State: broker.StatePending,
 		Dossier:        broker.Dossier{Request: e.Proof},
-		ExtraApprovals: e.Checks.ExtraApprovals(), AskedWithCode: coded,
+		ExtraApprovals: e.Checks.ExtraApprovals(), AskedWithCode: coded, SignIn: signIn.Among(nil),
 	}
+	s.updateSignInsEnd(r)
 	s.loadRequest(r)
 	if s.awaitsBrokerChecks(r) {
 		s.changeRequest(e.Request.Stem(), s.updateWindowOver)
@@ -275,7 +286,7 @@ func (s *State) loadRequest(r *Request) {
 		return
 	}
 	if r.State == broker.StatePending {
-		s.pending[s.requestKeyOf(r.Body)] = r.ID.Stem()
+		s.pending[s.requestKeyOf(r.Body, r.Asker())] = r.ID.Stem()
 	}
 }
 
@@ -286,6 +297,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	}
 	before := s.chain.Current()
 	s.chain, s.forked, s.announced, s.proposals = next, 0, nil, nil
+	s.putProviders(s.providers)
 	s.adopted = append(s.adopted, e.Index)
 	if e.Index == 0 {
 		s.cluster.Rules, s.cluster.Founding = e.Rules, e.Founding

@@ -15,6 +15,8 @@ func (t *transition) checkCode(kind policy.FactorKind, fresh statement.Seconds, 
 	}
 	f := t.state.factors[person]
 	switch {
+	case !t.signer.Listed(): // not even soon after a code of the listed key
+		return broker.Refuse(broker.Denied, "code-needs-listed-key", person)
 	case f == nil || len(f.Sealed) == 0:
 		return broker.Refuse(broker.Denied, "factor-missing", person)
 	case t.now < f.LockedUntil:
@@ -112,8 +114,8 @@ func (s *State) SealedSeed(person statement.Person) (sealed []byte, lockedUntil 
 }
 
 // RequiredFactor returns the second factor that the role demands with a statement; none for statements that need none.
-func (s *State) RequiredFactor(b statement.Body) policy.FactorKind {
-	doc := s.chain.Current()
+func (s *State) RequiredFactor(b statement.Body, signer Signer) policy.FactorKind {
+	doc := s.chain.Current().As(signer.SignIn)
 	switch b := b.(type) {
 	case statement.Request:
 		return doc.RequestFactor(b)

@@ -41,6 +41,7 @@ func everyKind(t *testing.T) *deployment {
 		t.Fatal(err)
 	}
 	addProposals(t, dep)
+	addSignIns(dep)
 	return dep
 }
 

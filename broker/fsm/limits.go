@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -19,12 +18,12 @@ const (
 
 // endedKey names one count of ended requests.
 type endedKey struct {
-	person statement.Person
+	holder Holder
 	ahead  bool
 }
 
-func endedKeyOf(r statement.Request) endedKey {
-	return endedKey{r.Person, r.At > r.Created.Add(policy.MaxWindow)}
+func endedKeyOf(r statement.Request, asker Signer) endedKey {
+	return endedKey{asker.Holder(), r.At > r.Created.Add(policy.MaxWindow)}
 }
 
 func (k endedKey) limit() int {
@@ -39,7 +38,7 @@ func (s *State) countEnded(r *Request, change int) {
 	if r == nil || r.Dossier.Ended == nil {
 		return
 	}
-	key := endedKeyOf(r.Body)
+	key := endedKeyOf(r.Body, r.Asker())
 	if s.endedBy[key] += change; s.endedBy[key] == 0 {
 		delete(s.endedBy, key)
 	}
@@ -48,7 +47,7 @@ func (s *State) countEnded(r *Request, change int) {
 // checkEndedCount refuses a request while too many of the person's ended ones are kept. Emergency roles stay open:
 // checkOpenReviews bounds their requests.
 func (t *transition) checkEndedCount(r statement.Request, role policy.Role) error {
-	key := endedKeyOf(r)
+	key := endedKeyOf(r, t.signer)
 	if ended := t.state.endedBy[key]; t.rules >= 6 && !role.Emergency && ended >= key.limit() &&
 		t.state.keptEnded(key, t.now) >= key.limit() {
 		return broker.Refuse(broker.Conflict, "ended-too-many", r.Person, ended)
@@ -62,7 +61,7 @@ func (s *State) keptEnded(key endedKey, now statement.Time) (kept int) {
 		return s.endedBy[key]
 	}
 	for _, r := range s.requests {
-		if r.Dossier.Ended != nil && endedKeyOf(r.Body) == key && now <= r.dropAt() {
+		if r.Dossier.Ended != nil && endedKeyOf(r.Body, r.Asker()) == key && now <= r.dropAt() {
 			kept++
 		}
 	}
@@ -75,9 +74,11 @@ func (s *State) dropOldUsage() {
 	if s.Rules() < 6 {
 		return
 	}
-	maps.DeleteFunc(s.usage, func(_ personRole, u *usage) bool {
-		return !slices.ContainsFunc(u.Windows, func(one usedWindow) bool { return !one.over(s.now) })
-	})
+	for key, u := range s.usage {
+		if !slices.ContainsFunc(u.Windows, func(one usedWindow) bool { return !one.over(s.now) }) {
+			s.deleteUsage(key)
+		}
+	}
 }
 
 // LimitsUsed returns for each limit of the state how much of it is used, from 0 to 1. For a limit of each person or
@@ -92,10 +93,11 @@ func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	for key, n := range s.endedBy {
 		note("ended_requests", n, key.limit())
 	}
-	reviews := map[statement.Person]int{}
+	reviews := map[Holder]int{}
 	for _, r := range s.reviews {
-		reviews[r.Person]++
-		note("open_reviews", reviews[r.Person], MaxOpen)
+		holder := r.holder().Holder()
+		reviews[holder]++
+		note("open_reviews", reviews[holder], MaxOpen)
 	}
 	for _, u := range s.usage {
 		note("budget_windows", len(slices.DeleteFunc(slices.Clone(u.Windows),

@@ -47,7 +47,7 @@ func TestFallbackApproversCountAfterTheirDelay(t *testing.T) {
 		needs[0].String() != "1 of bob, carol, dave, gwen" {
 		t.Errorf("needs %v", needs)
 	}
-	if len(dep.state.Inbox("dave", dep.now)) != 1 || len(dep.state.Inbox("frank", dep.now)) != 0 {
+	if len(dep.state.Inbox(Signer{Person: "dave"}, dep.now)) != 1 || len(dep.state.Inbox(Signer{Person: "frank"}, dep.now)) != 0 {
 		t.Error("the wrong people find it in their inbox")
 	}
 	dep.accept(dep.signApproval("dave", p))

@@ -22,17 +22,22 @@ type Request struct {
 	Dossier          broker.Dossier      `json:"dossier"`
 	Grant            *broker.Grant       `json:"grant"` // null until approved
 	Issued           []Issued            `json:"issued"`
-	Waiting          bool                `json:"waiting,omitzero"`   // checked again when its window begins
-	ExtraApprovals   int                 `json:"more,omitzero"`      // demanded by a hook
-	AskedWithCode    bool                `json:"coded,omitzero"`     // it was asked with a code, or soon after one
-	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`   // decisions with a code, or soon after one
-	EndedOn          []broker.EndedOn    `json:"ended_on,omitempty"` // hosts that reported the end, sorted by name
-	WindowOver       statement.Time      `json:"over,omitzero"`      // see updateWindowOver
-	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`  // the alerts that its role has acted on
+	Waiting          bool                `json:"waiting,omitzero"`      // checked again when its window begins
+	ExtraApprovals   int                 `json:"more,omitzero"`         // demanded by a hook
+	AskedWithCode    bool                `json:"coded,omitzero"`        // it was asked with a code, or soon after one
+	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`      // decisions with a code, or soon after one
+	EndedOn          []broker.EndedOn    `json:"ended_on,omitempty"`    // hosts that reported the end, sorted by name
+	WindowOver       statement.Time      `json:"over,omitzero"`         // see updateWindowOver
+	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // the alerts that its role has acted on
+	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the asker's when it was filed, without groups
+	SignInsEnd       statement.Time      `json:"sign_ins_end,omitzero"` // see updateSignInsEnd
 
 	Body      statement.Request `json:"-"` // what Dossier.Request says
-	approvals []broker.Approval // in the order filed
+	approvals []approval        // in the order filed
 }
+
+// Asker returns who signed the request.
+func (r Request) Asker() Signer { return Signer{r.Body.Person, r.SignIn} }
 
 // Issued is one certificate that may be signed. Its serial number is the index of its event.
 type Issued struct {
@@ -47,6 +52,19 @@ func (s *State) updateWindowOver(r *Request) {
 	r.WindowOver = 0
 	if g, err := broker.Prove(s.chain, r.Dossier); err == nil {
 		r.WindowOver = g.Until
+	}
+}
+
+// updateSignInsEnd notes when the first sign-in of the asker or an approver ends. No window can begin after that.
+func (s *State) updateSignInsEnd(r *Request) {
+	r.SignInsEnd = 0
+	if r.SignIn != nil {
+		r.SignInsEnd = r.SignIn.Until
+	}
+	for _, a := range s.approvalsOf(r) {
+		if a.SignIn != nil && (r.SignInsEnd == 0 || a.SignIn.Until < r.SignInsEnd) {
+			r.SignInsEnd = a.SignIn.Until
+		}
 	}
 }
 
@@ -67,10 +85,7 @@ func (r Request) StateAt(now statement.Time) broker.RequestState {
 
 // expires returns from when on a pending request can no longer become a grant.
 func (r Request) expires() statement.Time {
-	if r.WindowOver != 0 {
-		return min(r.WindowOver, r.Body.Expires+1)
-	}
-	return r.Body.Expires + 1
+	return min(r.Body.Expires+1, cmp.Or(r.WindowOver, broker.Never), cmp.Or(r.SignInsEnd, broker.Never))
 }
 
 // lastMoment returns the last moment at which the request or its grant could matter.
@@ -104,7 +119,7 @@ func (r *Request) dueAt() statement.Time {
 
 // fileRequest decides a request for a role.
 func (t *transition) fileRequest(r statement.Request, o statement.Opened, p statement.Proof) error {
-	a := broker.SignedRequest{Request: r, Hash: o.Hash, Signer: o.Signers[0]}
+	a := broker.SignedRequest{Request: r, Hash: o.Hash, Signer: o.Signers[0], SignedIn: t.signer.SignIn}
 	id := a.Stem().Request()
 	if _, filed := t.state.requests[id.Stem()]; filed {
 		return broker.Refuse(broker.Conflict, "request-repeated", id)
@@ -155,13 +170,13 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	if err := t.checkDuplicate(a); err != nil {
 		return err
 	}
-	if err := t.checkOpenCount(a.Person); err != nil {
+	if err := t.checkOpenCount(); err != nil {
 		return err
 	}
 	if err := t.checkEndedCount(a.Request, role); err != nil {
 		return err
 	}
-	if err := t.checkOpenReviews(a.Person, role); err != nil {
+	if err := t.checkOpenReviews(role); err != nil {
 		return err
 	}
 	return t.checkBrokerDemands(a, role)
@@ -173,7 +188,7 @@ func (t *transition) checkBrokerDemands(a broker.SignedRequest, role policy.Role
 	if err := t.checkExtension(a); err != nil {
 		return err
 	}
-	if err := t.checkBudget(a.Person, a.Role, role, a.Duration); err != nil {
+	if err := t.checkBudget(t.signer, a.Role, role, a.Duration); err != nil {
 		return err
 	}
 	if err := t.checkConditions(a.Role, role); err != nil {
@@ -194,7 +209,7 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 	}
 	id := broker.GrantID(a.Extends)
 	r, filed := t.state.requests[id.Stem()]
-	if !filed || r.Grant == nil || r.Body.Person != a.Person {
+	if !filed || r.Grant == nil || !t.signer.is(r.Asker()) {
 		return broker.Refuse(broker.Missing, "extended-grant-missing", a.Person, id)
 	}
 	if err := t.checkLive(r); err != nil {
@@ -215,16 +230,17 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 // long as it lasts, and its grant on the hosts.
 const MaxOpen = 200
 
-func (t *transition) checkOpenCount(person statement.Person) error {
-	if open := t.state.openBy[person]; open >= MaxOpen {
-		return broker.Refuse(broker.Conflict, "open-too-many", person, open)
+func (t *transition) checkOpenCount() error {
+	if open := t.state.openBy[t.signer.Holder()]; open >= MaxOpen {
+		return broker.Refuse(broker.Conflict, "open-too-many", t.signer.Person, open)
 	}
 	return nil
 }
 
 // requestKey is what a request asks for. Nobody has two pending requests for the same.
 type requestKey struct {
-	person statement.Person
+	holder Holder
+	job    statement.Key
 	role   statement.RoleName
 	hosts  statement.Hash // of the names, which contain no space
 
@@ -235,12 +251,12 @@ type requestKey struct {
 	extends        string
 }
 
-func (s *State) requestKeyOf(r statement.Request) requestKey {
+func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
 	var names []byte
 	for _, h := range r.Hosts {
 		names = append(append(names, h...), ' ')
 	}
-	key := requestKey{person: r.Person, role: r.Role, hosts: statement.HashOf(names)}
+	key := requestKey{holder: asker.Holder(), job: asker.JobKey(), role: r.Role, hosts: statement.HashOf(names)}
 	if s.Rules() >= 5 {
 		key.at, key.duration, key.reason, key.ticket, key.extends = r.At, r.Duration, r.Reason, r.Ticket, r.Extends
 	}
@@ -254,24 +270,24 @@ func (s *State) raiseRules(rules int) {
 	clear(s.pending)
 	for _, stem := range pending {
 		if r, held := s.requests[stem]; held {
-			s.pending[s.requestKeyOf(r.Body)] = stem
+			s.pending[s.requestKeyOf(r.Body, r.Asker())] = stem
 		}
 	}
 }
 
 // checkDuplicate refuses a second pending request for the same thing.
 func (t *transition) checkDuplicate(a broker.SignedRequest) error {
-	stem, found := t.state.pending[t.state.requestKeyOf(a.Request)]
+	stem, found := t.state.pending[t.state.requestKeyOf(a.Request, t.signer)]
 	if found && t.state.requests[stem].StateAt(t.now) == broker.StatePending {
 		return broker.Refuse(broker.Conflict, "request-twice", stem.Request())
 	}
 	return nil
 }
 
-// requestFor finds a request that the person may see. Any other is refused as if it did not exist.
-func (t *transition) requestFor(person statement.Person, id broker.RequestID) (*Request, error) {
+// requestFor finds a request that the signer may see. Any other is refused as if it did not exist.
+func (t *transition) requestFor(id broker.RequestID) (*Request, error) {
 	r, filed := t.state.requests[id.Stem()]
-	if !filed || !MaySee(t.chain.Current(), r.Body, person) {
+	if !filed || !MaySee(t.chain.Current(), r, t.signer) {
 		return nil, broker.Refuse(broker.Missing, "request-missing", id)
 	}
 	return r, nil
@@ -283,6 +299,9 @@ func (t *transition) checkPending(r *Request) error {
 	case broker.StatePending:
 		return nil
 	case broker.StateExpired:
+		if r.SignInsEnd == r.expires() && t.now >= r.SignInsEnd {
+			return broker.Refuse(broker.Expired, "sign-in-ends-first", r.ID, t.now, r.SignInsEnd)
+		}
 		if at := cmp.Or(r.WindowOver, r.ClosedAt); at != 0 && at <= r.Body.Expires {
 			return broker.Refuse(broker.Expired, "request-over", r.ID, at)
 		}
@@ -299,7 +318,7 @@ func (t *transition) checkAskedWithCode(checked broker.CheckedDossier) error {
 		checked.Role.Factors.Ask != policy.TOTP || checked.NeedsNoApproval() && !checked.Role.NeedsNoApproval() {
 		return nil
 	}
-	if t.chain.Current().Preapproved(checked.Request.Request) {
+	if t.chain.Current().As(checked.Request.SignedIn).Preapproved(checked.Request.Request) {
 		return nil
 	}
 	return broker.Refuse(broker.Denied, "code-wanted", checked.Request.Stem().Request(), checked.Request.Role)
@@ -315,7 +334,7 @@ func (t *transition) openGrant(checked broker.CheckedDossier, d broker.Dossier, 
 	if g.Until <= t.now {
 		return broker.Refuse(broker.Expired, "window-over", g.ID, g.Until, g.Role)
 	}
-	if err := t.checkBudget(g.Person, g.Role, checked.Role, g.Until.Sub(g.From)); err != nil {
+	if err := t.checkBudget(holderOf(g), g.Role, checked.Role, g.Until.Sub(g.From)); err != nil {
 		return err
 	}
 	if err := t.checkAskedWithCode(checked); err != nil {

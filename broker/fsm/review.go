@@ -11,11 +11,42 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Reviews returns the emergency grants that wait for a review, the oldest first.
-func (s *State) Reviews() []broker.Review {
-	return slices.SortedFunc(maps.Values(s.reviews), func(a, b broker.Review) int {
+// review is a grant that waits for a review. It outlasts the request, which knows who held it.
+type review struct {
+	broker.Review `json:",embed"`
+	SignIn        *policy.SignIn `json:"sign_in,omitzero"` // as in Request
+}
+
+func (r review) holder() Signer { return Signer{r.Person, r.SignIn} }
+
+func (r review) allows(doc *policy.Document, reviewer Signer) bool {
+	return !reviewer.mayBe(r.holder()) && MayReview(doc.As(reviewer.SignIn), r.Review, reviewer.Person)
+}
+
+func (s *State) sortedReviews() []review {
+	return slices.SortedFunc(maps.Values(s.reviews), func(a, b review) int {
 		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Grant, b.Grant))
 	})
+}
+
+// Reviews returns the emergency grants that wait for a review, the oldest first.
+func (s *State) Reviews() (all []broker.Review) {
+	for _, r := range s.sortedReviews() {
+		all = append(all, r.Review)
+	}
+	return all
+}
+
+// MayReview reports whether a grant waits for a review that somebody may give.
+func (s *State) MayReview(id broker.GrantID, reviewer Signer) bool {
+	r, open := s.reviews[id]
+	return open && r.allows(s.chain.Current(), reviewer)
+}
+
+// personRole is a person with a role.
+type personRole struct {
+	person statement.Person
+	role   statement.RoleName
 }
 
 // Renewals returns the renewals that stewards have not answered by a policy revision, the oldest first.
@@ -27,21 +58,21 @@ func (s *State) Renewals() []broker.Renewal {
 
 // checkOpenReviews refuses another emergency grant while MaxOpen of the person's wait for a review, because each is
 // kept until then.
-func (t *transition) checkOpenReviews(person statement.Person, role policy.Role) error {
+func (t *transition) checkOpenReviews(role policy.Role) error {
 	if !role.Emergency {
 		return nil
 	}
-	open := t.state.openReviews(person, false)
+	open := t.state.openReviews(t.signer, false)
 	if open < MaxOpen {
 		return nil
 	}
-	return broker.Refuse(broker.Conflict, "reviews-too-many", open, person)
+	return broker.Refuse(broker.Conflict, "reviews-too-many", open, t.signer.Person)
 }
 
 // openReviews counts a person's reviews of emergencies, or of alerts: these must not close the emergency role.
-func (s *State) openReviews(person statement.Person, ofAlerts bool) (open int) {
+func (s *State) openReviews(who Signer, ofAlerts bool) (open int) {
 	for _, r := range s.reviews {
-		if r.Person == person && (r.Alert != "") == ofAlerts {
+		if r.holder().Holder() == who.Holder() && (r.Alert != "") == ofAlerts {
 			open++
 		}
 	}
@@ -51,11 +82,11 @@ func (s *State) openReviews(person statement.Person, ofAlerts bool) (open int) {
 // reviewGrant decides whether a person may review an emergency grant.
 func (t *transition) reviewGrant(b statement.Review, p statement.Proof) error {
 	r, open := t.state.reviews[broker.GrantID(b.Grant)]
-	if !open || !MayReview(t.chain.Current(), r, b.Person) && b.Person != r.Person {
-		return broker.Refuse(broker.Missing, "review-missing", b.Grant)
-	}
-	if b.Person == r.Person {
+	if open && t.signer.Owns(r.holder()) {
 		return broker.Refuse(broker.Denied, "review-own")
+	}
+	if !open || !r.allows(t.chain.Current(), t.signer) {
+		return broker.Refuse(broker.Missing, "review-missing", b.Grant)
 	}
 	t.addEvent(&event.GrantReviewed{Grant: r.Grant, Person: b.Person, Proof: p})
 	return nil
@@ -107,7 +138,7 @@ func (t *transition) reviewEligibility(a statement.Attestation, p statement.Proo
 }
 
 // MayReview reports whether a person may review an emergency grant: auditors and the role's approvers may, except for
-// their own. Only auditors review an alert about the approval.
+// their own. Only auditors review an alert about the approval. The document is As the person's sign-in.
 func MayReview(doc *policy.Document, r broker.Review, person statement.Person) bool {
 	ofApproval := r.Alert == policy.FastApproval || r.Alert == policy.SamePair
 	return person != r.Person && (doc.Auditor(person) || !ofApproval && doc.Decides(person, r.Role, policy.MaxWindow))

@@ -303,7 +303,7 @@ func TestARequestExpiresWithTheWindowOfItsQuorum(t *testing.T) {
 				t.Fatal(err)
 			}
 			if s, err := DecodeState(data); err != nil || s.Digest() != dep.state.Digest() ||
-				len(s.Inbox("gwen", dep.now)) != 0 {
+				len(s.Inbox(Signer{Person: "gwen"}, dep.now)) != 0 {
 				t.Errorf("the state from a snapshot differs: %v", err)
 			}
 			dep.accept(dep.signRequest("alice", "db-admin", "db1"), more)

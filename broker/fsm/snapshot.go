@@ -33,7 +33,7 @@ type snapshot struct {
 	Cluster  cluster           `json:"cluster,omitempty"`
 	Factors  []*factor         `json:"factors,omitempty"`
 	Spent    []*usage          `json:"spent,omitempty"`
-	Reviews  []broker.Review   `json:"reviews,omitempty"`
+	Reviews  []review          `json:"reviews,omitempty"`
 	Renewals []broker.Renewal  `json:"renewals,omitempty"`
 	Former   []*RemovedHost    `json:"former,omitempty"`
 	Asks     []Ask             `json:"asks,omitempty"`
@@ -42,6 +42,7 @@ type snapshot struct {
 	Entries   []Entry             `json:"entries,omitempty"`
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 	Proposals []Proposal          `json:"proposals,omitempty"`
+	Providers []providerKeys      `json:"providers,omitempty"`
 }
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
@@ -71,27 +72,27 @@ func (s *State) Digest() statement.Hash {
 	if len(s.proposals) > 0 {
 		parts = append(parts, s.proposals)
 	}
+	if len(s.providers) > 0 {
+		parts = append(parts, s.providers)
+	}
 	return digestOf(parts)
 }
 
 // limitHashes returns what the digest covers of second factors, budgets, reviews and renewals.
 func (s *State) limitHashes() []any {
-	var factors, spans []statement.Hash
+	var factors []statement.Hash
 	for _, f := range s.factors {
 		factors = append(factors, f.sum)
 	}
-	for _, held := range s.usage {
-		spans = append(spans, held.sum)
-	}
-	return []any{digestOfSet(factors), digestOfSet(spans), s.Reviews(), s.Renewals()}
+	return []any{digestOfSet(factors), s.usageSums.Hash(), s.sortedReviews(), s.Renewals()}
 }
 
 // EncodeState returns the state's only valid encoding, for snapshots.
 func EncodeState(s *State) ([]byte, error) {
 	form := snapshot{V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted,
-		Forked: s.forked, Cluster: s.cluster, Reviews: s.Reviews(), Renewals: s.Renewals(),
+		Forked: s.forked, Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(),
 		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries(),
-		Blocked: s.BlockedKeys(), Proposals: s.proposals}
+		Blocked: s.BlockedKeys(), Proposals: s.proposals, Providers: s.providers}
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
@@ -157,6 +158,7 @@ func (form snapshot) state() (*State, error) {
 	if s.chain, err = chainOf(form.Policy); err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
+	s.putProviders(form.Providers)
 	slices.SortFunc(form.Requests, func(a, b *Request) int { return cmp.Compare(a.Index, b.Index) })
 	for _, r := range form.Requests {
 		if r.ID != r.Dossier.Stem().Request() {

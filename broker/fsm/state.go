@@ -26,8 +26,8 @@ type State struct {
 	outcomes     map[statement.Hash]*firstOutcome
 	cluster      cluster
 	factors      map[statement.Person]*factor
-	usage        map[personRole]*usage
-	reviews      map[broker.GrantID]broker.Review
+	usage        map[usageKey]*usage
+	reviews      map[broker.GrantID]review
 	renewals     map[personRole]broker.Renewal
 	removedHosts map[statement.Key]*RemovedHost // by identity
 	asks         map[statement.AskCode]Ask
@@ -36,10 +36,11 @@ type State struct {
 	proposals []Proposal               // since the newest revision; only the last can wait
 	entries   map[statement.Hash]entry // by the report
 	blocked   map[statement.Key]broker.BlockedKey
+	providers []providerKeys // in the order of their last changes; chain has their keys
 
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
-	openBy     map[statement.Person]int             // how many of open each person has
+	openBy     map[Holder]int                       // how many of open each holder has
 	endedBy    map[endedKey]int                     // how many of requests were withdrawn, returned or revoked
 	pending    map[requestKey]broker.Stem           // pending requests by what they ask for
 	byHost     map[statement.HostName][]broker.Stem // requests by each host they name, in the order filed
@@ -47,10 +48,13 @@ type State struct {
 	identities map[statement.Key]statement.HostName
 	sweepAt    statement.Time // nothing is due to be dropped before now passes this
 
-	// Every change of requests, hosts or outcomes must call Set on the matching one.
+	usageSweepAt statement.Time // the same for usage, which is large and seldom due
+
+	// Every change of requests, hosts, outcomes or usage must call Set on the matching one.
 	requestSums digestMap[broker.Stem]
 	hostSums    digestMap[statement.HostName]
 	outcomeSums digestMap[statement.Hash]
+	usageSums   digestMap[usageKey]
 }
 
 // firstOutcome is the outcome that a statement had when it was first decided.
@@ -74,21 +78,22 @@ func NewState() *State {
 		hosts:        map[statement.HostName]*EnrolledHost{},
 		outcomes:     map[statement.Hash]*firstOutcome{},
 		factors:      map[statement.Person]*factor{},
-		usage:        map[personRole]*usage{},
-		reviews:      map[broker.GrantID]broker.Review{},
+		usage:        map[usageKey]*usage{},
+		reviews:      map[broker.GrantID]review{},
 		renewals:     map[personRole]broker.Renewal{},
 		removedHosts: map[statement.Key]*RemovedHost{},
 		asks:         map[statement.AskCode]Ask{},
 		entries:      map[statement.Hash]entry{},
 		blocked:      map[statement.Key]broker.BlockedKey{},
 		open:         map[broker.Stem]statement.Time{},
-		openBy:       map[statement.Person]int{},
+		openBy:       map[Holder]int{},
 		endedBy:      map[endedKey]int{},
 		pending:      map[requestKey]broker.Stem{},
 		byHost:       map[statement.HostName][]broker.Stem{},
 		tokens:       map[statement.Hash]statement.HostName{},
 		identities:   map[statement.Key]statement.HostName{},
 		sweepAt:      broker.Never,
+		usageSweepAt: broker.Never,
 	}
 }
 
@@ -139,7 +144,7 @@ func (s *State) Starts(now statement.Time) []Start {
 	return starts[:min(len(starts), maxStarts)]
 }
 
-// Chain returns the policy chain.
+// Chain returns the policy chain, with the keys of providers that prove what was filed.
 func (s *State) Chain() policy.Chain { return s.chain }
 
 // Request returns a request by its id.
@@ -180,14 +185,17 @@ func (s *State) Grants() []Request {
 	return slices.DeleteFunc(s.Requests(), func(r Request) bool { return r.Grant == nil })
 }
 
-// Inbox returns the requests that a person can decide at now, in the order filed.
-func (s *State) Inbox(person statement.Person, now statement.Time) []Request {
-	doc := s.chain.Current()
+// HasOpenRequests reports whether a holder has a request that is pending, or a grant that is not over.
+func (s *State) HasOpenRequests(who Signer) bool { return s.openBy[who.Holder()] > 0 }
+
+// Inbox returns the requests that somebody can decide at now, in the order filed.
+func (s *State) Inbox(approver Signer, now statement.Time) []Request {
+	doc := s.chain.Current().As(approver.SignIn)
 	var inbox []Request
 	for stem := range s.open {
 		r := s.requests[stem]
-		if r.StateAt(now) == broker.StatePending && broker.MayDecide(doc, r.Body, person, now) &&
-			!s.hasDecided(r, doc, person, now) {
+		if r.StateAt(now) == broker.StatePending && !approver.mayBe(r.Asker()) &&
+			broker.MayDecide(doc, r.Body, approver.Person, now) && !s.hasDecided(r, approver, now) {
 			inbox = append(inbox, *r)
 		}
 	}
@@ -202,13 +210,13 @@ func (s *State) Needs(id broker.RequestID, now statement.Time) []broker.Need {
 	if !ok || r.State != broker.StatePending {
 		return nil
 	}
-	doc := s.chain.Current()
+	doc := s.chain.Current().As(s.signInOf(r.Body.Head, r.Dossier.Request))
 	role, known := doc.Roles[r.Body.Role]
 	if !known {
 		return nil
 	}
 	lacksCode := s.lacksCode(doc, r)
-	t := broker.TallyApprovals(doc, r.Body, role, slices.DeleteFunc(slices.Clone(r.approvals),
+	t := broker.TallyApprovals(doc, r.Body, role, slices.DeleteFunc(s.approvalsOf(r),
 		func(d broker.Approval) bool { return lacksCode(d.Decision) }))
 	return append(t.Needs(now), t.ExtraNeeds(r.ExtraApprovals, now)...)
 }

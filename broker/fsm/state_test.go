@@ -25,7 +25,7 @@ func TestTheInboxHoldsWhatAPersonCanDecideNow(t *testing.T) {
 	}
 	for person, want := range cases {
 		var got, wanted []broker.RequestID
-		for _, r := range dep.state.Inbox(person, dep.now) {
+		for _, r := range dep.state.Inbox(Signer{Person: person}, dep.now) {
 			got = append(got, r.ID)
 		}
 		for _, p := range want {
@@ -35,7 +35,7 @@ func TestTheInboxHoldsWhatAPersonCanDecideNow(t *testing.T) {
 			t.Errorf("%s: %v, want %v", person, got, wanted)
 		}
 	}
-	if left := dep.state.Inbox("gwen", dep.now+3601); len(left) != 0 {
+	if left := dep.state.Inbox(Signer{Person: "gwen"}, dep.now+3601); len(left) != 0 {
 		t.Errorf("expired requests in the inbox: %v", left)
 	}
 }

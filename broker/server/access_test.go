@@ -320,6 +320,8 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 	case api.RoutePeerSeed:
 		_, err := c.peers.ResealedSeed(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "alice")
 		return "ok", err
+	case api.RoutePeerProviderKeys:
+		return "ok", c.peers.FetchProviderKeys(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "corp", 1)
 	case api.RoutePeerStatus:
 		status, err := c.peers.Status(ctx, "b1", m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return string(status.Name), err

@@ -9,7 +9,6 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/fsm"
 )
 
 // Limits of one page of activity.
@@ -35,13 +34,8 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
 func (a personRead) checkSeesActivity(id broker.GrantID) error {
-	if r, held := a.state.Request(id.Stem().Request()); held && fsm.MaySee(a.doc, r.Body, a.person) {
+	if r, held := a.state.Request(id.Stem().Request()); held && a.concerns(r) || a.state.MayReview(id, a.signer) {
 		return nil
-	}
-	for _, review := range a.state.Reviews() {
-		if review.Grant == id && fsm.MayReview(a.doc, review, a.person) {
-			return nil
-		}
 	}
 	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
 }

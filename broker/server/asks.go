@@ -9,6 +9,11 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// sameAccount compares the caller's account with one that a host names. A directory's claim may differ from it in case.
+func sameAccount(caller fsm.Signer, own, named statement.Account) bool {
+	return own == named || caller.Person.FromDirectory() && own.Folded() == named.Folded()
+}
+
 // askByCode answers with the report of what somebody asked for on a host, and only to them: for anybody else a code
 // that they guessed, or that was sent to them, does not exist.
 func (s *Server) askByCode(w http.ResponseWriter, r *http.Request) (any, error) {
@@ -20,8 +25,8 @@ func (s *Server) askByCode(w http.ResponseWriter, r *http.Request) (any, error) 
 		}
 		var open bool
 		found, open = a.state.Ask(code, a.now)
-		if _, enrolled := a.state.Host(found.Host); !open || !enrolled ||
-			a.doc.People[a.person].Account != found.Account {
+		caller, _ := a.doc.Entry(a.person)
+		if _, enrolled := a.state.Host(found.Host); !open || !enrolled || !sameAccount(a.signer, caller.Account, found.Account) {
 			return nil, broker.Refusef(broker.Missing, "type it on the host again: pim-ssh sudo COMMAND",
 				"no code %s of yours is open: it is for whoever typed pim-ssh sudo, and for ten minutes",
 				code.Display())

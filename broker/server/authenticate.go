@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
@@ -22,11 +23,15 @@ type signedRead struct {
 	read    statement.Opened
 	body    statement.Read
 	session *statement.Opened // nil when the person's own key signed the read
+
+	// of a session with a sign-in. A stream asks with each batch, and a token is verified only once.
+	signedIn fsm.Signer
+	trust    uint64 // State.LastChangeOfTrust when it was verified
 }
 
 // openRead opens the proofs in a request's headers and checks that they are for this request.
 func (s *Server) openRead(r *http.Request) (signedRead, error) {
-	opened, err := s.proofIn(r, api.HeaderProof)
+	opened, err := s.proofIn(r, api.HeaderProof, api.MaxHeaderProof)
 	if err != nil {
 		return signedRead{}, err
 	}
@@ -43,17 +48,17 @@ func (s *Server) openRead(r *http.Request) (signedRead, error) {
 		return signedRead{}, broker.Refusef(broker.Denied, hintSign, "the read was signed for %.20q %.200q",
 			read.Method, read.PathAndQuery)
 	}
-	session, err := s.proofIn(r, api.HeaderSession)
+	session, err := s.proofIn(r, api.HeaderSession, api.MaxHeaderSession)
 	return signedRead{read: *opened, body: read, session: session}, err
 }
 
 // proofIn opens the proof in a header, or returns nil when the header is absent.
-func (s *Server) proofIn(r *http.Request, header string) (*statement.Opened, error) {
+func (s *Server) proofIn(r *http.Request, header string, most int) (*statement.Opened, error) {
 	values := r.Header.Values(header)
 	if len(values) == 0 {
 		return nil, nil
 	}
-	opened, err := openHeader(values)
+	opened, err := openHeader(values, most)
 	if err != nil {
 		s.malformed.Add(1)
 		return nil, broker.Refusef(broker.Invalid, hintSign, "%s: %w", header, err)
@@ -61,9 +66,9 @@ func (s *Server) proofIn(r *http.Request, header string) (*statement.Opened, err
 	return opened, nil
 }
 
-func openHeader(values []string) (*statement.Opened, error) {
-	if len(values) > 1 || base64.StdEncoding.DecodedLen(len(values[0])) > api.MaxHeaderProof+2 {
-		return nil, broker.Refusef(broker.Invalid, "", "want one header of at most %d bytes", api.MaxHeaderProof)
+func openHeader(values []string, most int) (*statement.Opened, error) {
+	if len(values) > 1 || base64.StdEncoding.DecodedLen(len(values[0])) > most+2 {
+		return nil, broker.Refusef(broker.Invalid, "", "want one header of at most %d bytes", most)
 	}
 	data, err := base64.StdEncoding.Strict().DecodeString(values[0])
 	if err != nil {
@@ -77,47 +82,78 @@ func openHeader(values []string) (*statement.Opened, error) {
 	return &opened, err
 }
 
-// reader returns the person who reads: somebody of the current policy, by a key that they hold now. The read must have
-// been fresh when it arrived; a session must last until now.
-func (e signedRead) reader(state *fsm.State, arrived, now statement.Time) (statement.Person, error) {
+// readAs calls ask with the state and who reads, and returns its error or why they may not read.
+func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personRead) error) error {
+	return s.withProviderKeys(ctx, *cmp.Or(shown.session, &shown.read), func() error {
+		return s.readState(ctx, func(state *fsm.State) error {
+			now := s.now()
+			reader, err := shown.reader(state, now, now)
+			if err != nil {
+				return err
+			}
+			return ask(personRead{state: state, doc: state.Chain().Current().As(reader.SignIn), now: now,
+				person: reader.Person, signer: reader})
+		})
+	})
+}
+
+// reader returns who reads: somebody of the current policy by a key that they hold now, or somebody whose sign-in
+// lasts. The read must have been fresh when it arrived; a session must last until now.
+func (e *signedRead) reader(state *fsm.State, arrived, now statement.Time) (fsm.Signer, error) {
 	if err := state.CheckNotBlocked(cmp.Or(e.session, &e.read).Signers[0].Key); err != nil {
-		return "", err
+		return fsm.Signer{}, err
 	}
 	chain := state.Chain()
 	if err := checkFresh(chain, e.read, arrived); err != nil {
-		return "", err
+		return fsm.Signer{}, err
 	}
-	person, doc := e.body.Person, chain.Current()
-	signer := e.read.Signers[0].Key
-	if e.session == nil {
-		if !doc.HoldsKey(person, signer) {
-			return "", broker.Refusef(broker.Denied, "pim-ssh whoami", "the key %s is not %s's in the current policy",
-				signer.Fingerprint(), person)
-		}
-		return person, nil
+	if e.session != nil {
+		return e.checkSession(state, now)
 	}
-	return person, e.checkSession(chain, signer, now)
+	person, key := e.body.Person, e.read.Signers[0].Key
+	if !chain.Current().ListsKey(person, key) {
+		return fsm.Signer{}, broker.Refusef(broker.Denied, "pim-ssh whoami",
+			"the key %s is not %s's in the current policy", key.Fingerprint(), person)
+	}
+	return fsm.Signer{Person: person}, nil
 }
 
-// checkSession checks that a session is for this read's person and key, and still lasts.
-func (e signedRead) checkSession(chain policy.Chain, signer statement.Key, now statement.Time) error {
-	if err := checkDeployment(chain, e.session.Body.Header()); err != nil {
-		return err
+// checkSession checks that a session is for this read's person and key, and still lasts. It returns who signed it.
+func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Signer, error) {
+	if err := checkDeployment(state.Chain(), e.session.Body.Header()); err != nil {
+		return fsm.Signer{}, err
 	}
 	session, isSession := e.session.Body.(statement.Session)
 	switch {
 	case !isSession:
-		return broker.Refusef(broker.Denied, hintSign, "%s carries a %s statement, not a session", api.HeaderSession,
-			e.session.Body.Header().Kind)
-	case session.Person != e.body.Person || session.Key != signer:
-		return broker.Refusef(broker.Denied, hintSign, "the session is not for this read's person and key")
-	case !chain.Current().HoldsKey(session.Person, e.session.Signers[0].Key):
-		return broker.Refusef(broker.Denied, hintSign, "the session was not signed by a key that %s holds",
-			session.Person)
-	case session.Created > now.Add(broker.MaxAhead) || now >= session.Until || now > session.NotAfter:
-		return broker.Refusef(broker.Expired, hintSign, "the read session expired at %s", session.Until)
+		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "%s carries a %s statement, not a session",
+			api.HeaderSession, e.session.Body.Header().Kind)
+	case session.Person != e.body.Person || session.Key != e.read.Signers[0].Key:
+		return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session is not for this read's person and key")
 	}
-	return nil
+	signer, err := e.sessionSigner(state, session, now)
+	if err == nil && (session.Created > now.Add(broker.MaxAhead) || now >= session.Until || now > session.NotAfter) {
+		err = broker.Refusef(broker.Expired, hintSign, "the read session expired at %s", session.Until)
+	}
+	return signer, err
+}
+
+func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, now statement.Time) (fsm.Signer, error) {
+	if session.SignIn.IsZero() {
+		if !state.Chain().Current().ListsKey(session.Person, e.session.Signers[0].Key) {
+			return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session was not signed by a key that %s holds",
+				session.Person)
+		}
+		return fsm.Signer{Person: session.Person}, nil
+	}
+	if e.signedIn.SignIn == nil || e.trust != state.LastChangeOfTrust() {
+		signer, err := state.Identify(*e.session, now)
+		if err != nil {
+			return fsm.Signer{}, err
+		}
+		e.signedIn, e.trust = signer, state.LastChangeOfTrust()
+	}
+	return e.signedIn, e.signedIn.CheckTime(now)
 }
 
 // checkFresh checks that a read is for this deployment and was signed within the last minute.

@@ -26,19 +26,13 @@ type neededChecks struct {
 	enrolment *statement.Factor // the statement itself, when it enrols a seed
 }
 
-// checksFor returns what has to be checked for a statement; nil for nothing. A statement that the cluster will refuse
-// anyway, because its signer is not who it names, needs no checks.
+// checksFor returns what has to be checked for a statement; nil for nothing. The caller has checked that its signer
+// is who it names.
 func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body statement.Body,
-	key statement.Key) *neededChecks {
-	if body == nil {
-		return nil
-	}
-	person := body.Header().Person
+	signer fsm.Signer) *neededChecks {
 	doc := state.Chain().Current()
-	if !doc.HoldsKey(person, key) {
-		return nil
-	}
-	q := &neededChecks{person: person, at: s.now(), hook: hookQuestion{Statement: proof, Person: person}}
+	q := &neededChecks{person: signer.Person, at: s.now(),
+		hook: hookQuestion{Statement: proof, Person: signer.Person, SignIn: signer.SignIn}}
 	asked := statement.Request{}
 	switch b := body.(type) {
 	case statement.Request:
@@ -59,7 +53,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 	}
 	q.role, q.at = doc.Roles[asked.Role], max(q.at, asked.At)
 	q.hook.Role, q.hook.Hosts = asked.Role, asked.Hosts
-	q.findSeed(state, body, max(state.Now(), s.now()))
+	q.findSeed(state, body, signer, max(state.Now(), s.now()))
 	return q
 }
 
@@ -75,11 +69,12 @@ func needsNewestState(body statement.Body, q *neededChecks) bool {
 }
 
 // findSeed finds the seed to check the code against. While a person's codes are locked, none is checked; a recovery
-// code is, because the record shows it to everybody whatever is decided, and the check uses it up.
-func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, now statement.Time) {
+// code is, because the record shows it to everybody whatever is decided, and the check uses it up. Nor is one
+// checked on a provider's word: it could lock the codes of a listed person.
+func (q *neededChecks) findSeed(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) {
 	sealed, locked := state.SealedSeed(q.person)
-	idle := q.enrolment == nil && state.RequiredFactor(body) != policy.TOTP || now < locked
-	if len(sealed) == 0 || idle && !statement.RecoveryCode(q.code) {
+	idle := q.enrolment == nil && state.RequiredFactor(body, signer) != policy.TOTP || now < locked
+	if len(sealed) == 0 || !signer.Listed() || idle && !statement.RecoveryCode(q.code) {
 		q.code = ""
 	}
 	q.sealed = sealed

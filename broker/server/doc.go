@@ -13,8 +13,9 @@
 //   - what happens to a signed statement: statements.go, then checks.go for what the state does not show (hours,
 //     code.go, hook.go). forward.go sends it to the broker that leads.
 //   - how a stream to a host works: stream.go, then hoststream.go. personstream.go is the stream to a person.
-//   - background work, whose failure blocks no decision: sweep.go records that grants and requests have ended, and
-//     publish.go writes the record's files and signs its checkpoints.
+//   - background work, whose failure blocks no decision: sweep.go records that grants and requests have ended,
+//     publish.go writes the record's files and signs its checkpoints, and providerkeys.go fetches the keys of identity
+//     providers.
 //
 // The package does not import the cluster. It uses it through interfaces such as Cluster, Peer and Member.
 package server

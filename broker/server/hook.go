@@ -15,6 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -41,8 +42,9 @@ type hookQuestion struct {
 	Request    *statement.Proof     `json:"request"`    // with a decision: the request that it is on; else null
 	Person     statement.Person     `json:"person"`     // who signed the statement
 	Role       statement.RoleName   `json:"role"`
-	Hosts      []statement.HostName `json:"hosts"`  // of the request
-	Source     string               `json:"source"` // the address that the statement came from
+	Hosts      []statement.HostName `json:"hosts"`            // of the request
+	Source     string               `json:"source"`           // the address that the statement came from
+	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // what the statement's token says
 }
 
 // hookVerdict is the verdict in a hook's answer.
@@ -89,7 +91,7 @@ func newHookCaller(random io.Reader) *hookCaller {
 // refusal; the error says more about it for this broker's journal. When too many hooks are being asked the verdict is
 // nil.
 func (h *hookCaller) ask(ctx context.Context, hook policy.Hook, about hookQuestion) (*broker.HookVerdict, error) {
-	release, err := h.slots.take(about.Person, hook.URL)
+	release, err := h.slots.take(fsm.Signer{Person: about.Person, SignIn: about.SignIn}.Holder(), hook.URL)
 	if err != nil {
 		return nil, err
 	}

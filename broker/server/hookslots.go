@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/fsm"
 )
 
 // How many hooks are asked at once: in all, for one person, and at one address. So neither one person nor one hook that
@@ -19,12 +19,12 @@ const (
 type slots struct {
 	mu       sync.Mutex // guards total, byPerson and byURL
 	total    int
-	byPerson map[statement.Person]int
+	byPerson map[fsm.Holder]int
 	byURL    map[string]int
 }
 
 // take counts one more call, or refuses it. The caller calls release when the call is over.
-func (s *slots) take(person statement.Person, url string) (release func(), err error) {
+func (s *slots) take(person fsm.Holder, url string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.total >= hooksAtOnce || s.byPerson[person] >= hooksPerPerson || s.byURL[url] >= hooksPerURL {
@@ -32,7 +32,7 @@ func (s *slots) take(person statement.Person, url string) (release func(), err e
 			"too many hook calls at once")
 	}
 	if s.byPerson == nil {
-		s.byPerson, s.byURL = map[statement.Person]int{}, map[string]int{}
+		s.byPerson, s.byURL = map[fsm.Holder]int{}, map[string]int{}
 	}
 	s.total++
 	s.byPerson[person]++

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
-	"pim-ssh/broker/statement"
+	"pim-ssh/broker/fsm"
 )
 
 func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 	var h hookCaller
 	var releases []func()
-	fill := func(person func(int) statement.Person, url func(int) string) int {
+	fill := func(person func(int) fsm.Holder, url func(int) string) int {
 		for n := 0; ; n++ {
 			release, err := h.slots.take(person(n), url(n))
 			if broker.KindOf(err) == broker.Unavailable {
@@ -20,9 +20,9 @@ func TestNoPersonAndNoHookTakesEverySlot(t *testing.T) {
 			releases = append(releases, release)
 		}
 	}
-	anybody := func(n int) statement.Person { return statement.Person(fmt.Sprint("p", n)) }
+	anybody := func(n int) fsm.Holder { return fsm.Holder(fmt.Sprint("p", n)) }
 	anyURL := func(n int) string { return fmt.Sprint(n) }
-	if n := fill(func(int) statement.Person { return "alice" }, anyURL); n != hooksPerPerson {
+	if n := fill(func(int) fsm.Holder { return "alice" }, anyURL); n != hooksPerPerson {
 		t.Errorf("one person has %d slots", n)
 	}
 	if n := fill(anybody, func(int) string { return "hangs" }); n != hooksPerURL || h.used() != 1 {

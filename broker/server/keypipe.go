@@ -48,7 +48,7 @@ func (s *Server) keyPipe(w http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	tooMany := broker.Refusef(broker.Unavailable, "try again in a moment", "too many fetches of providers' keys at once")
-	if s.keyPipes.byHost.take(identity, s.now(), keyPipeWeight) != nil {
+	if s.keyPipes.byHost.take(keyFiler(identity), s.now(), keyPipeWeight) != nil {
 		return nil, tooMany
 	}
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // callers without an address share one

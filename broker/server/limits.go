@@ -4,14 +4,15 @@ package server
 // the share of the one that uses most.
 func (s *Server) LimitsUsed() map[string]float64 {
 	s.streams.mu.Lock()
-	streams := s.streams.total
+	streams, signedIn := s.streams.total, s.streams.signedIn
 	s.streams.mu.Unlock()
 	return map[string]float64{
-		"streams":          float64(streams) / watchersTotal,
+		"streams":          max(float64(streams)/watchersTotal, float64(signedIn)/watchersSignedIn),
 		"statements":       float64(len(s.filing)) / maxFiling,
 		"large_statements": float64(len(s.large)) / maxLarge,
-		"statement_rate":   max(s.knownKeys.mostUsed(s.now()), s.endKeys.mostUsed(s.now())),
-		"hooks":            s.hooks.used(),
+		"statement_rate": max(s.knownKeys.mostUsed(s.now()), s.endKeys.mostUsed(s.now()),
+			s.signedIn.mostUsed(s.now()), s.signedInEnds.mostUsed(s.now())),
+		"hooks": s.hooks.used(),
 	}
 }
 

@@ -27,20 +27,20 @@ func TestAKeyAtItsRateLimitStillEndsAccess(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
 	bob, later := signtest.Public(s.deployment.Keys["bob"]), brokertest.Now()+3000 // nothing is refilled before
-	s.must(s.server.knownKeys.take(bob, later, rateBurst*3/4))
+	s.must(s.server.knownKeys.take(keyFiler(bob), later, rateBurst*3/4))
 	s.wantUsed("statement_rate", 0.75)
-	s.must(s.server.knownKeys.take(bob, later, rateBurst/4))
+	s.must(s.server.knownKeys.take(keyFiler(bob), later, rateBurst/4))
 	s.mustRefuse(s.deployment.Ask("bob", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	s.mustSubmit(s.endOf("bob", grant, statement.Revoke))
 
-	s.must(s.server.endKeys.take(bob, later, rateBurst))
+	s.must(s.server.endKeys.take(keyFiler(bob), later, rateBurst))
 	s.mustRefuse(s.endOf("bob", grant, statement.Revoke), broker.Unavailable)
 }
 
 func TestKeysThatFileNothingAreForgotten(t *testing.T) {
 	p, now := rateLimiter{keepAll: true}, brokertest.Now()
 	for _, step := range []struct {
-		key   statement.Key
+		key   filer
 		after statement.Seconds
 	}{{"a removed host's", 0}, {"a busy one", rateSweep}, {"another", rateSweep + 1}} {
 		if err := p.take(step.key, now.Add(step.after), rateBurst); err != nil {
@@ -60,7 +60,7 @@ func TestAllStreamsTogetherAreLimited(t *testing.T) {
 	s.must(err)
 	defer stream.Close()
 	for n := 2; n <= watchersTotal; n++ {
-		if s.must(s.server.streams.add(string(rune(n)))); n == watchersTotal*3/4 {
+		if s.must(s.server.streams.add(string(rune(n)), false)); n == watchersTotal*3/4 {
 			s.wantUsed("streams", 0.75)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -17,7 +18,8 @@ type personReader struct {
 	opened  statement.Time
 	now     func() statement.Time
 	log     func(index uint64, limit int) ([][]byte, <-chan struct{}, error)
-	person  statement.Person
+	signer  fsm.Signer
+	doc     *policy.Document // when access was last checked
 	auditor bool
 
 	requests map[broker.Stem]bool // the person's own requests that this stream has seen
@@ -26,14 +28,17 @@ type personReader struct {
 	logRead  bool
 }
 
-func (p *personReader) name() string { return "person " + string(p.read.body.Person) }
+func (p *personReader) name() string {
+	return "person " + string(p.signer.Holder()) + " " + string(p.signer.JobKey())
+}
 
 func (p *personReader) checkAccess(state *fsm.State) error {
-	person, err := p.read.reader(state, p.opened, p.now())
+	signer, err := p.read.reader(state, p.opened, p.now())
 	if err != nil {
 		return err
 	}
-	p.person, p.auditor = person, state.Chain().Current().Auditor(person)
+	p.signer, p.doc = signer, state.Chain().Current()
+	p.auditor = p.doc.As(signer.SignIn).Auditor(signer.Person)
 	return nil
 }
 
@@ -74,13 +79,25 @@ func (p *personReader) concerns(state *fsm.State, e event.Event) (bool, error) {
 		return true, nil
 	}
 	actor, stem := subjectOf(e)
-	if filed, isRequest := e.(*event.RequestFiled); isRequest && filed.Person == p.person {
+	own := p.isActor(actor, e)
+	if _, isRequest := e.(*event.RequestFiled); isRequest && own {
 		p.addRequest(stem)
 	}
-	if actor == p.person || stem == "" {
-		return actor == p.person, nil
+	if own || stem == "" {
+		return own, nil
 	}
 	return p.isRequester(state, stem)
+}
+
+// isActor reports whether the reader is the person whom an event names. On a provider's word the name is not enough:
+// the event's statement must be their own.
+func (p *personReader) isActor(actor statement.Person, e event.Event) bool {
+	if actor != p.signer.Person || p.signer.Listed() {
+		return actor == p.signer.Person
+	}
+	proof, _ := event.ProofOf(e)
+	signer, known := fsm.SignerOf(p.doc, proof)
+	return known && p.signer.Owns(signer)
 }
 
 // isRequester reports whether a request is the person's. The state drops requests an hour after they end: a stream that
@@ -90,7 +107,7 @@ func (p *personReader) isRequester(state *fsm.State, stem broker.Stem) (bool, er
 		return true, nil
 	}
 	if r, held := state.Request(stem.Request()); held {
-		return r.Body.Person == p.person, nil
+		return p.signer.Owns(r.Asker()), nil
 	}
 	if !p.logRead && p.start > 0 {
 		return false, errReadLog
@@ -128,7 +145,7 @@ func (p *personReader) readLeaf(leaf []byte) error {
 		return nil
 	}
 	e, err := event.Decode(leaf)
-	if filed, isRequest := e.(*event.RequestFiled); err == nil && isRequest && filed.Person == p.person {
+	if filed, isRequest := e.(*event.RequestFiled); err == nil && isRequest && p.isActor(filed.Person, e) {
 		p.addRequest(filed.Request.Stem())
 	}
 	return err

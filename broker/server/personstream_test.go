@@ -16,7 +16,7 @@ func TestThreatStreamReadsNoLogWhileItBlocksTheState(t *testing.T) {
 	const requests = 300
 	reads, inView := 0, false
 	log, state := droppedRequests(t, requests)
-	p := &personReader{person: "mallory", log: func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	p := &personReader{signer: fsm.Signer{Person: "mallory"}, log: func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
 		if inView {
 			t.Fatal("the log is read while the state is blocked")
 		}
@@ -43,7 +43,7 @@ func TestThreatStreamReadsNoLogWhileItBlocksTheState(t *testing.T) {
 	if len(p.requests) != 0 {
 		t.Errorf("%d of other people's requests are remembered", len(p.requests))
 	}
-	alice := &personReader{person: "alice", log: p.log}
+	alice := &personReader{signer: fsm.Signer{Person: "alice"}, log: p.log}
 	inView = false
 	if _, err := alice.frames(state, decodeAll(t, log[requests:])); err == nil {
 		t.Fatal("the log did not have to be read for alice")

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
 
@@ -15,7 +16,7 @@ import (
 const (
 	rateBurst  = 600  // statements at once
 	rateRefill = 10   // statements a second
-	rateKeys   = 8192 // unknown keys that are remembered; when there are more, all of them start again
+	rateKeys   = 8192 // unknown keys, or subjects, that are remembered; when there are more, all of them start again
 	rateBytes  = 4096 // a payload counts as one statement more for each so many bytes
 	rateSweep  = 3600 // seconds after which keys with a whole allowance are forgotten
 )
@@ -26,12 +27,41 @@ func weight(payload []byte) int {
 	return 1 + min(len(payload), statement.MaxPayload)/rateBytes
 }
 
-// rateLimiter limits how fast each key may file statements.
+// filer is who has an allowance of statements, as a refusal names them.
+type filer string
+
+func keyFiler(key statement.Key) filer { return filer("the key " + key.Fingerprint()) }
+
+// allowanceOf returns the limiter that counts a statement of a key, and for whom. A new key costs somebody who signs in
+// nothing, so their allowance is their subject's or machine's. Those to whom the policy gives nothing can only be
+// refused, and share one: a directory may have very many.
+func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
+	signer fsm.Signer) (*rateLimiter, filer) {
+	doc, ends := state.Chain().Current(), command.DiskRoom() == fsm.RoomLeast
+	_, isPerson := doc.KeyOwner(key)
+	_, isHost := state.HostOf(key)
+	switch {
+	case !signer.Listed() && !signer.HasRights(doc) && !state.HasOpenRequests(signer):
+		return &s.signedIn, filer("everybody of " + signer.SignIn.Issuer + " who has no rights")
+	case !signer.Listed() && ends:
+		return &s.signedInEnds, filer(signer.Holder())
+	case !signer.Listed():
+		return &s.signedIn, filer(signer.Holder())
+	case isPerson && ends:
+		return &s.endKeys, keyFiler(key)
+	case isPerson || isHost:
+		return &s.knownKeys, keyFiler(key)
+	default:
+		return &s.unknownKeys, keyFiler(key)
+	}
+}
+
+// rateLimiter limits how fast each filer may file statements.
 type rateLimiter struct {
 	keepAll bool // forget none that has used something: there are only as many as people and hosts have
 
 	mu      sync.Mutex // guards the map, its buckets and sweptAt
-	buckets map[statement.Key]*bucket
+	buckets map[filer]*bucket
 	sweptAt statement.Time
 }
 
@@ -45,15 +75,15 @@ type bucket struct {
 func (b *bucket) left(now statement.Time) float64 { return b.tokens.TokensAt(max(b.at, now).Std()) }
 
 // take counts a statement of this weight against the key, or refuses.
-func (p *rateLimiter) take(key statement.Key, now statement.Time, weight int) error {
+func (p *rateLimiter) take(key filer, now statement.Time, weight int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.buckets == nil || !p.keepAll && len(p.buckets) >= rateKeys {
-		p.buckets = map[statement.Key]*bucket{}
+		p.buckets = map[filer]*bucket{}
 	}
 	if now.Sub(p.sweptAt) > rateSweep {
 		p.sweptAt = now
-		maps.DeleteFunc(p.buckets, func(_ statement.Key, b *bucket) bool { return b.left(now) >= rateBurst })
+		maps.DeleteFunc(p.buckets, func(_ filer, b *bucket) bool { return b.left(now) >= rateBurst })
 	}
 	b := p.buckets[key]
 	if b == nil {
@@ -61,14 +91,13 @@ func (p *rateLimiter) take(key statement.Key, now statement.Time, weight int) er
 		p.buckets[key] = b
 	}
 	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {
-		return broker.Refusef(broker.Unavailable, "wait a minute", "the key %s is over its rate limit for statements",
-			key.Fingerprint())
+		return broker.Refusef(broker.Unavailable, "wait a minute", "%s is over its rate limit for statements", key)
 	}
 	return nil
 }
 
 // refund undoes take. Reservation.Cancel would not do: it gives back less once the key has filed something later.
-func (p *rateLimiter) refund(key statement.Key, weight int) {
+func (p *rateLimiter) refund(key filer, weight int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if b := p.buckets[key]; b != nil {

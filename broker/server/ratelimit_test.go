@@ -16,26 +16,26 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 	var p rateLimiter
 	now := brokertest.Now()
 	for i := range rateBurst {
-		if err := p.take(mallory, now, 1); err != nil {
+		if err := p.take(keyFiler(mallory), now, 1); err != nil {
 			t.Fatalf("statement %d: %v", i, err)
 		}
 	}
-	if err := p.take(mallory, now, 1); broker.KindOf(err) != broker.Unavailable {
+	if err := p.take(keyFiler(mallory), now, 1); broker.KindOf(err) != broker.Unavailable {
 		t.Errorf("one more: %v", err)
 	}
-	if err := p.take(alice, now, 1); err != nil {
+	if err := p.take(keyFiler(alice), now, 1); err != nil {
 		t.Errorf("another key: %v", err)
 	}
 	for i := range rateRefill {
-		if err := p.take(mallory, now+1, 1); err != nil {
+		if err := p.take(keyFiler(mallory), now+1, 1); err != nil {
 			t.Errorf("a second later, statement %d: %v", i, err)
 		}
 	}
-	if p.take(mallory, now+1, 1) == nil || p.take(mallory, now-5, 1) == nil {
+	if p.take(keyFiler(mallory), now+1, 1) == nil || p.take(keyFiler(mallory), now-5, 1) == nil {
 		t.Error("more than the second's share")
 	}
 	for i := range 3 * rateKeys {
-		p.take(statement.Key(fmt.Sprint(i)), now, 1)
+		p.take(filer(fmt.Sprint(i)), now, 1)
 	}
 	if len(p.buckets) > rateKeys {
 		t.Errorf("%d keys are remembered", len(p.buckets))
@@ -43,15 +43,15 @@ func TestStatementsPerKeyAreLimited(t *testing.T) {
 
 	ask := s.deployment.Ask("alice", "web-deploy", "web1", 60, brokertest.Key(t), nil)
 	s.mustSubmit(ask)
-	left := s.server.knownKeys.buckets[alice].left(brokertest.Now())
+	left := s.server.knownKeys.buckets[keyFiler(alice)].left(brokertest.Now())
 	for range 20 {
 		s.mustSubmit(ask)
 	}
-	if got := s.server.knownKeys.buckets[alice].left(brokertest.Now()); got < left {
+	if got := s.server.knownKeys.buckets[keyFiler(alice)].left(brokertest.Now()); got < left {
 		t.Errorf("repetitions took %v of alice's share", left-got)
 	}
 
-	s.must(s.server.knownKeys.take(mallory, brokertest.Now()+3600, rateBurst))
+	s.must(s.server.knownKeys.take(keyFiler(mallory), brokertest.Now()+3600, rateBurst))
 	before := s.events()
 	s.mustRefuse(s.deployment.Ask("mallory", "root", "db1", 60, brokertest.Key(t), nil), broker.Unavailable)
 	if s.events() != before {
@@ -107,9 +107,9 @@ func TestThreatOneHostDoesNotFillTheBrokersDisks(t *testing.T) {
 func TestThreatUnknownKeysResetNoLimit(t *testing.T) {
 	s := newTestBroker(t, nil, nil)
 	mallory := signtest.Public(s.deployment.Keys["mallory"])
-	s.must(s.server.knownKeys.take(mallory, brokertest.Now()+3600, rateBurst))
+	s.must(s.server.knownKeys.take(keyFiler(mallory), brokertest.Now()+3600, rateBurst))
 	for i := range rateKeys {
-		s.must(s.server.knownKeys.take(statement.Key(fmt.Sprint(i)), brokertest.Now(), 1))
+		s.must(s.server.knownKeys.take(filer(fmt.Sprint(i)), brokertest.Now(), 1))
 	}
 	forged, err := statement.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "mallory"),
 		Grant: "g-aaaaaaaaaaaaaaaaaaaaaaaaaa", How: statement.Revoke}, brokertest.Key(t))

@@ -18,9 +18,10 @@ import (
 // personRead is a person's read with the state that answers it.
 type personRead struct {
 	state   *fsm.State
-	doc     *policy.Document
+	doc     *policy.Document // As the reader's sign-in
 	now     statement.Time
-	person  statement.Person
+	person  statement.Person // for questions to doc; what is theirs, signer says
+	signer  fsm.Signer
 	request *http.Request
 }
 
@@ -32,12 +33,9 @@ func (s *Server) read(answer func(personRead) (any, error)) handler {
 			return nil, err
 		}
 		var body any
-		err = s.readState(r.Context(), func(state *fsm.State) error {
-			now := s.now()
-			person, err := shown.reader(state, now, now)
-			if err == nil {
-				body, err = answer(personRead{state, state.Chain().Current(), now, person, r})
-			}
+		err = s.readAs(r.Context(), &shown, func(a personRead) (err error) {
+			a.request = r
+			body, err = answer(a)
 			return err
 		})
 		return body, err
@@ -130,14 +128,17 @@ func number(r *http.Request, name string) (uint64, bool, error) {
 }
 
 func whoami(a personRead) (any, error) {
-	entry := a.doc.People[a.person]
+	entry, _ := a.doc.Entry(a.person)
 	who := api.Whoami{
 		Person: a.person, Account: entry.Account, Deployment: a.state.Chain().Deployment(),
 		Policy:  a.state.Chain().Ref(),
 		Steward: a.doc.Steward(a.person), Operator: a.doc.Operator(a.person), Auditor: a.doc.Auditor(a.person),
-		Keys: entry.Keys,
+		Keys: entry.Keys, SignIn: a.signer.SignIn,
 	}
 	sealed, locked := a.state.SealedSeed(a.person)
+	if !a.signer.Listed() {
+		sealed, locked = nil, 0
+	}
 	who.Factor.Enrolled = len(sealed) > 0
 	if who.Factor.Enrolled && knownRules(a.request) >= event.ResealRules {
 		who.SeedUnreadableBy = recipientsOf(a.doc).lacking(sealed)
@@ -155,13 +156,16 @@ func whoami(a personRead) (any, error) {
 
 func blockedKeys(a personRead) (any, error) {
 	return api.BlockedKeys{Keys: slices.DeleteFunc(a.state.BlockedKeys(), func(b broker.BlockedKey) bool {
-		return b.Of != a.person && !a.seesAllHosts()
+		return !a.signer.Owns(fsm.Signer{Person: b.Of}) && !a.seesAllHosts()
 	})}, nil
 }
 
 func roles(a personRead) (any, error) {
 	answer := api.Roles{}
-	enrolled := a.state.Hosts()
+	var enrolled []fsm.EnrolledHost
+	if a.seesHosts() {
+		enrolled = a.state.Hosts()
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.doc.Roles)) {
 		role := a.doc.Roles[name]
 		view := api.RoleView{
@@ -170,7 +174,7 @@ func roles(a personRead) (any, error) {
 			SudoFrom: role.SudoFrom, Groups: role.Groups, RootEquivalent: role.RootEquivalent, Fallback: role.Fallback,
 			Factors: role.Factors, ReasonLeast: role.ReasonLeast, ApproverReason: role.ApproverReason, Ticket: role.Ticket,
 			Emergency: role.Emergency, PlainKey: role.PlainKey, Hours: role.Hours, Networks: role.Networks,
-			Hook: role.Hook != nil, Budget: a.budget(a.person, name),
+			Hook: role.Hook != nil, Budget: a.budget(a.signer, name),
 		}
 		if parts := role.Quorum(); len(parts) > 1 {
 			view.Parts = parts
@@ -191,10 +195,18 @@ func roles(a personRead) (any, error) {
 	return answer, nil
 }
 
+// seesHosts reports whether the caller may learn which hosts there are. Not everybody in a directory may.
+func (a personRead) seesHosts() bool {
+	return a.signer.HasRights(a.doc) || a.state.HasOpenRequests(a.signer)
+}
+
 // hosts lists the enrolled hosts and the removals of former ones. A host was last seen at its last report in the log,
 // or when this broker last served its stream.
 func (s *Server) hosts(a personRead) (any, error) {
 	answer := api.Hosts{}
+	if !a.seesHosts() {
+		return answer, nil
+	}
 	for _, host := range a.state.Hosts() {
 		view := api.HostView{
 			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,

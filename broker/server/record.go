@@ -59,13 +59,11 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 	if err != nil {
 		return err
 	}
-	return s.readState(r.Context(), func(state *fsm.State) error {
-		now := s.now()
-		person, err := evidence.reader(state, now, now)
-		if doc := state.Chain().Current(); err == nil && !doc.Auditor(person) && !doc.Operator(person) {
-			err = broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", person)
+	return s.readAs(r.Context(), &evidence, func(a personRead) error {
+		if !a.doc.Auditor(a.person) && !a.doc.Operator(a.person) {
+			return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", a.person)
 		}
-		return err
+		return nil
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // concerns reports whether a request and its grant concern the caller.
-func (a personRead) concerns(r fsm.Request) bool { return fsm.MaySee(a.doc, r.Body, a.person) }
+func (a personRead) concerns(r fsm.Request) bool { return fsm.MaySee(a.doc, &r, a.signer) }
 
 // concerning returns the requests that concern the caller and for which keep is true, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {
@@ -72,7 +72,7 @@ func requests(a personRead) ([]fsm.Request, error) {
 }
 
 func inbox(a personRead) ([]fsm.Request, error) {
-	found := a.state.Inbox(a.person, a.now)
+	found := a.state.Inbox(a.signer, a.now)
 	slices.Reverse(found)
 	return found, nil
 }
@@ -119,14 +119,14 @@ func (s *Server) request(w http.ResponseWriter, r *http.Request) (any, error) {
 
 func reviews(a personRead) (any, error) {
 	open := slices.DeleteFunc(a.state.Reviews(), func(r broker.Review) bool {
-		return !a.doc.Auditor(a.person) && !fsm.MayReview(a.doc, r, a.person)
+		return !a.doc.Auditor(a.person) && !a.state.MayReview(r.Grant, a.signer)
 	})
 	return api.Reviews{Reviews: open}, nil
 }
 
 func renewals(a personRead) (any, error) {
 	open := slices.DeleteFunc(a.state.Renewals(), func(r broker.Renewal) bool {
-		return !a.doc.Steward(a.person) && r.Person != a.person
+		return !a.doc.Steward(a.person) && !a.signer.Owns(fsm.Signer{Person: r.Person})
 	})
 	return api.Renewals{Renewals: open}, nil
 }
@@ -137,7 +137,7 @@ func (a personRead) requestView(r fsm.Request) api.RequestView {
 		Reason: r.Body.Reason,
 		Ticket: r.Body.Ticket, Duration: r.Body.Duration, FiledAt: r.FiledAt, ExpiresAt: r.Body.Expires,
 		Decisions: decisions(r.Dossier), Dossier: r.Dossier, MoreApprovals: r.ExtraApprovals,
-		Budget: a.budget(r.Body.Person, r.Body.Role),
+		Budget: a.budget(r.Asker(), r.Body.Role),
 	}
 	if view.State == broker.StatePending {
 		view.Needs = a.state.Needs(r.ID, a.now)
@@ -149,12 +149,12 @@ func (a personRead) requestView(r fsm.Request) api.RequestView {
 }
 
 // budget is what a person has used of a role's budget; nil for a role without one.
-func (a personRead) budget(person statement.Person, name statement.RoleName) *api.BudgetView {
+func (a personRead) budget(who fsm.Signer, name statement.RoleName) *api.BudgetView {
 	b := a.doc.Roles[name].Budget
 	if b == (policy.Budget{}) {
 		return nil
 	}
-	return &api.BudgetView{Time: b.Time, Per: b.Per, Used: a.state.Used(person, name, b.Per, a.now)}
+	return &api.BudgetView{Time: b.Time, Per: b.Per, Used: a.state.Used(who, name, b.Per, a.now)}
 }
 
 // decisions decodes a dossier's decisions for display. Their signatures were verified when they were filed; to verify

@@ -60,7 +60,7 @@ const (
 	shutdownTimeout = 5 * time.Second
 	// for open requests when the server stops; then they are refused, and clients ask another broker
 	finishTimeout = 500 * time.Millisecond
-	maxHeader     = 40 << 10 // bytes; two proofs in base64 fit
+	maxHeader     = 56 << 10 // bytes; two proofs in base64 fit
 	maxFiling     = 128      // statements that are verified and decided at once
 	maxLarge      = 4        // of those larger than any statement but a policy
 )
@@ -114,6 +114,9 @@ type Server struct {
 	knownKeys    rateLimiter // for the keys of people and hosts
 	endKeys      rateLimiter // for what people sign to take access away, whatever else they have filed
 	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
+	signedIn     rateLimiter // for subjects and machines, whatever their keys
+	signedInEnds rateLimiter // to these what endKeys is to knownKeys
+	providers    providers
 	lastSeen     lastSeen
 	history      *history.History
 	deliveries   func() api.Deliveries
@@ -132,6 +135,7 @@ func New(config Config) *Server {
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		endKeys:    rateLimiter{keepAll: true},
+		providers:  providers{wake: make(chan struct{}, 1)},
 		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: rateLimiter{keepAll: true}},
 		formerKeys: config.FormerSeeds,
 		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
@@ -157,46 +161,47 @@ type handler func(w http.ResponseWriter, r *http.Request) (any, error)
 // handlers maps the names of api.Routes to their handlers. A route without one is refused.
 func (s *Server) handlers() map[api.RouteName]handler {
 	return map[api.RouteName]handler{
-		api.RoutePolicy:         s.policy,
-		api.RouteStatements:     s.statements,
-		api.RouteWhoami:         s.read(whoami),
-		api.RouteRoles:          s.read(roles),
-		api.RouteRequests:       s.requests(requests),
-		api.RouteRequest:        s.request,
-		api.RouteGrants:         s.read(grants),
-		api.RouteGrant:          s.grant,
-		api.RouteLogin:          s.login,
-		api.RouteInbox:          s.requests(inbox),
-		api.RouteReviews:        s.read(reviews),
-		api.RouteEntries:        s.entries,
-		api.RouteBlockedKeys:    s.read(blockedKeys),
-		api.RouteActivity:       s.activity,
-		api.RouteUnready:        s.unready,
-		api.RouteRenewals:       s.read(renewals),
-		api.RouteProposals:      s.read(proposals),
-		api.RouteHosts:          s.read(s.hosts),
-		api.RouteHostReports:    s.hostReports,
-		api.RouteAsk:            s.askByCode,
-		api.RouteWatch:          s.watch,
-		api.RouteHostWatch:      s.hostWatch,
-		api.RouteHostStates:     s.hostStatesAnswer,
-		api.RoutePeerHostStates: s.peerHostStates,
-		api.RouteIdentityUse:    s.identityUse,
-		api.RouteKeyPipe:        s.keyPipe,
-		api.RouteCheckpoint:     s.recordFile,
-		api.RouteTile:           s.recordFile,
-		api.RouteCluster:        s.clusterStatus,
-		api.RouteHealth:         s.health,
-		api.RouteAlerts:         s.alerts,
-		api.RouteEligibility:    s.eligibility,
-		api.RouteEventsOf:       s.eventsOf,
-		api.RouteDeliveries:     s.leadersDeliveries,
-		api.RoutePeerDeliveries: s.peerDeliveries,
-		api.RoutePeerIndex:      s.peerIndex,
-		api.RoutePeerEvents:     s.peerEvents,
-		api.RoutePeerSum:        s.peerSum,
-		api.RoutePeerSeed:       s.peerSeed,
-		api.RoutePeerStatus:     s.peerStatus,
+		api.RoutePolicy:           s.policy,
+		api.RouteStatements:       s.statements,
+		api.RouteWhoami:           s.read(whoami),
+		api.RouteRoles:            s.read(roles),
+		api.RouteRequests:         s.requests(requests),
+		api.RouteRequest:          s.request,
+		api.RouteGrants:           s.read(grants),
+		api.RouteGrant:            s.grant,
+		api.RouteLogin:            s.login,
+		api.RouteInbox:            s.requests(inbox),
+		api.RouteReviews:          s.read(reviews),
+		api.RouteEntries:          s.entries,
+		api.RouteBlockedKeys:      s.read(blockedKeys),
+		api.RouteActivity:         s.activity,
+		api.RouteUnready:          s.unready,
+		api.RouteRenewals:         s.read(renewals),
+		api.RouteProposals:        s.read(proposals),
+		api.RouteHosts:            s.read(s.hosts),
+		api.RouteHostReports:      s.hostReports,
+		api.RouteAsk:              s.askByCode,
+		api.RouteWatch:            s.watch,
+		api.RouteHostWatch:        s.hostWatch,
+		api.RouteHostStates:       s.hostStatesAnswer,
+		api.RoutePeerHostStates:   s.peerHostStates,
+		api.RouteIdentityUse:      s.identityUse,
+		api.RouteKeyPipe:          s.keyPipe,
+		api.RouteCheckpoint:       s.recordFile,
+		api.RouteTile:             s.recordFile,
+		api.RouteCluster:          s.clusterStatus,
+		api.RouteHealth:           s.health,
+		api.RouteAlerts:           s.alerts,
+		api.RouteEligibility:      s.eligibility,
+		api.RouteEventsOf:         s.eventsOf,
+		api.RouteDeliveries:       s.leadersDeliveries,
+		api.RoutePeerDeliveries:   s.peerDeliveries,
+		api.RoutePeerIndex:        s.peerIndex,
+		api.RoutePeerEvents:       s.peerEvents,
+		api.RoutePeerSum:          s.peerSum,
+		api.RoutePeerSeed:         s.peerSeed,
+		api.RoutePeerProviderKeys: s.peerProviderKeys,
+		api.RoutePeerStatus:       s.peerStatus,
 	}
 }
 

@@ -78,7 +78,7 @@ type filed struct {
 	isNew bool // false for a repetition, which anybody who saw the statement can send
 }
 
-// propose has the cluster decide, within the rate limit of the key that signed. A statement that leaves nothing in the
+// propose has the cluster decide, within the rate limit of whoever signed. A statement that leaves nothing in the
 // log (a repetition, a stranger's) is refunded: sending somebody else's statement again costs them nothing.
 func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm.Command,
 	source netip.Addr) (filed, error) {
@@ -93,22 +93,23 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		s.malformed.Add(1)
 		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
 	}
+	signer, err := s.identify(ctx, proof, body)
+	if err != nil {
+		return filed{}, err
+	}
 	var before uint64
 	var checks *neededChecks
-	limiter, signsPolicies := &s.unknownKeys, false
+	var limiter *rateLimiter
+	var who filer
 	var refused error
+	signsPolicies := false
 	look := func(state *fsm.State) {
 		before = state.Index()
-		person, isPerson := state.Chain().Current().KeyOwner(key)
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
-		if _, isHost := state.HostOf(key); isPerson || isHost {
-			limiter = &s.knownKeys
+		limiter, who = s.allowanceOf(state, command, key, signer)
+		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKey(signer.Person, key) {
+			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
 		}
-		if isPerson && command.DiskRoom() == fsm.RoomLeast {
-			limiter = &s.endKeys
-		}
-		checks = s.checksFor(state, proof, body, key)
-		refused = checkReviewable(state, body, person, s.now())
 	}
 	if err = s.cluster.ReadUnconfirmed(ctx, look); err == nil && (refused != nil || needsNewestState(body, checks)) {
 		err = s.cluster.ReadLinearizable(ctx, look)
@@ -122,11 +123,11 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 			"key %s is neither a steward's nor a custodian's", key.Fingerprint())
 	}
 	weight := weight(proof.Payload)
-	if err := limiter.take(key, s.now(), weight); err != nil {
+	if err := limiter.take(who, s.now(), weight); err != nil {
 		return filed{}, err
 	}
 	if err := s.checkClusterChange(ctx, command); err != nil {
-		limiter.refund(key, weight)
+		limiter.refund(who, weight)
 		return filed{}, err
 	}
 	if command, err = s.addChecks(ctx, checks, command, source); err != nil {
@@ -134,21 +135,62 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	outcome, err := s.cluster.Propose(ctx, command)
 	if outcome.Index < before {
-		limiter.refund(key, weight)
+		limiter.refund(who, weight)
 	}
 	return filed{outcome, outcome.Index >= before}, err
 }
 
+// identify returns who a statement says that it is from. A sign-in is verified, so that its provider's keys are in the
+// record when the cluster decides; a listed key is not.
+func (s *Server) identify(ctx context.Context, proof statement.Proof, body statement.Body) (fsm.Signer, error) {
+	if body == nil {
+		return fsm.Signer{}, nil
+	}
+	if enrolment, is := body.(statement.Enrolment); is {
+		_, err := s.verifySignIn(ctx, enrolment.Token)
+		if broker.KindOf(err) != broker.Unavailable {
+			err = nil // the host may have enrolled with this token before
+		}
+		return fsm.Signer{}, err
+	}
+	if body.Header().SignIn.IsZero() {
+		return fsm.Signer{Person: body.Header().Person}, nil
+	}
+	return s.verifySignIn(ctx, proof)
+}
+
+// verifySignIn returns who signed a statement with a sign-in, and nobody for any other.
+func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signer fsm.Signer, _ error) {
+	o, err := statement.Open(proof)
+	if err != nil || o.Body.Header().SignIn.IsZero() {
+		return signer, err
+	}
+	identify := func(state *fsm.State) error {
+		err := broker.CheckHead(state.Chain(), o.Body.Header())
+		if err == nil {
+			signer, err = state.Identify(o, s.now())
+		}
+		return err
+	}
+	var refused error
+	if s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { refused = identify(state) }) == nil && refused == nil {
+		return signer, nil
+	}
+	err = s.withProviderKeys(ctx, o, func() error { return s.readState(ctx, identify) })
+	return signer, err
+}
+
 // checkReviewable refuses the review of a grant that is not over: more may happen under it. The rules accept such a
 // review, and records have some.
-func checkReviewable(state *fsm.State, body statement.Body, signer statement.Person, now statement.Time) error {
+func checkReviewable(state *fsm.State, body statement.Body, signer fsm.Signer, now statement.Time) error {
 	review, is := body.(statement.Review)
 	if !is || review.Grant == "" {
 		return nil
 	}
 	r, held := state.Request(broker.GrantID(review.Grant).Stem().Request())
 	if !held || r.Grant == nil || !live(*r.Grant, now) ||
-		!fsm.MayReview(state.Chain().Current(), broker.Review{Person: r.Body.Person, Role: r.Body.Role}, signer) {
+		!fsm.MayReview(state.Chain().Current().As(signer.SignIn), broker.Review{Person: r.Body.Person, Role: r.Body.Role},
+			signer.Person) {
 		return nil
 	}
 	return broker.Refusef(broker.Conflict, "wait, or: pim-ssh revoke "+review.Grant,

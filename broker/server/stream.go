@@ -22,6 +22,8 @@ const (
 	frameTimeout    = 10 * time.Second
 	watchersPerName = 8
 	watchersTotal   = 20_000
+	// of those on a provider's word, so that a directory cannot take the streams of hosts
+	watchersSignedIn = 4000
 )
 
 // errGone ends the stream of a reader that disconnected or was too slow; it resumes from where it was.
@@ -29,30 +31,37 @@ var errGone = errors.New("the stream's reader disconnected")
 
 // streamCounts counts open streams by their readers' names.
 type streamCounts struct {
-	mu    sync.Mutex // guards total and by
-	total int
-	by    map[string]int
+	mu       sync.Mutex // guards total, signedIn and by
+	total    int
+	signedIn int
+	by       map[string]int
 }
 
 // add counts one more stream, or refuses it.
-func (w *streamCounts) add(name string) error {
+func (w *streamCounts) add(name string, signedIn bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.total >= watchersTotal || w.by[name] >= watchersPerName {
+	if w.total >= watchersTotal || w.by[name] >= watchersPerName || signedIn && w.signedIn >= watchersSignedIn {
 		return broker.Refusef(broker.Unavailable, "close another watch, or try another broker",
 			"too many watch streams")
 	}
 	if w.by == nil {
 		w.by = map[string]int{}
 	}
+	if signedIn {
+		w.signedIn++
+	}
 	w.total++
 	w.by[name]++
 	return nil
 }
 
-func (w *streamCounts) remove(name string) {
+func (w *streamCounts) remove(name string, signedIn bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if signedIn {
+		w.signedIn--
+	}
 	w.total--
 	if w.by[name]--; w.by[name] == 0 {
 		delete(w.by, name)
@@ -130,10 +139,12 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	if err != nil {
 		return err
 	}
-	if err := s.streams.add(who.name()); err != nil { // after authorise, which proves that the name is the caller's
+	person, isPerson := who.(*personReader)
+	name, signedIn := who.name(), isPerson && !person.signer.Listed() // after authorise, which proves both
+	if err := s.streams.add(name, signedIn); err != nil {
 		return err
 	}
-	defer s.streams.remove(who.name())
+	defer s.streams.remove(name, signedIn)
 	defer keepConnection(r.Context())()
 	if host, is := who.(*hostReader); is && host.knownRules >= 5 {
 		var remove func()
@@ -160,6 +171,9 @@ func (s *Server) watcher(r *http.Request) (streamReader, error) {
 		return &hostReader{identity: key, now: s.now, lastSeen: &s.lastSeen, knownRules: knownRules(r)}, nil
 	}
 	shown, err := s.openRead(r)
+	if err == nil && shown.session != nil && !shown.session.Body.Header().SignIn.IsZero() {
+		err = s.readAs(r.Context(), &shown, func(personRead) error { return nil }) // fetches its key if need be
+	}
 	if err != nil {
 		return nil, err
 	}

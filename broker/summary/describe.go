@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -98,6 +99,8 @@ func Describe(ev event.Event) Description {
 		return Description{string(e.Person), "", "resets the second factor of " + string(e.Of)}
 	case *event.FactorsResealed:
 		return Description{"", "", fmt.Sprintf("the TOTP seeds of %d people are encrypted again, for the current brokers", len(e.Seeds))}
+	case *event.ProviderKeysChanged:
+		return Description{"", "", providerKeysText(e.Set)}
 	case *event.GrantAlerted:
 		return Description{"", e.Grant.Stem(), fmt.Sprintf("the role acts on the alert %s: %s", e.Rule, e.Action)}
 	case *event.AlertsAcknowledged:
@@ -122,6 +125,14 @@ func Describe(ev event.Event) Description {
 	default:
 		return Description{What: string(ev.Head().Kind)}
 	}
+}
+
+func providerKeysText(set policy.KeySet) string {
+	var ids []string
+	for _, key := range set.Keys {
+		ids = append(ids, cmp.Or(key.ID, "one without an id"))
+	}
+	return fmt.Sprintf("the provider's keys at %s are now: %s", set.From.URL, Some(ids, ", "))
 }
 
 func blockText(b statement.Block) string {

@@ -141,6 +141,9 @@ func (r *Replay) decide(e event.Event) error {
 	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}
+	if changed, is := e.(*event.ProviderKeysChanged); is {
+		command = fsm.SetKeys(changed.Set, head.At)
+	}
 	proof, carries := event.ProofOf(e)
 	if carries {
 		var err error

@@ -1,0 +1,129 @@
+package fsm
+
+import (
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// providerKeys are the keys from one address that the policy names.
+type providerKeys struct {
+	Listed policy.KeySet `json:"listed"`
+	// No longer listed. They proved sign-ins of requests that were open at the last change, and prove nothing new.
+	Withdrawn []idtoken.Key `json:"withdrawn,omitempty"`
+	Index     uint64        `json:"index"` // of the last change
+}
+
+// SetKeys returns the command that records the keys that a provider lists. It changes nothing a second time.
+func SetKeys(set policy.KeySet, at statement.Time) Command {
+	return Command{V: CommandVersion, At: at, Kind: SetProviderKeys, Keys: &set}
+}
+
+// KeySources returns where the issuers of a policy have their keys fetched.
+func KeySources(doc *policy.Document) map[policy.KeySource]bool {
+	sources := map[policy.KeySource]bool{}
+	for _, issuer := range doc.Issuers {
+		if issuer.KeysURL != "" {
+			sources[issuer.KeySource()] = true
+		}
+	}
+	return sources
+}
+
+// ChainForNewStatements is Chain without the keys that providers have withdrawn.
+func (s *State) ChainForNewStatements() policy.Chain {
+	var sets []policy.KeySet
+	for _, keys := range s.providers {
+		sets = append(sets, keys.Listed)
+	}
+	return s.chain.WithKeys(sets)
+}
+
+// LastChangeOfTrust returns the index of the newest policy or change of a provider's keys. While it stays the same, so
+// does what Identify makes of a statement, time apart.
+func (s *State) LastChangeOfTrust() (index uint64) {
+	if len(s.adopted) > 0 {
+		index = s.adopted[len(s.adopted)-1]
+	}
+	for _, keys := range s.providers {
+		index = max(index, keys.Index)
+	}
+	return index
+}
+
+func (s *State) keysFrom(source policy.KeySource) providerKeys {
+	for _, keys := range s.providers {
+		if keys.Listed.From == source {
+			return keys
+		}
+	}
+	return providerKeys{}
+}
+
+// setProviderKeys takes a set that differs from the last one. It skips one from an address that a revision has removed
+// meanwhile.
+func (t *transition) setProviderKeys(set *policy.KeySet) error {
+	if t.rules < 6 {
+		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
+	}
+	if set != nil && KeySources(t.chain.Current())[set.From] && areSound(set.Keys) &&
+		!slices.Equal(set.Keys, t.state.keysFrom(set.From).Listed.Keys) {
+		t.addEvent(&event.ProviderKeysChanged{Set: *set})
+	}
+	return nil
+}
+
+func areSound(keys []idtoken.Key) bool {
+	if len(keys) == 0 || len(keys) > idtoken.MaxKeys {
+		return false
+	}
+	for i, key := range keys {
+		if _, err := key.Parse(); err != nil || i > 0 && idtoken.Compare(keys[i-1], key) >= 0 {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *State) changeProviderKeys(e *event.ProviderKeysChanged) {
+	before := s.keysFrom(e.Set.From)
+	gone := slices.DeleteFunc(slices.Concat(before.Listed.Keys, before.Withdrawn),
+		func(key idtoken.Key) bool { return slices.Contains(e.Set.Keys, key) })
+	others := slices.DeleteFunc(slices.Clone(s.providers),
+		func(keys providerKeys) bool { return keys.Listed.From == e.Set.From })
+	s.putProviders(append(others, providerKeys{e.Set, s.keysInUse(e.Set.From, gone), e.Index}))
+}
+
+// keysInUse returns those of the keys that prove a sign-in in the dossier of an open request.
+func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken.Key {
+	if len(keys) == 0 {
+		return nil
+	}
+	chain, used := s.chain.WithKeys([]policy.KeySet{{From: source, Keys: keys}}), map[idtoken.Key]bool{}
+	for stem := range s.open {
+		for _, signIn := range broker.SignInsOf(s.requests[stem].Dossier) {
+			if key, err := broker.KeyOfToken(chain, signIn); err == nil {
+				used[key] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(keys, func(key idtoken.Key) bool { return !used[key] })
+}
+
+// putProviders stores the keys of the addresses that the policy still names, and gives them to the chain.
+func (s *State) putProviders(all []providerKeys) {
+	named := KeySources(s.chain.Current())
+	s.providers = nil
+	var sets []policy.KeySet
+	for _, keys := range all {
+		if from := keys.Listed.From; named[from] {
+			s.providers = append(s.providers, keys)
+			sets = append(sets, policy.KeySet{From: from, Keys: slices.Concat(keys.Listed.Keys, keys.Withdrawn)})
+		}
+	}
+	s.chain = s.chain.WithKeys(sets)
+}

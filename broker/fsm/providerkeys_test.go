@@ -1,0 +1,69 @@
+package fsm
+
+import (
+	"slices"
+	"testing"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestOnlyNewSoundKeysOfANamedAddressAreRecorded(t *testing.T) {
+	dep := newDirectory(t, nil)
+	k1, k2 := tokenKey("k1").public(), tokenKey("k2").public()
+	for name, set := range map[string]policy.KeySet{
+		"the same":        {From: corpKeys, Keys: []idtoken.Key{k1}},
+		"none":            {From: corpKeys},
+		"out of order":    {From: corpKeys, Keys: []idtoken.Key{k2, k1}},
+		"no key":          {From: corpKeys, Keys: []idtoken.Key{{ID: "k", Public: "AAAA"}}},
+		"another address": {From: policy.KeySource{URL: "https://other.test/keys"}, Keys: []idtoken.Key{k2}},
+	} {
+		if d, _ := dep.apply(SetKeys(set, dep.now).WithRulesOf(dep.state)); len(d.Events) > 0 {
+			t.Errorf("%s: recorded", name)
+		}
+	}
+	wantKinds(t, dep.listKeys("k1", "k2").Events, "ProviderKeysChanged")
+}
+
+func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe := dep.join("zoe", "dba")
+	granted, pending := dep.grantOps(zoe.asks()), dep.join("max", "dba").asks()
+	dep.accept(pending)
+	dep.listKeys("k2")
+	dep.listKeys("k3")
+	dep.reload()
+	if dep.refuseWith("sign-in-key-unknown", zoe.asks()) {
+		t.Error("a withdrawn key writes to the record")
+	}
+	dep.accept(dep.signRevision(func(*policy.Document) {}))
+	dep.accept(dep.join("zoe", "dba").addsKey(granted))
+	dep.fileAndApprove(pending, "carol")
+	if dep.accept(dep.join("lena", "leads").approves(pending)).Grant == "" {
+		t.Error("the request from before the rotation does not open")
+	}
+	if kept := dep.state.keysFrom(corpKeys).Withdrawn; !slices.Equal(kept, []idtoken.Key{tokenKey("k1").public()}) {
+		t.Errorf("kept: %v", kept)
+	}
+	dep.now += 1800
+	dep.tick()
+	dep.listKeys("k4")
+	if kept := dep.state.keysFrom(corpKeys).Withdrawn; len(kept) > 0 {
+		t.Errorf("kept after the grants: %v", kept)
+	}
+	dep.reload()
+}
+
+func TestKeysGoWithTheirAddress(t *testing.T) {
+	dep := newDirectory(t, nil)
+	granted := dep.grantOps(dep.join("zoe", "dba").asks())
+	dep.accept(dep.signRevision(func(doc *policy.Document) {
+		corp := doc.Issuers["corp"]
+		corp.KeysURL += "2"
+		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": corp}
+	}))
+	if dep.requestOf(granted).live(dep.now) || len(dep.state.providers) > 0 {
+		t.Error("keys of an address that the policy no longer names still count")
+	}
+}

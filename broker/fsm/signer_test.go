@@ -1,0 +1,213 @@
+package fsm
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestTheDirectoryAsksAndApproves(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe, lena := dep.join("zoe", "dba"), dep.join("lena", "leads")
+	dep.refuseWith("not-eligible", dep.join("yann").asks())
+	p := zoe.asks()
+	dep.accept(p)
+	dep.refuseWith("request-missing", dep.join("yann").approves(p))
+	if len(dep.state.Inbox(lena.signer(), dep.now)) != 1 {
+		t.Error("lena is not asked")
+	}
+	dep.accept(lena.approves(p))
+	dep.reload()
+	if needs := dep.state.Needs(dep.requestOf(p).ID, dep.now); len(needs) != 1 || needs[0].Count != 1 ||
+		len(dep.state.Inbox(lena.signer(), dep.now)) != 0 {
+		t.Errorf("lena's approval does not count: %v", needs)
+	}
+	dep.accept(dep.signApproval("carol", p))
+	dep.accept(zoe.addsKey(p))
+	dep.accept(dep.signRevision(func(*policy.Document) {}))
+	if r := dep.requestOf(p); !r.live(dep.now) || len(r.Issued) != 2 {
+		t.Fatalf("after a revision that changes nothing: %+v", r)
+	}
+	dep.accept(dep.signRevision(changeRole("ops", func(r *policy.Role) { r.Eligible = []policy.Name{"corp:other"} })))
+	if dep.requestOf(p).live(dep.now) {
+		t.Error("the grant outlives the eligibility of its group")
+	}
+}
+
+func TestAnActiveGroupNeedsNoApproval(t *testing.T) {
+	dep := newDirectory(t, func(r *policy.Role) { r.Active = []policy.Eligibility{{Who: "corp:oncall"}} })
+	if dep.accept(dep.join("zoe", "oncall").asks()).Grant == "" || dep.accept(dep.join("max", "dba").asks()).Grant != "" {
+		t.Error("want a grant for the active group alone")
+	}
+}
+
+func TestASignInCountsByTheBrokersClock(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe := dep.join("zoe", "dba")
+	dep.now = dep.now.Add(signInLasts - 1)
+	late := zoe.asks()
+	dep.now += 2 * statement.Time(broker.MaxAhead)
+	early := dep.join("max", "dba")
+	dep.now -= statement.Time(broker.MaxAhead)
+	ahead := early.asks()
+	dep.now = startTime.Add(signInLasts)
+	if dep.refuseWith("sign-in-over", late) || dep.refuseWith("sign-in-future", ahead) {
+		t.Error("somebody who is not signed in writes to the record")
+	}
+}
+
+func TestARequestExpiresWithTheFirstSignInThatItRestsOn(t *testing.T) {
+	dep := newDirectory(t, nil)
+	oldAsker, oldApprover := dep.join("zoe", "dba"), dep.join("lena", "leads")
+	dep.now = dep.now.Add(signInLasts - 100)
+	asked, approved := oldAsker.asks(), dep.join("max", "dba").asks()
+	dep.accept(asked)
+	dep.accept(approved)
+	dep.accept(oldApprover.approves(approved))
+	dep.now += 100
+	dep.refuseWith("sign-in-ends-first", dep.signApproval("carol", approved))
+	wantKinds(t, dep.tick().Events, "RequestExpired", "RequestExpired")
+}
+
+// Whoever is called the same as the holder of a grant, and is somebody else, is told that there is none.
+func TestThreatANamesakeGetsNothingOfAGrant(t *testing.T) {
+	for name, people := range map[string]func(*deployment) (holder, namesake user){
+		"a successor": func(dep *deployment) (user, user) {
+			return dep.join("zoe", "dba"), dep.signInAs("zoe@corp", "id-another", "another", "dba")
+		},
+		"another job": func(dep *deployment) (user, user) { return dep.startJob("job 1"), dep.startJob("job 2") },
+		"the provider's word for a listed person": func(dep *deployment) (user, user) {
+			return dep.signInAs("alice", "id-alice", "alice", "dba"), dep.signInAs("alice", "id-alice", "forged", "dba")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dep := newDirectory(t, nil)
+			holder, namesake := people(dep)
+			granted := dep.grantOps(holder.asks())
+			pending := holder.asks()
+			dep.accept(pending)
+			dep.reload()
+			extends := func(r *statement.Request) { r.Extends = grantOf(granted) }
+			dep.refuseWith("grant-missing", namesake.ends(statement.Return, granted))
+			dep.refuseWith("grant-missing", namesake.addsKey(granted))
+			dep.refuseWith("request-missing", namesake.ends(statement.Withdraw, pending))
+			dep.refuseWith("extended-grant-missing", namesake.asks(extends))
+			dep.accept(namesake.asks()) // no duplicate of the holder's
+			dep.refuseWith("request-twice", holder.asks())
+			dep.accept(holder.asks(extends))
+			dep.accept(holder.ends(statement.Withdraw, pending))
+			dep.accept(holder.ends(statement.Return, granted))
+		})
+	}
+}
+
+func TestThreatAProvidersWordHasNoListedRights(t *testing.T) {
+	dep := newDirectory(t, func(r *policy.Role) { r.Approvals.From = []policy.Name{"bob", "carol"}; r.Trusts = nil })
+	forged := func(person statement.Person) user { return dep.signInAs(person, "id-"+string(person), "forged", "dba") }
+	granted, pending := dep.openGrant(), dep.signRequest("erin", "db-admin", "db1")
+	dep.accept(pending)
+	dep.refuseWith("not-eligible", forged("alice").asks(func(r *statement.Request) { r.Role = "db-admin" }))
+	dep.refuseWith("request-missing", forged("bob").approves(pending))
+	for _, person := range []statement.Person{"alice", "bob", "dave", "frank"} { // holder, approver, operator, auditor
+		dep.refuseWith("grant-missing", forged(person).ends(statement.Revoke, granted))
+	}
+	dep.skipDigests = true
+	for n := range MaxOpen {
+		dep.accept(forged("alice").asks(func(r *statement.Request) { r.Reason = fmt.Sprint("request ", n) }))
+	}
+	last := dep.state.Requests()[MaxOpen].Dossier.Request
+	dep.refuseWith("open-too-many", forged("alice").asks())
+	dep.accept(dep.signRequest("alice", "root", "db1"))
+	dep.accept(dep.signEnd("alice", statement.Withdraw, last))
+}
+
+func TestThreatACodeOfAListedKeyDoesNotCountForAProvidersWord(t *testing.T) {
+	dep := newDirectory(t, nil)
+	dep.accept(dep.signFactor("alice", "123456", ""), withChecks(rightCode(100)))
+	signIn := dep.signInAs("alice", "id-alice", "forged", "dba").signer().SignIn
+	forged := &transition{state: dep.state, now: dep.now, signer: Signer{"alice", signIn}}
+	listed := &transition{state: dep.state, now: dep.now, signer: Signer{Person: "alice"}}
+	if err := listed.checkCode(policy.TOTP, 900, "alice", ""); err != nil {
+		t.Fatal(err)
+	}
+	if forged.checkCode(policy.TOTP, 900, "alice", "") == nil {
+		t.Error("the provider rides on alice's fresh code")
+	}
+}
+
+func TestThreatARenameMakesNoSecondPerson(t *testing.T) {
+	dep := newDirectory(t, func(r *policy.Role) {
+		r.Default, r.Budget = 1800, policy.Budget{Time: 1800, Per: statement.Day}
+	})
+	zoe := dep.signInAs("zoe.new@corp", "id-zoe", "desk", "dba", "leads")
+	p := dep.join("zoe", "dba").asks()
+	dep.accept(p)
+	dep.refuseWith("decision-own", zoe.approves(p))
+	dep.accept(dep.join("lena", "leads").approves(p))
+	lena := dep.signInAs("lena.new@corp", "id-lena", "laptop", "leads")
+	dep.refuseWith("decision-filed", lena.approves(p))
+	if len(dep.state.Inbox(zoe.signer(), dep.now))+len(dep.state.Inbox(lena.signer(), dep.now)) > 0 {
+		t.Error("they are asked to decide")
+	}
+	dep.accept(dep.signApproval("carol", p))
+	dep.reload()
+	dep.refuseWith("budget-spent", zoe.asks())
+	dep.accept(dep.signInAs("zoe@corp", "id-another", "another", "dba").asks())
+	dep.accept(zoe.ends(statement.Return, p))
+}
+
+func TestNobodyReviewsTheirOwnEmergencyUnderAnotherName(t *testing.T) {
+	dep := newDirectory(t, func(r *policy.Role) { r.Emergency, r.PlainKey = true, true })
+	p := dep.join("zoe", "dba").asks()
+	dep.accept(p)
+	for range 2 { // until the request is dropped
+		dep.now += 7200
+		dep.tick()
+		dep.accept(dep.signRequest("alice", "root", "db1"))
+	}
+	dep.reload()
+	dep.refuseWith("review-own", dep.signInAs("zoe.new@corp", "id-zoe", "desk", "audit").reviews(p))
+	dep.refuseWith("review-missing", dep.join("yann").reviews(p))
+	dep.accept(dep.join("ada", "audit").reviews(p))
+}
+
+func TestPeopleOfADirectoryLeaveNothingInTheState(t *testing.T) {
+	dep := newDirectory(t, func(r *policy.Role) { r.Budget = policy.Budget{Time: 3600, Per: statement.Day} })
+	for n := range 3 {
+		person := dep.join(fmt.Sprint("p", n), "dba")
+		if p := dep.grantOps(person.asks()); n > 0 {
+			dep.accept(person.ends(statement.Return, p))
+		}
+	}
+	dep.now += 1800
+	dep.tick()
+	dep.now = dep.now.Add(policy.MaxPer + 3600)
+	dep.listKeys("k2")
+	s := dep.state
+	if left := len(s.requests) + len(s.outcomes) + len(s.usage) + len(s.openBy) + len(s.endedBy) + len(s.pending); left > 0 {
+		t.Errorf("%d rows are left, %d of them budgets", left, len(s.usage))
+	}
+	dep.reload()
+}
+
+func TestOlderRulesRefuseWhatTheirBrokersCannotRead(t *testing.T) {
+	dep := newDeploymentUnder(t, 5)
+	token := bodyOf[statement.HostToken](dep.signToken("db3", "db", "dave"))
+	token.SignIn = dep.signInAs("dave", "id-dave", "dave").signIn
+	for name, p := range map[string]statement.Proof{
+		"a person with @":             dep.join("zoe", "dba").asks(),
+		"a listed key's sign-in":      dep.signInAs("alice", "id-alice", "alice").asks(),
+		"a sign-in in a host's token": dep.signEnrolmentWith("db3", "db3", dep.sign(token, key("dave"))),
+		"labels":                      dep.signRequestWith(func(r *statement.Request) { r.Hosts, r.Labels = nil, map[string]string{"tier": "db"} }),
+	} {
+		if dep.refuseWith("rules-too-old", p) {
+			t.Errorf("%s is in the record", name)
+		}
+	}
+	if _, err := dep.apply(SetKeys(policy.KeySet{}, dep.now).WithRulesOf(dep.state)); err == nil {
+		t.Error("keys are taken")
+	}
+}

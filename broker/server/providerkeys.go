@@ -1,0 +1,250 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/issuer"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// When the leader fetches the keys of a provider. Anybody can send a token with an unknown key, so those fetches have
+// an allowance. It is more than one, so that a stray token just before a rotation keeps nobody waiting.
+const (
+	keysLookEvery  = 2 * time.Second // for a new issuer in the policy, or a fetch that is due
+	keysFetchEvery = 3600            // seconds
+	keysRetryEvery = 60              // seconds after a failure
+	keysAskedBurst = 3               // fetches for unknown keys at once
+	keysAskedEvery = time.Minute     // and then one so often
+)
+
+// Statements that wait for a fetch hold slots, which those of listed keys need too.
+const (
+	keysWaitTimeout = 2 * time.Second // less than a follower waits for the leader
+	maxKeysWaiters  = maxFiling / 4
+)
+
+// providers is what the leader knows of its fetches. Only FetchProviderKeys starts one.
+type providers struct {
+	wake    chan struct{} // a fetch has become due
+	waiters atomic.Int32
+
+	mu      sync.Mutex // guards sources and their fields; never held during a call
+	sources map[policy.KeySource]*keySource
+}
+
+// keySource is one address of keys.
+type keySource struct {
+	allowance *rate.Limiter
+	nextAt    statement.Time // when the next fetch is due
+	running   bool
+	fetch     *keyFetch      // the one that runs, or the next
+	fetchedAt statement.Time // when the last fetch began whose keys are in the record
+	failure   error          // of the last fetch
+}
+
+// keyFetch is the result of one fetch, once done is closed.
+type keyFetch struct {
+	done chan struct{}
+	err  error
+}
+
+// source returns the state of an address. A new one is due at once. The caller holds mu.
+func (p *providers) source(from policy.KeySource) *keySource {
+	if p.sources == nil {
+		p.sources = map[policy.KeySource]*keySource{}
+	}
+	if p.sources[from] == nil {
+		p.sources[from] = &keySource{allowance: rate.NewLimiter(rate.Every(keysAskedEvery), keysAskedBurst),
+			fetch: &keyFetch{done: make(chan struct{})}}
+	}
+	return p.sources[from]
+}
+
+// FetchProviderKeys keeps the keys of the policy's issuers in the record, while this broker leads and until ctx ends.
+func (s *Server) FetchProviderKeys(ctx context.Context) {
+	var fetches sync.WaitGroup
+	defer fetches.Wait()
+	look := time.NewTicker(keysLookEvery)
+	defer look.Stop()
+	for {
+		named := fsm.KeySources(s.member.Chain().Current())
+		if len(named) > 0 && s.readAsLeader(ctx, func(*fsm.State) {}) != nil {
+			named = nil
+		}
+		for from, source := range s.providers.start(named, s.now()) {
+			fetches.Go(func() { s.fetchKeys(ctx, from, source) })
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-look.C:
+		case <-s.providers.wake:
+		}
+	}
+}
+
+// start forgets all but the named addresses, and returns those whose fetch begins now.
+func (p *providers) start(named map[policy.KeySource]bool, now statement.Time) map[policy.KeySource]*keySource {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.sources, func(from policy.KeySource, _ *keySource) bool { return !named[from] })
+	due := map[policy.KeySource]*keySource{}
+	for from := range named {
+		if source := p.source(from); !source.running && now >= source.nextAt {
+			source.running, due[from] = true, source
+		}
+	}
+	return due
+}
+
+// fetchKeys fetches the keys at one address, and has them recorded if they have changed.
+func (s *Server) fetchKeys(ctx context.Context, from policy.KeySource, source *keySource) {
+	begun := s.now()
+	set, err := issuer.Fetch(ctx, from, nil)
+	if err == nil {
+		if _, err = s.cluster.Propose(ctx, fsm.SetKeys(set, s.now())); err != nil {
+			err = fmt.Errorf("record the keys at %s: %w", from.URL, err)
+		}
+	}
+	s.providers.mu.Lock()
+	defer s.providers.mu.Unlock()
+	if err != nil && source.failure == nil && ctx.Err() == nil {
+		s.log.Warn("PROVIDER: cannot get the keys of an identity provider; sign-ins work only with its known keys",
+			"error", err, "hint", "see SIGN-INS in pim-brokerd(8)")
+	}
+	source.running, source.failure, source.nextAt = false, err, s.now().Add(keysRetryEvery)
+	if err == nil {
+		source.fetchedAt, source.nextAt = begun, begun.Add(keysFetchEvery)
+	}
+	source.fetch.err = err
+	close(source.fetch.done)
+	source.fetch = &keyFetch{done: make(chan struct{})}
+}
+
+// FailingIssuers says for each issuer whose keys this broker fetches whether the last fetch failed. Only the leader
+// fetches any.
+func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
+	issuers, failing := s.member.Chain().Current().Issuers, map[statement.IssuerName]bool{}
+	s.providers.mu.Lock()
+	defer s.providers.mu.Unlock()
+	for name, entry := range issuers {
+		if source := s.providers.sources[entry.KeySource()]; source != nil {
+			failing[name] = source.failure != nil
+		}
+	}
+	return failing
+}
+
+// withProviderKeys calls try, which identifies the signer of a statement. If no known key signed its token, it has the
+// leader fetch the provider's keys, and calls try again.
+func (s *Server) withProviderKeys(ctx context.Context, o statement.Opened, try func() error) error {
+	err := try()
+	if !errors.Is(err, idtoken.ErrNoKey) {
+		return err
+	}
+	signIn := o.Body.Header().SignIn
+	token, _ := idtoken.Parse(signIn.Token) // try has parsed it
+	unfetched := s.askLeaderForKeys(ctx, signIn.Issuer, token.Time("iat"))
+	if err = try(); errors.Is(err, idtoken.ErrNoKey) { // somebody else's fetch may have brought the key
+		return cmp.Or(unfetched, err)
+	}
+	return err
+}
+
+func (s *Server) askLeaderForKeys(ctx context.Context, name statement.IssuerName, issued statement.Time) error {
+	if s.peer == nil {
+		return s.awaitKeys(ctx, name, issued)
+	}
+	leader, own, err := s.peer.Leader(ctx)
+	switch {
+	case err != nil:
+		return err
+	case own:
+		return s.awaitKeys(ctx, name, issued)
+	}
+	return s.peers.FetchProviderKeys(ctx, leader, name, issued)
+}
+
+// peerProviderKeys is awaitKeys for a follower that was shown a session with an unknown key.
+func (s *Server) peerProviderKeys(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	issued, _, err := number(r, "issued")
+	if err != nil {
+		return nil, err
+	}
+	return struct{}{}, s.awaitKeys(r.Context(), statement.IssuerName(r.PathValue("issuer")), statement.Time(issued))
+}
+
+// awaitKeys returns when the record has the keys that an issuer listed after it issued a token, or says why it has not.
+func (s *Server) awaitKeys(ctx context.Context, name statement.IssuerName, issued statement.Time) error {
+	from := s.member.Chain().Current().Issuers[name].KeySource()
+	if from.URL == "" {
+		return nil // the policy lists its keys
+	}
+	if s.providers.waiters.Add(1) > maxKeysWaiters {
+		s.providers.waiters.Add(-1)
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "too many sign-ins wait for the keys of %s", name)
+	}
+	defer s.providers.waiters.Add(-1)
+	fetch, err := s.providers.ask(from, issued, s.now())
+	if fetch != nil {
+		select {
+		case <-fetch.done:
+			err = fetch.err
+		case <-time.After(keysWaitTimeout):
+			err = fmt.Errorf("%s did not answer in %s", from.URL, keysWaitTimeout)
+		case <-ctx.Done():
+			return broker.Refusef(broker.Unavailable, "try again in a moment", "waiting for the keys of %s: %w", name, ctx.Err())
+		}
+	}
+	switch {
+	case errors.Is(err, errKeysJustFetched):
+		return api.ProviderRefusal("try again in a minute; if it fails again: pim-ssh login",
+			fmt.Sprintf("none of the known keys of %s signed the token, and %v", name, err))
+	case err != nil:
+		return api.ProviderRefusal("try again in a minute; keys that the policy lists work without the provider",
+			fmt.Sprintf("the identity provider %s is down, or brokers cannot reach it, and they do not know the key of this sign-in: %v", name, err))
+	}
+	return nil
+}
+
+var errKeysJustFetched = errors.New("brokers fetch them again in a minute at the earliest")
+
+// ask returns the fetch to wait for, and asks for one if none is due. It returns none if that cannot help, or with an
+// error if the allowance is used up.
+func (p *providers) ask(from policy.KeySource, issued, now statement.Time) (*keyFetch, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	source := p.source(from)
+	switch {
+	case issued.Add(broker.MaxAhead) < source.fetchedAt: // the key was withdrawn since, or never the provider's
+		return nil, nil
+	case source.running || now >= source.nextAt:
+	case source.allowance.AllowN(now.Std(), 1):
+		source.nextAt = 0
+	default:
+		return nil, cmp.Or(source.failure, errKeysJustFetched)
+	}
+	select {
+	case p.wake <- struct{}{}:
+	default:
+	}
+	return source.fetch, nil
+}
