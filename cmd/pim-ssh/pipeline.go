@@ -3,17 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"os/user"
-	"path/filepath"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/login"
-	"pim-ssh/cmd/pim-ssh/ssh"
-	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func pipelineCommand(env *cli.Env) *cobra.Command {
@@ -53,22 +47,8 @@ func runPipeline(ctx context.Context, env *cli.Env, subject string, job login.Jo
 	if err := job.SignIn(ctx, env); err != nil {
 		return err
 	}
-	if err := setUpJob(ctx, env); err != nil {
+	if err := login.SetUpJob(ctx, env); err != nil {
 		return err
 	}
 	return runRequest(ctx, env, subject, request)
-}
-
-// setUpJob is pim-ssh setup, of which only warnings are shown.
-func setUpJob(ctx context.Context, env *cli.Env) error {
-	terminal := env.Term
-	defer func() { env.Term = terminal }()
-	env.Term = term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true})
-	home := filepath.Clean(env.Getenv("HOME"))
-	// A job in a container often has such a HOME.
-	if account, err := user.LookupId(strconv.Itoa(env.UID)); err == nil && filepath.Clean(account.HomeDir) != home {
-		env.Term.Warn("HOME is %s, and ssh reads its configuration below %s: log in with pim-ssh ssh, or with ssh -F %s",
-			home, account.HomeDir, filepath.Join(home, ".ssh", "config"))
-	}
-	return ssh.Setup(ctx, env, false)
 }

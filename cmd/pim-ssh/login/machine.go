@@ -2,9 +2,12 @@ package login
 
 import (
 	"context"
+	"io"
 	"maps"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"pim-ssh/broker"
@@ -14,6 +17,8 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/tokencommand"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 // Job is a run of a pipeline that wants a role.
@@ -133,4 +138,18 @@ func matchMachine(c *cli.Connection, s client.SignIn, machines []statement.Perso
 		return matched[0], nil
 	}
 	return "", cli.Usage("add --machine "+string(matched[0]), "this job has the claims of several machines: %s", cli.List(matched))
+}
+
+// SetUpJob is pim-ssh setup, of which only warnings are shown.
+func SetUpJob(ctx context.Context, env *cli.Env) error {
+	terminal := env.Term
+	defer func() { env.Term = terminal }()
+	env.Term = term.New(io.Discard, env.Stderr, term.Options{Quiet: true, NoInput: true})
+	home := filepath.Clean(env.Getenv("HOME"))
+	// A job in a container often has such a HOME.
+	if account, err := user.LookupId(strconv.Itoa(env.UID)); err == nil && filepath.Clean(account.HomeDir) != home {
+		env.Term.Warn("HOME is %s, and ssh reads its configuration below %s: log in with pim-ssh ssh, or with ssh -F %s",
+			home, account.HomeDir, filepath.Join(home, ".ssh", "config"))
+	}
+	return ssh.Setup(ctx, env, false)
 }
