@@ -12,10 +12,11 @@ import (
 // baseline is what is usual for one person.
 type baseline struct {
 	Hours      usualHours
-	Networks   []string `json:",omitempty"` // the last maxNetworks
-	Located    int      `json:",omitzero"`  // activations with a known network
-	Denials    int      `json:",omitzero"`  // in a row
-	WrongCodes int      `json:",omitzero"`  // in a row
+	Networks   []string       `json:",omitempty"` // the last maxNetworks
+	Located    int            `json:",omitzero"`  // activations with a known network
+	Denials    int            `json:",omitzero"`  // in a row
+	WrongCodes int            `json:",omitzero"`  // in a row
+	Asked      statement.Time `json:",omitzero"`  // last, of somebody from a directory
 }
 
 const maxNetworks = 64

@@ -40,7 +40,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 				"a blocked key was used: %s", e.Why)
 		}
 	case *event.HostEnrolled:
-		d.Hosts[e.Host] = &host{Enrolled: e.Index, Reported: e.At}
+		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: summary.EnrolmentOf(e).Labels, Reported: e.At}
 	case *event.HostRemoved:
 		delete(d.Hosts, e.Host)
 	case *event.GrantReviewed:

@@ -90,7 +90,8 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 // CountsFor reports whether a report comes from a host of a request's grant.
 func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
 	r, h := d.Requests[id], cmp.Or(d.Hosts[report.Host], &host{})
-	return r != nil && summary.IsFromHostOfGrant(report, r.Hosts, r.Index, h.Enrolled)
+	return r != nil && summary.GrantScope{Filed: r.Index, Hosts: r.Hosts, Labels: r.Labels}.HasReporter(report,
+		summary.Enrolment{Index: h.Enrolled, Labels: h.Labels})
 }
 
 // getOrAdd returns a map's value, which it adds if there is none.

@@ -14,7 +14,8 @@ import (
 
 // host is what a host reported last.
 type host struct {
-	Enrolled   uint64 `json:",omitzero"` // the index of that event
+	Enrolled   uint64            `json:",omitzero"` // the index of that event
+	Labels     map[string]string `json:",omitempty"`
 	Reported   statement.Time
 	Silent     bool     `json:",omitzero"` // the alert was raised
 	Skewed     bool     `json:",omitzero"` // the same

@@ -102,12 +102,23 @@ func (d *Detector) findOverdueReviews() {
 	}
 }
 
+// directoryMemory is how long the rules remember somebody from a directory after their last request. No revision says
+// when they leave.
+const directoryMemory = 90 * statement.Day
+
+// hasLeft reports whether the rules may forget a person or a machine.
+func (d *Detector) hasLeft(p statement.Person) bool {
+	_, listed := d.doc.People[p]
+	_, isMachine := d.doc.Machines[p]
+	usual := d.People[p]
+	return !listed && !isMachine && (usual == nil || usual.Asked == 0 || d.Now.Sub(usual.Asked) > directoryMemory)
+}
+
 func (d *Detector) dropOld() {
 	clear(d.Today)
-	hasLeft := func(p statement.Person) bool { _, listed := d.doc.People[p]; return !listed }
-	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return hasLeft(p) })
+	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return d.hasLeft(p) })
 	for _, role := range d.Roles {
-		maps.DeleteFunc(role.People, func(p statement.Person, _ *use) bool { return hasLeft(p) })
+		maps.DeleteFunc(role.People, func(p statement.Person, _ *use) bool { return d.hasLeft(p) })
 	}
 	maps.DeleteFunc(d.Requests, func(id broker.RequestID, r *Request) bool {
 		return r.Ended != 0 && d.Now.Sub(r.Ended) > requestLife && d.Unreviewed[string(id.Stem().Grant())] == nil

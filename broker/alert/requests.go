@@ -27,6 +27,7 @@ type Request struct {
 	Granted     bool                 `json:",omitzero"`
 	Ended       statement.Time       `json:",omitzero"`
 	Hosts       []statement.HostName `json:",omitempty"` // of the grant, once it is one
+	Labels      map[string]string    `json:",omitempty"` // the same
 }
 
 func (r *Request) alert(id broker.RequestID) Alert {
@@ -38,6 +39,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		Network: networkOf(e.Checks.Source)}
 	d.Requests[e.Request] = r
 	usual, about := getOrAdd(d.People, e.Person), r.alert(e.Request)
+	if e.Person.FromDirectory() {
+		usual.Asked = e.At
+	}
 	before := d.useOf(r).Grants
 	if r.First = before == 0; before < d.threshold(policy.FirstUse) {
 		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before", r.Person, r.Role, before)
@@ -107,7 +111,7 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 
 func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	id := g.Stem.Request()
-	r.Granted, r.Hosts = true, g.Hosts
+	r.Granted, r.Hosts, r.Labels = true, g.Hosts, g.Labels
 	for _, rule := range r.Fired {
 		d.addDue(id, rule)
 	}
@@ -116,18 +120,18 @@ func (d *Detector) observeGrant(g broker.Grant, r *Request) {
 	if !g.RaisesAlarm(d.doc) {
 		return
 	}
-	rule := policy.UnapprovedGrant
+	rule, hosts := policy.UnapprovedGrant, summary.Some(summary.Scope(g.Hosts, g.Labels), ", ")
 	if d.doc.Roles[g.Role].Emergency {
 		rule = policy.EmergencyGrant
 		d.awaitReview(string(g.ID), r.alert(id))
 	}
 	if g.From > d.Now {
 		d.occurred(rule, r.alert(id), "a grant is scheduled that nobody approved: %s has %s on %s from %s to %s",
-			g.Person, g.Role, summary.Some(g.Hosts, ", "), g.From, g.Until)
+			g.Person, g.Role, hosts, g.From, g.Until)
 		return
 	}
 	d.occurred(rule, r.alert(id), "a grant opened that nobody approved: %s has %s on %s for %s", g.Person, g.Role,
-		summary.Some(g.Hosts, ", "), text.Duration(g.Until.Sub(g.From)))
+		hosts, text.Duration(g.Until.Sub(g.From)))
 }
 
 // learn adds a grant to its person's baseline. What was unusual counts only if another person approved it: a stolen

@@ -127,6 +127,7 @@ type RequestView struct {
 	ID        broker.RequestID     `json:"id"`
 	Role      statement.RoleName   `json:"role"`
 	Scope     []statement.HostName `json:"scope"`
+	Labels    map[string]string    `json:"labels,omitempty"` // in place of a scope
 	Person    statement.Person     `json:"person"`
 	State     State                `json:"state"`
 	Reason    string               `json:"reason"`
@@ -219,6 +220,7 @@ type GrantView struct {
 	Person       statement.Person     `json:"person"`
 	Role         statement.RoleName   `json:"role"`
 	Hosts        []statement.HostName `json:"hosts"`
+	Labels       map[string]string    `json:"labels,omitempty"` // of a request by label
 	Accounts     []statement.Account  `json:"accounts"`
 	From         statement.Time       `json:"from"`
 	Until        statement.Time       `json:"until"`

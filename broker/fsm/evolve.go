@@ -281,6 +281,9 @@ func (s *State) loadRequest(r *Request) {
 	for _, host := range r.Body.Hosts {
 		s.byHost[host] = append(s.byHost[host], r.ID.Stem())
 	}
+	if len(r.Body.Labels) > 0 {
+		s.byLabel = append(s.byLabel, r.ID.Stem())
+	}
 	if r.ClosedAt != 0 {
 		s.sweepAt = min(s.sweepAt, r.dropAt())
 		return
@@ -367,7 +370,7 @@ func (s *State) reportHost(e *event.HostReported) {
 // later are added.
 func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	r, found := s.requests[id.Stem()]
-	if !found || r.Grant == nil || !slices.Contains(r.Grant.Hosts, ended.Host) {
+	if !found || r.Grant == nil || !s.GrantNames(r.Grant, ended.Host) {
 		return
 	}
 	s.changeRequest(id.Stem(), func(r *Request) {
@@ -436,6 +439,9 @@ func (s *State) deleteRequest(r *Request) {
 	s.countEnded(r, -1)
 	delete(s.requests, r.ID.Stem())
 	s.requestSums.Set(r.ID.Stem(), nil)
+	if len(r.Body.Labels) > 0 {
+		s.byLabel = slices.DeleteFunc(s.byLabel, func(stem broker.Stem) bool { return stem == r.ID.Stem() })
+	}
 	for _, host := range r.Body.Hosts {
 		left := slices.DeleteFunc(s.byHost[host], func(stem broker.Stem) bool { return stem == r.ID.Stem() })
 		if s.byHost[host] = left; len(left) == 0 {

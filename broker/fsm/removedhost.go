@@ -83,8 +83,8 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	}
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
 	until := max(e.At.Add(removedHostKept), min(token.Expires, token.NotAfter))
-	for _, stem := range s.byHost[e.Host] {
-		until = max(until, s.requests[stem].lastMoment())
+	for _, r := range s.RequestsAt(e.Host) {
+		until = max(until, r.lastMoment())
 	}
 	delete(s.hosts, e.Host)
 	s.hostSums.Set(e.Host, nil)

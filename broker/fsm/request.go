@@ -153,6 +153,9 @@ func (t *transition) checkRequest(a broker.SignedRequest) error {
 	case a.Expires > a.Created.Add(role.Pending):
 		return broker.Refuse(broker.Denied, "request-open-too-long", a.Expires, a.Role, role.Pending.Std())
 	}
+	if err := checkLabels(a.Request, role); err != nil {
+		return err
+	}
 	entries := t.chain.Current().EligibilityOf(a.Person, a.Role)
 	for _, name := range a.Hosts {
 		host, enrolled := t.state.hosts[name]
@@ -220,7 +223,7 @@ func (t *transition) checkExtension(a broker.SignedRequest) error {
 		return broker.Refuse(broker.Invalid, "extension-other-role", id, r.Body.Role, a.Role)
 	case a.EarliestStart() > r.Grant.Until:
 		return broker.Refuse(broker.Invalid, "extension-with-gap", id, r.Grant.Until, a.Role)
-	case slices.ContainsFunc(a.Hosts, func(h statement.HostName) bool { return !slices.Contains(r.Grant.Hosts, h) }):
+	case !t.state.staysWithin(a.Request, r.Grant):
 		return broker.Refuse(broker.Invalid, "extension-other-hosts", a.Stem().Request(), id, a.Role)
 	}
 	return nil
@@ -242,7 +245,7 @@ type requestKey struct {
 	holder Holder
 	job    statement.Key
 	role   statement.RoleName
-	hosts  statement.Hash // of the names, which contain no space
+	hosts  statement.Hash // of the names, which contain no space, or of the labels
 
 	// From rules 5 on, another start, length, reason, ticket or grant to extend is another request.
 	at             statement.Time
@@ -252,7 +255,7 @@ type requestKey struct {
 }
 
 func (s *State) requestKeyOf(r statement.Request, asker Signer) requestKey {
-	var names []byte
+	names := []byte(labelsText(r.Labels))
 	for _, h := range r.Hosts {
 		names = append(append(names, h...), ' ')
 	}

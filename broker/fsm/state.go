@@ -44,6 +44,7 @@ type State struct {
 	endedBy    map[endedKey]int                     // how many of requests were withdrawn, returned or revoked
 	pending    map[requestKey]broker.Stem           // pending requests by what they ask for
 	byHost     map[statement.HostName][]broker.Stem // requests by each host they name, in the order filed
+	byLabel    []broker.Stem                        // requests that name labels
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
 	sweepAt    statement.Time // nothing is due to be dropped before now passes this
@@ -171,12 +172,18 @@ func (s *State) RequestsWhere(wanted func(*Request) bool) []Request {
 	return all
 }
 
-// RequestsAt returns every stored request that names a host, in the order filed.
+// RequestsAt returns every stored request that concerns a host, in the order filed.
 func (s *State) RequestsAt(host statement.HostName) []Request {
 	all := make([]Request, len(s.byHost[host]))
 	for i, stem := range s.byHost[host] {
 		all[i] = *s.requests[stem]
 	}
+	for _, stem := range s.byLabel {
+		if r := *s.requests[stem]; s.Concerns(r, host) {
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, func(a, b Request) int { return cmp.Compare(a.Index, b.Index) })
 	return all
 }
 

@@ -115,7 +115,7 @@ func approversOf(doc *policy.Document, row summary.Event) []statement.Person {
 		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == row.Actor })
 	}
 	if row.Role == "" || doc.Roles[row.Role].NeedsNoApproval() ||
-		doc.ActiveFor(row.Person, row.Role, row.Hosts, row.At) {
+		doc.ActiveFor(row.Person, row.Role, row.Hosts, row.At) || doc.ActiveEverywhere(row.Person, row.Role, row.At) {
 		return nil
 	}
 	return slices.DeleteFunc(doc.Approvers(row.Role), func(p statement.Person) bool { return p == row.Person })

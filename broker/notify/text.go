@@ -60,7 +60,7 @@ var results = map[broker.EventKind]string{"GrantOpened": "granted", "RequestDeni
 	"GrantReturned": "returned", "GrantLapsed": "over"}
 
 func (m message) title() string {
-	hosts := summary.Some(m.Hosts, ", ")
+	hosts := summary.Some(m.Scope(), ", ")
 	switch topic := topics[m.Kind]; {
 	case m.Kind == kindTest:
 		return "test by " + m.Actor

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"pim-ssh/broker"
@@ -191,7 +190,7 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 // dossier is a request's current dossier. One that the state has dropped ended long ago.
 func (h *hostReader) dossier(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
 	r, held := state.Request(stem.Request())
-	if !held || !slices.Contains(r.Body.Hosts, h.host) {
+	if !held || !state.Concerns(r, h.host) {
 		return api.Frame{}, false
 	}
 	return api.Frame{Dossier: &r.Dossier}, true
@@ -199,7 +198,7 @@ func (h *hostReader) dossier(state *fsm.State, stem broker.Stem) (api.Frame, boo
 
 func (h *hostReader) ended(state *fsm.State, stem broker.Stem) (api.Frame, bool) {
 	r, held := state.Request(stem.Request())
-	if !held || !slices.Contains(r.Body.Hosts, h.host) {
+	if !held || !state.Concerns(r, h.host) {
 		return api.Frame{}, false
 	}
 	return api.Frame{Ended: h.endedOf(r)}, true

@@ -170,12 +170,7 @@ func (s *Server) unready(w http.ResponseWriter, r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		doc, role = a.doc, request.Body.Role
-		for _, name := range request.Body.Hosts {
-			if host, enrolled := a.state.Host(name); enrolled {
-				hosts = append(hosts, host)
-			}
-		}
+		doc, role, hosts = a.doc, request.Body.Role, a.state.HostsOf(request)
 		return nil, nil
 	})(w, r); err != nil {
 		return nil, err

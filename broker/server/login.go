@@ -32,7 +32,7 @@ func (s *Server) login(_ http.ResponseWriter, r *http.Request) (any, error) {
 		answer.Policy, doc = state.Chain().Ref(), state.Chain().Current()
 		found, _ := state.Request(broker.StemOf(hash).Request())
 		if found.Grant == nil || subtle.ConstantTimeCompare(found.Grant.Request[:], hash[:]) != 1 ||
-			!slices.Contains(found.Grant.Hosts, name) {
+			!state.GrantNames(found.Grant, name) {
 			return
 		}
 		host, _ = state.Host(name)

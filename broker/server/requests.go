@@ -133,7 +133,8 @@ func renewals(a personRead) (any, error) {
 
 func (a personRead) requestView(r fsm.Request) api.RequestView {
 	view := api.RequestView{
-		ID: r.ID, Role: r.Body.Role, Scope: r.Body.Hosts, Person: r.Body.Person, State: r.StateAt(a.now),
+		ID: r.ID, Role: r.Body.Role, Scope: r.Body.Hosts, Labels: r.Body.Labels,
+		Person: r.Body.Person, State: r.StateAt(a.now),
 		Reason: r.Body.Reason,
 		Ticket: r.Body.Ticket, Duration: r.Body.Duration, FiledAt: r.FiledAt, ExpiresAt: r.Body.Expires,
 		Decisions: decisions(r.Dossier), Dossier: r.Dossier, MoreApprovals: r.ExtraApprovals,
@@ -196,7 +197,7 @@ func (a personRead) grantView(r fsm.Request) api.GrantView {
 	g := r.Grant
 	view := api.GrantView{
 		ID: g.ID, Request: r.ID, Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts, From: g.From,
-		Until: g.Until,
+		Until: g.Until, Labels: g.Labels,
 		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn,
 	}
 	return view

@@ -22,5 +22,5 @@ func (e Event) CSV() []string {
 	}
 	text := func(cell string) string { return formula.ReplaceAllString(cell, "$1'$2") }
 	return []string{e.ID, e.At.String(), string(e.Kind), e.Detail, e.Actor, string(e.Person), string(e.Role),
-		Join(e.Hosts, " "), string(e.Request), duration, text(e.Ticket), text(e.Source), text(e.What), text(e.Why)}
+		Join(e.Scope(), " "), string(e.Request), duration, text(e.Ticket), text(e.Source), text(e.What), text(e.Why)}
 }

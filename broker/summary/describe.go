@@ -80,7 +80,7 @@ func Describe(ev event.Event) Description {
 			fmt.Sprintf("refused: %s: %s", e.Statement, e.Why)}
 	case *event.GrantOpened:
 		return Description{string(e.Grant.Person), e.Grant.Stem,
-			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(e.Grant.Hosts, ","), e.Grant.Until)}
+			fmt.Sprintf("may use %s on %s until %s", e.Grant.Role, Join(Scope(e.Grant.Hosts, e.Grant.Labels), ","), e.Grant.Until)}
 	case *event.GrantReturned:
 		return Description{string(e.Person), e.Grant.Stem(), "gives it back"}
 	case *event.GrantRevoked:

@@ -2,7 +2,6 @@ package summary
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -29,6 +28,7 @@ type Event struct {
 	Person   statement.Person     `json:"person,omitzero"` // whom it is about
 	Role     statement.RoleName   `json:"role,omitzero"`
 	Hosts    []statement.HostName `json:"hosts,omitempty"`
+	Labels   map[string]string    `json:"labels,omitempty"` // of a request by label
 	Request  broker.RequestID     `json:"request,omitzero"`
 	Duration statement.Seconds    `json:"duration,omitzero"`
 	Ticket   string               `json:"ticket,omitzero"`
@@ -50,6 +50,7 @@ func Of(ev event.Event) Event {
 	case *event.RequestFiled:
 		r := Body[statement.Request](e.Proof)
 		row.Person, row.Role, row.Hosts, row.Duration, row.Ticket = r.Person, r.Role, r.Hosts, r.Duration, r.Ticket
+		row.Labels = r.Labels
 		if row.Why = r.Reason; r.At != 0 {
 			row.What += " from " + r.At.String()
 		}
@@ -59,6 +60,7 @@ func Of(ev event.Event) Event {
 	case *event.GrantOpened:
 		g := e.Grant
 		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
+		row.Labels = g.Labels
 	case *event.HostReported:
 		row.Hosts, row.Detail = []statement.HostName{e.Host}, string(Body[statement.Report](e.Proof).What)
 	case *event.HostEnrolled:
@@ -82,20 +84,16 @@ func Of(ev event.Event) Event {
 	return row
 }
 
+// Scope returns the hosts of the row, or its labels.
+func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
+
 // WithRequest fills in person, role and hosts from the row of the request.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
 	if len(e.Hosts) == 0 {
-		e.Hosts = filed.Hosts
+		e.Hosts, e.Labels = filed.Hosts, filed.Labels
 	}
 	return e
-}
-
-// IsFromHostOfGrant reports whether a report comes from one of a grant's hosts: any host can name any grant. filed is
-// the index of the grant's request, and enrolled that of the latest enrolment under the host's name. A machine that got
-// the name after the request never had the grant, but reports of the machine before it count.
-func IsFromHostOfGrant(report *event.HostReported, hosts []statement.HostName, filed, enrolled uint64) bool {
-	return slices.Contains(hosts, report.Host) && (enrolled <= filed || report.Index < enrolled)
 }
 
 // WithoutGrant returns the row of a report that names a grant which is not its host's. The row is about the host alone.

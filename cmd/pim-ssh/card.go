@@ -32,7 +32,7 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 	}
 	fields = slices.Concat(fields, askerFields(r, now), []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}},
-		{Label: "hosts", Lines: cli.Strings(r.Hosts)},
+		{Label: "hosts", Lines: hostsLines(c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role)},
 		{Label: "for", Lines: []string{durationText(r, role)}},
 		{Label: "from", Lines: startText(r)},

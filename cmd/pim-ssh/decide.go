@@ -92,7 +92,7 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err := checkMayDecide(c, r); err != nil {
 		return err
 	}
-	decision, err := newDecision(c, r, flags)
+	decision, err := newDecision(ctx, c, r, flags)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,8 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 }
 
 // newDecision makes the decision that was typed, on the request that was verified.
-func newDecision(c *cli.Connection, r client.Request, flags decisionFlags) (statement.Decision, error) {
+func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
+	flags decisionFlags) (statement.Decision, error) {
 	decision := statement.Decision{Verdict: flags.verdict, Reason: flags.reason}
 	approves := flags.verdict == statement.Approve
 	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.reason) == "" {
@@ -142,8 +143,12 @@ func newDecision(c *cli.Connection, r client.Request, flags decisionFlags) (stat
 			return decision, cli.Usage("--for "+asked, "the request is for %s: approve that long or shorter", asked)
 		}
 	}
-	if len(flags.hosts) > 0 {
-		decision.Hosts, err = chooseHosts(r.Hosts, flags.hosts)
+	if len(flags.hosts) == 0 {
+		return decision, nil
+	}
+	requested, err := requestedHosts(ctx, c, r)
+	if err == nil {
+		decision.Hosts, err = chooseHosts(requested, flags.hosts)
 	}
 	return decision, err
 }
@@ -162,6 +167,9 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 		delete(left, host)
 	}
 	for name := range left {
+		if len(requested) == 0 {
+			return nil, cli.Usage("leave out --hosts", "host %s was not asked for: no host has the labels yet", name)
+		}
 		return nil, cli.Usage("--hosts "+cli.List(requested), "host %s was not asked for", name)
 	}
 	return chosen, nil
@@ -198,6 +206,8 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 	where := cli.List(hosts)
 	if len(hosts) > 3 {
 		where = fmt.Sprintf("%d hosts", len(hosts))
+	} else if len(hosts) == 0 {
+		where = "every present and future host with " + cli.Scope(nil, r.Labels)
 	}
 	return fmt.Sprintf("approve %s on %s for %s to %s?", r.Role, where, cli.Duration(duration), r.Person)
 }

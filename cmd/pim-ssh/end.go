@@ -174,7 +174,7 @@ func readReports(ctx context.Context, c *cli.Connection, stem broker.Stem, begun
 			return reports, err
 		}
 		if reports.endedOn = r.GrantView.EndedOn; reports.hosts == nil {
-			reports.hosts = r.Grant.Hosts
+			reports.hosts = c.HostsUnder(ctx, *r.Grant)
 			if len(reports.missing()) > 0 {
 				reports.hosts = stillEnrolled(ctx, c, reports.hosts)
 			}

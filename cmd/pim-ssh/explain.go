@@ -179,9 +179,13 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		return explanation{}, err
 	}
 	now := c.Clock()
-	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.List(r.Hosts))
+	title := fmt.Sprintf("%s: %s on %s", r.ID(), r.Role, cli.Scope(r.Hosts, r.Labels))
 	e := explanation{What: title + " for " + string(r.Person), title: title, Person: r.Person, Needs: r.Needs}
-	e.addRules(newRoleQuery(c, r.Person, r.Role, r.Hosts[0], hosts).Rules())
+	var first statement.HostName
+	if names := slices.Concat(r.Hosts, reachedByLabel(r.Request, r.Under.Roles[r.Role], hosts)); len(names) > 0 {
+		first = names[0]
+	}
+	e.addRules(newRoleQuery(c, r.Person, r.Role, first, hosts).Rules())
 	switch state := r.State(now); {
 	case r.Grant != nil:
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), r.Grant.From,
@@ -219,7 +223,7 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
 	case live && r.Person == c.Person():
-		return append(loginCommands(*r.Grant), "pim-ssh cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
+		return append(loginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
 			"pim-ssh return "+cli.ShortID(r.GrantID()))
 	case live:
 		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}

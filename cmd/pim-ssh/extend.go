@@ -55,7 +55,7 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	}
 	names := r.Grant.Hosts
 	if len(only) > 0 {
-		if names, err = chooseHosts(r.Grant.Hosts, only); err != nil {
+		if names, err = chooseHosts(c.HostsUnder(ctx, *r.Grant), only); err != nil {
 			return err
 		}
 	}
@@ -72,6 +72,9 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	body, err := newRequest(c, flags, r.Role, names)
 	if err != nil {
 		return err
+	}
+	if len(names) == 0 {
+		body.Labels = r.Labels
 	}
 	body.Extends, body.At = string(r.GrantID()), r.Grant.Until
 	body.Expires = min(body.Expires, r.Grant.Until)

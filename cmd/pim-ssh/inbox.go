@@ -198,7 +198,7 @@ func requestItem(r client.Request, now statement.Time) inboxItem {
 	}
 	return inboxItem{
 		key: string(r.ID()), json: newRequestJSON(r, now),
-		row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.List(r.Hosts),
+		row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), asked,
 			start + riskNotes(r.View) + r.Reason},
 		next: "decide with: pim-ssh approve ID, or pim-ssh deny ID --why …",
@@ -249,7 +249,7 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) in
 	hosts, reason := "", review.Reason+cli.Unverified
 	if r, err := c.Find(ctx, string(review.Grant)); err == nil {
 		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
-		hosts, reason = cli.List(r.Hosts), r.Reason
+		hosts, reason = cli.Scope(r.Hosts, r.Labels), r.Reason
 	}
 	if review.Alert != "" {
 		reason = "alert " + string(review.Alert) + "; " + reason

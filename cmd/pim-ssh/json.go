@@ -25,10 +25,11 @@ type requestJSON struct {
 	Decisions []api.DecisionView   `json:"decisions"`
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 
-	At      statement.Time   `json:"at,omitzero"`          // it starts then; none: at once
-	Extends broker.GrantID   `json:"extends,omitzero"`     // whose sessions go on under its grant
-	Factor  secondFactorJSON `json:"factor,omitzero"`      // what its signature shows beside the key
-	Brokers *unverifiedJSON  `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
+	Labels  map[string]string `json:"labels,omitempty"`     // in place of a scope
+	At      statement.Time    `json:"at,omitzero"`          // it starts then; none: at once
+	Extends broker.GrantID    `json:"extends,omitzero"`     // whose sessions go on under its grant
+	Factor  secondFactorJSON  `json:"factor,omitzero"`      // what its signature shows beside the key
+	Brokers *unverifiedJSON   `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
 	Asker *askerJSON `json:"asker,omitzero"` // where the policy has issuers
 	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
@@ -47,6 +48,7 @@ type grantJSON struct {
 	Person   statement.Person     `json:"person"`
 	Role     statement.RoleName   `json:"role"`
 	Hosts    []statement.HostName `json:"hosts"`
+	Labels   map[string]string    `json:"labels,omitempty"` // without hosts: every host of the role that has them
 	Accounts []statement.Account  `json:"accounts"`
 	From     statement.Time       `json:"from"`
 	Until    statement.Time       `json:"until"`
@@ -64,7 +66,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 		ID: r.ID(), Role: r.Role, Scope: r.Hosts, Person: r.Person, State: r.State(now),
 		Reason: r.Reason, Ticket: r.Ticket, Duration: r.Duration,
 		FiledAt: r.Created, ExpiresAt: r.Expires, Needs: r.Needs,
-		At: r.At, Extends: broker.GrantID(r.Extends), Asker: newAskerJSON(r),
+		Labels: r.Labels, At: r.At, Extends: broker.GrantID(r.Extends), Asker: newAskerJSON(r),
 	}
 	if r.Signer.Verified {
 		out.Factor = secondFactorJSON(policy.SecurityKey)
@@ -89,7 +91,7 @@ func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	out := grantJSON{
 		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts,
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy, EndedOn: r.GrantView.EndedOn,
-		SignIn: g.SignIn,
+		Labels: g.Labels, SignIn: g.SignIn,
 	}
 	if s := r.CutShortBy(); s != nil {
 		out.CutShortBy = s.Person

@@ -196,7 +196,7 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 	now, err := liveGrants(ctx, c)
 	for _, g := range before {
 		if err == nil && !slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID }) {
-			c.Term.Info("%s has ended: %s as %s on %s%s", cli.ShortID(g.ID), g.Person, g.Role, cli.List(g.Hosts),
+			c.Term.Info("%s has ended: %s as %s on %s%s", cli.ShortID(g.ID), g.Person, g.Role, cli.Scope(g.Hosts, g.Labels),
 				cli.Unverified)
 		}
 	}

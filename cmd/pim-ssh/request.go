@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -38,8 +39,8 @@ func requestCommand(env *cli.Env) *cobra.Command {
 		Short: "ask for a role on hosts, for a while, with a reason",
 		Long: "Asks for a role and waits until it is granted. Then ssh finds the certificate until the\n" +
 			"window ends. SCOPE is a host, several with commas, or labels such as tier=db, which are turned into\n" +
-			"host names here and shown. The first line on stdout is the request's id, the next ones are the ssh\n" +
-			"commands that work.\n\n" +
+			"host names here and shown. In a role with by_label they stay labels, and cover hosts that enrol later too.\n" +
+			"The first line on stdout is the request's id, the next ones are the ssh commands that work.\n\n" +
 			"With --at the window begins then, and everything is checked once more at that moment. Where the role\n" +
 			"wants a code, this asks for it on the terminal, or takes it from --totp. Where the role wants a\n" +
 			"security key, this finds yours. If the same request of yours is still pending, it waits for that.",
@@ -108,12 +109,13 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
-	names, err := where.Expand(role, c.Policy().Roles[role], enrolled)
+	body, err := newRequest(c, flags, role, nil)
 	if err != nil {
 		return err
 	}
-	body, err := newRequest(c, flags, role, names)
-	if err != nil {
+	if c.Policy().Roles[role].ByLabel && len(where.Labels) > 0 {
+		body.Labels = where.Labels
+	} else if body.Hosts, err = where.Expand(role, c.Policy().Roles[role], enrolled); err != nil {
 		return err
 	}
 	if err := checkLimits(c, body, enrolled); err != nil {
@@ -218,8 +220,8 @@ func findPending(ctx context.Context, c *cli.Connection, body statement.Request)
 }
 
 func requestsTheSame(a, b statement.Request) bool {
-	return a.Role == b.Role && slices.Equal(a.Hosts, b.Hosts) && a.At == b.At && a.Duration == b.Duration &&
-		a.Reason == b.Reason && a.Ticket == b.Ticket && a.Extends == b.Extends
+	return a.Role == b.Role && slices.Equal(a.Hosts, b.Hosts) && maps.Equal(a.Labels, b.Labels) && a.At == b.At &&
+		a.Duration == b.Duration && a.Reason == b.Reason && a.Ticket == b.Ticket && a.Extends == b.Extends
 }
 
 // resume waits for a request that is pending already.
@@ -249,7 +251,7 @@ func printRequest(c *cli.Connection, r client.Request) error {
 	} else {
 		c.Term.Result("%s", r.ID())
 	}
-	c.Term.Info("%s on %s for %s", r.Role, cli.List(r.Hosts), cli.Duration(r.Duration))
+	c.Term.Info("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s; checked again then", cli.Time(r.At, c.Clock()))
 	}
@@ -285,7 +287,7 @@ func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, privat
 	if err != nil {
 		return errors.Join(err, saveKey(c, r, private))
 	}
-	return printGrant(c, granted, where)
+	return printGrant(ctx, c, granted, where)
 }
 
 // saveKeyIfOpen saves the key when the wait ended and the request did not, and says how to go on.
@@ -331,7 +333,7 @@ func printMissing(c *cli.Connection, r client.Request) {
 }
 
 // printGrant says until when the grant lasts, and prints the ssh commands that work now.
-func printGrant(c *cli.Connection, r client.Request, where string) error {
+func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where string) error {
 	now := c.Clock()
 	c.Term.Info("%s until %s; certificate in: %s", r.Grant.ID, cli.Time(r.Grant.Until, now), where)
 	if s := r.CutShortBy(); s != nil {
@@ -347,10 +349,15 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 	if r.Under.Roles[r.Role].Emergency {
 		c.Term.Info("another person reviews it afterwards, with: pim-ssh review %s --why …", cli.ShortID(r.GrantID()))
 	}
+	granted := c.HostsUnder(ctx, *r.Grant)
+	if len(r.Grant.Hosts) == 0 {
+		c.Term.Info("%s with %s now; it also opens those that enrol later", cli.Count(len(granted), "host"),
+			cli.Scope(nil, r.Labels))
+	}
 	if c.JSON() {
 		return c.Term.JSON(newGrantJSON(r, now))
 	}
-	for _, line := range loginCommands(*r.Grant) {
+	for _, line := range loginCommands(*r.Grant, granted) {
 		c.Term.Bytes([]byte(line + "\n")) // Result would double the backslash of CORP\alice
 	}
 	switch {
@@ -365,13 +372,13 @@ func printGrant(c *cli.Connection, r client.Request, where string) error {
 }
 
 // loginCommands returns the ssh commands that a grant allows; for a grant of sudo alone, the login in which sudo works.
-func loginCommands(g broker.Grant) []string {
+func loginCommands(g broker.Grant, hosts []statement.HostName) []string {
 	var out []string
 	accounts := g.Accounts
 	if len(accounts) == 0 && g.Account != "" {
 		accounts = []statement.Account{g.Account}
 	}
-	for _, host := range g.Hosts {
+	for _, host := range hosts {
 		for _, account := range accounts {
 			out = append(out, "ssh "+text.ShellWord(string(account)+"@"+string(host)))
 		}
@@ -381,5 +388,5 @@ func loginCommands(g broker.Grant) []string {
 
 // requestCommandLine is the command that asks for the same again.
 func requestCommandLine(r client.Request) string {
-	return fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", r.Role, cli.List(r.Hosts), cli.Duration(r.Duration))
+	return fmt.Sprintf("pim-ssh request %s@%s --for %s --why …", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
 }

@@ -72,7 +72,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
 		granted := r.Hosts
 		if r.Grant != nil {
-			granted = r.Grant.Hosts
+			granted = c.HostsUnder(ctx, *r.Grant)
 		}
 		c.Term.StderrCard(requestCard(c, r).With(
 			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))

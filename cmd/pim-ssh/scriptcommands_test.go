@@ -44,7 +44,9 @@ func (s *script) revise(ts *testscript.TestScript, _ bool, args []string) {
 		sitting[key] = ts.Getenv(key)
 	}
 	s.as(ts, false, []string{"dave"})
-	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "-o", filepath.Join(s.work, "revised.chain")))
+	// The hosts of a script have no agent that could say which versions it reads.
+	ts.Check(ts.Exec("pim-ssh", "policy", "sign", revised, "--yes", "--allow-unreadable", "-o",
+		filepath.Join(s.work, "revised.chain")))
 	ts.Check(ts.Exec("pim-ssh", "policy", "apply", filepath.Join(s.work, "revised.chain")))
 	for key, value := range sitting {
 		ts.Setenv(key, value)

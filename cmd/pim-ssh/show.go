@@ -55,7 +55,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	var activity []hosts.Activity
 	if r.Grant != nil {
 		r = withEnd(ctx, c, r)
-		activity = hosts.ActivityOf(ctx, c, r.GrantID(), r.Grant.Hosts)
+		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
 	}
 	switch {
 	case !c.JSON():

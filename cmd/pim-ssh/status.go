@@ -122,11 +122,11 @@ func isOpen(r client.Request, now statement.Time) bool {
 
 // statusRow is one line of the list: the request, or its grant once there is one.
 func statusRow(r client.Request, now statement.Time) []string {
-	id, state, until := string(r.ID()), string(r.State(now)), r.Expires
+	id, hosts, state, until := string(r.ID()), r.Hosts, string(r.State(now)), r.Expires
 	if r.Grant != nil {
-		id, state, until = string(r.GrantID()), string(r.Grant.Phase(now)), r.Grant.Until
+		id, hosts, state, until = string(r.GrantID()), r.Grant.Hosts, string(r.Grant.Phase(now)), r.Grant.Until
 	}
-	return []string{cli.ShortID(id), string(r.Role), cli.List(r.Hosts), state, until.String(), r.Reason}
+	return []string{cli.ShortID(id), string(r.Role), cli.Scope(hosts, r.Labels), state, until.String(), r.Reason}
 }
 
 func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Request, entered []hosts.Entry) error {

@@ -10,27 +10,22 @@ import (
 // grantHosts follows the record, and tells which hosts each grant is for: any host can name any grant in a report. The
 // zero value has seen no event.
 type grantHosts struct {
-	requests map[broker.RequestID]requestHosts
-	enrolled map[statement.HostName]uint64 // the index of each name's last enrolment
-}
-
-type requestHosts struct {
-	filed uint64
-	hosts []statement.HostName // none until the request is a grant
+	requests map[broker.RequestID]summary.GrantScope
+	enrolled map[statement.HostName]summary.Enrolment
 }
 
 func (g *grantHosts) observe(ev event.Event) {
 	if g.requests == nil {
-		g.requests, g.enrolled = map[broker.RequestID]requestHosts{}, map[statement.HostName]uint64{}
+		g.requests, g.enrolled = map[broker.RequestID]summary.GrantScope{}, map[statement.HostName]summary.Enrolment{}
 	}
 	switch e := ev.(type) {
 	case *event.HostEnrolled:
-		g.enrolled[e.Host] = e.Index
+		g.enrolled[e.Host] = summary.EnrolmentOf(e)
 	case *event.RequestFiled:
-		g.requests[e.Request] = requestHosts{filed: e.Index}
+		g.requests[e.Request] = summary.GrantScope{Filed: e.Index} // no hosts until it is a grant
 	case *event.GrantOpened:
 		if r, seen := g.requests[e.Grant.Stem.Request()]; seen {
-			g.requests[e.Grant.Stem.Request()] = requestHosts{r.filed, e.Grant.Hosts}
+			g.requests[e.Grant.Stem.Request()] = summary.GrantScope{Filed: r.Filed, Hosts: e.Grant.Hosts, Labels: e.Grant.Labels}
 		}
 	}
 }
@@ -39,5 +34,5 @@ func (g *grantHosts) observe(ev event.Event) {
 func (g *grantHosts) isForeign(e event.Event, about broker.RequestID) bool {
 	reported, is := e.(*event.HostReported)
 	r, seen := g.requests[about]
-	return is && seen && !summary.IsFromHostOfGrant(reported, r.hosts, r.filed, g.enrolled[reported.Host])
+	return is && seen && !r.HasReporter(reported, g.enrolled[reported.Host])
 }

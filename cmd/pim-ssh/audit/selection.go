@@ -56,7 +56,8 @@ func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Co
 
 func wasListed(chain policy.Chain, person statement.Person) bool {
 	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		if doc, _ := chain.At(revision); len(doc.People[person].Keys) > 0 {
+		if doc, _ := chain.At(revision); len(doc.People[person].Keys) > 0 || doc.Machines[person].Issuer != "" ||
+			person.FromDirectory() && len(doc.Issuers) > 0 {
 			return true
 		}
 	}
@@ -74,7 +75,7 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 		}
 		row := summary.Of(e)
 		if row.Kind == "RequestFiled" {
-			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts}
+			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels}
 		}
 		if granted.observe(e); granted.isForeign(e, row.Request) {
 			row = row.WithoutGrant()

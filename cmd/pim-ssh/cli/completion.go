@@ -47,7 +47,7 @@ func CompleteIDs(env *Env, list func(context.Context, *Connection) ([]client.Req
 		var found []cobra.Completion
 		for _, r := range requests {
 			found = append(found, cobra.CompletionWithDesc(string(r.ID()), string(r.Person)+" "+string(r.Role)+"@"+
-				List(r.Hosts)))
+				Scope(r.Hosts, r.Labels)))
 		}
 		return found, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -208,7 +208,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 	for _, one := range state.Grants() {
 		if phase := one.Grant.Phase(now); phase == broker.PhaseActive || phase == broker.PhaseWaiting {
 			ends = append(ends, fmt.Sprintf("%s: %s uses %s on %s", one.Grant.ID, one.Grant.Person, one.Grant.Role,
-				cli.List(one.Grant.Hosts)))
+				cli.Scope(one.Grant.Hosts, one.Grant.Labels)))
 		}
 	}
 	const most = 8

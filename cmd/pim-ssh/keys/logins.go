@@ -63,7 +63,7 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 		if certificate, _ := g.CertificateInFile(*r.Grant); certificate == nil {
 			continue
 		}
-		for name, host := range loginNames(r.Grant) {
+		for name, host := range loginNames(r.Grant, g.GrantedHosts(*r.Grant)) {
 			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
 			if other := logins[name]; other == nil ||
 				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < known()[host].Token.Created {
@@ -75,9 +75,9 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 }
 
 // loginNames returns the names of a grant's logins, each with its host.
-func loginNames(grant *broker.Grant) map[string]statement.HostName {
+func loginNames(grant *broker.Grant, hosts []statement.HostName) map[string]statement.HostName {
 	names := map[string]statement.HostName{}
-	for _, host := range grant.Hosts {
+	for _, host := range hosts {
 		for _, account := range grant.Accounts {
 			names[LoginName(account, string(host))] = host
 		}

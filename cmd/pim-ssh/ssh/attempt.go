@@ -134,7 +134,7 @@ func (a *attempt) takeEnd(grant broker.Grant, news api.Login) (ended bool, err e
 func (a *attempt) takeHostNews(ctx context.Context) (changed bool) {
 	saved, _ := a.Grants.Saved() // the login goes on with the host as it was seen last
 	at := slices.IndexFunc(saved,
-		func(r client.Request) bool { return slices.Contains(r.Grant.Hosts, a.host.Token.Name) })
+		func(r client.Request) bool { return covers(*r.Grant, a.host) })
 	if at < 0 {
 		return false
 	}

@@ -143,7 +143,7 @@ func CheckUsable(c *cli.Connection, r client.Request) error {
 	case phase == broker.PhaseWaiting || phase == broker.PhaseActive:
 		return nil
 	default:
-		return broker.Refusef(broker.Expired, "pim-ssh request "+string(r.Grant.Role)+"@"+cli.List(r.Grant.Hosts)+
+		return broker.Refusef(broker.Expired, "pim-ssh request "+string(r.Grant.Role)+"@"+cli.Scope(r.Grant.Hosts, r.Grant.Labels)+
 			" --why …", "%s is %s",
 			r.GrantID(), phase)
 	}

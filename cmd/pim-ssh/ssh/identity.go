@@ -174,8 +174,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	now := c.Clock()
 	here := slices.DeleteFunc(live, func(r client.Request) bool {
 		phase := r.Grant.Phase(now)
-		return !slices.Contains(r.Grant.Hosts, host.Token.Name) || phase != broker.PhaseActive &&
-			phase != broker.PhaseWaiting
+		return !covers(*r.Grant, host) || phase != broker.PhaseActive && phase != broker.PhaseWaiting
 	})
 	if account == "" {
 		var err error
@@ -208,6 +207,12 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	}
 	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s%s", account,
 		host.Token.Name, strings.Join(reasons, ""))
+}
+
+// covers reports whether a grant names a host. Labels name only the hosts that the role reaches.
+func covers(g broker.Grant, host client.Host) bool {
+	name, labels := host.Token.Name, host.Token.Labels
+	return g.Names(name, labels) && (len(g.Hosts) > 0 || g.Reach.Selects(name, labels))
 }
 
 // checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong

@@ -193,7 +193,8 @@ func checkNonePending(ctx context.Context, c *cli.Connection, host client.Host, 
 	for _, view := range views {
 		r, invalid := c.VerifyView(view)
 		if invalid == nil && r.Person == c.Person() && r.State(c.Clock()) == api.Pending && r.At <= c.Clock() &&
-			slices.Contains(r.Hosts, host.Token.Name) && opens(c.Policy().Roles[r.Role], host, account) {
+			(policy.Selector{Names: r.Hosts, Labels: r.Labels}).Selects(host.Token.Name, host.Token.Labels) &&
+			opens(c.Policy().Roles[r.Role], host, account) {
 			return pendingError(r)
 		}
 	}

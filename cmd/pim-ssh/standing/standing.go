@@ -122,7 +122,13 @@ func printExceptions(c *cli.Connection) error {
 		if one.Until != 0 {
 			until = one.Until.String()
 		}
-		rows[i] = []string{string(one.Exception), string(one.Role), cli.List(one.People), one.Hosts, until, one.Signed,
+		who := cli.Strings(one.People)
+		for _, name := range one.Who {
+			if c.Policy().IssuerOf(name) != "" { // a machine, or a group whose people the policy does not list
+				who = append(who, string(name))
+			}
+		}
+		rows[i] = []string{string(one.Exception), string(one.Role), cli.List(who), one.Hosts, until, one.Signed,
 			strings.Join(one.Gives, "; ")}
 	}
 	c.Term.WholeTable([]string{"EXCEPTION", "ROLE", "WHO", "HOSTS", "UNTIL", "SIGNED BY", "GIVES"}, rows)
@@ -174,6 +180,8 @@ func signedBy(doc *policy.Document, role policy.Role) string {
 	switch {
 	case role.Factors.Ask == policy.SecurityKey:
 		return "security key, holder verified"
+	case role.Factors.Ask == policy.SignInFactor:
+		return "sign-in with a second factor"
 	case role.NeedsTouch():
 		return "security key, touched"
 	}

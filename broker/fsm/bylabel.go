@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// This file has what differs for a request that names labels in place of hosts.
+
+// Concerns reports whether a host has to learn of a request. Labels concern only the hosts that the role reaches, except
+// when the request has ended: the role may have reached more before.
+func (s *State) Concerns(r Request, name statement.HostName) bool {
+	if len(r.Body.Labels) == 0 {
+		return slices.Contains(r.Body.Hosts, name)
+	}
+	host, enrolled := s.hosts[name]
+	if !enrolled || !(policy.Selector{Labels: r.Body.Labels}).Selects(name, host.Labels) {
+		return false
+	}
+	return r.Dossier.Ended != nil || s.chain.Current().Roles[r.Body.Role].Hosts.Selects(name, host.Labels)
+}
+
+// HostsOf returns the enrolled hosts that a request concerns, sorted.
+func (s *State) HostsOf(r Request) []EnrolledHost {
+	names := r.Body.Hosts
+	if len(r.Body.Labels) > 0 {
+		names = slices.Sorted(maps.Keys(s.hosts))
+	}
+	var hosts []EnrolledHost
+	for _, name := range names {
+		if host, enrolled := s.hosts[name]; enrolled && (len(r.Body.Labels) == 0 || s.Concerns(r, name)) {
+			hosts = append(hosts, *host)
+		}
+	}
+	return hosts
+}
+
+// GrantNames reports whether a grant names an enrolled host, or one that was removed by its name.
+func (s *State) GrantNames(g *broker.Grant, name statement.HostName) bool {
+	host, _ := s.Host(name)
+	return g.Names(name, host.Labels)
+}
+
+// checkLabels refuses labels that no host of the role can ever have.
+func checkLabels(r statement.Request, role policy.Role) error {
+	if len(r.Labels) > 0 && len(role.Hosts.Labels) > 0 && !role.Hosts.MayOverlap(policy.Selector{Labels: r.Labels}) {
+		return broker.Refuse(broker.Denied, "labels-elsewhere", r.Role, labelsText(r.Labels))
+	}
+	return nil
+}
+
+// staysWithin reports whether a request names no host that a grant does not.
+func (s *State) staysWithin(r statement.Request, g *broker.Grant) bool {
+	if len(r.Labels) > 0 {
+		return len(g.Hosts) == 0 && policy.Selector{Labels: g.Labels}.Selects("", r.Labels)
+	}
+	return !slices.ContainsFunc(r.Hosts, func(name statement.HostName) bool { return !s.GrantNames(g, name) })
+}
+
+func labelsText(labels map[string]string) string {
+	var words []string
+	for _, label := range slices.Sorted(maps.Keys(labels)) {
+		words = append(words, label+"="+labels[label])
+	}
+	return strings.Join(words, ",")
+}

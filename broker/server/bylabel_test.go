@@ -1,0 +1,43 @@
+package server
+
+import (
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) {
+		root := doc.Roles["root"]
+		root.ByLabel = true
+		doc.Roles["root"] = root
+	}, nil)
+	ask := s.deployment.Ask("alice", "root", "", 3600, brokertest.Key(t), func(r *statement.Request) {
+		r.Hosts, r.Labels = nil, map[string]string{"tier": "new"}
+	})
+	s.mustSubmit(ask)
+	s.mustSubmit(s.deployment.Approve("bob", ask, nil))
+	grant := *s.mustSubmit(s.deployment.Approve("carol", ask, nil)).Grant
+	watch := func(name statement.HostName, tier string) *api.Stream {
+		s.enrol(name, tier)
+		stream, err := s.hostClient(name).Watch(t.Context(), nil)
+		s.must(err)
+		t.Cleanup(func() { stream.Close() })
+		return stream
+	}
+	later, other := watch("new1", "new"), watch("old1", "old")
+	if frame := s.frames(later, 2)[1]; frame.Dossier == nil || frame.Dossier.Stem() != grant.Stem() {
+		t.Fatalf("new1 got %+v", frame)
+	}
+	s.mustSubmit(s.endOf("alice", grant, statement.Return))
+	if frame := s.frames(later, 1)[0]; frame.Ended == nil || frame.Ended.Request != ask.Hash() {
+		t.Errorf("new1 got %+v", frame)
+	}
+	own := s.grant("alice", "root", "old1", brokertest.Key(t), "bob", "carol")
+	if frame := s.frames(other, 2)[1]; frame.Dossier == nil || frame.Dossier.Stem() != own.Stem() {
+		t.Errorf("old1 has other labels, and got %+v", frame)
+	}
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// This file has what differs for a request that names labels in place of hosts.
+
+// reachedByLabel returns the enrolled hosts that a request by label covers now.
+func reachedByLabel(r statement.Request, role policy.Role, hosts map[statement.HostName]client.Host) []statement.HostName {
+	if len(r.Labels) == 0 {
+		return nil
+	}
+	names, _ := roleScope{Labels: r.Labels}.Expand(r.Role, role, hosts) // it fails only for none
+	return names
+}
+
+// hostsLines shows where a request would work. Whoever approves labels must know that they approve hosts to come.
+func hostsLines(c *cli.Connection, r client.Request) []string {
+	if len(r.Labels) == 0 {
+		return cli.Strings(r.Hosts)
+	}
+	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
+		"however many, also those that enrol during the window"}
+	known, _ := c.KnownHosts("")
+	if now := reachedByLabel(r.Request, r.Under.Roles[r.Role], known); len(now) > 0 {
+		lines = append(lines, fmt.Sprintf("%s when last listed: %s", cli.Count(len(now), "host"), summary.Some(now, ", ")))
+	}
+	return lines
+}
+
+// requestedHosts returns the hosts to which an approver can narrow a request.
+func requestedHosts(ctx context.Context, c *cli.Connection, r client.Request) ([]statement.HostName, error) {
+	if len(r.Labels) == 0 {
+		return r.Hosts, nil
+	}
+	enrolled, err := c.Hosts(ctx)
+	return reachedByLabel(r.Request, r.Under.Roles[r.Role], enrolled), err
+}
