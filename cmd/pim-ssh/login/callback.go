@@ -2,13 +2,13 @@ package login
 
 import (
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -36,18 +36,17 @@ type callback struct {
 func listen(port int, state string) (*callback, error) {
 	ports := []int{port}
 	if port == 0 {
-		ports = append(usualPorts[:len(usualPorts):len(usualPorts)], 0)
+		ports = slices.Concat(usualPorts, []int{0})
 	}
-	var failures error
+	var err error
 	for _, port := range ports {
-		listener, err := net.Listen("tcp4", "127.0.0.1:"+strconv.Itoa(port))
-		if err == nil {
+		var listener net.Listener
+		if listener, err = net.Listen("tcp4", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
 			return serve(listener, state), nil
 		}
-		failures = errors.Join(failures, err)
 	}
 	return nil, cli.Invalid("end the program that has the port, or name another with --port",
-		"cannot wait for the browser: %w", failures)
+		"cannot wait for the browser: %w", err)
 }
 
 func serve(listener net.Listener, state string) *callback {

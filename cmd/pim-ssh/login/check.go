@@ -50,7 +50,7 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 // policyToCheck reads a policy.yaml or a chain file, or without one the policy that this account follows.
 func policyToCheck(ctx context.Context, env *cli.Env, file string) (*policy.Document, error) {
 	if file == "" {
-		c, err := env.ConnectToSignIn(ctx, "")
+		c, err := connect(ctx, env, "", checkHint+" CHAINFILE")
 		if err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/url"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,6 +47,9 @@ func (f codeFlow) run(ctx context.Context, env *cli.Env, accept func(token strin
 		return err
 	}
 	defer back.close()
+	if f.port == 0 && !slices.Contains(usualPorts, back.port) {
+		env.Term.Warn("ports %v are taken, perhaps by other logins; the provider may refuse port %d", usualPorts, back.port)
+	}
 	config := f.config(back.address())
 	address := config.AuthCodeURL(state, oauth2.S256ChallengeOption(verifier), oidc.Nonce(f.nonce),
 		oauth2.SetAuthURLParam("max_age", strconv.FormatInt(int64(f.maxAge), 10)))

@@ -15,7 +15,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/ssh"
@@ -103,7 +105,7 @@ type resultJSON struct {
 }
 
 func login(ctx context.Context, env *cli.Env, o options) error {
-	c, err := env.ConnectToSignIn(ctx, o.file)
+	c, err := connect(ctx, env, o.file, "pim-ssh login CHAINFILE")
 	if err != nil {
 		return err
 	}
@@ -130,6 +132,15 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 		env.Term.Info("go on with: pim-ssh roles, and for plain ssh: pim-ssh setup")
 	}
 	return nil
+}
+
+// connect joins by a chain file, or opens what was joined. The command is how a newcomer names that file.
+func connect(ctx context.Context, env *cli.Env, chainFile, command string) (*cli.Connection, error) {
+	c, err := env.ConnectToSignIn(ctx, chainFile)
+	if errors.Is(err, client.ErrNotJoined) {
+		return nil, cli.Invalid(command+", with the file that a steward hands out", "%v", client.ErrNotJoined)
+	}
+	return c, err
 }
 
 // OnDemand signs the person in during another command, which needs that. It is cli.Env's SignIn.
@@ -168,18 +179,31 @@ func signIn(ctx context.Context, c *cli.Connection, o options, least statement.S
 	var s *policy.SignIn
 	err = flow.run(ctx, c.Env, func(token string) (page string, err error) {
 		made.Token = token
-		s, err = c.FinishSignIn(ctx, made)
-		if errors.As(err, new(*client.SignInError)) { // signing in again would bring the same token
-			return "", broker.Refusef(broker.Expired, "sign out of the provider in your browser, and in again; then: "+checkHint,
-				"%v: %s ignored max_age, or a clock is wrong", err, name)
-		}
-		if err != nil {
+		if s, err = finish(ctx, c, made); err != nil {
 			return "", err
 		}
 		return fmt.Sprintf("You are signed in as %s.", s.Person), nil
 	})
 	if err == nil {
 		describe(c, s)
+	}
+	return s, err
+}
+
+// finish verifies and saves a sign-in. It explains the refusals that signing in again would not mend.
+func finish(ctx context.Context, c *cli.Connection, made client.SignIn) (*policy.SignIn, error) {
+	s, err := c.FinishSignIn(ctx, made)
+	if errors.As(err, new(*client.SignInError)) {
+		return nil, broker.Refusef(broker.Expired, "sign out of the provider in your browser, and in again; then: "+checkHint,
+			"%v: %s ignored max_age, or a clock is wrong", err, made.Issuer)
+	}
+	doc := c.Policy()
+	owner, isListed := doc.KeyOwner(made.Key)
+	token, _ := idtoken.Parse(made.Token) // err says what is wrong with it
+	subject := quoted(token.Text(doc.Issuers[made.Issuer].Subject))
+	if err != nil && isListed && subject != "" && subject != doc.People[owner].Subjects[made.Issuer] {
+		return nil, cli.Denied(fmt.Sprintf("sign in as yourself, with --fresh; if you did, ask a steward to add to your entry: subjects: {%s: %s}",
+			made.Issuer, policyfile.Word(subject)), "the key is %s's, and the policy does not name subject %s of %s for them", owner, subject, made.Issuer)
 	}
 	return s, err
 }

@@ -28,6 +28,8 @@ import (
 func TestJoinerSignsInWithOneCommandAndKeepsTheKey(t *testing.T) {
 	t.Parallel()
 	c := newComputer(t, nil)
+	c.login().want(1, "try: pim-ssh login CHAINFILE")
+	c.run(t.Context(), c.env(), LogoutCommand).want(0, "you were not signed in")
 	c.login(c.chain).want(0, "made a key for you", c.corp.URL+"/authorize?", "\nzoe@corp\n", "names: corp:dba\n",
 		"joined deployment "+c.deployment.Chain.Deployment().String())
 	first := c.signedIn()
@@ -64,7 +66,7 @@ func TestLoginPrefersAListedKey(t *testing.T) {
 	}
 
 	c.variables["BROWSER"] = c.corp.BrowserCommand(t, "zoe")
-	c.login().want(3, "bob")
+	c.login().want(3, "the key is bob's", "subjects: {corp: id-zoe}")
 	if c.signedIn().Person != "bob" {
 		t.Errorf("zoe's token replaced bob's: %+v", c.signedIn())
 	}
@@ -261,8 +263,8 @@ func TestBrowserIsToldOfARefusal(t *testing.T) {
 	}
 }
 
+// It runs alone, so that no other test takes the port between two logins.
 func TestCtrlCEndsLoginAndFreesItsPort(t *testing.T) {
-	t.Parallel()
 	c := newComputer(t, nil)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	c.must(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -22,9 +23,15 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 	}
 }
 
+const notSignedIn = "you were not signed in"
+
 // logout removes our keys too: the record holds the token, so whoever reads it and has the key could go on.
 func logout(env *cli.Env) error {
 	c, err := env.Offline()
+	if errors.Is(err, client.ErrNotJoined) { // a job that cleans up after a failure
+		env.Term.Info(notSignedIn)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -40,7 +47,7 @@ func logout(env *cli.Env) error {
 	if signedIn {
 		env.Term.Info("signed out of %s on this computer; grants go on until they end", last.Issuer)
 	} else {
-		env.Term.Info("you were not signed in")
+		env.Term.Info(notSignedIn)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type Job struct {
 
 // SignIn signs the job in with a new key, so that later commands of this account act as its machine.
 func (j Job) SignIn(ctx context.Context, env *cli.Env) error {
-	c, err := env.ConnectToSignIn(ctx, j.ChainFile)
+	c, err := connect(ctx, env, j.ChainFile, "add --chain FILE")
 	if err != nil {
 		return err
 	}

@@ -2,10 +2,14 @@ package login
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"pim-ssh/broker/issuer/issuertest"
@@ -47,6 +51,21 @@ func TestEachJobSignsInWithANewKeyAsTheMachineOfItsClaims(t *testing.T) {
 			t.Errorf("%s: %+v, after keys %v", ref, s, keys)
 		}
 		keys = append(keys, s.Key)
+	}
+}
+
+func TestJobTakesItsTokenFromACommand(t *testing.T) {
+	t.Parallel()
+	c := newComputer(t, nil)
+	audience, token := filepath.Join(t.TempDir(), "audience"), filepath.Join(t.TempDir(), "token")
+	c.must(errors.Join(syscall.Mkfifo(audience, 0o600), syscall.Mkfifo(token, 0o600)))
+	go func() { // a failure here fails the job
+		asked, _ := os.ReadFile(audience)
+		_ = os.WriteFile(token, []byte(c.github.Token(t, string(asked), issuertest.Claims{"sub": "by command"})), 0)
+	}()
+	c.job(Job{TokenCommand: `printf %s "$PIM_SSH_AUDIENCE" >` + audience + "; cat " + token}, nil).want(0)
+	if s := c.signedIn(); s.Person != "deploy" || s.Subject != "by command" {
+		t.Errorf("signed in as %+v", s)
 	}
 }
 
