@@ -135,6 +135,12 @@ func withEveryField() Document {
 		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true
 	})
 	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey = true })
+	d.Issuers = map[statement.IssuerName]Issuer{"corp": {URL: "https://corp.example", KeysURL: "https://corp.example/keys",
+		Client: "pim-ssh", Subject: "sub", Name: "email", Groups: "groups", Lasts: statement.Day}}
+	d.Roles["reports"] = Role{Hosts: Selector{Any: true}, Accounts: []statement.Account{"reports"},
+		Eligible: []Name{"corp:analysts"}, Approvals: Approvals{None: true}, PlainKey: true, Longest: hour, Default: hour,
+		Pending: hour, Offline: Offline{Mode: OfflineStrict},
+		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true}
 	return d
 }
 
