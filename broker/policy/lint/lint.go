@@ -24,11 +24,12 @@ func Warnings(doc *policy.Document, now statement.Time) policy.Problems {
 }
 
 // Risks lists what gives more than it seems to or depends on one person: a role that undoes another's rules, commands
-// that start a shell, quorums of one, eligibility that has ended. The document must pass Check.
+// that start a shell, quorums of one, eligibility that has ended, a provider's word. The document must pass Check.
 func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	l := &linter{doc: doc}
 	l.stewards()
 	l.breakglass()
+	l.issuers()
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
 		path, role := []string{"roles", string(name)}, doc.Roles[name]
 		l.noApproval(path, role)
@@ -42,6 +43,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		}
 		l.fewApprovers(path, role)
 		l.securityKeys(path, role)
+		l.signIns(path, name)
 		l.ended(path, role, now)
 		l.sudoFrom(below(path, "sudo_from"), role)
 		for _, rule := range role.Sudo {
@@ -141,6 +143,7 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 		}
 		people := l.doc.FindMembers(part.From, part.Count+1, func(statement.Person) bool { return true })
 		switch {
+		case len(policy.DirectoryGroups(part.From)) > 0: // the policy cannot count them
 		case len(people) == 1:
 			l.warn(below(one, "from"), "is %s alone: nobody can answer when %s is away; name a second person, or a fallback", people[0],
 				people[0])
@@ -152,26 +155,24 @@ func (l *linter) fewApprovers(path []string, role policy.Role) {
 
 // securityKeys warns of people who may ask or approve only with a security key and have none.
 func (l *linter) securityKeys(path []string, role policy.Role) {
-	askers := slices.Clone(role.Eligible)
-	for _, e := range role.Dated {
-		askers = append(askers, e.Who)
-	}
 	if role.Factors.Ask == policy.SecurityKey || role.NeedsTouch() {
-		l.withoutSecurityKey(below(path, "eligible"), askers, "ask")
+		l.withoutSecurityKey(below(path, "eligible"), role.RequesterNames(), "ask")
 	}
 	if role.Factors.Approve == policy.SecurityKey {
 		l.withoutSecurityKey(below(path, "approvals"), role.ApproverNames(), "approve")
 	}
 }
 
+// mostNames is how many people one warning names.
+const mostNames = 3
+
 func (l *linter) withoutSecurityKey(path []string, names []policy.Name, what string) {
-	const most = 3 // names in one warning
-	people := l.doc.FindMembers(names, most+1, func(person statement.Person) bool {
+	people := l.doc.FindMembers(names, mostNames+1, func(person statement.Person) bool {
 		return !l.doc.HasSecurityKey(person)
 	})
 	switch {
-	case len(people) > most:
-		l.warn(path, "needs a security key: %s and others have none, and cannot %s", list(people[:most]), what)
+	case len(people) > mostNames:
+		l.warn(path, "needs a security key: %s and others have none, and cannot %s", list(people[:mostNames]), what)
 	case len(people) > 0:
 		l.warn(path, "needs a security key: %s cannot %s until the policy lists one for them", list(people), what)
 	}

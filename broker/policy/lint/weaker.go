@@ -29,16 +29,27 @@ func comparePrivileges(a, b privilege) int {
 
 // source is a role that gives a privilege, with the approvals and the second factor that it needs.
 type source struct {
-	name   statement.RoleName
-	slots  int
-	factor policy.FactorKind
+	name    statement.RoleName
+	slots   int
+	factor  policy.FactorKind
+	openers []statement.IssuerName // who could open it alone
 }
 
 // weaker reports whether the role needs fewer approvals than the other, or as many and a weaker factor.
 func (g source) weaker(than source) bool {
-	ranks := []policy.FactorKind{policy.NoFactor, policy.TOTP, policy.SecurityKey}
-	return g.slots < than.slots || g.slots == than.slots &&
-		slices.Index(ranks, g.factor) < slices.Index(ranks, than.factor)
+	return g.slots < than.slots || g.slots == than.slots && factorRanks[g.factor] < factorRanks[than.factor]
+}
+
+var factorRanks = map[policy.FactorKind]int{policy.NoFactor: 0, policy.TOTP: 1, policy.SignInFactor: 1, policy.SecurityKey: 2}
+
+// furtherOpener returns an issuer that could open the role alone but not the other, or "".
+func (g source) furtherOpener(than source) statement.IssuerName {
+	for _, issuer := range g.openers {
+		if !slices.Contains(than.openers, issuer) {
+			return issuer
+		}
+	}
+	return ""
 }
 
 // requirement describes what the role needs: "2 approvals and a totp code".
@@ -54,6 +65,8 @@ func (g source) requirement() string {
 	case policy.NoFactor:
 	case policy.TOTP:
 		needs += " and a totp code"
+	case policy.SignInFactor:
+		needs += " and a sign-in with a second factor"
 	case policy.SecurityKey:
 		needs += " and a security key with touch and verification"
 	}
@@ -63,8 +76,9 @@ func (g source) requirement() string {
 // maxOverlaps limits the warnings: more pairs of roles than this have one common reason.
 const maxOverlaps = 100
 
-// weakerRoles warns of a role that gives the same as another on some of the same hosts, for fewer approvals or a
-// weaker factor: people can use it to avoid the stricter one. Emergency roles do so on purpose, and raise an alarm.
+// weakerRoles warns of a role that gives the same as another on some of the same hosts, for fewer approvals, a weaker
+// factor or a provider's word: people can use it to avoid the stricter one. Emergency roles do so on purpose, and raise
+// an alarm.
 func (l *linter) weakerRoles() {
 	providers, reported := sources(l.doc), map[[2]statement.RoleName]bool{}
 	for _, p := range slices.SortedFunc(maps.Keys(providers), comparePrivileges) {
@@ -84,12 +98,18 @@ func (l *linter) weakerRole(p privilege, weak source, providers []source,
 	reported map[[2]statement.RoleName]bool) {
 	for _, strong := range providers {
 		pair := [2]statement.RoleName{weak.name, strong.name}
-		if !weak.weaker(strong) || reported[pair] ||
+		opener := weak.furtherOpener(strong)
+		if !weak.weaker(strong) && opener == "" || reported[pair] ||
 			!l.doc.Roles[weak.name].Hosts.MayOverlap(l.doc.Roles[strong.name].Hosts) {
 			continue
 		}
 		if reported[pair] = true; len(reported) > maxOverlaps {
 			return
+		}
+		if opener != "" {
+			l.warn([]string{"roles", string(weak.name), "trusts", string(opener)}, "lets %s alone give %s, but %s does not trust %[1]s for that on some of the same hosts: give this role an account of its own",
+				opener, p, strong.name)
+			continue
 		}
 		l.warn([]string{"roles", string(weak.name), "approvals"}, "needs %s for %s, but %s needs %s for that on some of the same hosts",
 			weak.requirement(), p, strong.name, strong.requirement())
@@ -103,7 +123,7 @@ func sources(d *policy.Document) map[privilege][]source {
 		if role.Emergency {
 			continue
 		}
-		one := source{name, policy.Slots(role.Quorum()), role.Factors.Ask}
+		one := source{name, policy.Slots(role.Quorum()), role.Factors.Ask, openersOf(d, name)}
 		for _, account := range role.Accounts {
 			providers[privilege{account, ""}] = append(providers[privilege{account, ""}], one)
 		}

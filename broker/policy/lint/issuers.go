@@ -1,0 +1,138 @@
+package lint
+
+import (
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Hosts of providers whose ways are known.
+const (
+	github = "token.actions.githubusercontent.com"
+	google = "accounts.google.com"
+)
+
+// rotating are providers that change their keys without asking.
+var rotating = []string{github, google, "login.microsoftonline.com", "okta.com", "gitlab.com"}
+
+// changeableClaims are those that OpenID Connect lets a provider change, or give to somebody else later.
+var changeableClaims = strings.Fields("preferred_username email upn unique_name name nickname given_name family_name")
+
+// idClaims has for a claim of a CI service that holds a name the claims that pin it by an id.
+var idClaims = map[string][]string{
+	"repository":       {"repository_id"},
+	"repository_owner": {"repository_owner_id", "repository_id"},
+	"actor":            {"actor_id"},
+	"project_path":     {"project_id"},
+	"namespace_path":   {"namespace_id", "project_id"},
+}
+
+// branchClaims are those by which a token of GitHub's can be limited to some of a repository's branches.
+var branchClaims = strings.Fields("ref ref_protected environment workflow_ref job_workflow_ref sha sub")
+
+// issuers warns of providers and machines that let in more than it seems, or that will stop working.
+func (l *linter) issuers() {
+	used := map[statement.IssuerName]bool{}
+	names := slices.Clone(l.doc.AuditorGroups)
+	for name, role := range l.doc.Roles {
+		names = append(names, role.Names()...)
+		for issuer := range l.doc.Exposure(name) {
+			used[issuer] = true
+		}
+	}
+	for _, name := range names {
+		used[l.doc.IssuerOf(name)] = true
+	}
+	for _, m := range l.doc.Machines {
+		used[m.Issuer] = true
+	}
+	l.machines(names)
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Issuers)) {
+		path := []string{"issuers", string(name)}
+		if !used[name] {
+			l.warn(path, "gives nothing: name its groups in a role, or remove it")
+		}
+		l.issuer(path, l.doc.Issuers[name])
+	}
+}
+
+func (l *linter) issuer(path []string, i policy.Issuer) {
+	if len(i.Keys) > 0 && slices.ContainsFunc(rotating, func(domain string) bool { return isAt(i, domain) }) {
+		l.warn(below(path, "keys"), "lists the keys of a provider that changes them by itself, and nobody can sign in after that: write the address of its keys")
+	}
+	if i.SinceIssued {
+		l.warn(below(path, "since"), "is iat: a leaver gets new tokens while their browser stays signed in, and no sign-in is known to be fresh; have the provider send auth_time")
+	}
+	if slices.Contains(changeableClaims, i.Subject) {
+		l.warn(below(path, "subject"), "is %s, which can pass to somebody else, who is then the same person here: take an id, such as sub or oid", i.Subject)
+	}
+	if slices.Contains(changeableClaims, i.Account) {
+		l.warn(below(path, "account"), "is %s: whoever can edit theirs at the provider chooses their account on hosts; take a claim that only administrators set", i.Account)
+	}
+	if i.Client != "" && isAt(i, google) && i.Claims["hd"] == "" {
+		l.warn(below(path, "claims"), "lacks hd, so accounts outside your organisation can sign in: write claims: {hd: YOUR-DOMAIN}")
+	}
+	l.claimValues(below(path, "claims"), i.Claims)
+}
+
+// isAt reports whether an issuer's address is in a DNS domain.
+func isAt(i policy.Issuer, domain string) bool {
+	u, err := url.Parse(i.URL)
+	return err == nil && strings.HasSuffix("."+u.Hostname(), "."+domain)
+}
+
+// claimValues warns of values that no token is likely to have.
+func (l *linter) claimValues(path []string, claims map[string]string) {
+	for _, claim := range slices.Sorted(maps.Keys(claims)) {
+		switch value := claims[claim]; {
+		case strings.Contains(value, "*"):
+			l.warn(below(path, claim), "has a *, which is no pattern here: a token must have exactly this text")
+		case slices.Contains([]string{"True", "TRUE", "False", "FALSE"}, value):
+			l.warn(below(path, claim), "is compared as typed: write %s", strings.ToLower(value))
+		}
+	}
+}
+
+// machines warns of machines that are not among the names in use, or that cannot be told apart.
+func (l *linter) machines(used []policy.Name) {
+	firstWith := map[string]statement.Person{}
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Machines)) {
+		m, path := l.doc.Machines[name], []string{"machines", string(name)}
+		if !slices.Contains(used, policy.Name(name)) {
+			l.warn(path, "gives nothing: make it eligible for a role, or remove it")
+		}
+		token := fmt.Sprintf("%s %q", m.Issuer, m.Claims) // fmt sorts a map
+		if other, same := firstWith[token]; same {
+			l.warn(below(path, "claims"), "are those of %s, so a job of one is also the other: add a claim that tells them apart", other)
+		} else {
+			firstWith[token] = name
+		}
+		l.claimValues(below(path, "claims"), m.Claims)
+		l.claimsOfJobs(below(path, "claims"), m)
+	}
+}
+
+// claimsOfJobs warns of claims that somebody else's job could have too.
+func (l *linter) claimsOfJobs(path []string, m policy.Machine) {
+	hasAny := func(claims ...string) bool {
+		return slices.ContainsFunc(claims, func(claim string) bool { return m.Claims[claim] != "" })
+	}
+	atGitHub := isAt(l.doc.Issuers[m.Issuer], github)
+	if atGitHub && !hasAny(branchClaims...) {
+		l.warn(path, "name no branch: whoever can push any branch is this machine; add ref or environment")
+	}
+	for _, claim := range slices.Sorted(maps.Keys(m.Claims)) {
+		if ids := idClaims[claim]; ids != nil && !hasAny(ids...) {
+			l.warn(below(path, claim), "is a name, which somebody else can take once it is free: add %s", ids[0])
+			return
+		}
+	}
+	if atGitHub && !hasAny("repository_id") {
+		l.warn(path, "lack repository_id: a job of another repository can have the same; add it")
+	}
+}

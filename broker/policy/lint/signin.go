@@ -1,0 +1,111 @@
+package lint
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// signIns warns of what may surprise in a role that rests on a provider's word.
+func (l *linter) signIns(path []string, name statement.RoleName) {
+	role, openers := l.doc.Roles[name], openersOf(l.doc, name)
+	for _, issuer := range role.Trusts {
+		if !slices.Contains(openers, issuer) {
+			l.warn(below(path, "trusts", string(issuer)), "has no effect now, and would let a later revision give %s the role unasked: remove it", issuer)
+		} else if how := givesRoot(role); how != "" {
+			l.warn(below(path, "trusts", string(issuer)), "makes whoever controls %s root on %s, by %s; that outlasts the window, and reaches every other role there",
+				issuer, role.Hosts.Describe(), how)
+		}
+	}
+	l.shortSignIns(path, name)
+	l.withoutSignInFactor(below(path, "eligible"), role.Factors.Ask, role.RequesterNames(), "ask")
+	l.withoutSignInFactor(below(path, "approvals"), role.Factors.Approve, role.ApproverNames(), "approve")
+	needsProvider := role.SignIn != "" || role.Factors.Ask == policy.SignInFactor || len(l.doc.Members(role.AskerNames())) == 0
+	if role.Emergency && needsProvider {
+		l.warn(below(path, "emergency"), "opens only after a sign-in, so not while the provider is down: let some people open it by listed keys alone")
+	}
+	byProvider := slices.IndexFunc(role.AskerNames(), func(n policy.Name) bool { return l.doc.IssuerOf(n) != "" })
+	if role.Review != nil && byProvider >= 0 {
+		l.warn(below(path, "review"), "covers listed people only: review %s at the provider", role.AskerNames()[byProvider])
+	}
+}
+
+// openersOf returns the issuers that could open a role alone, sorted.
+func openersOf(doc *policy.Document, name statement.RoleName) []statement.IssuerName {
+	exposure := doc.Exposure(name)
+	maps.DeleteFunc(exposure, func(_ statement.IssuerName, e policy.Exposure) bool { return !e.Opens })
+	return slices.Sorted(maps.Keys(exposure))
+}
+
+// givesRoot says by what a role's holder is root, or is "".
+func givesRoot(role policy.Role) string {
+	if slices.Contains(role.Accounts, "root") {
+		return "the login"
+	}
+	for _, rule := range role.Sudo {
+		for _, command := range rule.Commands {
+			if rule.As == "root" && (command == policy.All || givesEverything(string(command)) != "") {
+				return "sudo " + string(command)
+			}
+		}
+	}
+	for _, group := range role.Groups {
+		if policy.RootEquivalent(group) != "" {
+			return "the group " + string(group)
+		}
+	}
+	return ""
+}
+
+// shortSignIns warns where a sign-in ends before a window that the role allows. The asker's must also last through the
+// wait for approvals.
+func (l *linter) shortSignIns(path []string, name statement.RoleName) {
+	role := l.doc.Roles[name]
+	check := func(what string, lasts statement.Seconds, waits bool) {
+		switch {
+		case lasts < role.Longest:
+			l.warn(below(path, "longest"), "is never reached by %s, which lasts %s: lower it, or raise lasts", what,
+				text.DurationInOneUnit(lasts))
+		case waits && !role.NeedsNoApproval() && lasts < role.Pending+role.Longest:
+			l.warn(below(path, "pending"), "is %s, and %s lasts %s: an approval after more than %s gives a shorter window or none; lower pending, or raise lasts",
+				text.DurationInOneUnit(role.Pending), what, text.DurationInOneUnit(lasts), text.Duration(lasts-role.Longest))
+		}
+	}
+	for _, issuer := range slices.Sorted(maps.Keys(l.doc.Exposure(name))) {
+		isItsGroup := func(n policy.Name) bool { return l.doc.IssuerOf(n) == issuer }
+		entry := l.doc.Issuers[issuer]
+		needed := func(names []policy.Name, factor policy.FactorKind) bool {
+			return slices.ContainsFunc(policy.DirectoryGroups(names), isItsGroup) || len(l.doc.Members(names)) > 0 &&
+				(role.SignIn == issuer || factor == policy.SignInFactor && len(entry.SecondFactor) > 0)
+		}
+		if needed(role.AskerNames(), role.Factors.Ask) || needed(role.ApproverNames(), role.Factors.Approve) {
+			check("a sign-in at "+string(issuer), entry.Lasts, needed(role.RequesterNames(), role.Factors.Ask))
+		}
+	}
+	for _, asker := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
+		if m, is := l.doc.Machines[statement.Person(asker)]; is {
+			check("a token of "+string(asker), m.Lasts, slices.Contains(role.RequesterNames(), asker))
+		}
+	}
+}
+
+// withoutSignInFactor warns of listed people who need a sign-in with a second factor, and are nobody where there is one.
+func (l *linter) withoutSignInFactor(path []string, factor policy.FactorKind, names []policy.Name, what string) {
+	if factor != policy.SignInFactor {
+		return
+	}
+	people := l.doc.FindMembers(names, mostNames, func(person statement.Person) bool {
+		for issuer, subject := range l.doc.People[person].Subjects {
+			if subject != "" && len(l.doc.Issuers[issuer].SecondFactor) > 0 {
+				return false
+			}
+		}
+		return true
+	})
+	if len(people) > 0 {
+		l.warn(path, "needs a sign-in with a second factor: people without subjects, such as %s, cannot %s", list(people), what)
+	}
+}

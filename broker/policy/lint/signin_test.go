@@ -1,0 +1,134 @@
+package lint
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// withSignIn has no warnings. The group corp:dba and the machine deploy may ask for db-admin, and bob or carol approves.
+func withSignIn(t *testing.T) policy.Document {
+	payload, err := os.ReadFile("../policyfile/testdata/good/sign_in.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var d policy.Document
+	if err := statement.DecodeStrict(bytes.TrimSpace(payload), &d); err != nil {
+		t.Fatal(err)
+	}
+	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"alice", "bob", "carol"}}
+	changingCorp(func(i *policy.Issuer) { i.SecondFactor = map[string][]string{"amr": {"mfa"}} })(&d)
+	return d
+}
+
+func changingCorp(change func(*policy.Issuer)) func(*policy.Document) {
+	return func(d *policy.Document) {
+		issuer := d.Issuers["corp"]
+		change(&issuer)
+		d.Issuers["corp"] = issuer
+	}
+}
+
+func deployClaims(claims map[string]string) func(*policy.Document) {
+	return func(d *policy.Document) {
+		d.Machines["deploy"] = policy.Machine{Issuer: "github", Claims: claims, Lasts: hour}
+	}
+}
+
+// addingOpenRole adds a role that github could open alone.
+func addingOpenRole(change func(*policy.Role)) func(*policy.Document) {
+	return func(d *policy.Document) {
+		role := d.Roles["db-admin"]
+		role.Eligible, role.Approvals = []policy.Name{"deploy"}, policy.Approvals{None: true}
+		role.Accounts, role.Trusts = []statement.Account{"release"}, []statement.IssuerName{"github"}
+		change(&role)
+		d.Roles["release"] = role
+	}
+}
+
+func TestWarningsOfSignIn(t *testing.T) {
+	dbAdmin := func(change func(*policy.Role)) func(*policy.Document) { return changingRole("db-admin", change) }
+	for what, test := range map[string]struct {
+		change func(*policy.Document)
+		want   string // the beginning of the only warning
+	}{
+		"nothing":                      {func(*policy.Document) {}, ""},
+		"a pipeline with its own role": {addingOpenRole(func(*policy.Role) {}), ""},
+		"trust without effect": {dbAdmin(func(r *policy.Role) { r.Trusts = []statement.IssuerName{"corp"} }),
+			"roles.db-admin.trusts.corp: has no effect"},
+		"a provider that is root": {addingOpenRole(func(r *policy.Role) { r.Accounts = []statement.Account{"root"} }),
+			"roles.release.trusts.github: makes whoever controls github root on hosts with tier=db, by the login"},
+		"a provider gets an account that another role guards": {
+			addingOpenRole(func(r *policy.Role) { r.Accounts = []statement.Account{"postgres"} }),
+			"roles.release.trusts.github: lets github alone give logging in as postgres, but db-admin does not trust github"},
+		"since iat": {changingCorp(func(i *policy.Issuer) { i.SinceIssued = true }), "issuers.corp.since: is iat"},
+		"an account that people can edit": {changingCorp(func(i *policy.Issuer) { i.Account = "email" }),
+			"issuers.corp.account: is email"},
+		"a subject that can pass on": {changingCorp(func(i *policy.Issuer) { i.Subject = "upn" }), "issuers.corp.subject: is upn"},
+		"all of Google": {changingCorp(func(i *policy.Issuer) { i.URL = "https://accounts.google.com" }),
+			"issuers.corp.claims: lacks hd"},
+		"True": {changingCorp(func(i *policy.Issuer) { i.Claims = map[string]string{"staff": "True"} }),
+			"issuers.corp.claims.staff: is compared as typed: write true"},
+		"listed keys of a hosted provider": {changingCorp(func(i *policy.Issuer) {
+			i.URL, i.KeysURL, i.Keys = "https://corp.okta.com", "", brokertest.NewProvider(t, "corp").Issuer().Keys
+		}), "issuers.corp.keys: lists the keys of a provider that changes them"},
+		"a sign-in shorter than the window": {changingCorp(func(i *policy.Issuer) { i.Lasts = 60 }),
+			"roles.db-admin.longest: is never reached by a sign-in at corp"},
+		"a sign-in shorter than wait and window": {changingCorp(func(i *policy.Issuer) { i.Lasts = hour - 60 }),
+			"roles.db-admin.pending: is 30m, and a sign-in at corp lasts 59m: an approval after more than 29m"},
+		"a token shorter than wait and window": {dbAdmin(func(r *policy.Role) { r.Pending = hour }),
+			"roles.db-admin.pending: is 1h, and a token of deploy lasts 1h"},
+		"a repository by name": {deployClaims(map[string]string{"repository": "corp/shop", "ref": "refs/heads/main"}),
+			"machines.deploy.claims.repository: is a name"},
+		"any repository": {deployClaims(map[string]string{"ref": "refs/heads/main"}), "machines.deploy.claims: lack repository_id"},
+		"any branch":     {deployClaims(map[string]string{"repository_id": "42"}), "machines.deploy.claims: name no branch"},
+		"a pattern": {deployClaims(map[string]string{"repository_id": "42", "ref": "refs/tags/*"}),
+			"machines.deploy.claims.ref: has a *"},
+		"two machines alike": {func(d *policy.Document) {
+			d.Machines["tests"] = d.Machines["deploy"]
+			changeRole(d, "db-admin", func(r *policy.Role) { r.Eligible = append(r.Eligible, "tests") })
+		}, "machines.tests.claims: are those of deploy"},
+		"a machine without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }),
+			"machines.deploy: gives nothing"},
+		"an issuer without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"deploy"} }),
+			"issuers.corp: gives nothing"},
+		"one listed approver beside a directory's": {dbAdmin(func(r *policy.Role) {
+			r.Eligible, r.Approvals.From = []policy.Name{"deploy"}, []policy.Name{"bob", "corp:leads"}
+		}), ""},
+		"an approver who cannot sign in": {dbAdmin(func(r *policy.Role) { r.Factors.Approve = policy.SignInFactor }),
+			"roles.db-admin.approvals: needs a sign-in with a second factor: people without subjects, such as carol, cannot approve"},
+		"an emergency that needs the provider": {addingOpenRole(func(r *policy.Role) {
+			r.Emergency, r.Approvals = true, policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
+		}), "roles.release.emergency: opens only after a sign-in"},
+		"a review that misses the directory": {dbAdmin(func(r *policy.Role) {
+			r.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}}
+		}), "roles.db-admin.review: covers listed people only: review corp:dba"},
+	} {
+		doc := withSignIn(t)
+		test.change(&doc)
+		if err := doc.Check(); err != nil {
+			t.Errorf("%s: %v", what, err)
+			continue
+		}
+		got := Warnings(&doc, 0)
+		if len(got) != min(len(test.want), 1) || !strings.HasPrefix(got.Error(), test.want) {
+			t.Errorf("%s: got %q, want %q", what, got.Error(), test.want)
+		}
+	}
+}
+
+func TestASignInFactorIsStrongerThanNone(t *testing.T) {
+	doc := withSignIn(t)
+	strict := doc.Roles["db-admin"]
+	strict.Eligible, strict.Factors.Ask = []policy.Name{"corp:dba"}, policy.SignInFactor
+	doc.Roles["strict"] = strict
+	want := "roles.db-admin.approvals: needs 1 approval for logging in as postgres, but strict needs 1 approval and a sign-in"
+	if got := Warnings(&doc, 0); len(got) != 1 || !strings.HasPrefix(got.Error(), want) {
+		t.Errorf("got %q", got.Error())
+	}
+}
