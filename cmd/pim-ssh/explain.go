@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,6 +15,8 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -31,41 +34,68 @@ type explanation struct {
 	OnlyBrokers []string          `json:"unseen"` // what only brokers check
 	Next        []string          `json:"next"`   // what to type
 
+	Exposure []policyfile.Exposure `json:"exposure,omitempty"` // of the role, or of each role of a host
+
 	title string // of the card, where What names the person too
+}
+
+// asker is whom an explanation is for.
+type asker struct {
+	statement.Person
+	supposed bool          // their sign-in is not known here
+	groups   []policy.Name // of a supposed sign-in
 }
 
 func explainCommand(env *cli.Env) *cobra.Command {
 	var person string
+	var groups []string
 	cmd := &cobra.Command{
 		Use:   "explain [WHAT]",
 		Short: "say which rule decides: for a role, a request, a grant, a host, or the last refusal",
 		Long: "WHAT is ROLE or ROLE@HOST, a request's or grant's ID, or a HOST; left out, the last refusal that was\n" +
 			"shown here. Says which rules there are and which of them stop you, who can approve, what only brokers\n" +
 			"check, and what to type next. Everything follows from the policy as it was verified here.",
-		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n  pim-ssh explain r-7k2mq",
-		Args:    cli.AtMostOneArg("ROLE, ID or HOST", "pim-ssh explain ROLE"),
+		Example: "  pim-ssh explain db-admin@db1\n  pim-ssh explain db-admin --person erin\n" +
+			"  pim-ssh explain db-admin --person zoe@corp --group corp:dba\n  pim-ssh explain r-7k2mq",
+		Args: cli.AtMostOneArg("ROLE, ID or HOST", "pim-ssh explain ROLE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := env.Connect(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return explain(cmd.Context(), c, strings.Join(args, ""), person)
+			who, err := askerOf(c, person, groups)
+			if err != nil {
+				return err
+			}
+			return explain(cmd.Context(), c, strings.Join(args, ""), who)
 		},
 		ValidArgsFunction: completeRoles(env),
 	}
-	cmd.Flags().StringVar(&person, "person", "", "for this `PERSON` and not for you")
+	cmd.Flags().StringVar(&person, "person", "", "for this `PERSON` or machine and not for you")
+	cmd.Flags().StringArrayVar(&groups, "group", nil, "as if signed in as a member of this directory `GROUP`, such as corp:dba")
 	return cmd
 }
 
-func explain(ctx context.Context, c *cli.Connection, what, person string) error {
-	who := c.Person()
-	if person != "" {
-		who = statement.Person(person)
-		if _, known := c.Policy().People[who]; !known {
-			return cli.Missing("pim-ssh policy show", "the policy lists no %s%s", person,
-				cli.DidYouMean(person, cli.Strings(slices.Sorted(maps.Keys(c.Policy().People)))))
-		}
+// askerOf reads the flags --person and --group.
+func askerOf(c *cli.Connection, person string, groups []string) (asker, error) {
+	doc, who := c.Policy(), asker{Person: cmp.Or(statement.Person(person), c.Person())}
+	if who.supposed = who.Person != c.Person() || len(groups) > 0; !who.supposed {
+		return who, nil
 	}
+	known := slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(doc.People)), maps.Keys(doc.Machines))))
+	if _, err := statement.ParseAnyPerson(string(who.Person)); err != nil || !who.FromDirectory() && !slices.Contains(known, who.Person) {
+		return who, cli.Missing("pim-ssh policy show", "the policy lists no %s%s", person, cli.DidYouMean(person, cli.Strings(known)))
+	}
+	for _, group := range groups {
+		who.groups = append(who.groups, policy.Name(group))
+	}
+	if _, err := (policyfile.SignIn{Groups: who.groups}).Of(doc, who.Person); err != nil {
+		return who, cli.Missing("pim-ssh policy show", "%v", err)
+	}
+	return who, nil
+}
+
+func explain(ctx context.Context, c *cli.Connection, what string, who asker) error {
 	hosts, err := c.Hosts(ctx)
 	if err != nil {
 		return err
@@ -82,7 +112,7 @@ func explain(ctx context.Context, c *cli.Connection, what, person string) error 
 }
 
 // explainSubject explains an id, a role or a host, whichever the text names.
-func explainSubject(ctx context.Context, c *cli.Connection, what string, who statement.Person,
+func explainSubject(ctx context.Context, c *cli.Connection, what string, who asker,
 	hosts map[statement.HostName]client.Host) (explanation, error) {
 	name, _, _ := strings.Cut(what, "@")
 	_, isRole := c.Policy().Roles[statement.RoleName(name)]
@@ -103,7 +133,7 @@ func explainSubject(ctx context.Context, c *cli.Connection, what string, who sta
 }
 
 // explainRole explains a role for a person, on each of the hosts that are named.
-func explainRole(ctx context.Context, c *cli.Connection, what string, who statement.Person,
+func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 	hosts map[statement.HostName]client.Host) (explanation, error) {
 	name, where, err := parseScope(what)
 	if err != nil {
@@ -114,13 +144,13 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 		host = where.Names[0]
 	}
 	q := newRoleQuery(c, who, name, host, hosts)
-	if who == c.Person() {
+	if who.Person == c.Person() {
 		if budget, _ := budgetOf(ctx, c, name); budget != nil {
 			q.BudgetUsed = &budget.Used
 		}
 	}
-	e := explanation{What: what, Person: who, Lines: policyfile.Gives(q.Role())}
-	e.addRules(q.Rules())
+	e := explanation{What: what, Person: who.Person, Lines: policyfile.Gives(q.Role())}
+	e.addRules(q)
 	for _, other := range where.Names[min(1, len(where.Names)):] {
 		beside := newRoleQuery(c, who, name, other, hosts)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Eligibility().Stops)...)
@@ -135,33 +165,56 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who statem
 		next += " --ticket T"
 	}
 	switch {
-	case len(e.Problems) > 0 && !q.Policy.Eligible(who, name):
+	case len(e.Problems) > 0 && !who.supposed && signingInMayHelp(q):
+		e.Next = []string{"pim-ssh login", "pim-ssh roles"}
+	case len(e.Problems) > 0 && !q.Policy.Eligible(who.Person, name):
 		e.Next = []string{"ask a steward: " + strings.Join(cli.Strings(q.Policy.Stewards.People), ", "), "pim-ssh roles"}
 	case len(e.Problems) > 0:
 		e.Next = []string{"pim-ssh roles"}
-	case who != c.Person():
-		e.Next = []string{fmt.Sprintf("%s types: %s", who, next)}
+	case who.Person != c.Person():
+		e.Next = []string{fmt.Sprintf("%s types: %s", who.Person, next)}
 	default:
 		e.Next = []string{next}
 	}
-	if ends := fsm.EligibleUntil(q.Policy, who, name); ends != 0 && who == c.Person() {
+	hasListedKey := !who.supposed && !q.Policy.SignInOf(who.Person).ProvidersWord()
+	if ends := fsm.EligibleUntil(q.Policy, who.Person, name); ends != 0 && hasListedKey {
 		e.Next = append(e.Next, fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil
 }
 
-// newRoleQuery asks what a role means for a person on a host, or anywhere if host is "".
-func newRoleQuery(c *cli.Connection, who statement.Person, name statement.RoleName, host statement.HostName,
-	hosts map[statement.HostName]client.Host) policyfile.Query {
-	known, enrolled := hosts[host]
-	return policyfile.Query{Policy: c.Policy(), Name: name, Person: who, Host: host, Enrolled: enrolled,
-		Labels: known.Token.Labels, Now: c.Now(), FormatTime: cli.Time}
+// signingInMayHelp reports whether the role takes or needs a sign-in that the person could make.
+func signingInMayHelp(q policyfile.Query) bool {
+	if _, isMachine := q.Policy.Machines[q.Person]; isMachine {
+		return false
+	}
+	if !q.Policy.Eligible(q.Person, q.Name) {
+		return len(policy.DirectoryGroups(q.Role().AskerNames())) > 0
+	}
+	return slices.ContainsFunc(q.Rules(), func(r policyfile.Rule) bool {
+		return r.Stops != "" && (r.Key == "sign_in" || r.Key == "second_factor" && q.Role().Factors.Ask == policy.SignInFactor)
+	})
 }
 
-// addRules adds rules, what of them stops the person, and which of them only brokers check.
-func (e *explanation) addRules(rules []policyfile.Rule) {
-	e.Rules = rules
-	for _, r := range rules {
+// newRoleQuery asks what a role means for a person on a host, or anywhere if host is "".
+func newRoleQuery(c *cli.Connection, who asker, name statement.RoleName, host statement.HostName,
+	hosts map[statement.HostName]client.Host) policyfile.Query {
+	if len(hosts) == 0 && c.Policy().SignInOf(c.Person()).ProvidersWord() {
+		host = "" // brokers show no hosts to somebody without any right
+	}
+	known, enrolled := hosts[host]
+	q := policyfile.Query{Policy: c.Policy(), Name: name, Person: who.Person, Host: host, Enrolled: enrolled,
+		Labels: known.Token.Labels, Now: c.Now(), FormatTime: cli.Time}
+	if who.supposed {
+		return q.Supposing(who.groups)
+	}
+	return q
+}
+
+// addRules adds a role's rules, what of them stops the person, and which of them only brokers check.
+func (e *explanation) addRules(q policyfile.Query) {
+	e.Rules, e.Exposure = q.Rules(), policyfile.Exposures(q.Policy, q.Name)
+	for _, r := range e.Rules {
 		if r.Stops != "" {
 			e.Problems = append(e.Problems, r.Stops)
 		}
@@ -185,7 +238,9 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 	if names := slices.Concat(r.Hosts, reachedByLabel(r.Request, r.Under.Roles[r.Role], hosts)); len(names) > 0 {
 		first = names[0]
 	}
-	e.addRules(newRoleQuery(c, r.Person, r.Role, first, hosts).Rules())
+	q := newRoleQuery(c, asker{Person: r.Person}, r.Role, first, hosts)
+	q.Policy, q.Asked = q.Policy.As(r.SignedIn), r.Created
+	e.addRules(q)
 	switch state := r.State(now); {
 	case r.Grant != nil:
 		e.Lines = []string{fmt.Sprintf("%s is %s, from %s to %s", r.GrantID(), r.Grant.Phase(now), r.Grant.From,
@@ -210,8 +265,8 @@ func whyEnded(c *cli.Connection, r client.Request) []string {
 	if r.Grant.Ended != nil {
 		return endedText(r)
 	}
-	open := r.Dossier
-	if _, err := broker.Prove(c.Chain(), open); err != nil {
+	// A grant outlives the provider's key that proved it.
+	if _, err := broker.Prove(c.Chain(), r.Dossier); err != nil && !errors.Is(err, idtoken.ErrNoKey) {
 		return []string{"under the policy in force it is none: " + err.Error()}
 	}
 	return nil
@@ -222,12 +277,12 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 	phase := r.Grant.Phase(now)
 	live := phase == broker.PhaseActive || phase == broker.PhaseWaiting
 	switch {
-	case live && r.Person == c.Person():
+	case live && c.Owns(r):
 		return append(loginCommands(*r.Grant, c.GrantedHosts(*r.Grant)), "pim-ssh cert "+cli.ShortID(r.GrantID()), extendCommandLine(r),
 			"pim-ssh return "+cli.ShortID(r.GrantID()))
 	case live:
 		return []string{"pim-ssh revoke " + cli.ShortID(r.GrantID()) + " --why \"…\""}
-	case r.Person == c.Person():
+	case c.Owns(r):
 		return []string{requestCommandLine(r)}
 	}
 	return []string{"pim-ssh show " + cli.ShortID(r.ID())}
@@ -236,7 +291,7 @@ func nextForGrant(c *cli.Connection, r client.Request, now statement.Time) []str
 // nextForPending returns the commands that fit a pending request.
 func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []string {
 	switch {
-	case r.Person == c.Person():
+	case c.Owns(r):
 		return []string{"pim-ssh status " + cli.ShortID(r.ID()), "pim-ssh withdraw " + cli.ShortID(r.ID())}
 	case checkMayDecide(c, r) == nil:
 		return []string{"pim-ssh approve " + cli.ShortID(r.ID()), "pim-ssh deny " + cli.ShortID(r.ID()) +
@@ -246,15 +301,15 @@ func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []s
 }
 
 // explainRefusal shows the last refusal, and explains what it was about.
-func explainRefusal(ctx context.Context, c *cli.Connection, person statement.Person,
+func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
 	hosts map[statement.HostName]client.Host) (explanation, error) {
 	last, err := c.LastRefusal()
 	if err != nil {
 		return explanation{}, err
 	}
-	e := explanation{Person: person}
+	e := explanation{Person: who.Person}
 	if last.About != "" {
-		if about, err := explainSubject(ctx, c, last.About, person, hosts); err == nil {
+		if about, err := explainSubject(ctx, c, last.About, who, hosts); err == nil {
 			e = about
 		}
 	}
@@ -268,10 +323,10 @@ func explainRefusal(ctx context.Context, c *cli.Connection, person statement.Per
 }
 
 // explainHost lists the roles that reach a host, and which of them the person may ask for.
-func explainHost(c *cli.Connection, name statement.HostName, who statement.Person,
+func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	hosts map[statement.HostName]client.Host) explanation {
 	doc, host := c.Policy(), hosts[name]
-	e := explanation{What: string(name), Person: who}
+	e := explanation{What: string(name), Person: who.Person}
 	e.Lines = []string{
 		fmt.Sprintf("enrolled under a token of %s's, made at %s", host.Token.Person, host.Token.Created),
 		"labels: " + cmp.Or(cli.Labels(host.Token.Labels), "none"),
@@ -283,6 +338,8 @@ func explainHost(c *cli.Connection, name statement.HostName, who statement.Perso
 		}
 		q := newRoleQuery(c, who, statement.RoleName(role), name, hosts)
 		says := []string{strings.Join(policyfile.Gives(q.Role()), "; "), strings.Join(q.Approvals().Lines, "; ")}
+		says = append(says, policyfile.ExposureLines(doc, q.Name)...)
+		e.Exposure = append(e.Exposure, policyfile.Exposures(doc, q.Name)...)
 		e.Rules = append(e.Rules, policyfile.Rule{Key: role, Lines: says, CheckedBy: policyfile.Everybody,
 			Stops: q.Eligibility().Stops})
 		if q.Eligibility().Stops == "" {

@@ -20,7 +20,7 @@ func (c *changes) eligibility(role statement.RoleName) {
 		right{nil, after.Active})
 	removed, added := c.changedMembers(before.ApproverNames(), after.ApproverNames())
 	for _, person := range added {
-		c.add("%s can now approve %s", person, role)
+		c.addMarked(isSignedIn(person), "%s can now approve %s", person, role)
 	}
 	for _, person := range removed {
 		c.add("%s can no longer approve %s", person, role)
@@ -44,7 +44,7 @@ func (c *changes) rights(role statement.RoleName, now, no string, before, after 
 		removed, added := removedAndAdded(c.boundsOf(c.old, before.names, old, person),
 			c.boundsOf(c.new, after.names, new, person))
 		for _, bound := range added {
-			c.add("%s %s %s%s%s", person, now, role, bound, wasBound(removed))
+			c.addMarked(isSignedIn(person), "%s %s %s%s%s", person, now, role, bound, wasBound(removed))
 		}
 		for _, bound := range removed {
 			if len(added) == 0 {
@@ -82,6 +82,9 @@ func membersInWords(d *policy.Document, names []policy.Name) []string {
 	slices.Sort(words)
 	return words
 }
+
+// isSignedIn reports whether one of membersInWords is a directory's group or a machine: a person's name has no space.
+func isSignedIn(member string) bool { return strings.Contains(member, " ") }
 
 // members caches membersInWords, because many roles have the same names.
 func (c *changes) members(d *policy.Document, names []policy.Name) []string {

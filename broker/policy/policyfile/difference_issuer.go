@@ -73,7 +73,7 @@ func (c *changes) issuer(name statement.IssuerName) {
 		c.addMarked(true, "issuer %s is new: its tokens count for %smachines", name, when(after.Client != "", "people and "))
 	}
 	t := tokenChange{c, "issuer " + string(name), !known}
-	t.value("is %s", "has no url", before.URL, after.URL)
+	t.value("has the url %s", "has no url", before.URL, after.URL)
 	t.value("has its keys at %s", "no longer has its keys fetched", before.KeysURL, after.KeysURL)
 	t.keys(before.Keys, after.Keys)
 	if before.CA != after.CA {

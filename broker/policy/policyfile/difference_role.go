@@ -38,7 +38,11 @@ func (c *changes) role(name statement.RoleName) {
 // value reports a change of what describe says about the role: in the words of format, or of gone if it says nothing
 // any more.
 func (c roleChange) value(format, gone string, describe func(policy.Role) string) {
-	switch before, after := describe(c.before), describe(c.after); {
+	c.texts(format, gone, describe(c.before), describe(c.after))
+}
+
+func (c roleChange) texts(format, gone, before, after string) {
+	switch {
 	case before == after:
 	case after == "":
 		c.add("%s %s%s", c.name, gone, was(before))
@@ -187,11 +191,18 @@ func describeOffline(r policy.Role) string {
 	return fmt.Sprintf("%s %s", r.Offline.Mode, duration(r.Offline.Grace))
 }
 
+func (c roleChange) openingKeys() {
+	c.texts("opens without approval for %s", "no longer opens without approval", describeOpeningKeys(c.old, c.before),
+		describeOpeningKeys(c.new, c.after))
+}
+
 // describeOpeningKeys says which keys open the role without approval.
-func describeOpeningKeys(r policy.Role) string {
+func describeOpeningKeys(d *policy.Document, r policy.Role) string {
 	switch {
 	case !r.NeedsNoApproval():
 		return ""
+	case r.NeedsTouch() && len(signedInNames(d, r.RequesterNames(), "")) > 0: // Check allows no directory group here
+		return "a machine's token, or a person's touched security key"
 	case r.NeedsTouch():
 		return "a touched security key only"
 	case !r.PlainKey:

@@ -33,6 +33,22 @@ func (e *Editor) AddPerson(person statement.Person, account statement.Account) {
 	e.add(e.find("people"), fmt.Sprintf("%s: {keys: []%s}", Word(person), more))
 }
 
+// SetSubject says who a person of the file is at an issuer, or NoSubject.
+func (e *Editor) SetSubject(person statement.Person, issuer statement.IssuerName, subject string) {
+	path := []string{"people", string(person), "subjects", string(issuer)}
+	pair := Word(issuer) + ": " + Word(subject)
+	switch old := e.find(path...); {
+	case e.err != nil:
+	case old != nil:
+		at := e.spanOf(old)
+		e.load(e.text[:at.start] + Word(subject) + e.text[at.end:])
+	case e.find(path[:3]...) != nil:
+		e.add(e.find(path[:3]...), pair)
+	default:
+		e.add(e.find(path[:2]...), "subjects: {"+pair+"}")
+	}
+}
+
 // AddKey gives a person of the file another key.
 func (e *Editor) AddKey(person statement.Person, key PublicKey) {
 	e.add(e.find("people", string(person), "keys"), Word(strings.TrimSpace(string(key.Key)+" "+key.Comment)))

@@ -11,6 +11,7 @@ import (
 func TestEditorKeepsTheRest(t *testing.T) {
 	remove := func(e *Editor) { e.RemovePerson("al") }
 	join := func(e *Editor) { e.Join("null", "g") }
+	subject := func(e *Editor) { e.SetSubject("al", "corp", "007") }
 	for name, c := range map[string]struct {
 		edit          func(*Editor)
 		before, after string
@@ -26,6 +27,10 @@ func TestEditorKeepsTheRest(t *testing.T) {
 			"roles: {r: {hosts: {names: [al]}, approvals: [{from: [b]}]}}"},
 		"brackets over several lines": {remove, "operators: [\n  b,  # one\n  al]\n",
 			"operators: [\n  b,  # one\n  ]\n"},
+		"a first subject": {subject, "people:\n al:\n  keys:\n  - k # x\n b: {}\n",
+			"people:\n al:\n  keys:\n  - k # x\n  subjects: {corp: \"007\"}\n b: {}\n"},
+		"a second subject":    {subject, "people: {al: {subjects: {ci: none}}}", `people: {al: {subjects: {ci: none, corp: "007"}}}`},
+		"another subject":     {subject, "people:\n al:\n  subjects:\n   corp: 12 # x\n", "people:\n al:\n  subjects:\n   corp: \"007\" # x\n"},
 		"into an empty list":  {join, "groups: {g: []}", `groups: {g: ["null"]}`},
 		"after the last line": {join, "groups:\n g:\n  - b # x", "groups:\n g:\n  - b # x\n  - \"null\"\n"},
 	} {

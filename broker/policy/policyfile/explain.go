@@ -32,7 +32,7 @@ type Rule struct {
 
 // Query asks what a role means for a person now, on a host or anywhere.
 type Query struct {
-	Policy     *policy.Document
+	Policy     *policy.Document // As the sign-in of Person
 	Name       statement.RoleName
 	Person     statement.Person
 	Host       statement.HostName // "": anywhere
@@ -40,7 +40,10 @@ type Query struct {
 	Labels     map[string]string  // of Host
 	BudgetUsed *statement.Seconds // as brokers say; nil: unknown
 	Now        time.Time
+	Asked      statement.Time // of a request that was made; zero: Now
 	FormatTime func(t, now statement.Time) string
+
+	supposed bool // see Supposing
 }
 
 // Role returns the role that the query is about.

@@ -1,7 +1,9 @@
 package policyfile
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"pim-ssh/broker/policy"
@@ -13,7 +15,7 @@ import (
 func (q Query) trusts(role policy.Role) Rule {
 	lines := ExposureLines(q.Policy, q.Name)
 	if len(lines) == 0 && len(q.Policy.Issuers) > 0 {
-		lines = []string{"no provider: a compromised one could do nothing to this role"}
+		lines = []string{NoExposure + " to this role"}
 	}
 	return says(append(lines, when(len(role.Trusts) > 0, "the stewards accept that "+list(role.Trusts)+" could open it alone"))...)
 }
@@ -24,6 +26,10 @@ func (q Query) signIn(role policy.Role) Rule {
 	r := says(when(role.SignIn != "", fmt.Sprintf("people ask and approve only after a sign-in at %s", role.SignIn)))
 	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
 		r.Stops = fmt.Sprintf("%s has not signed in at %s", q.Person, role.SignIn)
+	}
+	if q.supposed && !s.Machine {
+		r.Lines = append(r.Lines, fmt.Sprintf("supposed here: a fresh sign-in at %s%s, in %s", s.Issuer,
+			when(s.SecondFactor, " with a second factor"), cmp.Or(list(s.Groups), "no group")))
 	}
 	switch {
 	case s == nil:
@@ -42,7 +48,7 @@ func (q Query) lacksSignInFactor(fresh statement.Seconds) string {
 	switch s := q.Policy.SignInOf(q.Person); {
 	case s == nil || !s.SecondFactor:
 		return fmt.Sprintf("%s has not signed in with a second factor", q.Person)
-	case fresh > 0 && statement.TimeOf(q.Now) > s.At.Add(fresh):
+	case fresh > 0 && cmp.Or(q.Asked, statement.TimeOf(q.Now)) > s.At.Add(fresh):
 		return fmt.Sprintf("the sign-in of %s is older than %s", q.Person, text.Duration(fresh))
 	}
 	return ""
@@ -74,4 +80,26 @@ func (q Query) howToBecomeEligible() string {
 func (q Query) approversOf(names []policy.Name) string {
 	people := without(q.Policy.Members(names), []statement.Person{q.Person})
 	return list(slices.Concat(texts(people), each("people in ", policy.DirectoryGroups(names))))
+}
+
+// Supposing returns the query for somebody whose token is not known here: as if they had just signed in wherever the
+// role needs it, in these directory groups, and with a second factor if their issuer shows one. Where SignIn.Of
+// refuses that, they have no sign-in.
+func (q Query) Supposing(groups []policy.Name) Query {
+	doc, role, given := q.Policy.As(nil), q.Role(), SignIn{Groups: policy.DirectoryGroups(groups)}
+	entry, listed := doc.People[q.Person]
+	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
+		showsFactor := role.SignIn == "" && role.Factors.Ask == policy.SignInFactor && len(doc.Issuers[issuer].SecondFactor) > 0
+		if len(groups) == 0 && entry.Subjects[issuer] != "" && (issuer == role.SignIn || showsFactor) {
+			given.Issuer = issuer
+		}
+	}
+	given, err := given.Of(doc, q.Person)
+	if q.Policy = doc; err != nil || given.Issuer == "" {
+		return q
+	}
+	q.supposed = true
+	q.Policy = doc.As(&policy.SignIn{Person: q.Person, Issuer: given.Issuer, Groups: given.Groups, At: statement.TimeOf(q.Now),
+		Listed: listed, Machine: q.isMachine(), SecondFactor: !q.isMachine() && len(doc.Issuers[given.Issuer].SecondFactor) > 0})
+	return q
 }

@@ -18,6 +18,9 @@ type Exposure struct {
 	Text            string `json:"says"` // "a compromised corp could open this role alone"
 }
 
+// NoExposure is what to say of a role that rests on no provider, in a policy that has some.
+const NoExposure = "a compromised provider could do nothing"
+
 // Exposures returns what each provider that a role rests on could do to it, sorted by issuer.
 func Exposures(doc *policy.Document, name statement.RoleName) []Exposure {
 	var all []Exposure

@@ -50,7 +50,7 @@ func TestManualNamesTheVersionOfEachRoleField(t *testing.T) {
 }
 
 func TestManualNamesEveryFieldOfScenarios(t *testing.T) {
-	sameNames(t, manualEntries(t, "SCENARIOS"), fieldNames(t, "scenarios.go"), 18)
+	sameNames(t, manualEntries(t, "SCENARIOS"), fieldNames(t, "scenarios.go", "scenarios_signin.go"), 18)
 }
 
 // manualEntries returns the entries of a section of policy.yaml(5) by field.

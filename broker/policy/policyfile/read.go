@@ -131,7 +131,7 @@ func (r *reader) parseYAML(s []byte) ast.Node {
 		return nil
 	}
 	r.source = string(s)
-	r.tokens = lexer.Tokenize(r.source)
+	r.tokens = joinColons(lexer.Tokenize(r.source))
 	if !r.checkTokens(r.tokens) {
 		return nil
 	}

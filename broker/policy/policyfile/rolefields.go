@@ -175,7 +175,7 @@ var roleFields = []roleField{
 		key:     "plain_key",
 		read:    func(r *reader, n ast.Node, role *policy.Role) { role.PlainKey = r.boolean(n, "plain_key") },
 		write:   func(_ style, r policy.Role) string { return when(r.PlainKey, "true") },
-		diff:    diffValue("opens without approval for %s", "no longer opens without approval", describeOpeningKeys),
+		diff:    roleChange.openingKeys,
 		explain: Query.plainKey,
 	},
 	{

@@ -25,12 +25,14 @@ type Scenario struct {
 	Person    statement.Person
 	Role      statement.RoleName
 	Hosts     []statement.HostName // sorted; at least one
+	Labels    map[string]string    // what the request names in place of Hosts, which are then where the grant must work
 	For       statement.Seconds    // zero: the role's default
 	At        statement.Time       // when the person asks
 	Starts    statement.Time       // when the window begins; zero: at once
 	Reason    string               // "": any reason that is long enough
 	Ticket    string
 	Key       KeyKind
+	SignIn    SignIn
 	From      netip.Addr // where it comes from; the zero Addr: networks are not tried
 	Approvals []Approval // in the order of After
 
@@ -45,6 +47,7 @@ type Approval struct {
 	After  statement.Seconds // since the request
 	Why    string
 	Key    KeyKind
+	SignIn SignIn
 	From   netip.Addr
 	Hosts  []statement.HostName // none: all
 	For    statement.Seconds    // zero: as long as requested
@@ -55,9 +58,10 @@ type KeyKind string
 
 // The closed set of kinds of keys. The zero value is a plain key if the person has one.
 const (
-	AnyKey   KeyKind = ""
-	PlainKey KeyKind = "plain"
-	TouchKey KeyKind = "security-key" // touched, and its holder verified
+	AnyKey      KeyKind = ""
+	PlainKey    KeyKind = "plain"
+	TouchKey    KeyKind = "security-key" // touched, and its holder verified
+	UnlistedKey KeyKind = "unlisted"     // only a sign-in vouches for it
 )
 
 // Ending is the outcome of a request.
@@ -139,12 +143,14 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 		field{"person", true, func(n ast.Node) { one.Person = s.person(n, "person") }},
 		field{"asks", true, func(n ast.Node) { one.Role = s.role(n) }},
 		field{"hosts", true, func(n ast.Node) { one.Hosts = s.hostList(n) }},
+		field{"labels", false, func(n ast.Node) { one.Labels = s.labels(n) }},
 		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
 		field{"at", false, func(n ast.Node) { parseInto(s.reader, n, "at", &one.At, statement.ParseTime) }},
 		field{"starts", false, func(n ast.Node) { parseInto(s.reader, n, "starts", &one.Starts, statement.ParseTime) }},
 		field{"reason", false, func(n ast.Node) { one.Reason, _ = s.text(n, "reason") }},
 		field{"ticket", false, func(n ast.Node) { one.Ticket, _ = s.text(n, "ticket") }},
 		field{"key", false, func(n ast.Node) { one.Key = s.key(n) }},
+		field{"sign_in", false, func(n ast.Node) { one.SignIn = s.signIn(n) }},
 		field{"from", false, func(n ast.Node) { parseInto(s.reader, n, "from", &one.From, parseAddress) }},
 		field{"approved_by", false, func(n ast.Node) {
 			one.Approvals = items(s.reader, n, "approved_by", "people and {who: bob, after: 10m}", s.approval)
@@ -160,7 +166,7 @@ func (s *scenarios) scenario(n ast.Node) Scenario {
 	if one.Starts != 0 && one.Starts < one.At {
 		s.report(placeOf(n), "starts is before the request, which is at %s", one.At)
 	}
-	s.checkKey(n, one.Person, one.Key)
+	one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 	return one
 }
 
@@ -168,6 +174,7 @@ func (s *scenarios) approval(n ast.Node) Approval {
 	var one Approval
 	if _, is := n.(*ast.MappingNode); !is {
 		one.Person = s.person(n, "each of approved_by")
+		one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 		return one
 	}
 	s.object(n, "an approval", nil,
@@ -175,11 +182,12 @@ func (s *scenarios) approval(n ast.Node) Approval {
 		field{"after", false, func(n ast.Node) { one.After = s.duration(n, "after") }},
 		field{"why", false, func(n ast.Node) { one.Why, _ = s.text(n, "why") }},
 		field{"key", false, func(n ast.Node) { one.Key = s.key(n) }},
+		field{"sign_in", false, func(n ast.Node) { one.SignIn = s.signIn(n) }},
 		field{"from", false, func(n ast.Node) { parseInto(s.reader, n, "from", &one.From, parseAddress) }},
 		field{"hosts", false, func(n ast.Node) { one.Hosts = s.hostList(n) }},
 		field{"for", false, func(n ast.Node) { one.For = s.duration(n, "for") }},
 	)
-	s.checkKey(n, one.Person, one.Key)
+	one.SignIn = s.checkSigner(n, one.Person, one.Key, one.SignIn)
 	return one
 }
 
@@ -207,9 +215,10 @@ func (s *scenarios) uniqueName(n ast.Node) string {
 
 func (s *scenarios) person(n ast.Node, what string) statement.Person {
 	var person statement.Person
-	parseInto(s.reader, n, what, &person, statement.ParsePerson)
-	if _, known := s.doc.People[person]; !known && person != "" {
-		s.report(placeOf(n), "the policy has no person %q%s", person, suggestKey(string(person), s.doc.People))
+	parseInto(s.reader, n, what, &person, statement.ParseAnyPerson)
+	if _, err := (SignIn{}).Of(s.doc, person); err != nil && person != "" {
+		s.report(placeOf(n), "%v", err)
+		return ""
 	}
 	return person
 }
@@ -248,9 +257,9 @@ func suggestKey[K ~string, V any](word string, among map[K]V) string {
 func (s *scenarios) key(n ast.Node) KeyKind {
 	written, is := s.text(n, "key")
 	word := KeyKind(written)
-	if is && word != PlainKey && word != TouchKey {
-		s.report(placeOf(n), "key must be plain or security-key, not %q%s", shorten(written),
-			didYouMean(written, []string{string(PlainKey), string(TouchKey)}))
+	if is && word != PlainKey && word != TouchKey && word != UnlistedKey {
+		s.report(placeOf(n), "key must be plain, security-key or unlisted, not %q%s", shorten(written),
+			didYouMean(written, []string{string(PlainKey), string(TouchKey), string(UnlistedKey)}))
 	}
 	return word
 }
@@ -267,9 +276,9 @@ func (s *scenarios) ending(n ast.Node) Ending {
 
 // checkKey reports a kind of key that the person does not have in the policy.
 func (s *scenarios) checkKey(n ast.Node, person statement.Person, word KeyKind) {
-	entry, known := s.doc.People[person]
+	entry := s.doc.People[person]
 	kind := func(key statement.Key) bool { return key.SecurityKey() == (word == TouchKey) }
-	if known && word != AnyKey && !slices.ContainsFunc(entry.Keys, kind) {
+	if word != AnyKey && !slices.ContainsFunc(entry.Keys, kind) {
 		s.report(placeOf(n), "the policy lists no %s key of %s", strings.TrimSuffix(string(word), "-key"), person)
 	}
 }

@@ -110,8 +110,12 @@ func (d *deployment) state() *fsm.State {
 func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc := d.doc
 	doc.People, doc.Roles = maps.Clone(doc.People), maps.Clone(doc.Roles)
+	doc.Issuers = withThrowAwayKey(doc.Issuers)
 	for _, person := range d.signers() {
-		entry := doc.People[person]
+		entry, listed := doc.People[person]
+		if !listed {
+			continue
+		}
 		entry.Keys = nil
 		for _, word := range []policyfile.KeyKind{policyfile.PlainKey, policyfile.TouchKey} {
 			if d.has(person, word) {
@@ -121,7 +125,10 @@ func (d *deployment) withThrowAwayKeys() policy.Document {
 		doc.People[person] = entry
 	}
 	for name, role := range doc.Roles {
-		role.Hook, role.Factors.Fresh = nil, 0
+		role.Hook = nil
+		if role.Factors.Ask != policy.SignInFactor && role.Factors.Approve != policy.SignInFactor {
+			role.Factors.Fresh = 0
+		}
 		if role.Factors.Ask == policy.TOTP {
 			role.Factors.Ask = policy.NoFactor
 		}
@@ -154,6 +161,9 @@ func (d *deployment) has(person statement.Person, word policyfile.KeyKind) bool 
 
 // signer returns a person's throw-away key of a kind. For AnyKey it is a plain key if the person has one in the policy.
 func (d *deployment) signer(person statement.Person, word policyfile.KeyKind) ssh.Signer {
+	if _, listed := d.doc.People[person]; !listed || word == policyfile.UnlistedKey {
+		return plainKey("unlisted " + string(person))
+	}
 	if word == policyfile.TouchKey || word == policyfile.AnyKey && !d.has(person, policyfile.PlainKey) {
 		return securityKey(string(person))
 	}

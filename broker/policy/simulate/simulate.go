@@ -155,7 +155,11 @@ func (d *deployment) fillResult(p *Result, state *fsm.State, r fsm.Request, now 
 		return
 	}
 	p.Got, p.Opens, p.Closes = policyfile.Granted, r.Grant.From, r.Grant.Until
-	for _, host := range r.Grant.Hosts {
+	hosts := r.Grant.Hosts
+	if len(hosts) == 0 { // a grant by label
+		hosts = p.Hosts
+	}
+	for _, host := range hosts {
 		h := broker.Host{Name: host, Labels: d.file.Hosts[host]}
 		g, err := broker.Prove(d.chain, r.Dossier)
 		if g = g.On(h); err == nil {
@@ -209,28 +213,43 @@ func (d *deployment) notSimulated(s policyfile.Scenario) []string {
 	if len(role.Networks) > 0 && !s.From.IsValid() {
 		words = append(words, "networks, as the scenario has no from:")
 	}
+	if s.SignIn.Issuer != "" || slices.ContainsFunc(s.Approvals, func(a policyfile.Approval) bool { return a.SignIn.Issuer != "" }) {
+		words = append(words, "the real provider's tokens")
+	}
 	return words
 }
 
 func (d *deployment) request(s policyfile.Scenario, role policy.Role) (statement.Proof, error) {
-	r := statement.Request{Head: d.head(statement.KindRequest, s.At), Role: s.Role, Hosts: s.Hosts, Duration: s.For,
+	key := d.signer(s.Person, s.Key)
+	head, err := d.signedIn(d.head(statement.KindRequest, s.At), s.Person, s.SignIn, key)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	r := statement.Request{Head: head, Role: s.Role, Hosts: s.Hosts, Duration: s.For,
 		Reason: s.Reason,
 		Ticket: s.Ticket, At: s.Starts, Expires: s.At.Add(role.Pending)}
-	r.Person = s.Person
+	if len(s.Labels) > 0 {
+		r.Hosts, r.Labels = nil, s.Labels
+	}
 	if r.Duration == 0 {
 		r.Duration = role.Default
 	}
 	if r.Reason == "" {
 		r.Reason = strings.Repeat("scenario", 1+role.ReasonLeast/8)
 	}
-	return statement.Sign(r, d.signer(s.Person, s.Key))
+	return statement.Sign(r, key)
 }
 
 func (d *deployment) decision(s policyfile.Scenario, a policyfile.Approval, request statement.Proof,
 	at statement.Time) (statement.Proof, error) {
-	decision := statement.Decision{Head: d.head(statement.KindDecision, at), Request: request.Hash(),
+	key := d.signer(a.Person, a.Key)
+	head, err := d.signedIn(d.head(statement.KindDecision, at), a.Person, a.SignIn, key)
+	if err != nil {
+		return statement.Proof{}, err
+	}
+	decision := statement.Decision{Head: head, Request: request.Hash(),
 		Verdict: statement.Approve, Reason: a.Why,
 		Hosts: a.Hosts, Duration: a.For}
-	decision.Person, decision.NotAfter = a.Person, max(decision.NotAfter, s.At.Add(d.doc.Roles[s.Role].Pending))
-	return statement.Sign(decision, d.signer(a.Person, a.Key))
+	decision.NotAfter = max(decision.NotAfter, s.At.Add(d.doc.Roles[s.Role].Pending))
+	return statement.Sign(decision, key)
 }

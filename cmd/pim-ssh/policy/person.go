@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +23,7 @@ type personChange struct {
 	path, account       string
 	addKeys, removeKeys []string
 	join, leave         []string
+	subjects            []string
 	propose, yes        bool
 
 	person statement.Person
@@ -34,7 +36,9 @@ func personCommand(env *cli.Env) *cobra.Command {
 	var c personChange
 	add := c.command(env, c.add, "add NAME", "add a person to policy.yaml, or to groups",
 		"  pim-ssh policy person add hana --key hana.pub --group engineers\n"+
-			"  pim-ssh policy person add erin --group approvers --leave engineers")
+			"  pim-ssh policy person add erin --group approvers --leave engineers\n"+
+			"  pim-ssh policy person add bob --subject corp=6f1c2a9e")
+	add.Flags().StringArrayVar(&c.subjects, "subject", nil, "`ISSUER=SUBJECT`: who the person is at an issuer, or ISSUER=none")
 	add.Flags().StringArrayVar(&c.addKeys, "key", nil, "a `FILE` with public keys of a new person, or the line of one")
 	add.Flags().StringVar(&c.account, "account", "", "a new person's own `ACCOUNT` on hosts (default: NAME)")
 	add.Flags().StringSliceVar(&c.join, "group", nil, "a `GROUP` that the person joins")
@@ -73,6 +77,10 @@ type editedJSON struct {
 }
 
 func (c *personChange) run(ctx context.Context, env *cli.Env, name string, edit func() error) (err error) {
+	if person, err := statement.ParseAnyPerson(name); err == nil && person.FromDirectory() {
+		return cli.Usage("change their groups at the provider; to list somebody, use a plain name, and the login with --account",
+			"the policy lists no name with @: that is a person of a directory")
+	}
 	if c.person, err = statement.ParsePerson(name); err != nil {
 		return cli.Usage("a plain name, and the login with --account", "%v", err)
 	}
@@ -163,7 +171,7 @@ func (c *personChange) add() error {
 	case !known:
 		c.editor.AddPerson(c.person, statement.Account(c.account))
 	}
-	return cmp.Or(c.addNamedKeys(), c.changeGroups())
+	return cmp.Or(c.addNamedKeys(), c.changeGroups(), c.setSubjects())
 }
 
 func (c *personChange) remove() error {
@@ -208,11 +216,29 @@ func (c *personChange) addNamedKeys() error {
 	return nil
 }
 
+func (c *personChange) setSubjects() error {
+	for _, argument := range c.subjects {
+		name, subject, _ := strings.Cut(argument, "=")
+		issuer, known := statement.IssuerName(name), cli.Strings(slices.Sorted(maps.Keys(c.before.Issuers)))
+		switch {
+		case subject == "" || statement.CheckText(subject, policy.MaxClaim) != nil:
+			return cli.Usage("ask the person for what pim-ssh login --check prints", "--subject %.60q: want ISSUER=SUBJECT or ISSUER=%s",
+				argument, policyfile.NoSubject)
+		case !slices.Contains(known, name):
+			return cli.Missing("pim-ssh policy show", "%s has no issuer %.40q%s", c.path, name, cli.DidYouMean(name, known))
+		}
+		c.editor.SetSubject(c.person, issuer, subject)
+	}
+	return nil
+}
+
 func (c *personChange) changeGroups() error {
 	for _, name := range slices.Concat(c.join, c.leave) {
 		group := policy.GroupName(name)
 		members, known := c.before.Groups[group]
 		switch member := slices.Contains(members, c.person); {
+		case strings.Contains(name, ":"):
+			return cli.Usage("change it at the provider; that needs no revision", "%s is a group of a directory", name)
 		case !known:
 			return cli.Missing("one of: "+cli.List(slices.Sorted(maps.Keys(c.before.Groups))), "%s has no group %s",
 				c.path,

@@ -75,6 +75,10 @@ stewards:  {threshold: 1, people: [dave]}     # how many distinct people must si
 operators: [dave]                             # may enrol hosts and revoke
 auditors:  [carol]                            # may read everything
 
+# Sign-in: roles can then name groups of the company's directory, such as "corp:dba". See policy.yaml(5).
+# issuers:
+#   corp: {url: "https://id.corp.example", keys: "https://id.corp.example/jwks", client: pim-ssh, groups: groups}
+
 # Brokers: add to the end of this file the two lines that pim-brokerd init prints, for each broker.
 
 # The way into hosts when nothing else works: any two of three keys that nobody works with.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/eligibility"
@@ -57,7 +58,8 @@ func (c *personChange) prune(ctx context.Context, to *cli.Connection) error {
 				people = append(people, e.Person)
 			}
 		}
-		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) {
+		othersStay := slices.ContainsFunc(c.before.Roles[role].AskerNames(), func(n policy.Name) bool { return c.before.IssuerOf(n) != "" })
+		if len(people) > 0 && len(people) == len(c.before.EligiblePeople(role, 0)) && !othersStay {
 			to.Term.Warn("nobody would be left for %s, so it stays as it is: remove the role in an editor", role)
 		} else if len(people) > 0 {
 			for _, group := range c.editor.RemoveEligibility(&c.before, role, people) {

@@ -9,4 +9,4 @@ scenarios:
     approved_by: [{who: bob, after: 5m}]
     key: securitykey
     then: granted
-# want: scenarios.yaml:10:10: key must be plain or security-key, not "securitykey": did you mean "security-key"?
+# want: scenarios.yaml:10:10: key must be plain, security-key or unlisted, not "securitykey": did you mean "security-key"?

@@ -1,0 +1,116 @@
+package policyfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// SignIn is a sign-in that a scenario or `pim-ssh explain` supposes. The zero value is none.
+type SignIn struct {
+	Issuer       statement.IssuerName
+	Groups       []policy.Name
+	Ago          statement.Seconds // before the statement
+	SecondFactor bool
+}
+
+// Of returns the sign-in with its issuer filled in, or why the person cannot have it. Machines and people of a directory
+// always have one.
+func (s SignIn) Of(doc *policy.Document, person statement.Person) (SignIn, error) {
+	if m, is := doc.Machines[person]; is {
+		if len(s.Groups) > 0 || s.SecondFactor || cmp.Or(s.Issuer, m.Issuer) != m.Issuer {
+			return s, fmt.Errorf("machine %s has only a token of %s, without groups or a second factor", person, m.Issuer)
+		}
+		s.Issuer = m.Issuer
+		return s, nil
+	}
+	entry, listed := doc.People[person]
+	switch {
+	case person.FromDirectory():
+		own := statement.IssuerName(person[strings.LastIndexByte(string(person), '@')+1:])
+		if s.Issuer = cmp.Or(s.Issuer, own); s.Issuer != own {
+			return s, fmt.Errorf("%s signs in at %s, not at %s", person, own, s.Issuer)
+		}
+	case !listed:
+		return s, fmt.Errorf("the policy has no person %q%s", person,
+			cmp.Or(suggestKey(string(person), doc.People), suggestKey(string(person), doc.Machines)))
+	case s.Issuer == "" && len(s.Groups) == 0 && s.Ago == 0 && !s.SecondFactor:
+		return s, nil
+	case len(s.Groups) > 0:
+		s.Issuer = cmp.Or(s.Issuer, doc.IssuerOf(s.Groups[0]))
+	}
+	if s.Issuer = cmp.Or(s.Issuer, firstIssuerOf(entry)); listed && entry.Subjects[s.Issuer] == "" {
+		return s, fmt.Errorf("%s cannot sign in: the policy has no subject of theirs%s", person,
+			when(s.Issuer != "", " at "+string(s.Issuer)))
+	}
+	return s, s.check(doc)
+}
+
+// firstIssuerOf returns the first issuer at which a listed person has a subject, or "".
+func firstIssuerOf(entry policy.PersonEntry) statement.IssuerName {
+	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
+		if entry.Subjects[issuer] != "" {
+			return issuer
+		}
+	}
+	return ""
+}
+
+// check refuses what no token of the issuer can say.
+func (s SignIn) check(doc *policy.Document) error {
+	issuer := doc.Issuers[s.Issuer]
+	switch {
+	case issuer.Client == "":
+		return fmt.Errorf("the policy has no issuer %q for people%s", s.Issuer, suggestKey(string(s.Issuer), doc.Issuers))
+	case len(s.Groups) > 0 && issuer.Groups == "":
+		return fmt.Errorf("issuer %s names no claim for groups", s.Issuer)
+	case s.SecondFactor && len(issuer.SecondFactor) == 0:
+		return fmt.Errorf("issuer %s names no claim that shows a second factor", s.Issuer)
+	}
+	for _, group := range s.Groups {
+		if at, inDirectory := group.Issuer(); !inDirectory || at != s.Issuer {
+			return fmt.Errorf("%q is no group of %s: write it like %[2]s:dba", shorten(string(group)), s.Issuer)
+		}
+	}
+	return nil
+}
+
+// signIn reads what a scenario says of a sign-in.
+func (s *scenarios) signIn(n ast.Node) SignIn {
+	var one SignIn
+	if _, is := n.(*ast.StringNode); is {
+		parseInto(s.reader, n, "sign_in", &one.Issuer, statement.ParseIssuerName)
+		return one
+	}
+	s.object(n, "sign_in", nil,
+		field{"issuer", false, func(n ast.Node) { parseInto(s.reader, n, "issuer", &one.Issuer, statement.ParseIssuerName) }},
+		field{"groups", false, func(n ast.Node) { one.Groups = textList(s.reader, n, "groups", anyName) }},
+		field{"ago", false, func(n ast.Node) { one.Ago = s.duration(n, "ago") }},
+		field{"second_factor", false, func(n ast.Node) { one.SecondFactor = s.boolean(n, "second_factor") }},
+	)
+	return one
+}
+
+// checkSigner reports a sign-in or a kind of key that the person cannot have, and returns the sign-in with its issuer.
+func (s *scenarios) checkSigner(n ast.Node, person statement.Person, key KeyKind, given SignIn) SignIn {
+	if person == "" { // reported before
+		return given
+	}
+	signIn, err := given.Of(s.doc, person)
+	switch {
+	case err != nil:
+		s.report(placeOf(n), "%v", err)
+	case key == UnlistedKey && signIn.Issuer == "":
+		s.report(placeOf(n), "an unlisted key needs a sign_in")
+	case key != UnlistedKey:
+		s.checkKey(n, person, key)
+	}
+	return signIn
+}

@@ -1,0 +1,173 @@
+package policyfile
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// signInWith reads testdata/good/sign_in.yaml with pairs of texts replaced.
+func signInWith(t *testing.T, oldNew ...string) *policy.Document {
+	t.Helper()
+	doc, err := Read("policy.yaml", []byte(strings.NewReplacer(oldNew...).Replace(string(content(t, "testdata/good/sign_in.yaml")))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &doc
+}
+
+// Places in sign_in.yaml.
+const (
+	inCorp    = "    groups: groups"
+	inRole    = "    pending: 30m"
+	askers    = `["corp:dba", deploy]`
+	approvers = "{count: 1, from: [approvers]}"
+)
+
+func TestADirectoryGroupNeedsNoQuotes(t *testing.T) {
+	for written, want := range map[string][]string{
+		"{from: [corp:dba]}":                         {"corp:dba"},
+		"{from: [ corp:42 , b, corp:a:b c,corp:/x]}": {"corp:42", "b", "corp:a:b c", "corp:/x"},
+		"from: [corp:dba, corp:null]":                {"corp:dba", "corp:null"},
+		"{a: [{b:1}], from: [corp:true]}":            {"corp:true"},
+		"{from: [corp: dba, corp :dba]}":             {"", ""},
+	} {
+		e := NewEditor("policy.yaml", []byte(written))
+		if _, err := e.Text(); err != nil {
+			t.Fatalf("%s: %v", written, err)
+		}
+		var got []string
+		for _, item := range collectionOf(e.find("from")).items {
+			word, _ := (&reader{}).text(item, "each of from")
+			got = append(got, word)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: %q", written, got)
+		}
+	}
+}
+
+func TestDifferenceMarksWhatWidensAccess(t *testing.T) {
+	for what, test := range map[string]struct {
+		old, new    string
+		there, back string // a line of each difference
+	}{
+		"other keys": {"example/jwks", "example/other",
+			`issuer corp has its keys at "https://login.corp.example/other", was "https://login.corp.example/jwks" (widens access)`,
+			`issuer corp has its keys at "https://login.corp.example/jwks", was "https://login.corp.example/other" (widens access)`},
+		"another client": {"client: pim-ssh", "client: 7",
+			`issuer corp signs people in for the client "7", was "pim-ssh" (widens access)`,
+			`issuer corp signs people in for the client "pim-ssh", was "7" (widens access)`},
+		"a secret is not repeated": {inCorp, inCorp + "\n    client_secret: s3", "issuer corp has a new client_secret",
+			"issuer corp has no client_secret"},
+		"a claim": {inCorp, inCorp + "\n    claims: {hd: corp.example}", `issuer corp takes only tokens whose hd is "corp.example"`,
+			`issuer corp takes tokens with any hd, was "corp.example" (widens access)`},
+		"longer": {inCorp, inCorp + "\n    lasts: 2d", "issuer corp gives access for 2d after a sign-in, was 1d (widens access)",
+			"issuer corp gives access for 1d after a sign-in, was 2d"},
+		"since": {inCorp, inCorp + "\n    since: iat", "issuer corp dates a sign-in from iat, was auth_time (widens access)",
+			"issuer corp dates a sign-in from auth_time, was iat"},
+		"a second factor": {inCorp, inCorp + "\n    second_factor: {amr: pwd}",
+			`issuer corp shows a second factor by amr "pwd" (widens access)`, `issuer corp no longer shows a second factor by amr "pwd"`},
+		"a new issuer": {"machines:", "  ci: {url: 'https://ci', keys: 'https://ci/k'}\nmachines:",
+			"issuer ci is new: its tokens count for machines (widens access)", "issuer ci is gone, and its tokens no longer count"},
+		"another branch": {"heads/main", "heads/dev",
+			`machine deploy takes only tokens whose ref is "refs/heads/dev", was "refs/heads/main" (widens access)`,
+			`machine deploy takes only tokens whose ref is "refs/heads/main", was "refs/heads/dev" (widens access)`},
+		"a subject": {"corp: b0b", "corp: none",
+			`bob is no longer the subject "b0b" at corp; that subject can still sign in, with what its groups give (widens access)`,
+			`bob is the subject "b0b" at corp (widens access)`},
+		"auditors": {"auditors: [carol]", "auditors: [carol, corp:audit]", "everybody in corp:audit becomes an auditor (widens access)",
+			"people in corp:audit are no longer auditors"},
+		"another group asks": {askers, `["corp:dba", "corp:all", deploy]`, "people in corp:all can now ask for db-admin (widens access)",
+			"people in corp:all can no longer ask for db-admin"},
+		"a machine needs no approval": {inRole, inRole + "\n    active: [deploy]\n    trusts: [github]",
+			"db-admin: a compromised github could open this role alone (widens access)",
+			"db-admin: a compromised github could ask as machine deploy; somebody else must still approve"},
+		"trusts": {inRole, inRole + "\n    trusts: [corp]", "db-admin now trusts corp to open it alone (widens access)",
+			"db-admin no longer trusts corp to open it alone"},
+	} {
+		old, changed := signInWith(t), signInWith(t, test.old, test.new)
+		if got := Difference(old, changed); !slices.Contains(got, test.there) {
+			t.Errorf("%s: %q", what, got)
+		}
+		if got := Difference(changed, old); !slices.Contains(got, test.back) {
+			t.Errorf("%s, taken back: %q", what, got)
+		}
+	}
+}
+
+func TestDifferenceNamesACertificate(t *testing.T) {
+	with, without := withEveryField(t), withEveryField(t)
+	corp := without.Issuers["corp"]
+	corp.CA = ""
+	without.Issuers["corp"] = corp
+	got := Difference(&without, &with)
+	if len(got) != 1 || !strings.HasPrefix(got[0], `issuer corp is checked in TLS by "CN=Corp Root" (sha256 `) ||
+		!strings.HasSuffix(got[0], "was each machine's own root certificates"+widening) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestExposureInWords(t *testing.T) {
+	const could = "a compromised corp could "
+	for _, test := range []struct{ eligible, approvals, more, want string }{
+		{"[alice]", approvers, "", ""},
+		{"[alice]", "{count: 1, from: [bob]}", "sign_in: corp", could + "keep people out; it could neither ask nor approve"},
+		{"[alice]", approvers, "second_factor: {ask: sign-in}",
+			could + "keep people out, or fake their second factor; it could neither ask nor approve"},
+		{"[corp:b, corp:a]", approvers, "", could + "ask as anybody in corp:a or anybody in corp:b; somebody else must still approve"},
+		{"[alice]", "{count: 2, from: [bob, corp:leads]}", "", could + "give every approval; somebody else must still ask"},
+		{"[alice]", "[{count: 1, from: [corp:leads]}, " + approvers + "]", "",
+			could + "give some of the approvals; somebody else must ask, and give the rest"},
+		{"[corp:a]", "[{count: 1, from: [corp:leads]}, " + approvers + "]", "",
+			could + "ask as anybody in corp:a, and give some of the approvals; somebody else must give the rest"},
+		{"[corp:a]", "{count: 1, from: [corp:leads]}", "trusts: [corp]", could + "open this role alone"},
+	} {
+		doc := signInWith(t, askers, test.eligible, approvers, test.approvals, inRole, "    "+test.more,
+			`QZ1H"]}`, `QZ1H"], subjects: {corp: a11ce}}`, inCorp, inCorp+"\n    second_factor: {amr: mfa}")
+		if got := list(ExposureLines(doc, "db-admin")); got != test.want {
+			t.Errorf("%+v: %q", test, got)
+		}
+	}
+}
+
+func TestRulesSayWhatStopsASignIn(t *testing.T) {
+	doc, now := withEveryField(t), time.Unix(int64(christmas), 0)
+	zed := func(change func(*policy.SignIn)) *policy.SignIn {
+		s := &policy.SignIn{Person: "zed@corp", Issuer: "corp", Groups: []policy.Name{"corp:dba"}, At: christmas, SecondFactor: true}
+		change(s)
+		return s
+	}
+	for what, test := range map[string]struct {
+		person statement.Person
+		signIn *policy.SignIn
+		want   []string
+	}{
+		"a member": {"zed@corp", zed(func(*policy.SignIn) {}), nil},
+		"in no group": {"zed@corp", zed(func(s *policy.SignIn) { s.Groups = nil }),
+			[]string{"zed@corp is not eligible for directory"}},
+		"by password": {"zed@corp", zed(func(s *policy.SignIn) { s.SecondFactor = false }),
+			[]string{"zed@corp has not signed in with a second factor"}},
+		"long ago": {"zed@corp", zed(func(s *policy.SignIn) { s.At -= 3601 }), []string{"the sign-in of zed@corp is older than 1h"}},
+		"by key alone": {"zoe", nil, []string{"zoe is not eligible for directory", "zoe has not signed in with a second factor",
+			"zoe has not signed in at corp"}},
+	} {
+		var got []string
+		q := Query{Policy: doc.As(test.signIn), Name: "directory", Person: test.person, Now: now,
+			FormatTime: func(t, _ statement.Time) string { return t.String() }}
+		for _, rule := range q.Rules() {
+			if rule.Stops != "" {
+				got = append(got, rule.Stops)
+			}
+		}
+		if diff := cmp.Diff(test.want, got); diff != "" {
+			t.Errorf("%s: %s", what, diff)
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package simulate
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/idtoken"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+)
+
+// providerKey returns the throw-away key that signs the tokens of every issuer.
+func providerKey() (*ecdsa.PrivateKey, idtoken.Key) {
+	seed := sha256.Sum256([]byte("pim-ssh policy test: provider"))
+	private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), seed[:])
+	if err != nil {
+		panic(err) // this seed is below the curve's order
+	}
+	public, err := idtoken.KeyOf("", private.Public())
+	if err != nil {
+		panic(err) // P-256 may sign tokens
+	}
+	return private, public
+}
+
+// withThrowAwayKey returns the issuers with providerKey in place of theirs.
+func withThrowAwayKey(issuers map[statement.IssuerName]policy.Issuer) map[statement.IssuerName]policy.Issuer {
+	issuers = maps.Clone(issuers)
+	for name, issuer := range issuers {
+		_, public := providerKey()
+		issuer.KeysURL, issuer.Keys = "", []idtoken.Key{public}
+		issuers[name] = issuer
+	}
+	return issuers
+}
+
+// signedIn returns a head for a person, with the token that their provider would give for the sign-in and the key.
+func (d *deployment) signedIn(h statement.Head, person statement.Person, s policyfile.SignIn, key ssh.Signer) (statement.Head, error) {
+	if h.Person = person; s.Issuer == "" {
+		return h, nil
+	}
+	payload, err := json.Marshal(d.claims(h, s, statement.Commitment(h.Deployment, publicOf(key), h.Nonce)))
+	if err != nil {
+		return h, err
+	}
+	private, _ := providerKey()
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: private}, nil)
+	if err != nil {
+		return h, err
+	}
+	signed, err := signer.Sign(payload)
+	if err != nil {
+		return h, err
+	}
+	h.SignIn = statement.SignIn{Issuer: s.Issuer, Salt: h.Nonce}
+	h.SignIn.Token, err = signed.CompactSerialize()
+	return h, err
+}
+
+// claims returns the content of a token. A path serves as a claim's name, and of two values for one claim the later stays.
+func (d *deployment) claims(h statement.Head, s policyfile.SignIn, commitment string) map[string]any {
+	issuer, claims := d.doc.Issuers[s.Issuer], map[string]any{"sub": "simulated " + string(h.Person)}
+	demanded := issuer.Claims
+	if m, is := d.doc.Machines[h.Person]; is {
+		demanded, claims["aud"] = m.Claims, commitment
+	} else {
+		maps.Copy(claims, d.claimsOfPerson(h.Person, s))
+		claims["aud"], claims["nonce"] = issuer.Client, commitment
+	}
+	for claim, value := range demanded {
+		claims[claim] = value
+	}
+	at := int64(h.Created.Add(-s.Ago))
+	claims["iss"], claims["iat"], claims["auth_time"] = issuer.URL, at, at
+	return claims
+}
+
+func (d *deployment) claimsOfPerson(person statement.Person, s policyfile.SignIn) map[string]any {
+	issuer, name := d.doc.Issuers[s.Issuer], strings.TrimSuffix(string(person), "@"+string(s.Issuer))
+	claims := map[string]any{issuer.Subject: "simulated " + name}
+	claims[issuer.Account] = fmt.Sprintf("simulated-%.8s", statement.HashOf([]byte(name)))
+	claims[issuer.Name] = name
+	if entry, listed := d.doc.People[person]; listed {
+		claims[issuer.Subject] = entry.Subjects[s.Issuer]
+	}
+	groups := []string{}
+	for _, group := range s.Groups {
+		groups = append(groups, strings.TrimPrefix(string(group), string(s.Issuer)+":"))
+	}
+	claims[issuer.Groups] = groups
+	if s.SecondFactor {
+		claim := slices.Min(slices.Collect(maps.Keys(issuer.SecondFactor)))
+		claims[claim] = issuer.SecondFactor[claim][:1]
+	}
+	delete(claims, "") // what the issuer has no claim for
+	return claims
+}

@@ -1,0 +1,28 @@
+package simulate
+
+import (
+	"os"
+	"testing"
+
+	"pim-ssh/broker/policy/policyfile"
+)
+
+func TestScenariosWithSignIns(t *testing.T) {
+	text, err := os.ReadFile("../policyfile/testdata/good/every_field.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc, err := policyfile.Read("policy.yaml", text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scenarios, err := os.ReadFile("testdata/sign_in.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range play(t, doc, string(scenarios)) {
+		if wrong := p.Differences(); len(wrong) > 0 {
+			t.Errorf("%s: %v; %s", p.Name, wrong, p.Explanation)
+		}
+	}
+}
