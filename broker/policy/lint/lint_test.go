@@ -15,9 +15,9 @@ import (
 
 const hour = statement.Seconds(3600)
 
-// withoutWarnings is the lab's policy, changed so that it causes no warnings.
-func withoutWarnings(t testing.TB) policy.Document {
-	payload, err := os.ReadFile("../policyfile/testdata/good/lab.json")
+// goodPolicy reads a document of policyfile/testdata/good.
+func goodPolicy(t testing.TB, name string) policy.Document {
+	payload, err := os.ReadFile("../policyfile/testdata/good/" + name + ".json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,6 +25,12 @@ func withoutWarnings(t testing.TB) policy.Document {
 	if err := statement.DecodeStrict(bytes.TrimSpace(payload), &d); err != nil {
 		t.Fatal(err)
 	}
+	return d
+}
+
+// withoutWarnings is the lab's policy, changed so that it causes no warnings.
+func withoutWarnings(t testing.TB) policy.Document {
+	d := goodPolicy(t, "lab")
 	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"carol", "dave", "frank"}}
 	d.Breakglass = &policy.Breakglass{Needed: 2, Delay: hour,
 		Custodians: map[policy.CustodianName]statement.Key{"c1": "", "c2": "", "c3": ""}}

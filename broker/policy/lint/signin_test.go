@@ -1,8 +1,6 @@
 package lint
 
 import (
-	"bytes"
-	"os"
 	"strings"
 	"testing"
 
@@ -13,14 +11,7 @@ import (
 
 // withSignIn has no warnings. The group corp:dba and the machine deploy may ask for db-admin, and bob or carol approves.
 func withSignIn(t *testing.T) policy.Document {
-	payload, err := os.ReadFile("../policyfile/testdata/good/sign_in.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var d policy.Document
-	if err := statement.DecodeStrict(bytes.TrimSpace(payload), &d); err != nil {
-		t.Fatal(err)
-	}
+	d := goodPolicy(t, "sign_in")
 	d.Stewards = policy.Stewards{Threshold: 2, People: []statement.Person{"alice", "bob", "carol"}}
 	changingCorp(func(i *policy.Issuer) { i.SecondFactor = map[string][]string{"amr": {"mfa"}} })(&d)
 	return d
