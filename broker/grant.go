@@ -31,6 +31,8 @@ type Grant struct {
 	Labels map[string]string `json:"labels,omitempty"` // what the request names in place of hosts
 	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // of the request, with those groups that the role names
 
+	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
+
 	// What makes the person eligible, if all of it is limited in time or hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`
 	// The same by each policy revision since the request that differs, so that no later one prolongs a window.

@@ -147,6 +147,9 @@ func CheckEligible(doc *policy.Document, a SignedRequest) (policy.Role, error) {
 	if len(a.Labels) > 0 && !role.ByLabel {
 		return role, Refuse(Denied, "labels-not-allowed", a.Role)
 	}
+	if err := checkOwnAccount(doc, role, a); err != nil {
+		return role, err
+	}
 	return role, checkKeyOwner(doc, a.Person, a.Keys...)
 }
 
@@ -204,7 +207,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
 		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom, Labels: d.Request.Labels,
-		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()),
+		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()), OwnAccount: d.Role.OwnAccount,
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)

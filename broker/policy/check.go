@@ -115,6 +115,7 @@ func (c *checker) checkRules() {
 	c.checkAlerts()
 	c.checkPins()
 	c.checkIssuers()
+	c.checkListedKeysOnly()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}

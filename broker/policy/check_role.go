@@ -11,7 +11,7 @@ func (c *checker) checkRole(name statement.RoleName, role Role) {
 	if _, err := statement.ParseRoleName(string(name)); err != nil {
 		c.report(path, "%v", err)
 	}
-	if len(role.Accounts) == 0 && len(role.Sudo) == 0 && len(role.Groups) == 0 {
+	if !role.HasLogins() && len(role.Sudo) == 0 && len(role.Groups) == 0 {
 		c.report(path, "gives nothing: it needs accounts, sudo or groups")
 	}
 	for _, f := range roleFields {

@@ -42,6 +42,8 @@ type Document struct {
 	Machines      map[statement.Person]Machine    `json:"machines,omitempty"`
 	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // in directories
 
+	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
+
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
 	accounts map[statement.Account]bool         // with owners: see AccountIsTaken
@@ -86,7 +88,7 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
-	case len(d.Pins) > 0 || d.usesIssuers():
+	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil:
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

@@ -134,7 +134,7 @@ func withEveryField() Document {
 		r.Emergency, r.PlainKey, r.SudoFrom = true, true, "postgres"
 		r.Groups, r.RootEquivalent = []UnixGroup{"adm", "docker"}, true
 	})
-	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey = true })
+	changeRole(&d, "web-deploy", func(r *Role) { r.PlainKey, r.OwnAccount = true, OwnAccountCreate })
 	d.Issuers = map[statement.IssuerName]Issuer{"corp": {URL: "https://corp.example", KeysURL: "https://corp.example/keys",
 		Client: "pim-ssh", Subject: "sub", Name: "email", Groups: "groups", Lasts: statement.Day}}
 	d.Roles["reports"] = Role{Hosts: Selector{Any: true}, Accounts: []statement.Account{"reports"},

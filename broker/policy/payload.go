@@ -116,7 +116,7 @@ func (d Document) Sorted() Document {
 		d.Groups[group] = sorted(people)
 	}
 	d.Stewards.People = sorted(d.Stewards.People)
-	d.Operators = sorted(d.Operators)
+	d.Operators, d.ListedKeysOnly = sorted(d.Operators), d.ListedKeysOnly.sorted()
 	d.Auditors, d.AuditorGroups, d.Issuers, d.signIn = sorted(d.Auditors), sorted(d.AuditorGroups), sortedIssuers(d.Issuers), nil
 	for name, role := range d.Roles {
 		for _, f := range roleFields {

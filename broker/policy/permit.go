@@ -23,7 +23,7 @@ func (c *checker) checkPermit(path []string, role Role) {
 	if len(role.Permit) == 0 {
 		return
 	}
-	if len(role.Accounts) == 0 {
+	if !role.HasLogins() {
 		c.report(path, "has no effect, because the role has no accounts to log in to: remove it")
 	}
 	checkSet(c, path, role.Permit)

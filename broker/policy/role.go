@@ -54,6 +54,8 @@ type Role struct {
 	// people who ask or approve must have signed in there, also with a listed key
 	SignIn  statement.IssuerName `json:"sign_in,omitzero"`
 	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels in place of hosts
+
+	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login beside Accounts
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -120,6 +122,8 @@ var roleFields = []roleField{
 		sort: func(r *Role) { r.Trusts = sorted(r.Trusts) }, check: (*checker).checkTrusts},
 	{key: "sign_in", since: 5, used: func(r Role) bool { return r.SignIn != "" }, check: (*checker).checkSignIn},
 	{key: "by_label", since: 5, used: func(r Role) bool { return r.ByLabel }},
+	{key: "own_account", since: 5, used: func(r Role) bool { return r.OwnAccount != OwnAccountNone },
+		check: (*checker).checkRoleOwnAccount},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

@@ -46,6 +46,7 @@ func Difference(old, new *policy.Document) []string {
 	c.console()
 	c.breakglass()
 	c.alerts()
+	c.listedKeysOnly()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)
 	}

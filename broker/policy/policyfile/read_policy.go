@@ -40,6 +40,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"console", false, func(n ast.Node) { d.Console = r.console(n) }},
 		field{"breakglass", false, func(n ast.Node) { d.Breakglass = r.breakglass(n) }},
 		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
+		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()

@@ -293,13 +293,14 @@ var roleFields = []roleField{
 			return says(when(r.ByLabel, "a request may name labels: it then covers every such host, also one that enrols during the window"))
 		},
 	},
+	ownAccountField,
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.
 var (
 	diffOrder    = strings.Fields("hosts accounts sudo sudo_from groups root_equivalent approvals eligible longest default pending offline permit plain_key emergency fallback second_factor reason approver_reason ticket budget hours networks hook")
 	explainOrder = strings.Fields("eligible active hosts longest default pending approvals second_factor plain_key reason ticket budget hours networks hook offline")
-	givesOrder   = strings.Fields("accounts permit")
+	givesOrder   = strings.Fields("accounts own_account permit")
 )
 
 // fieldsInOrder returns all rows, those with the given keys first.

@@ -38,6 +38,7 @@ func Write(doc *policy.Document) string {
 	}
 	y.breakglass(doc)
 	y.alerts(doc)
+	y.listedKeysOnly(doc)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")
 	}

@@ -93,6 +93,9 @@ func checkNewlyGrantOnly(ctx context.Context, env *cli.Env, doc *policy.Document
 	defer stop()
 	_ = c.Update(ctx) // without brokers, the newest revision seen here will do
 	printNewlyGrantOnly(env, c.Policy(), doc)
+	for _, line := range policyfile.NewlyRefused(c.Chain(), doc) {
+		env.Term.Info("%s", line)
+	}
 }
 
 // maxWarnings is how many warnings are printed.

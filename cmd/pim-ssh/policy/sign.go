@@ -227,6 +227,7 @@ func newWarnings(before, after *policy.Document, now statement.Time) (lines []st
 // change shows what the revision changes.
 func (r revision) change() term.Card {
 	lines := append(policyfile.Difference(r.before.Current(), r.doc), policyfile.NewlyGrantOnly(r.before.Current(), r.doc)...)
+	lines = append(lines, policyfile.NewlyRefused(r.before, r.doc)...)
 	if len(lines) == 0 {
 		lines = []string{"nothing but number and expiry"}
 	}

@@ -163,6 +163,7 @@ roles:
   coded:
     hosts: any
     accounts: [root]
+    own_account: create
     eligible: [on]
     approvals: {count: 1, from: [zoe]}
     second_factor: totp
@@ -186,6 +187,7 @@ roles:
     trusts: [ci]
     by_label: true
     longest: 30m
+listed_keys_only: {hosts: {labels: {tier: db}}, except: [svc-backup, ansible]}
 alerts:
   same_pair: {severity: off}
   denials: {threshold: 2}

@@ -1,0 +1,93 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+)
+
+// OwnAccount says whether a role's grant opens its holder's own account.
+type OwnAccount string
+
+// The closed set of values. By default a grant opens only the role's accounts.
+const (
+	OwnAccountNone   OwnAccount = ""
+	OwnAccountOpen   OwnAccount = "open"
+	OwnAccountCreate OwnAccount = "create" // and a host that does not know the account makes it
+)
+
+// ParseOwnAccount reads a role's own_account.
+func ParseOwnAccount(s string) (OwnAccount, error) {
+	if o := OwnAccount(s); o == OwnAccountOpen || o == OwnAccountCreate {
+		return o, nil
+	}
+	return "", fmt.Errorf("own_account %.40q: want %s or %s", s, OwnAccountOpen, OwnAccountCreate)
+}
+
+// HasLogins reports whether the role's grants log in to some account.
+func (r Role) HasLogins() bool { return len(r.Accounts) > 0 || r.OwnAccount != OwnAccountNone }
+
+func (c *checker) checkRoleOwnAccount(path []string, role Role) {
+	if role.OwnAccount == OwnAccountNone {
+		return
+	}
+	if _, err := ParseOwnAccount(string(role.OwnAccount)); err != nil {
+		c.report(path, "%v", err)
+	}
+	for _, name := range slices.Compact(sorted(role.AskerNames())) {
+		_, isMachine := c.doc.Machines[statement.Person(name)]
+		if issuer, inDirectory := name.Issuer(); inDirectory && c.doc.Issuers[issuer].Account == "" {
+			c.report(path, "people in %s have no own account: give the issuer %s an account claim", name, issuer)
+		} else if isMachine {
+			c.report(path, "%s is a machine, and has no own account: give it a role of its own", name)
+		}
+	}
+}
+
+// ListedKeysOnly says where people's own accounts take only the keys that the policy lists for them, and grants. It
+// covers Chain.PeoplesAccounts, and with Document.HasDirectoryAccounts those that a host has from a directory.
+type ListedKeysOnly struct {
+	Hosts  Selector            `json:"hosts"`
+	Except []statement.Account `json:"except,omitempty"` // these stay as they are
+}
+
+func (c *checker) checkListedKeysOnly() {
+	only, path := c.doc.ListedKeysOnly, at("listed_keys_only")
+	if only == nil {
+		return
+	}
+	c.checkVersion(path, 5)
+	c.checkSelector(below(path, "hosts"), only.Hosts)
+	checkSet(c, below(path, "except"), only.Except)
+	for _, account := range only.Except {
+		c.checkAccountName(below(path, "except", string(account)), account)
+	}
+}
+
+// sorted returns a copy with sorted lists. It is nil for nil.
+func (l *ListedKeysOnly) sorted() *ListedKeysOnly {
+	if l == nil {
+		return nil
+	}
+	out := *l
+	out.Hosts.Names, out.Except = sorted(l.Hosts.Names), sorted(l.Except)
+	return &out
+}
+
+// HasDirectoryAccounts reports whether people whom the policy does not list can have own accounts.
+func (d *Document) HasDirectoryAccounts() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(d.Issuers)), func(i Issuer) bool { return i.Account != "" })
+}
+
+// PeoplesAccounts returns each account that some revision has given to a listed person, sorted.
+func (c Chain) PeoplesAccounts() []statement.Account {
+	found := map[statement.Account]bool{}
+	for _, l := range c.links {
+		for _, person := range l.doc.People {
+			found[person.Account] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}

@@ -1,0 +1,123 @@
+package policyfile
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// ownAccountField is the row of own_account in roleFields.
+var ownAccountField = roleField{
+	key: "own_account",
+	read: func(r *reader, n ast.Node, role *policy.Role) {
+		parseInto(r, n, "own_account", &role.OwnAccount, policy.ParseOwnAccount)
+	},
+	write: func(s style, r policy.Role) string { return when(r.OwnAccount != "", scalar(s, r.OwnAccount)) },
+	diff: func(c roleChange) {
+		switch before, after := c.before.OwnAccount, c.after.OwnAccount; {
+		case before == after:
+		case after == policy.OwnAccountNone:
+			c.add("%s no longer logs in to the holder's own account", c.name)
+		case before == policy.OwnAccountCreate:
+			c.add("%s no longer makes the holder's own account; those that it made stay", c.name)
+		default:
+			c.add("%s now logs in to %s", c.name, describeOwnAccount(c.after))
+		}
+	},
+	gives: func(r policy.Role) []string {
+		if r.OwnAccount == policy.OwnAccountNone {
+			return nil
+		}
+		return []string{"log in to " + describeOwnAccount(r)}
+	},
+}
+
+func describeOwnAccount(r policy.Role) string {
+	return "the holder's own account" + when(r.OwnAccount == policy.OwnAccountCreate, ", which a host makes if it has none")
+}
+
+func (r *reader) listedKeysOnly(n ast.Node) *policy.ListedKeysOnly {
+	only := &policy.ListedKeysOnly{}
+	r.object(n, "listed_keys_only", nil,
+		field{"hosts", true, func(n ast.Node) { only.Hosts = r.selector(n) }},
+		field{"except", false, func(n ast.Node) { only.Except = textList(r, n, "except", statement.ParseAccount) }},
+	)
+	return only
+}
+
+func (y *yamlText) listedKeysOnly(doc *policy.Document) {
+	if only := doc.ListedKeysOnly; only != nil {
+		y.line(0, "listed_keys_only: {hosts: %s%s}", signed.selector(only.Hosts),
+			when(len(only.Except) > 0, ", except: "+flowList(signed, only.Except)))
+	}
+}
+
+func (c *changes) listedKeysOnly() {
+	before, after := c.old.ListedKeysOnly, c.new.ListedKeysOnly
+	switch {
+	case after == nil && before != nil:
+		c.addMarked(true, "own accounts take passwords and every authorized key again, those of leavers too")
+		return
+	case after == nil:
+		return
+	case before == nil:
+		c.add("own accounts take only listed keys on %s", after.Hosts.Describe())
+		before = &policy.ListedKeysOnly{}
+	case before.Hosts.Describe() != after.Hosts.Describe():
+		c.addMarked(!isWithin(before.Hosts, after.Hosts), "own accounts take only listed keys on %s%s",
+			after.Hosts.Describe(), was(before.Hosts.Describe()))
+	}
+	removed, added := removedAndAdded(before.Except, after.Except)
+	for _, account := range added {
+		c.addMarked(c.old.ListedKeysOnly != nil, "the account %s is excepted from listed_keys_only", account)
+	}
+	for _, account := range removed {
+		c.add("the account %s is no longer excepted from listed_keys_only", account)
+	}
+}
+
+// NewlyRefused describes whom listed_keys_only may refuse once a revision follows a chain, and did not refuse before. It
+// knows no hosts, so it compares selectors.
+func NewlyRefused(before policy.Chain, doc *policy.Document) (lines []string) {
+	only, old := doc.ListedKeysOnly, before.Current()
+	if only == nil {
+		return nil
+	}
+	was := old.ListedKeysOnly
+	isNew := was == nil || !isWithin(only.Hosts, was.Hosts)
+	where := "on " + only.Hosts.Describe()
+	if isNew {
+		lines = append(lines, where+" a listed person's own account opens by ssh with each key that the policy lists "+
+			"for them, and by no password or other key")
+	}
+	has, had := accountsOfPeople(doc), accountsOfPeople(old)
+	var closed []statement.Account
+	for _, account := range before.PeoplesAccounts() {
+		wasOpen := isNew || had[account] || slices.Contains(was.Except, account)
+		if wasOpen && !has[account] && !slices.Contains(only.Except, account) {
+			closed = append(closed, account)
+		}
+	}
+	if len(closed) > 0 {
+		lines = append(lines, where+" no key or password opens these accounts of people who are no longer listed: "+list(texts(closed)))
+	}
+	if doc.HasDirectoryAccounts() && (isNew || !old.HasDirectoryAccounts()) {
+		lines = append(lines, where+" every other account from a directory opens by grant only; name those of services under except")
+	}
+	if isNew {
+		lines = append(lines, "to see which recent logins that refuses, on a host that observes: pim-hostd observe")
+	}
+	return lines
+}
+
+func accountsOfPeople(doc *policy.Document) map[statement.Account]bool {
+	accounts := map[statement.Account]bool{}
+	for person := range maps.Values(doc.People) {
+		accounts[person.Account] = true
+	}
+	return accounts
+}
