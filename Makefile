@@ -24,7 +24,7 @@ LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # The lab's tests that make test has no time for. make test-more runs them.
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
-MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
+MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|OwnAccounts|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
@@ -45,7 +45,7 @@ pim-ssh pim-brokerd pim-keyfetch: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 pim-hostd pim-uplink: # libpam, and the name service of libc
 	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
-$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile $(TOOLCHAIN)
+$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
 $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@

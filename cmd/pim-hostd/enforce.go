@@ -42,7 +42,7 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 	}
 	fmt.Fprintf(stdout,
 		"%s enforces policy revision %d: sudo needs a grant, and so do logins as %s\n", f.host, f.doc.Revision,
-		accounts(f.plan))
+		grantOnlyNames(f.plan))
 	if fitted, _, err := host.WithSudo(ctx); err == nil { // Apply has just asked sudo the same
 		host = fitted
 	}
@@ -67,12 +67,12 @@ func planHere(config config) (hostPlan, error) {
 	if err != nil {
 		return hostPlan{}, err
 	}
-	p := plan.For(platform, chain.Current(), host.Name, host.Labels)
+	p := plan.ForChain(platform, chain, host.Name, host.Labels)
 	p.Exempt, p.ExemptKeys, p.Accept = config.Exempt, config.ExemptKeys, config.Accept
 	return hostPlan{host.Name, p, chain.Current()}, nil
 }
 
-func accounts(p plan.Plan) string {
+func grantOnlyNames(p plan.Plan) string {
 	var names []string
 	for _, a := range p.GrantOnly {
 		names = append(names, string(a))
@@ -96,6 +96,7 @@ func observeHere(ctx context.Context) error {
 	}
 	if f, err := planHere(config); err == nil { // a host that is not enrolled has no policy yet
 		f.printRefused(stdout, "by enforce", recentSudoCommands(ctx), recentLogins(ctx))
+		f.printUnlistedLogins(ctx, stdout, "by enforce")
 		printUserServices(stdout, "enforce would refuse", f.plan)
 		fmt.Fprintln(stdout, "to see whether enforce would work here: pim-hostd doctor")
 	}

@@ -37,6 +37,7 @@ func (f hostPlan) printFirstEnforce(ctx context.Context, w, warn io.Writer) {
 		}
 	}
 	f.printRefused(w, "from now on", recentSudoCommands(ctx), recentLogins(ctx))
+	f.printUnlistedLogins(ctx, w, "from now on")
 	fmt.Fprintln(w, "\nto get back in:")
 	if b := f.plan.Breakglass; b != nil {
 		fmt.Fprintf(w, "  %d of the custodians %s: ssh breakglass@%s, then: sudo -i\n", b.Needed,

@@ -34,6 +34,7 @@ const usage = `usage:
   pim-hostd standing [-o json]
                               list who is privileged here without a grant
   pim-hostd surface           print the snapshot that is compared before and after a grant
+  pim-hostd make-account      make the own account of a grant's holder; the agent starts this
   pim-hostd release           undo all changes to this host; removing the package does this
   pim-hostd version           print the version of pim-hostd
 `
@@ -117,6 +118,8 @@ func dispatch(ctx context.Context, args []string) error {
 		return standingHere(ctx)
 	case "surface":
 		return printScan(ctx)
+	case "make-account":
+		return makeAccount(ctx)
 	case "release":
 		return withLock(ctx, releaseHere)
 	case "version":

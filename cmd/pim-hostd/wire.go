@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/agent"
 	"pim-ssh/pam/ask"
 	"pim-ssh/pam/clock"
@@ -131,7 +132,7 @@ func run(ctx context.Context) error {
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
 			Cache: "/run/nscd/socket", UserDB: enforce.UserDBDir},
 		RunDir: runDir, BootID: m.bootID, OwnProcs: m.ownProcs, Helper: m.helper, Lookup: m.users.Lookup,
-		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply,
+		Exempt: exempt.now, ExemptKeys: exempt.keysNow, ApplyPolicy: reapply, OwnAccounts: ownAccounts{accounts.Machine},
 		Watchdog: func() { notify(log, daemon.SdNotifyWatchdog) },
 	})
 	if err != nil {

@@ -67,6 +67,8 @@ type Config struct {
 	Exempt func() []statement.Account
 	// ExemptKeys returns the keys that host.yaml exempts. It may be nil.
 	ExemptKeys func() []policy.ExemptKey
+	// OwnAccounts may be nil: then no account is made.
+	OwnAccounts OwnAccounts
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"pim-ssh/broker"
@@ -40,7 +41,7 @@ type claimCheck struct {
 
 // needsAccount reports whether a grant gives something to its holder's own account.
 func needsAccount(g broker.Grant) bool {
-	return len(g.Sudo) > 0 && g.SudoFrom == "" || len(g.Groups) > 0
+	return len(g.Sudo) > 0 && g.SudoFrom == "" || len(g.Groups) > 0 || g.OwnAccount != policy.OwnAccountNone
 }
 
 // IsForDirectory reports whether people whom the policy does not list may hold a role with an account of their own.
@@ -81,7 +82,7 @@ func (a *Agent) checkClaims(ctx context.Context) {
 // checkDueClaims returns the checks of the grants that have not ended.
 func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claimCheck) map[broker.Stem]claimCheck {
 	s, checks := a.Snapshot(), map[broker.Stem]claimCheck{}
-	var others *otherAccounts // made for the first claim that is due
+	others := sync.OnceValue(func() *otherAccounts { return a.otherAccounts(ctx, s.Chain.Current()) })
 	for _, g := range a.ledger.Claims() {
 		last := before[g.Stem]
 		checks[g.Stem] = last
@@ -89,10 +90,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		if isFresh || !needsAccount(*g.Claim) || ledger.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
 			continue
 		}
-		if others == nil {
-			others = a.otherAccounts(ctx, s.Chain.Current())
-		}
-		account, err := a.resolveClaim(ctx, g.Claim.Account, others)
+		account, err := a.resolveOwn(ctx, s.Chain.Current(), *g.Claim, others)
 		if ctx.Err() != nil {
 			break
 		}

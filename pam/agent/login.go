@@ -27,6 +27,9 @@ import (
 func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) verdict {
 	account := statement.Account(q.User)
 	session := system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: account}
+	if keys := grantCertificates(q.AuthInfo); len(keys) > 0 && !a.isGrantOnly(account) {
+		return a.openOwnLogin(ctx, keys, session, p)
+	}
 	if a.isPersonal(account) {
 		grants, r := a.judgePersonalLogin(account)
 		if !r.allow {
@@ -58,8 +61,8 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 	return g, err
 }
 
-// checkLogin is the whole rule for a login to a grant-only account. The certificate only names a grant and a key: this
-// host has proved the grant itself, and checks everything in the certificate against it.
+// checkLogin is the whole rule for a login by certificate. The certificate only names a grant and a key: this host
+// has proved the grant itself, and checks everything in the certificate against it.
 func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
 	// The certificate names a grant that people's signatures prove, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
@@ -75,8 +78,8 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 	}
 
 	// The grant gives this account.
-	if !slices.Contains(g.Accounts, account) {
-		return ledger.Grant{}, fmt.Errorf("grant %s does not log in as %q", g.ID, account)
+	if err := a.checkGivesLogin(g, account); err != nil {
+		return ledger.Grant{}, err
 	}
 	s := a.Snapshot()
 	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {

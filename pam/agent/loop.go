@@ -69,7 +69,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 	}
 	isWanted := func() bool { return len(a.wake) > 0 || len(a.reload) > 0 }
 	a.ledger.Maintain()
-	if len(a.Policy().Issuers) > 0 {
+	if mayHaveClaims(a.Policy()) {
 		a.claimsDue.Set()
 	}
 	a.loop.extensions, a.loop.maySudo = a.ledger.Extensions(), a.accountsWithSudo()

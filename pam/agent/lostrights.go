@@ -120,11 +120,17 @@ type right struct {
 	command policy.Command
 }
 
+// ownLogin is the login to the holder's own account, whatever its name is.
+var ownLogin = right{}
+
 func rights(roles ...policy.Role) []right {
 	var all []right
 	for _, role := range roles {
 		for _, account := range role.Accounts {
 			all = append(all, right{as: account})
+		}
+		if role.OwnAccount != policy.OwnAccountNone {
+			all = append(all, ownLogin)
 		}
 		all = append(all, commands(role.Sudo)...)
 	}
@@ -156,7 +162,8 @@ func missing(had, has []right) []right {
 func losesRight(s system.Session, before, now []policy.Role) bool {
 	return slices.ContainsFunc(missing(rights(before...), rights(now...)), func(r right) bool {
 		if s.Caller == "" {
-			return r == right{as: s.Account}
+			login := right{as: s.Account}
+			return r == login || r == ownLogin && !login.isCoveredBy(rights(before...))
 		}
 		return r.command != "" && (s.IsPending() || r.as == s.Account)
 	})

@@ -23,6 +23,9 @@ func (a *Agent) open(ctx context.Context, w *window, g broker.Grant) error {
 	if remaining <= 0 {
 		return a.ledger.EndLapsed(g.Stem)
 	}
+	if err := a.checkOwner(g, g.Account); err != nil {
+		return err
+	}
 	if _, exists := a.config.Units.Cgroup(g.Stem); !exists { // else the observer was told when it first opened
 		a.observer.GrantOpening(g, a.Policy())
 	}

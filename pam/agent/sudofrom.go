@@ -47,15 +47,15 @@ func (a *Agent) grantOfProcess(p *system.Peer) (g ledger.Grant, inside bool) {
 	return a.ledger.Lookup(stem)
 }
 
-// addLoginGrant adds to the grants of a sudo run from a shared account the same person's grant under which the login
-// runs, or the extension that carries it. The run then ends with either.
+// addLoginGrant adds to the grants of a sudo run the same person's grant that opened the shared or own account in which
+// it runs, or the extension that carries it. The run then ends with either.
 func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.Grant {
-	if live[0].SudoFrom == "" || a.isAmong(login, live...) {
+	if a.isAmong(login, live...) {
 		return live
 	}
 	samePerson := func(g broker.Grant) bool { return ledger.SameHolder(g, live[0].Grant) }
 	for _, g := range a.ledger.FindAmong(a.openGrants.forHolder(live[0].Account), samePerson) {
-		if a.isAmong(login, g) {
+		if a.isAmong(login, g) && (live[0].SudoFrom != "" || g.OpensOwn(live[0].Account)) {
 			return append(live, g)
 		}
 	}

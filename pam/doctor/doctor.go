@@ -132,7 +132,7 @@ func (p HostState) report() Report {
 
 // host returns this machine with what it should enforce.
 func (p HostState) host() enforce.Host {
-	h := enforce.Host{Plan: plan.For(p.Platform, p.Chain.Current(), p.Host.Name, p.Host.Labels)}
+	h := enforce.Host{Plan: plan.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
 	h.Exempt, h.ExemptKeys, h.Accept = p.Exempt, p.ExemptKeys, p.Accept
 	return h
 }
@@ -152,6 +152,8 @@ func finished(found []Finding) []Finding {
 		switch f.ID {
 		case finding.AccountUnusable:
 			f.Fails, f.Account = finding.Parts(finding.Logins), statement.Account(f.Where)
+		case finding.OwnAccountsClosed:
+			f.Fails, f.Account = finding.Parts(finding.Logins), finding.OwnAccounts
 		case finding.SSHDNotListening, finding.SSHDPort:
 			f.Fails = finding.Parts(finding.Logins)
 		case finding.UserDBGroup, finding.UserDBMissing:

@@ -22,7 +22,7 @@ const listenWait = 2 * time.Second
 // checkListening checks that an sshd listens where this host's token tells people's ssh to dial. It connects to
 // nothing, because sshd would log each connection and could penalise its address.
 func checkListening(ctx context.Context, p HostState) []Finding {
-	if len(p.host().Logins) == 0 && p.Chain.Current().Breakglass == nil {
+	if host := p.host(); len(host.Logins) == 0 && !host.OwnLogins && p.Chain.Current().Breakglass == nil {
 		return nil
 	}
 	at, err := sshd.Addresses(ctx, p.Platform.SSH)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/system"
@@ -39,7 +40,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 		plan.SudoersFile, "/etc/sudoers.d/*", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf", "/etc/nsswitch.conf",
 		system.PasswdFile, "/etc/group", "/etc/shadow", "/etc/gshadow",
 		plan.SSHDConfig, "/etc/ssh/sshd_config.d/*", plan.CAFile, plan.CustodianKeysFile, platform.EnterProgram(),
-		plan.ExemptKeysDir + "/*",
+		plan.ExemptKeysDir + "/*", plan.OwnKeysDir + "/*", accounts.Machine.Bindings,
 		plan.EntriesDir, plan.RecordingsDir, plan.PAMDir + "/*", platform.PAM.ModuleDir + "/*.so", "/etc/security/*",
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,

@@ -38,7 +38,7 @@ func (p checker) readSSHDConfigs(servers sshd.Found) (worth []sshd.Server, found
 		}
 		found = append(found, p.verifyCA(all)...)
 		found = append(found, p.verifyFirst(s.ConfigFile(), all)...)
-		if len(p.GrantOnly) == 0 || all.IncludesOurs() {
+		if len(p.AccountSettings()) == 0 || all.IncludesOurs() {
 			worth = append(worth, s)
 		}
 	}
@@ -99,6 +99,8 @@ func (p checker) accountsToCheck(all sshd.Config) []statement.Account {
 // verifyOthers checks the other accounts, for a local connection and for those that a Match depends on.
 func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []statement.Account, from []sshd.Connection) []Finding {
 	var found []Finding
+	// With grant-only accounts, verifyGrantOnly has checked that.
+	needsPAM := len(p.GrantOnly) == 0 && (p.OwnLogins || p.ListedKeys != nil)
 	for _, account := range others {
 		name := string(account)
 		for _, c := range append([]sshd.Connection{sshd.Local()}, from...) {
@@ -106,7 +108,10 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 			if err != nil {
 				return append(found, sshdRefuses(s, err))
 			}
-			if p.hasOurCA(have.Get("TrustedUserCAKeys")) {
+			if needsPAM {
+				found, needsPAM = append(found, verifyUsesPAM(s, have)...), false
+			}
+			if p.hasOurCA(have.Get("TrustedUserCAKeys")) && !(p.OpensOwnAccounts() && p.asksAgent(have)) {
 				found = append(found, finding.New(finding.SSHDCAForOthers, s.String()+" "+name,
 					s.String()+": "+name+" accepts certificates of our CA, but no role gives that account here",
 					"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(name, c)))
@@ -115,6 +120,13 @@ func (p checker) verifyOthers(ctx context.Context, s sshd.Server, others []state
 		}
 	}
 	return found
+}
+
+// asksAgent reports whether sshd accepts a certificate of our CA only if the agent names its principal.
+func (p checker) asksAgent(have sshd.Settings) bool {
+	return !slices.ContainsFunc(p.CertificateSettings(), func(want plan.Setting) bool {
+		return !sshd.SameValue(have.Get(want.Keyword), want.Value)
+	})
 }
 
 func sshdRefuses(s sshd.Server, err error) Finding {
@@ -134,6 +146,10 @@ func (p checker) verifyGrantOnly(s sshd.Server, account string, c sshd.Connectio
 				"find what overrules "+plan.SSHDDropIn+": "+s.SettingsCommand(account, c)))
 		}
 	}
+	return append(found, verifyUsesPAM(s, have)...)
+}
+
+func verifyUsesPAM(s sshd.Server, have sshd.Settings) (found []Finding) {
 	if have.Get("UsePAM") != "yes" {
 		found = append(found, finding.New(finding.SSHDWithoutPAM, s.String(),
 			s.String()+": UsePAM is off, so sessions would not end with their window",
@@ -162,7 +178,8 @@ func aboutKeyword(keyword string) finding.Subject {
 // verifyFirst checks that no Match block before our drop-in has another value for our keywords. `sshd -T` would not
 // show it, because it answers for one connection only.
 func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
-	if len(p.GrantOnly) == 0 {
+	settings := p.AccountSettings()
+	if len(settings) == 0 {
 		return nil
 	}
 	if !all.IncludesOurs() {
@@ -170,7 +187,7 @@ func (p checker) verifyFirst(config string, all sshd.Config) []Finding {
 			"make this the first line of "+config+": Include /etc/ssh/sshd_config.d/*.conf")}
 	}
 	ours := map[string]string{}
-	for _, s := range p.GrantOnlySettings() {
+	for _, s := range slices.Backward(settings) {
 		ours[strings.ToLower(s.Keyword)] = s.Value
 	}
 	var found []Finding

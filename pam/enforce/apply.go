@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
@@ -94,7 +95,8 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.lockSchedulers(ctx) },
 		writeNeedrestart,
 		h.writePenalties,
-		h.writeExemptKeys,
+		h.exemptKeys().write,
+		h.ownKeys().write,
 		func() error { return h.writeSSHD(ctx) },
 		func() error { return h.writeSudoers(ctx, first) },
 		func() error { return h.addModuleLines(ctx, true) },
@@ -103,6 +105,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		reload,
 		func() error { return h.endManagers(ctx) },
+		func() error { return accounts.Machine.Unexpire(ctx, h.run) },
 	}
 }
 
@@ -128,7 +131,7 @@ func Enforcing() bool {
 
 // addModuleNames adds names before anything asks the module about them. The directory appears by a rename, so that a
 // host never enforces without names.
-func addModuleNames(accounts []statement.Account) error {
+func addModuleNames(names []statement.Account) error {
 	dir := plan.EnforcingDir
 	if !Enforcing() {
 		dir += ".new"
@@ -139,7 +142,7 @@ func addModuleNames(accounts []statement.Account) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for _, a := range accounts {
+	for _, a := range names {
 		if err := WriteFile(filepath.Join(dir, string(a)), "", 0o644); err != nil {
 			return err
 		}
@@ -213,6 +216,7 @@ func (h Host) undo(ctx context.Context) error {
 	return errors.Join(
 		os.RemoveAll(plan.EnforcingDir),
 		endGroupMemberships(), // from now on the module no longer moves sessions whose groups a grant gives
+		accounts.Machine.Expire(ctx, h.run),
 		h.removeModuleLines(ctx),
 		h.removeOurLines(),
 		h.removeBreakglass(ctx),
@@ -220,6 +224,7 @@ func (h Host) undo(ctx context.Context) error {
 		atomicfile.RemoveNoSync(plan.SSHDDropIn),
 		atomicfile.RemoveNoSync(plan.CAFile),
 		os.RemoveAll(plan.ExemptKeysDir),
+		os.RemoveAll(plan.OwnKeysDir),
 		atomicfile.RemoveNoSync(plan.PenaltiesDropIn),
 		removeNeedrestart(),
 		h.unlockSchedulers(ctx),

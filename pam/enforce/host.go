@@ -33,7 +33,7 @@ func (h Host) WithAccounts() (Host, error) {
 	if err != nil {
 		return h, err
 	}
-	return h.withPasswd(passwd), nil
+	return h.withPasswd(passwd).withMadeAccounts(), nil
 }
 
 func (h Host) withPasswd(passwd system.Passwd) Host {

@@ -21,6 +21,7 @@ func (h Host) WithServers(servers []sshd.Server) Host {
 func (h Host) withSettings(own sshd.Config) Host {
 	h.CAFileShared = own.SharesCAFile()
 	h.OwnMaxAuthTries = slices.ContainsFunc(own, func(d sshd.Directive) bool { return d.Keyword == "maxauthtries" })
+	h.OwnCertificates, h.OwnAuthMethods = h.ownCertificates(own), demandsKeys(own)
 	level := slices.IndexFunc(own, func(d sshd.Directive) bool { return d.Keyword == "loglevel" && d.Match == "" })
 	h.OwnLogLevel = level >= 0 && strings.HasPrefix(strings.ToUpper(own[level].Value), "DEBUG")
 	return h
@@ -63,6 +64,7 @@ func (h Host) overrides(own sshd.Config) []Change {
 	if len(h.GrantOnly) > 0 {
 		compare(h.GrantOnlySettings(), "accounts that only a grant opens")
 	}
+	compare(h.ListedKeySettings(), "people's own accounts")
 	if h.Breakglass != nil {
 		compare(h.CustodianSettings(), "the account "+string(policy.BreakglassAccount))
 	}

@@ -18,7 +18,7 @@ const RunEnforce = "pim-hostd enforce"
 func (h Host) Changes() []string {
 	files := []string{plan.SSHDDropIn, plan.CAFile, plan.SudoersDropIn, "PAM's stacks in /etc/pam.d", strings.Join(denyFiles, " and "),
 		"user managers of accounts that only a grant opens (masked)"}
-	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn, plan.ExemptKeysDir} {
+	for _, file := range []string{plan.NeedrestartDropIn, plan.PenaltiesDropIn, plan.ExemptKeysDir, plan.OwnKeysDir} {
 		if _, err := os.Lstat(file); err == nil {
 			files = append(files, file)
 		}
@@ -54,7 +54,8 @@ func (h Host) Verify() []finding.Finding {
 				"the PAM module does not know that "+string(a)+" needs a grant: "+err.Error(), RunEnforce))
 		}
 	}
-	return slices.Concat(found, h.verifyExemptKeys(), h.verifyAuthselect(), h.verifyOwnStacks(), verifyNoPasswordLines(), h.verifySchedulers())
+	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
+		verifyNoPasswordLines(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.

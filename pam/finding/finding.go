@@ -26,6 +26,9 @@ type Finding struct {
 	Account statement.Account `json:"account,omitzero"` // if set, logins fail only as this account
 }
 
+// OwnAccounts is the Account of a finding under which logins fail only to the own accounts of holders.
+const OwnAccounts statement.Account = "own.accounts"
+
 // Kind says what a finding means for grants.
 type Kind string
 

@@ -56,6 +56,7 @@ const (
 	NotEnrolled           ID = "not_enrolled"
 	NotFollowing          ID = "not_following"
 	FileOwner             ID = "owner"
+	OwnAccountsClosed     ID = "own_accounts_closed"
 	PackageUnknown        ID = "package_unknown"
 	PAMAsksPassword       ID = "pam_asks_password"
 	PAMCommon             ID = "pam_common"

@@ -88,6 +88,7 @@ func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 	sample := func(name statement.RoleName, role policy.Role) broker.Grant {
 		return broker.Grant{ID: "g-new", Role: name, Hosts: []statement.HostName{s.Host.Name}, Reach: role.Hosts,
 			Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Offline: role.Offline,
+			Account: finding.OwnAccounts, OwnAccount: role.OwnAccount,
 			Asked: max(from, s.Host.Restored+1, s.Host.Admitted), Newest: from, From: from,
 			Until: from.Add(role.Default), Expires: doc.Expires}
 	}
@@ -108,7 +109,7 @@ func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 // partsOf lists what a grant gives.
 func partsOf(g broker.Grant) []finding.Part {
 	var parts []finding.Part
-	if len(g.Accounts) > 0 {
+	if len(g.Logins()) > 0 {
 		parts = append(parts, finding.Logins)
 	}
 	if len(g.Sudo) > 0 {
@@ -123,7 +124,7 @@ func partsOf(g broker.Grant) []finding.Part {
 // fails reports whether a part of a grant fails because of the finding, although the agent allows it.
 func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return f.Fails.Has(part) &&
-		(f.Account == "" || part != finding.Logins || slices.Contains(g.Accounts, f.Account))
+		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
 }
 
 // findingOf names a reason to refuse, and the next step.

@@ -9,9 +9,9 @@ import (
 // Stewards sign the account of a listed person. That of anybody else is a claim in a token, and may be another spelling
 // of postgres. So such a grant has no account here, and nothing that goes to one, until the agent has checked the claim.
 
-// withoutClaimedAccount takes from a proved grant the account that no steward has signed.
+// withoutClaimedAccount takes from a proved grant the account that no steward has signed, or that may have to be made.
 func (g Grant) withoutClaimedAccount(doc *policy.Document) Grant {
-	if _, listed := doc.People[g.Person]; listed || g.Refused != nil {
+	if _, listed := doc.People[g.Person]; listed && g.OwnAccount != policy.OwnAccountCreate || g.Refused != nil {
 		return g
 	}
 	claim := g.Grant

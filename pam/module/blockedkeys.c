@@ -47,8 +47,7 @@ struct key {
 	struct bytes fields[4];
 };
 
-/* Decodes the base64 that text begins with, in place. */
-static struct bytes decode_base64(char *text)
+size_t pim_decode_base64(char *text)
 {
 	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 	uint8_t *out = (uint8_t *)text;
@@ -60,7 +59,7 @@ static struct bytes decode_base64(char *text)
 		if ((bits += 6) >= 8)
 			out[size++] = (uint8_t)(held >> (bits -= 8));
 	}
-	return (struct bytes){ out, size };
+	return size;
 }
 
 /* Takes size bytes off the front. If there are fewer, it takes all and returns none. */
@@ -127,7 +126,9 @@ static struct key parse_key(char *text, struct bytes *signer)
 {
 	char *space = strchr(text, ' ');
 
-	return space ? read_key(decode_base64(space + 1), signer) : (struct key){ 0 };
+	if (!space)
+		return (struct key){ 0 };
+	return read_key((struct bytes){ (const uint8_t *)space + 1, pim_decode_base64(space + 1) }, signer);
 }
 
 static bool same_key(const struct key *a, const struct key *b)
@@ -140,8 +141,7 @@ static bool same_key(const struct key *a, const struct key *b)
 	return true;
 }
 
-/* Opens only a regular file, because anything else could make the login wait for ever. */
-static FILE *open_list(const char *path)
+FILE *pim_open_list(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
 	struct stat st;
@@ -154,7 +154,7 @@ static FILE *open_list(const char *path)
 
 static bool lists_either(const char *path, const struct key *a, const struct key *b)
 {
-	FILE *list = open_list(path);
+	FILE *list = pim_open_list(path);
 	char line[4096]; /* the longest key has 1600 bytes */
 	bool found = false;
 

@@ -8,6 +8,7 @@
 #include <security/pam_modules.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 /* A PAM item; "" if it is not set. */
 static inline const char *item(const pam_handle_t *pamh, int which)
@@ -53,6 +54,29 @@ void pim_set_socket_dir(pam_handle_t *pamh);
  * sshd names the keys in open_session only. (blockedkeys.c)
  */
 bool pim_refuses_key(pam_handle_t *pamh, const char *state);
+
+/* Decodes the base64 that text begins with, in place, and returns the number of bytes. (blockedkeys.c) */
+size_t pim_decode_base64(char *text);
+
+/* Opens only a regular file, because anything else could make the login wait for ever. (blockedkeys.c) */
+FILE *pim_open_list(const char *path);
+
+/* What opens an account that no role gives, beside a grant that opens its holder's own account. */
+enum pim_opened_by {
+	PIM_BY_ANYTHING,     /* whatever sshd and PAM accept */
+	PIM_BY_LISTED_KEYS,  /* the keys in a file, which may have none */
+	PIM_MADE_FOR_GRANTS, /* nothing, and nothing runs as it outside of a grant */
+};
+
+/* Says that of PAM_USER. With PIM_BY_LISTED_KEYS, keys is the path of the file, or empty. (ownaccounts.c) */
+#define PIM_PATH_SIZE 256
+enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE]);
+
+/* Whether this login of sshd used one of the keys in that file. Only open_session knows. (ownaccounts.c) */
+bool pim_used_listed_key(pam_handle_t *pamh, const char *keys);
+
+/* Whether it used a certificate that may name a grant. Only open_session knows. (ownaccounts.c) */
+bool pim_used_grant_certificate(pam_handle_t *pamh);
 
 /* Whether this process is in a break-glass unit of the system manager. (cgroup.c) */
 bool pim_in_breakglass(void);

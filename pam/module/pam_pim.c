@@ -26,6 +26,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #define EXPORT __attribute__((visibility("default")))
@@ -55,6 +56,8 @@ enum service_kind {
 	SERVICE_RUN0,
 	/* becoming PAM_USER: refused if only a grant opens the account, except for root */
 	SERVICE_TARGET,
+	/* the same for changing PAM_USER's line in passwd, which is no login to a person's own account */
+	SERVICE_PROFILE,
 	/* started by root or a schedule, guarded by deny files and masks: refused with a group by a grant, and as breakglass */
 	SERVICE_BACKGROUND,
 };
@@ -73,8 +76,8 @@ static enum service_kind kind_of(const char *service)
 		{ "systemd-run0", SERVICE_RUN0 },
 		{ "su", SERVICE_TARGET },
 		{ "su-l", SERVICE_TARGET },
-		{ "chfn", SERVICE_TARGET }, /* PAM_USER is the caller: adduser calls chfn and chsh as root */
-		{ "chsh", SERVICE_TARGET },
+		{ "chfn", SERVICE_PROFILE }, /* PAM_USER is the caller: adduser calls chfn and chsh as root */
+		{ "chsh", SERVICE_PROFILE },
 		{ "runuser", SERVICE_BACKGROUND },
 		{ "runuser-l", SERVICE_BACKGROUND },
 		{ "cron", SERVICE_BACKGROUND },
@@ -257,11 +260,21 @@ static bool is_run0_by_root(pam_handle_t *pamh)
 	return uid && strcmp(uid, "0") == 0;
 }
 
+/* Whether this is a login by a grant's certificate, of whichever account, also by an sshd with another service name. */
+static bool is_login_by_grant(pam_handle_t *pamh)
+{
+	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
+
+	return (kind == SERVICE_SSHD || kind == SERVICE_LOGIN) && pim_used_grant_certificate(pamh);
+}
+
 /* Whether the agent must allow this ('A', 'O') or be told of its end ('C'). */
 static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 {
 	bool root = called_by_root(pamh);
 
+	if (kind != 'A' && is_login_by_grant(pamh))
+		return true;
 	switch (kind_of(item(pamh, PAM_SERVICE))) {
 	case SERVICE_SSHD:
 		return pim_observing(s->state) || needs_grant(pamh, s);
@@ -275,6 +288,7 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 	case SERVICE_RUN0:
 		return kind == 'A' && !is_run0_by_root(pamh) && (pim_observing(s->state) || needs_grant(pamh, s));
 	case SERVICE_TARGET:
+	case SERVICE_PROFILE:
 		return kind == 'A' && !root && needs_grant(pamh, s);
 	case SERVICE_LOGIN:
 		return kind == 'A' && needs_grant(pamh, s) && !pim_is_console_login(pamh, s->state);
@@ -284,6 +298,34 @@ static bool must_ask(pam_handle_t *pamh, const struct settings *s, char kind)
 		return kind == 'A' && !pim_observing(s->state) && pim_has_grant_group(pamh, s->members, item(pamh, PAM_USER));
 	}
 	return false;
+}
+
+/*
+ * Whether a person's own account is closed to this service or key. The agent has no part in that. sshd is judged in
+ * open_session ('O'), where it names the keys, and all others in the account phase ('A').
+ */
+static bool refuses_own_account(pam_handle_t *pamh, const struct settings *s, char phase)
+{
+	enum service_kind kind = kind_of(item(pamh, PAM_SERVICE));
+	bool enters = kind == SERVICE_SSHD || kind == SERVICE_LOGIN || (kind == SERVICE_TARGET && !called_by_root(pamh));
+	char keys[PIM_PATH_SIZE];
+	enum pim_opened_by by;
+	const char *why;
+
+	if ((phase == 'O') != (kind == SERVICE_SSHD) || !(enters || kind == SERVICE_BACKGROUND) || pim_observing(s->state))
+		return false;
+	by = pim_own_account(pamh, keys);
+	if (by == PIM_BY_ANYTHING || (enters && pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER))) ||
+	    (kind == SERVICE_SSHD && is_login_by_grant(pamh)))
+		return false;
+	if (by == PIM_BY_LISTED_KEYS && (!enters || (kind == SERVICE_SSHD && pim_used_listed_key(pamh, keys))))
+		return false;
+	why = by == PIM_BY_LISTED_KEYS ? "only ssh opens this account, with a key that the policy lists or a grant" :
+					 "this account was made for grants, and only ssh with a grant opens it";
+	pam_syslog(pamh, LOG_WARNING, "refused %s: %s", item(pamh, PAM_USER), why);
+	if (enters)
+		(void)pam_error(pamh, "pim-ssh: %s; try: pim-ssh roles", why);
+	return true;
 }
 
 /* ---- functions that libpam calls ---- */
@@ -317,13 +359,15 @@ EXPORT int pam_sm_acct_mgmt(pam_handle_t *pamh, int flags, int argc, const char 
 		return s.breakglass && pim_is_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
 	if (getuid() == 0)
 		remember_root_caller(pamh);
+	if (refuses_own_account(pamh, &s, 'A'))
+		return PAM_PERM_DENIED;
 	return must_ask(pamh, &s, 'A') ? decide(pamh, &s, 'A', flags) : PAM_SUCCESS;
 }
 
 /* A person's own account keeps its usual tmux, also while a grant's Unix group puts its logins into a unit. */
 static bool is_own_login(pam_handle_t *pamh, const struct settings *s)
 {
-	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD &&
+	return kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && !is_login_by_grant(pamh) &&
 	       !pim_is_grant_only(pamh, s->state, item(pamh, PAM_USER));
 }
 
@@ -340,6 +384,8 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		return pim_enter_custodian(pamh) ? PAM_SUCCESS : PAM_IGNORE;
 	if (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD && pim_refuses_key(pamh, s.state))
 		_exit(1); /* as below */
+	if (refuses_own_account(pamh, &s, 'O'))
+		_exit(1);
 	if (is_allowed_already(pamh)) {
 		pim_set_socket_dir(pamh);
 		return PAM_SUCCESS;
@@ -348,7 +394,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		pim_record_console_login(pamh);
 	verdict = must_ask(pamh, &s, 'O') ? decide(pamh, &s, 'O', flags) : PAM_SUCCESS;
 	/* sshd continues after a failed open_session, but not after this. */
-	if (verdict != PAM_SUCCESS && kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD)
+	if (verdict != PAM_SUCCESS && (kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SSHD || is_login_by_grant(pamh)))
 		_exit(1);
 	if (verdict == PAM_SUCCESS && !is_own_login(pamh, &s))
 		pim_set_socket_dir(pamh);

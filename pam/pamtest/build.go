@@ -20,7 +20,7 @@ type Program struct {
 // Module returns pam_pim.so.
 func Module() Program {
 	return Program{Output: "pam_pim.so", Flags: []string{"-shared", "-fPIC", "-Wl,-z,defs", "-lpam"},
-		Sources: []string{"pam_pim.c", "accounts.c", "blockedkeys.c", "cgroup.c", "socketdir.c",
+		Sources: []string{"pam_pim.c", "accounts.c", "ownaccounts.c", "blockedkeys.c", "cgroup.c", "socketdir.c",
 			"breakglass.c", "host.h"}}
 }
 

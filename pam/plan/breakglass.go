@@ -72,12 +72,7 @@ func (p Plan) custodiansBlock() string {
 	if p.Breakglass == nil {
 		return ""
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "Match User %s\n", policy.BreakglassAccount)
-	for _, s := range p.CustodianSettings() {
-		b.WriteString("    " + s.Keyword + " " + s.Value + "\n")
-	}
-	return b.String()
+	return matchUser(string(policy.BreakglassAccount), p.CustodianSettings())
 }
 
 // CustodianKeys returns the file with the number of keys needed and the custodians' keys. sshd and enter.sh read

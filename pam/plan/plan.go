@@ -25,6 +25,9 @@ type Plan struct {
 	PeoplesKeys  []statement.Key // in no order
 	HasDirectory bool            // accounts that People lacks may hold grants too, by a provider's word
 
+	OwnLogins  bool        // a role here opens its holder's own account
+	ListedKeys *ListedKeys // nil: own accounts take what the host's sshd and PAM accept
+
 	Exempt     []Exempt           // from host.yaml
 	ExemptKeys []policy.ExemptKey // from host.yaml
 	Accept     []string           // from host.yaml: the names of accepted findings
@@ -32,6 +35,9 @@ type Plan struct {
 	CAFileShared    bool // sshd trusts CAFile for other accounts too, so it must have no key
 	OwnMaxAuthTries bool // the administrator has set it, and it stays
 	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
+
+	OwnCertificates string // where the administrator has set up certificates for sshd; "": nowhere
+	OwnAuthMethods  bool   // the administrator demands a key and perhaps more of each login, and that stays
 
 	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
@@ -53,6 +59,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 			p.GrantOnly = append(p.GrantOnly, role.GrantOnlyAccounts()...)
 			p.Logins = append(p.Logins, role.Accounts...)
 			p.Permit = append(p.Permit, role.Permit...)
+			p.OwnLogins = p.OwnLogins || role.OwnAccount != policy.OwnAccountNone
 		}
 	}
 	for person := range maps.Values(doc.People) {

@@ -36,16 +36,22 @@ var publicKeyAlone = []Setting{
 	{"PermitEmptyPasswords", "no"},
 }
 
+// CertificateSettings make sshd accept a certificate of our CAs if the agent names its principal, and no other.
+func (p Plan) CertificateSettings() []Setting {
+	return []Setting{
+		{"TrustedUserCAKeys", CAFile},
+		{"AuthorizedPrincipalsCommand", p.Platform.PrincipalsProgram() + " %u %t %k %K"},
+		{"AuthorizedPrincipalsCommandUser", "pim-principals"},
+		{"AuthorizedPrincipalsFile", "none"},
+	}
+}
+
 // GrantOnlySettings returns sshd's settings for grant-only accounts: only certificates of our CA and exempt keys open
 // them, and the agent judges these.
 // It does not forbid what a role here permits. For that the host's own setting counts, and the
 // certificate: the agent refuses one that permits more than its role.
 func (p Plan) GrantOnlySettings() []Setting {
-	all := slices.Concat([]Setting{
-		{"TrustedUserCAKeys", CAFile},
-		{"AuthorizedPrincipalsCommand", p.Platform.PrincipalsProgram() + " %u %t %k %K"},
-		{"AuthorizedPrincipalsCommandUser", "pim-principals"},
-		{"AuthorizedPrincipalsFile", "none"},
+	all := slices.Concat(p.CertificateSettings(), []Setting{
 		{"AuthorizedKeysFile", p.authorizedKeysFile()},
 		{"AuthorizedKeysCommand", "none"},
 		{"AuthenticationMethods", "publickey"},
@@ -78,7 +84,7 @@ func (p Plan) leavesToHost(s Setting) bool {
 // GlobalSettings returns our settings for all accounts. At INFO sshd does not log whose certificate it refused, and by
 // which CA.
 func (p Plan) GlobalSettings() []Setting {
-	if p.OwnLogLevel || len(p.GrantOnly) == 0 && p.Breakglass == nil {
+	if p.OwnLogLevel || !p.hasMatchBlocks() {
 		return nil
 	}
 	return []Setting{{"LogLevel", "VERBOSE"}}
@@ -96,19 +102,38 @@ var forbiddenBy = map[string]policy.Permission{
 func (p Plan) SSHD() string {
 	var b strings.Builder
 	b.WriteString(header)
-	if len(p.GrantOnly) == 0 && p.Breakglass == nil {
+	if !p.hasMatchBlocks() {
 		return b.String()
 	}
 	for _, s := range p.GlobalSettings() {
 		b.WriteString(s.Keyword + " " + s.Value + "\n")
 	}
 	if len(p.GrantOnly) > 0 {
-		b.WriteString("Match User " + joinAccounts(p.GrantOnly) + "\n")
-		for _, s := range p.GrantOnlySettings() {
-			b.WriteString("    " + s.Keyword + " " + s.Value + "\n")
-		}
+		b.WriteString(matchUser(joinAccounts(p.GrantOnly), p.GrantOnlySettings()))
 	}
-	return b.String() + p.custodiansBlock() + "Match all\n"
+	return b.String() + p.custodiansBlock() + p.ownAccountsBlocks() + "Match all\n"
+}
+
+func (p Plan) hasMatchBlocks() bool { return len(p.AccountSettings()) > 0 || p.Breakglass != nil }
+
+// AccountSettings returns the settings of all our Match blocks but that of the custodians. Of two with one keyword the
+// first is the stricter.
+func (p Plan) AccountSettings() (all []Setting) {
+	if len(p.GrantOnly) > 0 {
+		all = p.GrantOnlySettings()
+	}
+	if p.OpensOwnAccounts() {
+		all = append(all, p.CertificateSettings()...)
+	}
+	return append(all, p.ListedKeySettings()...)
+}
+
+func matchUser(patterns string, settings []Setting) string {
+	block := "Match User " + patterns + "\n"
+	for _, s := range settings {
+		block += "    " + s.Keyword + " " + s.Value + "\n"
+	}
+	return block
 }
 
 // CAKeys returns the content of TrustedUserCAKeys. If sshd trusts the file for other accounts too, it does not ask the

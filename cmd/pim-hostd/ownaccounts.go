@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/system"
+)
+
+// accountOrderFile has an accountOrder. It is no argument, because systemd expands $ and % in those.
+const accountOrderFile = runDir + "/make-account.json"
+
+// makeAccountLimit limits one run, including its questions to a directory.
+const makeAccountLimit = time.Minute
+
+// accountOrder is what the agent asks of `pim-hostd make-account`.
+type accountOrder struct {
+	Account statement.Account `json:"account"`
+	Owners  []accounts.Owner  `json:"owners"`
+}
+
+// ownAccounts is the agent's way to accounts. The agent makes one at a time.
+type ownAccounts struct{ accounts.Files }
+
+// Make runs in a unit of its own, because the agent's unit may write neither /etc nor /home.
+func (ownAccounts) Make(ctx context.Context, doc *policy.Document, g broker.Grant) error {
+	order, err := json.Marshal(accountOrder{g.Account, accounts.OwnersOf(doc, g)})
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.Write(accountOrderFile, order, 0o600); err != nil {
+		return err
+	}
+	defer os.Remove(accountOrderFile)
+	refusal, err := runInUnit(ctx, "pim-hostd-account", makeAccountLimit, urgent, platform.Programs.Hostd, "make-account")
+	if err == nil && len(refusal) > 0 {
+		return errors.New(strings.TrimSpace(string(refusal)))
+	}
+	return err
+}
+
+// makeAccount makes the account that the agent has ordered, or prints why not.
+func makeAccount(ctx context.Context) error {
+	var order accountOrder
+	data, err := os.ReadFile(accountOrderFile)
+	if err == nil {
+		err = statement.DecodeStrict(data, &order)
+	}
+	if err != nil {
+		return fmt.Errorf("only the agent runs make-account: %w", err)
+	}
+	maker := accounts.Maker{Files: accounts.Machine, Homes: "/home",
+		NameService: accounts.NameService{Switch: "/etc/nsswitch.conf", SSSD: "/etc/sssd"}}
+	if err := maker.Make(ctx, order.Account, order.Owners); err != nil {
+		fmt.Fprintln(stdout, "cannot make it:", err)
+	}
+	if enforce.Enforcing() {
+		return enforce.RemoveKeysOfMade(order.Account)
+	}
+	return maker.Expire(ctx, system.Runner{}.Run) // observe ran meanwhile
+}

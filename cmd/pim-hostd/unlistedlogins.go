@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/system"
+)
+
+// sshdAcceptedHow matches the line of a login: the method, the account, and perhaps a key's fingerprint and what follows.
+var sshdAcceptedHow = regexp.MustCompile(`^Accepted (\S+) for (\S+) from \S+ port \d+ \S+(?: \S+ (SHA256:\S+)(.*))?`)
+
+// unlistedLogin is a way in which somebody has logged in, and that listed_keys_only refuses.
+type unlistedLogin struct {
+	account statement.Account
+	how     string
+}
+
+// printUnlistedLogins lists the recent logins that listed_keys_only refuses.
+func (f hostPlan) printUnlistedLogins(ctx context.Context, w io.Writer, when string) {
+	if f.plan.ListedKeys == nil {
+		return
+	}
+	passwd, _ := system.ReadPasswd(system.PasswdFile) // without it every account counts as a directory's
+	isLocal := func(account statement.Account) bool {
+		_, local := passwd.Find(string(account))
+		_, notNoted := os.Lstat(filepath.Join(accounts.Machine.Noted, string(account)))
+		return local && notNoted != nil
+	}
+	seen := countUnlistedLogins(readJournal(ctx, "sshd", "sshd-session"), f.plan, isLocal)
+	fmt.Fprintf(w, "\nown accounts take only listed keys; logins seen here that are refused %s: %d\n", when, len(seen))
+	for _, login := range byCount(seen)[:min(len(seen), maxShown)] {
+		fmt.Fprintf(w, "  ssh as %s by %s, %s\n", login.account, login.how, countText(seen[login]))
+	}
+}
+
+// countUnlistedLogins counts the logins in sshd's journal that the PAM module refuses under a plan with ListedKeys.
+func countUnlistedLogins(journal string, p plan.Plan, isLocal func(statement.Account) bool) map[unlistedLogin]int {
+	seen, named, services := map[unlistedLogin]int{}, p.ListedKeyAccounts(), p.ServiceAccounts()
+	for line := range strings.Lines(journal) {
+		m := sshdAcceptedHow.FindStringSubmatch(line)
+		if m == nil {
+			continue
+		}
+		method, account, fingerprint := m[1], statement.Account(inventory.Printable(m[2])), m[3]
+		_, isNamed := slices.BinarySearch(named, account)
+		fromDirectory := p.ListedKeys.Directory && !isLocal(account) && !slices.Contains(services, account) &&
+			!slices.Contains(p.GrantOnly, account)
+		keys := slices.Clone(p.ListedKeys.Keys[account])
+		for _, k := range p.ExemptKeys {
+			if k.Account == account {
+				keys = append(keys, k.Key)
+			}
+		}
+		isListed := m[4] == "" && slices.ContainsFunc(keys, func(k statement.Key) bool { return k.Fingerprint() == fingerprint })
+		byGrant := slices.ContainsFunc(p.CAs, func(ca statement.Key) bool { return strings.HasSuffix(m[4], ca.Fingerprint()) })
+		if (isNamed || fromDirectory) && !isListed && !byGrant {
+			seen[unlistedLogin{account, inventory.Printable(strings.TrimSpace(method + " " + fingerprint))}]++
+		}
+	}
+	return seen
+}

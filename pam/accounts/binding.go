@@ -1,0 +1,152 @@
+package accounts
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// Owner is one human: a listed Person, or the Subject of the issuer with the URL Issuer.
+type Owner struct {
+	Person  statement.Person `json:"person,omitzero"`
+	Issuer  string           `json:"issuer,omitzero"`
+	Subject string           `json:"subject,omitzero"`
+}
+
+// OwnersOf returns all that a grant's holder is known as, first the one to whom a new account is bound. Somebody from
+// the directory who is listed later keeps their account by naming their subject.
+func OwnersOf(doc *policy.Document, g broker.Grant) (owners []Owner) {
+	entry, listed := doc.People[g.Person]
+	if listed {
+		owners = []Owner{{Person: g.Person}}
+	} else if g.SignIn != nil {
+		entry.Subjects = map[statement.IssuerName]string{g.SignIn.Issuer: g.SignIn.Subject}
+	}
+	for _, issuer := range slices.Sorted(maps.Keys(entry.Subjects)) {
+		if subject := entry.Subjects[issuer]; subject != "" {
+			owners = append(owners, Owner{Issuer: doc.Issuers[issuer].URL, Subject: subject})
+		}
+	}
+	return owners
+}
+
+// Binding says whom an account was made for.
+type Binding struct {
+	Account statement.Account `json:"account"`
+	Owner   Owner             `json:"owner"`
+}
+
+// Files is where a machine has its accounts.
+type Files struct {
+	Bindings string // a file for each uid that Make has given
+	Noted    string // a file for each other account in Passwd that somebody from a directory had a grant for
+	Passwd   string
+	Shadow   string
+}
+
+// Machine has the paths of a host. pam/module/ownaccounts.c has the same.
+var Machine = Files{Bindings: "/etc/pim-ssh-accounts", Noted: "/var/lib/pim-ssh/directory-accounts",
+	Passwd: system.PasswdFile, Shadow: "/etc/shadow"}
+
+func (f Files) bindingPath(uid uint32) string { return filepath.Join(f.Bindings, fmt.Sprint(uid)) }
+
+func (f Files) readBinding(uid uint32) (b Binding, err error) {
+	data, err := os.ReadFile(f.bindingPath(uid))
+	if err == nil {
+		err = statement.DecodeStrict(data, &b)
+	}
+	if err != nil {
+		return b, fmt.Errorf("cannot tell whom uid %d belongs to; restore %s: %w", uid, f.bindingPath(uid), err)
+	}
+	return b, nil
+}
+
+// boundUIDs returns the uids that have a binding.
+func (f Files) boundUIDs() (map[uint32]bool, error) {
+	entries, err := os.ReadDir(f.Bindings)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	uids := map[uint32]bool{}
+	for _, e := range entries {
+		if uid, err := strconv.ParseUint(e.Name(), 10, 32); err == nil {
+			uids[uint32(uid)] = true
+		}
+	}
+	return uids, err
+}
+
+func (f Files) saveBinding(uid uint32, b Binding) error {
+	data, err := json.Marshal(b)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(f.Bindings, 0o755); err != nil {
+		return err
+	}
+	return atomicfile.Write(f.bindingPath(uid), append(data, '\n'), 0o600)
+}
+
+// Made returns the accounts that Make has made and that still exist, under the names that they have now.
+func (f Files) Made() (system.Passwd, error) {
+	bound, err := f.boundUIDs()
+	if len(bound) == 0 || err != nil {
+		return nil, err
+	}
+	passwd, err := system.ReadPasswd(f.Passwd)
+	return slices.DeleteFunc(passwd, func(a system.Account) bool { return !bound[a.UID] }), err
+}
+
+// CheckOwner refuses an account that was made for somebody else than the holder of a grant. It reads local files only.
+func (f Files) CheckOwner(doc *policy.Document, g broker.Grant, account statement.Account) error {
+	if _, err := os.Lstat(f.Bindings); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	passwd, err := system.ReadPasswd(f.Passwd)
+	local, found := passwd.Find(string(account))
+	if !found {
+		return err
+	}
+	b, err := f.readBinding(local.UID)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && !slices.Contains(OwnersOf(doc, g), b.Owner):
+		return f.boundToAnother(account, local.UID)
+	}
+	return err
+}
+
+func (f Files) boundToAnother(account statement.Account, uid uint32) error {
+	return fmt.Errorf("the account %s was made here for somebody else, whom %s names", account, f.bindingPath(uid))
+}
+
+// Note saves that an account is that of somebody from a directory, if only that tells it from a service's: it is in
+// Passwd, and was not made here.
+func (f Files) Note(account statement.Account) error {
+	passwd, err := system.ReadPasswd(f.Passwd)
+	local, found := passwd.Find(string(account))
+	if !found {
+		return err
+	}
+	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(f.Noted, 0o755); err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(f.Noted, local.Name), nil, 0o644)
+}

@@ -1,0 +1,45 @@
+package accounts
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+)
+
+// The PAM module keeps a made account closed only while the host enforces. At other times the account is expired, which
+// sshd, login, cron and systemd obey: else a key or a job that its owner left there would come to life.
+
+// expiredOn is the day of that expiry in shadow(5). Administrators write 0 or 1, so theirs is never taken back.
+const expiredOn = "2"
+
+// Run runs a tool that changes the machine.
+type Run func(ctx context.Context, tool string, args ...string) ([]byte, error)
+
+// Expire expires the made accounts that have no expiry.
+func (f Files) Expire(ctx context.Context, run Run) error {
+	return f.changeExpiry(ctx, run, "", expiredOn)
+}
+
+// Unexpire takes back what Expire did.
+func (f Files) Unexpire(ctx context.Context, run Run) error {
+	return f.changeExpiry(ctx, run, expiredOn, "-1")
+}
+
+func (f Files) changeExpiry(ctx context.Context, run Run, from, to string) error {
+	const expiresField = 7
+	made, err := f.Made()
+	if len(made) == 0 || err != nil {
+		return err
+	}
+	shadow, err := os.ReadFile(f.Shadow)
+	errs := []error{err}
+	for line := range strings.Lines(string(shadow)) {
+		fields := strings.Split(line, ":")
+		if _, isMade := made.Find(fields[0]); isMade && len(fields) > expiresField && fields[expiresField] == from {
+			_, err := run(ctx, "chage", "--expiredate", to, "--", fields[0])
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

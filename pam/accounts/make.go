@@ -1,0 +1,124 @@
+package accounts
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// MaxAccounts is how many accounts a host makes, those that were deleted since included.
+const MaxAccounts = 10_000
+
+// The uids lie above those of useradd, of subordinate ids, and of sssd's and FreeIPA's default ranges, and below 2^31.
+// So nothing else hands one out again when its account is deleted.
+const (
+	firstUID = 2_010_000_000
+	uidCount = 130_000_000
+)
+
+// preferredUID follows from the owner: it is the same on each host, and another person gets another one even if
+// all bindings are lost.
+func (o Owner) preferredUID() uint32 {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.Person, o.Issuer, o.Subject))
+	return firstUID + uint32(binary.BigEndian.Uint64(sum[:])%uidCount)
+}
+
+// Maker makes accounts with the machine's own tools.
+type Maker struct {
+	Files
+	Homes       string // /home
+	NameService NameService
+}
+
+// Make makes an account without a password, and a group of its name, unless the host knows the account. A new account
+// is bound to the first of the owners; one that was deleted comes back for any of them. Make may be called again after it
+// was interrupted, and never by two at once.
+func (m Maker) Make(ctx context.Context, account statement.Account, owners []Owner) error {
+	if !isPortable(account) || len(owners) == 0 {
+		return fmt.Errorf("%q cannot be made: want a letter or _, then at most 31 letters, digits, _ - and dots", account)
+	}
+	if known, err := m.NameService.Knows(ctx, account); known || err != nil {
+		return err
+	}
+	uid, isBound, err := m.chooseUID(ctx, account, owners)
+	if err != nil {
+		return err
+	}
+	name, id, home := string(account), fmt.Sprint(uid), filepath.Join(m.Homes, string(account))
+	if info, err := os.Lstat(home); !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Sys().(*syscall.Stat_t).Uid != uid) {
+		return fmt.Errorf("%s exists and belongs to somebody else: move it away", home)
+	}
+	group, err := m.NameService.entry(ctx, "group", name)
+	if err != nil {
+		return err
+	}
+	if fields := strings.Split(group, ":"); group != "" && (len(fields) < 3 || fields[2] != id) {
+		return fmt.Errorf("there is a group %s here already, which the account must not join: rename the group", name)
+	}
+	if !isBound { // first, because it keeps the account closed
+		if err := m.saveBinding(uid, Binding{account, owners[0]}); err != nil {
+			return err
+		}
+	}
+	if group == "" {
+		if _, err := system.Run(ctx, nil, "groupadd", "--gid", id, "--", name); err != nil {
+			return err
+		}
+	}
+	// The password is "*", because sshd and PAM may take "!" for a locked account. No password expires or can be set.
+	_, err = system.Run(ctx, nil, "useradd", "--uid", id, "--gid", id, "--no-log-init", "--create-home", "--home-dir", home,
+		"--shell", "/bin/bash", "--comment", "made by pim-ssh", "--password", "*", "--expiredate", "", "--inactive", "-1",
+		"--key", "PASS_MAX_DAYS=-1", "--key", "HOME_MODE=0700", "--", name)
+	return err
+}
+
+// isPortable reports whether the useradd of every supported system takes the name.
+func isPortable(account statement.Account) bool {
+	const first = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_"
+	name := string(account)
+	return len(name) >= 1 && len(name) <= 32 && strings.Contains(first, name[:1]) &&
+		strings.Trim(name, first+"0123456789.-") == ""
+}
+
+// chooseUID returns the uid that the name is bound to, or one that nothing here has.
+func (m Maker) chooseUID(ctx context.Context, account statement.Account, owners []Owner) (uid uint32, isBound bool, err error) {
+	bound, err := m.boundUIDs()
+	if err != nil {
+		return 0, false, err
+	}
+	for uid := range bound {
+		switch b, err := m.readBinding(uid); {
+		case err != nil:
+			return 0, false, err
+		case b.Account.Folded() != account.Folded():
+		case slices.Contains(owners, b.Owner):
+			return uid, true, nil
+		default:
+			return 0, false, m.boundToAnother(account, uid)
+		}
+	}
+	if len(bound) >= MaxAccounts {
+		return 0, false, fmt.Errorf("this host has made %d accounts, which is its limit: let a directory supply them", len(bound))
+	}
+	for uid = owners[0].preferredUID(); ; uid++ {
+		if bound[uid] {
+			continue
+		}
+		user, errUser := m.NameService.entry(ctx, "passwd", fmt.Sprint(uid))
+		group, errGroup := m.NameService.entry(ctx, "group", fmt.Sprint(uid))
+		if err := errors.Join(errUser, errGroup); err != nil || user+group == "" {
+			return uid, false, err
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package accounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+// NameService is where a machine says how it looks up accounts.
+type NameService struct {
+	Switch string // /etc/nsswitch.conf
+	SSSD   string // /etc/sssd
+}
+
+// Knows reports whether the host has an account. libc says "no such account" also when a directory is down, and an
+// account made then would hide the directory's. So it is an error unless each source is local, or is online before and
+// after the question.
+func (n NameService) Knows(ctx context.Context, account statement.Account) (bool, error) {
+	before := n.checkSources(ctx)
+	line, err := n.entry(ctx, "passwd", string(account))
+	if line != "" || err != nil {
+		return line != "", err
+	}
+	if before == nil {
+		before = n.checkSources(ctx)
+	}
+	if before != nil {
+		return false, fmt.Errorf("cannot tell whether a directory has the account %s: %w", account, before)
+	}
+	return false, nil
+}
+
+// entry returns a line of a database, or "" if it has none for the key.
+func (NameService) entry(ctx context.Context, database, key string) (string, error) {
+	const notFound = 2 // getent's exit code
+	out, err := system.Runner{Timeout: system.NameServiceTimeout}.Run(ctx, "getent", database, "--", key)
+	if exit, hasRun := errors.AsType[*exec.ExitError](err); hasRun && exit.ExitCode() == notFound {
+		return "", nil
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+var switchActions = regexp.MustCompile(`\[[^]]*\]|#.*`)
+
+// checkSources returns an error unless every source of accounts would answer now.
+func (n NameService) checkSources(ctx context.Context) error {
+	text, err := os.ReadFile(n.Switch)
+	if err != nil {
+		return err
+	}
+	for line := range strings.Lines(string(text)) {
+		database, sources, _ := strings.Cut(switchActions.ReplaceAllString(line, " "), ":")
+		if strings.TrimSpace(database) != "passwd" {
+			continue
+		}
+		for _, source := range strings.Fields(sources) {
+			switch source {
+			case "files", "systemd", "altfiles", "extrausers", "db", "mymachines":
+			case "sss":
+				if err := n.checkSSSD(ctx); err != nil {
+					return err
+				}
+			default:
+				return fmt.Errorf("%s names the source %.40q, which does not say when it is down: make the account there",
+					n.Switch, source)
+			}
+		}
+	}
+	return nil
+}
+
+// checkSSSD asks sssd, because it answers "not found" while it is offline. The RHEL family names sss also where nobody
+// has set it up.
+func (n NameService) checkSSSD(ctx context.Context) error {
+	main, _ := filepath.Glob(n.SSSD + "/sssd.conf") // the patterns are well formed
+	more, _ := filepath.Glob(n.SSSD + "/conf.d/*.conf")
+	if len(main)+len(more) == 0 {
+		return nil
+	}
+	sssctl := system.Runner{Timeout: system.NameServiceTimeout}
+	domains, err := sssctl.Run(ctx, "sssctl", "domain-list")
+	if err != nil {
+		return fmt.Errorf("start sssd, and install sssd-tools: %w", err)
+	}
+	for domain := range strings.FieldsSeq(string(domains)) {
+		status, err := sssctl.Run(ctx, "sssctl", "domain-status", "--online", domain)
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(string(status), "Online status: Online") {
+			return fmt.Errorf("sssd's domain %s is offline: sssctl domain-status %[1]s", domain)
+		}
+	}
+	return nil
+}

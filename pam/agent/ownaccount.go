@@ -1,0 +1,134 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/certs"
+	"pim-ssh/pam/ledger"
+	"pim-ssh/pam/system"
+)
+
+// OwnAccounts makes the own accounts of holders, and knows whom it made each for.
+type OwnAccounts interface {
+	// CheckOwner refuses an account that was made for somebody else than the grant's holder. It asks no directory.
+	CheckOwner(doc *policy.Document, g broker.Grant, account statement.Account) error
+	// Make makes the grant's Account for its holder, unless the host knows it or cannot tell.
+	Make(ctx context.Context, doc *policy.Document, g broker.Grant) error
+	// Note tells the PAM module that an account belongs to somebody from a directory.
+	Note(account statement.Account) error
+}
+
+// mayHaveClaims reports whether a grant under the policy can have an account that is not known to be here.
+func mayHaveClaims(doc *policy.Document) bool {
+	for _, role := range doc.Roles {
+		if role.OwnAccount == policy.OwnAccountCreate {
+			return true
+		}
+	}
+	return len(doc.Issuers) > 0
+}
+
+// checkOwner refuses a grant that gives something to an account which was made for somebody else.
+func (a *Agent) checkOwner(g broker.Grant, account statement.Account) error {
+	if a.config.OwnAccounts == nil || !needsAccount(g) {
+		return nil
+	}
+	return a.config.OwnAccounts.CheckOwner(a.Policy(), g, account)
+}
+
+// checkGivesLogin refuses an account that is neither the role's, nor the holder's own under a role that opens that.
+func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error {
+	switch {
+	case slices.Contains(g.Accounts, account):
+		return nil
+	case g.OpensOwn(account) && !a.isGrantOnly(account):
+		return a.checkOwner(g.Grant, account)
+	case g.OwnAccount != policy.OwnAccountNone && g.Claim != nil && !g.IsClaimChecked:
+		return fmt.Errorf("grant %s: %w", g.ID, errNotOpen)
+	}
+	return fmt.Errorf("grant %s does not log in as %q", g.ID, account)
+}
+
+// grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find all that
+// pim_used_grant_certificate finds, or the module would take the answer about another login for a yes to them.
+func grantCertificates(info string) (found []string) {
+	for line := range strings.Lines(info) {
+		key, isKey := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "publickey ")
+		_, text, _ := strings.Cut(key, " ")
+		blob, err := base64.StdEncoding.DecodeString(text)
+		if isKey && (err != nil || bytes.Contains(blob, []byte(broker.Stem("").Principal()))) {
+			found = append(found, key)
+		}
+	}
+	return found
+}
+
+// openOwnLogin is openLogin for a certificate at an account that no role gives. sshd may have demanded more beside it.
+// The session also belongs to the grants whose groups it has.
+func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.Session, p *system.Peer) verdict {
+	cert, err := certs.Parse([]byte(keys[0]))
+	if len(keys) > 1 {
+		err = errors.New("a login takes the certificate of one grant")
+	}
+	if err != nil {
+		return deny(err, "")
+	}
+	g, err := a.awaitLogin(ctx, session.Account, cert)
+	if err != nil {
+		return deny(err, "pim-ssh status")
+	}
+	grants := []ledger.Grant{g}
+	if len(a.groupGrants(session.Account, true)) > 0 {
+		others, r := a.judgePersonalLogin(session.Account)
+		if !r.allow {
+			return r
+		}
+		grants = append(grants, slices.DeleteFunc(others, func(other ledger.Grant) bool { return other.Stem == g.Stem })...)
+	}
+	return a.moveIntoUnit(grants, session, p)
+}
+
+// resolveOwn returns the account of this host that is the holder's own, and first makes it if the role says so. Stewards
+// have signed that of a listed person, so it is only looked for.
+func (a *Agent) resolveOwn(ctx context.Context, doc *policy.Document, g broker.Grant, others func() *otherAccounts) (statement.Account, error) {
+	_, listed := doc.People[g.Person]
+	resolve := func() (statement.Account, error) {
+		if !listed {
+			return a.resolveClaim(ctx, g.Account, others())
+		}
+		if _, err := system.Getent(a.config.Names.Getent).Account(ctx, g.Account); err != nil {
+			return "", err
+		}
+		return g.Account, nil
+	}
+	account, err := resolve()
+	own := a.config.OwnAccounts
+	mayMake := own != nil && g.OwnAccount == policy.OwnAccountCreate && a.IsEnforcing() && a.clock.Now() < g.Until
+	if mayMake && errors.Is(err, system.ErrNoAccount) {
+		if err := own.Make(ctx, doc, g); err != nil {
+			return "", err
+		}
+		account, err = resolve()
+	}
+	if own == nil || err != nil || listed { // open checks the owner for listed people
+		return account, err
+	}
+	if err := a.checkOwner(g, account); err != nil {
+		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
+	}
+	if g.OwnAccount != policy.OwnAccountNone || doc.ListedKeysOnly != nil {
+		if err := own.Note(account); err != nil {
+			a.log.Error("cannot save that an account is a directory person's; it may take unlisted keys", "account", account, "error", err)
+		}
+	}
+	return account, nil
+}

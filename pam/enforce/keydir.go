@@ -1,0 +1,75 @@
+package enforce
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// keyDir is a directory with root's authorized_keys for some accounts. Without files it does not exist.
+type keyDir struct {
+	path   string
+	files  map[statement.Account]string
+	source string // what the files follow, for people
+}
+
+func (h Host) exemptKeys() keyDir {
+	return keyDir{plan.ExemptKeysDir, h.ExemptKeyFiles(), "exempt_keys in host.yaml"}
+}
+
+// write makes the directory hold its files and no others. sshd reads them as the account.
+func (d keyDir) write() error {
+	if len(d.files) == 0 {
+		return os.RemoveAll(d.path)
+	}
+	others, err := d.others()
+	errs := []error{err}
+	for _, path := range others {
+		errs = append(errs, os.RemoveAll(path))
+	}
+	for account, text := range d.files {
+		errs = append(errs, WriteFile(filepath.Join(d.path, string(account)), text, 0o644))
+	}
+	return errors.Join(append(errs, os.Chmod(d.path, 0o755))...) // whatever root's umask is
+}
+
+// others returns the paths in the directory that are not among its files.
+func (d keyDir) others() ([]string, error) {
+	entries, err := os.ReadDir(d.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var others []string
+	for _, e := range entries {
+		if d.files[statement.Account(e.Name())] == "" {
+			others = append(others, filepath.Join(d.path, e.Name()))
+		}
+	}
+	return others, err
+}
+
+// verify checks that the directory is as write leaves it.
+func (d keyDir) verify() []finding.Finding {
+	wrong, err := d.others()
+	if err != nil {
+		return Unreadable(d.path, err)
+	}
+	for _, account := range slices.Sorted(maps.Keys(d.files)) {
+		path := filepath.Join(d.path, string(account))
+		if text, err := os.ReadFile(path); err != nil || string(text) != d.files[account] {
+			wrong = append(wrong, path)
+		}
+	}
+	var found []finding.Finding
+	for _, path := range wrong {
+		found = append(found, finding.New(finding.FileChanged, path, path+" differs from "+d.source, RunEnforce))
+	}
+	return found
+}

@@ -1,0 +1,79 @@
+package enforce
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+)
+
+func (h Host) ownKeys() keyDir {
+	return keyDir{plan.OwnKeysDir, h.OwnKeyFiles(), "the keys that the policy lists"}
+}
+
+func (h Host) withMadeAccounts() Host {
+	made, _ := accounts.Machine.Made() // the PAM module keeps them closed all the same
+	var names []statement.Account
+	for _, account := range made {
+		names = append(names, statement.Account(account.Name))
+	}
+	h.Plan = h.WithMadeAccounts(names)
+	return h
+}
+
+// RemoveKeysOfMade does for an account that has just been made what the next Apply would do, so that doctor finds
+// nothing.
+func RemoveKeysOfMade(account statement.Account) error {
+	made, err := accounts.Machine.Made()
+	path := filepath.Join(plan.OwnKeysDir, string(account))
+	_, missing := os.Lstat(path)
+	if _, isMade := made.Find(string(account)); !isMade || missing != nil {
+		return err
+	}
+	return WriteFile(path, plan.NoKeys, 0o644)
+}
+
+// ownCertificates returns where the administrator has set one of the plan's CertificateSettings, or "". Outside of a
+// Match, none is the default and yields to ours.
+func (h Host) ownCertificates(own sshd.Config) string {
+	for _, d := range own {
+		isOfCertificates := slices.ContainsFunc(h.CertificateSettings(), func(s plan.Setting) bool {
+			return strings.EqualFold(s.Keyword, d.Keyword)
+		})
+		if isOfCertificates && (d.Match != "" || !strings.EqualFold(d.Value, "none")) {
+			return d.Where()
+		}
+	}
+	return ""
+}
+
+// demandsKeys reports whether the administrator has set AuthenticationMethods, with a public key in each of its lists.
+func demandsKeys(own sshd.Config) (demands bool) {
+	for _, d := range own {
+		if d.Keyword != "authenticationmethods" {
+			continue
+		}
+		for list := range strings.FieldsSeq(d.Value) {
+			if demands = slices.Contains(strings.Split(list, ","), "publickey"); !demands {
+				return false
+			}
+		}
+	}
+	return demands
+}
+
+// VerifyOwnLogins finds that a role opens own accounts here, and sshd cannot be told so. It needs WithServers.
+func (h Host) VerifyOwnLogins() []finding.Finding {
+	if !h.OwnLogins || h.OpensOwnAccounts() {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
+		"no grant can open an own account: "+h.OwnCertificates+" sets up other certificates, and sshd takes one such set-up",
+		"name that CA by cert-authority lines in an AuthorizedKeysFile instead, or remove this host from roles with own_account")}
+}

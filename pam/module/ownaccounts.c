@@ -1,0 +1,127 @@
+/*
+ * ownaccounts.c: what opens a person's own account, other than sshd's and PAM's usual rules. It
+ * reads files that only root writes (pam/plan/ownaccounts.go, pam/accounts), and asks nobody. See
+ * host.h.
+ */
+#define _GNU_SOURCE
+#include "host.h"
+
+#include <security/pam_modutil.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define KEYS_DIR "/etc/ssh/pim-ssh-own-keys"
+#define MADE_DIR "/etc/pim-ssh-accounts"
+#define NOTED_DIR "/var/lib/pim-ssh/directory-accounts"
+
+static bool exists(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0;
+}
+
+/* Whether a line, as in passwd, is that of the name. */
+static bool is_of_account(const char *line, const char *name)
+{
+	return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':';
+}
+
+/* Whether a line of authorized_keys ends in "TYPE BASE64". */
+static bool is_of_key(const char *line, const char *key)
+{
+	size_t have = strlen(line), want = strlen(key);
+
+	return have >= want && strcmp(line + have - want, key) == 0;
+}
+
+static bool has_line(const char *path, bool (*is_of)(const char *, const char *), const char *what)
+{
+	FILE *file = pim_open_list(path);
+	char *line = NULL;
+	size_t size = 0;
+	bool found = false;
+
+	while (file && !found && getline(&line, &size, file) > 0) {
+		line[strcspn(line, "\n")] = 0;
+		found = is_of(line, what);
+	}
+	free(line);
+	if (file)
+		(void)fclose(file);
+	return found;
+}
+
+static bool has_file(const char *dir, const char *name, char path[PIM_PATH_SIZE])
+{
+	return name[0] != 0 && name[0] != '.' && !strchr(name, '/') &&
+	       snprintf(path, PIM_PATH_SIZE, "%s/%s", dir, name) < PIM_PATH_SIZE && exists(path);
+}
+
+/* Whether the account comes from a directory, or somebody from there had a grant for it, and it is no service's. */
+static bool is_directory_persons(const char *name)
+{
+	char path[PIM_PATH_SIZE];
+
+	return exists(KEYS_DIR "/.directory") && !has_line(KEYS_DIR "/.directory", is_of_account, name) &&
+	       (has_file(NOTED_DIR, name, path) || !has_line("/etc/passwd", is_of_account, name));
+}
+
+enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
+{
+	const char *name = item(pamh, PAM_USER);
+	const struct passwd *pw, *first;
+
+	if (!(exists(MADE_DIR) || exists(KEYS_DIR)) || !(pw = pam_modutil_getpwnam(pamh, name)))
+		return PIM_BY_ANYTHING;
+	(void)snprintf(keys, PIM_PATH_SIZE, MADE_DIR "/%lu", (unsigned long)pw->pw_uid);
+	if (exists(keys))
+		return PIM_MADE_FOR_GRANTS;
+	first = pam_modutil_getpwuid(pamh, pw->pw_uid);
+	if (has_file(KEYS_DIR, pw->pw_name, keys) || has_file(KEYS_DIR, name, keys) ||
+	    (first && has_file(KEYS_DIR, first->pw_name, keys)))
+		return PIM_BY_LISTED_KEYS;
+	keys[0] = 0;
+	return is_directory_persons(pw->pw_name) ? PIM_BY_LISTED_KEYS : PIM_BY_ANYTHING;
+}
+
+/* Whether the test holds for "TYPE BASE64" of a key that this login used. Without memory it returns unknown. */
+static bool any_key(pam_handle_t *pamh, bool (*test)(char *key, const char *arg), const char *arg, bool unknown)
+{
+	static const char method[] = "publickey ";
+	const char *info = pam_getenv(pamh, "SSH_AUTH_INFO_0");
+	char *lines = info ? strdup(info) : NULL, *rest = lines;
+	bool found = info && !lines && unknown;
+
+	while (rest && !found) {
+		char *line = strsep(&rest, "\n");
+
+		found = strncmp(line, method, strlen(method)) == 0 && test(line + strlen(method), arg);
+	}
+	free(lines);
+	return found;
+}
+
+static bool is_listed(char *key, const char *path)
+{
+	return strchr(key, ' ') && has_line(path, is_of_key, key);
+}
+
+bool pim_used_listed_key(pam_handle_t *pamh, const char *keys)
+{
+	return any_key(pamh, is_listed, keys, false);
+}
+
+/* It searches all bytes: a parser could miss a principal in a certificate that sshd reads differently. */
+static bool contains(char *key, const char *text)
+{
+	char *space = strchr(key, ' ');
+
+	return space && memmem(space + 1, pim_decode_base64(space + 1), text, strlen(text));
+}
+
+bool pim_used_grant_certificate(pam_handle_t *pamh)
+{
+	return any_key(pamh, contains, "pim-g-", true);
+}
