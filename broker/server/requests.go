@@ -196,7 +196,7 @@ func live(g broker.Grant, now statement.Time) bool {
 func (a personRead) grantView(r fsm.Request) api.GrantView {
 	g := r.Grant
 	view := api.GrantView{
-		ID: g.ID, Request: r.ID, Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts, From: g.From,
+		ID: g.ID, Request: r.ID, Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(), From: g.From,
 		Until: g.Until, Labels: g.Labels,
 		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn,
 	}

@@ -89,7 +89,7 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 func newGrantJSON(r client.Request, now statement.Time) grantJSON {
 	g := r.Grant
 	out := grantJSON{
-		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Accounts,
+		ID: g.ID, Request: r.ID(), Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(),
 		From: g.From, Until: g.Until, Phase: g.Phase(now), EndedBy: r.GrantView.EndedBy, EndedOn: r.GrantView.EndedOn,
 		Labels: g.Labels, SignIn: g.SignIn,
 	}

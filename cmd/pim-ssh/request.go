@@ -374,7 +374,7 @@ func printGrant(ctx context.Context, c *cli.Connection, r client.Request, where 
 // loginCommands returns the ssh commands that a grant allows; for a grant of sudo alone, the login in which sudo works.
 func loginCommands(g broker.Grant, hosts []statement.HostName) []string {
 	var out []string
-	accounts := g.Accounts
+	accounts := g.Logins()
 	if len(accounts) == 0 && g.Account != "" {
 		accounts = []statement.Account{g.Account}
 	}

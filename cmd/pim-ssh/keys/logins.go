@@ -78,7 +78,7 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 func loginNames(grant *broker.Grant, hosts []statement.HostName) map[string]statement.HostName {
 	names := map[string]statement.HostName{}
 	for _, host := range hosts {
-		for _, account := range grant.Accounts {
+		for _, account := range grant.Logins() {
 			names[LoginName(account, string(host))] = host
 		}
 	}

@@ -31,12 +31,14 @@ type identity struct {
 	spare   *identity     // of another grant, for a host that refuses this one; nil: none
 }
 
+const identitiesOnly = "IdentitiesOnly yes"
+
 // options make ssh offer the certificates of the grant and its spare first, and no other key of the ssh-agent.
 func (id identity) options() []string {
 	if id.key == "" {
 		return nil
 	}
-	options := append([]string{"IdentitiesOnly yes"}, id.files()...)
+	options := append([]string{identitiesOnly}, id.files()...)
 	if id.spare != nil {
 		options = append(options, id.spare.files()...)
 	}
@@ -57,7 +59,7 @@ func (id identity) withSpare(c *cli.Connection, saved []client.Request, host cli
 	now := c.Clock()
 	for _, r := range saved {
 		g := *r.Grant
-		if g.ID == id.grant.ID || !slices.Contains(g.Accounts, id.account) || g.Phase(now) != broker.PhaseActive ||
+		if g.ID == id.grant.ID || !slices.Contains(g.Logins(), id.account) || g.Phase(now) != broker.PhaseActive ||
 			checkOpens(g, host, now) != nil || id.spare != nil && id.spare.grant.Asked <= g.Asked {
 			continue
 		}
@@ -167,7 +169,7 @@ func outdatedIdentity(c *cli.Connection, id identity) (identity, error) {
 }
 
 // chooseGrant finds the live grant that lets the person log in on the host. It returns none for their own account,
-// unless a grant opens that too.
+// unless a grant opens that too, or they are from a directory and a role would.
 func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	account statement.Account) (*client.Request, statement.Account, error) {
 	own := c.OwnAccount()
@@ -185,7 +187,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 	slices.SortFunc(here, func(a, b client.Request) int { return keys.Prefer(*a.Grant, *b.Grant, now) })
 	var reasons []string
 	for _, r := range here {
-		if !slices.Contains(r.Grant.Accounts, account) {
+		if !slices.Contains(r.Grant.Logins(), account) {
 			continue
 		}
 		switch void := checkOpens(*r.Grant, host, now); {
@@ -202,7 +204,7 @@ func chooseGrant(c *cli.Connection, live []client.Request, host client.Host,
 		return nil, "", cli.Missing("pim-ssh roles", "no live grant lets you log in on %s, and %s has no own account",
 			host.Token.Name, c.Person())
 	}
-	if account == own {
+	if account == own && (isListed(c) || roleFor(c, host, own) == "") {
 		return nil, own, nil
 	}
 	return nil, "", cli.Missing(requestFor(c, host, account), "no live grant lets you log in as %s on %s%s", account,
@@ -234,18 +236,19 @@ func WarnOfVoidHosts(c *cli.Connection, grant broker.Grant, enrolled map[stateme
 	}
 }
 
-// onlyAccount returns the one account that the live grants on the host open, or the person's own when they open none.
+// onlyAccount returns the one account that the live grants on the host open, or the person's own when they open none
+// or that too.
 func onlyAccount(here []client.Request, own statement.Account, host statement.HostName) (statement.Account, error) {
 	var opened []statement.Account
 	for _, r := range here {
-		opened = append(opened, r.Grant.Accounts...)
+		opened = append(opened, r.Grant.Logins()...)
 	}
 	slices.Sort(opened)
 	opened = slices.Compact(opened)
-	switch len(opened) {
-	case 0:
+	switch {
+	case len(opened) == 0 || slices.Contains(opened, own):
 		return own, nil
-	case 1:
+	case len(opened) == 1:
 		return opened[0], nil
 	}
 	return "", cli.Usage("pim-ssh ssh "+text.ShellWord(fmt.Sprintf("%s@%s", opened[0], host)),
@@ -267,7 +270,7 @@ func roleFor(c *cli.Connection, host client.Host, account statement.Account) sta
 	doc := c.Policy()
 	covers := func(e policy.Eligibility) bool { return e.Covers(host.Token.Name, host.Token.Labels, c.Clock()) }
 	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
-		if role := doc.Roles[name]; opens(role, host, account) && !role.Emergency &&
+		if role := doc.Roles[name]; opens(c, role, host, account) && !role.Emergency &&
 			slices.ContainsFunc(doc.EligibilityOf(c.Person(), name), covers) {
 			return name
 		}
@@ -275,8 +278,9 @@ func roleFor(c *cli.Connection, host client.Host, account statement.Account) sta
 	return ""
 }
 
-func opens(role policy.Role, host client.Host, account statement.Account) bool {
-	return slices.Contains(role.Accounts, account) && role.Hosts.Selects(host.Token.Name, host.Token.Labels)
+func opens(c *cli.Connection, role policy.Role, host client.Host, account statement.Account) bool {
+	gives := slices.Contains(role.Accounts, account) || role.OwnAccount != policy.OwnAccountNone && account == c.OwnAccount()
+	return gives && role.Hosts.Selects(host.Token.Name, host.Token.Labels)
 }
 
 // OwnGrants returns the person's waiting and active grants.

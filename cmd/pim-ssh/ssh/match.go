@@ -98,7 +98,7 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 			return err
 		}
 		id, _ := savedIdentity(a.Connection, a.host, d.account) // the first time said what is wrong
-		return a.logins.write(d, a.host, id.options())
+		return a.logins.write(d, a.host, a.offer(id))
 	}
 	id, err := a.confirmed(ctx, func() (identity, error) {
 		if err := a.findHost(d); err != nil {
@@ -110,7 +110,7 @@ func match(ctx context.Context, env *cli.Env, d destination, request Requester) 
 		return err
 	}
 	env.ShowError(cli.Cause(err))
-	options := id.options()
+	options := a.offer(id)
 	if id.grant == nil && (err == nil || broker.KindOf(err) == broker.Missing) {
 		options = a.withoutGrants(ctx)
 	}
@@ -137,10 +137,16 @@ const brokerTimeout = 5 * time.Second
 // findIdentity tries the certificates that are here, then the brokers, then the person.
 func (a *attempt) findIdentity(ctx context.Context, account statement.Account, request Requester) (identity, error) {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(a.Policy().Roles)),
-		func(role policy.Role) bool { return opens(role, a.host, account) }) {
+		func(role policy.Role) bool { return opens(a.Connection, role, a.host, account) }) {
 		return identity{}, nil
 	}
 	saved, unusable := savedIdentity(a.Connection, a.host, account)
+	if unusable == nil && saved.grant != nil {
+		return saved, nil
+	}
+	if account == a.OwnAccount() && isListed(a.Connection) {
+		return a.ownIdentity(ctx, account)
+	}
 	if unusable == nil {
 		return saved, nil
 	}
@@ -194,7 +200,7 @@ func checkNonePending(ctx context.Context, c *cli.Connection, host client.Host, 
 		r, invalid := c.VerifyView(view)
 		if invalid == nil && r.Person == c.Person() && r.State(c.Clock()) == api.Pending && r.At <= c.Clock() &&
 			(policy.Selector{Names: r.Hosts, Labels: r.Labels}).Selects(host.Token.Name, host.Token.Labels) &&
-			opens(c.Policy().Roles[r.Role], host, account) {
+			opens(c, c.Policy().Roles[r.Role], host, account) {
 			return pendingError(r)
 		}
 	}

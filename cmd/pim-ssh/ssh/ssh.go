@@ -51,7 +51,9 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 		return err
 	}
 	id, err := a.confirmed(ctx, func() (identity, error) {
-		if id, err := a.offlineIdentity(asked, statement.Account(account)); err == nil {
+		if id, err := a.offlineIdentity(asked, statement.Account(account)); err == nil && id.grant == nil {
+			return a.ownIdentity(ctx, id.account)
+		} else if err == nil {
 			return id, nil
 		}
 		return a.onlineIdentity(ctx, asked, statement.Account(account))
@@ -59,7 +61,7 @@ func login(ctx context.Context, env *cli.Env, destination string, rest []string)
 	if err != nil {
 		return err
 	}
-	options := id.options()
+	options := a.offer(id)
 	if id.grant == nil {
 		options = a.withoutGrants(ctx)
 	}

@@ -1,0 +1,14 @@
+//go:build lab && platforms
+
+package lab
+
+import (
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+func TestPlatformOwnAccountsOnRHELLayout(t *testing.T) {
+	t.Parallel()
+	ownLab{fullLab{labtest.Up(t, "--hosts", "1", "--system", "db1=rhel-layout")}}.story(t)
+}
