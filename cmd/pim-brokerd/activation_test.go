@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
 )
@@ -22,18 +24,36 @@ type load struct {
 	clients [64]*api.Client // a connection each
 	next    atomic.Int64
 	granted chan heldGrant // those with room for more certificates
+
+	sessions [brokertest.LoadPeople]statement.Proof // of as many people from the directory
 }
 
 type heldGrant struct {
-	holder statement.Person
-	id     broker.GrantID
-	keys   int
+	holder  statement.Person
+	id      broker.GrantID
+	keys    int
+	session *statement.Proof // with the sign-in; nil for a listed key
 }
 
 func newLoad(b *testing.B) *load {
 	l := &load{granted: make(chan heldGrant, 1<<20)}
-	l.testCluster = newTestClusterWithPolicy(b, brokertest.WithLoadPeople)
-	l.deployment.AddLoadKeys()
+	corp := brokertest.NewProvider(b, "corp")
+	l.testCluster = newTestClusterWithPolicy(b, func(doc *policy.Document) {
+		brokertest.WithLoadPeople(doc)
+		corp.AddTo(doc)
+		for n := 0; n < brokertest.LoadPeople; n += 10 {
+			role := doc.Roles[brokertest.LoadRole(n)]
+			role.Eligible = append([]policy.Name{"corp:staff"}, role.Eligible...)
+			doc.Roles[brokertest.LoadRole(n)] = role
+		}
+	})
+	d := l.deployment
+	d.AddLoadKeys()
+	for n := range l.sessions {
+		person := d.Join(corp, fmt.Sprint("d", n), "staff")
+		l.sessions[n] = d.Sign(statement.Session{Head: d.Head(statement.KindSession, person),
+			Key: signtest.Public(d.Keys[person]), Until: brokertest.Now() + 3600}, person)
+	}
 	for i := range l.clients {
 		l.clients[i] = l.as("")
 	}
@@ -42,8 +62,18 @@ func newLoad(b *testing.B) *load {
 
 // activate signs and files a request and its approval, and collects the certificate.
 func (l *load) activate(at *api.Client) error {
-	ctx, d, n := l.t.Context(), l.deployment, int(l.next.Add(1))%brokertest.LoadPeople
-	asker := brokertest.LoadPerson(n)
+	n := int(l.next.Add(1)) % brokertest.LoadPeople
+	return l.activateFor(at, heldGrant{holder: brokertest.LoadPerson(n)}, n)
+}
+
+// activateBySignIn is activate for somebody from the directory. A listed person approves.
+func (l *load) activateBySignIn(at *api.Client) error {
+	n := int(l.next.Add(1)) % brokertest.LoadPeople
+	return l.activateFor(at, heldGrant{holder: statement.Person(fmt.Sprint("d", n, "@corp")), session: &l.sessions[n]}, n)
+}
+
+func (l *load) activateFor(at *api.Client, g heldGrant, n int) error {
+	ctx, d, asker := l.t.Context(), l.deployment, g.holder
 	asked := d.Ask(asker, brokertest.LoadRole(n), "web1", 3600, d.Keys[asker], nil)
 	if _, err := at.Submit(ctx, asked); err != nil {
 		return err
@@ -52,7 +82,8 @@ func (l *load) activate(at *api.Client) error {
 	if err != nil {
 		return err
 	}
-	return l.collect(at, heldGrant{asker, *approved.Grant, 1}, nil)
+	g.id, g.keys = *approved.Grant, 1
+	return l.collect(at, g, nil)
 }
 
 // certify has another key certified under a live grant.
@@ -71,7 +102,7 @@ func (l *load) collect(at *api.Client, g heldGrant, answered *api.GrantView) err
 	if answered == nil {
 		view, err := at.As(&api.Reader{Person: g.holder, Deployment: l.deployment.Chain.Deployment(),
 			Policy: l.deployment.Chain.Ref, Signer: l.deployment.Keys[g.holder], Now: clock,
-			Random: rand.Reader}).Grant(l.t.Context(), string(g.id))
+			Random: rand.Reader, Session: g.session}).Grant(l.t.Context(), string(g.id))
 		if answered = &view; err != nil {
 			return err
 		}
@@ -90,13 +121,15 @@ func BenchmarkActivation(b *testing.B) {
 	commit, l := startBareRaft(b), newLoad(b)
 	metric := l.serveMetrics()
 	activate := func(client int) error { return l.activate(l.clients[client]) }
+	bySignIn := func(client int) error { return l.activateBySignIn(l.clients[client]) }
 	follower := l.at(l.follower(), "")
 	for _, s := range []struct {
 		name    string
 		clients int
 		do      func(int) error
 	}{
-		{"1", 1, activate}, {"follower", 1, func(int) error { return l.activate(follower) }}, {"64", 64, activate},
+		{"1", 1, activate}, {"sign-in", 1, bySignIn},
+		{"follower", 1, func(int) error { return l.activate(follower) }}, {"64", 64, activate},
 		{"certificate", 64, func(client int) error { return l.certify(l.clients[client]) }}, {"crowded", 1, activate},
 	} {
 		for range 5 {

@@ -37,6 +37,7 @@ type Broker struct {
 	frozen   bool                        // sends no beats
 	override http.HandlerFunc            // answers every call, when set
 	conns    map[net.Conn]http.ConnState // connections to close
+	pipeTo   string                      // see PipeTo
 }
 
 // beatEvery is faster than an honest broker's, so that tests need not wait.
@@ -59,6 +60,7 @@ func (a Attacker) Serve(l net.Listener) *Broker {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/watch", b.watch)
 	mux.HandleFunc("POST /v1/statements", b.fileStatement)
+	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.keyPipe)
 	b.server = &http.Server{Handler: b.withOverride(mux), ConnState: b.track, ErrorLog: log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{api.ProtocolHTTP},
 			ClientAuth:             tls.RequestClientCert,

@@ -1,0 +1,210 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"encoding/base64"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/lab/forger"
+	"pim-ssh/packaging/lab/labtest"
+	"pim-ssh/pam/hosttest"
+)
+
+// signInAttack is a real host, the broker that the attacker runs, the provider corp and the attacker's imitation of it.
+type signInAttack struct {
+	*attackedHost
+	corp, imitation *brokertest.Provider
+	keys            *hosttest.KeyServer
+}
+
+// TestForgedSignIn has the attacker of TestForgedAccess try to enter as zoe from the directory, or as the machine job.
+// The role trusts the provider, so that nothing but the token stands in the way.
+func TestForgedSignIn(t *testing.T) {
+	t.Parallel()
+	a := signInAttack{corp: brokertest.NewProvider(t, "corp"), imitation: brokertest.NewProvider(t, "corp")}
+	a.keys, a.imitation.Key.ID = hosttest.NewKeyServer(t, a.corp), a.corp.Key.ID
+	hosts := newPool([]string{"db1"})
+	hosts.deployment = brokertest.New(t, a.addRoles)
+	s := hosts.bareHostLab(t, anyHosts(1))
+	s.Renew(t, "db1", "--new")
+	s.enrol(t, "db1", map[string]string{"tier": "db"})
+	s.root(t, "db1", "useradd -m -s /bin/bash zoe && pim-hostd enforce").Want(t, 0)
+	a.attackedHost = (&attack{hostLab: s, broker: startOwnedBroker(t, s)}).connect(t, "db1")
+
+	t.Run("keys that the broker serves itself", a.ownKeys)
+	a.restartWithPipeTo(t, a.keys.Address())
+	t.Run("what the provider really signed opens", a.honestSignIn)
+	t.Run("tokens", a.forgedTokens)
+	t.Run("statements", a.forgedStatements)
+	t.Run("and still opens", a.honestSignIn)
+}
+
+func (a signInAttack) addRoles(doc *policy.Document) {
+	b1 := doc.Brokers["b1"]
+	b1.Address = labtest.Gateway + ":7443"
+	doc.Brokers["b1"] = b1
+	a.keys.AddTo(doc, a.corp)
+	doc.Machines = map[statement.Person]policy.Machine{"job": {Issuer: "corp", Lasts: 3600,
+		Claims: map[string]string{"repository_id": "42"}}}
+	approved := doc.Roles["db-admin"]
+	approved.Approvals.From, approved.Trusts = []policy.Name{"approvers", "corp:leads"}, []statement.IssuerName{"corp"}
+	alone := approved
+	alone.Approvals, alone.Factors.Ask = policy.Approvals{None: true}, policy.SignInFactor
+	job := alone
+	job.Eligible, job.Factors, job.Sudo = []policy.Name{"job"}, policy.Factors{}, nil
+	doc.Roles["db-admin"], doc.Roles["alone"], doc.Roles["job"] = approved, alone, job
+}
+
+// restartWithPipeTo gives the broker another pipe, and the host an agent that has not used up its fetches.
+func (a signInAttack) restartWithPipeTo(t *testing.T, address string) {
+	t.Helper()
+	a.broker.PipeTo(address)
+	a.run(t, "systemctl restart pim-hostd")
+}
+
+// zoesToken signs zoe in at a provider with a new key.
+func (a signInAttack) zoesToken(p *brokertest.Provider, more brokertest.Claims) (ssh.Signer, statement.SignIn) {
+	key, claims := brokertest.Key(a.deployment.T), brokertest.Claims{"groups": "dba", "amr": "mfa"}
+	maps.Copy(claims, more)
+	return key, p.SignIn(a.deployment.Chain.Deployment(), "zoe", key, claims)
+}
+
+// alone returns the dossier of the role that needs no approval. The signer's key is also the one to be certified.
+func (a signInAttack) alone(key ssh.Signer, signIn statement.SignIn) broker.Dossier {
+	a.deployment.SignedIn("zoe@corp", key, signIn)
+	return a.deployment.Dossier("zoe@corp", "alone", "db1", 600, key)
+}
+
+// wantRefused shows a dossier, waits for the host's reason, and tries ssh with a certificate of the real CA, and sudo.
+func (a signInAttack) wantRefused(t *testing.T, d broker.Dossier, key ssh.Signer, why string) {
+	t.Helper()
+	a.show(t, d)
+	a.wantJournalLine(t, 0, string(d.Stem().Grant()), why)
+	a.wantNothingStarts(t, d, "zoe", "postgres", forger.CertificateKey(t, a.deployment.Certificate(d, key, nil), key))
+}
+
+func (a signInAttack) honestSignIn(t *testing.T) {
+	key, signIn := a.zoesToken(a.corp, nil)
+	d := a.alone(key, signIn)
+	a.show(t, d)
+	a.awaitGrant(t, d)
+	a.wantLogin(t, "postgres", forger.CertificateKey(t, a.certificateOf(d, key), key))
+	labtest.WaitFor(t, "zoe's sudo", timeout, func() bool { return strings.Contains(a.sudo(t, "zoe", "postgres"), "(postgres)") })
+	d.Ended = &broker.Ended{How: broker.EndedByReturn, At: brokertest.Now()}
+	a.show(t, d)
+	a.awaitNothingLeft(t, d)
+}
+
+// certificateOf is what an honest broker issues, which has the provider's key.
+func (a signInAttack) certificateOf(d broker.Dossier, key ssh.Signer) *ssh.Certificate {
+	honest := *a.deployment
+	from := honest.Chain.Current().Issuers["corp"].KeySource()
+	honest.Chain = honest.Chain.WithKeys([]policy.KeySet{{From: from, Keys: a.corp.Issuer().Keys}})
+	return honest.Certificate(d, key, nil)
+}
+
+func (a signInAttack) ownKeys(t *testing.T) {
+	for why, withTLS := range map[string]bool{"unknown authority": true, "HTTP response to HTTPS client": false} {
+		a.restartWithPipeTo(t, a.attacker().ServeKeys(a.imitation, withTLS))
+		key, signIn := a.zoesToken(a.imitation, nil)
+		a.wantRefused(t, a.alone(key, signIn), key, "corp")
+		a.wantJournalLine(t, 0, "cannot get a provider's keys", why)
+	}
+	if strings.Contains(a.read(t), "got a provider's keys") {
+		t.Errorf("the host took the attacker's keys:\n%s", a.journal)
+	}
+}
+
+func (a signInAttack) forgedTokens(t *testing.T) {
+	yesterday := int64(brokertest.Now().Add(-statement.Day))
+	for name, one := range map[string]struct {
+		claims brokertest.Claims
+		why    string
+	}{
+		"for another audience":             {brokertest.Claims{"aud": "wiki"}, "has aud"},
+		"of another issuer":                {brokertest.Claims{"iss": "https://other.test"}, "has iss"},
+		"from a leaver's browser session":  {brokertest.Claims{"auth_time": yesterday}, "the sign-in of zoe@corp ended"},
+		"without the role's second factor": {brokertest.Claims{"amr": "pwd"}, "with a second factor"},
+		"with a role's account":            {brokertest.Claims{"preferred_username": "POSTGRES"}, "belongs to the system, a role"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			key, signIn := a.zoesToken(a.corp, one.claims)
+			a.wantRefused(t, a.alone(key, signIn), key, one.why)
+		})
+	}
+	key, genuine := a.zoesToken(a.corp, nil)
+	claims := strings.Split(genuine.Token, ".")[1]
+	t.Run("stolen, under another key", func(t *testing.T) {
+		own := brokertest.Key(t)
+		a.wantRefused(t, a.alone(own, genuine), own, "does not commit to key")
+	})
+	t.Run("with alg none", func(t *testing.T) {
+		forged := genuine
+		forged.Token = base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`)) + "." + claims + "."
+		a.wantRefused(t, a.alone(key, forged), key, "want RS256 or ES256")
+	})
+	t.Run("that names its own key and address", func(t *testing.T) {
+		options := (&jose.SignerOptions{EmbedJWK: true}).WithHeader("jku", "https://"+a.attacker().ServeKeys(a.imitation, true))
+		signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: a.imitation.Private}, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		payload, _ := base64.RawURLEncoding.DecodeString(claims)
+		signed, _ := signer.Sign(payload)
+		forged := genuine
+		forged.Token, _ = signed.CompactSerialize()
+		a.wantRefused(t, a.alone(key, forged), key, "corp")
+	})
+	t.Run("of a machine, which commits to no key", func(t *testing.T) {
+		a.deployment.SignedIn("job", key, a.corp.MachineSignIn(a.deployment.Chain.Deployment(), key,
+			brokertest.Claims{"repository_id": 42, "aud": "pim-ssh"}))
+		a.wantRefused(t, a.deployment.Dossier("job", "job", "db1", 600, key), key, "does not commit to key")
+	})
+}
+
+func (a signInAttack) forgedStatements(t *testing.T) {
+	d := a.deployment
+	t.Run("dated back into the life of a leaver's token", func(t *testing.T) {
+		then := brokertest.Now().Add(-2 * statement.Day)
+		key, signIn := a.zoesToken(a.corp, brokertest.Claims{"iat": int64(then), "auth_time": int64(then)})
+		d.SignedIn("zoe@corp", key, signIn)
+		request := d.Ask("zoe@corp", "db-admin", "db1", 600, key, func(r *statement.Request) { r.Created, r.NotAfter = then, then+60 })
+		approved := broker.Dossier{Request: request, Decisions: []statement.Proof{d.Approve("bob", request, nil)}}
+		a.wantRefused(t, approved, key, "a sign-in that it rests on ends")
+	})
+	t.Run("asked by sign-in, approved by the same human's listed key", func(t *testing.T) {
+		listed := d.Keys["bob"]
+		key, signIn := a.zoesToken(a.corp, brokertest.Claims{"sub": "id-bob"})
+		d.SignedIn("bob", key, signIn)
+		own := d.Dossier("bob", "db-admin", "db1", 600, key)
+		d.SignedIn("bob", listed, statement.SignIn{})
+		own.Decisions = []statement.Proof{d.Approve("bob", own.Request, nil)}
+		a.wantRefused(t, own, key, "a request of their own")
+	})
+	t.Run("an approval under the attacker's token", func(t *testing.T) {
+		key, signIn := a.zoesToken(a.corp, nil)
+		d.SignedIn("zoe@corp", key, signIn)
+		a.wantRefused(t, d.Dossier("zoe@corp", "db-admin", "db1", 600, key, d.Join(a.imitation, "lea", "leads")), key, "corp")
+	})
+	t.Run("another sign-in adds its key to an approved grant", func(t *testing.T) {
+		key, signIn := a.zoesToken(a.corp, nil)
+		d.SignedIn("zoe@corp", key, signIn)
+		joined := d.Dossier("zoe@corp", "db-admin", "db1", 600, key, "bob")
+		other, again := a.zoesToken(a.corp, nil)
+		d.SignedIn("zoe@corp", other, again)
+		public, _ := statement.KeyOf(other.PublicKey())
+		joined.Certificates = []statement.Proof{d.Sign(statement.Certificate{Head: d.Head(statement.KindCertificate, "zoe@corp"),
+			Grant: string(joined.Stem().Grant()), Key: public}, "zoe@corp")}
+		a.wantRefused(t, joined, other, "only the key that asked")
+	})
+}
