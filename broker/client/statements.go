@@ -269,7 +269,7 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 
 // checkMaySign reports why no key of the client's would count under this head.
 func (c *Client) checkMaySign(head statement.Head) error {
-	if head.SignIn.IsZero() {
+	if head.SignIn.IsZero() || !head.Kind.TakesSignIn() {
 		return c.CheckListedKey("a statement of the kind " + string(head.Kind))
 	}
 	_, err := c.liveSignIn(SignInNeed{})

@@ -32,7 +32,7 @@ func (c *Client) Wait(ctx context.Context, r Request, progress func(Request)) (R
 			progress(r)
 		case err != nil && broker.KindOf(err) != broker.Unavailable:
 			return r, err
-		case errors.Is(err, idtoken.ErrNoKey) && !warned:
+		case (errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, api.ErrProvider)) && !warned:
 			c.config.Warn("still waiting: %s", err)
 			warned = true
 		}

@@ -47,6 +47,9 @@ func Commitment(deployment Hash, key Key, salt string) string {
 var kindsWithSignIn = []Kind{KindRequest, KindDecision, KindCertificate, KindEnd, KindSession, KindReview,
 	KindAcknowledgement, KindHostToken}
 
+// TakesSignIn reports whether statements of the kind may rest on a provider's word.
+func (k Kind) TakesSignIn() bool { return slices.Contains(kindsWithSignIn, k) }
+
 func (h Head) checkSignIn() error {
 	s := h.SignIn
 	switch {
@@ -54,7 +57,7 @@ func (h Head) checkSignIn() error {
 		return fmt.Errorf("person %s: the policy lists nobody with @, and there is no sign-in", h.Person)
 	case s.IsZero():
 		return nil
-	case !slices.Contains(kindsWithSignIn, h.Kind):
+	case !h.Kind.TakesSignIn():
 		return errors.New("sign_in: this statement needs a key that the policy lists")
 	case len(s.Token) > MaxToken:
 		return fmt.Errorf("sign_in: the token has %d bytes: at most %d; have the provider send fewer groups", len(s.Token),

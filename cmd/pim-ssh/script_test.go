@@ -90,7 +90,7 @@ func TestScripts(t *testing.T) {
 			"confirmcode": withScript((*script).confirmCode),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
 			"reply": withScript((*script).reply), "replyafter": withScript((*script).replyAfter), "gpgagent": withScript((*script).gpgAgent),
-			"custodiansshd": withScript((*script).custodianSSHD),
+			"custodiansshd": withScript((*script).custodianSSHD), "provider": withScript((*script).provider),
 		},
 	})
 }
@@ -107,6 +107,8 @@ type script struct {
 	dev   *exec.Cmd
 	seeds map[string][]byte // the secrets in people's authenticator apps
 	t     *testing.T
+
+	providers providers
 }
 
 type scriptUser struct{ socket string }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/policy/policyfile"
@@ -120,7 +121,7 @@ func (e *Env) ShowError(err error) {
 	if hint := hintOf(err); hint != "" {
 		e.Term.Warn("  try: %s", hint)
 	}
-	ofProvider := errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, ErrProviderDown)
+	ofProvider := errors.Is(err, idtoken.ErrNoKey) || errors.Is(err, ErrProviderDown) || errors.Is(err, api.ErrProvider)
 	if broker.KindOf(err) == broker.Unavailable && !errors.As(err, new(*Interrupted)) && !ofProvider {
 		e.showWayIn()
 	}
