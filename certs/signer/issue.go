@@ -20,14 +20,14 @@ type Spec struct {
 	From      statement.Time // valid from, inclusive
 	Until     statement.Time // valid until, exclusive: the end of the grant's window
 	Serial    uint64         // index of the event that recorded the issue: log before sign
-	KeyID     string         // what sshd logs: 1 to 128 of a-z A-Z 0-9 and . _ - : @ =
+	KeyID     string         // what sshd logs: 1 to 200 of a-z A-Z 0-9 and . _ - : @ = + '
 
 	Extensions []string // beside permit-pty
 }
 
 const (
-	keyIDSet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@="
-	maxKeyID = 128
+	keyIDSet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@=+'"
+	maxKeyID = 200 // the longest name from a directory, and a grant's id
 )
 
 // draft returns the unsigned certificate of a spec, or why the CA must not sign it.
@@ -94,7 +94,7 @@ func (s Spec) check() error {
 	case s.Serial == 0:
 		return errors.New("no serial: the record has no event for this certificate")
 	case s.KeyID == "" || len(s.KeyID) > maxKeyID || strings.Trim(s.KeyID, keyIDSet) != "":
-		return fmt.Errorf("key id %.40q: want 1 to %d letters, digits and . _ - : @ =", s.KeyID, maxKeyID)
+		return fmt.Errorf("key id %.40q: want 1 to %d letters, digits and . _ - : @ = + '", s.KeyID, maxKeyID)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func TestSignRefusesAWrongSpec(t *testing.T) {
 		"a key id that breaks the log": {func(s *signer.Spec) { s.KeyID = "alice\nAccepted publickey for root" },
 			"key id"},
 		"a key id with a quote": {func(s *signer.Spec) { s.KeyID = `alice" (serial 1)` }, "key id"},
-		"a key id without end":  {func(s *signer.Spec) { s.KeyID = strings.Repeat("a", 129) }, "key id"},
+		"a key id without end":  {func(s *signer.Spec) { s.KeyID = strings.Repeat("a", 201) }, "key id"},
 	} {
 		s := spec()
 		c.edit(&s)
