@@ -282,7 +282,7 @@ var codes = map[Code]struct {
 		"check the clocks of this machine and of the provider"},
 	"sign-in-groups-left-out": {6, "issuer", "{issuer} left the groups out of the token, because there are too many",
 		"ask its administrator to send only the groups or app roles that are assigned to pim-ssh"},
-	"sign-in-key-unknown": {6, "issuer", "none of the known keys of {issuer} signed the token",
+	"sign-in-key-unknown": {6, "issuer", "none of the known keys of {issuer} signed this sign-in: it may have withdrawn that key",
 		"pim-ssh login"},
 	"sign-in-missing": {6, "role issuer", "role {role} needs a sign-in at {issuer}",
 		"pim-ssh login"},

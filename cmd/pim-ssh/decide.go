@@ -84,7 +84,8 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	warnOfEndedSignIn(c)
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
-		return cli.Missing("pim-ssh inbox", "%v", err) // brokers name pim-ssh status, which lists one's own
+		// brokers name pim-ssh status, which lists one's own
+		return cli.Missing(groupsHint(c, "pim-ssh inbox", allApprovers(c.Policy())), "%v", err)
 	}
 	if err != nil {
 		return err

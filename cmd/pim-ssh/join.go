@@ -87,8 +87,8 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 	}
 	person, err := findPerson(ctx, env, c.Policy(), settings)
 	kind := broker.KindOf(err)
-	if kind == broker.Denied || kind == broker.Missing || kind == broker.Invalid && !errors.Is(err, client.ErrArgument) &&
-		maySignIn(env, c.Policy(), settings) {
+	noAgent := kind == broker.Invalid && settings == cli.Settings{} && !errors.Is(err, client.ErrArgument)
+	if kind == broker.Denied || kind == broker.Missing || noAgent {
 		c, person, err = joinNewer(ctx, env, config, c, settings, err)
 	}
 	if err != nil {
@@ -107,8 +107,11 @@ func join(ctx context.Context, env *cli.Env, file string, settings cli.Settings)
 		return person, env.Term.JSON(joinJSON{Deployment: deployment, Policy: ref, Person: person})
 	}
 	env.Term.Result("%s", deployment)
-	env.Term.Info("joined as %s, policy revision %d; compare the deployment's id above with your steward's",
-		cmp.Or(string(person), "whoever signs in"), ref.Revision)
+	joined := "joined"
+	if person != "" {
+		joined += " as " + string(person)
+	}
+	env.Term.Info("%s, policy revision %d; compare the deployment's id above with your steward's", joined, ref.Revision)
 	return person, nil
 }
 
@@ -130,6 +133,9 @@ func joinNewer(ctx context.Context, env *cli.Env, config client.Config, old *cli
 	newer, err := old.NewerChain(ctx)
 	if err != nil && maySignIn(env, old.Policy(), settings) {
 		return old, "", nil // the next command that reaches a broker follows them
+	}
+	if err != nil && broker.KindOf(unlisted) == broker.Invalid { // no newer file would help
+		return nil, "", unlisted
 	}
 	if err != nil {
 		env.Term.Warn("%s", err)

@@ -116,7 +116,11 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	}
 	issuer, _ := groups[0].Issuer()
 	again := client.SignInNeed{Issuer: issuer, Fresh: c.Policy().SignInOf(c.Person()) != nil}
-	return fmt.Sprintf("%s; if you are in %s by now: %s", hint, strings.Join(cli.Strings(groups), " or "), c.LoginCommand(again))
+	which := strings.Join(cli.Strings(groups), " or ")
+	if len(groups) > 3 {
+		which = "one of the groups"
+	}
+	return fmt.Sprintf("%s; if you are in %s by now: %s", hint, which, c.LoginCommand(again))
 }
 
 // warnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
@@ -125,12 +129,16 @@ func warnOfEndedSignIn(c *cli.Connection) {
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {
 		return
 	}
-	var approvers []policy.Name
-	for _, role := range c.Policy().Roles {
-		approvers = append(approvers, role.ApproverNames()...)
-	}
-	if groups := s.Among(approvers).Groups; len(groups) > 0 {
+	if groups := s.Among(allApprovers(c.Policy())).Groups; len(groups) > 0 {
 		c.Term.Warn("your sign-in ended at %s, so what waits for %s is not listed: %s", s.Until, cli.List(groups),
 			c.LoginCommand(client.SignInNeed{Issuer: s.Issuer}))
 	}
+}
+
+func allApprovers(doc *policy.Document) []policy.Name {
+	var names []policy.Name
+	for _, role := range doc.Roles {
+		names = append(names, role.ApproverNames()...)
+	}
+	return names
 }
