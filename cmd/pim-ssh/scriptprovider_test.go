@@ -33,12 +33,13 @@ func (s *script) provider(ts *testscript.TestScript, _ bool, args []string) {
 	case "user":
 		age, err := time.ParseDuration(args[3])
 		ts.Check(err)
-		user := issuertest.User{Name: args[1], Groups: []string{args[2], "canteen"}, AuthTime: time.Now().Add(-age),
+		user := issuertest.User{Name: args[1], Groups: []string{args[2], "canteen"},
 			Claims: issuertest.Claims{"login": args[1][:3] + "1"}}
 		if age == 0 {
 			user.AMR = []string{"mfa"}
 		}
 		p.corp.Add(user)
+		p.corp.Amend(func(claims issuertest.Claims) { claims["auth_time"] = time.Now().Add(-age).Unix() })
 		ts.Setenv("BROWSER", p.corp.BrowserCommand(s.t, user.Name))
 	case "job":
 		for _, variable := range p.github.Job(issuertest.Claims{"actor": args[1] + "\x1b[2J\nref"}) {
