@@ -14,6 +14,9 @@
 //	…
 //	c, err := client.Connect(ctx, client.Config{Dir: dir, Person: "alice", Signer: signer})
 //
+// Somebody whom the policy does not list, and a machine, leave Config.Person empty and pass a provider's token to
+// UseSignIn. The client verifies tokens by keys that it fetches from the provider itself.
+//
 // The module's path is pim-ssh, which no proxy serves. So a program's go.mod names a copy of this repository:
 //
 //	require pim-ssh v0.0.0
