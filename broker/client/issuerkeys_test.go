@@ -10,6 +10,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/idtoken"
 	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -122,5 +123,19 @@ func TestWindowSaysWhoseSignInCutItShort(t *testing.T) {
 		if s := r.CutShortBy(); r.Grant == nil || (s != nil) != cuts || cuts && s.Person != approver {
 			t.Errorf("approved by %s: %v is cut short by %+v", approver, r.Grant, s)
 		}
+	}
+}
+
+func TestPendingRequestExpiresWithTheSignInOfAnApproval(t *testing.T) {
+	d := newDirectory(t, func(r *policy.Role) { r.Approvals.Count = 2 })
+	dossier, key := d.asks("alice"), d.Keys["frank"]
+	old := issuertest.Claims{"groups": "leads", "auth_time": time.Now().Add(-71 * time.Hour).Unix()}
+	d.SignedIn("frank", key, d.token("frank", key, old).SignIn)
+	dossier.Decisions = []statement.Proof{d.Approve("frank", dossier.Request, nil)}
+	r, err := d.shows(d.join("alice"), dossier)
+	d.must(err)
+	if now := r.Created; r.Refusal(now) != nil || r.State(now.Add(7200)) != api.Expired ||
+		!strings.Contains(r.Refusal(now.Add(7200)).Msg, "with the sign-in of frank") {
+		t.Errorf("it is %s, and two hours later %s", r.State(now), r.State(now.Add(7200)))
 	}
 }

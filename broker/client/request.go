@@ -162,8 +162,6 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) *policy.Document
 	}
 	if r.Needs = broker.Needs(chain, open, now); len(r.Needs) == 0 {
 		r.Invalid = refused
-	} else if s := r.SignedIn; s != nil && now >= s.Until {
-		r.Needs, r.Invalid = nil, broker.Refuse(broker.Expired, "sign-in-over", s.Person, s.Until)
 	}
 	return chain.Current()
 }
@@ -290,10 +288,19 @@ func (r Request) State(now statement.Time) api.State {
 		return api.Denied
 	case r.Grant != nil:
 		return api.Approved
-	case now > r.Expires:
+	case now > r.Expires || r.OutlivedSignIn(now) != nil:
 		return api.Expired
 	}
 	return api.Pending
+}
+
+// OutlivedSignIn returns the sign-in that ended while the request waited for approvals, and nil if none did. No window
+// can begin after that.
+func (r Request) OutlivedSignIn(now statement.Time) *policy.SignIn {
+	if s := r.FirstSignInToEnd(); s != nil && r.Grant == nil && s.Until <= min(now, r.Expires) {
+		return s
+	}
+	return nil
 }
 
 // Orphaned reports whether a person ended the grant that this request was to extend, before it was granted itself.
@@ -333,6 +340,9 @@ func (r Request) Refusal(now statement.Time) *broker.Error {
 		if ended := r.Dossier.Ended; ended != nil && ended.How == broker.EndedByRevoke {
 			return broker.Refusef(broker.Expired, "", "%s is over: a key that signed or approved it was blocked",
 				r.ID())
+		}
+		if s := r.OutlivedSignIn(now); s != nil {
+			return broker.Refusef(broker.Expired, "", "%s expired at %s, with the sign-in of %s", r.ID(), s.Until, s.Person)
 		}
 		return broker.Refusef(broker.Expired, "", "%s expired unanswered", r.ID())
 	default:

@@ -28,7 +28,7 @@ func checkMayDecide(c *cli.Connection, r client.Request) error {
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
 		return cli.Denied("pim-ssh inbox", "you may decide for the approvers of %s from %s on", r.Role,
 			cli.Time(fallbackFrom(c, r), now))
-	case state == api.Expired && r.Orphaned():
+	case state == api.Expired && (r.Orphaned() || r.OutlivedSignIn(now) != nil):
 		return cli.WithHint(r.Refusal(now), requestCommandLine(r))
 	case state == api.Expired && r.Dossier.Ended != nil:
 		return broker.Refusef(broker.Expired, "pim-ssh inbox", "%s ended when the brokers were restored from a backup",
