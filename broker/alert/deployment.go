@@ -40,7 +40,14 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 				"a blocked key was used: %s", e.Why)
 		}
 	case *event.HostEnrolled:
-		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: summary.EnrolmentOf(e).Labels, Reported: e.At}
+		how := summary.EnrolmentOf(e)
+		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At, Restored: how.Pool != ""}
+	case *event.HostRenewed:
+		if h := getOrAdd(d.Hosts, e.Host); e.Returned {
+			h.Dropped, h.Reported, h.Pool = 0, e.At, summary.TokenIn(e.Proof).Pool
+		}
+	case *event.HostDropped:
+		getOrAdd(d.Hosts, e.Host).Dropped = e.At
 	case *event.HostRemoved:
 		delete(d.Hosts, e.Host)
 	case *event.GrantReviewed:

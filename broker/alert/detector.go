@@ -91,7 +91,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 func (d *Detector) CountsFor(report *event.HostReported, id broker.RequestID) bool {
 	r, h := d.Requests[id], cmp.Or(d.Hosts[report.Host], &host{})
 	return r != nil && summary.GrantScope{Filed: r.Index, Hosts: r.Hosts, Labels: r.Labels}.HasReporter(report,
-		summary.Enrolment{Index: h.Enrolled, Labels: h.Labels})
+		summary.Enrolment{Index: h.Enrolled, Labels: h.Labels, Pool: h.Pool}.Under(d.doc))
 }
 
 // getOrAdd returns a map's value, which it adds if there is none.

@@ -17,13 +17,15 @@ type host struct {
 	Enrolled   uint64            `json:",omitzero"` // the index of that event
 	Labels     map[string]string `json:",omitempty"`
 	Reported   statement.Time
-	Silent     bool     `json:",omitzero"` // the alert was raised
-	Skewed     bool     `json:",omitzero"` // the same
-	Restored   bool     `json:",omitzero"` // it has not reported since a restore, which lost some of its reports
-	Enforcing  bool     `json:",omitzero"`
-	Listed     bool     `json:",omitzero"`  // it has reported its standing privileges
-	Privileges []uint64 `json:",omitempty"` // their hashes
-	Drill      drill    `json:",omitzero"`
+	Silent     bool               `json:",omitzero"` // the alert was raised
+	Pool       statement.PoolName `json:",omitzero"`
+	Dropped    statement.Time     `json:",omitzero"` // from its pool, until it returns
+	Skewed     bool               `json:",omitzero"` // the same
+	Restored   bool               `json:",omitzero"` // it has not reported since a restore or an enrolment in a pool: its numbers may jump
+	Enforcing  bool               `json:",omitzero"`
+	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
+	Privileges []uint64           `json:",omitempty"` // their hashes
+	Drill      drill              `json:",omitzero"`
 }
 
 var entryTexts = map[string]string{

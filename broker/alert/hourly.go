@@ -42,7 +42,7 @@ func (d *Detector) findSilentHosts() {
 	var silent []statement.HostName
 	limit := d.duration(policy.HostSilent)
 	for name, h := range d.Hosts {
-		if !h.Silent && d.Now.Sub(h.Reported) >= limit {
+		if !h.Silent && h.Dropped == 0 && d.Now.Sub(h.Reported) >= limit {
 			h.Silent, silent = true, append(silent, name)
 		}
 	}
@@ -116,6 +116,9 @@ func (d *Detector) hasLeft(p statement.Person) bool {
 
 func (d *Detector) dropOld() {
 	clear(d.Today)
+	maps.DeleteFunc(d.Hosts, func(_ statement.HostName, h *host) bool {
+		return h.Dropped != 0 && d.Now.Sub(h.Dropped) > statement.MaxPoolToken
+	})
 	maps.DeleteFunc(d.People, func(p statement.Person, _ *baseline) bool { return d.hasLeft(p) })
 	for _, role := range d.Roles {
 		maps.DeleteFunc(role.People, func(p statement.Person, _ *use) bool { return d.hasLeft(p) })

@@ -20,7 +20,7 @@ import (
 // Host is an enrolled host, as an operator's token and the host's own enrolment say. Nothing in it comes from a broker
 // alone.
 type Host struct {
-	Token     statement.HostToken // name, labels and addresses, which an operator signed
+	Token     statement.HostToken // name, labels and addresses; in a pool, the labels are the current policy's
 	Enrolment statement.Enrolment // what the host signed
 	Keys      []statement.Key     // of its sshd, as the enrolment or the newest report of the host says
 
@@ -32,6 +32,7 @@ type Host struct {
 }
 
 // verifyHost verifies an enrolment: a person signed its token who was an operator in the revision that the token names.
+// For a host of a pool see poolhosts.go.
 func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 	// verifies the token's signature too, and that both are of one host and deployment
 	opened, err := statement.Open(proof)
@@ -56,12 +57,19 @@ func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 		return Host{}, fmt.Errorf("its token names policy revision %d, which is not this deployment's",
 			token.Policy.Revision)
 	}
+	host := Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof}
+	if token.Pool != "" {
+		return host.inPool(chain.Current(), signed.Signers[0].Key)
+	}
 	then, _ := chain.At(token.Policy.Revision)
 	if !then.HoldsKey(token.Person, signed.Signers[0].Key) || !then.Operator(token.Person) {
 		return Host{}, fmt.Errorf("its token is signed by %s, who was not an operator", token.Person)
 	}
-	return Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof,
-		operatorKey: signed.Signers[0].Key}, nil
+	if err := broker.CheckOutsidePools(then, token); err != nil {
+		return Host{}, err
+	}
+	host.operatorKey = signed.Signers[0].Key
+	return host, nil
 }
 
 // Report opens a report that a broker shows of this host. The host's enrolled identity has to have signed it. No proof
@@ -106,8 +114,13 @@ func (h Host) withRemoval(chain policy.Chain, proof statement.Proof) (Host, erro
 	return h, err
 }
 
-// Names returns what ssh may look for the host by: its name, and the addresses of its token.
-func (h Host) Names() []string { return append([]string{string(h.Token.Name)}, h.Token.Addresses...) }
+// Names returns what ssh may look for the host by: its name, and the addresses of its token if an operator signed them.
+func (h Host) Names() []string {
+	if h.Token.Pool != "" {
+		return []string{string(h.Token.Name)}
+	}
+	return append([]string{string(h.Token.Name)}, h.Token.Addresses...)
+}
 
 // AnswersTo reports whether ssh, looking for a name or an address, with or without a port, means this host.
 func (h Host) AnswersTo(asked string) bool { return anyNamed(h.Names(), asked) }
@@ -145,13 +158,17 @@ func (c *Client) fetchHosts(ctx context.Context) (shown api.Hosts, verified map[
 		shown, err = reads.Hosts(ctx)
 	}
 	if err == nil {
-		verified, err = c.VerifyHosts(shown)
+		verified, err = c.verifyHosts(ctx, shown)
 	}
 	return shown, verified, err
 }
 
 // VerifyHosts is Hosts for an answer that the caller has already.
 func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, error) {
+	return c.verifyHosts(context.Background(), shown) // fetching a provider's keys has a timeout of its own
+}
+
+func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statement.HostName]Host, error) {
 	unlock, err := c.lock()
 	if err != nil {
 		return nil, err
@@ -162,7 +179,7 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 		return nil, err
 	}
 	listed := c.readListed()
-	names := c.addHosts(known, shown.Hosts, listed)
+	names := c.addHosts(ctx, known, shown.Hosts, listed)
 	for _, proof := range shown.Removed {
 		c.removeHost(known, proof, listed)
 	}
@@ -174,6 +191,7 @@ func (c *Client) VerifyHosts(shown api.Hosts) (map[statement.HostName]Host, erro
 		}
 		c.config.Warn("ignoring host %s, which a broker shows: an operator removed it; to have it back, enrol it again", name)
 	}
+	forgetDropped(known, verified)
 	if err := c.writeHosts(known); err != nil || listed == c.chain.Ref().Revision {
 		return verified, err
 	}
@@ -187,10 +205,10 @@ type shownHost struct {
 }
 
 // addHosts adds the hosts that a broker shows to the known ones, and returns their names. Hosts of former operators
-// come last, because they may take no name or address from the others.
-func (c *Client) addHosts(known map[statement.HostName]Host, views []api.HostView,
+// and of pools come last, because they may take no name or address from the others.
+func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, views []api.HostView,
 	listed uint64) (names []statement.HostName) {
-	var backed, others []shownHost
+	var backed, others, pooled []shownHost
 	for _, view := range views {
 		host, err := known[view.Name], error(nil)
 		// else readHosts has just verified it
@@ -200,6 +218,8 @@ func (c *Client) addHosts(known map[statement.HostName]Host, views []api.HostVie
 		switch {
 		case err != nil:
 			c.config.Warn("ignoring host %s, which a broker shows: %s", view.Name, err)
+		case host.Token.Pool != "":
+			pooled = append(pooled, shownHost{host, view.Rekeyed})
 		case host.signed().backing(c.chain) == policy.Backed:
 			backed = append(backed, shownHost{host, view.Rekeyed})
 		default:
@@ -212,7 +232,8 @@ func (c *Client) addHosts(known map[statement.HostName]Host, views []api.HostVie
 	if len(others) > 0 {
 		limits = limitsBy(known, knewHosts)
 	}
-	return append(names, c.addEach(known, others, limits, listed)...)
+	names = append(names, c.addEach(known, others, limits, listed)...)
+	return append(names, c.addPoolHosts(ctx, known, pooled)...)
 }
 
 func (c *Client) addEach(known map[statement.HostName]Host, hosts []shownHost, limits unpinnedLimits,
@@ -244,15 +265,16 @@ func (h Host) isNewerThan(other Host) bool {
 }
 
 // isSameMachine reports whether two enrolments have one token and one identity. A host enrols a second time when
-// restored brokers have forgotten it.
+// restored brokers have forgotten it. A host of a pool also changes its token.
 func (h Host) isSameMachine(other Host) bool {
-	return h.Enrolment.Identity == other.Enrolment.Identity && h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash()
+	return h.Enrolment.Identity == other.Enrolment.Identity &&
+		(h.Enrolment.Token.Hash() == other.Enrolment.Token.Hash() || h.Token.Pool != "" && other.Token.Pool != "")
 }
 
 // withEnrolmentOf takes a later enrolment of the same machine. Its report of keys and its removal stay.
 func (h Host) withEnrolmentOf(again Host) Host {
 	if again.Enrolment.Created > h.Enrolment.Created {
-		h.Enrolment, h.proof = again.Enrolment, again.proof
+		h.Token, h.Enrolment, h.proof = again.Token, again.Enrolment, again.proof
 		if h.report == nil {
 			h.Keys = again.Keys
 		}

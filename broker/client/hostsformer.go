@@ -82,6 +82,9 @@ func (c *Client) unpinned(why string) error {
 
 // stillCounts reports whether a host that was taken before is still to be believed.
 func (c *Client) stillCounts(h Host) bool {
+	if h.Token.Pool != "" {
+		return true // verifyHost goes by the current policy
+	}
 	backing := h.signed().backing(c.chain)
 	return backing == policy.Backed || backing == policy.Unpinned && h.Token.Created <= c.Clock().Add(maxTokenAhead)
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -31,12 +33,13 @@ func (c *Client) KnownHosts(name string) (map[statement.HostName]Host, error) {
 	return known, err
 }
 
-// HasSeenHost reports whether a client with this Config.Dir has seen a host of that name. It verifies nothing, so it
-// answers also when Open fails.
+// HasSeenHost reports whether a client with this Config.Dir has seen a host of that name, or a pool that has it.
+// It verifies nothing, so it answers also when Open fails.
 func HasSeenHost(dir, name string) bool {
 	data, _ := os.ReadFile(filepath.Join(dir, hostsFile)) // a file that cannot be read names no host
 	for line := range strings.Lines(string(data)) {
-		if names, _, _ := strings.Cut(line, " "); anyNamed(strings.Split(names, ","), name) {
+		if names, _, _ := strings.Cut(line, " "); anyNamed(strings.Split(names, ","), name) ||
+			policy.NamePattern(names).Matches(hostaddr.Normalize(name)) {
 			return true
 		}
 	}
@@ -44,7 +47,7 @@ func HasSeenHost(dir, name string) bool {
 }
 
 func (c *Client) writeHosts(known map[statement.HostName]Host) error {
-	var lines bytes.Buffer
+	lines := bytes.NewBuffer(poolLines(c.chain.Current()))
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		host := known[name]
 		for _, proof := range []*statement.Proof{&host.proof, host.report, host.removal} {
@@ -55,7 +58,7 @@ func (c *Client) writeHosts(known map[statement.HostName]Host) error {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(&lines, "%s %s\n", strings.Join(host.Names(), ","), line)
+			fmt.Fprintf(lines, "%s %s\n", strings.Join(host.Names(), ","), line)
 		}
 	}
 	return c.write(hostsFile, lines.Bytes())

@@ -23,8 +23,8 @@ func (c *Client) Login(ctx context.Context, grant broker.Grant, host statement.H
 	return brokers.Login(ctx, grant.Request, host)
 }
 
-// SeenHostNames returns the names and addresses of all hosts that a client with this Config.Dir has seen, sorted. Like
-// HasSeenHost it verifies nothing.
+// SeenHostNames returns the names and addresses of all hosts that a client with this Config.Dir has seen, and the
+// patterns of pools, sorted. Like HasSeenHost it verifies nothing.
 func SeenHostNames(dir string) []string {
 	data, _ := os.ReadFile(filepath.Join(dir, hostsFile)) // a file that cannot be read names no host
 	var all []string

@@ -20,6 +20,10 @@ func ChecksOf(e Event) broker.ProposerChecks {
 		return e.Checks
 	case *FactorEnrolled:
 		return e.Checks
+	case *HostEnrolled:
+		return e.Checks
+	case *HostRenewed:
+		return e.Checks
 	case *GrantStarted:
 		return e.Checks
 	case *GrantRevoked:

@@ -100,6 +100,8 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"RevisionDeclined":    newEvent[RevisionDeclined],
 	"ProviderKeysChanged": newEvent[ProviderKeysChanged],
 	"HostEnrolled":        newEvent[HostEnrolled],
+	"HostRenewed":         newEvent[HostRenewed],
+	"HostDropped":         newEvent[HostDropped],
 	"HostReported":        newEvent[HostReported],
 	"BrokerAdded":         newEvent[BrokerAdded],
 	"BrokerRemoved":       newEvent[BrokerRemoved],
@@ -207,6 +209,8 @@ func ProofOf(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *HostEnrolled:
 		return e.Proof, true
+	case *HostRenewed:
+		return e.Proof, true
 	case *HostReported:
 		return e.Proof, true
 	case *BrokerAdded:
@@ -267,7 +271,7 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindCertificate
 	case *PolicyAdopted, *PolicyAnnounced, *PolicyForked, *RevisionProposed, *RevisionSigned:
 		return statement.KindPolicy
-	case *HostEnrolled:
+	case *HostEnrolled, *HostRenewed:
 		return statement.KindEnrolment
 	case *HostReported:
 		return statement.KindReport

@@ -151,11 +151,12 @@ type PolicyForked struct {
 	Proof    statement.Proof `json:"proof"` // the one that is not in force
 }
 
-// HostEnrolled: a machine joined with an operator's token.
+// HostEnrolled: a machine joined with the token of an operator or a pool.
 type HostEnrolled struct {
 	Header `json:",embed"`
-	Host   statement.HostName `json:"host"`
-	Proof  statement.Proof    `json:"proof"`
+	Host   statement.HostName    `json:"host"`
+	Checks broker.ProposerChecks `json:"judged,omitzero"` // in a pool
+	Proof  statement.Proof       `json:"proof"`
 }
 
 // HostReported: a host reported what it saw.

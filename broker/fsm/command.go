@@ -35,6 +35,7 @@ const (
 	ReviewGrant       CommandKind = "ReviewGrant"
 	AskRenewal        CommandKind = "AskRenewal"
 	RemoveHost        CommandKind = "RemoveHost"
+	DropHosts         CommandKind = "DropHosts"
 	BlockKeys         CommandKind = "BlockKeys"
 	AcknowledgeAlerts CommandKind = "AcknowledgeAlerts"
 	ReviewEligibility CommandKind = "ReviewEligibility"
@@ -58,6 +59,7 @@ type Command struct {
 	Starts   []event.StartCheck    `json:"starts,omitempty"`  // for Tick only, by the leader
 	Alert    event.GrantAlert      `json:"alert,omitzero"`    // for ActOnAlert only, by the leader
 	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
+	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only, by the leader; sorted by name
 	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only, by the leader
 }
 

@@ -65,6 +65,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		out, err = t.adoptPolicy(c)
 	case ActOnAlert:
 		t.actOnAlert(c.Alert)
+	case DropHosts:
+		t.dropSilent(c.Silent)
 	case ResealFactors:
 		err = t.resealFactors(c.Seeds)
 	case SetProviderKeys:
@@ -146,6 +148,9 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 	case statement.Enrolment:
 		if err := t.state.CheckNotRemoved(body.Identity); err != nil {
 			return err
+		}
+		if EnrolsInPool(body) {
+			return t.checkPoolToken(body)
 		}
 		return checkToken(t.chain, body, t.now)
 	case statement.Report:

@@ -23,7 +23,7 @@ func (c Command) DiskRoom() DiskRoom {
 			return RoomLeast
 		}
 		return RoomPlenty
-	case ReportHost, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, SetProviderKeys:
+	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, SetProviderKeys:
 		return RoomSome
 	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, ResealFactors, AskRenewal:
 		return RoomPlenty

@@ -49,6 +49,10 @@ func (s *State) apply(e event.Event) {
 		s.changeProviderKeys(e)
 	case *event.HostEnrolled:
 		s.enrolHost(e)
+	case *event.HostRenewed:
+		s.renewHost(e)
+	case *event.HostDropped:
+		s.dropHost(e)
 	case *event.HostReported:
 		s.reportHost(e)
 	case *event.HostRemoved:
@@ -308,6 +312,7 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	s.removeUnlisted(before.Brokers, e)
 	s.dropAnsweredRenewals()
 	s.dropOldUsage()
+	s.relabelPools()
 	for stem := range s.open {
 		switch r := s.requests[stem]; {
 		case r.live(s.now):
@@ -331,6 +336,7 @@ func (s *State) putHost(h *EnrolledHost) {
 	if h.Rekeyed != nil {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
 	}
+	s.putInPool(h, token.Pool)
 	s.tokens[h.Token], s.identities[h.Identity] = h.Name, h.Name
 	s.hostSums.Set(h.Name, h)
 	s.hosts[h.Name] = h
@@ -389,7 +395,7 @@ func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 // recordOutcome keeps the first outcome of a statement. Hosts and policies keep their own.
 func (s *State) recordOutcome(hash statement.Hash, e event.Event) {
 	switch e.(type) {
-	case *event.HostReported, *event.HostEnrolled, *event.PolicyAdopted, *event.RevisionProposed, *event.RevisionSigned:
+	case *event.HostReported, *event.HostEnrolled, *event.HostRenewed, *event.PolicyAdopted, *event.RevisionProposed, *event.RevisionSigned:
 		return
 	}
 	first := &firstOutcome{Hash: hash, At: s.now, Outcome: outcomeOf(hash, []event.Event{e})}
@@ -422,6 +428,7 @@ func (s *State) sweep() {
 		s.sweepAt = min(s.sweepAt, f.dropAt())
 	}
 	s.dropRemovedHosts()
+	s.sweepDropped()
 	for _, r := range s.requests {
 		if r.ClosedAt == 0 {
 			continue

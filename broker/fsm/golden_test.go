@@ -42,6 +42,7 @@ func everyKind(t *testing.T) *deployment {
 	}
 	addProposals(t, dep)
 	addSignIns(dep)
+	addPoolEvents(dep)
 	return dep
 }
 

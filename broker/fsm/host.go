@@ -22,18 +22,25 @@ type EnrolledHost struct {
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the newest report of other ssh host keys
 
-	Labels    map[string]string `json:"-"` // what the token says
-	Addresses []string          `json:"-"` // what the token says
-	Token     statement.Hash    `json:"-"` // the token's payload's hash
-	Identity  statement.Key     `json:"-"` // what the enrolment says
-	HostKeys  []statement.Key   `json:"-"` // what Rekeyed says, or else the enrolment
-	MachineID statement.Hash    `json:"-"` // what the enrolment says
+	Pool      statement.PoolName `json:"-"` // what the token says
+	Labels    map[string]string  `json:"-"` // what the token says, or the policy of the pool
+	Addresses []string           `json:"-"` // what the token says
+	Token     statement.Hash     `json:"-"` // the token's payload's hash
+	Identity  statement.Key      `json:"-"` // what the enrolment says
+	HostKeys  []statement.Key    `json:"-"` // what Rekeyed says, or else the enrolment
+	MachineID statement.Hash     `json:"-"` // what the enrolment says
 }
 
 // enrolHost decides whether a machine may join. Open has already checked that the token is for this host and
 // deployment, and the two signatures by the token's key and the identity.
 func (t *transition) enrolHost(e statement.Enrolment, p statement.Proof) error {
 	token := bodyOf[statement.HostToken](e.Token)
+	if token.Pool != "" {
+		return t.enrolInPool(e, token.Pool, p)
+	}
+	if err := broker.CheckOutsidePools(t.chain.Current(), token); err != nil {
+		return err
+	}
 	if by, used := t.state.tokens[e.Token.Hash()]; used {
 		return broker.Refuse(broker.Conflict, "token-used", by)
 	}

@@ -112,7 +112,8 @@ func (s *State) checkVoterListed(next policy.Chain) error {
 	return broker.Refuse(broker.Denied, "policy-without-voter", now)
 }
 
-// recheckRequests proves every live grant and every pending request again, under the policy just adopted.
+// recheckRequests proves every live grant and every pending request again, under the policy just adopted. It checks the
+// hosts of pools again too.
 func (t *transition) recheckRequests(by statement.Hash) {
 	for _, stem := range slices.Sorted(maps.Keys(t.state.requests)) {
 		r := t.state.requests[stem]
@@ -123,6 +124,7 @@ func (t *transition) recheckRequests(by statement.Hash) {
 			t.recheckPending(r, by)
 		}
 	}
+	t.recheckPools()
 }
 
 // recheckGrant revokes a live grant that the policy no longer allows. A grant whose window the policy shortens lapses

@@ -86,9 +86,7 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	for _, r := range s.RequestsAt(e.Host) {
 		until = max(until, r.lastMoment())
 	}
-	delete(s.hosts, e.Host)
-	s.hostSums.Set(e.Host, nil)
-	delete(s.identities, h.Identity)
+	s.deleteHost(h)
 	// another machine may get the name
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
 	s.putRemovedHost(&RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,

@@ -137,7 +137,7 @@ func needsRules6(b statement.Body) bool {
 			return true
 		}
 	case statement.Enrolment:
-		if needsRules6(bodyOf[statement.HostToken](b.Token)) {
+		if EnrolsInPool(b) { // only the token of a pool has a sign-in
 			return true
 		}
 	}

@@ -42,6 +42,7 @@ type snapshot struct {
 	Entries   []Entry             `json:"entries,omitempty"`
 	Blocked   []broker.BlockedKey `json:"blocked,omitempty"`
 	Proposals []Proposal          `json:"proposals,omitempty"`
+	Dropped   []*droppedHost      `json:"dropped,omitempty"`
 	Providers []providerKeys      `json:"providers,omitempty"`
 }
 
@@ -75,6 +76,9 @@ func (s *State) Digest() statement.Hash {
 	if len(s.providers) > 0 {
 		parts = append(parts, s.providers)
 	}
+	if len(s.droppedHosts) > 0 {
+		parts = append(parts, "dropped", s.droppedSums.Hash())
+	}
 	return digestOf(parts)
 }
 
@@ -95,6 +99,7 @@ func EncodeState(s *State) ([]byte, error) {
 		Blocked: s.BlockedKeys(), Proposals: s.proposals, Providers: s.providers}
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
+	form.Dropped = slices.SortedFunc(maps.Values(s.droppedHosts), compareDropped)
 	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
 	for _, stem := range slices.Sorted(maps.Keys(s.requests)) {
 		form.Requests = append(form.Requests, s.requests[stem])
@@ -186,6 +191,9 @@ func (form snapshot) state() (*State, error) {
 	}
 	for _, f := range form.Former {
 		s.putRemovedHost(f)
+	}
+	for _, d := range form.Dropped {
+		s.putDropped(d)
 	}
 	for _, a := range form.Asks {
 		s.asks[a.Code] = a

@@ -30,6 +30,7 @@ type State struct {
 	reviews      map[broker.GrantID]review
 	renewals     map[personRole]broker.Renewal
 	removedHosts map[statement.Key]*RemovedHost // by identity
+	droppedHosts map[statement.Key]*droppedHost // by identity
 	asks         map[statement.AskCode]Ask
 
 	announced *Announced               // nil: none
@@ -47,14 +48,16 @@ type State struct {
 	byLabel    []broker.Stem                        // requests that name labels
 	tokens     map[statement.Hash]statement.HostName
 	identities map[statement.Key]statement.HostName
-	sweepAt    statement.Time // nothing is due to be dropped before now passes this
+	poolSizes  map[statement.PoolName]int // how many of hosts each pool has
+	sweepAt    statement.Time             // nothing is due to be dropped before now passes this
 
 	usageSweepAt statement.Time // the same for usage, which is large and seldom due
 
-	// Every change of requests, hosts, outcomes or usage must call Set on the matching one.
+	// Every change of requests, hosts, outcomes, usage or droppedHosts must call Set on the matching one.
 	requestSums digestMap[broker.Stem]
 	hostSums    digestMap[statement.HostName]
 	outcomeSums digestMap[statement.Hash]
+	droppedSums digestMap[statement.Key]
 	usageSums   digestMap[usageKey]
 }
 
@@ -93,6 +96,8 @@ func NewState() *State {
 		byHost:       map[statement.HostName][]broker.Stem{},
 		tokens:       map[statement.Hash]statement.HostName{},
 		identities:   map[statement.Key]statement.HostName{},
+		droppedHosts: map[statement.Key]*droppedHost{},
+		poolSizes:    map[statement.PoolName]int{},
 		sweepAt:      broker.Never,
 		usageSweepAt: broker.Never,
 	}

@@ -116,6 +116,7 @@ func (c *checker) checkRules() {
 	c.checkPins()
 	c.checkIssuers()
 	c.checkListedKeysOnly()
+	c.checkPools()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}

@@ -41,6 +41,7 @@ type Document struct {
 	Issuers       map[statement.IssuerName]Issuer `json:"issuers,omitempty"`
 	Machines      map[statement.Person]Machine    `json:"machines,omitempty"`
 	AuditorGroups []Name                          `json:"auditor_groups,omitempty"` // in directories
+	Pools         map[statement.PoolName]Pool     `json:"pools,omitempty"`
 
 	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
 
@@ -88,7 +89,7 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
-	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil:
+	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0:
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

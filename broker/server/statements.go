@@ -122,6 +122,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		return filed{}, broker.Refusef(broker.Denied, "pim-ssh policy sign",
 			"key %s is neither a steward's nor a custodian's", key.Fingerprint())
 	}
+	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
+		command.Checks.Source, who = source.String(), filer("the address "+source.String())
+	}
 	weight := weight(proof.Payload)
 	if err := limiter.take(who, s.now(), weight); err != nil {
 		return filed{}, err

@@ -19,6 +19,7 @@ func (t HostToken) check() error {
 		checkSorted("addresses", t.Addresses, 1, maxAddresses, ParseAddress),
 		checkKeyOf("key", t.Key, Ed25519),
 		checkBetween("expires", t.Expires, t.Created+1, t.Created.Add(MaxLifetime)),
+		t.checkPool(),
 	)
 }
 
@@ -55,7 +56,7 @@ func (e Enrolment) checkToken(signers []Signer) error {
 		return errors.New("token: it is for another deployment")
 	case token.Name != e.Host:
 		return fmt.Errorf("token: for host %s, not %s", token.Name, e.Host)
-	case e.Created > token.Expires:
+	case e.Created > token.Expires && token.Pool == "": // a host that brokers dropped comes back with its old token
 		return fmt.Errorf("token: expired at %s: ask an operator for a new one with pim-ssh host token", token.Expires)
 	case len(signers) != 2 || signers[0].Key != token.Key:
 		return errors.New("first signature: not by the token's key")

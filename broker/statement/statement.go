@@ -155,6 +155,10 @@ type HostToken struct {
 	Addresses []string          `json:"addresses"` // what ssh clients dial, sorted, unique
 	Key       Key               `json:"key"`       // ssh-ed25519, one-time
 	Expires   Time              `json:"expires"`
+
+	// From rules 6 on. The pool's key or machine signs such a token in place of an operator.
+	Pool     PoolName `json:"pool,omitzero"`
+	Admitted Time     `json:"admitted,omitzero"` // see AdmittedAt
 }
 
 // Enrolment binds a host's identity and ssh host keys to an operator's token. It has two signatures: by the token's

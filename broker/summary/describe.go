@@ -51,7 +51,11 @@ func Describe(ev event.Event) Description {
 		}
 		return Description{string(e.Person), "", fmt.Sprintf("declines the proposed policy revision %d", e.Revision)}
 	case *event.HostEnrolled:
-		return Description{string(e.Host), "", "joins"}
+		return Description{string(e.Host), "", "joins" + poolText(e.Proof)}
+	case *event.HostRenewed:
+		return Description{string(e.Host), "", renewalText(e)}
+	case *event.HostDropped:
+		return Description{"", "", dropText(e)}
 	case *event.HostRemoved:
 		return Description{string(e.Person), "", fmt.Sprintf("removes host %s: %s", e.Host,
 			Body[statement.Removal](e.Proof).Why)}

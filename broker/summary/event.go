@@ -65,6 +65,10 @@ func Of(ev event.Event) Event {
 		row.Hosts, row.Detail = []statement.HostName{e.Host}, string(Body[statement.Report](e.Proof).What)
 	case *event.HostEnrolled:
 		row.Hosts = []statement.HostName{e.Host}
+	case *event.HostRenewed:
+		row.Hosts = []statement.HostName{e.Host}
+	case *event.HostDropped:
+		row.Hosts = []statement.HostName{e.Host}
 	case *event.HostRemoved:
 		row.Hosts = []statement.HostName{e.Host}
 	case *event.StatementRefused:
@@ -108,7 +112,7 @@ func (e Event) People() []statement.Person {
 	if e.Person != "" {
 		people = append(people, e.Person)
 	}
-	byHost := e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "StatementRefused"
+	byHost := e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "HostRenewed" || e.Kind == "StatementRefused"
 	if actor := statement.Person(e.Actor); actor != "" && actor != e.Person && !byHost {
 		people = append(people, actor)
 	}

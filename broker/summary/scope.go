@@ -35,6 +35,7 @@ type GrantScope struct {
 type Enrolment struct {
 	Index  uint64
 	Labels map[string]string
+	Pool   statement.PoolName // see Under
 }
 
 // HasReporter reports whether a report comes from one of the grant's hosts: any host can name any grant. A machine that
@@ -48,5 +49,6 @@ func (g GrantScope) HasReporter(report *event.HostReported, host Enrolment) bool
 
 // EnrolmentOf returns what an event enrols.
 func EnrolmentOf(e *event.HostEnrolled) Enrolment {
-	return Enrolment{e.Index, Body[statement.HostToken](Body[statement.Enrolment](e.Proof).Token).Labels}
+	token := TokenIn(e.Proof)
+	return Enrolment{e.Index, token.Labels, token.Pool}
 }

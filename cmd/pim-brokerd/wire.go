@@ -156,7 +156,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts.Go(func() error { defer stop(); return m.handOverAtStop(stopSignal, ctx, node) })
 	for _, run := range []func(context.Context){ // these log their errors and go on
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
-		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus,
+		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 	} {
 		parts.Go(func() error { run(ctx); return nil })
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/program"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/pool"
 )
 
 // config is /etc/pim-ssh/host.yaml. The file and every key in it are optional.
@@ -21,6 +22,7 @@ type config struct {
 	Accept     []string // accepted findings of doctor, as "ID WHERE"
 	Broker     string   // host:port to dial instead of the policy's addresses; the broker's key must still match
 	Metrics    metricsConfig
+	Pool       *pool.Settings // nil: this machine enrols in none
 }
 
 // configYAML has the keys of the file.
@@ -40,11 +42,12 @@ type configYAML struct {
 	Accept  []string      `yaml:"accept"`
 	Broker  string        `yaml:"broker"`
 	Metrics metricsConfig `yaml:"metrics"`
+	Pool    *poolYAML     `yaml:"pool"`
 }
 
 // configKeys are the valid keys.
 var configKeys = []string{"exempt", "account", "as", "commands", "patterns", "exempt_keys", "key", "command", "from",
-	"accept", "broker", "metrics"}
+	"accept", "broker", "metrics", "pool", "name", "chain", "token_command", "address", "key_type"}
 
 // readConfig is strict. Unknown or repeated keys, commands that are not exact, and invalid accounts are errors with
 // file and line.
@@ -65,6 +68,10 @@ func parseConfig(path string, data []byte) (config, error) {
 		return config{}, err
 	}
 	c := config{Broker: w.Broker, Metrics: w.Metrics}
+	var err error
+	if c.Pool, err = w.Pool.settings(); err != nil {
+		return config{}, fmt.Errorf("%s: pool: %w", path, err)
+	}
 	for _, name := range w.Accept {
 		if id, where, _ := strings.Cut(name, " "); id == "" || where == "" {
 			return config{}, fmt.Errorf("%s: accept %q: want \"ID WHERE\", as pim-hostd doctor prints it", path, name)

@@ -24,6 +24,8 @@ const usage = `usage:
   pim-hostd check [-o json]   say whether this machine can enforce, and what would change; changes nothing
   pim-hostd enrol TOKENFILE [--key-type ecdsa]
                               make this machine a host of the deployment that the operator's token names
+  pim-hostd enrol --pool [--renew]
+                              enrol in the pool that host.yaml names, and enforce; pim-hostd-pool.timer runs this
   pim-hostd run               serve PAM and sshd; systemd starts this
   pim-hostd enforce [--stop-services]
                               refuse everything without a grant; stop user services of grant-only accounts
@@ -82,6 +84,8 @@ func dispatch(ctx context.Context, args []string) error {
 	case slices.Contains(args, "--help") || slices.Contains(args, "-h"):
 		fmt.Fprint(stdout, usage)
 		return nil
+	case slices.Equal(args, []string{"enrol", "--pool"}), slices.Equal(args, []string{"enrol", "--pool", "--renew"}):
+		return enrolInPool(ctx, len(args) == 3)
 	case len(args) == 2 && args[0] == "enrol":
 		return enrol(args[1], statement.Ed25519)
 	case len(args) == 4 && args[0] == "enrol" && args[2] == "--key-type":

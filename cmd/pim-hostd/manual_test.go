@@ -41,7 +41,7 @@ func TestManualNamesEverySetting(t *testing.T) {
 // yamlKeys returns the keys of a type, at every depth.
 func yamlKeys(of reflect.Type) (keys []string) {
 	switch of.Kind() {
-	case reflect.Slice:
+	case reflect.Slice, reflect.Pointer:
 		return yamlKeys(of.Elem())
 	case reflect.Struct:
 		for _, field := range reflect.VisibleFields(of) {

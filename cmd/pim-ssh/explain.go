@@ -328,7 +328,7 @@ func explainHost(c *cli.Connection, name statement.HostName, who asker,
 	doc, host := c.Policy(), hosts[name]
 	e := explanation{What: string(name), Person: who.Person}
 	e.Lines = []string{
-		fmt.Sprintf("enrolled under a token of %s's, made at %s", host.Token.Person, host.Token.Created),
+		fmt.Sprintf("enrolled under a token of %s's, made at %s", host.SignedBy(), host.Token.Created),
 		"labels: " + cmp.Or(cli.Labels(host.Token.Labels), "none"),
 		"accounts that only grants log in as: " + cli.List(doc.GrantOnlyAccounts(name, host.Token.Labels)),
 	}

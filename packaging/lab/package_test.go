@@ -123,6 +123,7 @@ var others = map[string][]string{
 	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service", "/usr/share/man/man5/broker.yaml.5.gz",
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
 	"pim-ssh-host": {"/usr/lib/systemd/system/pim-hostd.service", "/usr/lib/systemd/system/pim-hostd.socket",
+		"/usr/lib/systemd/system/pim-hostd-pool.service", "/usr/lib/systemd/system/pim-hostd-pool.timer",
 		"/usr/lib/systemd/system/pim-uplink.service", "/usr/lib/systemd/system/pim-uplink.socket",
 		"/usr/lib/systemd/system/pim-keyfetch@.service", "/usr/lib/systemd/system/pim-keyfetch.socket",
 		"/usr/lib/sysusers.d/pim-ssh-host.conf", "/usr/share/man/man5/host.yaml.5.gz",

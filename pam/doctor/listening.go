@@ -34,7 +34,7 @@ func checkListening(ctx context.Context, p HostState) []Finding {
 		}
 		at, err = sshd.Addresses(ctx, p.Platform.SSH)
 	}
-	own := ownAddresses()
+	own := OwnAddresses()
 	switch {
 	case err != nil: // another finding says that /proc cannot be read
 		return nil
@@ -72,7 +72,8 @@ func reaches(address string, listening []netip.AddrPort, own []netip.Addr) bool 
 	})
 }
 
-func ownAddresses() []netip.Addr {
+// OwnAddresses returns the addresses of this machine's interfaces.
+func OwnAddresses() []netip.Addr {
 	networks, _ := net.InterfaceAddrs() // without them, only the port is compared
 	var own []netip.Addr
 	for _, network := range networks {

@@ -194,7 +194,9 @@ func (f *Follower) disconnected() []finding.Finding {
 		found.ID, found.What, found.Next = finding.UplinkDown, failure.Error(), link.DownHint
 	case isRefusedEnrolment(failure):
 		found.ID, found.What = finding.BrokersRefuse, "brokers refuse this machine's enrolment: "+refusal.Msg
-		found.Next = newTokenHint
+		if found.Next = newTokenHint; f.isInPool() {
+			found.Next = cmp.Or(refusal.Hint, poolHint)
+		}
 	case errors.Is(failure, ledger.ErrOldEpoch), errors.Is(failure, ledger.ErrInvalidRemoval):
 		found.ID, found.What, found.Next = finding.NotFollowing, failure.Error(), "journalctl -u pim-hostd | grep 'not following'"
 	case refusal != nil:

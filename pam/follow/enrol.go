@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/crypto/ssh"
-
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
@@ -27,6 +25,9 @@ func (f *Follower) enrolOnce(ctx context.Context, submit func(context.Context, s
 	if _, err := f.spool.Read(spool.EnrolledFile); err == nil {
 		return nil
 	}
+	if f.isInPool() {
+		return f.enrolInPool(ctx, submit)
+	}
 	return f.enrol(ctx, submit)
 }
 
@@ -38,15 +39,16 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 		return err
 	}
 	e := f.ledger.Enrolment()
-	head, headErr := f.ledger.NewHead(statement.KindEnrolment, statement.Day)
-	public, publicErr := spool.PublicKey(e.Identity)
-	secret, secretErr := ssh.NewSignerFromKey(e.Secret)
-	identity, identityErr := ssh.NewSignerFromKey(e.Identity)
-	if err := errors.Join(headErr, publicErr, secretErr, identityErr); err != nil {
+	if f.isInPool() { // pim-hostd enrol --pool replaces the token while the agent runs
+		if e, err = f.spool.LoadEnrolment(); err != nil {
+			return err
+		}
+	}
+	head, err := f.ledger.NewHead(statement.KindEnrolment, statement.Day)
+	if err != nil {
 		return err
 	}
-	proof, err := statement.Sign(statement.Enrolment{Head: head, Token: e.Token, MachineID: f.config.MachineID,
-		Identity: public, HostKeys: keys}, secret, identity)
+	proof, err := e.Sign(head, f.config.MachineID, keys)
 	if err != nil {
 		return err
 	}
@@ -61,10 +63,16 @@ func (f *Follower) enrol(ctx context.Context, submit func(context.Context, state
 // enrolAgainPause is the time between two enrolments that brokers refuse, because each refusal stays in their record.
 const enrolAgainPause = 5 * time.Minute
 
+const unknownHostReason = "the brokers do not know this host, so it would not hear of a revocation"
+
 // enrolAgain enrols a host that the brokers have forgotten, with the token and the identity that it has. If they
 // refuse that, root may enrol it with a new token.
 func (f *Follower) enrolAgain(ctx context.Context, client *link.Client) {
-	f.ledger.RevokeAll("the brokers do not know this host, so it would not hear of a revocation")
+	if f.isInPool() {
+		f.returnToPool(ctx, client)
+		return
+	}
+	f.ledger.RevokeAll(unknownHostReason)
 	now, name := f.clock.Boot(), f.ledger.Host().Name
 	if now < f.enrolAgainAt {
 		return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -65,6 +66,7 @@ type Follower struct {
 	skipBrokers  int     // how many brokers were left since the start
 	rival        rival
 	enrolAgainAt time.Duration // boottime before which a host that brokers forgot does not enrol again
+	poolRefusal  error         // why not, in a pool
 }
 
 // New makes a follower, which dials nothing before Run.
@@ -132,7 +134,7 @@ const proveTimeout = 3 * time.Second
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
 // until it breaks or the policy changes.
 func (f *Follower) followOnce(ctx context.Context) error {
-	chain := f.ledger.Chain()
+	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
 	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker,
 		Skip: f.skipBrokers, Blocks: f.ledger.BlocksDigest()}, f.ledger.Enrolment().Identity)
 	if err != nil {
@@ -186,6 +188,9 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
+			if !maps.Equal(labels, f.ledger.Host().Labels) { // its pool has other labels, and so other grants
+				f.position = nil
+			}
 			return errPolicyChanged
 		}
 	}

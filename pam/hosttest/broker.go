@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,12 +30,13 @@ type ScriptedBroker struct {
 	server       *httptest.Server
 	mu           sync.Mutex // guards the four fields that are not exported below
 	posted       []statement.Opened
-	refuse       map[statement.Kind]int // status to answer a kind with
-	Lines        chan []byte            // lines of the one open stream; nil ends it
-	watchQueries []string               // queries of watches
-	hostKey      []statement.Key        // keys shown on watches
-	Record       Record                 // whose tiles it serves
-	PipeTo       atomic.Pointer[string] // the address to which its key pipes lead; nil: it reaches no provider
+	refuse       map[statement.Kind]int            // status to answer a kind with
+	Lines        chan []byte                       // lines of the one open stream; nil ends it
+	watchQueries []string                          // queries of watches
+	hostKey      []statement.Key                   // keys shown on watches
+	Record       Record                            // whose tiles it serves
+	Policies     atomic.Pointer[[]statement.Proof] // the chain that it shows; nil: it has no such route
+	PipeTo       atomic.Pointer[string]            // the address to which its key pipes lead; nil: it reaches no provider
 }
 
 // NewScriptedBroker starts a broker with an identity, for the length of the test.
@@ -47,6 +49,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
+	mux.HandleFunc("GET /v1/policy", b.servePolicies)
 	mux.HandleFunc("GET /v1/watch", b.serveWatch)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
 	mux.HandleFunc("GET /v1/tile/{path...}", func(w http.ResponseWriter, r *http.Request) {
@@ -93,6 +96,16 @@ func (b *ScriptedBroker) serveStatements(w http.ResponseWriter, r *http.Request)
 	}
 	b.posted = append(b.posted, opened)
 	_, _ = w.Write(Encode(b.t, api.Answer{Index: uint64(len(b.posted))}))
+}
+
+func (b *ScriptedBroker) servePolicies(w http.ResponseWriter, r *http.Request) {
+	after, err := strconv.Atoi(r.FormValue("after"))
+	chain := b.Policies.Load()
+	if err != nil || chain == nil {
+		http.NotFound(w, r)
+		return
+	}
+	_, _ = w.Write(Encode(b.t, api.Policies{Policies: (*chain)[min(after, len(*chain)):]}))
 }
 
 func (b *ScriptedBroker) serveWatch(w http.ResponseWriter, r *http.Request) {

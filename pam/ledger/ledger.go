@@ -178,7 +178,7 @@ func (l *Ledger) Reload() error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.chain, l.stops[policyBroken] = saved.Chain, saved.PolicyError
+	l.chain, l.host.Labels, l.stops[policyBroken] = saved.Chain, saved.Enrolment.Host.Labels, saved.PolicyError
 	l.newestTime = max(l.newestTime, saved.NewestTime)
 	if saved.Contact != 0 {
 		l.contact = contactAt(saved.Contact, l.clock)

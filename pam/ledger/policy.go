@@ -91,7 +91,8 @@ func (r *Receiver) followPolicy(next policy.Chain) error {
 func (l *Ledger) proveAgain(chain policy.Chain, broken error) (lost map[broker.GrantID]*heldDossier) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.chain, l.stops[policyBroken] = chain, broken
+	host, outsidePool := l.enrolment.HostUnder(chain)
+	l.chain, l.host.Labels, l.stops[policyBroken] = chain, host.Labels, errors.Join(broken, outsidePool)
 	lost = map[broker.GrantID]*heldDossier{}
 	for _, h := range l.dossiers {
 		if h.grant.Tombstone != nil {

@@ -28,21 +28,21 @@ type TokenFile struct {
 
 // Enrolment is a verified token file together with the host's own identity.
 type Enrolment struct {
-	Host     broker.Host // name and labels as the operator signed them
+	Host     broker.Host // name and labels as the operator signed them; see HostUnder
 	Identity crypto.Signer
 
-	Token  statement.Proof
-	Secret ed25519.PrivateKey
-	Chain  policy.Chain
+	Token       statement.Proof
+	TokenBody   statement.HostToken // what Token says
+	TokenSigner statement.Key
+	Secret      ed25519.PrivateKey
+	Chain       policy.Chain
 }
 
 // checkTokenFile verifies a token file: its policy revisions follow each other, an operator in that policy signed the
 // token, and the secret belongs to the token. It does not check whether the token has expired: only Enrol does.
-func checkTokenFile(file TokenFile) (Enrolment, statement.HostToken, error) {
-	fail := func(err error) (Enrolment, statement.HostToken, error) {
-		return Enrolment{}, statement.HostToken{}, fmt.Errorf("token file: %w", err)
-	}
-	chain, err := verifyChain(file.Chain)
+func checkTokenFile(file TokenFile) (Enrolment, error) {
+	fail := func(err error) (Enrolment, error) { return Enrolment{}, fmt.Errorf("token file: %w", err) }
+	chain, err := VerifyChain(file.Chain)
 	if err != nil {
 		return fail(err)
 	}
@@ -65,11 +65,28 @@ func checkTokenFile(file TokenFile) (Enrolment, statement.HostToken, error) {
 	if key, err := PublicKey(secret); err != nil || key != token.Key {
 		return fail(errors.New("the secret is not the one the token names"))
 	}
-	host := broker.Host{Name: token.Name, Labels: token.Labels, Admitted: token.Created}
-	return Enrolment{Host: host, Token: file.Token, Secret: secret, Chain: chain}, token, nil
+	host := broker.Host{Name: token.Name, Labels: token.Labels, Admitted: token.AdmittedAt()}
+	if token.Pool != "" {
+		host.Labels = chain.Current().Pools[token.Pool].Labels
+	}
+	return Enrolment{Host: host, Token: file.Token, TokenBody: token, TokenSigner: opened.Signers[0].Key, Secret: secret,
+		Chain: chain}, nil
 }
 
-func verifyChain(proofs []statement.Proof) (policy.Chain, error) {
+// Sign returns the statement by which this machine enrols, signed with the token's secret and the identity.
+func (e Enrolment) Sign(head statement.Head, machineID statement.Hash, hostKeys []statement.Key) (statement.Proof, error) {
+	public, publicErr := PublicKey(e.Identity)
+	secret, secretErr := ssh.NewSignerFromKey(e.Secret)
+	identity, identityErr := ssh.NewSignerFromKey(e.Identity)
+	if err := errors.Join(publicErr, secretErr, identityErr); err != nil {
+		return statement.Proof{}, err
+	}
+	return statement.Sign(statement.Enrolment{Head: head, Token: e.Token, MachineID: machineID, Identity: public,
+		HostKeys: hostKeys}, secret, identity)
+}
+
+// VerifyChain verifies a policy chain that root put on this machine: what custodians signed in it counts at once.
+func VerifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	if len(proofs) == 0 {
 		return policy.Chain{}, errors.New("holds no policy")
 	}
@@ -85,13 +102,16 @@ func verifyChain(proofs []statement.Proof) (policy.Chain, error) {
 	return chain, nil
 }
 
-// checkTokenSigner checks that the token belongs to the policy in its file, and that an operator signed it.
+// checkTokenSigner checks that the token belongs to the policy in its file, and that an operator or its pool signed
+// it. The provider's signature is for brokers and clients to verify: it gives nobody access here.
 func checkTokenSigner(chain policy.Chain, token statement.HostToken, signers []statement.Signer) error {
 	switch {
 	case token.Deployment != chain.Deployment():
 		return errors.New("the token is for another deployment than its chain")
 	case chain.Place(token.Policy) != policy.Known:
 		return errors.New("the token names a policy revision that is not in its chain")
+	case token.Pool != "":
+		return broker.CheckPoolMember(chain.Current(), token, signers[0].Key)
 	}
 	doc := chain.Current()
 	person, held := doc.KeyOwner(signers[0].Key)
@@ -113,10 +133,11 @@ func (s *Spool) Enrol(data []byte, machineID statement.Hash, keyType statement.K
 	if err := statement.DecodeStrict(data, &file); err != nil {
 		return broker.Host{}, fmt.Errorf("token file: %w", err)
 	}
-	enrolment, token, err := checkTokenFile(file)
+	enrolment, err := checkTokenFile(file)
 	if err != nil {
 		return broker.Host{}, err
 	}
+	token := enrolment.TokenBody
 	if now := statement.TimeOf(s.now()); now > token.Expires || now > token.NotAfter {
 		return broker.Host{},
 			fmt.Errorf("the token expired at %s: ask an operator for a new one with pim-ssh host token %s",
@@ -167,8 +188,8 @@ func (s *Spool) newIdentity(keyType statement.KeyType, random io.Reader) error {
 	return s.Put(pem.EncodeToMemory(block), identityFile)
 }
 
-// loadEnrolment reads the enrolment of this host, and verifies it again.
-func (s *Spool) loadEnrolment() (Enrolment, error) {
+// LoadEnrolment reads the enrolment of this host, and verifies it again.
+func (s *Spool) LoadEnrolment() (Enrolment, error) {
 	data, err := s.Read(EnrolmentFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Enrolment{}, ErrNotEnrolled
@@ -180,7 +201,7 @@ func (s *Spool) loadEnrolment() (Enrolment, error) {
 	if err := statement.DecodeStrict(data, &file); err != nil {
 		return Enrolment{}, fmt.Errorf("%s: %w", s.Path(EnrolmentFile), err)
 	}
-	enrolment, _, err := checkTokenFile(file)
+	enrolment, err := checkTokenFile(file)
 	if err != nil {
 		return Enrolment{}, fmt.Errorf("%s: %w", s.Path(EnrolmentFile), err)
 	}
@@ -223,11 +244,9 @@ func PublicKey(private crypto.Signer) (statement.Key, error) {
 // ReadAddresses returns the addresses in this host's token, which people's ssh dials. A host that is not enrolled has
 // none.
 func ReadAddresses(dir string, log *slog.Logger) []string {
-	enrolment, err := (&Spool{dir: dir, log: log}).loadEnrolment()
+	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
 	if err != nil {
 		return nil
 	}
-	opened, _ := statement.Open(enrolment.Token) // loadEnrolment has verified it
-	token, _ := opened.Body.(statement.HostToken)
-	return token.Addresses
+	return enrolment.TokenBody.Addresses
 }

@@ -27,14 +27,14 @@ type Contents struct {
 	Forgotten         Forgotten
 	Epoch             Epoch
 	EpochError        error // why the epoch is not known; nothing may start until it is
-	PolicyError       error // a revision is missing, or the policy has a fork; nothing may start then
+	PolicyError       error // a revision is missing, the policy has a fork, or it lacks this host's pool; nothing may start then
 	Removed           error // why nothing may ever start: this host was removed
 }
 
 // Load reads the whole spool. It fails if this host is not enrolled or its enrolment cannot be read. Every other file
 // that fails verification is set aside: that can cost access, but never gives any.
 func (s *Spool) Load() (Contents, error) {
-	enrolment, err := s.loadEnrolment()
+	enrolment, err := s.LoadEnrolment()
 	if err != nil {
 		return Contents{}, err
 	}
@@ -44,6 +44,8 @@ func (s *Spool) Load() (Contents, error) {
 	if c.Chain, err = s.loadPolicies(enrolment.Chain); err != nil {
 		return Contents{}, err
 	}
+	var outsidePool error
+	c.Enrolment.Host, outsidePool = enrolment.HostUnder(c.Chain)
 	c.Epoch, c.EpochError = s.loadEpoch()
 	c.Enrolment.Host.Restored = c.Epoch.Created
 	c.Removed = s.loadRemoval(enrolment.Identity)
@@ -57,7 +59,7 @@ func (s *Spool) Load() (Contents, error) {
 		return Contents{}, err
 	}
 	s.addSpans(c)
-	c.PolicyError = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain))
+	c.PolicyError = errors.Join(s.CheckNewest(c.Chain), s.CheckForks(c.Chain), outsidePool)
 	return c, nil
 }
 
@@ -261,7 +263,7 @@ func ReadPolicy(dir string, log *slog.Logger) (policy.Chain, broker.Host, error)
 // Policy returns the name and labels of this host and the newest policy that its spool proves. It changes nothing, so
 // it may run beside an agent.
 func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
-	enrolment, err := s.loadEnrolment()
+	enrolment, err := s.LoadEnrolment()
 	if err != nil {
 		return policy.Chain{}, broker.Host{}, err
 	}
@@ -270,7 +272,8 @@ func (s *Spool) Policy() (policy.Chain, broker.Host, error) {
 		next := PolicyName(chain.Ref().Revision + 1)
 		proof, err := s.ReadProof(PolicyDir, next)
 		if errors.Is(err, fs.ErrNotExist) {
-			return chain, enrolment.Host, nil
+			host, _ := enrolment.HostUnder(chain) // outside its pool it goes on enforcing
+			return chain, host, nil
 		}
 		if err == nil {
 			chain, err = chain.Adopt(proof)

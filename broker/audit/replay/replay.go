@@ -138,6 +138,9 @@ func (r *Replay) decide(e event.Event) error {
 	if alerted, is := e.(*event.GrantAlerted); is {
 		command = fsm.ActOn(alerted.GrantAlert, head.At)
 	}
+	if dropped, is := e.(*event.HostDropped); is {
+		command = fsm.DropSilent([]event.PoolHost{dropped.PoolHost}, head.At)
+	}
 	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}

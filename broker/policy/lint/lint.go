@@ -51,6 +51,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		}
 	}
 	l.weakerRoles()
+	l.pools()
 	return l.warnings
 }
 

@@ -36,6 +36,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"operators", true, func(n ast.Node) { d.Operators = textList(r, n, "operators", statement.ParsePerson) }},
 		field{"auditors", true, func(n ast.Node) { d.Auditors, d.AuditorGroups = r.auditors(n) }},
 		field{"brokers", true, func(n ast.Node) { d.Brokers = r.brokers(n) }},
+		field{"pools", false, func(n ast.Node) { d.Pools = r.pools(n) }},
 		field{"roles", false, func(n ast.Node) { d.Roles = r.roles(n) }},
 		field{"console", false, func(n ast.Node) { d.Console = r.console(n) }},
 		field{"breakglass", false, func(n ast.Node) { d.Breakglass = r.breakglass(n) }},

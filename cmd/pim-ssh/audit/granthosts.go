@@ -3,6 +3,7 @@ package audit
 import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -12,6 +13,7 @@ import (
 type grantHosts struct {
 	requests map[broker.RequestID]summary.GrantScope
 	enrolled map[statement.HostName]summary.Enrolment
+	policy   *policy.Document // has the labels of pools
 }
 
 func (g *grantHosts) observe(ev event.Event) {
@@ -19,6 +21,8 @@ func (g *grantHosts) observe(ev event.Event) {
 		g.requests, g.enrolled = map[broker.RequestID]summary.GrantScope{}, map[statement.HostName]summary.Enrolment{}
 	}
 	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		g.policy, _ = policy.Parse(e.Proof.Payload) // audit verify names one that does not parse
 	case *event.HostEnrolled:
 		g.enrolled[e.Host] = summary.EnrolmentOf(e)
 	case *event.RequestFiled:
@@ -34,5 +38,5 @@ func (g *grantHosts) observe(ev event.Event) {
 func (g *grantHosts) isForeign(e event.Event, about broker.RequestID) bool {
 	reported, is := e.(*event.HostReported)
 	r, seen := g.requests[about]
-	return is && seen && !r.HasReporter(reported, g.enrolled[reported.Host])
+	return is && seen && !r.HasReporter(reported, g.enrolled[reported.Host].Under(g.policy))
 }

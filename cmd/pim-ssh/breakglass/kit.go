@@ -38,6 +38,7 @@ type kitHost struct {
 	name      statement.HostName
 	addresses []string // or names that did not resolve: each a host, or [host]:port
 	keys      []statement.Key
+	inPool    bool // it chose its address itself, so its keys count for its name only
 }
 
 // viaScript is the file via of a kit.
@@ -53,8 +54,8 @@ func kitCommand(env *cli.Env) *cobra.Command {
 		Short: "write a folder for a USB stick, and a page to print: all that custodians need beside their keys",
 		Long: "The folder has the hosts' addresses and keys for stock ssh, and a page that says what to type:\n" +
 			"page.txt and page.html. It needs no DNS, and nobody needs pim-ssh. It holds no\n" +
-			"secret. Without a HOST it has all of them. Make it anew when hosts or custodians change:\n" +
-			"--check says whether a folder is stale, and pim-ssh host list warns of the last one made here.",
+			"secret. Without a HOST it has all but those of pools. Make it anew when hosts or custodians\n" +
+			"change: --check says whether a folder is stale, and pim-ssh host list warns of the last one made here.",
 		Example: "  pim-ssh breakglass kit --dir /media/usb/break-glass",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			refreshHosts(cmd.Context(), env)
@@ -138,7 +139,7 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 		return kit{}, cli.Missing("pim-ssh host list; while no broker answers, the page of a kit says what to type",
 			"this machine knows no enrolled host yet")
 	}
-	chosen := slices.Sorted(maps.Keys(known))
+	chosen := lastingHosts(known)
 	if len(names) > 0 {
 		chosen = nil
 		for _, name := range names {
@@ -149,11 +150,15 @@ func newKit(ctx context.Context, env *cli.Env, names []string) (kit, error) {
 			chosen = append(chosen, host.Token.Name)
 		}
 	}
+	if len(chosen) == 0 {
+		return kit{}, cli.Usage("pim-ssh breakglass kit HOST", "every host is in a pool, and a kit has those only if you name them")
+	}
 	k := kit{revision: c.Chain().Ref().Revision, made: env.Clock(), console: c.Policy().Console, Breakglass: *b,
 		keyType: c.Policy().GrantKeyType()}
 	resolved := readAddresses(env)
 	for _, name := range chosen {
-		k.hosts = append(k.hosts, kitHost{name, resolveAddresses(ctx, env, known[name], resolved), known[name].Keys})
+		k.hosts = append(k.hosts, kitHost{name, resolveAddresses(ctx, env, known[name], resolved), known[name].Keys,
+			known[name].Token.Pool != ""})
 	}
 	return k, writeAddresses(env, resolved)
 }
@@ -272,9 +277,23 @@ func (k kit) sshConfig() string {
 func (k kit) knownHosts() string {
 	var b strings.Builder
 	for _, host := range k.hosts {
-		b.WriteString(hostaddr.KnownHosts(append([]string{string(host.name)}, host.addresses...), host.keys))
+		b.WriteString(host.knownHosts())
 	}
 	return b.String()
+}
+
+func (h kitHost) knownHosts() string {
+	names := []string{string(h.name)}
+	if !h.inPool {
+		names = append(names, h.addresses...)
+	}
+	return hostaddr.KnownHosts(names, h.keys)
+}
+
+// lastingHosts returns, sorted, the hosts of a kit for which none is named. Those of pools would make it stale at once.
+func lastingHosts(known map[statement.HostName]client.Host) []statement.HostName {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(known)),
+		func(name statement.HostName) bool { return known[name].Token.Pool != "" })
 }
 
 // fingerprint is that of the key which an ssh that prefers one type shows at the first login.

@@ -25,7 +25,7 @@ func kitOf(t *testing.T, hosts, custodians, needed int) kit {
 	}
 	for i := range hosts {
 		k.hosts = append(k.hosts, kitHost{statement.HostName(fmt.Sprintf("db%d", i+1)),
-			[]string{fmt.Sprintf("10.0.0.%d", i+1)}, []statement.Key{newKey(t)}})
+			[]string{fmt.Sprintf("10.0.0.%d", i+1)}, []statement.Key{newKey(t)}, false})
 	}
 	return k
 }

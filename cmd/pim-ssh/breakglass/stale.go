@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/hostaddr"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -68,7 +67,7 @@ func (h kitHost) isIn(lines string) bool {
 		list, key, _ := strings.Cut(strings.TrimSpace(line), " ")
 		names, keys = strings.Split(list, ","), append(keys, statement.Key(key))
 	}
-	own, _, _ := strings.Cut(hostaddr.KnownHosts(append([]string{string(h.name)}, h.addresses...), h.keys), " ")
+	own, _, _ := strings.Cut(h.knownHosts(), " ")
 	return sameSet(keys, h.keys) && (h.addresses == nil || sameSet(names, strings.Split(own, ",")))
 }
 
@@ -160,7 +159,7 @@ func warnOfStaleKit(env *cli.Env) bool {
 		return false
 	}
 	k := kit{Breakglass: *c.Policy().Breakglass}
-	for _, name := range slices.Sorted(maps.Keys(known)) {
+	for _, name := range lastingHosts(known) {
 		k.hosts = append(k.hosts, kitHost{name: name, keys: known[name].Keys})
 	}
 	changes, err := k.changes(dir, true)

@@ -21,7 +21,7 @@ func FindHost(hosts map[statement.HostName]client.Host, asked string) (client.Ho
 		return cmp.Or(cmp.Compare(b.Token.Created, a.Token.Created), cmp.Compare(a.Token.Name, b.Token.Name))
 	})
 	hasAddress := func(host client.Host) bool {
-		return slices.ContainsFunc(host.Token.Addresses,
+		return host.Token.Pool == "" && slices.ContainsFunc(host.Token.Addresses,
 			func(address string) bool { return hostaddr.Normalize(address) == normal })
 	}
 	answers := func(host client.Host) bool { return host.AnswersTo(asked) } // also on another port

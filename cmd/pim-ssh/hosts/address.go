@@ -58,7 +58,9 @@ func warnOfSharedAddresses(env *cli.Env, enrolled []api.HostView, tokens ...stat
 func warnOfListedAddresses(env *cli.Env, listed []Host) {
 	all := addressBook{}
 	for _, host := range listed {
-		all.add(host.Name, host.Addresses)
+		if host.Pool == "" { // ssh knows a host of a pool by its name only
+			all.add(host.Name, host.Addresses)
+		}
 	}
 	all.warnOfShared(env, all)
 }

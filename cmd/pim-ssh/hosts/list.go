@@ -25,7 +25,8 @@ type Host struct {
 	Name       statement.HostName `json:"name"`
 	Labels     map[string]string  `json:"labels"`
 	Addresses  []string           `json:"addresses"`
-	Operator   statement.Person   `json:"operator"` // who signed its token
+	Operator   statement.Person   `json:"operator"` // who signed its token; nobody in a pool
+	Pool       statement.PoolName `json:"pool,omitzero"`
 	EnrolledAt statement.Time     `json:"enrolled_at"`
 	HostKeys   []statement.Key    `json:"host_keys"`
 	Fresh      bool               `json:"fresh"` // a broker saw it within freshFor, and it is not silent
@@ -117,7 +118,7 @@ func list(ctx context.Context, c *cli.Connection) error {
 			continue
 		}
 		rows = append(rows, append([]string{
-			string(host.Name), cli.Labels(host.Labels), strings.Join(host.Addresses, ","), string(host.Operator),
+			string(host.Name), cli.Labels(host.Labels), strings.Join(host.Addresses, ","), host.enrolled.SignedBy(),
 			host.EnrolledAt.String(),
 		}, host.readiness(c.Clock())...))
 	}
@@ -157,7 +158,7 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	for _, line := range [][2]string{
 		{"host", string(host.Name)}, {"labels", cli.Labels(host.Labels)},
 		{"addresses", strings.Join(host.Addresses, ", ")},
-		{"enrolled", host.EnrolledAt.String() + ", by a token of " + string(host.Operator)},
+		{"enrolled", host.EnrolledAt.String() + ", by a token of " + host.enrolled.SignedBy()},
 		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
 		{"keys", summary.KeysText(host.HostKeys)},
 	} {
@@ -271,8 +272,12 @@ func askEachBroker(ctx context.Context, c *cli.Connection) []api.HostView {
 }
 
 func newHost(host client.Host) Host {
-	return Host{
+	h := Host{
 		Name: host.Token.Name, Labels: host.Token.Labels, Addresses: host.Token.Addresses, Operator: host.Token.Person,
 		EnrolledAt: host.Enrolment.Created, HostKeys: host.Keys, enrolled: host,
 	}
+	if h.Pool = host.Token.Pool; h.Pool != "" {
+		h.Operator, h.EnrolledAt = "", host.Token.AdmittedAt()
+	}
+	return h
 }

@@ -106,7 +106,7 @@ func confirmRemoval(ctx context.Context, c *cli.Connection, host client.Host, ye
 	return c.Confirm(ctx, term.Card{Title: "remove " + string(host.Token.Name), Fields: []term.Field{
 		{Label: "labels", Lines: []string{cli.Labels(host.Token.Labels)}},
 		{Label: "enrolled", Lines: []string{host.Enrolment.Created.String() + ", by a token of " +
-			string(host.Token.Person)}},
+			host.SignedBy()}},
 		{Label: "then",
 			Lines: []string{"its sessions under grants end, it is no longer enrolled, and its name is free"}}}})
 }

@@ -10,12 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
@@ -27,18 +28,11 @@ func Command(env *cli.Env) *cobra.Command {
 	return cli.Group(cmd)
 }
 
-// tokenFile is what an operator hands to one machine: the policy chain that pim-ssh verified, the signed token, and
-// the seed of the one-time key that the token names. Whoever has the file can enrol as that host until it expires.
-type tokenFile struct {
-	Chain  []statement.Proof `json:"chain"`
-	Token  statement.Proof   `json:"token"`
-	Secret []byte            `json:"secret"` // base64 of 32 bytes
-}
-
 // tokenFlags are those of host token, and its argument.
 type tokenFlags struct {
 	name, expires, file string
 	from                string
+	poolKey, chain      string
 	labels, addresses   []string
 }
 
@@ -59,10 +53,13 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 			return cli.OneArg("NAME", "pim-ssh host token db1 --label tier=db")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if flags.from != "" {
+			flags.name = strings.Join(args, "")
+			switch {
+			case flags.poolKey != "" || flags.chain != "":
+				return runPoolToken(env, flags)
+			case flags.from != "":
 				return runTokens(cmd.Context(), env, flags)
 			}
-			flags.name = args[0]
 			return runToken(cmd.Context(), env, flags)
 		},
 	}
@@ -72,6 +69,8 @@ func tokenCommand(env *cli.Env) *cobra.Command {
 		"the `ADDRESS` that ssh dials: name or IP address, perhaps with :PORT; repeat it for more (default: NAME)")
 	set.StringVar(&flags.from, "from", "",
 		"a `FILE` with a line for each host: name, labels, addresses; -o is a directory")
+	set.StringVar(&flags.poolKey, "pool-key", "", "sign with the provisioning key in this `FILE`, for the pool that has NAME")
+	set.StringVar(&flags.chain, "chain", "", "with --pool-key: the `FILE` with the policy chain")
 	set.StringVar(&flags.expires, "expires", "24h", "the `DURATION` that the machine has to enrol")
 	set.VarP(cli.OutputFlag{Format: &env.Format, File: &flags.file}, "output", "o",
 		"the file to write (default: NAME.token); json or text: how to print the result")
@@ -122,13 +121,17 @@ func issueToken(ctx context.Context, c *cli.Connection, body statement.HostToken
 	if err != nil {
 		return err
 	}
+	return saveToken(c.Env, file, path, c.Clock().Add(life))
+}
+
+func saveToken(env *cli.Env, file pooltoken.File, path string, expires statement.Time) error {
 	if err := writeTokenFile(path, file); err != nil {
 		return err
 	}
-	if c.JSON() {
-		return c.Term.JSON(map[string]any{"name": body.Name, "file": path, "expires": c.Clock().Add(life)})
+	if env.JSON() {
+		return env.Term.JSON(map[string]any{"name": file.Name, "file": path, "expires": expires})
 	}
-	c.Term.Result("%s", path)
+	env.Term.Result("%s", path)
 	return nil
 }
 
@@ -166,22 +169,25 @@ func (flags tokenFlags) body() (statement.HostToken, error) {
 
 // signToken signs the body with a new one-time key in it, and returns the content of the file.
 func signToken(ctx context.Context, c *cli.Connection, body statement.HostToken,
-	life statement.Seconds) (tokenFile, error) {
+	life statement.Seconds) (pooltoken.File, error) {
+	if err := broker.CheckOutsidePools(c.Policy(), body); err != nil {
+		return pooltoken.File{}, err
+	}
 	private, key, err := client.NewKey(c.Random)
 	if err != nil {
-		return tokenFile{}, err
+		return pooltoken.File{}, err
 	}
 	if body.Head, err = c.Head(statement.KindHostToken, life); err != nil {
-		return tokenFile{}, err
+		return pooltoken.File{}, err
 	}
 	body.Key, body.Expires = key, body.Created.Add(life)
 	proof, err := c.Sign(ctx, body, client.NoTouch)
-	return tokenFile{Chain: c.Chain().Proofs(), Token: proof, Secret: private.Seed()}, err
+	return pooltoken.File{Chain: c.Chain().Proofs(), Token: proof, Secret: private.Seed(), Name: body.Name}, err
 }
 
 // writeTokenFile writes a new file that only its owner can read, and never over one that is there.
-func writeTokenFile(path string, file tokenFile) error {
-	data, err := json.Marshal(file)
+func writeTokenFile(path string, file pooltoken.File) error {
+	data, err := file.Encode()
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"pim-ssh/broker/pooltoken"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -68,7 +69,7 @@ func runTokens(ctx context.Context, env *cli.Env, flags tokenFlags) error {
 
 // tokenIn reads a token that an earlier command wrote.
 func tokenIn(path string) (token statement.HostToken, there bool) {
-	var file tokenFile
+	var file pooltoken.File
 	data, err := os.ReadFile(path)
 	there = err == nil && statement.DecodeStrict(data, &file) == nil &&
 		statement.DecodeStrict(file.Token.Payload, &token) == nil

@@ -66,7 +66,7 @@ func (g Grants) grantsByLogin() (map[string]*broker.Grant, error) {
 		for name, host := range loginNames(r.Grant, g.GrantedHosts(*r.Grant)) {
 			// Verifying the hosts takes time, so it is done only where a newer grant could take the name.
 			if other := logins[name]; other == nil ||
-				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < known()[host].Token.Created {
+				other.Asked < r.Grant.Asked && r.Grant.From <= now && other.Asked < known()[host].Token.AdmittedAt() {
 				logins[name] = r.Grant
 			}
 		}

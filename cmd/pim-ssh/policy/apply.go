@@ -57,6 +57,9 @@ func apply(ctx context.Context, env *cli.Env, path string) error {
 	if err := checkPinsAreComplete(ctx, c, proofs); err != nil {
 		return err
 	}
+	if err := checkPoolNamesAreFree(ctx, c, proofs); err != nil {
+		return err
+	}
 	newest, filed, err := c.PublishPolicy(ctx, proofs)
 	if errors.Is(err, policy.ErrUnsigned) && strings.HasSuffix(path, partialSuffix) {
 		return cli.Denied("who is missing signs it: pim-ssh policy sign "+path, "%s lacks signatures", path)

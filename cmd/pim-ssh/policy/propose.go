@@ -149,6 +149,9 @@ func signAndSend(ctx context.Context, c *cli.Connection, r revision, flags signF
 	if err := checkPinsAreComplete(ctx, c, r.proofs()); err != nil {
 		return err
 	}
+	if err := checkPoolNamesAreFree(ctx, c, r.proofs()); err != nil {
+		return err
+	}
 	signer, err := findSigner(ctx, c.Env, flags, r)
 	if err != nil {
 		return err

@@ -220,7 +220,7 @@ func covers(g broker.Grant, host client.Host) bool {
 // checkOpens reports why a host refuses a grant, now or once it starts. It leaves out what this machine may be wrong
 // about: that the grant is from the future, and that the policy has expired.
 func checkOpens(grant broker.Grant, host client.Host, now statement.Time) error {
-	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.Created}
+	h := broker.Host{Name: host.Token.Name, Labels: host.Token.Labels, Admitted: host.Token.AdmittedAt()}
 	grant.Expires, grant.Newest = broker.Never, 0
 	return grant.On(h).LiveOn(h, max(now, grant.From))
 }

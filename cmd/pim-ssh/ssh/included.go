@@ -104,7 +104,7 @@ func hostList(addresses []string) string {
 	var patterns []string
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
-		if !plainHost.MatchString(host) {
+		if !plainHost.MatchString(strings.Replace(host, "*", "x", 1)) { // a pool has one *
 			continue
 		}
 		host = strings.TrimSuffix(host, ".")

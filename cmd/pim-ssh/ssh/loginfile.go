@@ -75,7 +75,8 @@ func (l logins) write(d destination, host client.Host, options []string) error {
 	}
 	address, port := cli.HostAddress(host)
 	// Once HostName is set, ssh also takes the file of an earlier login by that address.
-	if dialled := (destination{d.account, address, cmp.Or(port, d.port)}); exists(l.configOf(dialled)) {
+	if dialled := (destination{d.account, address, cmp.Or(port, d.port)}); exists(l.configOf(dialled)) &&
+		host.Token.Pool == "" { // the address of a pool's host may be another host's
 		err = l.writeConfig(dialled, options)
 	}
 	options = append(options, "HostKeyAlias "+string(host.Token.Name), "HostName "+address)

@@ -1,0 +1,91 @@
+package brokertest
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/pooltoken"
+	"pim-ssh/broker/statement"
+)
+
+// PoolAddress is the address of each host of the pools in NewWithPools.
+const PoolAddress = "127.0.0.7"
+
+// Pools is a deployment with two pools on loopback, both with the label tier=web: app, whose names app-* a provisioning
+// key signs, and web, whose instances web-* sign in at a cloud.
+type Pools struct {
+	*Deployment
+	PoolKey ed25519.PrivateKey
+	Cloud   *Provider
+}
+
+// NewWithPools is New for Pools.
+func NewWithPools(t testing.TB, edit func(*policy.Document)) *Pools {
+	t.Helper()
+	p := &Pools{Cloud: NewProvider(t, "cloud")}
+	p.PoolKey, _ = PrivateKey(t)
+	p.Deployment = New(t, func(doc *policy.Document) {
+		p.AddTo(doc)
+		if edit != nil {
+			edit(doc)
+		}
+	})
+	return p
+}
+
+// AddTo lists the pools in a policy.
+func (p *Pools) AddTo(doc *policy.Document) {
+	key, err := statement.KeyOfPublic(p.PoolKey.Public())
+	p.Cloud.must(err)
+	app := policy.Pool{Names: "app-*", Labels: map[string]string{"tier": "web"}, Networks: []string{"127.0.0.0/8"}, Most: 10,
+		Silence: policy.DefaultSilence}
+	web := app
+	app.Keys, web.Names, web.By, web.Instance = []statement.Key{key}, "web-*", "web-vm", "instance"
+	doc.V, doc.Pools = 5, map[statement.PoolName]policy.Pool{"app": app, "web": web}
+	doc.Issuers = map[statement.IssuerName]policy.Issuer{"cloud": {URL: p.Cloud.Issuer().URL, Keys: p.Cloud.Issuer().Keys}}
+	doc.Machines = map[statement.Person]policy.Machine{
+		"web-vm": {Issuer: "cloud", Claims: map[string]string{"sub": "web"}, Lasts: 3600}}
+}
+
+// InstanceToken is what the cloud tells an instance that asks for an audience.
+func (p *Provider) InstanceToken(instance, audience string) string {
+	return p.Token(Claims{"iss": p.Issuer().URL, "aud": audience, "iat": int64(Now()), "sub": "web", "instance": instance})
+}
+
+func (p *Pools) request(pool statement.PoolName) pooltoken.Request {
+	return pooltoken.Request{Chain: p.Chain, Pool: pool, Address: PoolAddress, Now: Now(), Life: 3600, Random: rand.Reader}
+}
+
+// ByKey is the token of a host in the pool app.
+func (p *Pools) ByKey(name statement.HostName) TokenFile {
+	p.T.Helper()
+	signer, err := ssh.NewSignerFromKey(p.PoolKey)
+	p.must(err)
+	file, err := p.request("app").ByKey(name, signer)
+	p.must(err)
+	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
+}
+
+// ByInstance is the token of a host in the pool web, whose sign-in any provider has signed.
+func (p *Pools) ByInstance(cloud *Provider, instance string) TokenFile {
+	p.T.Helper()
+	file, err := p.request("web").ByMachine(func(audience string) (string, error) {
+		return cloud.InstanceToken(instance, audience), nil
+	})
+	p.must(err)
+	return TokenFile{file.Chain, file.Token, ed25519.NewKeyFromSeed(file.Secret)}
+}
+
+// Enrol signs a machine's enrolment under a token, so many seconds from now.
+func (p *Pools) Enrol(token TokenFile, name statement.HostName, identity ssh.Signer, later statement.Seconds) statement.Proof {
+	p.T.Helper()
+	body, signers := p.DraftEnrolment(token, name, identity)
+	body.Created = body.Created.Add(later)
+	proof, err := statement.Sign(body, signers...)
+	p.must(err)
+	return proof
+}

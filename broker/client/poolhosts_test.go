@@ -1,0 +1,151 @@
+package client
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// poolClient is a person's client, to which brokers show whatever a test wants.
+type poolClient struct {
+	*Client
+	*brokertest.Pools
+	warnings string
+}
+
+func newPoolClient(t *testing.T, p *brokertest.Pools) *poolClient {
+	c := &poolClient{Pools: p}
+	c.Client = joinWith(t, p.Deployment, Config{Dir: t.TempDir(), Warn: func(format string, args ...any) {
+		c.warnings += fmt.Sprintf(format, args...) + "\n"
+	}})
+	return c
+}
+
+// show has brokers show enrolments, and demands which hosts the client then believes, online and offline.
+func (c *poolClient) show(want string, enrolments ...statement.Proof) map[statement.HostName]Host {
+	c.T.Helper()
+	var shown api.Hosts
+	for _, proof := range enrolments {
+		// a broker's own word for the labels counts for nothing
+		shown.Hosts = append(shown.Hosts, api.HostView{Enrolment: proof, Labels: map[string]string{"tier": "db"}})
+	}
+	c.warnings = ""
+	hosts, err := c.VerifyHosts(shown)
+	known, unread := c.KnownHosts("")
+	for _, got := range []map[statement.HostName]Host{hosts, known} {
+		if names := fmt.Sprint(slices.Sorted(maps.Keys(got))); err != nil || unread != nil || names != "["+want+"]" {
+			c.T.Fatalf("believes %s, want %s: %v, %v\n%s", names, want, err, unread, c.warnings)
+		}
+	}
+	return known
+}
+
+func (c *poolClient) revise(change func(*policy.Document)) {
+	c.T.Helper()
+	c.AdoptPolicy(c.SignPolicy(c.NextPolicy(change), "dave"))
+	if err := c.Adopt(c.Deployment.Chain.Proofs()); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+func TestBrokersCannotInventAHostOfAPool(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, theirs := newPoolClient(t, p), brokertest.Key(t)
+	byBrokersKey := p.HostTokenBy("app", p.BrokerSigner(), "app-1", nil, func(token *statement.HostToken) {
+		token.Pool, token.Addresses = "app", []string{brokertest.PoolAddress}
+	})
+	seen, err := statement.Open(p.ByInstance(p.Cloud, "1").Token)
+	if err != nil {
+		t.Fatal(err)
+	}
+	underSeenToken := p.HostTokenBy("web-vm", p.BrokerSigner(), "web-1", nil, func(token *statement.HostToken) {
+		token.Pool, token.Addresses, token.SignIn = "web", []string{brokertest.PoolAddress}, seen.Body.Header().SignIn
+	})
+	for want, proof := range map[string]statement.Proof{
+		"may not enrol hosts":  p.Enrol(byBrokersKey, "app-1", theirs, 0),
+		"aud":                  p.Enrol(underSeenToken, "web-1", theirs, 0),
+		"cloud":                p.Enrol(p.ByInstance(brokertest.NewProvider(t, "cloud"), "1"), "web-1", theirs, 0),
+		"no other host may ha": p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "web-1", nil, nil), "web-1", theirs, 0),
+	} {
+		if c.show("", proof); !strings.Contains(c.warnings, want) {
+			t.Errorf("warned %q, want %q", c.warnings, want)
+		}
+	}
+	hosts := c.show("app-1 web-1", p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0),
+		p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", brokertest.Key(t), 0))
+	if labels := hosts["web-1"].Token.Labels; labels["tier"] != "web" {
+		t.Errorf("web-1 has the labels %v", labels)
+	}
+}
+
+func TestAHostOfAPoolAnswersToItsNameOnly(t *testing.T) {
+	p := brokertest.NewWithPools(t, func(doc *policy.Document) { delete(doc.Pools, "app") })
+	c := newPoolClient(t, p)
+	db1 := p.Enrol(p.HostTokenBy("dave", p.Keys["dave"], "db1", nil, func(token *statement.HostToken) {
+		token.Addresses = []string{brokertest.PoolAddress, "app-db"}
+	}), "db1", brokertest.Key(t), 0)
+	c.revise(p.AddTo)
+	c.show("app-1 db1", p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0), db1,
+		p.Enrol(p.ByKey("app-db"), "app-db", brokertest.Key(t), 0))
+	for _, asked := range []string{brokertest.PoolAddress, "app-db"} {
+		if known, err := c.KnownHosts(asked); err != nil || len(known) != 1 || !known["db1"].AnswersTo(asked) {
+			t.Errorf("%v answer to %s: %v", slices.Collect(maps.Keys(known)), asked, err)
+		}
+	}
+	if dir := c.config.Dir; !HasSeenHost(dir, "app-2") || HasSeenHost(dir, "app-2.example.org") {
+		t.Error("ssh must ask about each name of a pool, and no other")
+	}
+}
+
+func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	early, identity := newPoolClient(t, p), brokertest.Key(t)
+	first := p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", identity, 0)
+	early.show("web-1", first)
+	p.Cloud = brokertest.NewProvider(t, "cloud")
+	early.revise(p.AddTo)
+	early.show("web-1", first)
+
+	late := newPoolClient(t, p)
+	late.show("", first)
+	renewed := p.Enrol(p.ByInstance(p.Cloud, "1"), "web-1", identity, 1)
+	late.show("web-1", renewed)
+	if hosts := early.show("web-1", renewed); hosts["web-1"].proof.Hash() != renewed.Hash() || early.warnings != "" {
+		t.Errorf("the renewal was not taken: %s", early.warnings)
+	}
+	unverifiable := p.Enrol(p.ByInstance(brokertest.NewProvider(t, "cloud"), "1"), "web-1", identity, 2)
+	if hosts := early.show("web-1", unverifiable); hosts["web-1"].proof.Hash() != renewed.Hash() {
+		t.Error("a token that does not verify replaced one that did")
+	}
+}
+
+func TestTheClientFollowsAPoolAsItChanges(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, stolen := newPoolClient(t, p), brokertest.Key(t)
+	one, two := p.Enrol(p.ByKey("app-1"), "app-1", brokertest.Key(t), 0), p.Enrol(p.ByKey("app-2"), "app-2", stolen, 0)
+	c.show("app-1 app-2", one, two)
+	c.show("app-2", two)
+
+	identity, _ := statement.KeyOf(stolen.PublicKey())
+	removal, err := statement.Sign(statement.Removal{Head: p.Head(statement.KindRemoval, "dave"), Name: "app-2",
+		Identity: identity, Why: "stolen"}, p.Keys["dave"])
+	if err == nil {
+		_, err = c.VerifyHosts(api.Hosts{Removed: []statement.Proof{removal}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.revise(func(doc *policy.Document) { doc.Pools["app"].Labels["tier"] = "app" })
+	if hosts := c.show("app-1", one, p.Enrol(p.ByKey("app-2"), "app-2", stolen, 1)); hosts["app-1"].Token.Labels["tier"] != "app" {
+		t.Errorf("app-1 has the labels %v", hosts["app-1"].Token.Labels)
+	}
+	c.revise(func(doc *policy.Document) { delete(doc.Pools, "app") })
+	c.show("", one)
+}

@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// droppedHost is what a host of a pool needs to come back as the same host.
+type droppedHost struct {
+	Host     EnrolledHost   `json:"host"` // without its enrolment
+	Identity statement.Key  `json:"identity"`
+	Token    statement.Hash `json:"token"`
+	Index    uint64         `json:"index"` // of its HostDropped
+	At       statement.Time `json:"at"`
+}
+
+// A dropped host is kept for longer than its token can be valid, unless too many were dropped after it. Then it needs a
+// new token.
+const (
+	droppedHostKept = statement.MaxPoolToken + broker.MaxAhead
+	maxDroppedHosts = 10_000
+)
+
+// MaxDropsAtOnce is how many hosts one command of DropSilent may name.
+const MaxDropsAtOnce = 1000
+
+// DropSilent returns the command that drops hosts of pools from which no broker has heard.
+func DropSilent(hosts []event.PoolHost, at statement.Time) Command {
+	return Command{V: CommandVersion, At: at, Kind: DropHosts, Silent: hosts}
+}
+
+// dropSilent passes over a host that is gone or in no pool, and one that is out of order.
+func (t *transition) dropSilent(silent []event.PoolHost) {
+	var last statement.HostName
+	for _, named := range silent {
+		h, enrolled := t.state.hosts[named.Host]
+		if enrolled && last < h.Name && h.Pool != "" && h.Identity == named.Identity {
+			t.addEvent(&event.HostDropped{PoolHost: named, Pool: h.Pool})
+			last = h.Name
+		}
+	}
+}
+
+// recheckPools drops the hosts that the policy just adopted no longer admits.
+func (t *transition) recheckPools() {
+	before, doc := t.state.chain.Current(), t.chain.Current()
+	if len(t.state.poolSizes) == 0 || poolRulesOf(before) == poolRulesOf(doc) {
+		return // most revisions: they cost no signature for each host
+	}
+	for _, h := range t.state.Hosts() {
+		if h.Pool == "" {
+			continue
+		}
+		token, o, err := broker.OpenStatement[statement.HostToken](t.chain, bodyOf[statement.Enrolment](h.Enrolment).Token)
+		if err == nil {
+			err = broker.CheckPoolMember(doc, token, o.Signers[0].Key)
+		}
+		if err != nil {
+			t.addEvent(&event.HostDropped{PoolHost: event.PoolHost{Host: h.Name, Identity: h.Identity}, Pool: h.Pool,
+				Why: t.reasonFor(err)})
+		}
+	}
+}
+
+// poolRulesOf is a hash of all that CheckPoolMember reads of a policy.
+func poolRulesOf(doc *policy.Document) statement.Hash {
+	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
+}
+
+func (s *State) wasDropped(name statement.HostName, identity statement.Key) bool {
+	d, dropped := s.droppedHosts[identity]
+	return dropped && d.Host.Name == name
+}
+
+func (s *State) dropHost(e *event.HostDropped) {
+	h, enrolled := s.hosts[e.Host]
+	if !enrolled {
+		return
+	}
+	s.deleteHost(h)
+	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
+	d := &droppedHost{Host: *h, Identity: h.Identity, Token: h.Token, Index: e.Index, At: e.At}
+	d.Host.Enrolment = statement.Proof{}
+	s.putDropped(d)
+	if len(s.droppedHosts) > maxDroppedHosts {
+		s.forgetDropped(slices.MinFunc(slices.Collect(maps.Values(s.droppedHosts)), compareDropped))
+	}
+}
+
+func (s *State) putDropped(d *droppedHost) {
+	s.droppedHosts[d.Identity], s.tokens[d.Token] = d, d.Host.Name
+	s.droppedSums.Set(d.Identity, d)
+	s.sweepAt = min(s.sweepAt, d.At.Add(droppedHostKept))
+}
+
+func (s *State) forgetDropped(d *droppedHost) {
+	delete(s.droppedHosts, d.Identity)
+	delete(s.tokens, d.Token)
+	s.droppedSums.Set(d.Identity, nil)
+}
+
+func (s *State) sweepDropped() {
+	for _, d := range s.droppedHosts {
+		if until := d.At.Add(droppedHostKept); s.now > until {
+			s.forgetDropped(d)
+		} else {
+			s.sweepAt = min(s.sweepAt, until)
+		}
+	}
+}
+
+func compareDropped(a, b *droppedHost) int { return cmp.Compare(a.Index, b.Index) }

@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"fmt"
+	"net/netip"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// A host of a pool enrols many times with one identity: with a new token, so that people can verify it after the
+// provider has changed its keys, and with the token that it has, after it was dropped. It stays the same host.
+
+// EnrolsInPool reports whether a statement is an enrolment with the token of a pool.
+func EnrolsInPool(b statement.Body) bool {
+	e, is := b.(statement.Enrolment)
+	return is && bodyOf[statement.HostToken](e.Token).Pool != ""
+}
+
+// checkPoolToken refuses an enrolment whose token the pool's key or machine did not sign. A dropped host needs no new
+// token: its own was verified when it enrolled, and the provider may be down or have other keys by now.
+func (t *transition) checkPoolToken(e statement.Enrolment) error {
+	token, o, err := broker.OpenStatement[statement.HostToken](t.chain, e.Token)
+	if err != nil {
+		return err
+	}
+	if t.state.returnsWithItsToken(e) {
+		return broker.CheckPoolMember(t.chain.Current(), token, o.Signers[0].Key)
+	}
+	if token.Created > t.now.Add(broker.MaxAhead) {
+		return broker.Refuse(broker.Denied, "token-future", token.Name, token.Created)
+	}
+	until, err := broker.CheckPoolToken(t.state.ChainForNewStatements(), token, o)
+	if err == nil && t.now > until {
+		return broker.Refuse(broker.Expired, "pool-token-expired", token.Name, until)
+	}
+	return err
+}
+
+func (s *State) returnsWithItsToken(e statement.Enrolment) bool {
+	d, dropped := s.droppedHosts[e.Identity]
+	return dropped && d.Token == e.Token.Hash()
+}
+
+// enrolInPool decides an enrolment that has passed checkPoolToken.
+func (t *transition) enrolInPool(e statement.Enrolment, name statement.PoolName, p statement.Proof) error {
+	pool := t.chain.Current().Pools[name]
+	if source, err := netip.ParseAddr(t.checks.Source); err != nil || !pool.HasAddress(source.Unmap()) {
+		return broker.Refuse(broker.Denied, "pool-source-outside", name, fmt.Sprintf("%.50s", t.checks.Source))
+	}
+	if by, used := t.state.tokens[e.Token.Hash()]; used && !t.state.returnsWithItsToken(e) {
+		return broker.Refuse(broker.Conflict, "token-used", by)
+	}
+	h, nameTaken := t.state.hosts[e.Host]
+	by, identityTaken := t.state.identities[e.Identity]
+	switch {
+	case nameTaken && h.Identity == e.Identity && h.Pool == name:
+		t.addEvent(&event.HostRenewed{Host: e.Host, Checks: t.checks, Proof: p})
+	case nameTaken:
+		return broker.Refuse(broker.Conflict, "pool-name-taken", e.Host)
+	case identityTaken:
+		return broker.Refuse(broker.Conflict, "host-identity-taken", by)
+	case t.state.poolSizes[name] >= pool.Most:
+		return broker.Refuse(broker.Conflict, "pool-full", name, pool.Most)
+	case t.state.wasDropped(e.Host, e.Identity):
+		t.addEvent(&event.HostRenewed{Host: e.Host, Returned: true, Checks: t.checks, Proof: p})
+	default:
+		t.addEvent(&event.HostEnrolled{Host: e.Host, Checks: t.checks, Proof: p})
+	}
+	return nil
+}
+
+// renewHost gives a host its new enrolment. The numbers of its reports go on.
+func (s *State) renewHost(e *event.HostRenewed) {
+	var h EnrolledHost
+	if d, dropped := s.droppedHosts[bodyOf[statement.Enrolment](e.Proof).Identity]; dropped {
+		h = d.Host
+	} else if old, enrolled := s.hosts[e.Host]; enrolled {
+		h = *old
+		s.deleteHost(old)
+		delete(s.tokens, old.Token)
+	} else {
+		return
+	}
+	h.Enrolment = e.Proof
+	s.putHost(&h)
+}
+
+// putInPool completes a host that is about to be stored.
+func (s *State) putInPool(h *EnrolledHost, pool statement.PoolName) {
+	if d, dropped := s.droppedHosts[h.Identity]; dropped {
+		s.forgetDropped(d)
+	}
+	if h.Pool = pool; pool != "" {
+		h.Labels = s.chain.Current().Pools[pool].Labels
+		s.poolSizes[pool]++
+	}
+}
+
+// relabelPools gives the hosts of pools the labels of the newest policy.
+func (s *State) relabelPools() {
+	if len(s.poolSizes) == 0 {
+		return
+	}
+	for name, old := range s.hosts {
+		if old.Pool != "" {
+			h := *old
+			h.Labels = s.chain.Current().Pools[h.Pool].Labels
+			s.hosts[name] = &h
+		}
+	}
+}
+
+// deleteHost takes a host out of the list. Its token stays used.
+func (s *State) deleteHost(h *EnrolledHost) {
+	delete(s.hosts, h.Name)
+	s.hostSums.Set(h.Name, nil)
+	delete(s.identities, h.Identity)
+	if h.Pool == "" {
+		return
+	}
+	if s.poolSizes[h.Pool]--; s.poolSizes[h.Pool] == 0 {
+		delete(s.poolSizes, h.Pool)
+	}
+}

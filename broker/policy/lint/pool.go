@@ -1,0 +1,35 @@
+package lint
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+)
+
+// pools warns of pools that take more than their stewards may have meant.
+func (l *linter) pools() {
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Pools)) {
+		pool, path := l.doc.Pools[name], []string{"pools", string(name)}
+		for _, network := range pool.Networks {
+			if strings.HasSuffix(network, "/0") {
+				l.warn(below(path, "networks", network), "is every address: who steals the pool's right enrols from anywhere, and leads ssh there")
+			}
+		}
+		for _, role := range slices.Sorted(maps.Keys(l.doc.Roles)) {
+			l.poolAndRole(path, pool, string(role), l.doc.Roles[role])
+		}
+	}
+}
+
+func (l *linter) poolAndRole(path []string, pool policy.Pool, name string, role policy.Role) {
+	for _, host := range role.Hosts.Names {
+		if pool.Names.Matches(string(host)) {
+			l.warn(below(path, "names"), "has %s, which role %s names: any machine of the pool may be that host", host, name)
+		}
+	}
+	if pool.By != "" && slices.Contains(role.Eligible, policy.Name(pool.By)) {
+		l.warn(below(path, "by"), "%s is eligible for role %s: every host of the pool may ask for it", pool.By, name)
+	}
+}

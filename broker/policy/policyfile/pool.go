@@ -1,0 +1,123 @@
+package policyfile
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func (r *reader) pools(n ast.Node) map[statement.PoolName]policy.Pool {
+	pools := map[statement.PoolName]policy.Pool{}
+	r.eachKey(n, "pools", func(e keyValue) {
+		name, err := statement.ParsePoolName(e.key)
+		if err != nil {
+			r.report(e.at, "%v", err)
+			return
+		}
+		pools[name] = r.pool(e.value)
+	})
+	return pools
+}
+
+func (r *reader) pool(n ast.Node) policy.Pool {
+	pool := policy.Pool{Labels: map[string]string{}, Silence: policy.DefaultSilence}
+	r.object(n, "a pool", nil,
+		field{"names", true, func(n ast.Node) {
+			pattern, _ := r.text(n, "names")
+			pool.Names = policy.NamePattern(pattern)
+		}},
+		field{"labels", false, func(n ast.Node) { pool.Labels = r.labels(n) }},
+		field{"networks", true, func(n ast.Node) { pool.Networks = r.networks(n) }},
+		field{"most", true, func(n ast.Node) { pool.Most = r.number(n, "most") }},
+		field{"silence", false, func(n ast.Node) { pool.Silence = r.duration(n, "silence") }},
+		field{"keys", false, func(n ast.Node) { pool.Keys = textList(r, n, "keys", parseKey) }},
+		field{"by", false, func(n ast.Node) { parseInto(r, n, "by", &pool.By, statement.ParsePerson) }},
+		field{"instance", false, func(n ast.Node) { pool.Instance, _ = r.text(n, "instance") }},
+	)
+	return pool
+}
+
+func (y *yamlText) pools(doc *policy.Document) {
+	if len(doc.Pools) > 0 {
+		y.line(0, "pools:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(doc.Pools)) {
+		pool := doc.Pools[name]
+		y.line(1, "%s:", scalar(signed, name))
+		y.line(2, "names: %s", scalar(signed, pool.Names))
+		y.line(2, "labels: %s", flowMap(signed, pool.Labels))
+		y.line(2, "networks: %s", flowList(signed, pool.Networks))
+		y.line(2, "most: %d", pool.Most)
+		y.line(2, "silence: %s", duration(pool.Silence))
+		if pool.By == "" {
+			y.line(2, "keys: %s", flowList(signed, pool.Keys))
+			continue
+		}
+		y.line(2, "by: %s", scalar(signed, pool.By))
+		y.line(2, "instance: %s", scalar(signed, pool.Instance))
+	}
+}
+
+func (c *changes) pools() {
+	for _, name := range keysOfBoth(c.old.Pools, c.new.Pools) {
+		before, known := c.old.Pools[name]
+		after, stays := c.new.Pools[name]
+		if !stays {
+			c.add("pool %s is gone: its hosts leave the list, and nobody gets a grant there", name)
+			continue
+		}
+		if !known {
+			c.add("pool %s is new: its hosts enrol without an operator", name)
+		}
+		c.poolLimits(name, before, after, known)
+		c.poolSigners(name, before, after)
+	}
+}
+
+func (c *changes) poolLimits(name statement.PoolName, before, after policy.Pool, known bool) {
+	changed := func(format, then, old, new string) {
+		if old != new || !known {
+			c.add("pool %s "+format+"%s%s", name, new, was(when(known, old)), when(known, then))
+		}
+	}
+	const othersLeave = ": its hosts that do not fit leave the list"
+	changed("has the names %s", othersLeave, string(before.Names), string(after.Names))
+	changed("gives its hosts %s", ": also those that are enrolled", describeLabels(before.Labels), describeLabels(after.Labels))
+	changed("is in the networks %s", othersLeave, list(before.Networks), list(after.Networks))
+	changed("has at most %s hosts", "", strconv.Itoa(before.Most), strconv.Itoa(after.Most))
+	changed("drops a host that is silent for %s", "", duration(before.Silence), duration(after.Silence))
+}
+
+func (c *changes) poolSigners(name statement.PoolName, before, after policy.Pool) {
+	removed, added := removedAndAdded(before.Keys, after.Keys)
+	for _, key := range added {
+		c.add("the key %s may enrol hosts in pool %s", describeKey(key), name)
+	}
+	for _, key := range removed {
+		c.add("the key %s may no longer enrol hosts in pool %s: its hosts leave the list", describeKey(key), name)
+	}
+	if before.By == after.By && before.Instance == after.Instance {
+		return
+	}
+	if after.By != "" {
+		c.add("machine %s may enrol in pool %s, named by its claim %s", after.By, name, after.Instance)
+	}
+	if before.By != "" {
+		c.add("machine %s may no longer enrol in pool %s by its claim %s: those hosts leave the list", before.By, name,
+			before.Instance)
+	}
+}
+
+func describeLabels(labels map[string]string) string {
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, key+"="+labels[key])
+	}
+	return cmp.Or(when(len(pairs) > 0, "the labels "+list(pairs)), "no labels")
+}

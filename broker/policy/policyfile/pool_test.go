@@ -1,0 +1,80 @@
+package policyfile
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/lint"
+	"pim-ssh/broker/statement"
+)
+
+// withPool returns a policy in which the pool app is changed.
+func withPool(p *brokertest.Pools, change func(*policy.Pool)) *policy.Document {
+	doc := p.NextPolicy(func(doc *policy.Document) {
+		pool := doc.Pools["app"]
+		change(&pool)
+		doc.Pools["app"] = pool
+	})
+	return &doc
+}
+
+func TestPoolsAreWrittenAndReadBack(t *testing.T) {
+	doc := brokertest.NewWithPools(t, nil).Chain.Current()
+	file, err := Parse("policy.yaml", []byte(Write(doc)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if changes := Difference(doc, &file.Document); len(changes) > 0 || len(file.Document.Pools) != 2 || file.Document.V != 5 {
+		t.Errorf("version %d, %d pools: %q", file.Document.V, len(file.Document.Pools), changes)
+	}
+}
+
+func TestUnsoundPoolsAreRefused(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	for _, pattern := range []policy.NamePattern{"*", "app", "app-*-eu", "a.b*", "app-**", "App-*", "app-*.", "app-*.*"} {
+		if err := withPool(p, func(pool *policy.Pool) { pool.Names = pattern }).Check(); err == nil {
+			t.Errorf("%s is a pattern", pattern)
+		}
+	}
+	for want, change := range map[string]func(*policy.Pool){
+		"overlaps w*":          func(pool *policy.Pool) { pool.Names = "w*" },
+		"overlaps web-eu-*":    func(pool *policy.Pool) { pool.Names = "web-eu-*" },
+		"names no network":     func(pool *policy.Pool) { pool.Networks = nil },
+		"is not a network":     func(pool *policy.Pool) { pool.Networks = []string{"10.1.0.1/16"} },
+		"between 1 and":        func(pool *policy.Pool) { pool.Most = 0 },
+		"between 30s and":      func(pool *policy.Pool) { pool.Silence = 5 },
+		"exactly one of by":    func(pool *policy.Pool) { pool.By = "web-vm" },
+		"not listed under mac": func(pool *policy.Pool) { pool.By, pool.Keys = "dave", nil },
+		"needs instance":       func(pool *policy.Pool) { pool.By, pool.Keys = "web-vm", nil },
+		"is a key of dave":     func(pool *policy.Pool) { pool.Keys = p.Chain.Current().People["dave"].Keys },
+		"or a broker":          func(pool *policy.Pool) { pool.Keys = []statement.Key{p.Chain.Current().Brokers["b1"].CA} },
+	} {
+		if err := withPool(p, change).Check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	if err := withPool(p, func(pool *policy.Pool) { pool.Names = "web-*.example.org" }).Check(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestStewardsAreToldWhatAChangeOfAPoolDoes(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	next := withPool(p, func(pool *policy.Pool) {
+		pool.Networks, pool.Labels["tier"], pool.Keys, pool.By, pool.Instance = []string{"0.0.0.0/0"}, "db", nil, "web-vm", "id"
+	})
+	delete(next.Pools, "web")
+	told := strings.Join(Difference(p.Chain.Current(), next), "\n") + lint.Risks(next, brokertest.Now()).Error()
+	for _, want := range []string{
+		"pool app gives its hosts the labels tier=db, was the labels tier=web: also those that are enrolled",
+		"pool app is in the networks 0.0.0.0/0, was 127.0.0.0/8: its hosts that do not fit leave the list",
+		"may no longer enrol hosts in pool app", "machine web-vm may enrol in pool app", "pool web is gone",
+		"pools.app.networks.0.0.0.0/0: is every address",
+	} {
+		if !strings.Contains(told, want) {
+			t.Errorf("want %q in:\n%s", want, told)
+		}
+	}
+}

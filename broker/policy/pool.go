@@ -1,0 +1,164 @@
+package policy
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// Pool lets machines enrol without an operator, within limits that the stewards signed. Exactly one of Keys and By says
+// who signs their tokens.
+type Pool struct {
+	Names    NamePattern       `json:"names"`
+	Labels   map[string]string `json:"labels"`   // of each of its hosts, whenever it enrolled
+	Networks []string          `json:"networks"` // have its hosts' addresses, and the addresses that they enrol from
+	Most     int               `json:"most"`     // hosts at a time
+	Silence  statement.Seconds `json:"silence"`  // after which brokers drop a host
+
+	Keys     []statement.Key  `json:"keys,omitempty"`    // of a provisioning system, which chooses the names
+	By       statement.Person `json:"by,omitzero"`       // a machine; each instance signs its own token
+	Instance string           `json:"instance,omitzero"` // with By: the claim that makes the name
+}
+
+// Limits of a pool.
+const (
+	MaxPoolHosts = 9999
+
+	DefaultSilence statement.Seconds = 10 * 60
+	MinSilence     statement.Seconds = 30 // a host needs some seconds to find another broker
+)
+
+// NamePattern is a host name with a * at the end of its first label, such as web-* or web-*.example.org. The * stands
+// for one or more characters, and never for a dot.
+type NamePattern string
+
+// Matches reports whether a name fits the pattern.
+func (p NamePattern) Matches(name string) bool {
+	prefix, domain, hasStar := strings.Cut(string(p), "*")
+	rest, hasPrefix := strings.CutPrefix(name, prefix)
+	star, hasDomain := strings.CutSuffix(rest, domain)
+	return hasStar && hasPrefix && hasDomain && star != "" && !strings.Contains(star, ".")
+}
+
+// With returns the name that has an instance in place of the *. Of an instance with slashes, such as an ARN, the last
+// part counts.
+func (p NamePattern) With(instance string) (statement.HostName, bool) {
+	last := instance[strings.LastIndexByte(instance, '/')+1:]
+	name, err := statement.ParseHostName(strings.Replace(string(p), "*", last, 1))
+	return name, err == nil && p.Matches(string(name))
+}
+
+func (p NamePattern) isValid() bool {
+	prefix, domain, _ := strings.Cut(string(p), "*")
+	_, fits := p.With("x")
+	return fits && p != "*" && !strings.Contains(prefix, ".") && (domain == "" || domain[0] == '.')
+}
+
+// overlaps reports whether a name fits both of two valid patterns.
+func (p NamePattern) overlaps(other NamePattern) bool {
+	prefix, domain, _ := strings.Cut(string(p), "*")
+	otherPrefix, otherDomain, _ := strings.Cut(string(other), "*")
+	return domain == otherDomain && (strings.HasPrefix(prefix, otherPrefix) || strings.HasPrefix(otherPrefix, prefix))
+}
+
+// HasAddress reports whether an address is in one of the pool's networks.
+func (p Pool) HasAddress(address netip.Addr) bool {
+	return slices.ContainsFunc(p.Networks, func(network string) bool {
+		prefix, err := netip.ParsePrefix(network)
+		return err == nil && prefix.Contains(address)
+	})
+}
+
+// PoolOf returns the pool whose pattern has a name. Check guarantees that there is at most one.
+func (d *Document) PoolOf(name string) (statement.PoolName, bool) {
+	for poolName, pool := range d.Pools {
+		if pool.Names.Matches(name) {
+			return poolName, true
+		}
+	}
+	return "", false
+}
+
+func sortedPools(pools map[statement.PoolName]Pool) map[statement.PoolName]Pool {
+	pools = maps.Clone(pools)
+	for name, pool := range pools {
+		pool.Networks, pool.Keys = sorted(pool.Networks), sorted(pool.Keys)
+		pools[name] = pool
+	}
+	return pools
+}
+
+func (c *checker) checkPools() {
+	if len(c.doc.Pools) > 0 {
+		c.checkVersion(at("pools"), 5)
+	}
+	names := slices.Sorted(maps.Keys(c.doc.Pools))
+	for i, name := range names {
+		pool, path := c.doc.Pools[name], at("pools", string(name))
+		if _, err := statement.ParsePoolName(string(name)); err != nil {
+			c.report(path, "%v", err)
+		}
+		c.checkPoolNames(below(path, "names"), pool.Names, names[:i])
+		c.checkPoolLimits(path, pool)
+		c.checkPoolSigners(path, pool)
+	}
+}
+
+func (c *checker) checkPoolNames(path []string, pattern NamePattern, earlier []statement.PoolName) {
+	if !pattern.isValid() {
+		c.report(path, "%.80q is not a host name with a * at the end of its first label, such as web-* or web-*.example.org", pattern)
+		return
+	}
+	for _, other := range earlier {
+		if theirs := c.doc.Pools[other].Names; pattern.overlaps(theirs) {
+			c.report(path, "%s overlaps %s of pool %s: a name belongs to one pool", pattern, theirs, other)
+		}
+	}
+}
+
+func (c *checker) checkPoolLimits(path []string, pool Pool) {
+	if err := statement.CheckLabels(pool.Labels); err != nil {
+		c.report(below(path, "labels"), "%v", err)
+	}
+	if len(pool.Networks) == 0 {
+		c.report(below(path, "networks"), "names no network: no host could enrol")
+	}
+	c.checkNetworks(below(path, "networks"), Role{Networks: pool.Networks})
+	if pool.Most < 1 || pool.Most > MaxPoolHosts {
+		c.report(below(path, "most"), "must be between 1 and %d", MaxPoolHosts)
+	}
+	if pool.Silence < MinSilence || pool.Silence > MaxWindow {
+		c.report(below(path, "silence"), "must be between %s and 7d", duration(MinSilence))
+	}
+}
+
+func (c *checker) checkPoolSigners(path []string, pool Pool) {
+	switch _, isMachine := c.doc.Machines[pool.By]; {
+	case (pool.By == "") == (len(pool.Keys) == 0):
+		c.report(path, "needs exactly one of by, a machine that signs in, and keys, those of a provisioning system")
+	case pool.By != "" && !isMachine:
+		c.report(below(path, "by"), "%q is not listed under machines", pool.By)
+	case pool.By != "" && pool.Instance == "":
+		c.report(path, "needs instance: the claim of the machine's token that makes the host's name")
+	case pool.By == "" && pool.Instance != "":
+		c.report(below(path, "instance"), "has no meaning without by: a provisioning system chooses the names")
+	}
+	c.checkClaimText(below(path, "instance"), pool.Instance, false)
+	checkSet(c, below(path, "keys"), pool.Keys)
+	for _, key := range pool.Keys {
+		keyPath := below(path, "keys", string(key))
+		owner, isPersons := c.doc.KeyOwner(key)
+		_, isCustodians := c.doc.Breakglass.Custodian(key)
+		switch _, err := statement.ParseKey(string(key)); {
+		case err != nil:
+			c.report(keyPath, "%v", err)
+		case isPersons:
+			c.report(keyPath, "is a key of %s: make a key for the pool alone", owner)
+		case isCustodians || c.machineKeys[key] != "":
+			c.report(keyPath, "is a key of a custodian or a broker: make a key for the pool alone")
+		}
+	}
+}

@@ -1,0 +1,125 @@
+// Package pooltoken makes the token with which a machine enrols in a pool: on the machine itself, or in a provisioning
+// system.
+//
+// It decides nothing, and uses no network: brokers and clients check each token with broker.CheckPoolToken.
+package pooltoken
+
+import (
+	"crypto/ed25519"
+	"encoding/hex"
+	"fmt"
+	"io"
+
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Request says which token is wanted.
+type Request struct {
+	Chain    policy.Chain
+	Pool     statement.PoolName
+	Address  string         // an IP address, alone or as [address]:port
+	Admitted statement.Time // of the machine's first token; zero if this is the first
+	Now      statement.Time
+	Life     statement.Seconds
+	Random   io.Reader
+}
+
+// File is a signed token with what its machine needs besides. Whoever has it can enrol as that host until it expires.
+type File struct {
+	Chain  []statement.Proof `json:"chain"`
+	Token  statement.Proof   `json:"token"`
+	Secret []byte            `json:"secret"` // the seed of the one-time key
+
+	Name statement.HostName `json:"-"` // what Token says
+}
+
+// Encode returns the file as pim-hostd enrol reads it.
+func (f File) Encode() ([]byte, error) { return json.Marshal(f) }
+
+// ByKey signs a token for a name with a provisioning key of the pool.
+func (r Request) ByKey(name statement.HostName, key ssh.Signer) (File, error) {
+	token, secret, err := r.draft()
+	if err != nil {
+		return File{}, err
+	}
+	token.Person, token.Name = statement.Person(r.Pool), name // a head must name somebody
+	return r.sign(token, secret, key)
+}
+
+// ByMachine signs a token with a key that is made for it. fetch returns the provider's token for an audience, which
+// commits to that key.
+func (r Request) ByMachine(fetch func(audience string) (string, error)) (File, error) {
+	token, secret, err := r.draft()
+	if err != nil {
+		return File{}, err
+	}
+	doc := r.Chain.Current()
+	token.Person = doc.Pools[r.Pool].By
+	signIn := statement.SignIn{Issuer: doc.Machines[token.Person].Issuer}
+	if signIn.Salt, err = randomHex(r.Random); err != nil {
+		return File{}, err
+	}
+	if signIn.Token, err = fetch(statement.Commitment(token.Deployment, token.Key, signIn.Salt)); err != nil {
+		return File{}, err
+	}
+	token.SignIn = signIn
+	if token.Name, err = broker.InstanceName(doc, token, token.Key); err != nil {
+		return File{}, err
+	}
+	key, err := ssh.NewSignerFromKey(secret)
+	if err != nil {
+		return File{}, err
+	}
+	return r.sign(token, secret, key)
+}
+
+// draft returns a token without signer and name, and its one-time key.
+func (r Request) draft() (statement.HostToken, ed25519.PrivateKey, error) {
+	if _, listed := r.Chain.Current().Pools[r.Pool]; !listed {
+		return statement.HostToken{}, nil, broker.Refuse(broker.Missing, "pool-missing", r.Pool)
+	}
+	public, secret, err := ed25519.GenerateKey(r.Random)
+	if err != nil {
+		return statement.HostToken{}, nil, err
+	}
+	token := statement.HostToken{Pool: r.Pool, Admitted: r.Admitted, Addresses: []string{r.Address}, Expires: r.Now.Add(r.Life)}
+	if token.Head, err = NewHead(statement.KindHostToken, r.Chain, r.Now, r.Life, r.Random); err != nil {
+		return statement.HostToken{}, nil, err
+	}
+	token.Key, err = statement.KeyOfPublic(public)
+	return token, secret, err
+}
+
+// sign refuses a token that brokers would refuse by this policy.
+func (r Request) sign(token statement.HostToken, secret ed25519.PrivateKey, key ssh.Signer) (File, error) {
+	public, err := statement.KeyOf(key.PublicKey())
+	if err != nil {
+		return File{}, err
+	}
+	if err := broker.CheckPoolMember(r.Chain.Current(), token, public); err != nil {
+		return File{}, err
+	}
+	proof, err := statement.Sign(token, key)
+	return File{Chain: r.Chain.Proofs(), Token: proof, Secret: secret.Seed(), Name: token.Name}, err
+}
+
+// NewHead begins a statement under the newest revision of a chain. The caller names its person or host.
+func NewHead(kind statement.Kind, chain policy.Chain, now statement.Time, life statement.Seconds,
+	random io.Reader) (statement.Head, error) {
+	nonce, err := randomHex(random)
+	return statement.Head{V: statement.Version, Kind: kind, Deployment: chain.Deployment(), Policy: chain.Ref(),
+		Nonce: nonce, Created: now, NotAfter: now.Add(life)}, err
+}
+
+func randomHex(random io.Reader) (string, error) {
+	b := make([]byte, 16)
+	if _, err := io.ReadFull(random, b); err != nil {
+		return "", fmt.Errorf("cannot make a nonce: %w", err)
+	}
+	return hex.EncodeToString(b), nil
+}

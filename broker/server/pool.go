@@ -1,0 +1,77 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// poolRounds is how often hosts are looked for within the shortest silence of a pool.
+const poolRounds = 10
+
+// silences has for how long this leader has looked in vain for each host of a pool, by identity.
+//
+// It adds up rounds and reads no clock, and a broker that stops leading forgets it. So the time in which brokers were
+// down, frozen or without a leader counts against no host.
+type silences map[statement.Key]time.Duration
+
+// DropSilentHosts drops the hosts of pools that have fallen silent, while this broker leads and until ctx ends.
+func (s *Server) DropSilentHosts(ctx context.Context) {
+	var silent silences
+	for pause := policy.MinSilence.Std() / poolRounds; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		silent, pause = s.lookForPoolHosts(ctx, silent, pause)
+	}
+}
+
+// lookForPoolHosts is one round, after a pause. It returns the silences, and the pause before the next round.
+func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause time.Duration) (silences, time.Duration) {
+	doc, hosts := s.poolHostsAsLeader(ctx)
+	if len(hosts) == 0 {
+		return nil, policy.MinSilence.Std() / poolRounds
+	}
+	heard := s.gather(ctx, doc, hosts, false)
+	now, shortest := silences{}, policy.DefaultSilence
+	var due []event.PoolHost
+	for _, h := range hosts {
+		limit := doc.Pools[h.Pool].Silence
+		shortest, now[h.Identity] = min(shortest, limit), 0
+		if silence, known := before[h.Identity]; known && !heard.heardWithin(h.Name, max(pause, api.SilentAfter)) {
+			now[h.Identity] = silence + pause
+		}
+		if now[h.Identity] >= limit.Std() {
+			due = append(due, event.PoolHost{Host: h.Name, Identity: h.Identity})
+		}
+	}
+	for some := range slices.Chunk(due, fsm.MaxDropsAtOnce) {
+		if _, err := s.cluster.Propose(ctx, fsm.DropSilent(some, s.now())); err != nil {
+			s.log.Warn("cannot drop silent hosts of pools; retrying", "error", err)
+			break
+		}
+		for _, dropped := range some {
+			delete(now, dropped.Identity) // it may be back before the next round
+		}
+	}
+	return now, shortest.Std() / poolRounds
+}
+
+// poolHostsAsLeader returns the hosts of pools, sorted by name; none on a broker that does not lead.
+func (s *Server) poolHostsAsLeader(ctx context.Context) (doc *policy.Document, hosts []fsm.EnrolledHost) {
+	if len(s.member.Chain().Current().Pools) == 0 || s.readAsLeader(ctx, func(state *fsm.State) {
+		doc = state.Chain().Current()
+		hosts = slices.DeleteFunc(state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Pool == "" })
+	}) != nil {
+		return nil, nil
+	}
+	return doc, hosts
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/hostaddr"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/program"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/doctor"
+	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/pool"
+	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
+)
+
+const (
+	poolLock = runDir + "/pool.lock"
+	// poolBootFile exists once brokers have taken a token since this boot. The provider then has said who this machine is.
+	poolBootFile = runDir + "/pool-enrolled"
+	// poolEnforcedFile exists once enrol --pool has enforced. It never does again, so that root's observe or release lasts.
+	poolEnforcedFile = spoolDir + "/pool-enforced"
+)
+
+// poolYAML has the keys of the section pool of host.yaml.
+type poolYAML struct {
+	Name         string `yaml:"name"`
+	Chain        string `yaml:"chain"`
+	Key          string `yaml:"key"`
+	TokenCommand string `yaml:"token_command"`
+	Address      string `yaml:"address"`
+	KeyType      string `yaml:"key_type"`
+}
+
+// settings returns nil for a missing section.
+func (w *poolYAML) settings() (*pool.Settings, error) {
+	if w == nil {
+		return nil, nil
+	}
+	s := &pool.Settings{Chain: w.Chain, Key: w.Key, TokenCommand: w.TokenCommand}
+	var err error
+	if s.Name, err = statement.ParsePoolName(w.Name); err != nil {
+		return nil, fmt.Errorf("name: %w", err)
+	}
+	switch {
+	case !filepath.IsAbs(w.Chain):
+		return nil, errors.New("chain: want the absolute path of the policy's chain file")
+	case (w.Key == "") == (w.TokenCommand == ""):
+		return nil, errors.New("want exactly one of key and token_command")
+	case w.Key != "" && !filepath.IsAbs(w.Key):
+		return nil, errors.New("key: want the absolute path of the provisioning key")
+	}
+	if w.Address != "" {
+		if s.Address, err = hostaddr.Parse(w.Address); err != nil {
+			return nil, fmt.Errorf("address: %w", err)
+		}
+	}
+	return s, s.KeyType.Set(cmp.Or(w.KeyType, "ed25519"))
+}
+
+// enrolInPool enrols this machine in the pool that host.yaml names, and enforces. pim-hostd-pool.timer runs it again
+// and again.
+func enrolInPool(ctx context.Context, renew bool) error {
+	m, err := poolMachine()
+	if err != nil {
+		return err
+	}
+	if err := systemctl(ctx, "start", "pim-uplink.socket"); err != nil {
+		return err
+	}
+	lock, err := enforce.Lock(poolLock)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	m.Start = func(ctx context.Context) error {
+		err := errors.Join(systemctl(ctx, "enable", "pim-hostd.socket", "pim-hostd.service"),
+			systemctl(ctx, "restart", "pim-hostd.service"))
+		if err == nil {
+			_ = enforceOnce(ctx) // a host that cannot enforce still enrols, so that operators see it; the error comes below
+		}
+		return err
+	}
+	_, unchecked := os.Lstat(poolBootFile)
+	if err := m.Enrol(ctx, renew || unchecked != nil && m.TokenCommand != ""); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(poolBootFile, nil, 0o600), enforceOnce(ctx))
+}
+
+func poolMachine() (*pool.Machine, error) {
+	config, err := readConfig(configFile)
+	if err != nil {
+		return nil, err
+	}
+	if config.Pool == nil {
+		return nil, fmt.Errorf("%s names no pool: see host.yaml(5)", configFile)
+	}
+	m := &pool.Machine{Settings: *config.Pool, Uplink: uplink, Broker: config.Broker, Addresses: doctor.OwnAddresses,
+		HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Random: random, Log: program.NewLog(),
+		Clock: clock.Clock{Wall: time.Now, Boot: clockOf(unix.CLOCK_BOOTTIME), After: time.After}}
+	if m.Spool, err = openSpool(m.Log); err != nil {
+		return nil, err
+	}
+	if m.Hostname, err = os.Hostname(); err != nil {
+		return nil, err
+	}
+	m.ID, err = machineID()
+	return m, err
+}
+
+func enforceOnce(ctx context.Context) error {
+	if _, err := os.Lstat(poolEnforcedFile); err == nil {
+		return nil
+	}
+	if err := withLock(ctx, func(ctx context.Context) error { return enforceHere(ctx, false) }); err != nil {
+		return err
+	}
+	return enforce.WriteFile(poolEnforcedFile, "", 0o600)
+}
+
+func systemctl(ctx context.Context, args ...string) error {
+	_, err := system.Run(ctx, nil, platform.Programs.Systemctl, args...)
+	return err
+}

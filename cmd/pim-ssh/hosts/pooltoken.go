@@ -1,0 +1,61 @@
+package hosts
+
+import (
+	"cmp"
+	"os"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/pooltoken"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const poolTokenHint = "pim-ssh host token web-7 --address 10.1.0.7 --pool-key FILE --chain FILE"
+
+// runPoolToken is host token in a provisioning system, which has joined no deployment and asks no broker.
+func runPoolToken(env *cli.Env, flags tokenFlags) error {
+	if flags.poolKey == "" || flags.chain == "" || len(flags.addresses) != 1 || len(flags.labels) > 0 || flags.from != "" {
+		return cli.Usage(poolTokenHint, "a host of a pool needs --pool-key, --chain and one --address; its labels are the pool's")
+	}
+	body, err := flags.body()
+	if err != nil {
+		return err
+	}
+	r := pooltoken.Request{Address: body.Addresses[0], Now: env.Clock(), Random: env.Random}
+	if r.Life, err = cli.ParseDuration(flags.expires); err != nil {
+		return err
+	}
+	data, err := os.ReadFile(flags.chain)
+	if err == nil {
+		r.Chain, err = client.ReadChain(data)
+	}
+	if err != nil {
+		return cli.Invalid("ask a steward for the chain file", "cannot read the chain in %s: %v", flags.chain, err)
+	}
+	var inPool bool
+	if r.Pool, inPool = r.Chain.Current().PoolOf(string(body.Name)); !inPool {
+		return cli.Invalid("choose another name, or ask a steward for a newer chain file", "no pool in %s has the name %s",
+			flags.chain, body.Name)
+	}
+	key, err := readPoolKey(flags.poolKey)
+	if err != nil {
+		return err
+	}
+	file, err := r.ByKey(body.Name, key)
+	if err != nil {
+		return err
+	}
+	return saveToken(env, file, cmp.Or(flags.file, flags.name+".token"), r.Now.Add(r.Life))
+}
+
+func readPoolKey(path string) (key ssh.Signer, err error) {
+	data, err := os.ReadFile(path)
+	if err == nil {
+		key, err = ssh.ParsePrivateKey(data)
+	}
+	if err != nil {
+		return nil, cli.Invalid("name a private key without a passphrase", "cannot read the key in %s: %v", path, err)
+	}
+	return key, nil
+}

@@ -1,0 +1,71 @@
+package pool
+
+import (
+	"context"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/pooltoken"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/link"
+	"pim-ssh/pam/spool"
+)
+
+func (m *Machine) open(ctx context.Context, chain policy.Chain) (*link.Client, error) {
+	return m.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: m.Broker}, nil)
+}
+
+// catchUp follows the revisions that brokers have, as far as stewards signed them. Also with an error it returns the
+// chain that it has come to.
+func (m *Machine) catchUp(ctx context.Context, chain policy.Chain) (policy.Chain, error) {
+	follow := func(proofs []statement.Proof) {
+		for _, proof := range proofs {
+			next, err := chain.Advance(proof)
+			if err != nil {
+				return // what custodians signed waits for the agent, which measures its delay
+			}
+			chain = next
+		}
+	}
+	for {
+		before := chain.Ref()
+		client, err := m.open(ctx, chain)
+		if err != nil {
+			return chain, err
+		}
+		proofs, err := client.Policies(ctx, before.Revision)
+		if follow(proofs); link.IsWrongBroker(err) { // they have other keys by now
+			client.UnverifiedPolicies(ctx, before.Revision, follow)
+		}
+		client.Close()
+		if chain.Ref() == before {
+			return chain, err
+		}
+	}
+}
+
+// submit signs an enrolment with a token and this machine's identity, and has brokers decide it.
+func (m *Machine) submit(ctx context.Context, e spool.Enrolment, chain policy.Chain) error {
+	keys, err := m.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	head, err := pooltoken.NewHead(statement.KindEnrolment, chain, m.Clock.Now(), tokenLife, m.Random)
+	if err != nil {
+		return err
+	}
+	head.Host = e.Host.Name
+	proof, err := e.Sign(head, m.ID, keys)
+	if err != nil {
+		return err
+	}
+	client, err := m.open(ctx, chain)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := client.Submit(ctx, proof); err != nil {
+		return err
+	}
+	m.Log.Info("enrolled in the pool", "host", e.Host.Name, "pool", m.Name)
+	return nil
+}

@@ -1,0 +1,179 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/netip"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/clock"
+	"pim-ssh/pam/link"
+	"pim-ssh/pam/spool"
+)
+
+// Settings is the section pool of host.yaml.
+type Settings struct {
+	Name         statement.PoolName
+	Chain        string // a chain file
+	Key          string // a file with a provisioning key, or
+	TokenCommand string // prints the provider's token
+	Address      string // in place of this machine's own in the pool's networks; may be empty
+	KeyType      statement.KeyType
+}
+
+// Machine is this machine, and what an enrolment needs of it.
+type Machine struct {
+	Settings
+	Spool     *spool.Spool
+	Uplink    link.Uplink
+	Broker    string // host:port to dial in place of the policy's addresses; may be empty
+	ID        statement.Hash
+	Hostname  string
+	Addresses func() []netip.Addr
+	HostKeys  func(context.Context) ([]statement.Key, error)
+	// Start is called when the spool has a token that the agent has not seen, before any broker has taken one.
+	Start  func(context.Context) error
+	Clock  clock.Clock
+	Random io.Reader
+	Log    *slog.Logger
+}
+
+// Pauses between attempts of a first enrolment.
+const (
+	firstPause = time.Second
+	lastPause  = time.Minute
+)
+
+// renewAfter is the age at which a provider's token is replaced: people can verify a host only while the provider
+// still lists the key that signed its token.
+const renewAfter = statement.Day / 2
+
+// imageHint is the next step on a copy of an enrolled machine.
+const imageHint = "its image was made from an enrolled machine: see POOLS in pim-hostd(8)"
+
+// Enrol returns when brokers have taken this machine's enrolment, or refuse it. The first time it waits for brokers,
+// network and provider. Later it does nothing unless the token is due or renew is set, and an error then leaves the host
+// as it is.
+func (m *Machine) Enrol(ctx context.Context, renew bool) error {
+	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		first := !m.Spool.Has(spool.EnrolledFile)
+		err := m.attempt(ctx, first, renew)
+		if !first || broker.KindOf(err) != broker.Unavailable {
+			return err
+		}
+		m.Log.Warn("cannot enrol in the pool yet; retrying", "pool", m.Name, "error", err)
+		select {
+		case <-ctx.Done():
+			return err
+		case <-m.Clock.After(pause):
+		}
+	}
+}
+
+func (m *Machine) attempt(ctx context.Context, first, renew bool) error {
+	held, chain, err := m.load()
+	if err != nil {
+		return err
+	}
+	if !first && !renew && !m.isDue(held, chain) {
+		return nil
+	}
+	chain, unreached := m.catchUp(ctx, chain)
+	if unreached != nil && held.Identity != nil {
+		return unreached
+	}
+	var admitted statement.Time // until brokers have compared this clock with theirs, each token is the first
+	if !first {
+		admitted = held.Host.Admitted
+	}
+	file, err := m.newToken(ctx, chain, admitted)
+	if err != nil {
+		return cmp.Or(unreached, err) // a revision that this machine lacks may admit it
+	}
+	if !first {
+		return m.renew(ctx, held, chain, file)
+	}
+	if held, err = m.saveFirst(held, file); err != nil {
+		return err
+	}
+	if err := m.Start(ctx); err != nil {
+		return err
+	}
+	return m.submit(ctx, held, chain)
+}
+
+// load returns this machine's enrolment and its policy; without an enrolment, the policy in the chain file.
+func (m *Machine) load() (spool.Enrolment, policy.Chain, error) {
+	held, err := m.Spool.LoadEnrolment()
+	if errors.Is(err, spool.ErrNotEnrolled) {
+		chain, err := readChain(m.Chain)
+		return spool.Enrolment{}, chain, err
+	}
+	switch {
+	case err != nil:
+	case m.Spool.CheckMachine(m.ID) != nil:
+		err = fmt.Errorf("this machine has the spool of host %s, which has another machine-id; %s", held.Host.Name, imageHint)
+	case held.TokenBody.Pool != m.Name:
+		err = fmt.Errorf("this machine is enrolled as %s, and not in pool %s: remove pool from host.yaml, or replace the machine",
+			held.Host.Name, m.Name)
+	case m.Spool.Has(spool.RemovalFile):
+		err = fmt.Errorf("an operator removed host %s, so it does not enrol again: replace the machine", held.Host.Name)
+	}
+	if err != nil {
+		return spool.Enrolment{}, policy.Chain{}, err
+	}
+	chain, _, err := m.Spool.Policy()
+	return held, chain, err
+}
+
+// isDue reports whether a host needs a new token.
+func (m *Machine) isDue(held spool.Enrolment, chain policy.Chain) bool {
+	token, doc := held.TokenBody, chain.Current()
+	pool := doc.Pools[m.Name]
+	if address, err := m.addressIn(pool); err == nil && address != token.Addresses[0] {
+		return true
+	}
+	if m.Spool.Has(spool.UnknownHostFile) || broker.CheckPoolMember(doc, token, held.TokenSigner) != nil {
+		return true
+	}
+	if pool.By == "" {
+		name, _ := m.nameIn(pool)
+		return name != token.Name // renew says what is wrong
+	}
+	age := m.Clock.Now().Sub(token.Created)
+	return age >= renewAfter || age < 0
+}
+
+// saveFirst saves a token before brokers have it, so that the machine enforces and has break-glass while they are down.
+func (m *Machine) saveFirst(held spool.Enrolment, file tokenFile) (spool.Enrolment, error) {
+	var err error
+	if held.Identity == nil {
+		_, err = m.Spool.Enrol(file.data, m.ID, m.KeyType, m.Random)
+	} else {
+		err = m.Spool.ReplaceToken(file.data)
+	}
+	if err != nil {
+		return spool.Enrolment{}, err
+	}
+	return m.Spool.LoadEnrolment()
+}
+
+// renew saves a token after brokers have it: until then a host that they drop comes back with the one before.
+func (m *Machine) renew(ctx context.Context, held spool.Enrolment, chain policy.Chain, file tokenFile) error {
+	if file.name != held.Host.Name {
+		return fmt.Errorf("this machine is enrolled as %s, but would now be %s; it was renamed, or %s", held.Host.Name,
+			file.name, imageHint)
+	}
+	held.Token, held.Secret = file.token, file.secret
+	if err := m.submit(ctx, held, chain); err != nil {
+		return err
+	}
+	return m.Spool.ReplaceToken(file.data)
+}

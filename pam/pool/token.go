@@ -1,0 +1,130 @@
+package pool
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/pooltoken"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+	"pim-ssh/broker/tokencommand"
+	"pim-ssh/pam/spool"
+)
+
+// tokenLife is how long brokers take a token that this machine made.
+const tokenLife statement.Seconds = 60 * 60
+
+// tokenFile is a token that this machine has just made.
+type tokenFile struct {
+	data   []byte // as the spool saves it
+	name   statement.HostName
+	token  statement.Proof
+	secret ed25519.PrivateKey
+}
+
+func (m *Machine) newToken(ctx context.Context, chain policy.Chain, admitted statement.Time) (tokenFile, error) {
+	pool, listed := chain.Current().Pools[m.Name]
+	if !listed {
+		return tokenFile{}, broker.Refuse(broker.Missing, "pool-missing", m.Name)
+	}
+	address, err := m.addressIn(pool)
+	if err != nil {
+		return tokenFile{}, err
+	}
+	file, err := m.sign(ctx, pool, pooltoken.Request{Chain: chain, Pool: m.Name, Address: address, Admitted: admitted,
+		Now: m.Clock.Now(), Life: tokenLife, Random: m.Random})
+	if err != nil {
+		return tokenFile{}, err
+	}
+	data, err := file.Encode()
+	return tokenFile{data, file.Name, file.Token, ed25519.NewKeyFromSeed(file.Secret)}, err
+}
+
+func (m *Machine) sign(ctx context.Context, pool policy.Pool, r pooltoken.Request) (pooltoken.File, error) {
+	switch {
+	case pool.By != "" && m.TokenCommand == "":
+		return pooltoken.File{}, fmt.Errorf("pool %s takes the token of machine %s: write token_command in host.yaml", m.Name, pool.By)
+	case pool.By != "":
+		return r.ByMachine(func(audience string) (string, error) {
+			token, err := tokencommand.Run(ctx, m.TokenCommand, audience)
+			if err != nil {
+				return "", broker.Refusef(broker.Unavailable, "", "%w", err)
+			}
+			return token, nil
+		})
+	case m.Key == "":
+		return pooltoken.File{}, fmt.Errorf("pool %s takes a provisioning key: write key in host.yaml", m.Name)
+	}
+	name, err := m.nameIn(pool)
+	if err != nil {
+		return pooltoken.File{}, err
+	}
+	data, err := os.ReadFile(m.Key)
+	if err != nil {
+		return pooltoken.File{}, fmt.Errorf("the pool's provisioning key: %w", err)
+	}
+	key, err := ssh.ParsePrivateKey(data)
+	if err != nil {
+		return pooltoken.File{}, fmt.Errorf("%s: %w: want a private key without a passphrase", m.Key, err)
+	}
+	return r.ByKey(name, key)
+}
+
+// nameIn returns this machine's name in a pool with a provisioning key: its hostname, put into the pattern if need be.
+func (m *Machine) nameIn(pool policy.Pool) (statement.HostName, error) {
+	whole := strings.ToLower(m.Hostname)
+	short, _, _ := strings.Cut(whole, ".")
+	_, domain, _ := strings.Cut(string(pool.Names), "*")
+	if pool.Names.Matches(short + domain) {
+		return statement.ParseHostName(short + domain)
+	}
+	name, fits := pool.Names.With(short)
+	if !fits {
+		return "", fmt.Errorf("the hostname %.80q makes no name in %s: hostnamectl set-hostname NAME", m.Hostname, pool.Names)
+	}
+	return name, nil
+}
+
+// addressIn returns where people's ssh is to dial.
+func (m *Machine) addressIn(pool policy.Pool) (string, error) {
+	if m.Address != "" {
+		return m.Address, nil
+	}
+	own := m.Addresses()
+	at := slices.IndexFunc(own, pool.HasAddress)
+	if at < 0 {
+		return "", broker.Refusef(broker.Unavailable, "", "this machine has no address in %s, the networks of pool %s",
+			strings.Join(pool.Networks, ", "), m.Name)
+	}
+	return own[at].String(), nil
+}
+
+// readChain reads a chain file, which has one signed revision a line.
+func readChain(path string) (policy.Chain, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return policy.Chain{}, fmt.Errorf("the policy chain must come with the image or the user data: %w", err)
+	}
+	var proofs []statement.Proof
+	for line := range bytes.Lines(bytes.TrimSpace(text.Decode(data))) {
+		proof, err := statement.ParseProof(line)
+		if err != nil {
+			return policy.Chain{}, fmt.Errorf("%s: line %d is not a signed policy: %w", path, len(proofs)+1, err)
+		}
+		proofs = append(proofs, proof)
+	}
+	chain, err := spool.VerifyChain(proofs)
+	if err != nil {
+		return policy.Chain{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return chain, nil
+}
