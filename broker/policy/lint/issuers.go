@@ -45,6 +45,9 @@ func (l *linter) issuers() {
 			used[issuer] = true
 		}
 	}
+	for _, pool := range l.doc.Pools {
+		names = append(names, policy.Name(pool.By))
+	}
 	for _, name := range names {
 		used[l.doc.IssuerOf(name)] = true
 	}
@@ -104,7 +107,7 @@ func (l *linter) machines(used []policy.Name) {
 	for _, name := range slices.Sorted(maps.Keys(l.doc.Machines)) {
 		m, path := l.doc.Machines[name], []string{"machines", string(name)}
 		if !slices.Contains(used, policy.Name(name)) {
-			l.warn(path, "gives nothing: make it eligible for a role, or remove it")
+			l.warn(path, "gives nothing: name it in a role or a pool, or remove it")
 		}
 		token := fmt.Sprintf("%s %q", m.Issuer, m.Claims) // fmt sorts a map
 		if other, same := firstWith[token]; same {

@@ -18,6 +18,9 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 		} else if how := givesRoot(role); how != "" {
 			l.warn(below(path, "trusts", string(issuer)), "makes whoever controls %s root on %s, by %s; that outlasts the window, and reaches every other role there",
 				issuer, role.Hosts.Describe(), how)
+		} else if role.OwnAccount != policy.OwnAccountNone {
+			l.warn(below(path, "trusts", string(issuer)), "lets whoever controls %s log in to the account of anybody in its directory, with all that the account can do on %s",
+				issuer, role.Hosts.Describe())
 		}
 	}
 	l.shortSignIns(path, name)

@@ -86,6 +86,18 @@ func TestWarningsOfSignIn(t *testing.T) {
 		}, "machines.tests.claims: are those of deploy"},
 		"a machine without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} }),
 			"machines.deploy: gives nothing"},
+		"a machine of a pool": {func(d *policy.Document) {
+			changeRole(d, "db-admin", func(r *policy.Role) { r.Eligible = []policy.Name{"corp:dba"} })
+			d.Pools = map[statement.PoolName]policy.Pool{"web": {Names: "web-*", Labels: map[string]string{"tier": "web"},
+				Networks: []string{"10.1.0.0/16"}, Most: 5, Silence: hour, By: "deploy", Instance: "run_id"}}
+		}, ""},
+		"a provider opens own accounts": {func(d *policy.Document) {
+			changingCorp(func(i *policy.Issuer) { i.Account = "login" })(d)
+			addingOpenRole(func(r *policy.Role) {
+				r.Eligible, r.Trusts = []policy.Name{"corp:all"}, []statement.IssuerName{"corp"}
+				r.OwnAccount, r.Factors.Ask = policy.OwnAccountOpen, policy.SignInFactor
+			})(d)
+		}, "roles.release.trusts.corp: lets whoever controls corp log in to the account of anybody"},
 		"an issuer without a role": {dbAdmin(func(r *policy.Role) { r.Eligible = []policy.Name{"deploy"} }),
 			"issuers.corp: gives nothing"},
 		"one listed approver beside a directory's": {dbAdmin(func(r *policy.Role) {

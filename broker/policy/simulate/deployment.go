@@ -28,6 +28,7 @@ type deployment struct {
 const leadTime statement.Seconds = 60
 
 func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment, error) {
+	file.Hosts = withLabelsOfPools(&doc, file.Hosts)
 	d := &deployment{file: file, doc: doc}
 	first, last := file.List[0].At, file.List[0].At
 	for _, s := range file.List {
@@ -61,6 +62,19 @@ func newDeployment(doc policy.Document, file policyfile.Scenarios) (*deployment,
 		}
 	}
 	return d, nil
+}
+
+// withLabelsOfPools gives each host whose name is in a pool the labels of that pool, as an enrolment would.
+func withLabelsOfPools(doc *policy.Document, hosts map[statement.HostName]map[string]string) map[statement.HostName]map[string]string {
+	hosts = maps.Clone(hosts)
+	for host := range hosts {
+		for _, pool := range doc.Pools {
+			if pool.Names.Matches(string(host)) {
+				hosts[host] = pool.Labels
+			}
+		}
+	}
+	return hosts
 }
 
 // setUp applies a statement that all scenarios start with, and stores the events.
@@ -110,7 +124,7 @@ func (d *deployment) state() *fsm.State {
 func (d *deployment) withThrowAwayKeys() policy.Document {
 	doc := d.doc
 	doc.People, doc.Roles = maps.Clone(doc.People), maps.Clone(doc.Roles)
-	doc.Issuers = withThrowAwayKey(doc.Issuers)
+	doc.Issuers, doc.Pools = withThrowAwayKey(doc.Issuers), nil // an operator enrols every host here
 	for _, person := range d.signers() {
 		entry, listed := doc.People[person]
 		if !listed {

@@ -4,7 +4,9 @@ import (
 	"os"
 	"testing"
 
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
 )
 
 func TestScenariosWithSignIns(t *testing.T) {
@@ -16,6 +18,8 @@ func TestScenariosWithSignIns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	doc.Pools = map[statement.PoolName]policy.Pool{"shop": {Names: "shop-*", Labels: map[string]string{"tier": "web"},
+		Networks: []string{"10.1.0.0/16"}, Most: 5, Silence: 600, By: "deploy", Instance: "run_id"}}
 	scenarios, err := os.ReadFile("testdata/sign_in.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 # For the roles directory and pipeline of policyfile/testdata/good/every_field.yaml.
 at: 2026-12-01T09:00:00Z
-hosts: {web1: {tier: web, site: zrh}, web2: {tier: web, site: ber}}
+hosts: {web1: {tier: web, site: zrh}, web2: {tier: web, site: ber}, shop-1: {}}
 scenarios:
   - name: a member asks, and a listed person approves after signing in
     person: zed@corp
@@ -55,6 +55,7 @@ scenarios:
     then: granted
     until: 2026-12-01T09:30:00Z
   - {name: a machine that is approved beforehand, person: nightly, asks: pipeline, hosts: [web1], then: granted}
+  - {name: a host of a pool has its labels, person: nightly, asks: pipeline, hosts: [shop-1], then: granted}
   - {name: by label, person: nightly, asks: pipeline, labels: {tier: web}, hosts: [web1, web2], then: granted}
   - {name: by another label, person: nightly, asks: pipeline, labels: {site: zrh}, hosts: [web2], then: refused, because: grant-other-hosts}
   - {name: not by label, person: "on", asks: coded, labels: {tier: web}, hosts: [web1], then: refused, because: labels-not-allowed}
