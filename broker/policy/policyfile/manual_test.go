@@ -28,7 +28,7 @@ func TestManualNamesEveryField(t *testing.T) {
 		}
 	}
 	// pim-ssh-alerts(7) has the keys inside alerts and review.
-	names := slices.DeleteFunc(fieldNames(t, "read_policy.go", "read_role.go", "read_issuer.go"), func(name string) bool {
+	names := slices.DeleteFunc(fieldNames(t, "read_policy.go", "read_role.go", "read_issuer.go", "ownaccount.go"), func(name string) bool {
 		return slices.Contains([]string{"severity", "every", "within", "by", "silence"}, name)
 	})
 	names = append(names, fieldNames(t, "pool.go")...)
