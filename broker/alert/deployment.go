@@ -34,7 +34,13 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.occurred(policy.FactorChange, by("pim-ssh totp enrol"), "%s", row.Sentence())
 	case *event.KeysBlocked, *event.KeysUnblocked:
 		d.occurred(policy.KeyBlock, by("pim-ssh key list"), "%s", row.Sentence())
+	case *event.SubjectBlocked, *event.SubjectUnblocked:
+		d.occurred(policy.KeyBlock, by("pim-ssh subject list"), "%s", row.Sentence())
 	case *event.StatementRefused:
+		if e.Why.Code == "subject-blocked" {
+			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh subject list"},
+				"a blocked sign-in was used: %s", e.Why)
+		}
 		if e.Why.Code == "key-blocked" {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
 				"a blocked key was used: %s", e.Why)

@@ -71,6 +71,8 @@ const (
 	RouteReviews          RouteName = "reviews"
 	RouteEntries          RouteName = "entries"
 	RouteBlockedKeys      RouteName = "blocked-keys"
+	RouteBlockedSubjects  RouteName = "blocked-subjects"
+	RouteSubjectsOf       RouteName = "subjects"
 	RouteActivity         RouteName = "activity"
 	RouteUnready          RouteName = "unready"
 	RouteRenewals         RouteName = "renewals"
@@ -152,6 +154,10 @@ func Routes() []Route {
 			"the policy revision that waits for stewards' signatures"},
 		{RouteBlockedKeys, http.MethodGet, "/v1/blocked-keys", nil, PersonConcerned, 0,
 			"blocked keys: the caller's own; all for operators, auditors and stewards"},
+		{RouteBlockedSubjects, http.MethodGet, "/v1/blocked-subjects", nil, OperatorAuditorOrSteward, 0,
+			"the subjects and machines whose sign-ins are refused"},
+		{RouteSubjectsOf, http.MethodGet, "/v1/subjects/{person}", nil, OperatorAuditorOrSteward, 0,
+			"the subjects that signed the latest statements under a name"},
 		{RouteHosts, http.MethodGet, "/v1/hosts", nil, Person, 0,
 			"the enrolled hosts with their enrolment proofs; none for somebody from a directory who has no rights"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,

@@ -118,6 +118,8 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"HostRemoved":         newEvent[HostRemoved],
 	"KeysBlocked":         newEvent[KeysBlocked],
 	"KeysUnblocked":       newEvent[KeysUnblocked],
+	"SubjectBlocked":      newEvent[SubjectBlocked],
+	"SubjectUnblocked":    newEvent[SubjectUnblocked],
 	"GrantAlerted":        newEvent[GrantAlerted],
 	"AlertsAcknowledged":  newEvent[AlertsAcknowledged],
 	"EligibilityReviewed": newEvent[EligibilityReviewed],
@@ -239,6 +241,10 @@ func ProofOf(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *KeysUnblocked:
 		return e.Proof, true
+	case *SubjectBlocked:
+		return e.Proof, true
+	case *SubjectUnblocked:
+		return e.Proof, true
 	case *AlertsAcknowledged:
 		return e.Proof, true
 	case *EligibilityReviewed:
@@ -291,6 +297,8 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindRemoval
 	case *KeysBlocked, *KeysUnblocked:
 		return statement.KindBlock
+	case *SubjectBlocked, *SubjectUnblocked:
+		return statement.KindSubjectBlock
 	case *AlertsAcknowledged:
 		return statement.KindAcknowledgement
 	case *EligibilityReviewed:

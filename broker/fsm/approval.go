@@ -40,6 +40,29 @@ func (s *State) approvalsOf(r *Request) []broker.Approval {
 
 func approverOf(a broker.Approval) Signer { return Signer{a.Person, a.SignIn} }
 
+// dropApprovals takes decisions out of the dossiers of pending requests, which no host has seen yet.
+func (s *State) dropApprovals(drop func(a broker.Approval, decision statement.Proof) bool) {
+	for stem := range s.open {
+		if s.requests[stem].StateAt(s.now) != broker.StatePending {
+			continue
+		}
+		for _, a := range s.approvalsOf(s.requests[stem]) {
+			r := s.requests[stem]
+			at := slices.IndexFunc(r.approvals, func(filed approval) bool { return filed.Decision == a.Decision })
+			if drop(a, r.Dossier.Decisions[at]) {
+				s.changeRequest(stem, func(r *Request) { s.dropApproval(r, at) })
+			}
+		}
+	}
+}
+
+func (s *State) dropApproval(r *Request, at int) {
+	r.approvals = slices.Delete(slices.Clone(r.approvals), at, at+1)
+	r.Dossier.Decisions = slices.Delete(slices.Clone(r.Dossier.Decisions), at, at+1)
+	s.updateSignInsEnd(r)
+	s.updateWindowOver(r)
+}
+
 // lacksCode returns a function that reports whether a decision does not count because the role now demands its
 // approvers' codes and the decision came without one. Only brokers know that.
 func (s *State) lacksCode(doc *policy.Document, r *Request) func(decision statement.Hash) bool {

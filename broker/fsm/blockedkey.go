@@ -59,28 +59,30 @@ func (t *transition) blockKeys(b statement.Block, p statement.Proof) error {
 		}
 	}
 	t.addEvent(&event.KeysBlocked{Person: b.Person, Of: b.Of, Proof: p})
-	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
-		t.endIfSigned(t.state.requests[stem], b)
-	}
+	t.endBlocked(b.Person, func(r *Request) error {
+		if key := r.signedWith(b); key != "" {
+			return broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.Person)
+		}
+		return nil
+	})
 	return nil
 }
 
-// endIfSigned ends a request or grant that rests on one of the keys. An extension rests on the grant that it extends,
-// while that is open: else the access would return at that grant's old end.
-func (t *transition) endIfSigned(r *Request, b statement.Block) {
-	key := r.signedWith(b)
-	for base := t.extendedBy(r); key == "" && base != nil && base.live(t.now); base = t.extendedBy(base) {
-		key = base.signedWith(b)
-	}
-	if key == "" {
-		return
-	}
-	why := t.reasonFor(broker.Refuse(broker.Denied, "key-blocked", key.Fingerprint(), b.Of, b.Person))
-	switch {
-	case r.live(t.now):
-		t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: b.Person, Why: why})
-	case r.StateAt(t.now) == broker.StatePending:
-		t.addEvent(&event.RequestExpired{Request: r.ID, Why: why})
+// endBlocked ends each request and grant that a block refuses. An extension rests on the grant that it extends, while
+// that is open: else the access would return at that grant's old end.
+func (t *transition) endBlocked(by statement.Person, refusal func(*Request) error) {
+	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
+		r := t.state.requests[stem]
+		err := refusal(r)
+		for base := t.extendedBy(r); err == nil && base != nil && base.live(t.now); base = t.extendedBy(base) {
+			err = refusal(base)
+		}
+		switch {
+		case err != nil && r.live(t.now):
+			t.addEvent(&event.GrantRevoked{Grant: r.Grant.ID, Person: by, Why: t.reasonFor(err)})
+		case err != nil && r.StateAt(t.now) == broker.StatePending:
+			t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
+		}
 	}
 }
 

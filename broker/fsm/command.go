@@ -37,6 +37,7 @@ const (
 	RemoveHost        CommandKind = "RemoveHost"
 	DropHosts         CommandKind = "DropHosts"
 	BlockKeys         CommandKind = "BlockKeys"
+	BlockSubject      CommandKind = "BlockSubject"
 	AcknowledgeAlerts CommandKind = "AcknowledgeAlerts"
 	ReviewEligibility CommandKind = "ReviewEligibility"
 	SendTestMessage   CommandKind = "SendTestMessage"
@@ -130,6 +131,8 @@ func commandKind(b statement.Body) (CommandKind, error) {
 		return RemoveHost, nil
 	case statement.Block:
 		return BlockKeys, nil
+	case statement.SubjectBlock:
+		return BlockSubject, nil
 	case statement.Acknowledgement:
 		return AcknowledgeAlerts, nil
 	case statement.Attestation:

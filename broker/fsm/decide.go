@@ -55,7 +55,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	var err error
 	switch c.Kind {
 	case FileRequest, FileDecision, EndAccess, IssueCertificate, EnrolHost, ReportHost, ChangeFactor, ReviewGrant,
-		AskRenewal, RemoveHost, BlockKeys, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill:
+		AskRenewal, RemoveHost, BlockKeys, BlockSubject, AcknowledgeAlerts, ReviewEligibility, SendTestMessage,
+		AnnounceDrill:
 		out, err = t.decideStatement(c)
 	case ChangeCluster, RaiseRules:
 		out, err = t.decideCluster(c)
@@ -150,6 +151,7 @@ func (t *transition) checkAuthentic(o statement.Opened) error {
 			return err
 		}
 		if EnrolsInPool(body) {
+			t.signer, _ = SignerOf(t.chain.Current(), body.Token) // a blocked machine enrols no host
 			return t.checkPoolToken(body)
 		}
 		return checkToken(t.chain, body, t.now)
@@ -191,6 +193,9 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	if err := t.state.checkSignerNotBlocked(o); err != nil {
 		return err
 	}
+	if err := t.state.CheckSubjectNotBlocked(t.signer); err != nil {
+		return err
+	}
 	if err := t.checkPolicyInForce(o.Body); err != nil {
 		return err
 	}
@@ -228,6 +233,11 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 			return t.unblockKeys(body, p)
 		}
 		return t.blockKeys(body, p)
+	case statement.SubjectBlock:
+		if body.Lift {
+			return t.unblockSubject(body, p)
+		}
+		return t.blockSubject(body, p)
 	case statement.Acknowledgement:
 		return t.acknowledgeAlerts(body, p)
 	case statement.Attestation:
@@ -246,7 +256,7 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 func (t *transition) checkPolicyInForce(b statement.Body) error {
 	switch b.(type) {
 	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block,
-		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill:
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock:
 		return nil
 	}
 	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {

@@ -235,7 +235,7 @@ func (dep *deployment) reload() {
 }
 
 // addSignIns leaves in the state all that comes with sign-ins: a grant whose provider's key was withdrawn, with its
-// budget, and a machine's request.
+// budget, a machine's request, and a blocked subject.
 func addSignIns(dep *deployment) {
 	dep.accept(signPolicy(dep.t, dep.draftRevision(func(doc *policy.Document) {
 		addDirectory(doc)
@@ -245,4 +245,8 @@ func addSignIns(dep *deployment) {
 	dep.grantOps(dep.join("zoe", "dba").asks())
 	dep.listKeys("k2")
 	dep.accept(dep.startJob("job").asks())
+	dep.grantOps(dep.join("max", "dba").asks())
+	dep.accept(dep.signSubjectBlock("dave", "max@corp", "id-max", false))
+	dep.accept(dep.signSubjectBlock("dave", "yann@corp", "id-yann", false))
+	dep.accept(dep.signSubjectBlock("dave", "yann@corp", "id-yann", true))
 }

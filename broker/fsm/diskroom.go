@@ -16,7 +16,7 @@ const (
 // so that ends of access can still be recorded.
 func (c Command) DiskRoom() DiskRoom {
 	switch c.Kind {
-	case EndAccess, BlockKeys, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert:
+	case EndAccess, BlockKeys, BlockSubject, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert:
 		return RoomLeast
 	case FileDecision:
 		if bodyOf[statement.Decision](c.Proof).Verdict == statement.Deny {

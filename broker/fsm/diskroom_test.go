@@ -41,6 +41,7 @@ func TestOnlyEndsOfAccessNeedLittleDiskRoom(t *testing.T) {
 		"a blocked key":         {Command{Kind: BlockKeys}, RoomLeast},
 		"a review":              {dep.command(dep.signReview("carol", p)), RoomLeast},
 		"a second factor":       {dep.command(dep.signFactor("alice", "123456", "")), RoomPlenty},
+		"a block of a subject":  {dep.command(dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", false)), RoomLeast},
 		"keys of a provider":    {SetKeys(policy.KeySet{}, dep.now), RoomSome},
 		"seeds for new brokers": {Reseal(nil, dep.now), RoomPlenty},
 		"a renewal":             {dep.command(dep.signRenewal("alice", "root", startTime.Add(3600))), RoomPlenty},

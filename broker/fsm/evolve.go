@@ -97,6 +97,10 @@ func (s *State) apply(e event.Event) {
 		s.applyBlock(e.Proof)
 	case *event.KeysUnblocked:
 		s.applyBlock(e.Proof)
+	case *event.SubjectBlocked:
+		s.applySubjectBlock(e.Proof)
+	case *event.SubjectUnblocked:
+		s.applySubjectBlock(e.Proof)
 	case *event.StatementRefused:
 		s.recordRefusedCode(e)
 	default:

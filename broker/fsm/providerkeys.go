@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 
 	"pim-ssh/broker"
@@ -13,7 +14,7 @@ import (
 // providerKeys are the keys from one address that the policy names.
 type providerKeys struct {
 	Listed policy.KeySet `json:"listed"`
-	// No longer listed. They proved sign-ins of requests that were open at the last change, and prove nothing new.
+	// No longer listed. They proved sign-ins of grants that were open at the last change, and prove nothing new.
 	Withdrawn []idtoken.Key `json:"withdrawn,omitempty"`
 	Index     uint64        `json:"index"` // of the last change
 }
@@ -65,16 +66,33 @@ func (s *State) keysFrom(source policy.KeySource) providerKeys {
 }
 
 // setProviderKeys takes a set that differs from the last one. It skips one from an address that a revision has removed
-// meanwhile.
+// meanwhile. A pending request whose key is withdrawn expires: approvers and hosts could no longer verify it.
 func (t *transition) setProviderKeys(set *policy.KeySet) error {
 	if t.rules < 6 {
 		return broker.Refuse(broker.Invalid, "rules-too-old", t.rules+1)
 	}
-	if set != nil && KeySources(t.chain.Current())[set.From] && areSound(set.Keys) &&
-		!slices.Equal(set.Keys, t.state.keysFrom(set.From).Listed.Keys) {
-		t.addEvent(&event.ProviderKeysChanged{Set: *set})
+	if set == nil || !KeySources(t.chain.Current())[set.From] || !areSound(set.Keys) ||
+		slices.Equal(set.Keys, t.state.keysFrom(set.From).Listed.Keys) {
+		return nil
+	}
+	t.addEvent(&event.ProviderKeysChanged{Set: *set})
+	for _, stem := range slices.Sorted(maps.Keys(t.state.open)) {
+		if r := t.state.requests[stem]; r.StateAt(t.now) == broker.StatePending {
+			if err := t.state.checkStillListed(*set, r.Body.SignIn); err != nil {
+				t.addEvent(&event.RequestExpired{Request: r.ID, Why: t.reasonFor(err)})
+			}
+		}
 	}
 	return nil
+}
+
+// checkStillListed refuses a sign-in that needs a key from the set's address, and was made with none of the set.
+func (s *State) checkStillListed(set policy.KeySet, signIn statement.SignIn) error {
+	if s.chain.Current().Issuers[signIn.Issuer].KeySource() != set.From {
+		return nil
+	}
+	_, err := broker.KeyOfToken(s.chain.WithKeys([]policy.KeySet{set}), signIn)
+	return err
 }
 
 func areSound(keys []idtoken.Key) bool {
@@ -89,7 +107,12 @@ func areSound(keys []idtoken.Key) bool {
 	return true
 }
 
+// changeProviderKeys stores a new set. Pending requests lose the approvals whose key is withdrawn, so that their
+// approvers are asked again.
 func (s *State) changeProviderKeys(e *event.ProviderKeysChanged) {
+	s.dropApprovals(func(_ broker.Approval, decision statement.Proof) bool {
+		return s.checkStillListed(e.Set, bodyOf[statement.Decision](decision).SignIn) != nil
+	})
 	before := s.keysFrom(e.Set.From)
 	gone := slices.DeleteFunc(slices.Concat(before.Listed.Keys, before.Withdrawn),
 		func(key idtoken.Key) bool { return slices.Contains(e.Set.Keys, key) })
@@ -98,13 +121,16 @@ func (s *State) changeProviderKeys(e *event.ProviderKeysChanged) {
 	s.putProviders(append(others, providerKeys{e.Set, s.keysInUse(e.Set.From, gone), e.Index}))
 }
 
-// keysInUse returns those of the keys that prove a sign-in in the dossier of an open request.
+// keysInUse returns those of the keys that prove a sign-in in the dossier of an open grant.
 func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken.Key {
 	if len(keys) == 0 {
 		return nil
 	}
 	chain, used := s.chain.WithKeys([]policy.KeySet{{From: source, Keys: keys}}), map[idtoken.Key]bool{}
 	for stem := range s.open {
+		if s.requests[stem].Grant == nil {
+			continue
+		}
 		for _, signIn := range broker.SignInsOf(s.requests[stem].Dossier) {
 			if key, err := broker.KeyOfToken(chain, signIn); err == nil {
 				used[key] = true

@@ -29,8 +29,7 @@ func TestOnlyNewSoundKeysOfANamedAddressAreRecorded(t *testing.T) {
 func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
 	dep := newDirectory(t, nil)
 	zoe := dep.join("zoe", "dba")
-	granted, pending := dep.grantOps(zoe.asks()), dep.join("max", "dba").asks()
-	dep.accept(pending)
+	granted := dep.grantOps(zoe.asks())
 	dep.listKeys("k2")
 	dep.listKeys("k3")
 	dep.reload()
@@ -39,10 +38,6 @@ func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
 	}
 	dep.accept(dep.signRevision(func(*policy.Document) {}))
 	dep.accept(dep.join("zoe", "dba").addsKey(granted))
-	dep.fileAndApprove(pending, "carol")
-	if dep.accept(dep.join("lena", "leads").approves(pending)).Grant == "" {
-		t.Error("the request from before the rotation does not open")
-	}
 	if kept := dep.state.keysFrom(corpKeys).Withdrawn; !slices.Equal(kept, []idtoken.Key{tokenKey("k1").public()}) {
 		t.Errorf("kept: %v", kept)
 	}
@@ -53,6 +48,26 @@ func TestAWithdrawnKeyStaysForWhatItProved(t *testing.T) {
 		t.Errorf("kept after the grants: %v", kept)
 	}
 	dep.reload()
+}
+
+// Approvers and hosts fetch the provider's keys themselves, and would find none for these statements.
+func TestNothingPendingRestsOnAWithdrawnKey(t *testing.T) {
+	dep := newDirectory(t, nil)
+	old, lena := dep.join("max", "dba").asks(), dep.join("lena", "leads")
+	dep.accept(old)
+	wantKinds(t, dep.listKeys("k1", "k2").Events, "ProviderKeysChanged")
+	newer := dep.join("zoe", "dba").asks()
+	dep.accept(newer)
+	dep.accept(lena.approves(newer))
+	wantKinds(t, dep.listKeys("k2").Events, "ProviderKeysChanged", "RequestExpired")
+	dep.reload()
+	dep.accept(dep.join("max", "dba").asks())
+	if dep.accept(dep.signApproval("carol", newer)).Grant != "" {
+		t.Fatal("an approval by the withdrawn key counts")
+	}
+	if dep.accept(dep.join("lena", "leads").approves(newer)).Grant == "" {
+		t.Error("lena cannot approve again")
+	}
 }
 
 func TestKeysGoWithTheirAddress(t *testing.T) {

@@ -130,7 +130,7 @@ func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 // same cluster, so it is refused there without an event. A person with @ always comes with a sign-in.
 func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
-	case statement.Drill:
+	case statement.Drill, statement.SubjectBlock:
 		return true
 	case statement.Request:
 		if len(b.Labels) > 0 {

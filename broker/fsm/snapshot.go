@@ -44,6 +44,7 @@ type snapshot struct {
 	Proposals []Proposal          `json:"proposals,omitempty"`
 	Dropped   []*droppedHost      `json:"dropped,omitempty"`
 	Providers []providerKeys      `json:"providers,omitempty"`
+	Subjects  []BlockedSubject    `json:"blocked_subjects,omitempty"`
 }
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
@@ -79,6 +80,9 @@ func (s *State) Digest() statement.Hash {
 	if len(s.droppedHosts) > 0 {
 		parts = append(parts, "dropped", s.droppedSums.Hash())
 	}
+	if len(s.blockedSubjects) > 0 {
+		parts = append(parts, "blocked subjects", s.blockedSubjectSums.Hash())
+	}
 	return digestOf(parts)
 }
 
@@ -96,7 +100,7 @@ func EncodeState(s *State) ([]byte, error) {
 	form := snapshot{V: StateVersion, Index: s.index, Now: s.now, Policy: s.chain.Proofs(), Adopted: s.adopted,
 		Forked: s.forked, Cluster: s.cluster, Reviews: s.sortedReviews(), Renewals: s.Renewals(),
 		Former: s.sortedRemovedHosts(), Asks: s.Asks(), Announced: s.announced, Entries: s.Entries(),
-		Blocked: s.BlockedKeys(), Proposals: s.proposals, Providers: s.providers}
+		Blocked: s.BlockedKeys(), Proposals: s.proposals, Providers: s.providers, Subjects: s.BlockedSubjects()}
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	form.Dropped = slices.SortedFunc(maps.Values(s.droppedHosts), compareDropped)
@@ -200,6 +204,9 @@ func (form snapshot) state() (*State, error) {
 	}
 	for _, e := range form.Entries {
 		s.putEntry(e)
+	}
+	for _, b := range form.Subjects {
+		s.putBlockedSubject(b)
 	}
 	for _, b := range form.Blocked {
 		s.blocked[b.Key] = b

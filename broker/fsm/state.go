@@ -39,6 +39,8 @@ type State struct {
 	blocked   map[statement.Key]broker.BlockedKey
 	providers []providerKeys // in the order of their last changes; chain has their keys
 
+	blockedSubjects map[Holder]BlockedSubject
+
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
 	openBy     map[Holder]int                       // how many of open each holder has
@@ -53,12 +55,15 @@ type State struct {
 
 	usageSweepAt statement.Time // the same for usage, which is large and seldom due
 
-	// Every change of requests, hosts, outcomes, usage or droppedHosts must call Set on the matching one.
+	// Every change of requests, hosts, outcomes, usage, droppedHosts or blockedSubjects must call Set on the matching
+	// one.
 	requestSums digestMap[broker.Stem]
 	hostSums    digestMap[statement.HostName]
 	outcomeSums digestMap[statement.Hash]
 	droppedSums digestMap[statement.Key]
 	usageSums   digestMap[usageKey]
+
+	blockedSubjectSums digestMap[Holder]
 }
 
 // firstOutcome is the outcome that a statement had when it was first decided.
@@ -100,6 +105,8 @@ func NewState() *State {
 		poolSizes:    map[statement.PoolName]int{},
 		sweepAt:      broker.Never,
 		usageSweepAt: broker.Never,
+
+		blockedSubjects: map[Holder]BlockedSubject{},
 	}
 }
 

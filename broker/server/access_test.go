@@ -244,6 +244,12 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteBlockedKeys:
 		all, err := c.client.BlockedKeys(ctx)
 		return okCount(len(all)), err
+	case api.RouteBlockedSubjects:
+		_, err := c.client.BlockedSubjects(ctx)
+		return "ok", err
+	case api.RouteSubjectsOf:
+		_, err := c.client.SubjectsOf(ctx, "o'zoe+x@corp")
+		return "ok", err
 	case api.RouteAlerts:
 		_, err := c.client.Alerts(ctx, true)
 		return "ok", err

@@ -153,7 +153,7 @@ func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, 
 		}
 		e.signedIn, e.trust = signer, state.LastChangeOfTrust()
 	}
-	return e.signedIn, e.signedIn.CheckTime(now)
+	return e.signedIn, cmp.Or(state.CheckSubjectNotBlocked(e.signedIn), e.signedIn.CheckTime(now))
 }
 
 // checkFresh checks that a read is for this deployment and was signed within the last minute.

@@ -192,6 +192,10 @@ func subjectOf(ev event.Event) (statement.Person, broker.Stem) {
 		return e.Of, ""
 	case *event.KeysUnblocked:
 		return e.Of, ""
+	case *event.SubjectBlocked:
+		return e.Of, ""
+	case *event.SubjectUnblocked:
+		return e.Of, ""
 	case *event.FactorReset:
 		return e.Of, ""
 	case *event.StatementRefused:

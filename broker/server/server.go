@@ -174,6 +174,8 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteReviews:          s.read(reviews),
 		api.RouteEntries:          s.entries,
 		api.RouteBlockedKeys:      s.read(blockedKeys),
+		api.RouteBlockedSubjects:  s.read(blockedSubjects),
+		api.RouteSubjectsOf:       s.subjectsOf,
 		api.RouteActivity:         s.activity,
 		api.RouteUnready:          s.unready,
 		api.RouteRenewals:         s.read(renewals),

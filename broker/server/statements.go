@@ -93,7 +93,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		s.malformed.Add(1)
 		return filed{}, broker.Refusef(broker.Invalid, "let pim-ssh sign it", "%w", err)
 	}
-	signer, err := s.identify(ctx, proof, body)
+	signer, err := s.identify(ctx, command, body)
 	if err != nil {
 		return filed{}, err
 	}
@@ -145,27 +145,42 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 
 // identify returns who a statement says that it is from. A sign-in is verified, so that its provider's keys are in the
 // record when the cluster decides; a listed key is not.
-func (s *Server) identify(ctx context.Context, proof statement.Proof, body statement.Body) (fsm.Signer, error) {
+func (s *Server) identify(ctx context.Context, command fsm.Command, body statement.Body) (fsm.Signer, error) {
 	if body == nil {
 		return fsm.Signer{}, nil
 	}
 	if enrolment, is := body.(statement.Enrolment); is {
-		_, err := s.verifySignIn(ctx, enrolment.Token)
-		if broker.KindOf(err) != broker.Unavailable {
-			err = nil // the host may have enrolled with this token before
-		}
-		return fsm.Signer{}, err
+		return fsm.Signer{}, s.fetchKeysForEnrolment(ctx, command, enrolment)
 	}
 	if body.Header().SignIn.IsZero() {
 		return fsm.Signer{Person: body.Header().Person}, nil
 	}
-	return s.verifySignIn(ctx, proof)
+	return s.verifySignIn(ctx, command.Proof)
 }
 
-// verifySignIn returns who signed a statement with a sign-in, and nobody for any other.
+// fetchKeysForEnrolment gets the keys of the cloud that signed a host's token, if the rules would ask for them: a host
+// that returns with the token that it had needs none, and the cloud may be down. Other refusals are the cluster's to make.
+func (s *Server) fetchKeysForEnrolment(ctx context.Context, command fsm.Command, e statement.Enrolment) error {
+	token, err := statement.Open(e.Token)
+	if err != nil || token.Body.Header().SignIn.IsZero() {
+		return err
+	}
+	err = s.withProviderKeys(ctx, token, func() error {
+		return s.readState(ctx, func(state *fsm.State) error {
+			_, refusal := fsm.Preview(state, command.WithRulesOf(state))
+			return refusal
+		})
+	})
+	if broker.KindOf(err) != broker.Unavailable {
+		return nil
+	}
+	return err
+}
+
+// verifySignIn returns who signed a statement that has a sign-in.
 func (s *Server) verifySignIn(ctx context.Context, proof statement.Proof) (signer fsm.Signer, _ error) {
 	o, err := statement.Open(proof)
-	if err != nil || o.Body.Header().SignIn.IsZero() {
+	if err != nil {
 		return signer, err
 	}
 	identify := func(state *fsm.State) error {

@@ -108,6 +108,8 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 		return decodeAs[Attestation](payload)
 	case KindNotifyTest:
 		return decodeAs[NotifyTest](payload)
+	case KindSubjectBlock:
+		return decodeAs[SubjectBlock](payload)
 	case KindDrill:
 		return decodeAs[Drill](payload)
 	case KindPolicy:

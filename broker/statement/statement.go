@@ -28,6 +28,7 @@ const (
 	KindRenewal         Kind = "renewal"
 	KindRemoval         Kind = "removal"
 	KindBlock           Kind = "block"
+	KindSubjectBlock    Kind = "subject-block"
 	KindAcknowledgement Kind = "acknowledgement"
 	KindAttestation     Kind = "attestation"
 	KindNotifyTest      Kind = "notify-test"

@@ -63,6 +63,10 @@ func Describe(ev event.Event) Description {
 		return Description{string(e.Person), "", "blocks " + blockText(Body[statement.Block](e.Proof))}
 	case *event.KeysUnblocked:
 		return Description{string(e.Person), "", "unblocks " + blockText(Body[statement.Block](e.Proof))}
+	case *event.SubjectBlocked:
+		return Description{string(e.Person), "", "blocks " + subjectBlockText(e.Proof)}
+	case *event.SubjectUnblocked:
+		return Description{string(e.Person), "", "unblocks " + subjectBlockText(e.Proof)}
 	case *event.HostReported:
 		return describeReport(e)
 	case *event.BrokerAdded:
@@ -137,6 +141,19 @@ func providerKeysText(set policy.KeySet) string {
 		ids = append(ids, cmp.Or(key.ID, "one without an id"))
 	}
 	return fmt.Sprintf("the provider's keys at %s are now: %s", set.From.URL, Some(ids, ", "))
+}
+
+// SubjectText names what a statement.SubjectBlock is about.
+func SubjectText(of statement.Person, issuer statement.IssuerName, subject string) string {
+	if subject == "" {
+		return "machine " + string(of)
+	}
+	return fmt.Sprintf("%s, subject %s at %s", of, subject, issuer)
+}
+
+func subjectBlockText(p statement.Proof) string {
+	b := Body[statement.SubjectBlock](p)
+	return SubjectText(b.Of, b.Issuer, b.Subject) + ": " + b.Why
 }
 
 func blockText(b statement.Block) string {

@@ -81,6 +81,10 @@ func Of(ev event.Event) Event {
 		row.Person = e.Of
 	case *event.KeysBlocked:
 		row.Person = e.Of
+	case *event.SubjectBlocked:
+		row.Person = e.Of
+	case *event.SubjectUnblocked:
+		row.Person = e.Of
 	case *event.KeysUnblocked:
 		row.Person = e.Of
 	}

@@ -74,6 +74,9 @@ func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions
 		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(srv.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))
 		_ = node.ReadStaleUnsynced(func(state *fsm.State) { scrapeState(s, state) }) // a failed node is about to stop
+		for name, failing := range srv.FailingIssuers() {
+			s.Flag("pim_broker_issuer_failing", "The leader's last fetch of the issuer's keys failed.", failing, "issuer", string(name))
+		}
 		o.scrapeHosts(s, srv)
 		o.scrapeAlerts(s)
 		o.scrapeLimits(s, srv)

@@ -63,7 +63,7 @@ func commands(env *cli.Env) *cobra.Command {
 			revokeCommand(env), reviewCommand(env), eligibility.Command(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
-			breakglass.Command(env), keyCommand(env), alerts.Command(env),
+			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
 			alerts.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), standing.Command(env),

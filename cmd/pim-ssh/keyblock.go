@@ -82,7 +82,7 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	if env.JSON() {
 		return env.Term.JSON(changedJSON{body.Of, body.Keys, answer.Index})
 	}
-	printEnded(ctx, c, open, body)
+	printEnded(ctx, c, open, body.Of, body.Lift)
 	printChange(c, body)
 	if !body.Lift {
 		printStillOpen(ctx, c, body)
@@ -101,6 +101,9 @@ func printChange(c *cli.Connection, body statement.Block) {
 	}
 	c.Term.Info("blocked %s of %s; no grant or request that depends on it is open any more", keys, body.Of)
 	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
+	if _, err := listedSubjects(c, body.Of, ""); err == nil {
+		c.Term.Warn("%s can still sign in with another key; to stop that: pim-ssh subject block %[1]s", body.Of)
+	}
 	listed := slices.IndexFunc(body.Keys, func(key statement.Key) bool { return c.Policy().HoldsKey(body.Of, key) })
 	if listed < 0 {
 		return
@@ -138,6 +141,7 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 		return "", nil, err
 	}
 	entry, isListed := c.Policy().People[statement.Person(name)]
+	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
 		return string(owners[key]) == name && (blocked || !isListed || slices.Contains(entry.Keys, key))
 	}
@@ -151,6 +155,8 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	case len(keys) == 0 && slices.ContainsFunc(broker.Unblockable(c.Policy()), cli.KeyNamed(name)):
 		return "", nil, cli.Denied("replace it in a revision: pim-ssh policy propose",
 			"%s is a custodian's key or a CA's, and cannot be blocked", name)
+	case len(keys) == 0 && (isMachine || statement.Person(name).FromDirectory()):
+		return "", nil, cli.Missing("pim-ssh subject block "+name+" --why \"…\"", "the policy lists no key of %s", name)
 	case len(keys) == 0:
 		return "", nil, cli.Missing("pim-ssh policy show", "the policy lists no person or key %s%s", name,
 			cli.DidYouMean(name, cli.Strings(slices.Compact(slices.Sorted(maps.Values(owners))))))
@@ -192,7 +198,7 @@ func liveGrants(ctx context.Context, c *cli.Connection) ([]api.GrantView, error)
 
 // printEnded names the grants that were open before and are not now, and those of the keys' owner that go on. Whoever
 // blocked their own key cannot read that.
-func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, body statement.Block) {
+func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, of statement.Person, lift bool) {
 	now, err := liveGrants(ctx, c)
 	for _, g := range before {
 		if err == nil && !slices.ContainsFunc(now, func(open api.GrantView) bool { return open.ID == g.ID }) {
@@ -201,7 +207,7 @@ func printEnded(ctx context.Context, c *cli.Connection, before []api.GrantView, 
 		}
 	}
 	for _, g := range now {
-		if g.Person == body.Of && !body.Lift {
+		if g.Person == of && !lift {
 			c.Term.Warn("%s of %s goes on, because another key signed it, and so does what runs under it; to end it: pim-ssh revoke %[1]s", cli.ShortID(g.ID), g.Person)
 		}
 	}

@@ -47,6 +47,11 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "Brokers dropped notifications that they could not deliver. Type: pim-ssh notify status"}
+      - alert: PimIssuerFailing
+        expr: max by (issuer) (pim_broker_issuer_failing) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The leader cannot get an identity provider's keys, so sign-ins with a new key fail. Type on the leader: journalctl -u pim-brokerd -g PROVIDER"}
       - alert: PimHostsMissing
         expr: max(pim_broker_hosts_enrolled) - sum(pim_broker_hosts_connected) > 0
         for: 15m

@@ -1,0 +1,48 @@
+package api
+
+import (
+	"context"
+
+	"pim-ssh/broker/statement"
+)
+
+// BlockedSubjects answers GET /v1/blocked-subjects, the oldest first.
+type BlockedSubjects struct {
+	Subjects []BlockedSubject `json:"subjects"`
+}
+
+// BlockedSubject is a subject or a machine whose sign-ins brokers refuse.
+type BlockedSubject struct {
+	Of      statement.Person     `json:"of"` // these three as in statement.SubjectBlock
+	Issuer  statement.IssuerName `json:"issuer,omitzero"`
+	Subject string               `json:"subject,omitzero"`
+	By      statement.Person     `json:"by"`
+	At      statement.Time       `json:"at"`
+	Why     string               `json:"why"`
+}
+
+// SeenSubjects answers GET /v1/subjects/{person}, the latest first.
+type SeenSubjects struct {
+	Subjects []SeenSubject `json:"subjects"`
+}
+
+// SeenSubject is a subject that signed a statement under a name.
+type SeenSubject struct {
+	Issuer  statement.IssuerName `json:"issuer"`
+	Subject string               `json:"subject"`
+	At      statement.Time       `json:"at"` // of its latest statement
+}
+
+// BlockedSubjects returns the blocked subjects and machines.
+func (c *Client) BlockedSubjects(ctx context.Context) ([]BlockedSubject, error) {
+	var answer BlockedSubjects
+	err := c.get(ctx, "/v1/blocked-subjects", &answer)
+	return answer.Subjects, err
+}
+
+// SubjectsOf returns the subjects that signed a person's latest statements in the record.
+func (c *Client) SubjectsOf(ctx context.Context, person statement.Person) ([]SeenSubject, error) {
+	var answer SeenSubjects
+	err := c.get(ctx, "/v1/subjects/"+string(person), &answer)
+	return answer.Subjects, err
+}

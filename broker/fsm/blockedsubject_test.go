@@ -1,0 +1,106 @@
+package fsm
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// signSubjectBlock signs the block of a subject at corp, or without one of a machine.
+func (dep *deployment) signSubjectBlock(by, of statement.Person, subject string, lift bool) statement.Proof {
+	dep.t.Helper()
+	b := statement.SubjectBlock{Head: dep.head(statement.KindSubjectBlock, by), Of: of, Subject: subject, Lift: lift,
+		Why: "left"}
+	if subject != "" {
+		b.Issuer = "corp"
+	}
+	return dep.sign(b, key(string(by)))
+}
+
+func TestABlockEndsWhatASubjectAskedForUnderAnyName(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe, successor := dep.join("zoe", "dba"), dep.signInAs("zoe@corp", "id-another", "another", "dba")
+	renamed := dep.signInAs("zoe.new@corp", "id-zoe", "desk", "dba")
+	granted, pending, others := dep.grantOps(zoe.asks()), renamed.asks(), dep.grantOps(successor.asks())
+	dep.accept(pending)
+	dep.accept(dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", false))
+	dep.reload()
+	if dep.requestOf(granted).Dossier.Ended == nil || dep.requestOf(pending).Dossier.Ended == nil {
+		t.Error("her grant or her request goes on")
+	}
+	if !dep.requestOf(others).live(dep.now) {
+		t.Error("her successor's grant has ended")
+	}
+	if !dep.refuseWith("subject-blocked", renamed.asks()) {
+		t.Error("the attempt is not in the record")
+	}
+	dep.accept(dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", true))
+	dep.reload()
+	if dep.accept(zoe.asks()); dep.requestOf(granted).live(dep.now) {
+		t.Error("the lift brings the grant back")
+	}
+}
+
+func TestABlockTakesASubjectsApprovalsAway(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe := dep.join("zoe", "dba")
+	granted := dep.grantOps(zoe.asks())
+	extension, pending := zoe.asks(func(r *statement.Request) { r.Extends = grantOf(granted) }), zoe.asks()
+	dep.accept(extension)
+	dep.accept(pending)
+	dep.accept(dep.join("lena", "leads").approves(pending))
+	dep.accept(dep.signSubjectBlock("dave", "lena@corp", "id-lena", false))
+	dep.reload()
+	if dep.requestOf(granted).live(dep.now) || dep.requestOf(extension).State != broker.StateExpired {
+		t.Error("the grant that she approved goes on, or its extension")
+	}
+	if dep.accept(dep.signApproval("carol", pending)).Grant != "" {
+		t.Fatal("her approval still counts")
+	}
+	if dep.accept(dep.join("leo", "leads").approves(pending)).Grant == "" {
+		t.Error("the request does not open without her")
+	}
+}
+
+func TestABlockOfAMachineStopsAllItsJobs(t *testing.T) {
+	for name, subject := range map[string]string{"by its name": "", "by its jobs' subject": "repo:42"} {
+		dep := newDirectory(t, nil)
+		granted := dep.grantOps(dep.startJob("job 1").asks())
+		dep.accept(dep.signSubjectBlock("dave", "deploy", subject, false))
+		if dep.refuseWith("subject-blocked", dep.startJob("job 2").asks()); dep.requestOf(granted).live(dep.now) {
+			t.Errorf("%s: the grant goes on", name)
+		}
+	}
+}
+
+func TestWhoBlocksAndUnblocksASubject(t *testing.T) {
+	dep := newDirectory(t, nil)
+	dep.refuseWith("subject-block-not-operator", dep.signSubjectBlock("bob", "zoe@corp", "id-zoe", false))
+	dep.refuseWith("machine-missing", dep.signSubjectBlock("dave", "alice", "", false))
+	dep.refuseWith("subject-block-missing", dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", true))
+	for _, person := range []statement.Person{"alice", "dave"} {
+		dep.accept(dep.signSubjectBlock("dave", person, "id-"+string(person), false))
+	}
+	dep.refuseWith("subject-block-not-steward", dep.signSubjectBlock("bob", "alice", "id-alice", true))
+	dep.refuseWith("subject-block-not-steward", dep.signSubjectBlock("dave", "dave", "id-dave", true))
+	dep.refuseWith("subject-block-missing", dep.signSubjectBlock("dave", "erin", "id-alice", true))
+	dep.refuseWith("subject-blocked", dep.signInAs("alice", "id-alice", "alice", "dba").asks())
+	dep.openGrant() // by her listed key alone
+
+	old := newDeploymentUnder(t, 5)
+	if old.refuseWith("rules-too-old", old.signSubjectBlock("dave", "zoe@corp", "id-zoe", false)) {
+		t.Error("brokers of 0.2.0 get an event that they cannot read")
+	}
+}
+
+func TestABlockedMachineEnrolsNoHost(t *testing.T) {
+	dep, cloud := newCloudPool(t)
+	enrolment := func() statement.Proof {
+		return dep.signEnrolmentWith("web-i-1", "i-1", dep.sign(dep.draftCloudToken(cloud, nil), key("vm")))
+	}
+	dep.accept(dep.signSubjectBlock("dave", "web-vm", "", false))
+	dep.wantCode("subject-blocked", enrolment(), fromPool)
+	dep.accept(dep.signSubjectBlock("dave", "web-vm", "", true))
+	dep.accept(enrolment(), fromPool)
+}

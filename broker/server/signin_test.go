@@ -1,0 +1,310 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/issuer/issuertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// directoryBroker is a test broker that fetches the keys of the issuer corp. corp:dba and the machine deploy may ask for
+// db-admin, corp:leads approves it, and corp:audit audits.
+type directoryBroker struct {
+	*limitedBroker
+	corp *issuertest.Provider
+}
+
+func newDirectoryBroker(t *testing.T) *directoryBroker {
+	d := &directoryBroker{&limitedBroker{}, issuertest.New(t)}
+	d.testBroker = newTestBroker(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		corp := d.corp.Issuer()
+		corp.Account, corp.Lasts = "", 3600
+		doc.Issuers["corp"], doc.AuditorGroups = corp, []policy.Name{"corp:audit"}
+		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "corp", Lasts: 3600,
+			Claims: map[string]string{"repository_id": "42"}}}
+		role, coded := doc.Roles["db-admin"], doc.Roles["web-deploy"]
+		role.Eligible, role.Trusts = append(role.Eligible, "corp:dba", "deploy"), []statement.IssuerName{"corp"}
+		role.Approvals.From, role.Sudo = append(role.Approvals.From, "corp:leads"), nil
+		requireCode(&coded)
+		doc.Roles["db-admin"], doc.Roles["web-deploy"] = role, coded
+	}, func(s *Server, _ *Listener) {
+		s.now = func() statement.Time { return brokertest.Now() + statement.Time(d.clockAhead.Load()) }
+	})
+	ctx, stop := context.WithCancel(t.Context())
+	var fetcher sync.WaitGroup
+	fetcher.Go(func() { d.server.FetchProviderKeys(ctx) })
+	t.Cleanup(func() { stop(); fetcher.Wait() })
+	d.awaitFetches(1)
+	return d
+}
+
+// awaitFetches waits until so many fetches have reached the provider, and none runs.
+func (d *directoryBroker) awaitFetches(n int) {
+	done := func() bool {
+		d.server.providers.mu.Lock()
+		defer d.server.providers.mu.Unlock()
+		return d.corp.Fetches() >= n && !d.server.providers.source(d.corp.Issuer().KeySource()).running
+	}
+	for deadline, look := time.After(time.Minute), time.Tick(10*time.Millisecond); !done(); {
+		select {
+		case <-look:
+		case <-deadline:
+			d.t.Fatalf("%d fetches, want %d", d.corp.Fetches(), n)
+		}
+	}
+}
+
+// signedIn is somebody with a sign-in, and a client that reads by a session of it.
+type signedIn struct {
+	*api.Client
+	broker *directoryBroker
+	head   statement.Head
+	key    ssh.Signer
+}
+
+func (d *directoryBroker) signIn(person statement.Person, subject string, groups ...string) signedIn {
+	name, _, _ := strings.Cut(string(person), "@")
+	return d.signInWith(person, "nonce", issuertest.Claims{"aud": issuertest.Client, "sub": subject, "groups": groups,
+		"preferred_username": name, "auth_time": int64(brokertest.Now())})
+}
+
+func (d *directoryBroker) startJob() signedIn {
+	return d.signInWith("deploy", "aud", issuertest.Claims{"sub": "repo:42", "repository_id": "42"})
+}
+
+func (d *directoryBroker) signInWith(person statement.Person, commitmentIn string, claims issuertest.Claims) signedIn {
+	d.t.Helper()
+	u := signedIn{broker: d, head: d.deployment.Head("", person), key: brokertest.Key(d.t)}
+	salt := brokertest.Nonce()
+	claims[commitmentIn] = statement.Commitment(u.head.Deployment, signtest.Public(u.key), salt)
+	claims["iss"] = d.corp.URL
+	if claims["iat"] == nil {
+		claims["iat"] = int64(brokertest.Now())
+	}
+	u.head.SignIn = statement.SignIn{Issuer: "corp", Token: d.corp.Sign(d.t, claims), Salt: salt}
+	reader, head := d.reader(person), u.headOf(statement.KindSession)
+	reader.Signer, reader.Now, head.NotAfter = brokertest.Key(d.t), d.server.now, head.Created.Add(statement.MaxSession)
+	session := u.sign(statement.Session{Head: head, Key: signtest.Public(reader.Signer), Until: head.NotAfter})
+	reader.Session = &session
+	u.Client = d.clientWith(reader)
+	return u
+}
+
+func (u signedIn) headOf(kind statement.Kind) statement.Head {
+	head := u.head
+	head.Kind, head.Nonce = kind, brokertest.Nonce()
+	return head
+}
+
+func (u signedIn) sign(b statement.Body) statement.Proof {
+	u.broker.t.Helper()
+	p, err := statement.Sign(b, u.key)
+	u.broker.must(err)
+	return p
+}
+
+func (u signedIn) asks(changes ...func(*statement.Request)) statement.Proof {
+	r := statement.Request{Head: u.headOf(statement.KindRequest), Role: "db-admin", Hosts: []statement.HostName{"db1"},
+		Duration: 600, Reason: brokertest.Nonce(), Expires: u.head.Created.Add(600),
+		Keys: []statement.Key{signtest.Public(u.key)}}
+	for _, change := range changes {
+		change(&r)
+	}
+	return u.sign(r)
+}
+
+// granted files a request, and has bob approve it.
+func (u signedIn) granted() broker.GrantID {
+	p := u.asks()
+	u.broker.mustSubmit(p)
+	return *u.broker.mustSubmit(u.broker.deployment.Approve("bob", p, nil)).Grant
+}
+
+// events returns the kinds of the events that a stream has before its first beat.
+func (u signedIn) events() (kinds []broker.EventKind) {
+	stream, err := u.Watch(u.broker.t.Context(), nil)
+	u.broker.must(err)
+	defer stream.Close()
+	for {
+		frame, err := stream.Next()
+		if u.broker.must(err); frame.Beat != 0 {
+			return kinds
+		}
+		e, err := event.Decode(frame.Event)
+		u.broker.must(err)
+		kinds = append(kinds, e.Head().Kind)
+	}
+}
+
+func (d *directoryBroker) blockSubject(of statement.Person, subject string) {
+	d.mustSubmit(d.deployment.Sign(statement.SubjectBlock{Head: d.deployment.Head(statement.KindSubjectBlock, "dave"),
+		Of: of, Issuer: "corp", Subject: subject, Why: "left"}, "dave"))
+}
+
+func TestReadsBySignIn(t *testing.T) {
+	t.Parallel()
+	d, ctx := newDirectoryBroker(t), t.Context()
+	many := []string{"dba"}
+	for n := range 300 {
+		many = append(many, fmt.Sprintf("%036d", n))
+	}
+	zoe, lena, yann := d.signIn("zoe@corp", "id-zoe", many...), d.signIn("lena@corp", "id-lena", "leads"), d.signIn("yann@corp", "id-yann")
+	if size := len(zoe.head.SignIn.Token); size < statement.MaxToken*9/10 {
+		t.Errorf("the large token has only %d bytes", size)
+	}
+	who, err := zoe.Whoami(ctx)
+	if d.must(err); who.Person != "zoe@corp" || who.SignIn.Subject != "id-zoe" || fmt.Sprint(who.Eligible) != "[db-admin]" {
+		t.Errorf("zoe is %+v", who)
+	}
+	p := zoe.asks()
+	d.mustSubmit(p)
+	if inbox, err := lena.Inbox(ctx); err != nil || len(inbox) != 1 {
+		t.Fatalf("lena's inbox: %v, %v", inbox, err)
+	}
+	id := d.mustSubmit(lena.sign(statement.Decision{Head: lena.headOf(statement.KindDecision), Request: p.Hash(),
+		Verdict: statement.Approve})).Grant
+	for who, want := range map[*api.Client]int{zoe.Client: 1, lena.Client: 0} {
+		if grant, err := who.Grant(ctx, string(*id)); err != nil || len(grant.Certificates) != want {
+			t.Errorf("%d certificates, want %d: %v", len(grant.Certificates), want, err)
+		}
+	}
+	for who, want := range map[*api.Client]int{zoe.Client: 2, yann.Client: 0} {
+		if hosts, err := who.Hosts(ctx); err != nil || len(hosts.Hosts) != want {
+			t.Errorf("%d hosts, want %d: %v", len(hosts.Hosts), want, err)
+		}
+	}
+	d.must(d.record.publish())
+	ada := d.signIn("ada@corp", "id-ada", "audit")
+	if d.checkpoint(ada.Client); len(ada.events()) != int(d.events()) {
+		t.Error("an auditor by group does not get every event")
+	}
+	if _, err := zoe.Alerts(ctx, true); broker.KindOf(err) != broker.Denied {
+		t.Errorf("zoe reads alerts: %v", err)
+	}
+}
+
+func TestThreatANamesakeReadsNothing(t *testing.T) {
+	t.Parallel()
+	d, ctx := newDirectoryBroker(t), t.Context()
+	zoe, job := d.signIn("zoe@corp", "id-zoe", "dba"), d.startJob()
+	for name, c := range map[string]struct {
+		grant    broker.GrantID
+		namesake signedIn
+	}{
+		"a successor":                   {zoe.granted(), d.signIn("zoe@corp", "id-another", "dba")},
+		"another job":                   {job.granted(), d.startJob()},
+		"a listed holder's other key":   {d.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob"), d.signIn("alice", "id-alice", "dba")},
+		"a listed auditor's other key":  {zoe.granted(), d.signIn("frank", "id-frank", "dba")},
+		"a listed approver's other key": {zoe.granted(), d.signIn("bob", "id-bob", "dba")},
+		"a listed operator's other key": {zoe.granted(), d.signIn("dave", "id-dave", "dba")},
+	} {
+		_, err := c.namesake.Grant(ctx, string(c.grant))
+		all, _ := c.namesake.AllRequests(ctx)
+		if events := c.namesake.events(); broker.KindOf(err) != broker.Missing || len(all)+len(events) > 0 {
+			t.Errorf("%s: %v, %d requests, events %v", name, err, len(all), events)
+		}
+	}
+	if kinds := job.events(); len(kinds) != 5 {
+		t.Errorf("the job's own events: %v", kinds)
+	}
+	seen, err := d.clientOf("dave").SubjectsOf(ctx, "zoe@corp")
+	if d.must(err); len(seen) != 1 || seen[0].Subject != "id-zoe" {
+		t.Errorf("seen: %v", seen)
+	}
+}
+
+func TestAStreamEndsWithItsSignIn(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	for n, end := range []struct {
+		message string
+		cause   func(subject string)
+	}{
+		{"were blocked by dave", func(subject string) { d.blockSubject("zoe@corp", subject) }},
+		{"none of the known keys", func(string) {
+			d.corp.Rotate(t)
+			d.corp.Withdraw()
+			d.mustSubmit(d.signIn("max@corp", "id-max", "dba").asks())
+		}},
+		{"ended at", func(string) { d.clockAhead.Store(3600) }},
+	} {
+		subject := fmt.Sprint("id-", n)
+		zoe := d.signIn("zoe@corp", subject, "dba")
+		stream, err := zoe.Watch(t.Context(), nil)
+		d.must(err)
+		for end.cause(subject); err == nil; {
+			_, err = stream.Next()
+		}
+		stream.Close()
+		if _, err := zoe.Whoami(t.Context()); err == nil || !strings.Contains(err.Error(), end.message) {
+			t.Errorf("got %v, want %q", err, end.message)
+		}
+	}
+}
+
+func TestAHostGetsTheEndOfABlockedSubjectsGrant(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	id := d.signIn("zoe@corp", "id-zoe", "dba").granted()
+	_, reached := d.untilBeat("db1", nil)
+	d.blockSubject("zoe@corp", "id-zoe")
+	frames, _ := d.untilBeat("db1", &reached)
+	if len(frames) != 1 || frames[0].Ended == nil || broker.StemOf(frames[0].Ended.Request) != id.Stem() {
+		t.Errorf("frames: %+v", frames)
+	}
+}
+
+func TestThreatAProvidersWordLocksNobodysCodes(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	seed, forged := d.enrolCodes("alice"), d.signIn("alice", "id-alice", "dba")
+	for range 6 {
+		d.mustRefuse(forged.asks(func(r *statement.Request) { r.Role, r.Code = "web-deploy", d.wrongCode(seed) }), broker.Missing)
+	}
+	d.mustSubmit(d.requestWithCode("alice", d.code(seed)))
+}
+
+func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	id := d.signIn("zoe@corp", "id-zoe", "dba").granted()
+	d.mustRefuse(d.signIn("yann@corp", "id-yann").asks(), broker.Missing)
+	later := brokertest.Now().Add(600)
+	for _, who := range []filer{"corp:id-zoe", "everybody of corp who has no rights"} {
+		d.must(d.server.signedIn.take(who, later, rateBurst))
+	}
+	zoe := d.signIn("zoe.new@corp", "id-zoe", "dba")
+	d.mustRefuseWith(zoe.asks(), "over its rate limit")
+	d.mustRefuseWith(d.signIn("yves@corp", "id-yves").asks(), "over its rate limit")
+	d.mustSubmit(zoe.sign(statement.End{Head: zoe.headOf(statement.KindEnd), Grant: string(id), How: statement.Return}))
+	d.mustSubmit(d.signIn("max@corp", "id-max", "dba").asks())
+}
+
+func TestSignInsLeaveStreamsForHosts(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	for n := range watchersSignedIn {
+		d.must(d.server.streams.add(fmt.Sprint(n), true))
+	}
+	if _, err := d.signIn("zoe@corp", "id-zoe").Watch(t.Context(), nil); broker.KindOf(err) != broker.Unavailable ||
+		errors.Is(err, api.ErrProvider) {
+		t.Errorf("one more stream: %v", err)
+	}
+	d.wantUsed("streams", 1)
+	d.untilBeat("db1", nil)
+}
