@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -56,13 +55,7 @@ type Provider struct {
 // New starts a provider on loopback, until the test ends.
 func New(t testing.TB) *Provider {
 	t.Helper()
-	return NewOn(t, loopback(t))
-}
-
-// NewOn starts a provider on a TCP listener of one address.
-func NewOn(t testing.TB, listener net.Listener) *Provider {
-	t.Helper()
-	p := &Provider{Server: newServer(t, listener, "/keys"), users: map[string]User{},
+	p := &Provider{Server: newServer(t, loopback(t), "/keys"), users: map[string]User{},
 		requests: map[string]*authRequest{}}
 	config := &op.Config{CodeMethodS256: true, AuthMethodPost: true}
 	rand.Read(config.CryptoKey[:])
