@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"pim-ssh/broker"
@@ -49,15 +50,23 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 
 // lastSeen is when this broker last served each host's stream.
 type lastSeen struct {
-	mu sync.Mutex // guards at
-	at map[statement.HostName]statement.Time
+	mu    sync.Mutex // guards the rest
+	at    map[statement.HostName]statement.Time
+	swept statement.Time
 }
+
+// lastSeenLife bounds lastSeen: each machine of a pool brings a new name.
+const lastSeenLife = 30 * statement.Day
 
 func (s *lastSeen) set(host statement.HostName, now statement.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at == nil {
 		s.at = map[statement.HostName]statement.Time{}
+	}
+	if _, known := s.at[host]; !known && now.Sub(s.swept) > statement.Day {
+		maps.DeleteFunc(s.at, func(_ statement.HostName, at statement.Time) bool { return now.Sub(at) > lastSeenLife })
+		s.swept = now
 	}
 	s.at[host] = now
 }

@@ -53,7 +53,7 @@ func (a *Agent) addLoginGrant(live []ledger.Grant, login broker.Stem) []ledger.G
 	if a.isAmong(login, live...) {
 		return live
 	}
-	samePerson := func(g broker.Grant) bool { return ledger.SameHolder(g, live[0].Grant) }
+	samePerson := func(g broker.Grant) bool { return g.Person == live[0].Person }
 	for _, g := range a.ledger.FindAmong(a.openGrants.forHolder(live[0].Account), samePerson) {
 		if a.isAmong(login, g) && (live[0].SudoFrom != "" || g.OpensOwn(live[0].Account)) {
 			return append(live, g)

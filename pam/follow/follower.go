@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 	"pim-ssh/pam/clock"
@@ -188,12 +189,24 @@ func (f *Follower) followOnce(ctx context.Context) error {
 		}
 		f.position = frames.Position()
 		if frame.Policy != nil && f.ledger.Chain().Ref() != chain.Ref() && stream.HasList() {
-			if !maps.Equal(labels, f.ledger.Host().Labels) { // its pool has other labels, and so other grants
+			// Other labels of its pool, or a role that reaches further, bring it under grants that it was never sent.
+			if host := f.ledger.Host(); !maps.Equal(labels, host.Labels) || newlyReached(chain, f.ledger.Chain(), host) {
 				f.position = nil
 			}
 			return errPolicyChanged
 		}
 	}
+}
+
+// newlyReached reports whether a role with by_label reaches a host now that did not before.
+func newlyReached(before, now policy.Chain, host broker.Host) bool {
+	for name, role := range now.Current().Roles {
+		if role.ByLabel && role.Hosts.Selects(host.Name, host.Labels) &&
+			!before.Current().Roles[name].Hosts.Selects(host.Name, host.Labels) {
+			return true
+		}
+	}
+	return false
 }
 
 // prepareNextStream decides what the next stream begins with: the whole list again, or another broker.

@@ -105,10 +105,13 @@ func (g Grant) IsExtensionOf(earlier broker.Grant, host broker.Host) bool {
 		g.From <= earlier.Until && g.Until > earlier.Until && CheckHost(g.Grant, host) == nil
 }
 
-// SameHolder reports whether two grants are one person's. A provider may give the name of somebody whom the policy does
-// not list to somebody else, so those are told apart by their subjects.
+// SameHolder reports whether what one grant started may use another. On a provider's word that takes the same key: the
+// provider can sign in under anybody's name and subject, and all jobs of a machine have one name.
 func SameHolder(a, b broker.Grant) bool {
-	return a.Person == b.Person && (!a.Person.FromDirectory() || a.SignIn.SameSubject(b.SignIn))
+	if a.SignIn.ProvidersWord() && b.SignIn.ProvidersWord() {
+		return a.Person == b.Person && a.SignIn.Key == b.SignIn.Key
+	}
+	return a.Person == b.Person && !a.SignIn.ProvidersWord() && !b.SignIn.ProvidersWord()
 }
 
 // Stems returns the stems of all dossiers that the ledger holds, sorted.

@@ -66,9 +66,7 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 		p.People = append(p.People, person.Account)
 		p.PeoplesKeys = append(p.PeoplesKeys, person.Keys...)
 	}
-	for _, issuer := range doc.Issuers {
-		p.HasDirectory = p.HasDirectory || issuer.Account != ""
-	}
+	p.HasDirectory = doc.HasDirectoryAccounts()
 	p.GrantOnly, p.People, p.Permit = sortedSet(p.GrantOnly), sortedSet(p.People), sortedSet(p.Permit)
 	p.Logins = sortedSet(p.Logins)
 	return p
