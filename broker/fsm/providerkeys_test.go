@@ -82,3 +82,21 @@ func TestKeysGoWithTheirAddress(t *testing.T) {
 		t.Error("keys of an address that the policy no longer names still count")
 	}
 }
+
+func TestKeysAndBlocksOutlastARestore(t *testing.T) {
+	dep := newDirectory(t, nil)
+	zoe, blocked := dep.join("zoe", "dba"), dep.join("max", "dba")
+	granted := dep.grantOps(zoe.asks())
+	dep.accept(dep.signSubjectBlock("dave", "max@corp", "id-max", false))
+	dep.state = NewState()
+	for _, e := range dep.events {
+		Evolve(dep.state, e)
+	}
+	dep.accept(dep.signRestore("dave", nil))
+	dep.now += 5
+	if dep.requestOf(granted).live(dep.now) {
+		t.Error("the grant outlasts the restore")
+	}
+	dep.refuseWith("subject-blocked", blocked.asks())
+	dep.grantOps(zoe.asks())
+}
