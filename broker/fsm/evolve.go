@@ -306,9 +306,9 @@ func (s *State) adoptPolicy(e *event.PolicyAdopted) {
 	if err != nil {
 		return // Decide never adopts such a policy: the old one stays in force
 	}
-	before := s.chain.Current()
+	before, providers := s.chain.Current(), s.providersUnder(next.Current())
 	s.chain, s.forked, s.announced, s.proposals = next, 0, nil, nil
-	s.putProviders(s.providers)
+	s.putProviders(providers)
 	s.adopted = append(s.adopted, e.Index)
 	if e.Index == 0 {
 		s.cluster.Rules, s.cluster.Founding = e.Rules, e.Founding

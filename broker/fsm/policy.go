@@ -56,7 +56,7 @@ func (t *transition) adoptPolicy(c Command) (Outcome, error) {
 // adoptRevision puts a revision in force, and decides again what was granted and requested before it.
 func (t *transition) adoptRevision(next policy.Chain, adopted *event.PolicyAdopted) {
 	t.addEvent(adopted)
-	t.chain = next
+	t.chain = withAllKeys(next, t.state.providersUnder(next.Current()))
 	t.recheck(t, adopted.Proof.Hash())
 }
 

@@ -14,7 +14,8 @@ import (
 // providerKeys are the keys from one address that the policy names.
 type providerKeys struct {
 	Listed policy.KeySet `json:"listed"`
-	// No longer listed. They proved sign-ins of grants that were open at the last change, and prove nothing new.
+	// No longer listed, or from the issuer's address before. They proved sign-ins of grants that were open at the
+	// last change, and prove nothing new.
 	Withdrawn []idtoken.Key `json:"withdrawn,omitempty"`
 	Index     uint64        `json:"index"` // of the last change
 }
@@ -140,16 +141,37 @@ func (s *State) keysInUse(source policy.KeySource, keys []idtoken.Key) []idtoken
 	return slices.DeleteFunc(keys, func(key idtoken.Key) bool { return !used[key] })
 }
 
-// putProviders stores the keys of the addresses that the policy still names, and gives them to the chain.
-func (s *State) putProviders(all []providerKeys) {
-	named := KeySources(s.chain.Current())
-	s.providers = nil
-	var sets []policy.KeySet
-	for _, keys := range all {
-		if from := keys.Listed.From; named[from] {
-			s.providers = append(s.providers, keys)
-			sets = append(sets, policy.KeySet{From: from, Keys: slices.Concat(keys.Listed.Keys, keys.Withdrawn)})
+// providersUnder returns the keys that count under the next revision: those of the addresses that it still names. If it
+// moves an issuer's address or CA, the keys of that issuer's open grants move along as withdrawn, as they do on hosts.
+func (s *State) providersUnder(next *policy.Document) []providerKeys {
+	named := KeySources(next)
+	all := slices.DeleteFunc(slices.Clone(s.providers), func(keys providerKeys) bool { return !named[keys.Listed.From] })
+	for _, name := range slices.Sorted(maps.Keys(next.Issuers)) {
+		before, to := s.chain.Current().Issuers[name], next.Issuers[name].KeySource()
+		if !named[to] || before.KeySource() == to {
+			continue
+		}
+		moved := s.keysInUse(before.KeySource(), slices.Clone(s.chain.KeysOf(before)))
+		at := slices.IndexFunc(all, func(keys providerKeys) bool { return keys.Listed.From == to })
+		if at >= 0 {
+			all[at].Withdrawn = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(all[at].Withdrawn, moved)),
+				idtoken.Compare))
+		} else if len(moved) > 0 {
+			all = append(all, providerKeys{Listed: policy.KeySet{From: to}, Withdrawn: moved})
 		}
 	}
-	s.chain = s.chain.WithKeys(sets)
+	return all
+}
+
+// withAllKeys returns the chain that proves what was filed.
+func withAllKeys(c policy.Chain, providers []providerKeys) policy.Chain {
+	var sets []policy.KeySet
+	for _, keys := range providers {
+		sets = append(sets, policy.KeySet{From: keys.Listed.From, Keys: slices.Concat(keys.Listed.Keys, keys.Withdrawn)})
+	}
+	return c.WithKeys(sets)
+}
+
+func (s *State) putProviders(all []providerKeys) {
+	s.providers, s.chain = all, withAllKeys(s.chain, all)
 }

@@ -70,16 +70,30 @@ func TestNothingPendingRestsOnAWithdrawnKey(t *testing.T) {
 	}
 }
 
-func TestKeysGoWithTheirAddress(t *testing.T) {
+func TestGrantsOutlastAMoveOfTheirIssuersKeys(t *testing.T) {
 	dep := newDirectory(t, nil)
-	granted := dep.grantOps(dep.join("zoe", "dba").asks())
-	dep.accept(dep.signRevision(func(doc *policy.Document) {
-		corp := doc.Issuers["corp"]
-		corp.KeysURL += "2"
-		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": corp}
-	}))
+	zoe := dep.join("zoe", "dba")
+	granted := dep.grantOps(zoe.asks())
+	move := func(change func(*policy.Issuer)) {
+		dep.accept(dep.signRevision(func(doc *policy.Document) {
+			corp := doc.Issuers["corp"]
+			change(&corp)
+			doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": corp}
+		}))
+		dep.reload()
+	}
+	move(func(corp *policy.Issuer) { corp.KeysURL += "2" })
+	dep.refuseWith("sign-in-key-unknown", zoe.asks())
+	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", []idtoken.Key{tokenKey("k1").public()} })
+	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = corpKeys.URL, nil })
+	dep.listKeys("k2")
+	move(func(*policy.Issuer) {})
+	if !dep.requestOf(granted).live(dep.now) {
+		t.Fatal("the grant has ended")
+	}
+	move(func(corp *policy.Issuer) { corp.KeysURL, corp.Keys = "", []idtoken.Key{tokenKey("k2").public()} })
 	if dep.requestOf(granted).live(dep.now) || len(dep.state.providers) > 0 {
-		t.Error("keys of an address that the policy no longer names still count")
+		t.Error("a key counts beside those that the policy lists")
 	}
 }
 
