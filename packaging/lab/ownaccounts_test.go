@@ -67,7 +67,7 @@ func (s ownLab) sshWith(t *testing.T, person, key, account string) labtest.Resul
 
 func (s ownLab) authorize(t *testing.T, account, line string) {
 	t.Helper()
-	s.ExecAs(t, "db1", account, "sh", "-c", "umask 77; mkdir -p ~"+account+"/.ssh; echo \"$0\" >>~"+account+"/.ssh/authorized_keys",
+	s.Exec(t, "db1", "sh", "-c", "umask 22; mkdir -p ~"+account+"/.ssh; echo \"$0\" >>~"+account+"/.ssh/authorized_keys",
 		strings.TrimSpace(line)).Want(t, 0)
 }
 

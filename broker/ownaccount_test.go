@@ -1,0 +1,29 @@
+package broker_test
+
+import (
+	"slices"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestOwnAccountIsForListedKeysAndDirectoryPeople(t *testing.T) {
+	c := newCompany(t, func(r *policy.Role, _ *policy.Document) { r.OwnAccount = policy.OwnAccountOpen })
+	c.signIn("zoe@corp", "zoe", nil)
+	for person, account := range map[statement.Person]statement.Account{"alice": "alice", "zoe@corp": "zoe"} {
+		g := c.prove(c.dossier(person, "bob"))
+		if want := []statement.Account{"postgres", account}; !slices.Equal(g.Logins(), want) || g.OpensOwn("erin") || g.OpensOwn("") {
+			t.Errorf("%s logs in as %v, want %v", person, g.Logins(), want)
+		}
+	}
+	c.signIn("alice", "alice", nil) // with a key that the policy does not list
+	c.refuses(c.dossier("alice", "bob"), "own-account-unlisted-key")
+}
+
+func TestOwnAccountIsClosedUnlessTheRoleSaysSo(t *testing.T) {
+	c := newCompany(t, nil)
+	if g := c.prove(c.dossier("alice", "bob")); g.OpensOwn("alice") || !slices.Equal(g.Logins(), g.Accounts) {
+		t.Errorf("alice logs in as %v", g.Logins())
+	}
+}

@@ -1,0 +1,133 @@
+package accounts
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+var zoe = Owner{Issuer: "https://corp.test", Subject: "id-zoe"}
+
+// testMaker has this machine's getent, and no tool that could change it: groupadd and useradd only write down their calls.
+type testMaker struct {
+	Maker
+	t   *testing.T
+	dir string
+}
+
+func newMaker(t *testing.T) testMaker {
+	dir := t.TempDir()
+	m := testMaker{Maker{Files{Bindings: dir + "/bindings", Noted: dir + "/noted", Passwd: dir + "/passwd"}, dir + "/home",
+		NameService{dir + "/nsswitch.conf", dir + "/sssd"}}, t, dir}
+	getent, err := exec.LookPath("getent")
+	m.must(err)
+	for _, tool := range []string{"groupadd", "useradd"} {
+		m.write("bin/"+tool, "#!/bin/sh\necho "+tool+` "$@" >>`+dir+"/calls\n")
+	}
+	m.must(os.Symlink(getent, dir+"/bin/getent"))
+	m.write("nsswitch.conf", "group: ldap\npasswd: files [NOTFOUND=continue] sss systemd # ldap\n")
+	t.Setenv("PATH", dir+"/bin")
+	return m
+}
+
+func (m testMaker) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m testMaker) write(name, text string) {
+	m.must(os.MkdirAll(filepath.Dir(filepath.Join(m.dir, name)), 0o755))
+	m.must(os.WriteFile(filepath.Join(m.dir, name), []byte(text), 0o755))
+}
+
+func (m testMaker) calls() string {
+	text, _ := os.ReadFile(m.dir + "/calls")
+	return string(text)
+}
+
+func (m testMaker) withSSSD(status string) {
+	m.write("sssd/sssd.conf", "")
+	m.write("bin/sssctl", "#!/bin/sh\n[ $1 = domain-list ] && echo corp || echo 'Online status: "+status+"'\n")
+}
+
+func TestMakeRefuses(t *testing.T) {
+	for _, c := range []struct {
+		account statement.Account
+		prepare func(testMaker)
+		want    string
+	}{
+		{"zoe@corp.example", nil, "cannot be made"},
+		{"zoe", func(m testMaker) { m.write("nsswitch.conf", "passwd:files ldap\n") }, `the source "ldap"`},
+		{"zoe", func(m testMaker) { m.write("sssd/conf.d/corp.conf", "") }, "install sssd-tools"},
+		{"zoe", func(m testMaker) { m.withSSSD("Offline") }, "domain corp is offline"},
+		{"zoe", func(m testMaker) { m.write("home/zoe/notes", "") }, "belongs to somebody else"},
+		{"tty", nil, "there is a group tty"},
+		{"Zoe", func(m testMaker) { m.must(m.saveBinding(7, Binding{"zoe", Owner{Person: "zoe"}})) }, "made here for somebody else"},
+		{"zoe", func(m testMaker) { m.write("bindings/7", "{") }, "cannot tell whom uid 7 belongs to"},
+		{"zoe", func(m testMaker) {
+			m.must(m.saveBinding(0, Binding{"yann", Owner{Person: "yann"}}))
+			for uid := range uint32(MaxAccounts - 1) {
+				m.must(os.Link(m.bindingPath(0), m.bindingPath(uid+1)))
+			}
+		}, "which is its limit"},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			m := newMaker(t)
+			if c.prepare != nil {
+				c.prepare(m)
+			}
+			err := m.Make(t.Context(), c.account, []Owner{zoe})
+			if _, unbound := m.readBinding(zoe.preferredUID()); err == nil || !strings.Contains(err.Error(), c.want) || m.calls() != "" || unbound == nil {
+				t.Errorf("%v, after %q", err, m.calls())
+			}
+		})
+	}
+}
+
+func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
+	m := newMaker(t)
+	m.withSSSD("Online")
+	m.must(m.Make(t.Context(), "root", []Owner{zoe})) // it exists
+	m.must(m.saveBinding(zoe.preferredUID(), Binding{"yann", Owner{Person: "yann"}}))
+	uid := zoe.preferredUID() + 1
+	for _, owners := range [][]Owner{{zoe}, {{Person: "zsmith"}, zoe}} { // she is listed later, and the account was deleted
+		m.must(m.Make(t.Context(), "zoe", owners))
+	}
+	if got := m.calls(); strings.Count(got, "useradd") != 2 || strings.Count(got, fmt.Sprint("useradd --uid ", uid, " ")) != 2 {
+		t.Errorf("want uid %d twice:\n%s", uid, got)
+	}
+
+	m.write("passwd", fmt.Sprintf("renamed:x:%d:1::/:/bin/sh\nbyhand:x:1500:1::/:/bin/sh\n", uid))
+	doc := &policy.Document{Issuers: map[statement.IssuerName]policy.Issuer{"corp": {URL: zoe.Issuer}, "other": {URL: "https://other.test"}},
+		People: map[statement.Person]policy.PersonEntry{"zoe": {}, "zsmith": {Subjects: map[statement.IssuerName]string{"corp": zoe.Subject}}}}
+	for _, c := range []struct {
+		holder broker.Grant
+		owns   bool
+	}{
+		{broker.Grant{Person: "new-name@corp", SignIn: &policy.SignIn{Issuer: "corp", Subject: zoe.Subject}}, true},
+		{broker.Grant{Person: "zsmith"}, true},
+		{broker.Grant{Person: "zoe@corp", SignIn: &policy.SignIn{Issuer: "corp", Subject: "the next zoe"}}, false},
+		{broker.Grant{Person: "zoe@other", SignIn: &policy.SignIn{Issuer: "other", Subject: zoe.Subject}}, false},
+		{broker.Grant{Person: "zoe"}, false},
+	} {
+		if err := m.CheckOwner(doc, c.holder, "renamed"); (err == nil) != c.owns {
+			t.Errorf("%s: %v", c.holder.Person, err)
+		}
+		m.must(m.CheckOwner(doc, c.holder, "byhand"))
+	}
+	for _, account := range []statement.Account{"renamed", "byhand", "from-ldap"} {
+		m.must(m.Note(account))
+	}
+	if noted, _ := filepath.Glob(m.Noted + "/*"); len(noted) != 1 || filepath.Base(noted[0]) != "byhand" {
+		t.Errorf("noted: %v", noted)
+	}
+}
