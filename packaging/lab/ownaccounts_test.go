@@ -100,7 +100,8 @@ func (s ownLab) opens(t *testing.T) {
 		s.sshWith(t, "alice", certified, account).Refused(t)
 	}
 
-	// The brokers' CA certifies a key that alice has not named.
+	// The brokers' CA certifies a key that alice has not named. No file in her home chooses the principals.
+	s.ExecAs(t, "db1", "alice", "sh", "-c", "echo alice >~alice/none").Want(t, 0)
 	s.Put(t, "b1", "/tmp/key.pub", 0o644, s.Get(t, "desk", oldKey+".pub"))
 	for _, principal := range []string{"alice", "pim-" + grantOf(request)} {
 		s.Exec(t, "b1", "sh", "-c", "install -m600 /var/lib/pim-ssh/broker/ca /tmp/ca && ssh-keygen -qs /tmp/ca -I x -V+2m -n "+
@@ -137,6 +138,7 @@ func (s ownLab) makes(t *testing.T) {
 	grant := s.grant(t, "erin", "own@db1", "10m")
 	s.awaitLoginUnder(t, "erin", grant)
 	uid := s.ssh(t, "erin", "db1", "sudo -n /usr/bin/id -un >/dev/null && touch notes && id -u").Want(t, 0).Out
+	s.root(t, "pim-hostd surface | grep -oE '/etc/g?(passwd|shadow|group):erin'").Want(t, 1) // it is no residue
 	s.authorize(t, "erin", string(s.Get(t, "desk", oldKey+".pub")))
 	s.pim(t, "erin", "return", grant).Want(t, 0)
 	s.sshWith(t, "erin", oldKey, "erin").Refused(t)

@@ -23,7 +23,7 @@ const MaxAccounts = 10_000
 // The uids lie above those of useradd, of subordinate ids, and of sssd's and FreeIPA's default ranges, and below 2^31.
 // So nothing else hands one out again when its account is deleted.
 const (
-	firstUID = 2_010_000_000
+	FirstUID = 2_010_000_000
 	uidCount = 130_000_000
 )
 
@@ -31,7 +31,7 @@ const (
 // all bindings are lost.
 func (o Owner) preferredUID() uint32 {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.Person, o.Issuer, o.Subject))
-	return firstUID + uint32(binary.BigEndian.Uint64(sum[:])%uidCount)
+	return FirstUID + uint32(binary.BigEndian.Uint64(sum[:])%uidCount)
 }
 
 // Maker makes accounts with the machine's own tools.

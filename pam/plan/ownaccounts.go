@@ -125,18 +125,25 @@ func (p Plan) ListedKeySettings() []Setting {
 	return settings
 }
 
+// CertificateSettings returns sshd's settings for all accounts, if OpensOwnAccounts. Their principals file does not exist:
+// inside a Match, sshd may take "none" for a file in the account's home.
+func (p Plan) CertificateSettings() []Setting {
+	return p.certificateSettings("/etc/ssh/pim-ssh-no-principals")
+}
+
 // OpensOwnAccounts reports whether sshd asks the agent about our certificates for every account. The policy does not
 // list the accounts of directory people, so no Match can name them. sshd has one set of CertificateSettings for an
 // account. So the administrator's own stay: ours would replace them, or mix with them so that nobody asks the agent.
 func (p Plan) OpensOwnAccounts() bool { return p.OwnLogins && p.OwnCertificates == "" }
 
-// ownAccountsBlocks must be the last of our Match blocks, because sshd takes the first value of each keyword.
+// ownAccountsBlocks must be the last of our Match blocks, because sshd takes the first value of each keyword. sshd 9.2
+// ignores an AuthorizedPrincipalsCommand after an AuthorizedKeysCommand.
 func (p Plan) ownAccountsBlocks() (blocks string) {
-	if accounts := p.ListedKeyAccounts(); len(accounts) > 0 {
-		blocks = matchUser(joinAccounts(accounts), p.ListedKeySettings())
-	}
 	if p.OpensOwnAccounts() {
-		blocks += matchUser("*,!root,!"+string(policy.BreakglassAccount), p.CertificateSettings())
+		blocks = matchUser("*,!root,!"+string(policy.BreakglassAccount), p.CertificateSettings())
+	}
+	if accounts := p.ListedKeyAccounts(); len(accounts) > 0 {
+		blocks += matchUser(joinAccounts(accounts), p.ListedKeySettings())
 	}
 	return blocks
 }

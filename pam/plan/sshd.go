@@ -36,13 +36,13 @@ var publicKeyAlone = []Setting{
 	{"PermitEmptyPasswords", "no"},
 }
 
-// CertificateSettings make sshd accept a certificate of our CAs if the agent names its principal, and no other.
-func (p Plan) CertificateSettings() []Setting {
+// certificateSettings make sshd accept a certificate of our CAs if the agent names its principal.
+func (p Plan) certificateSettings(principalsFile string) []Setting {
 	return []Setting{
 		{"TrustedUserCAKeys", CAFile},
 		{"AuthorizedPrincipalsCommand", p.Platform.PrincipalsProgram() + " %u %t %k %K"},
 		{"AuthorizedPrincipalsCommandUser", "pim-principals"},
-		{"AuthorizedPrincipalsFile", "none"},
+		{"AuthorizedPrincipalsFile", principalsFile},
 	}
 }
 
@@ -51,7 +51,7 @@ func (p Plan) CertificateSettings() []Setting {
 // It does not forbid what a role here permits. For that the host's own setting counts, and the
 // certificate: the agent refuses one that permits more than its role.
 func (p Plan) GrantOnlySettings() []Setting {
-	all := slices.Concat(p.CertificateSettings(), []Setting{
+	all := slices.Concat(p.certificateSettings("none"), []Setting{
 		{"AuthorizedKeysFile", p.authorizedKeysFile()},
 		{"AuthorizedKeysCommand", "none"},
 		{"AuthenticationMethods", "publickey"},

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/system"
 )
 
@@ -84,6 +85,7 @@ func (m Machine) passwords() (map[string]shadowLine, error) {
 // accounts adds each line of the account files as a state of its own, so that a difference names the account. No
 // password hash is stored.
 func (s *scanner) accounts() {
+	made, _ := accounts.Files{Bindings: s.path(accounts.Machine.Bindings), Passwd: s.path(system.PasswdFile)}.Made()
 	for _, file := range []struct {
 		path   string
 		kind   Kind
@@ -114,11 +116,30 @@ func (s *scanner) accounts() {
 		}
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Split(strings.TrimSuffix(line, "\n"), ":")
+			if account, isMade := made.Find(fields[0]); isMade && isAsMade(account, file.path, fields) {
+				continue
+			}
 			sum := sha256.Sum256([]byte(line))
 			s.states[file.path+":"+fields[0]] = State{Kind: file.kind, Mark: hex.EncodeToString(sum[:12]),
 				Detail: file.detail(fields)}
 		}
 	}
+}
+
+// isAsMade reports whether a line about an account that was made for grants gives nothing: no shared id, no password and
+// no member. Such lines appear while grants are open, and are not what a holder left behind.
+func isAsMade(a system.Account, file string, fields []string) bool {
+	id := fmt.Sprint(a.UID)
+	switch {
+	case a.UID < accounts.FirstUID:
+		return false
+	case file == "/etc/passwd":
+		return field(fields, 1) == "x" && field(fields, 2) == id && field(fields, 3) == id
+	case file == "/etc/group":
+		return field(fields, 2) == id && field(fields, 3) == ""
+	}
+	hasNoPassword := field(fields, 1) == "*" || field(fields, 1) == "!"
+	return hasNoPassword && (file == "/etc/shadow" || field(fields, 2)+field(fields, 3) == "")
 }
 
 func (p shadowLine) description() string {
