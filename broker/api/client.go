@@ -274,6 +274,14 @@ func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
 	return answer, err
 }
 
+// DroppedHost returns the identity of the machine that was last dropped from a pool under a name, or "". Only brokers
+// whose policy has pools know the question.
+func (c *Client) DroppedHost(ctx context.Context, name statement.HostName) (statement.Key, error) {
+	var answer Hosts
+	err := c.get(ctx, "/v1/hosts?dropped="+string(name), &answer)
+	return answer.Dropped, err
+}
+
 // Ask returns the report of what the caller asked for on a host, by its code.
 func (c *Client) Ask(ctx context.Context, code statement.AskCode) (statement.Proof, error) {
 	var answer AskView

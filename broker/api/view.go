@@ -245,6 +245,8 @@ type Hosts struct {
 	Hosts []HostView `json:"hosts"`
 	// operators' removals of machines that were hosts, for a month at least
 	Removed []statement.Proof `json:"removed,omitempty"`
+	// for ?dropped=NAME, and then alone: the identity of the machine that was dropped from its pool under that name
+	Dropped statement.Key `json:"dropped,omitzero"`
 }
 
 // HostView is one enrolled host. Enrolment has the operator's token and the host's keys, signed.

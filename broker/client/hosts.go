@@ -191,8 +191,13 @@ func (c *Client) verifyHosts(ctx context.Context, shown api.Hosts) (map[statemen
 		}
 		c.config.Warn("ignoring host %s, which a broker shows: an operator removed it; to have it back, enrol it again", name)
 	}
-	forgetDropped(known, verified)
-	if err := c.writeHosts(known); err != nil || listed == c.chain.Ref().Revision {
+	if len(shown.Hosts) > 0 { // somebody who has lost their rights for a while is shown none
+		forgetDropped(known, verified)
+	}
+	if err = c.writeHosts(known); err == nil && len(verified) == len(shown.Hosts) {
+		err = c.writePoolsListed(verified)
+	}
+	if err != nil || listed == c.chain.Ref().Revision {
 		return verified, err
 	}
 	return verified, c.write(listedFile, fmt.Appendf(nil, "%d\n", c.chain.Ref().Revision))

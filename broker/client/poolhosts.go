@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
@@ -35,6 +38,35 @@ func (h Host) SignedBy() string {
 	return string(h.Token.Person)
 }
 
+// poolsListedFile has the time of the newest enrolment in a pool, as of the last list of which this client took every
+// host. Brokers take an enrolment only in the minute after it was signed, so one from before that time was on that list,
+// or its host had left. This keeps brokers from bringing a past host back, without a line for each host that ever left.
+const poolsListedFile = "pools-listed"
+
+func (c *Client) readPoolsListed() statement.Time {
+	if _, err := os.Stat(filepath.Join(c.config.Dir, hostsFile)); err != nil {
+		return 0
+	}
+	data, _ := os.ReadFile(filepath.Join(c.config.Dir, poolsListedFile)) // missing before the first host of a pool
+	listed, _ := statement.ParseTime(strings.TrimSpace(string(data)))
+	return listed
+}
+
+// writePoolsListed is called with the hosts of a list of which none was ignored.
+func (c *Client) writePoolsListed(hosts map[statement.HostName]Host) error {
+	before := c.readPoolsListed()
+	newest := before
+	for _, host := range hosts {
+		if host.Token.Pool != "" {
+			newest = max(newest, min(host.Enrolment.Created, c.Clock()))
+		}
+	}
+	if newest == before {
+		return nil
+	}
+	return c.write(poolsListedFile, []byte(newest.String()+"\n"))
+}
+
 // addPoolHosts adds the hosts of pools that a broker shows to the known ones, and returns their names.
 func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]Host,
 	hosts []shownHost) (names []statement.HostName) {
@@ -49,25 +81,28 @@ func (c *Client) addPoolHosts(ctx context.Context, known map[statement.HostName]
 		}
 	}
 	chain, unfetched := c.ChainFor(ctx, signIns...)
-	taken := limitsBy(withoutPools(known), false).names
+	taken, listed := limitsBy(withoutPools(known), false).names, c.readPoolsListed()
 	for _, host := range hosts {
 		name := host.Token.Name
+		older, seen := known[name]
+		_, isTaken := taken[string(name)]
+		isKnown := seen && host.isSameMachine(older)
 		var err error
-		if _, isTaken := taken[string(name)]; isTaken {
+		switch {
+		case isTaken:
 			err = errors.New("a host that an operator enrolled answers to that name; tell a steward")
-		} else if isNew(host) {
+		case !isKnown && (seen && !host.isNewerThan(older) || host.Enrolment.Created.Add(maxTokenAhead) < listed):
+			err = fmt.Errorf("it is older than hosts that you have seen, so its machine may have left; if an operator confirms it: rm %s",
+				filepath.Join(c.config.Dir, poolsListedFile))
+		case isNew(host):
 			err = checkProvidersWord(chain, host.Host, unfetched)
 		}
-		older, seen := known[name]
-		if err != nil {
-			c.config.Warn("ignoring the enrolment of %s that a broker shows: %s", name, err)
-		} else {
-			if older.removal == nil && older.Enrolment.Identity != host.Enrolment.Identity {
-				delete(known, name) // the name has passed to another machine of the pool
-			}
+		if err == nil {
 			known[name] = c.newerHost(known, host.Host, host.rekeyed)
+		} else {
+			c.config.Warn("ignoring the enrolment of %s that a broker shows: %s", name, err)
 		}
-		if err == nil || seen && older.Enrolment.Identity == host.Enrolment.Identity {
+		if err == nil || isKnown {
 			names = append(names, name)
 		}
 	}

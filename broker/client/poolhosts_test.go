@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
@@ -124,6 +126,33 @@ func TestALivingHostOutlastsTheProvidersKey(t *testing.T) {
 	if hosts := early.show("web-1", unverifiable); hosts["web-1"].proof.Hash() != renewed.Hash() {
 		t.Error("a token that does not verify replaced one that did")
 	}
+}
+
+func TestBrokersCannotBringAPastHostBack(t *testing.T) {
+	p := brokertest.NewWithPools(t, nil)
+	c, identity := newPoolClient(t, p), brokertest.Key(t)
+	pool, err := ssh.NewSignerFromKey(p.PoolKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old := p.HostTokenBy("app", pool, "app-7", nil, func(token *statement.HostToken) {
+		token.Pool, token.Addresses, token.Created = "app", []string{brokertest.PoolAddress}, token.Created.Add(-statement.Day)
+	})
+	past, present := p.Enrol(old, "app-7", identity, -statement.Day), p.Enrol(p.ByKey("app-7"), "app-7", brokertest.Key(t), 0)
+	c.show("app-7", past)
+	c.show("app-7", present)
+	c.show("", past)
+	c.show("", past)                                    // also after the present one was forgotten
+	c.show("app-7", p.Enrol(old, "app-7", identity, 0)) // only the machine itself can return
+
+	// A host that could not be verified at first is not taken for a past one.
+	c = newPoolClient(t, p)
+	next := brokertest.NewProvider(t, "cloud")
+	hosts := []statement.Proof{present, p.Enrol(p.ByInstance(next, "1"), "web-1", identity, -3600)}
+	c.show("app-7", hosts...)
+	p.Cloud = next
+	c.revise(p.AddTo)
+	c.show("app-7 web-1", hosts...)
 }
 
 func TestTheClientFollowsAPoolAsItChanges(t *testing.T) {

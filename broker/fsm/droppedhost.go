@@ -68,7 +68,7 @@ func (t *transition) recheckPools() {
 	}
 }
 
-// poolRulesOf is a hash of all that CheckPoolMember reads of a policy.
+// poolRulesOf is a hash of the parts of a policy by which stewards admit hosts to pools.
 func poolRulesOf(doc *policy.Document) statement.Hash {
 	return digestOf([]any{doc.Pools, doc.Machines, doc.Issuers})
 }
@@ -93,8 +93,28 @@ func (s *State) dropHost(e *event.HostDropped) {
 	}
 }
 
+// DroppedAs returns the identity of the machine that was dropped last under a name, while it is kept.
+func (s *State) DroppedAs(name statement.HostName) (identity statement.Key) {
+	var newest uint64
+	for _, d := range s.droppedHosts {
+		if d.Host.Name == name && d.Index > newest {
+			identity, newest = d.Identity, d.Index
+		}
+	}
+	return identity
+}
+
+func (s *State) removeDropped(e *event.HostRemoved) {
+	if d, dropped := s.droppedHosts[bodyOf[statement.Removal](e.Proof).Identity]; dropped {
+		s.forgetDropped(d)
+		s.putRemovedHost(&RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: e.At.Add(removedHostKept),
+			Token: d.Token, FirstToken: d.Host.FirstToken, Removal: e.Proof})
+	}
+}
+
 func (s *State) putDropped(d *droppedHost) {
-	s.droppedHosts[d.Identity], s.tokens[d.Token] = d, d.Host.Name
+	s.droppedHosts[d.Identity] = d
+	s.useTokens(d.Host.Name, d.Token, d.Host.FirstToken)
 	s.droppedSums.Set(d.Identity, d)
 	s.sweepAt = min(s.sweepAt, d.At.Add(droppedHostKept))
 }
@@ -102,6 +122,7 @@ func (s *State) putDropped(d *droppedHost) {
 func (s *State) forgetDropped(d *droppedHost) {
 	delete(s.droppedHosts, d.Identity)
 	delete(s.tokens, d.Token)
+	delete(s.tokens, d.Host.FirstToken)
 	s.droppedSums.Set(d.Identity, nil)
 }
 

@@ -341,7 +341,8 @@ func (s *State) putHost(h *EnrolledHost) {
 		h.HostKeys = bodyOf[statement.Report](*h.Rekeyed).HostKeys
 	}
 	s.putInPool(h, token.Pool)
-	s.tokens[h.Token], s.identities[h.Identity] = h.Name, h.Name
+	s.useTokens(h.Name, h.Token, h.FirstToken)
+	s.identities[h.Identity] = h.Name
 	s.hostSums.Set(h.Name, h)
 	s.hosts[h.Name] = h
 }

@@ -22,6 +22,9 @@ type EnrolledHost struct {
 	StandingPrivilege *broker.LastReport `json:"standing,omitempty"`
 	Rekeyed           *statement.Proof   `json:"rekeyed,omitempty"` // the newest report of other ssh host keys
 
+	// Of a pool's host that has renewed. It stays used: it may lie in user data, while a host makes later tokens itself.
+	FirstToken statement.Hash `json:"first_token,omitzero"`
+
 	Pool      statement.PoolName `json:"-"` // what the token says
 	Labels    map[string]string  `json:"-"` // what the token says, or the policy of the pool
 	Addresses []string           `json:"-"` // what the token says

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -76,6 +77,7 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	var h EnrolledHost
 	if d, dropped := s.droppedHosts[bodyOf[statement.Enrolment](e.Proof).Identity]; dropped {
 		h = d.Host
+		h.Token = d.Token
 	} else if old, enrolled := s.hosts[e.Host]; enrolled {
 		h = *old
 		s.deleteHost(old)
@@ -83,8 +85,13 @@ func (s *State) renewHost(e *event.HostRenewed) {
 	} else {
 		return
 	}
-	h.Enrolment = e.Proof
+	h.Enrolment, h.FirstToken = e.Proof, cmp.Or(h.FirstToken, h.Token)
 	s.putHost(&h)
+}
+
+// useTokens notes that a host has used its token, and its first one if it has renewed.
+func (s *State) useTokens(name statement.HostName, token, first statement.Hash) {
+	s.tokens[token], s.tokens[cmp.Or(first, token)] = name, name
 }
 
 // putInPool completes a host that is about to be stored.

@@ -211,6 +211,41 @@ func TestAHostOfAPoolStaysTheSameHost(t *testing.T) {
 	dep.wantCode("report-number-passed", old)
 }
 
+func TestARenewalLeavesTheFirstTokenUsed(t *testing.T) {
+	dep := newPool(t)
+	first := dep.sign(dep.draftPoolToken("web-1"), key("pool"))
+	dep.accept(dep.signEnrolmentWith("web-1", "web-1", first), fromPool)
+	for range 2 {
+		dep.accept(dep.signPoolEnrolment("web-1", "web-1"), fromPool)
+		dep.wantSameFromSnapshot()
+		dep.dropSilent("web-1")
+		dep.wantCode("token-used", dep.signEnrolmentWith("web-1", "thief", first), fromPool)
+	}
+	dep.accept(dep.signPoolRemoval("web-1", "web-1"))
+	dep.wantCode("token-used", dep.signEnrolmentWith("web-1", "thief", first), fromPool)
+	dep.wantSameFromSnapshot()
+}
+
+func (dep *deployment) signPoolRemoval(name statement.HostName, machine string) statement.Proof {
+	return dep.sign(statement.Removal{Head: dep.head(statement.KindRemoval, "dave"), Name: name,
+		Identity: publicKeyOf(machine + " identity"), Why: "compromised"}, key("dave"))
+}
+
+func TestADroppedHostThatWasRemovedDoesNotReturn(t *testing.T) {
+	dep := newPool(t)
+	token := dep.sign(dep.draftPoolToken("web-1"), key("pool"))
+	dep.accept(dep.signEnrolmentWith("web-1", "web-1", token), fromPool)
+	dep.dropSilent("web-1")
+	if identity := dep.state.DroppedAs("web-1"); identity != publicKeyOf("web-1 identity") {
+		t.Errorf("dropped as web-1: %s", identity)
+	}
+	dep.wantCode("removal-host-missing", dep.signPoolRemoval("web-2", "web-1"))
+	dep.accept(dep.signPoolRemoval("web-1", "web-1"))
+	dep.wantCode("host-removed", dep.signEnrolmentWith("web-1", "web-1", token), fromPool)
+	dep.wantCode("host-removed", dep.signPoolEnrolment("web-1", "web-1"), fromPool)
+	dep.wantSameFromSnapshot()
+}
+
 func TestALateDropMissesTheNextMachineOfThatName(t *testing.T) {
 	dep := newPool(t)
 	dep.accept(dep.signPoolEnrolment("web-1", "old"), fromPool)

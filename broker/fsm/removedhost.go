@@ -20,6 +20,8 @@ type RemovedHost struct {
 	Token   statement.Hash     `json:"token"` // with which it enrolled
 	Removal statement.Proof    `json:"removal"`
 
+	FirstToken statement.Hash `json:"first_token,omitzero"` // as in EnrolledHost
+
 	Identity statement.Key `json:"-"` // what the removal says
 
 	sum statement.Hash // of the encoding
@@ -34,6 +36,7 @@ func (t *transition) removeHost(r statement.Removal, p statement.Proof) error {
 		return broker.Refuse(broker.Denied, "removal-not-operator", r.Person)
 	}
 	switch h, enrolled := t.state.hosts[r.Name]; {
+	case !enrolled && t.state.wasDropped(r.Name, r.Identity): // or it could return to its pool
 	case !enrolled:
 		return broker.Refuse(broker.Missing, "removal-host-missing", r.Name)
 	case h.Identity != r.Identity:
@@ -79,6 +82,7 @@ func (s *State) sortedRemovedHosts() []*RemovedHost {
 func (s *State) removeHost(e *event.HostRemoved) {
 	h, enrolled := s.hosts[e.Host]
 	if !enrolled {
+		s.removeDropped(e)
 		return
 	}
 	token := bodyOf[statement.HostToken](bodyOf[statement.Enrolment](h.Enrolment).Token)
@@ -90,14 +94,15 @@ func (s *State) removeHost(e *event.HostRemoved) {
 	// another machine may get the name
 	maps.DeleteFunc(s.asks, func(_ statement.AskCode, a Ask) bool { return a.Host == e.Host })
 	s.putRemovedHost(&RemovedHost{Name: e.Host, Index: e.Index, At: e.At, Until: until, Token: h.Token,
-		Removal: e.Proof})
+		FirstToken: h.FirstToken, Removal: e.Proof})
 }
 
 // putRemovedHost stores a removed machine and derives what is not encoded.
 func (s *State) putRemovedHost(f *RemovedHost) {
 	f.Identity = bodyOf[statement.Removal](f.Removal).Identity
 	f.sum = digestOf(f)
-	s.removedHosts[f.Identity], s.tokens[f.Token] = f, f.Name
+	s.removedHosts[f.Identity] = f
+	s.useTokens(f.Name, f.Token, f.FirstToken)
 	s.sweepAt = min(s.sweepAt, f.Until)
 }
 
@@ -107,6 +112,7 @@ func (s *State) dropRemovedHosts() {
 		if s.now > f.Until {
 			delete(s.removedHosts, identity)
 			delete(s.tokens, f.Token)
+			delete(s.tokens, f.FirstToken)
 			continue
 		}
 		s.sweepAt = min(s.sweepAt, f.Until)

@@ -36,6 +36,7 @@ func (s *Server) DropSilentHosts(ctx context.Context) {
 
 // lookForPoolHosts is one round, after a pause. It returns the silences, and the pause before the next round.
 func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause time.Duration) (silences, time.Duration) {
+	s.lastSeen.forgetPoolHosts(s.member.Chain().Current(), s.now().Add(-statement.MaxPoolToken))
 	doc, hosts := s.poolHostsAsLeader(ctx)
 	if len(hosts) == 0 {
 		return nil, policy.MinSilence.Std() / poolRounds
@@ -63,6 +64,23 @@ func (s *Server) lookForPoolHosts(ctx context.Context, before silences, pause ti
 		}
 	}
 	return now, shortest.Std() / poolRounds
+}
+
+// forgetPoolHosts forgets the names of pools that this broker has not seen since a time: there is no end to them.
+func (s *lastSeen) forgetPoolHosts(doc *policy.Document, oldest statement.Time) {
+	if len(doc.Pools) == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for host, at := range s.at {
+		if at >= oldest {
+			continue
+		}
+		if _, inPool := doc.PoolOf(string(host)); inPool {
+			delete(s.at, host)
+		}
+	}
 }
 
 // poolHostsAsLeader returns the hosts of pools, sorted by name; none on a broker that does not lead.

@@ -44,7 +44,12 @@ func TestOnlyWhatALeaderSawOfASilenceDropsAHost(t *testing.T) {
 	s.server.peer = nil
 	rounds(poolRounds, "app-1", "db1", "web-1", "web1")
 	rounds(1, "db1", "web-1", "web1")
+	s.server.lastSeen.set("app-1", 1)
+	s.server.lastSeen.set("db1", 1)
 	rounds(3*poolRounds, "db1", "web-1", "web1")
+	if pooled, other := s.server.lastSeen.of("app-1"), s.server.lastSeen.of("db1"); pooled != 0 || other != 1 {
+		t.Errorf("long after: app-1 was seen at %d, db1 at %d", pooled, other)
+	}
 }
 
 // follower is a broker that does not lead.

@@ -207,6 +207,9 @@ func (s *Server) hosts(a personRead) (any, error) {
 	if !a.seesHosts() {
 		return answer, nil
 	}
+	if name := a.request.URL.Query().Get("dropped"); name != "" {
+		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
+	}
 	for _, host := range a.state.Hosts() {
 		view := api.HostView{
 			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,

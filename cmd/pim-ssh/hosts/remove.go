@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -62,7 +63,7 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	}
 	at := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
 	if at < 0 {
-		return cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
+		return removeDropped(ctx, c, name, why, yes, shown)
 	}
 	known, err := c.KnownHosts(string(name))
 	if err != nil {
@@ -73,20 +74,9 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 		return err
 	}
 	body := statement.Removal{Name: name, Identity: host.Enrolment.Identity, Why: why}
-	if body.Head, err = c.Head(statement.KindRemoval, client.FilingLife); err != nil {
+	if err := submitRemoval(ctx, c, body); err != nil || c.JSON() {
 		return err
 	}
-	answer, err := c.Submit(ctx, body)
-	if err != nil {
-		return err
-	}
-	if _, err := c.Hosts(ctx); err != nil { // which takes it from this person's known-hosts
-		c.Term.Warn("cannot remove %s from your known hosts yet: %v", name, err)
-	}
-	if c.JSON() {
-		return c.Term.JSON(removedJSON{name, body.Identity, answer.Index})
-	}
-	c.Term.Result("%s", name)
 	if shown[at].Fresh {
 		c.Term.Info("removed; its sessions under grants end now")
 	} else {
@@ -96,6 +86,53 @@ func remove(ctx context.Context, c *cli.Connection, name statement.HostName, why
 	c.Term.Info("to restore its /etc, run on it: pim-hostd release; to enrol another machine under that name: pim-ssh host token %s",
 		name)
 	return nil
+}
+
+// submitRemoval signs and files a removal, and prints the result.
+func submitRemoval(ctx context.Context, c *cli.Connection, body statement.Removal) (err error) {
+	if body.Head, err = c.Head(statement.KindRemoval, client.FilingLife); err != nil {
+		return err
+	}
+	answer, err := c.Submit(ctx, body)
+	if err != nil {
+		return err
+	}
+	if _, err := c.Hosts(ctx); err != nil { // which takes it from this person's known-hosts
+		c.Term.Warn("cannot remove %s from your known hosts yet: %v", body.Name, err)
+	}
+	if c.JSON() {
+		return c.Term.JSON(removedJSON{body.Name, body.Identity, answer.Index})
+	}
+	c.Term.Result("%s", body.Name)
+	return nil
+}
+
+// removeDropped removes a machine that has left its pool, and could return. Only brokers know its identity, so one of a
+// listed host is refused: that host would obey the removal.
+func removeDropped(ctx context.Context, c *cli.Connection, name statement.HostName, why string, yes bool, listed []Host) error {
+	missing := cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
+	pool, inPool := c.Policy().PoolOf(string(name))
+	if !inPool {
+		return missing
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return err
+	}
+	identity, err := brokers.DroppedHost(ctx, name)
+	if err != nil || identity == "" ||
+		slices.ContainsFunc(listed, func(h Host) bool { return h.enrolled.Enrolment.Identity == identity }) {
+		return cmp.Or(err, missing)
+	}
+	if !yes {
+		err = c.Confirm(ctx, term.Card{Title: "remove " + string(name), Fields: []term.Field{
+			{Label: "now", Lines: []string{"it has left pool " + string(pool)}},
+			{Label: "then", Lines: []string{"it cannot return, and ends its sessions under grants when it reconnects"}}}})
+	}
+	if err != nil {
+		return err
+	}
+	return submitRemoval(ctx, c, statement.Removal{Name: name, Identity: identity, Why: why})
 }
 
 // confirmRemoval asks, unless --yes was typed: a removal cannot be taken back.
