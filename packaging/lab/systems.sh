@@ -1,7 +1,7 @@
 # systems.sh: the systems that a machine can have. All are made of Debian's packages: for Ubuntu, the RHEL family and
 # Windows they are stand-ins.
 # shellcheck shell=bash disable=SC2034
-SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine directory)
+SYSTEMS=(bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine directory cloud)
 
 COMMON_PACKAGES=systemd,systemd-sysv,dbus,dbus-user-session,sudo,openssh-server,openssh-client,openssh-sftp-server,libpam-systemd,libnss-systemd
 COMMON_PACKAGES+=,libpam-runtime,iproute2,procps,at,cron,tmux,screen,rsync,netcat-openbsd
@@ -28,6 +28,7 @@ describe_system() {
       ;;
     # For a virtual machine, because a container has no SELinux of its own.
     selinux) SUITE=trixie PACKAGES+=,opendoas,login,udev,kmod,tiny-initramfs,linux-image-cloud-amd64,selinux-policy-default,policycoreutils,selinux-utils ;;
+    cloud) SUITE=bookworm PACKAGES+=,cloud-init,curl ;;
     wine) SUITE=trixie PACKAGES+=,login,wine,wine64 ;;
     # For `lab up --directory`: the provider, the hosts and desk. The portal asks for a web server, and the package of
     # its uwsgi application is the smallest that counts as one.
