@@ -10,12 +10,14 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// ownLab has the role own, which opens or makes the own accounts of alice, erin and gwen on db1.
+// ownLab has the role own, which opens or makes the own accounts of alice, erin and gwen on db1. The role look gives
+// gwen nothing but her own account.
 type ownLab struct{ fullLab }
 
 const (
-	ownRole = "  own: {hosts: any, own_account: create, sudo: [{as: root, commands: [/usr/bin/id -un]}],\n" +
-		"    eligible: [alice, erin, gwen], approvals: none, plain_key: true, longest: 1h}\n"
+	ownRoles = "  own: {hosts: any, own_account: create, sudo: [{as: root, commands: [/usr/bin/id -un]}],\n" +
+		"    eligible: [alice, erin, gwen], approvals: none, plain_key: true, longest: 1h}\n" +
+		"  look: {hosts: any, own_account: open, eligible: [gwen], approvals: {count: 1, from: [bob]}, longest: 1h}\n"
 	// oldKey is a key on desk that the policy does not list.
 	oldKey = "/tmp/old-key"
 )
@@ -32,7 +34,7 @@ func (s ownLab) story(t *testing.T) {
 	for _, person := range []string{"alice", "erin", "gwen"} {
 		s.pim(t, person, "setup").Want(t, 0)
 	}
-	s.revise(t, "\nroles:\n", "\nroles:\n"+ownRole)
+	s.revise(t, "\nroles:\n", "\nroles:\n"+ownRoles)
 	s.awaitRoot(t, "grep -qF 'Match User *' /etc/ssh/sshd_config.d/00-pim-ssh.conf && pim-hostd doctor --holes")
 	for _, step := range []struct {
 		name string
@@ -118,8 +120,9 @@ func (s ownLab) opens(t *testing.T) {
 	})
 	s.pim(t, "alice", "return", other).Want(t, 0)
 
-	short := s.grant(t, "gwen", "own@db1", "25s")
-	s.awaitLoginUnder(t, "gwen", short)
+	short := s.ask(t, "gwen", "look@db1", "25s")
+	s.approve(t, short, "bob")
+	s.awaitLoginUnder(t, "gwen", grantOf(short)) // ssh collects the certificate
 	s.ssh(t, "gwen", "db1", "setsid nohup sleep 7961 >/dev/null 2>&1 &").Want(t, 0)
 	s.awaitRunning(t, "db1", "sleep 7961")
 	// With this line sshd accepts the certificate without the agent, and the module has the last word.

@@ -88,7 +88,7 @@ func (n NameService) checkSSSD(ctx context.Context) error {
 	sssctl := system.Runner{Timeout: system.NameServiceTimeout}
 	domains, err := sssctl.Run(ctx, "sssctl", "domain-list")
 	if err != nil {
-		return fmt.Errorf("start sssd, and install sssd-tools: %w", err)
+		return fmt.Errorf("start sssd, and install sssd-tools and sssd-dbus: %w", err)
 	}
 	for domain := range strings.FieldsSeq(string(domains)) {
 		status, err := sssctl.Run(ctx, "sssctl", "domain-status", "--online", domain)

@@ -47,6 +47,8 @@ func warnOfRemovedKeys(ctx context.Context, env *cli.Env, c *cli.Connection, bef
 		isBlocked := slices.ContainsFunc(blocked, func(b broker.BlockedKey) bool { return b.Key == r.key })
 		if isBlocked {
 			env.Term.Info("key %s of %s is blocked: hosts that enforce refuse it", r.key.Fingerprint(), r.of)
+		} else if only := after.ListedKeysOnly; only != nil && only.Hosts.Any && !slices.Contains(only.Except, before.People[r.of].Account) {
+			env.Term.Warn("key %s of %s leaves the policy, but still opens any shared account whose authorized_keys list it", r.key.Fingerprint(), r.of)
 		} else {
 			env.Term.Warn("key %s of %s leaves the policy, but still opens %s and any other account whose authorized_keys list it", r.key.Fingerprint(), r.of, before.People[r.of].Account)
 		}
