@@ -196,7 +196,7 @@ func TestPeopleOfADirectoryLeaveNothingInTheState(t *testing.T) {
 func TestOlderRulesRefuseWhatTheirBrokersCannotRead(t *testing.T) {
 	dep := newDeploymentUnder(t, 5)
 	token := bodyOf[statement.HostToken](dep.signToken("db3", "db", "dave"))
-	token.SignIn = dep.signInAs("dave", "id-dave", "dave").signIn
+	token.Pool, token.Labels, token.SignIn = "db", nil, dep.signInAs("dave", "id-dave", "dave").signIn
 	for name, p := range map[string]statement.Proof{
 		"a person with @":             dep.join("zoe", "dba").asks(),
 		"a listed key's sign-in":      dep.signInAs("alice", "id-alice", "alice").asks(),

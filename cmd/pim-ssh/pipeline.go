@@ -17,7 +17,7 @@ func pipelineCommand(env *cli.Env) *cobra.Command {
 		Use:   "pipeline ROLE[@SCOPE]",
 		Short: "in a CI job: get a grant by the job's own token, with no stored secret",
 		Long: "Makes a key, gets a token that commits to it, asks for the role as a machine of the policy, and waits.\n" +
-			"Then plain ssh works, and later pim-ssh commands of the job act as that machine. On GitHub Actions and\n" +
+			"Then plain ssh works, and later commands of the job act as that machine. On GitHub Actions and\n" +
 			"Forgejo it gets the token by itself. Elsewhere --token-command prints one, whose audience must be\n" +
 			"$PIM_SSH_AUDIENCE. On stdout it prints what pim-ssh request does.",
 		Example: "  pim-ssh pipeline web-deploy@tier=web --chain deploy/chain --for 15m --why \"release 7\"",

@@ -69,7 +69,7 @@ func (c *callback) address() string {
 func (c *callback) receive(w http.ResponseWriter, r *http.Request) {
 	answer := r.URL.Query()
 	if subtle.ConstantTimeCompare([]byte(answer.Get("state")), []byte(c.state)) != 1 {
-		show(w, http.StatusBadRequest, "pim-ssh waits for another sign-in. Open the address that it printed last.")
+		show(w, http.StatusBadRequest, "This is not the sign-in that your terminal waits for. Open the address that it shows last.")
 		return
 	}
 	select {

@@ -237,10 +237,10 @@ func TestOnlyAnAnswerWithOurStateCounts(t *testing.T) {
 	if query.Get("code_challenge_method") != "S256" || !strings.HasPrefix(query.Get("redirect_uri"), "http://127.0.0.1:") {
 		t.Errorf("it asks with %v", query)
 	}
-	c.browse(query.Get("redirect_uri")+"?error=access_denied", "waits for another sign-in")
+	c.browse(query.Get("redirect_uri")+"?error=access_denied", "not the sign-in that your terminal waits for")
 	query.Set("state", "of another sign-in")
 	other.RawQuery = query.Encode()
-	c.browse(other.String(), "waits for another sign-in")
+	c.browse(other.String(), "not the sign-in that your terminal waits for")
 	c.browse(address.String(), "You are signed in as zoe@corp.")
 	(<-ended).want(0)
 }

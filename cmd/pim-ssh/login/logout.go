@@ -16,7 +16,7 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout",
 		Short: "forget your sign-in on this computer",
-		Long: "Removes the provider's token, and the key that pim-ssh made for it. It asks nobody: your grants go on,\n" +
+		Long: "Removes the provider's token, and the key that login made for it. It asks nobody: your grants go on,\n" +
 			"and your browser stays signed in at the provider. To end a grant, first type: pim-ssh return",
 		Args: cli.NoArgs("pim-ssh logout"),
 		RunE: func(*cobra.Command, []string) error { return logout(env) },

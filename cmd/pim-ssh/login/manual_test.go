@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,6 +63,9 @@ func policyOf(t *testing.T, page string) string {
 	})
 }
 
+// explained are the warnings that a guide may earn: its excerpt has no role, and its text says what these claims risk.
+var explained = regexp.MustCompile(`^issuers\.corp(: gives nothing|\.account:|\.since:)`)
+
 func TestPolicyExcerptsOfTheManualAreSound(t *testing.T) {
 	pages, _ := filepath.Glob("../../../packaging/doc/sign-in*.md")
 	if len(pages) < 5 {
@@ -77,6 +81,7 @@ func TestPolicyExcerptsOfTheManualAreSound(t *testing.T) {
 			t.Fatal(err)
 		}
 		file, warnings, err := policyfile.ParseWarned(path, []byte(policyOf(t, string(page))), brokertest.Now())
+		warnings = slices.DeleteFunc(warnings, func(w policyfile.Error) bool { return explained.MatchString(w.Msg) })
 		if err != nil || len(warnings) != len(expected) || len(file.Document.Issuers) != 1 {
 			t.Errorf("%s: %v\n%v", path, err, warnings)
 		}

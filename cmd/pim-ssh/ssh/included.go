@@ -104,7 +104,8 @@ func hostList(addresses []string) string {
 	var patterns []string
 	for _, address := range addresses {
 		host, _ := hostaddr.Split(address)
-		if !plainHost.MatchString(strings.Replace(host, "*", "x", 1)) { // a pool has one *
+		// A pool's pattern has one *, and more than that.
+		if !plainHost.MatchString(strings.Replace(host, "*", "x", 1)) || strings.Trim(host, "*.") == "" {
 			continue
 		}
 		host = strings.TrimSuffix(host, ".")
