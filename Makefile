@@ -68,7 +68,7 @@ release: ## packages and archives for all systems, their indexes, an SBOM and SH
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
 	go vet -tags lab,onhost,soak,platforms ./...
-	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
+	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh,directory/*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
 	go run $(STATICCHECK) -tags lab,onhost,soak,platforms ./...
 
@@ -80,7 +80,7 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
 	@.ci/suite "-short -vet=off ./packaging/released" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ForgedSignIn|HostsOfBothReleases|Pools|PrometheusAndTheJournal|Runbooks|SequencesOfGrants)$$ ./packaging/lab"
+	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|Directory|ForgedSignIn|HostsOfBothReleases|Pools|PrometheusAndTheJournal|Runbooks|SequencesOfGrants)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine

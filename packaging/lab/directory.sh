@@ -48,12 +48,16 @@ include /etc/ldap/schema/nis.schema
 include /etc/ldap/schema/inetorgperson.schema
 moduleload /usr/lib/ldap/back_mdb.so
 loglevel none
+sortvals member
+sockbuf_max_incoming_auth 67108864
 TLSCertificateFile /etc/lab-directory/tls.pem
 TLSCertificateKeyFile /etc/lab-directory/tls.key
 database mdb
 suffix dc=corp,dc=example
 rootdn gidNumber=0+uidNumber=0,cn=peercred,cn=external,cn=auth
 directory /var/lib/ldap
+maxsize 1073741824
+index objectClass,uid,cn,mail,uidNumber,member eq
 access to attrs=userPassword by * auth
 access to * by * read
 CONF
@@ -105,6 +109,7 @@ offline_timeout = 1
 offline_timeout_max = 1
 offline_timeout_random_offset = 0
 CONF
+  echo 'PerSourcePenalties no' >"$1/etc/ssh/sshd_config.d/lab.conf" # everybody comes from desk, and many are refused
   echo 'session optional pam_mkhomedir.so' >>"$1/etc/pam.d/common-session"
   ln -s /usr/lib/systemd/system/sssd.service "$1/etc/systemd/system/multi-user.target.wants/"
 }

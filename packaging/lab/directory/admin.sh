@@ -19,25 +19,20 @@ change() { ldapmodify -a "${ADMIN[@]}" >/dev/null; } # by the LDIF on stdin
 
 exists() { [ -n "$(values "(uid=$1)" uid)" ]; }
 
-need_person() { exists "$1" || die "the directory has no \"$1\"; it has: $(values '(uid=*)' uid | xargs)"; }
+need_person() { exists "$1" || die "the directory has no \"$1\"; try: lab directory add $1"; }
 
-# new_person NAME UID. The provider sends `description` as the account claim.
-new_person() {
-  change <<LDIF
-dn: $(dn_of "$1")
-objectClass: inetOrgPerson
-objectClass: posixAccount
-cn: $1
-sn: $1
-mail: $1@corp.example
-description: $1
-uidNumber: $2
-gidNumber: 100
-homeDirectory: /home/$1
-loginShell: /bin/bash
-userPassword: $1-password
-LDIF
+# entries: print a person's LDIF for each line NAME UID on stdin. The provider sends `description` as the account claim.
+entries() {
+  awk -v base=$BASE '{
+    print "dn: uid=" $1 ",ou=people," base
+    print "objectClass: inetOrgPerson\nobjectClass: posixAccount"
+    print "uid: " $1 "\ncn: " $1 "\nsn: " $1 "\nmail: " $1 "@corp.example\ndescription: " $1
+    print "uidNumber: " $2 "\ngidNumber: 100\nhomeDirectory: /home/" $1 "\nloginShell: /bin/bash"
+    print "userPassword: " $1 "-password\n"
+  }'
 }
+
+new_person() { entries <<<"$1 $2" | change; } # NAME UID
 
 set_groups() { # NAME GROUP …
   local member group
@@ -61,6 +56,19 @@ add() { # NAME [GROUP …]
     new_person "$1" $uid
   fi
   set_groups "$@"
+}
+
+# crowd COUNT: add p1 … pCOUNT to the group dba. slapadd is many times as fast as the server, which must not run meanwhile.
+crowd() {
+  [[ $1 =~ ^[1-9][0-9]{0,5}$ ]] || die "a crowd has 1 to 999999 people, not \"$1\""
+  ! exists p1 || die "the directory has its crowd already"
+  systemctl stop lab-ldap
+  seq "$1" | awk '{ print "p" $1, 200000 + $1 }' | entries | slapadd -q -f /etc/lab-directory/slapd.conf
+  systemctl start lab-ldap
+  {
+    printf 'dn: %s\nchangetype: modify\nadd: member\n' "cn=dba,ou=groups,$BASE"
+    seq -f "member: $(dn_of p%.0f)" "$1"
+  } | change
 }
 
 # fill: make the first entries, once
@@ -109,10 +117,11 @@ case $verb:$# in
   remove:1) set_groups "$1"; ldapdelete "${ADMIN[@]}" "$(dn_of "$1")" ;;
   subject:1) values "(uid=$1)" entryUUID ;;
   account:2) printf 'dn: %s\nchangetype: modify\nreplace: description\ndescription: %s\n' "$(dn_of "$1")" "$2" | change ;;
+  crowd:1) crowd "$1" ;;
   rotate:0) new_signing_key; systemctl try-restart lab-provider ;;
   stop:0 | start:0) systemctl "$verb" lab-provider ;;
   _ldap-started:0) await_port 636; fill ;;
   _provider-starts:0) [ -e /etc/lab-directory/signing.pem ] || new_signing_key ;;
   _provider-started:0) await_port 443 ;;
-  *) die "usage: lab directory add|remove|account|subject|rotate|stop|start … (see: lab help)" ;;
+  *) die "usage: lab directory add|remove|account|subject|crowd|rotate|stop|start … (see: lab help)" ;;
 esac

@@ -20,13 +20,20 @@ my $browser = LWP::UserAgent->new(
 
 sub give_up { print STDERR "lab-browser: $_[0]\n"; exit 1 }
 
-my $page = $browser->get( $ARGV[0] // give_up('usage: lab-browser URL') );
-for ( 1 .. 8 ) {
-    exit 0 if $page->request->uri->host ne 'idp';
+my $address = $ARGV[0] // give_up('usage: lab-browser URL');
+my $page    = $browser->get($address);
+for ( 1 .. 12 ) {
+    if ( $page->request->uri->host ne 'idp' ) {
+        exit 0 if $page->is_success;
+
+        # After a refusal the provider first finishes the sign-in that it refused. pim-ssh's page says to begin again.
+        $page = $browser->get($address);
+        next;
+    }
     my $html = $page->decoded_content;
     give_up("the provider refuses $person, with its error $1") if $html =~ /message-negative[^>]*><span trmsg="(\d+)"/;
     my ($form) = HTML::Form->parse($page) or give_up( 'the provider shows no form: ' . $page->status_line );
     $form->find_input($_) and $form->value( $_, $typed{$_} ) for keys %typed;
     $page = $browser->request( $form->click );
 }
-give_up('the provider shows form after form');
+give_up( 'the sign-in does not end; the last page is ' . $page->status_line );

@@ -53,6 +53,6 @@ roles:
     accounts: [root]
     eligible: ["corp:dba"]
     approvals: {count: 1, from: [approvers]}
-    second_factor: sign-in
+    second_factor: {ask: sign-in}
     longest: 1h
     pending: 1h
