@@ -66,3 +66,23 @@ func TestAdministratorsSSHDSettingsStay(t *testing.T) {
 		}
 	}
 }
+
+func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
+	h := Host{Plan: plan.Plan{ListedKeys: &plan.ListedKeys{Keys: map[statement.Account][]statement.Key{"alice": nil}}}}
+	methods := func(value, match string) sshd.Directive {
+		return sshd.Directive{Keyword: "authenticationmethods", Value: value, Match: match}
+	}
+	for _, c := range []struct {
+		own  sshd.Config
+		ours bool
+	}{
+		{nil, true},
+		{sshd.Config{methods("any", "")}, true},
+		{sshd.Config{methods("publickey,keyboard-interactive", ""), methods("password", "User sftp")}, false},
+		{sshd.Config{methods("keyboard-interactive", "")}, false},
+	} {
+		if text := h.withSettings(c.own).SSHD(); strings.Contains(text, "AuthenticationMethods") != c.ours {
+			t.Errorf("%v:\n%s", c.own, text)
+		}
+	}
+}

@@ -53,19 +53,12 @@ func (h Host) ownCertificates(own sshd.Config) string {
 	return ""
 }
 
-// demandsKeys reports whether the administrator has set AuthenticationMethods, with a public key in each of its lists.
-func demandsKeys(own sshd.Config) (demands bool) {
-	for _, d := range own {
-		if d.Keyword != "authenticationmethods" {
-			continue
-		}
-		for list := range strings.FieldsSeq(d.Value) {
-			if demands = slices.Contains(strings.Split(list, ","), "publickey"); !demands {
-				return false
-			}
-		}
-	}
-	return demands
+// demandsMethods reports whether the administrator has set AuthenticationMethods for any login. Ours would then replace
+// it, and even a single method may be two factors.
+func demandsMethods(own sshd.Config) bool {
+	return slices.ContainsFunc(own, func(d sshd.Directive) bool {
+		return d.Keyword == "authenticationmethods" && d.Value != "any"
+	})
 }
 
 // VerifyOwnLogins finds that a role opens own accounts here, and sshd cannot be told so. It needs WithServers.

@@ -37,7 +37,7 @@ type Plan struct {
 	OwnLogLevel     bool // the administrator has set one that logs more than ours, and it stays
 
 	OwnCertificates string // where the administrator has set up certificates for sshd; "": nowhere
-	OwnAuthMethods  bool   // the administrator demands a key and perhaps more of each login, and that stays
+	OwnAuthMethods  bool   // the administrator has set AuthenticationMethods, and it stays
 
 	UnknownSudoSettings []string // those of SudoSettings that this host's sudo does not have
 }
