@@ -91,3 +91,15 @@ func (c Chain) PeoplesAccounts() []statement.Account {
 	}
 	return slices.Sorted(maps.Keys(found))
 }
+
+// ListedSince returns the revision from which each one has listed a person; 0 if the newest does not. After a gap the
+// name may be somebody else's.
+func (c Chain) ListedSince(person statement.Person) (revision uint64) {
+	for _, l := range slices.Backward(c.links) {
+		if _, listed := l.doc.People[person]; !listed {
+			break
+		}
+		revision = l.doc.Revision
+	}
+	return revision
+}

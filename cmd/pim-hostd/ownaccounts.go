@@ -35,8 +35,8 @@ type accountOrder struct {
 type ownAccounts struct{ accounts.Files }
 
 // Make runs in a unit of its own, because the agent's unit may write neither /etc nor /home.
-func (ownAccounts) Make(ctx context.Context, doc *policy.Document, g broker.Grant) error {
-	order, err := json.Marshal(accountOrder{g.Account, accounts.OwnersOf(doc, g)})
+func (ownAccounts) Make(ctx context.Context, chain policy.Chain, g broker.Grant) error {
+	order, err := json.Marshal(accountOrder{g.Account, accounts.OwnersOf(chain, g)})
 	if err != nil {
 		return err
 	}

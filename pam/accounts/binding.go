@@ -22,16 +22,18 @@ import (
 // Owner is one human: a listed Person, or the Subject of the issuer with the URL Issuer.
 type Owner struct {
 	Person  statement.Person `json:"person,omitzero"`
+	Since   uint64           `json:"since,omitzero"` // the revision from which Person is listed without a gap
 	Issuer  string           `json:"issuer,omitzero"`
 	Subject string           `json:"subject,omitzero"`
 }
 
 // OwnersOf returns all that a grant's holder is known as, first the one to whom a new account is bound. Somebody from
 // the directory who is listed later keeps their account by naming their subject.
-func OwnersOf(doc *policy.Document, g broker.Grant) (owners []Owner) {
+func OwnersOf(chain policy.Chain, g broker.Grant) (owners []Owner) {
+	doc := chain.Current()
 	entry, listed := doc.People[g.Person]
 	if listed {
-		owners = []Owner{{Person: g.Person}}
+		owners = []Owner{{Person: g.Person, Since: chain.ListedSince(g.Person)}}
 	} else if g.SignIn != nil {
 		entry.Subjects = map[statement.IssuerName]string{g.SignIn.Issuer: g.SignIn.Subject}
 	}
@@ -111,7 +113,7 @@ func (f Files) Made() (system.Passwd, error) {
 }
 
 // CheckOwner refuses an account that was made for somebody else than the holder of a grant. It reads local files only.
-func (f Files) CheckOwner(doc *policy.Document, g broker.Grant, account statement.Account) error {
+func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error {
 	if _, err := os.Lstat(f.Bindings); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -121,17 +123,21 @@ func (f Files) CheckOwner(doc *policy.Document, g broker.Grant, account statemen
 		return err
 	}
 	b, err := f.readBinding(local.UID)
-	switch {
+	switch owners := OwnersOf(chain, g); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	case err == nil && !slices.Contains(OwnersOf(doc, g), b.Owner):
-		return f.boundToAnother(account, local.UID)
+	case err == nil && !slices.Contains(owners, b.Owner):
+		return f.boundToAnother(account, local.UID, b.Owner, owners)
 	}
 	return err
 }
 
-func (f Files) boundToAnother(account statement.Account, uid uint32) error {
-	return fmt.Errorf("the account %s was made here for somebody else, whom %s names", account, f.bindingPath(uid))
+func (f Files) boundToAnother(account statement.Account, uid uint32, owner Owner, holder []Owner) error {
+	err := fmt.Errorf("the account %s was made here for somebody else, whom %s names", account, f.bindingPath(uid))
+	if len(holder) > 0 && owner.Person != "" && owner.Person == holder[0].Person {
+		return fmt.Errorf("%w; if the same %s has come back, root sets since to %d there", err, owner.Person, holder[0].Since)
+	}
+	return err
 }
 
 // Note saves that an account is that of somebody from a directory, if only that tells it from a service's: it is in

@@ -30,7 +30,7 @@ const (
 // preferredUID follows from the owner: it is the same on each host, and another person gets another one even if
 // all bindings are lost.
 func (o Owner) preferredUID() uint32 {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", o.Person, o.Issuer, o.Subject))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", o.Person, o.Since, o.Issuer, o.Subject))
 	return FirstUID + uint32(binary.BigEndian.Uint64(sum[:])%uidCount)
 }
 
@@ -105,7 +105,7 @@ func (m Maker) chooseUID(ctx context.Context, account statement.Account, owners 
 		case slices.Contains(owners, b.Owner):
 			return uid, true, nil
 		default:
-			return 0, false, m.boundToAnother(account, uid)
+			return 0, false, m.boundToAnother(account, uid, b.Owner, owners)
 		}
 	}
 	if len(bound) >= MaxAccounts {

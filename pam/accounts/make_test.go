@@ -9,8 +9,10 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
 )
 
 var zoe = Owner{Issuer: "https://corp.test", Subject: "id-zoe"}
@@ -107,8 +109,13 @@ func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
 	}
 
 	m.write("passwd", fmt.Sprintf("renamed:x:%d:1::/:/bin/sh\nbyhand:x:1500:1::/:/bin/sh\n", uid))
-	doc := &policy.Document{Issuers: map[statement.IssuerName]policy.Issuer{"corp": {URL: zoe.Issuer}, "other": {URL: "https://other.test"}},
-		People: map[statement.Person]policy.PersonEntry{"zoe": {}, "zsmith": {Subjects: map[statement.IssuerName]string{"corp": zoe.Subject}}}}
+	chain := brokertest.New(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		brokertest.NewProvider(t, "other").AddTo(doc)
+		for name, subject := range map[statement.Person]string{"zoe": "listed", "zsmith": zoe.Subject} {
+			doc.People[name] = listedPerson(t, name, map[statement.IssuerName]string{"corp": subject, "other": "other-" + subject})
+		}
+	}).Chain
 	for _, c := range []struct {
 		holder broker.Grant
 		owns   bool
@@ -119,10 +126,10 @@ func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
 		{broker.Grant{Person: "zoe@other", SignIn: &policy.SignIn{Issuer: "other", Subject: zoe.Subject}}, false},
 		{broker.Grant{Person: "zoe"}, false},
 	} {
-		if err := m.CheckOwner(doc, c.holder, "renamed"); (err == nil) != c.owns {
+		if err := m.CheckOwner(chain, c.holder, "renamed"); (err == nil) != c.owns {
 			t.Errorf("%s: %v", c.holder.Person, err)
 		}
-		m.must(m.CheckOwner(doc, c.holder, "byhand"))
+		m.must(m.CheckOwner(chain, c.holder, "byhand"))
 	}
 	for _, account := range []statement.Account{"renamed", "byhand", "from-ldap"} {
 		m.must(m.Note(account))
@@ -130,4 +137,26 @@ func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
 	if noted, _ := filepath.Glob(m.Noted + "/*"); len(noted) != 1 || filepath.Base(noted[0]) != "byhand" {
 		t.Errorf("noted: %v", noted)
 	}
+}
+
+func listedPerson(t *testing.T, name statement.Person, subjects map[statement.IssuerName]string) policy.PersonEntry {
+	return policy.PersonEntry{Account: statement.Account(name), Subjects: subjects,
+		Keys: []statement.Key{statement.KeyOf(brokertest.Key(t).PublicKey())}}
+}
+
+func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
+	d, m, g := brokertest.New(t, nil), newMaker(t), broker.Grant{Person: "zoe"}
+	list := func(doc *policy.Document) { doc.People["zoe"] = listedPerson(t, "zoe", nil) }
+	d.Chain = hosttest.NextRevision(d, list)
+	m.must(m.saveBinding(FirstUID, Binding{"zoe", OwnersOf(d.Chain, g)[0]}))
+	m.write("passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\n", FirstUID))
+	d.Chain = hosttest.NextRevision(d, list) // she has a new key
+	m.must(m.CheckOwner(d.Chain, g, "zoe"))
+	d.Chain = hosttest.NextRevision(d, func(doc *policy.Document) { delete(doc.People, "zoe") })
+	d.Chain = hosttest.NextRevision(d, list)
+	if err := m.CheckOwner(d.Chain, g, "zoe"); err == nil || !strings.Contains(err.Error(), "sets since to 5") {
+		t.Errorf("after a gap: %v", err)
+	}
+	m.write(fmt.Sprint("bindings/", FirstUID), `{"account":"zoe","owner":{"person":"zoe","since":5}}`)
+	m.must(m.CheckOwner(d.Chain, g, "zoe"))
 }

@@ -90,7 +90,7 @@ func (a *Agent) checkDueClaims(ctx context.Context, before map[broker.Stem]claim
 		if isFresh || !needsAccount(*g.Claim) || ledger.CheckHost(g.Grant, s.Host) != nil || g.From > s.Now().Add(broker.MaxAhead) {
 			continue
 		}
-		account, err := a.resolveOwn(ctx, s.Chain.Current(), *g.Claim, others)
+		account, err := a.resolveOwn(ctx, s.Chain, *g.Claim, others)
 		if ctx.Err() != nil {
 			break
 		}

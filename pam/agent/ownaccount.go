@@ -20,9 +20,9 @@ import (
 // OwnAccounts makes the own accounts of holders, and knows whom it made each for.
 type OwnAccounts interface {
 	// CheckOwner refuses an account that was made for somebody else than the grant's holder. It asks no directory.
-	CheckOwner(doc *policy.Document, g broker.Grant, account statement.Account) error
+	CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error
 	// Make makes the grant's Account for its holder, unless the host knows it or cannot tell.
-	Make(ctx context.Context, doc *policy.Document, g broker.Grant) error
+	Make(ctx context.Context, chain policy.Chain, g broker.Grant) error
 	// Note tells the PAM module that an account belongs to somebody from a directory.
 	Note(account statement.Account) error
 }
@@ -42,7 +42,7 @@ func (a *Agent) checkOwner(g broker.Grant, account statement.Account) error {
 	if a.config.OwnAccounts == nil || !needsAccount(g) {
 		return nil
 	}
-	return a.config.OwnAccounts.CheckOwner(a.Policy(), g, account)
+	return a.config.OwnAccounts.CheckOwner(a.ledger.Chain(), g, account)
 }
 
 // checkGivesLogin refuses an account that is neither the role's, nor the holder's own under a role that opens that.
@@ -99,7 +99,8 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 
 // resolveOwn returns the account of this host that is the holder's own, and first makes it if the role says so. Stewards
 // have signed that of a listed person, so it is only looked for.
-func (a *Agent) resolveOwn(ctx context.Context, doc *policy.Document, g broker.Grant, others func() *otherAccounts) (statement.Account, error) {
+func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Grant, others func() *otherAccounts) (statement.Account, error) {
+	doc := chain.Current()
 	_, listed := doc.People[g.Person]
 	resolve := func() (statement.Account, error) {
 		if !listed {
@@ -114,7 +115,7 @@ func (a *Agent) resolveOwn(ctx context.Context, doc *policy.Document, g broker.G
 	own := a.config.OwnAccounts
 	mayMake := own != nil && g.OwnAccount == policy.OwnAccountCreate && a.IsEnforcing() && a.clock.Now() < g.Until
 	if mayMake && errors.Is(err, system.ErrNoAccount) {
-		if err := own.Make(ctx, doc, g); err != nil {
+		if err := own.Make(ctx, chain, g); err != nil {
 			return "", err
 		}
 		account, err = resolve()

@@ -21,7 +21,7 @@ import (
 // boundAccounts has real bindings, and can make no account.
 type boundAccounts struct{ accounts.Files }
 
-func (boundAccounts) Make(context.Context, *policy.Document, broker.Grant) error {
+func (boundAccounts) Make(context.Context, policy.Chain, broker.Grant) error {
 	return errors.New("no account is made here")
 }
 
