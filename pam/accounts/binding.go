@@ -104,19 +104,26 @@ func (f Files) saveBinding(uid uint32, b Binding) error {
 
 // Made returns the accounts that Make has made and that still exist, under the names that they have now.
 func (f Files) Made() (system.Passwd, error) {
-	bound, err := f.boundUIDs()
-	if len(bound) == 0 || err != nil {
-		return nil, err
-	}
+	bound, errBound := f.boundUIDs()
 	passwd, err := system.ReadPasswd(f.Passwd)
-	return slices.DeleteFunc(passwd, func(a system.Account) bool { return !bound[a.UID] }), err
+	isOther := func(a system.Account) bool { return !bound[a.UID] && !isMadeUID(a.UID) }
+	return slices.DeleteFunc(passwd, isOther), errors.Join(errBound, err)
+}
+
+// Unbound returns, by the name of each made account whose binding is lost or damaged, why no grant opens it.
+func (f Files) Unbound() map[string]error {
+	made, _ := f.Made() // readBinding fails for the same cause, and doctor reads passwd itself
+	unbound := map[string]error{}
+	for _, account := range made {
+		if _, err := f.readBinding(account.UID); err != nil {
+			unbound[account.Name] = err
+		}
+	}
+	return unbound
 }
 
 // CheckOwner refuses an account that was made for somebody else than the holder of a grant. It reads local files only.
 func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.Account) error {
-	if _, err := os.Lstat(f.Bindings); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	passwd, err := system.ReadPasswd(f.Passwd)
 	local, found := passwd.Find(string(account))
 	if !found {
@@ -124,7 +131,7 @@ func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.
 	}
 	b, err := f.readBinding(local.UID)
 	switch owners := OwnersOf(chain, g); {
-	case errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, fs.ErrNotExist) && !isMadeUID(local.UID):
 		return nil
 	case err == nil && !slices.Contains(owners, b.Owner):
 		return f.boundToAnother(account, local.UID, b.Owner, owners)
@@ -148,7 +155,7 @@ func (f Files) Note(account statement.Account) error {
 	if !found {
 		return err
 	}
-	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil {
+	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil || isMadeUID(local.UID) {
 		return nil
 	}
 	if err := os.MkdirAll(f.Noted, 0o755); err != nil {

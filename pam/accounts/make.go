@@ -25,7 +25,11 @@ const MaxAccounts = 10_000
 const (
 	FirstUID = 2_010_000_000
 	uidCount = 130_000_000
+	uidLimit = FirstUID + uidCount + 1_000_000 // a uid that is taken yields to the next
 )
+
+// isMadeUID tells a made account in passwd whose binding is lost. pam/module/ownaccounts.c has the same range.
+func isMadeUID(uid uint32) bool { return uid >= FirstUID && uid < uidLimit }
 
 // preferredUID follows from the owner: it is the same on each host, and another person gets another one even if
 // all bindings are lost.

@@ -160,3 +160,14 @@ func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
 	m.write(fmt.Sprint("bindings/", FirstUID), `{"account":"zoe","owner":{"person":"zoe","since":5}}`)
 	m.must(m.CheckOwner(d.Chain, g, "zoe"))
 }
+
+func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
+	m := newMaker(t)
+	m.write("passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\nbyhand:x:1500:1::/:/bin/sh\nnfsnobody:x:4294967294:1::/:/bin/sh\n", FirstUID))
+	if err := m.CheckOwner(policy.Chain{}, broker.Grant{Person: "zoe"}, "zoe"); err == nil {
+		t.Error("anybody's grant gets it")
+	}
+	if unbound := m.Unbound(); len(unbound) != 1 || unbound["zoe"] == nil {
+		t.Errorf("unbound: %v", unbound)
+	}
+}

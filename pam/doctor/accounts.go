@@ -12,7 +12,6 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/privileges"
-	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/system"
 )
 
@@ -21,20 +20,13 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 	if p.Unread != nil {
 		return nil
 	}
-	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkListening(ctx, p)))
+	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkBindings(), checkListening(ctx, p)))
 }
 
 // IsOfLogins reports whether CheckLogins makes such findings.
 func IsOfLogins(f Finding) bool {
 	return f.ID == finding.AccountUnusable || f.ID == finding.SSHDNotListening || f.ID == finding.SSHDPort ||
-		f.ID == finding.OwnAccountsClosed
-}
-
-func checkOwnLogins(ctx context.Context, p HostState) []Finding {
-	if host := p.host(); host.OwnLogins {
-		return host.WithServers(sshd.Find(ctx, p.Platform).Servers).VerifyOwnLogins()
-	}
-	return nil
+		f.ID == finding.OwnAccountsClosed || f.ID == finding.BindingLost
 }
 
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.

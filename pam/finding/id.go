@@ -11,6 +11,7 @@ const (
 	AgentNotEnabled       ID = "agent_not_enabled"
 	AgentSilent           ID = "agent_silent"
 	AgentStuck            ID = "agent_stuck"
+	BindingLost           ID = "binding_lost"
 	BlockForgotten        ID = "block_forgotten"
 	BlockNotLifted        ID = "block_not_lifted"
 	BlockedKeysLost       ID = "blocked_keys_lost"

@@ -108,7 +108,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 		EndsCrowded, EnforceRefuses, EnforceUntried, ExemptionRefused, FileAltered, FileMissing, FrameSkipped,
 		GrantNotOpened, GrantingStopped, HostRemoved, Linger, MachineCopied, NotEnrolled, PackageUnknown, PolicyExpired,
 		PolicyExpiresSoon, PolicyRefused, ReadableByOthers, SELinuxLabel, SELinuxModule, SSHDNotListening, SSHDPort,
-		KeyfetchDown, ProviderKeyUnlisted, OwnAccountsClosed,
+		KeyfetchDown, ProviderKeyUnlisted, OwnAccountsClosed, BindingLost,
 		SudoersDefaults, UserDBGroup, UserDBMissing, VersionKernel, VersionSudo, VersionSystemd:
 		return Unfit, ""
 

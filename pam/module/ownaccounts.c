@@ -14,6 +14,8 @@
 #define KEYS_DIR "/etc/ssh/pim-ssh-own-keys"
 #define MADE_DIR "/etc/pim-ssh-accounts"
 #define NOTED_DIR "/var/lib/pim-ssh/directory-accounts"
+#define FIRST_MADE_UID 2010000000UL
+#define MADE_UID_LIMIT 2141000000UL
 
 static bool exists(const char *path)
 {
@@ -26,6 +28,15 @@ static bool exists(const char *path)
 static bool is_of_account(const char *line, const char *name)
 {
 	return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':';
+}
+
+/* Whether a line of passwd is that of the name, and has a uid of made accounts. Its binding may be lost. */
+static bool is_of_made_account(const char *line, const char *name)
+{
+	const char *colon = is_of_account(line, name) ? strchr(line + strlen(name) + 1, ':') : NULL;
+	unsigned long uid = colon ? strtoul(colon + 1, NULL, 10) : 0;
+
+	return uid >= FIRST_MADE_UID && uid < MADE_UID_LIMIT;
 }
 
 /* Whether a line of authorized_keys ends in "TYPE BASE64". */
@@ -73,6 +84,8 @@ enum pim_opened_by pim_own_account(pam_handle_t *pamh, char keys[PIM_PATH_SIZE])
 	const char *name = item(pamh, PAM_USER);
 	const struct passwd *pw, *first;
 
+	if (has_line("/etc/passwd", is_of_made_account, name))
+		return PIM_MADE_FOR_GRANTS;
 	if (!(exists(MADE_DIR) || exists(KEYS_DIR)) || !(pw = pam_modutil_getpwnam(pamh, name)))
 		return PIM_BY_ANYTHING;
 	(void)snprintf(keys, PIM_PATH_SIZE, MADE_DIR "/%lu", (unsigned long)pw->pw_uid);

@@ -28,6 +28,11 @@ func TestModuleAloneKeepsOwnAccountsClosed(t *testing.T) {
 	want("her listed key", 0)
 	h.write("/etc/pim-ssh-accounts/61001", "", 0o600)
 	want("an account that was made", 255)
+	must(t, os.RemoveAll(h.path("/etc/pim-ssh-accounts")))
+	must(t, os.RemoveAll(h.path(keys)))
+	want("a host without own accounts", 0)
+	h.write("/etc/passwd", strings.Replace(passwd, "alice:x:61001", "alice:x:2010000007", 1), 0o644)
+	want("one that was made, after all bindings are lost", 255)
 	must(t, os.RemoveAll(h.path("/var/lib/pim-ssh/enforcing")))
 	want("a host that observes", 0)
 }
