@@ -88,6 +88,7 @@ func (h Host) write(ctx context.Context, first bool) error {
 // systemctl.
 func (h Host) steps(ctx context.Context, first bool) []func() error {
 	reload := h.prepareReload(ctx, first || !h.Unattended)
+	var sshdErr error
 	return []func() error{
 		func() error { return addModuleNames(h.ModuleNames()) },
 		h.openConsole,
@@ -96,14 +97,19 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		writeNeedrestart,
 		h.writePenalties,
 		h.exemptKeys().write,
-		h.ownKeys().write,
-		func() error { return h.writeSSHD(ctx) },
+		h.ownKeys().add,
+		func() error { sshdErr = h.writeSSHD(ctx); return sshdErr },
 		func() error { return h.writeSudoers(ctx, first) },
 		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
 		addNoPasswordLines,
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
-		reload,
+		func() error {
+			if sshdErr != nil {
+				return reload() // the keys stay, also if sshd takes our old drop-in again
+			}
+			return h.ownKeys().pruneAfter(reload())
+		},
 		func() error { return h.endManagers(ctx) },
 		func() error { return accounts.Machine.Unexpire(ctx, h.run) },
 	}
@@ -224,11 +230,10 @@ func (h Host) undo(ctx context.Context) error {
 		atomicfile.RemoveNoSync(plan.SSHDDropIn),
 		atomicfile.RemoveNoSync(plan.CAFile),
 		os.RemoveAll(plan.ExemptKeysDir),
-		os.RemoveAll(plan.OwnKeysDir),
 		atomicfile.RemoveNoSync(plan.PenaltiesDropIn),
 		removeNeedrestart(),
 		h.unlockSchedulers(ctx),
-		h.reloadSSH(ctx),
+		keyDir{path: plan.OwnKeysDir}.pruneAfter(h.reloadSSH(ctx)),
 	)
 }
 

@@ -24,8 +24,23 @@ func (h Host) exemptKeys() keyDir {
 	return keyDir{plan.ExemptKeysDir, h.ExemptKeyFiles(), "exempt_keys in host.yaml"}
 }
 
-// write makes the directory hold its files and no others. sshd reads them as the account.
-func (d keyDir) write() error {
+// write makes the directory hold its files and no others.
+func (d keyDir) write() error { return errors.Join(d.prune(), d.add()) }
+
+// add writes the files. sshd reads them as the account.
+func (d keyDir) add() error {
+	if len(d.files) == 0 {
+		return nil
+	}
+	var errs []error
+	for account, text := range d.files {
+		errs = append(errs, WriteFile(filepath.Join(d.path, string(account)), text, 0o644))
+	}
+	return errors.Join(append(errs, os.Chmod(d.path, 0o755))...) // whatever root's umask is
+}
+
+// prune removes all else.
+func (d keyDir) prune() error {
 	if len(d.files) == 0 {
 		return os.RemoveAll(d.path)
 	}
@@ -34,10 +49,15 @@ func (d keyDir) write() error {
 	for _, path := range others {
 		errs = append(errs, os.RemoveAll(path))
 	}
-	for account, text := range d.files {
-		errs = append(errs, WriteFile(filepath.Join(d.path, string(account)), text, 0o644))
+	return errors.Join(errs...)
+}
+
+// pruneAfter prunes if sshd has taken its new configuration. Until then it may look nowhere else for an account's keys.
+func (d keyDir) pruneAfter(reloadErr error) error {
+	if reloadErr != nil {
+		return reloadErr
 	}
-	return errors.Join(append(errs, os.Chmod(d.path, 0o755))...) // whatever root's umask is
+	return d.prune()
 }
 
 // others returns the paths in the directory that are not among its files.
