@@ -51,7 +51,21 @@ func printScan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if found.Enforcing {
+		found.Written = found.Snapshot.AsWritten(policyFiles(ctx))
+	}
 	return json.MarshalWrite(stdout, found, json.Deterministic(true))
+}
+
+// policyFiles returns what enforce writes for the policy. After an error it has nothing, so each change is residue.
+func policyFiles(ctx context.Context) map[string]string {
+	config, _ := currentConfig(configFile, lastConfig) // scan reports why
+	here, err := planHere(config)
+	if err != nil {
+		return nil
+	}
+	files, _ := enforce.Host{Plan: here.plan}.Files(ctx)
+	return files
 }
 
 // standingHere is `pim-hostd standing`. It lists who is privileged on this machine without a grant.

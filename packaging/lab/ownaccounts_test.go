@@ -182,6 +182,9 @@ func (s ownLab) takesListedKeys(t *testing.T) {
 	s.revise(t, leaver, "", "\nroles:\n", "\nlisted_keys_only: {hosts: any}\nroles:\n")
 	labtest.WaitFor(t, "bob logs in with his listed key", time.Minute, func() bool { return s.ssh(t, "bob", "db1", "true").Code == 0 })
 	s.awaitRoot(t, "pim-hostd doctor --holes")
+	if got := s.root(t, "pim-hostd surface | grep -o '\"written\":.*'").Want(t, 0).Out; strings.Contains(got, ":false") {
+		t.Errorf("what the revision wrote would be residue: %s", got)
+	}
 
 	s.Kill(t, "db1")
 	s.Kill(t, "b1")

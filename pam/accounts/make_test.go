@@ -140,8 +140,11 @@ func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
 }
 
 func listedPerson(t *testing.T, name statement.Person, subjects map[statement.IssuerName]string) policy.PersonEntry {
-	return policy.PersonEntry{Account: statement.Account(name), Subjects: subjects,
-		Keys: []statement.Key{statement.KeyOf(brokertest.Key(t).PublicKey())}}
+	key, err := statement.KeyOf(brokertest.Key(t).PublicKey())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return policy.PersonEntry{Account: statement.Account(name), Subjects: subjects, Keys: []statement.Key{key}}
 }
 
 func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {

@@ -1,6 +1,7 @@
 package enforce
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
 )
 
 // RunEnforce is the next step for findings that enforce repairs.
@@ -27,6 +29,27 @@ func (h Host) Changes() []string {
 		files = append(files, "an account breakglass", plan.CustodianKeysFile, plan.BreakglassUnitFile)
 	}
 	return files
+}
+
+// Files returns by path the content of the files that Apply writes whole, and that follow the policy.
+func (h Host) Files(ctx context.Context) (map[string]string, error) {
+	h, err := h.WithAccounts()
+	if err != nil {
+		return nil, err
+	}
+	h.Plan, _ = h.WithoutRefusedExemptions()
+	h, _, _ = h.WithServers(sshd.Find(ctx, h.Platform).Servers).WithSudo(ctx) // without sudo's answer its file may differ
+	files := map[string]string{plan.SSHDDropIn: h.SSHD(), plan.CAFile: h.CAKeys(), plan.SudoersDropIn: h.Sudoers()}
+	if h.Breakglass != nil {
+		files[plan.CustodianKeysFile] = h.CustodianKeys()
+	}
+	for account, text := range h.OwnKeyFiles() {
+		files[filepath.Join(plan.OwnKeysDir, string(account))] = text
+	}
+	for _, name := range h.ModuleNames() {
+		files[filepath.Join(plan.EnforcingDir, string(name))] = ""
+	}
+	return files, nil
 }
 
 // Verify checks that what Apply wrote is still there, except for break-glass.

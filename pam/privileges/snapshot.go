@@ -59,7 +59,8 @@ type Scan struct {
 	Enforcing bool                  `json:"enforcing"` // when the scan began
 	Snapshot  Snapshot              `json:"print"`
 	Standing  []inventory.Privilege `json:"standing"`
-	Failed    []string              `json:"failed,omitempty"` // errors of StandingPrivileges
+	Failed    []string              `json:"failed,omitempty"`  // errors of StandingPrivileges
+	Written   map[string]bool       `json:"written,omitempty"` // see Snapshot.AsWritten
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is

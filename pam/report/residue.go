@@ -245,7 +245,7 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		w.reportStanding(found)
 	}
 	for _, stem := range ended {
-		w.report(stem, found.Snapshot, err)
+		w.report(stem, found, err)
 	}
 	w.mu.Lock()
 	for _, stem := range opened {
@@ -268,7 +268,7 @@ func (w *residueWatcher) compare(ctx context.Context) {
 }
 
 // report reports what remains after a grant, and removes its baseline.
-func (w *residueWatcher) report(stem broker.Stem, after privileges.Snapshot, unknown error) {
+func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown error) {
 	w.mu.Lock()
 	b := *w.baselines[stem]
 	w.mu.Unlock()
@@ -305,9 +305,10 @@ func grantsOf(stems []broker.Stem) string {
 
 // changes lists the differences to the baseline of a grant. It marks those that were there at the first scan after
 // the grant opened, because they may be older than the grant.
-func (w *residueWatcher) changes(b baseline, after privileges.Snapshot, unknown error) []string {
+func (w *residueWatcher) changes(b baseline, found privileges.Scan, unknown error) []string {
 	before, err := w.loadSnapshot(b.Before)
 	first, errFirst := w.loadSnapshot(b.First)
+	before, first, after := found.WithPolicy(before), found.WithPolicy(first), found.Snapshot
 	switch {
 	case unknown != nil:
 		return []string{"unknown: surface: it could not be read: " + inventory.Printable(unknown.Error())}
