@@ -30,8 +30,11 @@ func (p checker) sshdRefusals(ctx context.Context, accounts []statement.Account)
 
 // refusalByAll returns the first refusal if every sshd refuses the account from everywhere. It returns none if an sshd
 // cannot be asked.
-func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string) (first refusal) {
-	groups := groupsOf(ctx, account)
+func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, account string) refusal {
+	return p.refusalWithGroups(ctx, servers, account, groupsOf(ctx, account))
+}
+
+func (p checker) refusalWithGroups(ctx context.Context, servers []sshd.Server, account string, groups []string) (first refusal) {
 	for _, s := range servers {
 		all, err := sshd.ReadConfig(s.ConfigFile())
 		if err != nil || enforce.Enforcing() && !all.IncludesOurs() {
@@ -43,6 +46,10 @@ func (p checker) refusalByAll(ctx context.Context, servers []sshd.Server, accoun
 				return refusal{}
 			}
 			why, _ := have.Refusal(account, groups)
+			if methods := have.Get("AuthenticationMethods"); why == "" && !slices.Contains(p.GrantOnly, statement.Account(account)) &&
+				methods != "any" && methods != "" && !strings.Contains(methods, "publickey") {
+				why = "sshd's AuthenticationMethods " + methods + " takes no key"
+			}
 			found := cmp.Or(refusal{why: why}, refusal{why: refusalOfCertificates(have)}, p.refusalOfAlgorithms(have),
 				refusalOfHostKeys(ctx, s, have))
 			if found.why == "" {

@@ -29,6 +29,9 @@ type Finding struct {
 // OwnAccounts is the Account of a finding under which logins fail only to the own accounts of holders.
 const OwnAccounts statement.Account = "own.accounts"
 
+// MadeAccounts is the Where of OwnAccountsClosed if it concerns only the accounts that the host makes.
+const MadeAccounts = "made accounts"
+
 // Kind says what a finding means for grants.
 type Kind string
 

@@ -123,7 +123,7 @@ func partsOf(g broker.Grant) []finding.Part {
 
 // fails reports whether a part of a grant fails because of the finding, although the agent allows it.
 func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
-	return f.Fails.Has(part) &&
+	return f.Fails.Has(part) && (f.Where != finding.MadeAccounts || g.OwnAccount == policy.OwnAccountCreate) &&
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
 }
 
