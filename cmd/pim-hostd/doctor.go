@@ -117,6 +117,10 @@ func hostState() doctor.HostState {
 		Tools:   tools,
 		Version: version, Now: time.Now, Account: accountPhase, TryStack: tryStack,
 		Addresses: spool.ReadAddresses(spoolDir, program.NewLog())}
+	if pool := config.Pool; pool != nil {
+		p.Pool = doctor.Pool{Key: pool.Key, TokenCommand: pool.TokenCommand,
+			TokenCreated: spool.ReadPoolTokenTime(spoolDir, program.NewLog())}
+	}
 	p.Chain, p.Host, p.Unread = spool.ReadPolicy(spoolDir, program.NewLog())
 	return p
 }

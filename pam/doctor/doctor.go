@@ -36,6 +36,7 @@ type HostState struct {
 	Uplink link.Uplink // brokers are reached through it
 
 	Addresses []string // by which people's ssh knows this host
+	Pool      Pool
 
 	Entries report.EntryFiles // they include drills
 	Since   string            // a file as old as break-glass on this host
@@ -68,7 +69,7 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
 		checkConnections, CheckLogins,
-		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole} {
+		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
 	return r

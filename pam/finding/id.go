@@ -69,6 +69,7 @@ const (
 	PolicyExpired         ID = "policy_expired"
 	PolicyExpiresSoon     ID = "policy_expires_soon"
 	PolicyRefused         ID = "policy_refused"
+	PoolTokenOld          ID = "pool_token_old"
 	ProviderKeyUnlisted   ID = "provider_key_unlisted"
 	ProviderUnreachable   ID = "provider_unreachable"
 	ReadableByOthers      ID = "readable_by_others"

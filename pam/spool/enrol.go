@@ -250,3 +250,12 @@ func ReadAddresses(dir string, log *slog.Logger) []string {
 	}
 	return enrolment.TokenBody.Addresses
 }
+
+// ReadPoolTokenTime returns when this host's token was made; zero unless it is one of a pool. It only reads.
+func ReadPoolTokenTime(dir string, log *slog.Logger) statement.Time {
+	enrolment, err := (&Spool{dir: dir, log: log}).LoadEnrolment()
+	if err != nil || enrolment.TokenBody.Pool == "" {
+		return 0
+	}
+	return enrolment.TokenBody.Created
+}

@@ -1,0 +1,58 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+)
+
+// Pool is how this machine enrols in a pool. It is zero for other hosts.
+type Pool struct {
+	Key          string // a file
+	TokenCommand string
+	TokenCreated statement.Time // zero: it has no token of a pool
+}
+
+// checkPool finds a renewal that keeps failing, and that others than root can choose or read what enrols this machine.
+func checkPool(_ context.Context, p HostState) (found []Finding) {
+	pool := p.Pool
+	if pool.TokenCommand != "" && pool.TokenCreated != 0 && statement.TimeOf(p.Now()).Sub(pool.TokenCreated) > statement.Day {
+		found = append(found, finding.New(finding.PoolTokenOld, "pool",
+			fmt.Sprintf("this host's token is from %s, so its renewal fails; people cannot verify it once the provider drops that key",
+				pool.TokenCreated), "pim-hostd enrol --pool --renew; journalctl -u pim-hostd-pool"))
+	}
+	seen := map[string]bool{}
+	for _, file := range append(filesOfCommand(pool.TokenCommand), pool.Key) {
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() {
+			found = append(found, verifyPath(file, seen)...)
+		}
+	}
+	if info, err := os.Stat(pool.Key); err == nil && info.Mode().Perm()&0o044 != 0 {
+		found = append(found, finding.New(finding.ReadableByOthers, pool.Key,
+			fmt.Sprintf("%s has mode %04o, and holds the pool's provisioning key", pool.Key, info.Mode().Perm()),
+			"chmod 600 "+pool.Key+"; if somebody may have read it, replace the key in the policy"))
+	}
+	for i, f := range found {
+		found[i].Accepted = f.IsAcceptable() && slices.Contains(p.Accept, f.Name())
+	}
+	return found
+}
+
+// filesOfCommand returns the program of a shell command, and the absolute paths that it names.
+func filesOfCommand(command string) (files []string) {
+	for i, word := range strings.FieldsFunc(command, func(r rune) bool { return strings.ContainsRune(" \t\n'\"`;|&<>()=", r) }) {
+		if filepath.IsAbs(word) {
+			files = append(files, filepath.Clean(word))
+		} else if program, err := exec.LookPath(word); i == 0 && err == nil {
+			files = append(files, program)
+		}
+	}
+	return files
+}

@@ -1,0 +1,42 @@
+package doctor
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+)
+
+func TestFindingsOfPools(t *testing.T) {
+	file, now := filepath.Join(t.TempDir(), "file"), statement.TimeOf(time.Now())
+	for _, c := range []struct {
+		pool Pool
+		mode os.FileMode
+		id   finding.ID
+		want bool
+	}{
+		{Pool{TokenCommand: "true", TokenCreated: now.Add(-statement.Day / 2)}, 0o600, finding.PoolTokenOld, false},
+		{Pool{TokenCommand: "true", TokenCreated: now.Add(-2 * statement.Day)}, 0o600, finding.PoolTokenOld, true},
+		{Pool{Key: file, TokenCreated: now.Add(-2 * statement.Day)}, 0o600, finding.PoolTokenOld, false},
+		{Pool{Key: file}, 0o600, finding.ReadableByOthers, false},
+		{Pool{Key: file}, 0o640, finding.ReadableByOthers, true},
+		{Pool{Key: file}, 0o602, finding.FileMode, true},
+		{Pool{TokenCommand: "sh '" + file + "'"}, 0o755, finding.FileMode, false},
+		{Pool{TokenCommand: "sh '" + file + "'"}, 0o757, finding.FileMode, true},
+	} {
+		if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Chmod(file, c.mode)); err != nil {
+			t.Fatal(err)
+		}
+		found := checkPool(t.Context(), HostState{Pool: c.pool, Now: time.Now})
+		if got := slices.ContainsFunc(found, func(f Finding) bool {
+			return f.Where == "pool" && f.ID == c.id || f.Where == file && (f.ID == c.id || f.ID == finding.FileOwner && c.want)
+		}); got != c.want {
+			t.Errorf("%+v: %v", c, found)
+		}
+	}
+}
