@@ -125,10 +125,10 @@ func (p Plan) ListedKeySettings() []Setting {
 	return settings
 }
 
-// CertificateSettings returns sshd's settings for all accounts, if OpensOwnAccounts. Their principals file does not exist:
-// inside a Match, sshd may take "none" for a file in the account's home.
+// CertificateSettings returns sshd's settings for all accounts, if OpensOwnAccounts. Nobody can make their principals file:
+// inside a Match, sshd takes "none" for a file in the account's home, and it logs /dev/null at each login.
 func (p Plan) CertificateSettings() []Setting {
-	return p.certificateSettings("/etc/ssh/pim-ssh-no-principals")
+	return p.certificateSettings("/proc/pim-ssh-no-principals")
 }
 
 // OpensOwnAccounts reports whether sshd asks the agent about our certificates for every account. The policy does not

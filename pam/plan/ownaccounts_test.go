@@ -1,6 +1,9 @@
 package plan
 
 import (
+	"errors"
+	"io/fs"
+	"os"
 	"strings"
 	"testing"
 
@@ -30,5 +33,16 @@ func TestOwnKeyFiles(t *testing.T) {
 		if !found || strings.Contains(block, "AuthenticationMethods") == ownMethods {
 			t.Errorf("with the host's own methods %v:\n%s", ownMethods, p.SSHD())
 		}
+	}
+}
+
+func TestNobodyCanMakeThePrincipalsFileOfOwnAccounts(t *testing.T) {
+	_, file, found := strings.Cut(matchUser("*", db1(Debian()).CertificateSettings()), "AuthorizedPrincipalsFile ")
+	file = strings.TrimSpace(file)
+	if !found || !strings.HasPrefix(file, "/proc/") {
+		t.Fatalf("the file is %q", file)
+	}
+	if _, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("making it: %v", err)
 	}
 }
