@@ -149,17 +149,21 @@ func (f Files) boundToAnother(account statement.Account, uid uint32, owner Owner
 
 // Note saves that an account is that of somebody from a directory, if only that tells it from a service's: it is in
 // Passwd, and was not made here.
-func (f Files) Note(account statement.Account) error {
+func (f Files) Note(account statement.Account) (isNew bool, err error) {
 	passwd, err := system.ReadPasswd(f.Passwd)
 	local, found := passwd.Find(string(account))
 	if !found {
-		return err
+		return false, err
 	}
 	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil || isMadeUID(local.UID) {
-		return nil
+		return false, nil
+	}
+	path := filepath.Join(f.Noted, local.Name)
+	if _, err := os.Lstat(path); err == nil {
+		return false, nil
 	}
 	if err := os.MkdirAll(f.Noted, 0o755); err != nil {
-		return err
+		return false, err
 	}
-	return atomicfile.Write(filepath.Join(f.Noted, local.Name), nil, 0o644)
+	return true, atomicfile.Write(path, nil, 0o644)
 }

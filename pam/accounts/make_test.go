@@ -132,7 +132,11 @@ func TestAccountAndUIDStayWithTheirOwner(t *testing.T) {
 		m.must(m.CheckOwner(chain, c.holder, "byhand"))
 	}
 	for _, account := range []statement.Account{"renamed", "byhand", "from-ldap"} {
-		m.must(m.Note(account))
+		for _, want := range []bool{account == "byhand", false} {
+			if isNew, err := m.Note(account); err != nil || isNew != want {
+				t.Errorf("%s: new is %v, %v", account, isNew, err)
+			}
+		}
 	}
 	if noted, _ := filepath.Glob(m.Noted + "/*"); len(noted) != 1 || filepath.Base(noted[0]) != "byhand" {
 		t.Errorf("noted: %v", noted)

@@ -129,6 +129,11 @@ func (a *Agent) otherAccounts(ctx context.Context, doc *policy.Document) *otherA
 			whose[key.Account] = "exempt in host.yaml"
 		}
 	}
+	if doc.ListedKeysOnly != nil {
+		for _, account := range doc.ListedKeysOnly.Except {
+			whose[account] = "excepted from listed_keys_only"
+		}
+	}
 	for _, person := range doc.People {
 		whose[person.Account] = "a listed person's"
 	}

@@ -30,6 +30,7 @@ for key; do
 		oracle@corp.example) echo dba:x:61011:1::/:/bin/sh ;;
 		backup | saver | 61020) echo saver:x:61020:1::/:/bin/sh ;;
 		breakglass | glass | 61030) echo glass:x:61030:1::/:/bin/sh ;;
+		robot | 61040) echo robot:x:61040:1::/:/bin/sh ;;
 		cups | 120) echo cups:x:120:1::/:/bin/sh ;;
 		dynamic | 61500) echo dynamic:x:61500:1::/:/usr/sbin/nologin ;;
 	esac
@@ -45,6 +46,7 @@ func newDirectoryMachine(t *testing.T) (*machine, *brokertest.Provider) {
 		issuer.Account = "login"
 		role.Eligible, role.Groups = append([]policy.Name{"corp:dba"}, role.Eligible...), []policy.UnixGroup{"www"}
 		doc.Issuers["corp"], doc.Roles["db-admin"] = issuer, role
+		doc.ListedKeysOnly = &policy.ListedKeysOnly{Hosts: role.Hosts, Except: []statement.Account{"robot"}}
 	}))
 	m.Enforce()
 	m.WriteFile(m.NameService().Getent, directory, 0o755)
@@ -62,7 +64,8 @@ func TestClaimedAccountCountsOnlyIfItsUIDIsNobodyElses(t *testing.T) {
 	m, corp := newDirectoryMachine(t)
 	a := m.startAgent()
 	for claimed, want := range map[string]statement.Account{"zoe": "zoe", "Zoe": "zoe", "zoe@corp.example": "zoe",
-		"postgres@corp.example": "", "a.smith": "", "saver": "", "BACKUP": "", "glass": "", "cups": "", "dynamic": "", "unknown": ""} {
+		"postgres@corp.example": "", "a.smith": "", "saver": "", "BACKUP": "", "glass": "", "cups": "", "robot": "",
+		"dynamic": "", "unknown": ""} {
 		d := claiming(m, corp, claimed)
 		if err := a.takeDossier(d); err != nil {
 			t.Fatal(err)

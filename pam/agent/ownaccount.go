@@ -24,7 +24,7 @@ type OwnAccounts interface {
 	// Make makes the grant's Account for its holder, unless the host knows it or cannot tell.
 	Make(ctx context.Context, chain policy.Chain, g broker.Grant) error
 	// Note tells the PAM module that an account belongs to somebody from a directory.
-	Note(account statement.Account) error
+	Note(account statement.Account) (isNew bool, err error)
 }
 
 // mayHaveClaims reports whether a grant under the policy can have an account that is not known to be here.
@@ -127,8 +127,11 @@ func (a *Agent) resolveOwn(ctx context.Context, chain policy.Chain, g broker.Gra
 		return "", fmt.Errorf("%w; %w", err, errAccountTaken)
 	}
 	if g.OwnAccount != policy.OwnAccountNone || doc.ListedKeysOnly != nil {
-		if err := own.Note(account); err != nil {
+		if isNew, err := own.Note(account); err != nil {
 			a.log.Error("cannot save that an account is a directory person's; it may take unlisted keys", "account", account, "error", err)
+		} else if isNew {
+			a.log.Warn("a local account now counts as a directory person's, and listed_keys_only covers it", "account", account,
+				"person", g.Person, "grant", g.ID, "undo", "see directory-accounts in pim-hostd(8)")
 		}
 	}
 	return account, nil
