@@ -109,6 +109,9 @@ func TestDirectoryThatHangsDelaysOnlyWhatGoesToTheOwnAccount(t *testing.T) {
 	if got := s.suggestCommand("zoe", ""); got != "pim-ssh request db-admin@db1" {
 		t.Errorf("zoe is told: %s", got)
 	}
+	if g, _ := s.ledger.Proved(stem); strings.HasPrefix(s.wayToSudoCaller(g.Grant), "ssh ") {
+		t.Error("zoe is sent to an account that no grant opens")
+	}
 
 	m.WriteFile(down, "", 0o600)
 	s.checkDueClaims(t.Context(), nil)

@@ -67,6 +67,9 @@ func TestGrantOpensOnlyItsHoldersOwnAccount(t *testing.T) {
 	hosttest.WaitFor(t, "the claims are checked, and the grants open", func() bool {
 		return strings.Count(m.Log.String(), "account refused") == 2 && len(s.groupGrants("zoe", true))+len(s.groupGrants("alice", true)) == 2
 	})
+	if got := s.wayToSudoCaller(s.groupGrants("zoe", true)[0].Grant); got != "ssh zoe@db1" {
+		t.Errorf("zoe is told: %s", got)
+	}
 	var logins []*hosttest.Caller
 	for _, c := range []struct {
 		account, info string

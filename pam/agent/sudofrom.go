@@ -69,7 +69,18 @@ func (a *Agent) explainSudoCaller(r verdict, name statement.Account, p *system.P
 		return r
 	}
 	r = deny(fmt.Errorf("the sudo rules of %s work from the account %s, not from %s", g.Role, g.SudoCaller(), name),
-		"ssh "+text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name)))
+		a.wayToSudoCaller(g.Grant))
 	r.grant = g.Stem
 	return r
+}
+
+// wayToSudoCaller returns what to type to get into the account from which a grant's sudo rules work. Somebody from a
+// directory may have no way in but a grant.
+func (a *Agent) wayToSudoCaller(g broker.Grant) string {
+	_, listed := a.Policy().People[g.Person]
+	opens := func(other broker.Grant) bool { return ledger.SameHolder(g, other) && other.OpensOwn(g.Account) }
+	if !listed && g.SudoFrom == "" && len(a.ledger.FindAmong(a.openGrants.forHolder(g.Account), opens)) == 0 {
+		return "pim-ssh roles (no grant of yours opens that account)"
+	}
+	return "ssh " + text.ShellWord(fmt.Sprintf("%s@%s", g.SudoCaller(), a.ledger.Host().Name))
 }

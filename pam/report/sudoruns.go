@@ -245,9 +245,9 @@ func (l logLine) mayBeOf(s system.Session) bool {
 }
 
 func (r *sudoRuns) report(s system.Session, command, why string) {
-	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.Stem.Grant(), "account", s.Account, "by", s.Caller,
+	r.journal.Info("sudo ran", "session", s.Name(), "grant", s.AllowedBy().Grant(), "account", s.Account, "by", s.Caller,
 		"command", command)
-	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.Stem.Grant()), Session: s.Name(),
+	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(s.AllowedBy().Grant()), Session: s.Name(),
 		Service: s.Service, Account: s.Account,
 		At: s.Opened, Command: command, Why: why})
 }

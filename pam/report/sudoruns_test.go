@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
@@ -47,6 +48,10 @@ func matchSudoLog(t *testing.T, entries string, sessions, late []system.Session)
 			a.sudoRuns.poll()
 		}
 		s.N, s.Stem, s.Service, s.Opened = uint64(n+1), stem, "sudo", statement.Time(s.Asked/1e9)
+		if n%2 == 1 { // it is in the unit of its login's grant, which ends first
+			s.Stem = broker.Stem(strings.Repeat("a", len(stem)))
+			s.Grants = []broker.Stem{stem, s.Stem}
+		}
 		a.sudoRuns.sessionStarted(s)
 	}
 	a.sudoRuns.poll()

@@ -29,6 +29,14 @@ type Session struct {
 	Closed    bool `json:"-"` // by PAM; its background processes may still live
 }
 
+// AllowedBy returns the grant whose rule allowed a sudo run. Its other Grants gave the login or the groups.
+func (s Session) AllowedBy() broker.Stem {
+	if len(s.Grants) == 0 {
+		return s.Stem
+	}
+	return s.Grants[0]
+}
+
 // Name is the name of the session in reports, and of its cgroup.
 func (s Session) Name() string { return "s-" + strconv.FormatUint(s.N, 10) }
 
