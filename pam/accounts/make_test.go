@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -153,13 +154,17 @@ func listedPerson(t *testing.T, name statement.Person, subjects map[statement.Is
 
 func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
 	d, m, g := brokertest.New(t, nil), newMaker(t), broker.Grant{Person: "zoe"}
-	list := func(doc *policy.Document) { doc.People["zoe"] = listedPerson(t, "zoe", nil) }
+	others := maps.Clone(d.Chain.Current().People)
+	list := func(doc *policy.Document) {
+		doc.People = maps.Clone(others)
+		doc.People["zoe"] = listedPerson(t, "zoe", nil)
+	}
 	d.Chain = hosttest.NextRevision(d, list)
 	m.must(m.saveBinding(FirstUID, Binding{"zoe", OwnersOf(d.Chain, g)[0]}))
 	m.write("passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\n", FirstUID))
 	d.Chain = hosttest.NextRevision(d, list) // she has a new key
 	m.must(m.CheckOwner(d.Chain, g, "zoe"))
-	d.Chain = hosttest.NextRevision(d, func(doc *policy.Document) { delete(doc.People, "zoe") })
+	d.Chain = hosttest.NextRevision(d, func(doc *policy.Document) { doc.People = others })
 	d.Chain = hosttest.NextRevision(d, list)
 	if err := m.CheckOwner(d.Chain, g, "zoe"); err == nil || !strings.Contains(err.Error(), "sets since to 5") {
 		t.Errorf("after a gap: %v", err)
