@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -66,7 +67,7 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	if err != nil {
 		return summary.Event{}, err
 	}
-	row := summary.Of(e)
+	row := summary.Of(e).WithSignIn(summary.SignInOf(e, h.newestPolicy))
 	if r, known := h.Request(row.Request); known && r.Index < index {
 		if reported, is := e.(*event.HostReported); is && !h.CountsFor(reported, row.Request) {
 			return row.WithoutGrant(), nil
@@ -75,6 +76,12 @@ func (h *History) row(index uint64) (summary.Event, error) {
 		return row.WithRequest(filed), err
 	}
 	return row, nil
+}
+
+// newestPolicy returns the policy in force, whatever revision a statement names: no other is kept.
+func (h *History) newestPolicy(uint64) (doc *policy.Document) {
+	h.WithDetector(func(d *alert.Detector) { doc = d.Document() })
+	return doc
 }
 
 // Event reads one event.

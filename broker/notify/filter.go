@@ -70,13 +70,14 @@ type message struct {
 
 // messages returns what an address gets of a row.
 func (f filter) messages(doc *policy.Document, row summary.Event, before history.Position) []message {
-	approvers := approversOf(doc, row)
-	if !f.wants(row, len(approvers) > 0) {
+	approvers, inDirectory := approversOf(doc, row)
+	needsApproval := len(approvers) > 0 || inDirectory
+	if !f.wants(row, needsApproval) {
 		return nil
 	}
 	if row.Kind == kindProposed {
 		row.Next = "pim-ssh policy approve"
-	} else if topics[row.Kind] == requests && len(approvers) > 0 {
+	} else if topics[row.Kind] == requests && needsApproval {
 		row.Next = "pim-ssh approve " + string(row.Request)
 	} else if topics[row.Kind] == outcomes && row.Request != "" {
 		row.Next = "pim-ssh show " + string(row.Request)
@@ -109,16 +110,19 @@ func (f filter) wants(row summary.Event, needsApproval bool) bool {
 	}
 }
 
-// approversOf returns who decides the request of a row; nobody if it opens by itself.
-func approversOf(doc *policy.Document, row summary.Event) []statement.Person {
+// approversOf returns the listed people who decide the request of a row, and whether a directory group does; nobody if
+// it opens by itself.
+func approversOf(doc *policy.Document, row summary.Event) (listed []statement.Person, inDirectory bool) {
 	if row.Kind == kindProposed || row.Kind == kindDeclined {
-		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == row.Actor })
+		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == row.Actor }), false
 	}
-	if row.Role == "" || doc.Roles[row.Role].NeedsNoApproval() ||
-		doc.ActiveFor(row.Person, row.Role, row.Hosts, row.At) || doc.ActiveEverywhere(row.Person, row.Role, row.At) {
-		return nil
+	role, asked := doc.Roles[row.Role], doc.As(row.Asker())
+	if row.Role == "" || role.NeedsNoApproval() ||
+		asked.ActiveFor(row.Person, row.Role, row.Hosts, row.At) || asked.ActiveEverywhere(row.Person, row.Role, row.At) {
+		return nil, false
 	}
-	return slices.DeleteFunc(doc.Approvers(row.Role), func(p statement.Person) bool { return p == row.Person })
+	return slices.DeleteFunc(doc.Approvers(row.Role), func(p statement.Person) bool { return p == row.Person }),
+		len(policy.DirectoryGroups(role.ApproverNames())) > 0
 }
 
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {

@@ -29,6 +29,10 @@ type testQueue struct {
 }
 
 func newTestQueue(t *testing.T, a Address) *testQueue {
+	return newTestQueueOf(t, a, brokertest.New(t, nil))
+}
+
+func newTestQueueOf(t *testing.T, a Address, d *brokertest.Deployment) *testQueue {
 	q := &testQueue{got: make(chan string, 100)}
 	q.status.Store(http.StatusOK)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -38,7 +42,7 @@ func newTestQueue(t *testing.T, a Address) *testQueue {
 	}))
 	t.Cleanup(server.Close)
 	a.Name, a.URL = "a", "generic+"+server.URL+"/hook"+a.URL
-	q.log = brokertest.New(t, nil).NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
+	q.log = d.NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
 	n := New(Config{Addresses: []Address{a}, History: history.New(&q.leaves, func(summary.Event) {}),
 		Now: func() statement.Time { return q.log.Now }, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[statement.Person]retry{}}

@@ -110,7 +110,7 @@ func (s *service) call(batch []message) (err error) {
 		}
 		to = &made
 	}
-	title, body := compose(batch, quoteFor(s.scheme))
+	title, body := compose(batch, s.scheme)
 	params := types.Params{}
 	switch s.scheme {
 	case "smtp":

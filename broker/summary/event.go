@@ -35,7 +35,10 @@ type Event struct {
 	Source   string               `json:"source,omitzero"` // an IP address, by the leader's word
 	What     string               `json:"what"`
 	Why      string               `json:"why,omitzero"`
-	Next     string               `json:"next,omitzero"` // the command to type
+	Next     string               `json:"next,omitzero"`    // the command to type
+	SignIn   *SignIn              `json:"sign_in,omitzero"` // of Actor; see WithSignIn
+
+	asker *policy.SignIn
 }
 
 // Of returns the row of an event. WithRequest adds what only the request's own event has.
@@ -95,9 +98,10 @@ func Of(ev event.Event) Event {
 // Scope returns the hosts of the row, or its labels.
 func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
-// WithRequest fills in person, role and hosts from the row of the request.
+// WithRequest fills in person, role, hosts and Asker from the row of the request.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
+	e.asker = cmp.Or(e.asker, filed.asker)
 	if len(e.Hosts) == 0 {
 		e.Hosts, e.Labels = filed.Hosts, filed.Labels
 	}

@@ -1,0 +1,50 @@
+package notify
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+func TestARequestThatOnlyADirectoryGroupApprovesIsSent(t *testing.T) {
+	corp := brokertest.NewProvider(t, "corp")
+	d := brokertest.New(t, func(doc *policy.Document) {
+		corp.AddTo(doc)
+		role := doc.Roles["db-admin"]
+		role.Eligible, role.Active = []policy.Name{"corp:dba"}, []policy.Eligibility{{Who: "corp:oncall", Until: brokertest.Now().Add(statement.Day)}}
+		role.Approvals.From, role.Trusts = []policy.Name{"corp:leads"}, []statement.IssuerName{"corp"}
+		doc.Roles["db-admin"] = role
+	})
+	q := newTestQueueOf(t, Address{}, d)
+	ask := func(name, group string) broker.RequestID {
+		person := d.Join(corp, name, group)
+		proof := d.Ask(person, "db-admin", "db1", 600, d.Keys[person], nil)
+		id := broker.StemOf(proof.Hash()).Request()
+		q.log.Add(&event.RequestFiled{Request: id, Person: person, Role: "db-admin", Proof: proof})
+		return id
+	}
+	q.log.Add(&event.RequestExpired{Request: ask("olga", "oncall")})
+	q.after(t, 0, nothing) // the policy itself approves her
+	id := ask("zoe", "dba")
+	q.after(t, 0, "zoe＠corp asks for db-admin.*next: pim-ssh approve "+string(id))
+	q.log.Add(&event.RequestExpired{Request: id})
+	q.after(t, time.Hour, "for zoe＠corp is expired")
+}
+
+func TestNamesInTitlesMentionNobody(t *testing.T) {
+	m := message{Event: summary.Event{Kind: "RequestFiled", Actor: "x@channel@corp", What: "asks for db-admin"}}
+	for _, batch := range [][]message{{m}, {m, m}} {
+		for scheme, want := range map[string]bool{"slack": false, "smtp": true} {
+			if title, body := compose(batch, scheme); strings.Contains(title+body, "@") != want {
+				t.Errorf("%s gets %q, %q", scheme, title, body)
+			}
+		}
+	}
+}

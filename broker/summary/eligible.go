@@ -1,0 +1,40 @@
+package summary
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// EligibleByProvider returns the directory groups and machines that are eligible for a role now or later, sorted.
+// Document.EligiblePeople leaves them out.
+func EligibleByProvider(doc *policy.Document, name statement.RoleName, now statement.Time) []policy.Name {
+	role := doc.Roles[name]
+	names := slices.Clone(role.Eligible)
+	for _, e := range slices.Concat(role.Dated, role.Active) {
+		if e.Until == 0 || now < e.Until {
+			names = append(names, e.Who)
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(n policy.Name) bool { return doc.IssuerOf(n) == "" })
+}
+
+// NotReviewed names what a review of a role's eligibility leaves out, and where to review it; "" for nothing.
+func NotReviewed(doc *policy.Document, name statement.RoleName, now statement.Time) string {
+	all := EligibleByProvider(doc, name, now)
+	var parts []string
+	if groups := policy.DirectoryGroups(all); len(groups) > 0 {
+		parts = append(parts, Some(groups, ", ")+" (review the members at the provider)")
+	}
+	isGroup := func(n policy.Name) bool { _, is := n.Issuer(); return is }
+	if machines := slices.DeleteFunc(all, isGroup); len(machines) > 0 {
+		parts = append(parts, Some(machines, ", ")+" (review under machines in policy.yaml)")
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return "not reviewed here: " + strings.Join(parts, " and ")
+}

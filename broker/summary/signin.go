@@ -1,0 +1,66 @@
+package summary
+
+import (
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// SignIn says who the signer of an event's statement is at their provider, which can give a name to somebody else.
+type SignIn struct {
+	Issuer        statement.IssuerName `json:"issuer"`
+	Subject       string               `json:"subject,omitzero"` // "" if the policy can no longer read the token
+	ProvidersWord bool                 `json:"providers_word"`   // the policy does not list the key that signed
+
+	read *policy.SignIn // nil without a Subject
+}
+
+// SignInOf returns the sign-in of an event's statement; nil if it has none. It does not verify the token. policyFor
+// gets the revision that the statement names, and returns the policy by which to read the token.
+func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
+	proof, signed := event.ProofOf(ev)
+	_, byHost := ev.(*event.HostReported) // most events, and none has a sign-in
+	var head statement.Head
+	if !signed || byHost || json.Unmarshal(proof.Payload, &head) != nil || head.SignIn.IsZero() {
+		return nil
+	}
+	s := &SignIn{Issuer: head.SignIn.Issuer, ProvidersWord: true}
+	opened, err := statement.Open(proof)
+	if err != nil {
+		return s
+	}
+	doc, key := policyFor(head.Policy.Revision), opened.Signers[0].Key
+	s.ProvidersWord = !doc.ListsKey(head.Person, key)
+	if read, err := broker.ReadSignIn(doc, head, key); err == nil {
+		s.Subject, s.read = read.Subject, read
+	}
+	return s
+}
+
+// Text describes the sign-in.
+func (s *SignIn) Text() string {
+	as, key := "", "with a listed key"
+	if s.Subject != "" {
+		as = fmt.Sprintf(" as subject %q", s.Subject)
+	}
+	if s.ProvidersWord {
+		key = "on the provider's word alone"
+	}
+	return fmt.Sprintf("signed in at %s%s, %s", s.Issuer, as, key)
+}
+
+// WithSignIn returns the row with the sign-in of its own statement, which may be nil.
+func (e Event) WithSignIn(s *SignIn) Event {
+	if e.SignIn = s; s != nil && e.Kind == "RequestFiled" {
+		e.asker = s.read
+	}
+	return e
+}
+
+// Asker returns the sign-in of the row's request; nil if it has none.
+func (e Event) Asker() *policy.SignIn { return e.asker }
