@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"sync"
 
 	"pim-ssh/broker"
@@ -48,25 +47,17 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 	return nil
 }
 
-// lastSeen is when this broker last served each host's stream.
+// lastSeen is when this broker last served each host's stream. forgetPoolHosts bounds it.
 type lastSeen struct {
-	mu    sync.Mutex // guards the rest
-	at    map[statement.HostName]statement.Time
-	swept statement.Time
+	mu sync.Mutex // guards the rest
+	at map[statement.HostName]statement.Time
 }
-
-// lastSeenLife bounds lastSeen: each machine of a pool brings a new name.
-const lastSeenLife = 30 * statement.Day
 
 func (s *lastSeen) set(host statement.HostName, now statement.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.at == nil {
 		s.at = map[statement.HostName]statement.Time{}
-	}
-	if _, known := s.at[host]; !known && now.Sub(s.swept) > statement.Day {
-		maps.DeleteFunc(s.at, func(_ statement.HostName, at statement.Time) bool { return now.Sub(at) > lastSeenLife })
-		s.swept = now
 	}
 	s.at[host] = now
 }
