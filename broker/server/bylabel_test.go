@@ -1,10 +1,12 @@
 package server
 
 import (
+	"fmt"
 	"testing"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -39,5 +41,29 @@ func TestAGrantByLabelReachesTheHostsThatEnrolLater(t *testing.T) {
 	own := s.grant("alice", "root", "old1", brokertest.Key(t), "bob", "carol")
 	if frame := s.frames(other, 2)[1]; frame.Dossier == nil || frame.Dossier.Stem() != own.Stem() {
 		t.Errorf("old1 has other labels, and got %+v", frame)
+	}
+}
+
+func TestAHookLearnsWhichHostsLabelsCover(t *testing.T) {
+	h := newHookedBroker(t, func(r *policy.Role) {
+		r.ByLabel, r.Hosts, r.Factors = true, policy.Selector{Any: true}, policy.Factors{}
+	})
+	h.setAnswer(`"verdict":"allow"`)
+	file := func(p statement.Proof, want string) {
+		t.Helper()
+		h.mustSubmit(p)
+		if got := fmt.Sprint(h.last.Load().Labels, h.last.Load().Hosts); got != want {
+			t.Errorf("the hook was asked about %s, want %s", got, want)
+		}
+	}
+	ask := h.deployment.Ask("alice", "web-deploy", "", 60, brokertest.Key(t), func(r *statement.Request) {
+		r.Hosts, r.Labels = nil, map[string]string{"tier": "new"}
+	})
+	h.enrol("new1", "new")
+	file(ask, "map[tier:new] [new1]")
+	h.enrol("new2", "new")
+	file(h.deployment.Approve("bob", ask, nil), "map[tier:new] [new1 new2]")
+	if new(hookQuestion).setHosts(make([]fsm.EnrolledHost, maxHookHosts+1)) == nil {
+		t.Error("a question has no bound")
 	}
 }

@@ -52,7 +52,7 @@ func (s *Server) checksFor(state *fsm.State, proof statement.Proof, body stateme
 		return nil
 	}
 	q.role, q.at = doc.Roles[asked.Role], max(q.at, asked.At)
-	q.hook.Role, q.hook.Hosts = asked.Role, asked.Hosts
+	q.hook.Role, q.hook.Hosts, q.hook.Labels = asked.Role, asked.Hosts, asked.Labels
 	q.findSeed(state, body, signer, max(state.Now(), s.now()))
 	return q
 }
@@ -121,12 +121,19 @@ func (s *Server) askHook(ctx context.Context, q *neededChecks, command fsm.Comma
 		return nil, nil
 	}
 	fine := false
+	var covered []fsm.EnrolledHost
 	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
 		try := command.WithRulesOf(state)
 		try.At, try.Checks.Hook = s.now(), &broker.HookVerdict{}
 		decided, refused := fsm.Preview(state, try)
 		fine = refused == nil && len(decided.Events) > 0
+		if fine && len(q.hook.Labels) > 0 {
+			covered = state.HostsOf(fsm.Request{Body: statement.Request{Role: q.hook.Role, Labels: q.hook.Labels}})
+		}
 	}); err != nil || !fine {
+		return nil, err
+	}
+	if err := q.hook.setHosts(covered); err != nil {
 		return nil, err
 	}
 	q.hook.Source = command.Checks.Source

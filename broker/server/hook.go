@@ -31,6 +31,7 @@ const kindHook statement.Kind = "hook"
 const (
 	hookTimeout   = 3 * time.Second
 	maxHookAnswer = 16 << 10 // bytes
+	maxHookHosts  = 20_000   // in one question
 	maxWhy        = 200      // bytes
 )
 
@@ -42,9 +43,23 @@ type hookQuestion struct {
 	Request    *statement.Proof     `json:"request"`    // with a decision: the request that it is on; else null
 	Person     statement.Person     `json:"person"`     // who signed the statement
 	Role       statement.RoleName   `json:"role"`
-	Hosts      []statement.HostName `json:"hosts"`            // of the request
+	Hosts      []statement.HostName `json:"hosts"`            // of the request; for labels, those that have them now
+	Labels     map[string]string    `json:"labels,omitempty"` // of a request by label
 	Source     string               `json:"source"`           // the address that the statement came from
 	SignIn     *policy.SignIn       `json:"sign_in,omitzero"` // what the statement's token says
+}
+
+// setHosts sets the hosts that a request by label covers. It refuses too many: a hook that judges by hosts would allow
+// those that were left out.
+func (q *hookQuestion) setHosts(covered []fsm.EnrolledHost) error {
+	if len(covered) > maxHookHosts {
+		return broker.Refusef(broker.Denied, "name more labels, or hosts",
+			"the labels cover %d hosts; the hook of role %s is asked about at most %d", len(covered), q.Role, maxHookHosts)
+	}
+	for _, host := range covered {
+		q.Hosts = append(q.Hosts, host.Name)
+	}
+	return nil
 }
 
 // hookVerdict is the verdict in a hook's answer.

@@ -27,7 +27,7 @@ type hookedBroker struct {
 	last   atomic.Pointer[hookQuestion]
 }
 
-func newHookedBroker(t *testing.T) *hookedBroker {
+func newHookedBroker(t *testing.T, changes ...func(*policy.Role)) *hookedBroker {
 	h := &hookedBroker{}
 	key := brokertest.Key(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -50,6 +50,9 @@ func newHookedBroker(t *testing.T) *hookedBroker {
 		requireCode(r)
 		r.Approvals, r.PlainKey = policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}, false
 		r.Hook = &policy.Hook{URL: server.URL, Key: signtest.Public(key)}
+		for _, change := range changes {
+			change(r)
+		}
 	})
 	return h
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"maps"
 	"sync"
 
@@ -19,6 +21,12 @@ const (
 	rateKeys   = 8192 // unknown keys, or subjects, that are remembered; when there are more, all of them start again
 	rateBytes  = 4096 // a payload counts as one statement more for each so many bytes
 	rateSweep  = 3600 // seconds after which keys with a whole allowance are forgotten
+)
+
+// How fast the record takes the refusals of sign-ins that have no rights or are blocked: about 6 MB of statements a day.
+const (
+	refusalBurst  = 60
+	refusalRefill = 1.0 / 60 // a second
 )
 
 // weight is how many statements one counts as: hosts must not fill the brokers' disks with large reports. A policy
@@ -56,9 +64,38 @@ func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statemen
 	}
 }
 
+// refusalFiler returns for whom the refusals of a sign-in without rights, or of a blocked one, are counted; "" for any
+// other signer. A blocked one counts apart, so that others cannot keep its use out of the record.
+func refusalFiler(state *fsm.State, signer fsm.Signer) filer {
+	switch {
+	case state.CheckSubjectNotBlocked(signer) != nil:
+		return filer(signer.Holder())
+	case !signer.HasRights(state.Chain().Current()):
+		return filer(signer.SignIn.Issuer + " without rights")
+	}
+	return ""
+}
+
+// refuseUnrecorded returns the refusal that the cluster would give, if the record has had enough of those from this
+// filer. Otherwise the cluster decides.
+func (s *Server) refuseUnrecorded(ctx context.Context, who filer, command fsm.Command) error {
+	if who == "" {
+		return nil
+	}
+	return s.readState(ctx, func(state *fsm.State) error {
+		decided, refusal := fsm.Preview(state, command.WithRulesOf(state))
+		if refusal == nil || len(decided.Events) > 0 && s.refusals.take(who, s.now(), weight(command.Proof.Payload)) == nil {
+			return nil
+		}
+		return refusal
+	})
+}
+
 // rateLimiter limits how fast each filer may file statements.
 type rateLimiter struct {
-	keepAll bool // forget none that has used something: there are only as many as people and hosts have
+	keepAll bool       // forget none that has used something: there are only as many as people and hosts have
+	burst   int        // 0: rateBurst
+	refill  rate.Limit // 0: rateRefill
 
 	mu      sync.Mutex // guards the map, its buckets and sweptAt
 	buckets map[filer]*bucket
@@ -83,11 +120,11 @@ func (p *rateLimiter) take(key filer, now statement.Time, weight int) error {
 	}
 	if now.Sub(p.sweptAt) > rateSweep {
 		p.sweptAt = now
-		maps.DeleteFunc(p.buckets, func(_ filer, b *bucket) bool { return b.left(now) >= rateBurst })
+		maps.DeleteFunc(p.buckets, func(_ filer, b *bucket) bool { return b.left(now) >= float64(b.tokens.Burst()) })
 	}
 	b := p.buckets[key]
 	if b == nil {
-		b = &bucket{tokens: rate.NewLimiter(rateRefill, rateBurst)}
+		b = &bucket{tokens: rate.NewLimiter(cmp.Or(p.refill, rateRefill), cmp.Or(p.burst, rateBurst))}
 		p.buckets[key] = b
 	}
 	if b.at = max(b.at, now); !b.tokens.AllowN(b.at.Std(), weight) {
@@ -110,7 +147,7 @@ func (p *rateLimiter) mostUsed(now statement.Time) (used float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, b := range p.buckets {
-		used = max(used, 1-b.left(now)/rateBurst)
+		used = max(used, 1-b.left(now)/float64(b.tokens.Burst()))
 	}
 	return used
 }

@@ -116,6 +116,7 @@ type Server struct {
 	unknownKeys  rateLimiter // for all other keys: who makes new keys exhausts only the memory for those
 	signedIn     rateLimiter // for subjects and machines, whatever their keys
 	signedInEnds rateLimiter // to these what endKeys is to knownKeys
+	refusals     rateLimiter // see refusalFiler
 	providers    providers
 	lastSeen     lastSeen
 	history      *history.History
@@ -135,6 +136,7 @@ func New(config Config) *Server {
 		large:     make(chan struct{}, maxLarge),
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		endKeys:    rateLimiter{keepAll: true},
+		refusals:   rateLimiter{keepAll: true, burst: refusalBurst, refill: refusalRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
 		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: rateLimiter{keepAll: true}},
 		formerKeys: config.FormerSeeds,

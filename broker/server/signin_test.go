@@ -295,6 +295,26 @@ func TestTheRateOfSignInsIsCountedBySubject(t *testing.T) {
 	d.mustSubmit(d.signIn("max@corp", "id-max", "dba").asks())
 }
 
+func TestThreatSignInsWithoutRightsDoNotFillTheRecord(t *testing.T) {
+	t.Parallel()
+	d := newDirectoryBroker(t)
+	d.blockSubject("zoe@corp", "id-zoe")
+	for _, c := range []struct {
+		who     signedIn
+		refusal string
+	}{{d.signIn("yann@corp", "id-yann"), "not eligible"}, {d.signIn("zoe@corp", "id-zoe", "dba"), "were blocked by dave"}} {
+		before, start := d.events(), d.server.now()
+		for range refusalBurst + 20 {
+			d.mustRefuseWith(c.who.asks(), c.refusal)
+		}
+		refilled := int(d.server.now().Sub(start)/60) + 1
+		if n := int(d.events() - before); n < refusalBurst || n > refusalBurst+refilled {
+			t.Errorf("%d refusals of %s are recorded", n, c.who.head.Person)
+		}
+	}
+	d.signIn("max@corp", "id-max", "dba").granted()
+}
+
 func TestSignInsLeaveStreamsForHosts(t *testing.T) {
 	t.Parallel()
 	d := newDirectoryBroker(t)

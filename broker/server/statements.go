@@ -100,13 +100,14 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	var before uint64
 	var checks *neededChecks
 	var limiter *rateLimiter
-	var who filer
+	var who, refusalsOf filer
 	var refused error
 	signsPolicies := false
 	look := func(state *fsm.State) {
 		before = state.Index()
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		limiter, who = s.allowanceOf(state, command, key, signer)
+		refusalsOf = refusalFiler(state, signer)
 		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKey(signer.Person, key) {
 			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
 		}
@@ -124,6 +125,9 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	}
 	if fsm.EnrolsInPool(body) { // a machine of a pool can sign with a new key each time
 		command.Checks.Source, who = source.String(), filer("the address "+source.String())
+	}
+	if err := s.refuseUnrecorded(ctx, refusalsOf, command); err != nil {
+		return filed{}, err
 	}
 	weight := weight(proof.Payload)
 	if err := limiter.take(who, s.now(), weight); err != nil {
