@@ -135,6 +135,7 @@ func (d *Detector) announceRounds() {
 		if !changed && d.Now.Sub(role.Reminded) < d.duration(policy.EligibilityDue) {
 			continue
 		}
+		opens, rest := role.Reminded < start, d.notReviewed(name)
 		role.Reminded = d.Now
 		counts := map[Outcome]int{}
 		for _, e := range d.Eligibilities(name, d.Now) {
@@ -142,11 +143,22 @@ func (d *Detector) announceRounds() {
 		}
 		if counts[Open] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
-				"the review of %s is open until %s; people without an answer: %d; silence means %s", name, due,
-				counts[Open], review.Silence())
+				"the review of %s is open until %s; people without an answer: %d; silence means %s%s", name, due,
+				counts[Open], review.Silence(), rest)
 		} else if counts[Remove] > 0 {
 			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "ask a steward: pim-ssh policy prune"},
-				"the review of %s is done; people to remove: %d", name, counts[Remove])
+				"the review of %s is done; people to remove: %d%s", name, counts[Remove], rest)
+		} else if opens && rest != "" {
+			d.raise(policy.EligibilityDue, Alert{Role: name, Next: "pim-ssh eligibility list " + string(name)},
+				"the review of %s is due by %s%s", name, due, rest)
 		}
 	}
+}
+
+// notReviewed returns the end of an alert's text that names a role's directory groups and machines; "" without any.
+func (d *Detector) notReviewed(name statement.RoleName) string {
+	if rest := summary.NotReviewed(d.doc, name, d.Now); rest != "" {
+		return "; " + rest
+	}
+	return ""
 }

@@ -66,8 +66,8 @@ func (d *Detector) findUnusedRoles() {
 		}
 		if slices.Sort(idle); len(idle) > 0 {
 			d.raise(policy.UnusedRole, Alert{Role: role, Next: "pim-ssh eligibility list " + string(role)},
-				"%s was not used for %s by %d of %d eligible people: %s", role, text.Duration(limit), len(idle),
-				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "))
+				"%s was not used for %s by %d of %d eligible people: %s%s", role, text.Duration(limit), len(idle),
+				len(d.doc.EligiblePeople(role, d.Now)), summary.Some(idle, ", "), d.notReviewed(role))
 		}
 	}
 }

@@ -106,6 +106,8 @@ func (d *Detector) observeApproval(by statement.Person, id broker.RequestID, r *
 	able := slices.DeleteFunc(d.doc.Approvers(r.Role), func(p statement.Person) bool { return p == r.Person })
 	if len(able) > policy.Slots(d.doc.Roles[r.Role].Quorum()) {
 		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, although %d people can approve them", by, use.InARow, r.Person, r.Role, len(able))
+	} else if groups := policy.DirectoryGroups(d.doc.Roles[r.Role].ApproverNames()); len(groups) > 0 {
+		d.raise(policy.SamePair, about, "%s approved the last %d requests of %s for %s, although anybody in %s can approve them", by, use.InARow, r.Person, r.Role, summary.Some(groups, ", "))
 	}
 }
 

@@ -3,6 +3,7 @@ package lint
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -30,9 +31,25 @@ func (l *linter) signIns(path []string, name statement.RoleName) {
 	if role.Emergency && needsProvider {
 		l.warn(below(path, "emergency"), "opens only after a sign-in, so not while the provider is down: let some people open it by listed keys alone")
 	}
-	byProvider := slices.IndexFunc(role.AskerNames(), func(n policy.Name) bool { return l.doc.IssuerOf(n) != "" })
-	if role.Review != nil && byProvider >= 0 {
-		l.warn(below(path, "review"), "covers listed people only: review %s at the provider", role.AskerNames()[byProvider])
+	l.partialReview(below(path, "review"), role)
+}
+
+// partialReview warns of a review that leaves out directory groups or machines.
+func (l *linter) partialReview(path []string, role policy.Role) {
+	var left []string
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(role.AskerNames()))) {
+		if _, isGroup := name.Issuer(); isGroup {
+			left = append(left, string(name)+" at the provider")
+		} else if l.doc.IssuerOf(name) != "" {
+			left = append(left, string(name)+" under machines")
+		}
+	}
+	switch {
+	case role.Review == nil || len(left) == 0:
+	case len(l.doc.Members(role.AskerNames())) == 0:
+		l.warn(path, "covers nobody, as no listed person is eligible: review %s", strings.Join(left, ", "))
+	default:
+		l.warn(path, "covers listed people only: review %s", strings.Join(left, ", "))
 	}
 }
 

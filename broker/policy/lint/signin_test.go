@@ -109,8 +109,12 @@ func TestWarningsOfSignIn(t *testing.T) {
 			r.Emergency, r.Approvals = true, policy.Approvals{Count: 1, From: []policy.Name{"approvers"}}
 		}), "roles.release.emergency: opens only after a sign-in"},
 		"a review that misses the directory": {dbAdmin(func(r *policy.Role) {
+			r.Eligible = append([]policy.Name{"alice"}, r.Eligible...)
 			r.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}}
 		}), "roles.db-admin.review: covers listed people only: review corp:dba"},
+		"a review of nobody": {dbAdmin(func(r *policy.Role) {
+			r.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: statement.Day, By: []policy.Name{"approvers"}}
+		}), "roles.db-admin.review: covers nobody, as no listed person is eligible: review corp:dba at the provider, deploy under machines"},
 	} {
 		doc := withSignIn(t)
 		test.change(&doc)

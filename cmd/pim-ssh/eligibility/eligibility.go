@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -80,18 +81,22 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 		})
 	}
 	var all []alert.Eligibility
+	incomplete := false
 	for _, role := range roles {
 		some, err := Of(ctx, c, statement.RoleName(role))
 		if err != nil {
 			return err
 		}
 		all = append(all, some...)
+		incomplete = warnOfUnreviewed(c, statement.RoleName(role)) || incomplete
 	}
 	if c.JSON() {
 		return term.JSONLines(c.Term, all)
 	}
 	if len(all) == 0 {
-		c.Term.Info("you have no eligibility to review")
+		if !incomplete {
+			c.Term.Info("you have no eligibility to review")
+		}
 		return nil
 	}
 	var rows [][]string
@@ -104,6 +109,15 @@ func list(ctx context.Context, c *cli.Connection, roles []string) error {
 		c.Term.Info("reviewers answer with: pim-ssh eligibility keep|remove ROLE PERSON…, or: accept ROLE")
 	}
 	return nil
+}
+
+// warnOfUnreviewed names the directory groups and machines of a role, and reports whether it has any.
+func warnOfUnreviewed(c *cli.Connection, role statement.RoleName) bool {
+	rest := summary.NotReviewed(c.Policy(), role, c.Clock())
+	if rest != "" {
+		c.Term.Warn("%s: %s", role, rest)
+	}
+	return rest != ""
 }
 
 func date(at statement.Time) string {
@@ -158,6 +172,9 @@ func answerCommand(env *cli.Env, answer alert.Outcome, use, short string) *cobra
 			if !slices.Contains(people[answer], statement.Person(name)) {
 				return cli.Missing("pim-ssh eligibility list "+args[0], "%s is not eligible for %s", name, role)
 			}
+		}
+		if answer == alert.Open {
+			warnOfUnreviewed(c, role)
 		}
 		return attest(ctx, c, role, people, why)
 	}
