@@ -17,6 +17,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -47,13 +48,14 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 }
 
 func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
-	log := eventLog{result: replay.Verified{Failed: tiles.NoIndex}}
+	log := eventLog{signIns: map[uint64]*summary.SignIn{}, result: replay.Verified{Failed: tiles.NoIndex}}
 	s, err := f.open(ctx, env, dir)
 	if err != nil {
 		return log, err
 	}
 	log.err = s.Each(func(e event.Event, row summary.Event) error {
 		log.events = append(log.events, replay.Event{Event: e, Index: row.Index})
+		log.signIns[row.Index] = row.SignIn
 		return nil
 	})
 	return log, nil
@@ -84,9 +86,10 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 
 // eventLog is the longest record, with as many of its events as could be read.
 type eventLog struct {
-	events []replay.Event
-	result replay.Verified
-	err    error // why the record is not sound; nil when it is
+	events  []replay.Event
+	signIns map[uint64]*summary.SignIn // by index, of a Selection: its events have no chain
+	result  replay.Verified
+	err     error // why the record is not sound; nil when it is
 }
 
 func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
@@ -110,16 +113,36 @@ func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
 	return log, nil
 }
 
+// signInOf returns the sign-in of an event's statement, or nil.
+func (l eventLog) signInOf(e replay.Event) *summary.SignIn {
+	if l.signIns != nil {
+		return l.signIns[e.Index]
+	}
+	return summary.SignInOf(e.Event, func(uint64) *policy.Document { return e.Chain.Current() })
+}
+
+// printJSON prints an event as the record has it, with its texts and its sign-in.
+func (l eventLog) printJSON(env *cli.Env, e replay.Event) error {
+	leaf, err := event.Encode(event.WithTexts(e.Event))
+	if err != nil {
+		return err
+	}
+	signIn := l.signInOf(e)
+	if signIn == nil {
+		return env.Term.JSON(jsontext.Value(leaf))
+	}
+	return env.Term.JSON(struct {
+		Event  jsontext.Value  `json:",embed"`
+		SignIn *summary.SignIn `json:"sign_in"`
+	}{leaf, signIn})
+}
+
 // printAll prints every event. It returns why the record is not sound.
 func (l eventLog) printAll(env *cli.Env) error {
 	var rows [][]string
 	for _, e := range l.events {
 		if env.JSON() {
-			leaf, err := event.Encode(event.WithTexts(e.Event))
-			if err != nil {
-				return err
-			}
-			if err := env.Term.JSON(jsontext.Value(leaf)); err != nil {
+			if err := l.printJSON(env, e); err != nil {
 				return err
 			}
 			continue
@@ -161,6 +184,7 @@ type eventJSON struct {
 	Why     string           `json:"why"` // as a person wrote it
 	Holds   bool             `json:"holds"`
 	Verdict string           `json:"verdict"` // on its signatures, in words
+	SignIn  *summary.SignIn  `json:"sign_in,omitzero"`
 }
 
 // printRequest prints the events of one request and its grant. It returns why the record is not sound.
@@ -222,7 +246,8 @@ func (l eventLog) newEventJSON(e replay.Event, text summary.Description) eventJS
 	head := e.Head()
 	// else the tree itself is wrong, and no event is known to be in it
 	holds = holds && (l.err == nil || l.result.Failed != tiles.NoIndex)
-	return eventJSON{e.Index, head.At, head.Kind, text.Who, text.What, summary.Reason(e.Event), holds, verdict}
+	return eventJSON{e.Index, head.At, head.Kind, text.Who, text.What, summary.Reason(e.Event), holds, verdict,
+		l.signInOf(e)}
 }
 
 func (l eventLog) print(env *cli.Env, history historyJSON) error {
@@ -231,10 +256,14 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 	}
 	card := term.Card{Title: history.ID}
 	for _, e := range history.Events {
+		signer := []string{e.Verdict}
+		if e.SignIn != nil {
+			signer = append(signer, e.SignIn.Text())
+		}
 		card.Fields = append(card.Fields,
 			term.Field{Label: fmt.Sprintf("event %d", e.Index),
 				Lines: []string{fmt.Sprintf("%s %s", e.At, e.Kind), e.sentence()}},
-			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: []string{e.Verdict}})
+			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer})
 	}
 	env.Term.Card(card)
 	return l.err

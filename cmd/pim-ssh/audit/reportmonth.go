@@ -32,6 +32,7 @@ type month struct {
 	requests   map[broker.RequestID]summary.Event // until their grant opens
 	incidents  map[string]*incident               // by the id that a review names
 	commands   map[string]int
+	unlisted   map[statement.Person]bool // machines and people of directories that had a grant
 	privileges map[statement.HostName]int
 
 	standingByDay   []int // at the end of each day so far
@@ -58,7 +59,7 @@ func newMonth(start time.Time) *month {
 	return &month{since: statement.TimeOf(start), until: statement.TimeOf(end),
 		roles: map[statement.RoleName]*roleCounts{}, requests: map[broker.RequestID]summary.Event{},
 		incidents: map[string]*incident{}, commands: map[string]int{}, privileges: map[statement.HostName]int{},
-		unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std())}
+		unlisted: map[statement.Person]bool{}, unapprovedByDay: make([]int, end.Sub(start)/statement.Day.Std())}
 }
 
 // Name returns "December 2026".
@@ -105,6 +106,8 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 		m.revision = max(m.revision, summary.Body[statement.Request](e.Proof).Policy.Revision)
 	case *event.HostRemoved:
 		delete(m.privileges, e.Host)
+	case *event.HostDropped:
+		delete(m.privileges, e.Host)
 	case *event.HostReported:
 		if report = summary.Body[statement.Report](e.Proof); report.What == statement.HostPrivileges {
 			m.privileges[e.Host] = len(inventory.Effective(report.Items))
@@ -140,6 +143,9 @@ func (m *month) countGrant(e *event.GrantOpened, row summary.Event) {
 	role.Grants++
 	role.Hours[e.Grant.From.Std().Hour()]++
 	role.people[row.Person] = true
+	if row.Person.FromDirectory() || e.Grant.SignIn != nil && e.Grant.SignIn.Machine {
+		m.unlisted[row.Person] = true
+	}
 	filed, known := m.requests[row.Request]
 	delete(m.requests, row.Request)
 	if known && !e.Grant.Alarm {

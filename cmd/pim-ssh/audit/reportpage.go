@@ -29,6 +29,7 @@ type page struct {
 	Commands                []bar
 	Standing, WithoutAnswer []bar
 	Unused                  []unused
+	NotCounted              []notCounted
 	Idle, Eligible          int
 	FailedDrills            []*incident
 }
@@ -45,6 +46,12 @@ type unused struct {
 	Role     statement.RoleName
 	Eligible int
 	People   []statement.Person
+}
+
+// notCounted is the directory groups and machines that are eligible for a role.
+type notCounted struct {
+	Role  statement.RoleName
+	Names string
 }
 
 const (
@@ -113,6 +120,9 @@ func (p *page) addUnused() {
 		if doc.Roles[name].Emergency {
 			continue
 		}
+		if names := summary.EligibleByProvider(doc, name, p.Last); len(names) > 0 {
+			p.NotCounted = append(p.NotCounted, notCounted{name, summary.Join(names, ", ")})
+		}
 		eligible := doc.EligiblePeople(name, p.Last)
 		u := unused{name, len(eligible),
 			slices.DeleteFunc(eligible, func(person statement.Person) bool { return p.role(name).people[person] })}
@@ -124,6 +134,12 @@ func (p *page) addUnused() {
 
 // People returns how many the policy lists.
 func (p *page) People() int { return len(p.policy().People) }
+
+// Listed returns how many listed people had a role.
+func (p *page) Listed() int { return p.All.People() - p.Unlisted() }
+
+// Unlisted returns how many machines and people of directories had a role.
+func (p *page) Unlisted() int { return len(p.unlisted) }
 
 // People returns how many had the role.
 func (r *roleCounts) People() int { return len(r.people) }

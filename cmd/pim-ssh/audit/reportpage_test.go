@@ -10,6 +10,8 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
@@ -61,6 +63,37 @@ func TestFiguresOfAMonth(t *testing.T) {
 	}
 	if got := fmt.Sprint(m.standingByDay, m.unapprovedByDay[:4]); got != "[2 2 1] [0 0 1 0]" {
 		t.Errorf("by day: %s", got)
+	}
+}
+
+func TestTheReportNamesWhatItDoesNotCount(t *testing.T) {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		brokertest.NewProvider(t, "corp").AddTo(doc)
+		doc.Machines = map[statement.Person]policy.Machine{"deploy": {Issuer: "corp", Lasts: 3600,
+			Claims: map[string]string{"repository_id": "42"}}}
+		role := doc.Roles["db-admin"]
+		role.Eligible, role.Sudo = []policy.Name{"corp:dba", "deploy"}, nil
+		doc.Roles = map[statement.RoleName]policy.Role{"db-admin": role}
+	})
+	log := d.NewLog(statement.TimeOf(december))
+	log.Open(log.Ask("zoe@corp", "db-admin", "db1", "", "work"), "bob")
+	_, page := pageOf(t, d, log)
+	for text, want := range map[string]bool{"db-admin<td>corp:dba, deploy": true, "<b>1</b>with a role: 0 of ": true,
+		"<b>unknown</b>": true, "All of it was used": false, "0 of 0": false} {
+		if strings.Contains(page, text) != want {
+			t.Errorf("the page has %q: %v", text, !want)
+		}
+	}
+}
+
+func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(statement.TimeOf(december))
+	log.Report("web-1", statement.Report{What: statement.HostPrivileges, Items: []string{"key: a: x"}})
+	log.Now = log.Now.Add(statement.Day)
+	log.Add(&event.HostDropped{PoolHost: event.PoolHost{Host: "web-1"}})
+	if m, _ := pageOf(t, d, log); fmt.Sprint(m.standingByDay) != "[1 0]" {
+		t.Errorf("by day: %v", m.standingByDay)
 	}
 }
 

@@ -25,6 +25,7 @@ type Selection struct {
 	Person       statement.Person
 
 	Record tiles.Reader
+	chain  policy.Chain
 	// eventsOf is the brokers' index of Person. Without it, all events of the time are read.
 	eventsOf func(from uint64) ([]uint64, error)
 }
@@ -42,7 +43,7 @@ func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Co
 	if r.Err != nil {
 		return nil, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
-	s.Record = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}
+	s.Record, s.chain = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, c.Chain()
 	if s.Person != "" && !wasListed(c.Chain(), s.Person) {
 		return nil, cli.Missing("pim-ssh policy show", "no revision of the policy has a person %s", s.Person)
 	}
@@ -64,8 +65,33 @@ func wasListed(chain policy.Chain, person statement.Person) bool {
 	return false
 }
 
-// Each calls take for each event in order, until it returns an error.
+// Each calls take for each event in order, until it returns an error. No policy lists the people of a directory, so only
+// the record can tell that such a name is mistyped.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
+	found := false
+	err := s.each(func(e event.Event, row summary.Event) error {
+		found = true
+		return take(e, row)
+	})
+	if err != nil || found || !s.Person.FromDirectory() {
+		return err
+	}
+	if s.Since != 0 || s.Until != 0 {
+		always := *s
+		always.Since, always.Until = 0, 0
+		return always.Each(func(event.Event, summary.Event) error { return nil })
+	}
+	return cli.Missing("pim-ssh audit list", "the record has no event by or about %s", s.Person)
+}
+
+func (s *Selection) each(take func(event.Event, summary.Event) error) error {
+	var adopted uint64 // the latest revision among the events that were read
+	policyFor := func(named uint64) *policy.Document {
+		if doc, known := s.chain.At(max(named, adopted)); known {
+			return doc
+		}
+		return s.chain.Current()
+	}
 	filed := map[broker.RequestID]summary.Event{}
 	var granted grantHosts
 	return s.eachIndex(func(index uint64) error {
@@ -73,7 +99,10 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 		if err != nil {
 			return err
 		}
-		row := summary.Of(e)
+		if revised, is := e.(*event.PolicyAdopted); is {
+			adopted = revised.Revision
+		}
+		row := summary.Of(e).WithSignIn(summary.SignInOf(e, policyFor))
 		if row.Kind == "RequestFiled" {
 			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels}
 		}
