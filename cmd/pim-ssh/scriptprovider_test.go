@@ -39,7 +39,9 @@ func (s *script) provider(ts *testscript.TestScript, _ bool, args []string) {
 			user.AMR = []string{"mfa"}
 		}
 		p.corp.Add(user)
-		p.corp.Amend(func(claims issuertest.Claims) { claims["auth_time"] = time.Now().Add(-age).Unix() })
+		p.corp.Amend(func(claims issuertest.Claims) {
+			claims["auth_time"], claims["exp"] = time.Now().Add(-age).Unix(), time.Now().Unix() // exp must end nothing
+		})
 		ts.Setenv("BROWSER", p.corp.BrowserCommand(s.t, user.Name))
 	case "job":
 		for _, variable := range p.github.Job(issuertest.Claims{"actor": args[1] + "\x1b[2J\nref"}) {

@@ -269,6 +269,39 @@ func (g Grants) Remove(stem broker.Stem) error {
 	return errors.Join(g.RemoveFromAgent(stem), g.removeFiles(stem), g.LinkLogins())
 }
 
+// RemoveSignedOut removes the keys that a sign-in asked for, once the client has forgotten it. It returns their grants.
+// The grants of the listed person who joined stay, and so do those of other deployments.
+func (g Grants) RemoveSignedOut() (removed []broker.GrantID, _ error) {
+	dir, err := g.Dir()
+	if err != nil {
+		return nil, err
+	}
+	files, err := os.ReadDir(dir)
+	for _, file := range files {
+		id, invalid := broker.ParseGrantID(file.Name())
+		if invalid == nil && g.isSignedOut(filepath.Join(dir, file.Name())) {
+			removed, err = append(removed, id), errors.Join(err, g.Remove(id.Stem()))
+		}
+	}
+	return removed, err
+}
+
+// isSignedOut verifies nothing: a key must go also when the provider's keys are no longer here. A request that waits has
+// no dossier yet; it can be a listed person's only if one has joined.
+func (g Grants) isSignedOut(keyPath string) bool {
+	var dossier broker.Dossier
+	data, err := os.ReadFile(keyPath + dossierSuffix)
+	if err != nil || statement.DecodeStrict(data, &dossier) != nil {
+		return g.Person() == ""
+	}
+	opened, err := statement.Open(dossier.Request)
+	if err != nil {
+		return false
+	}
+	head := opened.Body.Header()
+	return head.Deployment == g.Chain().Deployment() && !head.SignIn.IsZero() && head.Person != g.Person()
+}
+
 // RemoveFromAgent removes a grant's key and certificate from the ssh-agent, if one is running.
 func (g Grants) RemoveFromAgent(stem broker.Stem) error {
 	agent, err := DialAgent(g.Socket)

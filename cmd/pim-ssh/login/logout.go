@@ -16,8 +16,9 @@ func LogoutCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logout",
 		Short: "forget your sign-in on this computer",
-		Long: "Removes the provider's token, and the key that login made for it. It asks nobody: your grants go on,\n" +
-			"and your browser stays signed in at the provider. To end a grant, first type: pim-ssh return",
+		Long: "Removes the provider's token, the key that login made for it, and the keys of the grants that it asked for.\n" +
+			"If you joined with a listed key, your grants keep theirs. It asks nobody: running sessions go on, and your\n" +
+			"browser stays signed in at the provider. To end a grant, first type: pim-ssh return",
 		Args: cli.NoArgs("pim-ssh logout"),
 		RunE: func(*cobra.Command, []string) error { return logout(env) },
 	}
@@ -40,14 +41,19 @@ func logout(env *cli.Env) error {
 		return err
 	}
 	last, signedIn := c.LastSignIn()
-	if err := errors.Join(c.ForgetSignIn(), os.RemoveAll(filepath.Join(dir, personKeyFile)),
-		os.RemoveAll(filepath.Join(dir, jobKeyFile))); err != nil {
+	err = errors.Join(c.ForgetSignIn(), os.RemoveAll(filepath.Join(dir, personKeyFile)),
+		os.RemoveAll(filepath.Join(dir, jobKeyFile)))
+	removed, errGrants := c.Grants.RemoveSignedOut()
+	if err = errors.Join(err, errGrants); err != nil {
 		return err
 	}
 	if signedIn {
-		env.Term.Info("signed out of %s on this computer; grants go on until they end", last.Issuer)
+		env.Term.Info("signed out of %s on this computer", last.Issuer)
 	} else {
 		env.Term.Info(notSignedIn)
+	}
+	for _, id := range removed {
+		env.Term.Info("removed the key of %s, so no new login from here uses it; sessions that run go on", cli.ShortID(id))
 	}
 	return nil
 }
