@@ -94,7 +94,11 @@ func changeSubjects(ctx context.Context, env *cli.Env, typed statement.SubjectBl
 		c.Term.Info("unblocked %s; what the block ended stays ended", typed.Of)
 	default:
 		printEnded(ctx, c, open, typed.Of, false)
-		c.Term.Info("brokers refuse these sign-ins now; no grant or request that rests on one is open any more")
+		whose := string(typed.Of)
+		if typed.Subject != "" {
+			whose = fmt.Sprintf("subject %q", typed.Subject)
+		}
+		c.Term.Info("brokers refuse the sign-ins of %s now; no grant or request that rests on one is open any more", whose)
 		if _, listed := c.Policy().People[typed.Of]; listed {
 			c.Term.Warn("the listed keys of %s still work; to block them: pim-ssh key block %[1]s", typed.Of)
 		}
@@ -127,20 +131,23 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 	case isMachine && subject == "":
 		return []api.SeenSubject{{}}, nil
 	case isMachine:
+		c.Term.Warn("this blocks only the jobs of %s whose sub is exactly %q; for all of them, leave out --subject", of, subject)
 		return []api.SeenSubject{{Issuer: machine.Issuer, Subject: subject}}, nil
 	case !of.FromDirectory():
 		return listedSubjects(c, of, subject)
 	case !isIssuer:
 		return nil, cli.Missing("write the name and the issuer, such as zoe@corp: pim-ssh policy show",
 			"the policy has no issuer %s", issuer)
-	case subject != "":
-		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
 	}
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, err
 	}
 	seen, err := brokers.SubjectsOf(ctx, of)
+	if subject != "" { // a name may have passed to somebody new, and nothing may hold up a block
+		warnOfUnseenSubject(c, of, subject, seen, err)
+		return []api.SeenSubject{{Issuer: issuer, Subject: subject}}, nil
+	}
 	if err == nil && len(seen) == 0 {
 		err = cli.Missing(fmt.Sprintf("look up the claim %s of the person at %s, then: pim-ssh subject block %s --subject ID --why \"…\"",
 			doc.Issuers[issuer].Subject, issuer, of), "the record has no statement of %s, so brokers do not know the subject", of)
@@ -149,6 +156,20 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 		return nil, err
 	}
 	return seen, checkOneSubject(of, seen)
+}
+
+// warnOfUnseenSubject tells whoever may have mistyped a subject that the person would then go on.
+func warnOfUnseenSubject(c *cli.Connection, of statement.Person, subject string, seen []api.SeenSubject, unread error) {
+	switch {
+	case unread != nil:
+		c.Term.Warn("cannot compare subject %q with the record: %s", subject, unread)
+	case len(seen) == 0:
+		c.Term.Warn("the record has no statement of %s, so nothing confirms subject %q: if it is mistyped, %[1]s is not blocked",
+			of, subject)
+	case !slices.ContainsFunc(seen, func(s api.SeenSubject) bool { return s.Subject == subject }):
+		c.Term.Warn("%s was never seen with subject %q, but with %q, which this does NOT block; for that one: "+
+			"pim-ssh subject block %[1]s --why \"…\"", of, subject, seen[0].Subject)
+	}
 }
 
 // listedSubjects returns who a listed person is at the issuers.
