@@ -49,6 +49,8 @@ type Decision struct {
 	SignedIn *policy.SignIn // what its verified token says; nil without one
 	// Why its token cannot be verified here. Anybody may then have made it, in any name, and it does not count.
 	Unverified error
+
+	opened statement.Opened
 }
 
 // ID returns the request's id.
@@ -76,16 +78,14 @@ func (c *Client) VerifyDossier(d broker.Dossier) (Request, error) {
 			return Request{}, fmt.Errorf("a decision of %s names another request, not %s", decision.Person, r.ID())
 		}
 		r.Decisions = append(r.Decisions, Decision{Decision: decision, Signer: by.signer, SignedIn: by.signIn,
-			Unverified: c.explainNoKey(decision.SignIn.Issuer, err)})
+			Unverified: c.explainNoKey(decision.SignIn.Issuer, err), opened: by.opened})
 	}
 	slices.SortStableFunc(r.Decisions, func(a, b Decision) int { return int(a.Created - b.Created) })
-	r.Under = r.prove(chain, c.Clock()).As(r.SignedIn)
-	for i, d := range r.Decisions {
-		doc := r.Under
-		if d.Verdict == statement.Deny && !r.decidesUnder(doc, d) { // a denial stays one after its key is replaced
-			doc, _ = c.chain.At(d.Policy.Revision)
-		}
-		r.Decisions[i].Counts = r.decidesUnder(doc, d)
+	under := r.prove(chain, c.Clock())
+	r.Under = under.Current().As(r.SignedIn)
+	for i, d := range r.Decisions { // a denial stays one after its key is replaced
+		r.Decisions[i].Counts = r.decidesUnder(under, d) ||
+			d.Verdict == statement.Deny && r.decidesUnder(chain.Until(d.Policy.Revision), d)
 	}
 	if c.Owns(r) {
 		c.keepKeys(r)
@@ -99,10 +99,15 @@ func (c *Client) VerifyDossierContext(ctx context.Context, d broker.Dossier) (Re
 	return c.VerifyDossier(d)
 }
 
-func (r Request) decidesUnder(doc *policy.Document, d Decision) bool {
-	doc = doc.As(d.SignedIn)
-	return d.Unverified == nil && doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
-		!d.SignedIn.SameSubject(r.SignedIn) && doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
+// decidesUnder verifies a token again, because d.SignedIn may be what an older revision made of it.
+func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
+	signIn, err := d.SignedIn, d.Unverified
+	if signIn != nil {
+		signIn, err = broker.Identify(chain, d.opened)
+	}
+	doc := chain.Current().As(signIn)
+	return err == nil && doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
+		!signIn.SameSubject(r.SignedIn) && doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
 }
 
 // unverified returns why the token of a decision cannot be verified, and nil if all can.
@@ -146,7 +151,7 @@ func (r Request) FirstSignInToEnd() *policy.SignIn {
 
 // prove computes the grant as a host does, and returns the policy that it used. It ignores Ended, which can only remove
 // access. A grant that is over is shown under the newest revision that allowed it.
-func (r *Request) prove(chain policy.Chain, now statement.Time) *policy.Document {
+func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 	open := r.Dossier
 	open.Ended = nil
 	var refused error
@@ -156,14 +161,14 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) *policy.Document
 		if err == nil && (refused == nil || r.Dossier.Ended != nil || grant.Until <= now) {
 			grant.Ended = r.Dossier.Ended
 			r.Grant = &grant
-			return then.Current()
+			return then
 		}
 		refused = cmp.Or(refused, err)
 	}
 	if r.Needs = broker.Needs(chain, open, now); len(r.Needs) == 0 {
 		r.Invalid = refused
 	}
-	return chain.Current()
+	return chain
 }
 
 // openStatement opens a proof as one kind of statement: of this deployment, under a policy of the chain, signed with a
@@ -205,10 +210,11 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 type author struct {
 	signer statement.Signer
 	signIn *policy.SignIn
+	opened statement.Opened // with signIn
 }
 
 func authorBySignIn(chain policy.Chain, opened statement.Opened) (author, error) {
-	by := author{signer: statement.Signer{Key: opened.Signers[0].Key}}
+	by := author{signer: statement.Signer{Key: opened.Signers[0].Key}, opened: opened}
 	var err error
 	if by.signIn, err = broker.Identify(chain, opened); err != nil {
 		then, refused := broker.Identify(chain.Until(opened.Body.Header().Policy.Revision), opened)

@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/issuer"
 	"pim-ssh/broker/issuer/issuertest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -262,5 +263,29 @@ func TestOwnsGoesBySubject(t *testing.T) {
 		if c.Owns(r) != want || c.CanCertify(r) {
 			t.Errorf("%s with another key: Owns is %t, CanCertify %t", subject, c.Owns(r), c.CanCertify(r))
 		}
+	}
+}
+
+func TestApprovalStopsCountingWhenStewardsRemoveTheProvidersKey(t *testing.T) {
+	d := newDirectory(t, func(r *policy.Role) { r.Approvals.Count = 2 })
+	listKeys := func(doc *policy.Document) {
+		keys, err := issuer.ParseKeySet(d.corp.KeySet())
+		d.must(err)
+		entry := doc.Issuers["corp"]
+		entry.KeysURL, entry.Keys = "", keys
+		doc.Issuers["corp"] = entry
+	}
+	d.AdoptPolicy(d.SignPolicy(d.NextPolicy(listKeys), d.Chain.Current().Stewards.People...))
+	dossier := d.asks("alice")
+	dossier.Decisions = append(dossier.Decisions, d.Approve(d.member("lea", "leads"), dossier.Request, nil))
+	for _, want := range []bool{true, false} {
+		r, err := d.join("bob").VerifyDossier(dossier)
+		d.must(err)
+		if r.Decisions[0].Counts != want {
+			t.Errorf("Counts is not %t; the request needs %v", want, r.Needs)
+		}
+		d.corp.Rotate(t)
+		d.corp.Withdraw()
+		d.AdoptPolicy(d.SignPolicy(d.NextPolicy(listKeys), d.Chain.Current().Stewards.People...))
 	}
 }

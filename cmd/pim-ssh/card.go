@@ -124,7 +124,9 @@ func decisionFields(d client.Decision, pending bool, now statement.Time) []term.
 	if d.Hosts != nil {
 		text = append(text, "only on "+cli.List(d.Hosts))
 	}
-	if !d.Counts {
+	if !d.Counts && d.SignedIn != nil {
+		text = append(text, "does not count: by today's policy, that sign-in is no approver's")
+	} else if !d.Counts {
 		text = append(text, "does not count: no approver of this role today")
 	} else if waits := d.NotAfter.Sub(d.Created); pending && d.Verdict == statement.Approve &&
 		waits > client.FilingLife {
