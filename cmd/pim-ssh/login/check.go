@@ -43,7 +43,11 @@ func check(ctx context.Context, env *cli.Env, o options) error {
 	if len(r.Problems) > 0 {
 		return cli.Invalid("", "the set-up of %s has %s", name, cli.Count(len(r.Problems), "problem"))
 	}
-	env.Term.Info("the set-up of %s is sound; nothing was saved", name)
+	if len(r.Warnings) > 0 {
+		env.Term.Info("the set-up of %s has %s; nothing was saved", name, cli.Count(len(r.Warnings), "warning"))
+	} else {
+		env.Term.Info("the set-up of %s is sound; nothing was saved", name)
+	}
 	return err
 }
 

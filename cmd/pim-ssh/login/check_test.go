@@ -95,7 +95,7 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 		"overage":               {set("_claim_names", map[string]string{"groups": "src1"}), []string{"problem: groups: you are in too many"}},
 		"a token too large":     {set("groups", strings.Repeat("g", statement.MaxToken)), []string{"problem: token: the token has"}},
 		"a large token":         {set("more", strings.Repeat("g", statement.MaxToken/2)), []string{"warning: token: the token has"}},
-		"no groups":             {drop("groups"), []string{"warning: groups: the token lacks"}},
+		"no groups":             {drop("groups"), []string{"problem: groups: the token lacks"}},
 		"groups spelt as paths": {set("groups", []string{"/dba"}), []string{"warning: groups: you are in none"}},
 		"a password alone":      {set("amr", []string{"pwd"}), []string{"warning: second_factor: the token shows no second factor: amr is [pwd]"}},
 		"a subject that changes": {withCorp(func(corp *policy.Issuer) { corp.Subject = "preferred_username" }),
@@ -108,8 +108,9 @@ func TestCheckNamesWhatIsWrong(t *testing.T) {
 				code = 1
 			}
 			output := c.login("--check", c.chain).want(code, test.says...).output
-			if remarks := strings.Count(output, "\nproblem: ") + strings.Count(output, "\nwarning: "); remarks != len(test.says) {
-				t.Errorf("want %d remarks:\n%s", len(test.says), output)
+			if remarks := strings.Count(output, "\nproblem: ") + strings.Count(output, "\nwarning: "); remarks != len(test.says) ||
+				strings.Contains(output, "is sound") {
+				t.Errorf("want %d remarks, and not sound:\n%s", len(test.says), output)
 			}
 		})
 	}

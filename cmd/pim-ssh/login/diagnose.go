@@ -203,7 +203,8 @@ func (r *report) checkGroups(entry policy.Issuer, claims idtoken.Claims) {
 	case claims.Has("_claim_names."+entry.Groups) || entry.Groups == "groups" && claims.Has("hasgroups"):
 		r.problem("groups", groupsCure, "you are in too many groups, so the provider left out the claim %s", entry.Groups)
 	case !claims.Has(entry.Groups):
-		r.warning("groups", "if you are in one: "+claimCure, "the token lacks the claim %s, so you are in no group", entry.Groups)
+		r.problem("groups", "if you are in no group, have a member of one run this check; else "+claimCure,
+			"the token lacks the claim %s, so nothing shows that groups work", entry.Groups)
 	}
 }
 
