@@ -23,17 +23,28 @@ func reachedByLabel(r statement.Request, role policy.Role, hosts map[statement.H
 }
 
 // hostsLines shows where a request would work. Whoever approves labels must know that they approve hosts to come.
-func hostsLines(c *cli.Connection, r client.Request) []string {
+func hostsLines(ctx context.Context, c *cli.Connection, r client.Request) []string {
 	if len(r.Labels) == 0 {
 		return cli.Strings(r.Hosts)
 	}
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
 		"however many, also those that enrol during the window"}
-	known, _ := c.KnownHosts("")
-	if now := reachedByLabel(r.Request, r.Under.Roles[r.Role], known); len(now) > 0 {
-		lines = append(lines, fmt.Sprintf("%s when last listed: %s", cli.Count(len(now), "host"), summary.Some(now, ", ")))
+	switch now, err := requestedHosts(ctx, c, r); {
+	case err != nil:
+		return append(lines, "cannot list those that have them now: "+err.Error())
+	case len(now) == 0:
+		return append(lines, "no host has these labels now")
+	default:
+		return append(lines, fmt.Sprintf("%s now: %s", cli.Count(len(now), "host"), summary.Some(now, ", ")))
 	}
-	return lines
+}
+
+// warnOfUnmatchedLabels does not refuse: the hosts may be about to enrol.
+func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, hosts map[statement.HostName]client.Host) {
+	if len(r.Labels) > 0 && len(reachedByLabel(r, c.Policy().Roles[r.Role], hosts)) == 0 {
+		c.Term.Warn("no host of %s has %s now; if you expect none to enrol, compare the spelling: pim-ssh host list", r.Role,
+			cli.Scope(nil, r.Labels))
+	}
 }
 
 // requestedHosts returns the hosts to which an approver can narrow a request.

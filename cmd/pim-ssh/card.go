@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -14,8 +15,8 @@ import (
 )
 
 // requestCard shows a request in full: what was verified, and then, marked as such, what brokers alone say.
-func requestCard(c *cli.Connection, r client.Request) term.Card {
-	card := signedCard(c, r)
+func requestCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	card := signedCard(ctx, c, r)
 	if lines := newUnverifiedJSON(c, r).lines(); len(lines) > 0 {
 		card.Fields = append(card.Fields, term.Field{Label: "brokers",
 			Lines: append([]string{"alone say, and nobody else can check:"}, lines...)})
@@ -24,7 +25,7 @@ func requestCard(c *cli.Connection, r client.Request) term.Card {
 }
 
 // signedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
-func signedCard(c *cli.Connection, r client.Request) term.Card {
+func signedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
 		{Label: "state", Lines: []string{stateText(r, now)}},
@@ -32,7 +33,7 @@ func signedCard(c *cli.Connection, r client.Request) term.Card {
 	}
 	fields = slices.Concat(fields, askerFields(r, now), []term.Field{
 		{Label: "role", Lines: []string{string(r.Role)}},
-		{Label: "hosts", Lines: hostsLines(c, r)},
+		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role)},
 		{Label: "for", Lines: []string{durationText(r, role)}},
 		{Label: "from", Lines: startText(r)},

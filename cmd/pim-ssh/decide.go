@@ -179,7 +179,7 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 // confirmDecision shows the request, and asks unless --yes was typed. No is an error.
 func confirmDecision(ctx context.Context, c *cli.Connection, r client.Request, decision statement.Decision,
 	yes bool) error {
-	card := requestCard(c, r)
+	card := requestCard(ctx, c, r)
 	if yes {
 		c.Term.StderrCard(card)
 		return nil

@@ -121,6 +121,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err := checkLimits(c, body, enrolled); err != nil {
 		return err
 	}
+	warnOfUnmatchedLabels(c, body, enrolled)
 	return submitOrResume(ctx, c, body, flags)
 }
 

@@ -74,7 +74,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		c.Term.StderrCard(requestCard(c, r).With(
+		c.Term.StderrCard(requestCard(ctx, c, r).With(
 			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",

@@ -59,7 +59,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	}
 	switch {
 	case !c.JSON():
-		c.Term.Card(requestCard(c, r).With(hosts.ActivityFields(activity)))
+		c.Term.Card(requestCard(ctx, c, r).With(hosts.ActivityFields(activity)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(r, now)
