@@ -165,7 +165,7 @@ func (r *Request) prove(chain policy.Chain, now statement.Time) policy.Chain {
 		}
 		refused = cmp.Or(refused, err)
 	}
-	if r.Needs = broker.Needs(chain, open, now); len(r.Needs) == 0 {
+	if r.Needs = possibleNeeds(chain.Current(), r.Role, broker.Needs(chain, open, now)); len(r.Needs) == 0 {
 		r.Invalid = refused
 	}
 	return chain
@@ -242,7 +242,8 @@ func (c *Client) verifyView(view api.RequestView, id string) (Request, error) {
 		return Request{}, err
 	}
 	if r.Grant != nil && r.Grant.Ended == nil && (view.State == api.Pending || view.State == api.Expired) {
-		r.AwaitsBroker, r.Grant, r.Needs, r.Under = true, nil, view.Needs, c.chain.Current().As(r.SignedIn)
+		r.AwaitsBroker, r.Grant, r.Under = true, nil, c.chain.Current().As(r.SignedIn)
+		r.Needs = possibleNeeds(r.Under, r.Role, view.Needs)
 	}
 	return r, nil
 }

@@ -180,6 +180,7 @@ func TestDamagedSignInLeavesAListedKeyWorking(t *testing.T) {
 }
 
 func TestSignInToAsk(t *testing.T) {
+	const orTell = "; if that asks for no second factor, tell the provider's administrator"
 	demanded := func(r *policy.Role) { r.SignIn = "corp" }
 	factor := func(r *policy.Role) { r.Factors = policy.Factors{Ask: policy.SignInFactor, Fresh: 600} }
 	mfa := issuertest.Claims{"groups": "dba", "amr": "mfa"}
@@ -200,7 +201,7 @@ func TestSignInToAsk(t *testing.T) {
 		"the role demands it, and there is none": {role: demanded, listed: "alice", want: "pim-ssh login"},
 		"it is over":                             {claims: in("dba"), later: 100 * time.Hour, want: "pim-ssh login"},
 		"it has the second factor":               {role: factor, claims: mfa, want: "token"},
-		"it lacks the second factor":             {role: factor, claims: in("dba"), want: "pim-ssh login --fresh"},
+		"it lacks the second factor":             {role: factor, claims: in("dba"), want: "pim-ssh login --fresh" + orTell},
 		"it is not fresh":                        {role: factor, claims: mfa, later: time.Hour, want: "pim-ssh login --fresh"},
 		"it ends before the window":              {claims: in("dba"), later: 71 * time.Hour, at: 7200, want: "pim-ssh login --fresh"},
 		"a new one would end before it, as well": {claims: in("dba"), at: 4 * statement.Day, want: "try again nearer to that time"},
@@ -287,5 +288,20 @@ func TestApprovalStopsCountingWhenStewardsRemoveTheProvidersKey(t *testing.T) {
 		d.corp.Rotate(t)
 		d.corp.Withdraw()
 		d.AdoptPolicy(d.SignPolicy(d.NextPolicy(listKeys), d.Chain.Current().Stewards.People...))
+	}
+}
+
+func TestApproverWithoutASubjectIsNeitherNamedNorToldToSignIn(t *testing.T) {
+	d := newDirectory(t, func(r *policy.Role) { r.Factors.Approve = policy.SignInFactor })
+	none := d.NextPolicy(func(doc *policy.Document) { doc.People["bob"].Subjects["corp"] = "" })
+	d.AdoptPolicy(d.SignPolicy(none, none.Stewards.People...))
+	bob := d.join("bob")
+	r, err := bob.VerifyDossier(d.asks("alice"))
+	d.must(err)
+	if from := r.Needs[0].String(); strings.Contains(from, "bob") || !strings.Contains(from, "carol") {
+		t.Errorf("it needs %s", from)
+	}
+	if _, err = bob.SignInToDecide(r, statement.Approve); err == nil || errors.As(err, new(*SignInError)) {
+		t.Errorf("bob is told: %v", err)
 	}
 }

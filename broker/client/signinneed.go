@@ -206,6 +206,10 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	left statement.Seconds) (*policy.SignIn, error) {
 	role, asFactor := c.Policy().Roles[name], factor == policy.SignInFactor
 	need := SignInNeed{Issuer: role.SignIn, SecondFactor: asFactor, Fresh: asFactor && role.Factors.Fresh > 0, Left: left}
+	if c.SignsByListedKey() && !canMeetDemands(c.Policy(), c.Person(), role, factor) {
+		return nil, broker.Refusef(broker.Denied, "if you have an account at the provider, give a steward the subject from: pim-ssh login --check",
+			"role %s needs a sign-in that you cannot make: the policy names no subject of %s that fits it", name, c.Person())
+	}
 	s := c.SignedIn()
 	if role.SignIn != "" && (s == nil || !s.Machine && s.Issuer != role.SignIn) {
 		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-missing", name, role.SignIn), need)
@@ -222,7 +226,7 @@ func (c *Client) signInFor(name statement.RoleName, factor policy.FactorKind, at
 	case s.Machine:
 		return nil, broker.Refusef(broker.Denied, "pim-ssh roles", "role %s needs a second factor, and a machine has none", name)
 	case !s.SecondFactor:
-		return nil, c.needSignIn(broker.Refuse(broker.Denied, "sign-in-without-factor", name), need)
+		return nil, c.withoutFactor(name, need)
 	case fresh > 0 && at > c.Clock().Add(fresh):
 		return nil, broker.Refusef(broker.Denied, "ask nearer to that time",
 			"role %s needs a sign-in that is at most %s old when the window begins", name, fresh.Std())

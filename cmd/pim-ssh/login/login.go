@@ -259,8 +259,27 @@ func describe(c *cli.Connection, s *policy.SignIn) {
 	case !s.Listed:
 		c.Term.Warn("%s has you in no group that the policy names; once it does, type again: pim-ssh login --fresh", s.Issuer)
 	}
+	switch roles := rolesNeedingFactor(c.Policy(), s); {
+	case len(roles) > 0 && s.SecondFactor:
+		c.Term.Info("the sign-in shows a second factor")
+	case len(roles) > 0:
+		c.Term.Warn("the sign-in shows no second factor, which you need for %s: %s", cli.List(roles), c.FactorAdvice(s.Issuer))
+	}
 	if isListed && !s.Listed {
 		c.Term.Warn("the policy does not list key %s for %s, so only your groups at %s count; with a listed key: pim-ssh login --key FILE",
 			s.Key.Fingerprint(), s.Person, s.Issuer)
 	}
+}
+
+// rolesNeedingFactor returns the roles for which the person asks or approves only after a second factor.
+func rolesNeedingFactor(doc *policy.Document, s *policy.SignIn) (names []statement.RoleName) {
+	for _, name := range slices.Sorted(maps.Keys(doc.Roles)) {
+		role := doc.Roles[name]
+		asks := role.Factors.Ask == policy.SignInFactor && doc.Eligible(s.Person, name)
+		approves := role.Factors.Approve == policy.SignInFactor && doc.Decides(s.Person, name, math.MaxInt32)
+		if (asks || approves) && (role.SignIn == "" || role.SignIn == s.Issuer) {
+			names = append(names, name)
+		}
+	}
+	return names
 }

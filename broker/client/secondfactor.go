@@ -1,0 +1,57 @@
+package client
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// This file says what a sign-in lacks for a role, and who can never have one that fits.
+
+// FactorAdvice says what an issuer's token must have to show a second factor.
+func (c *Client) FactorAdvice(name statement.IssuerName) string {
+	wanted := c.chain.Current().Issuers[name].SecondFactor
+	if len(wanted) == 0 {
+		return fmt.Sprintf("the policy names no second_factor for %s", name)
+	}
+	var each []string
+	for _, claim := range slices.Sorted(maps.Keys(wanted)) {
+		each = append(each, fmt.Sprintf("the claim %s with %s", claim, strings.Join(wanted[claim], " or ")))
+	}
+	return fmt.Sprintf("%s must send %s", name, strings.Join(each, ", or "))
+}
+
+func (c *Client) withoutFactor(role statement.RoleName, need SignInNeed) error {
+	refusal := broker.Refuse(broker.Denied, "sign-in-without-factor", role)
+	refusal.Msg += ", and yours shows none: " + c.FactorAdvice(need.Issuer)
+	err := c.needSignIn(refusal, need)
+	refusal.Hint += "; if that asks for no second factor, tell the provider's administrator"
+	return err
+}
+
+// canMeetDemands reports whether a listed person has a subject at an issuer whose sign-in the role takes, or needs none.
+func canMeetDemands(doc *policy.Document, person statement.Person, role policy.Role, factor policy.FactorKind) bool {
+	asFactor := factor == policy.SignInFactor
+	for issuer, subject := range doc.People[person].Subjects {
+		if subject != "" && (role.SignIn == "" || role.SignIn == issuer) && (!asFactor || len(doc.Issuers[issuer].SecondFactor) > 0) {
+			return true
+		}
+	}
+	return role.SignIn == "" && !asFactor
+}
+
+// possibleNeeds leaves out the listed people who cannot make the sign-in that the role demands of its approvers.
+func possibleNeeds(doc *policy.Document, name statement.RoleName, needs []broker.Need) []broker.Need {
+	role, possible := doc.Roles[name], slices.Clone(needs)
+	for i, need := range needs {
+		possible[i].From = slices.DeleteFunc(slices.Clone(need.From), func(p statement.Person) bool {
+			return !canMeetDemands(doc, p, role, role.Factors.Approve)
+		})
+	}
+	return possible
+}
