@@ -19,6 +19,8 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -156,6 +158,7 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Eligibility().Stops)...)
 		e.Problems = append(e.Problems, cli.NonEmpty(beside.Hosts().Stops)...)
 	}
+	blocked := e.addBlock(ctx, c, q)
 	role, asked := q.Role(), what
 	if host == "" {
 		asked += "@HOST"
@@ -165,6 +168,8 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 		next += " --ticket T"
 	}
 	switch {
+	case blocked:
+		e.Next = []string{"a steward lifts it: pim-ssh subject unblock " + text.ShellWord(string(who.Person)) + " --why \"…\""}
 	case len(e.Problems) > 0 && !who.supposed && signingInMayHelp(q):
 		e.Next = []string{"pim-ssh login", "pim-ssh roles"}
 	case len(e.Problems) > 0 && !q.Policy.Eligible(who.Person, name):
@@ -181,6 +186,25 @@ func explainRole(ctx context.Context, c *cli.Connection, what string, who asker,
 		e.Next = append(e.Next, fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", name))
 	}
 	return e, nil
+}
+
+// addBlock adds a block of the person's sign-ins, if brokers show one to the caller and the role rests on a sign-in.
+func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyfile.Query) (stops bool) {
+	byName, role := q.Policy.As(nil), q.Role()
+	_, listed := byName.People[q.Person]
+	_, isMachine := byName.Machines[q.Person]
+	if len(byName.Issuers) == 0 ||
+		listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor {
+		return false
+	}
+	blocks, _ := blockedSubjects(ctx, c) // the rules hold without them
+	for _, b := range blocks {
+		if b.Of == q.Person && (!isMachine || b.Subject == "") {
+			e.Problems = append(e.Problems, fmt.Sprintf("brokers say that %s blocked %s", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
+			stops = true
+		}
+	}
+	return stops
 }
 
 // signingInMayHelp reports whether the role takes or needs a sign-in that the person could make.
@@ -317,7 +341,8 @@ func explainRefusal(ctx context.Context, c *cli.Connection, who asker,
 	e.Lines = append([]string{cli.Time(last.At, c.Clock()) + ", " + string(last.Kind) + ": " + last.Message},
 		e.Lines...)
 	if last.Hint != "" {
-		e.Next = append([]string{last.Hint}, e.Next...)
+		inHint := func(next string) bool { return strings.Contains(last.Hint, next) }
+		e.Next = append([]string{last.Hint}, slices.DeleteFunc(e.Next, inHint)...)
 	}
 	return e, nil
 }

@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -116,6 +117,9 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 	if o.file != "" {
 		env.Term.Info("joined deployment %s; compare this id with your steward's", c.Chain().Deployment())
 	}
+	if err := checkNotBlocked(ctx, c, s); err != nil {
+		return err
+	}
 	if env.JSON() {
 		err = env.Term.JSON(resultJSON{c.Chain().Deployment(), s})
 	} else {
@@ -130,6 +134,27 @@ func login(ctx context.Context, env *cli.Env, o options) error {
 		env.Term.Info("go on with: pim-ssh roles")
 	default:
 		env.Term.Info("go on with: pim-ssh roles, and for plain ssh: pim-ssh setup")
+	}
+	return nil
+}
+
+// blockTimeout is how long a finished sign-in waits for brokers.
+const blockTimeout = 3 * time.Second
+
+// checkNotBlocked tries the sign-in at the brokers. If none answers, the next command tells. A listed key works without
+// the sign-in, and the client warns when it falls back to that.
+func checkNotBlocked(ctx context.Context, c *cli.Connection, s *policy.SignIn) error {
+	if s.Key.SecurityKey() { // a read would cost a touch
+		return nil
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil
+	}
+	soon, cancel := context.WithTimeout(ctx, blockTimeout)
+	defer cancel()
+	if _, err := brokers.Whoami(soon); broker.KindOf(err) == broker.Denied {
+		return fmt.Errorf("brokers refuse this sign-in: %w", err)
 	}
 	return nil
 }
