@@ -127,7 +127,7 @@ func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 	case !enrolled || host.Enrolment.Identity != opened.Signers[0].Key:
 		return hostRequest{}, cli.Denied(hint, "what the broker shows for %s is not signed by the enrolled host %s",
 			code.Display(), report.Host)
-	case report.Account != own:
+	case !isOwnAccount(c.Person(), own, report.Account):
 		return hostRequest{}, cli.Denied(hint, "code %s belongs to the account %s on %s, but your account is %s", code.Display(),
 			report.Account, report.Host, cmp.Or(string(own), "none"))
 	case report.At > now.Add(broker.MaxAhead) || now >= report.At.Add(statement.AskCodeLife+broker.MaxAhead):
@@ -136,6 +136,11 @@ func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.
 			code.Display(), report.At)
 	}
 	return hostRequest{report}, nil
+}
+
+// isOwnAccount compares as brokers do: a directory's claim may differ in case from the account on a host.
+func isOwnAccount(person statement.Person, own, named statement.Account) bool {
+	return own == named || person.FromDirectory() && own.Folded() == named.Folded()
 }
 
 // defaults takes from the host what was not typed here. The window can only be made shorter here.

@@ -127,6 +127,8 @@ func list(ctx context.Context, c *cli.Connection) error {
 			"READY"}, rows)
 		warnOfRefusals(c, shown)
 		warnOfProviders(c, shown)
+	} else if !c.JSON() && !c.Oversees() {
+		c.Term.Info("brokers show you no host: the policy gives you no rights, or none is enrolled; see: pim-ssh roles")
 	} else if !c.JSON() {
 		c.Term.Info("no host is enrolled; make a token with: pim-ssh host token NAME")
 	}

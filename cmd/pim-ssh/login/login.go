@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -89,12 +90,12 @@ func (o *options) read(env *cli.Env, args []string, timeout string) (err error) 
 
 // namesIssuer tells a lone ISSUER from a lone CHAINFILE, whose name may look alike.
 func namesIssuer(env *cli.Env, word string) bool {
-	name, err := statement.ParseIssuerName(word)
+	likeFile := strings.ContainsAny(word, `/\`) || strings.Contains(word, ".") && !strings.Contains(word, "@")
 	c, notJoined := env.Offline()
-	if err != nil || notJoined != nil {
+	if likeFile || notJoined != nil {
 		return false
 	}
-	_, known := c.Policy().Issuers[name]
+	_, known := c.Policy().Issuers[statement.IssuerName(word)]
 	_, noFile := os.Stat(word)
 	return known || noFile != nil
 }

@@ -201,6 +201,9 @@ func TestLoginNamesTheIssuersThatThereAre(t *testing.T) {
 	c.login("github", c.chain).want(1, "only machines sign in there")
 	c.login("corp").want(1, "chain file")
 	c.login("corp", c.chain).want(0)
+	c.login("Corp").want(4, "no issuer Corp; it has corp,github,partner")
+	c.login("zoe@corp").want(4, "no issuer zoe@corp; it has corp")
+	c.login("./chain").want(1, "chain file")
 }
 
 // begin starts a login, and returns the address that it prints and how it will end.

@@ -54,7 +54,7 @@ func (f Field) wrapped() []string {
 	var lines []string
 	for _, line := range f.Lines {
 		for _, part := range Block(line, cardColumns) {
-			lines = append(lines, bar+part)
+			lines = append(lines, strings.TrimRight(bar+part, " "))
 		}
 	}
 	return lines
