@@ -19,6 +19,7 @@ func TestAFollowerHasTheLeaderFetchAProvidersNewKey(t *testing.T) {
 	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
 		doc.Issuers = map[statement.IssuerName]policy.Issuer{"corp": corp.Issuer()}
 	})
+	metric := r.serveMetrics()
 	signIn := func() *api.Client {
 		key, salt, chain := brokertest.Key(t), brokertest.Nonce(), r.deployment.Chain
 		token := corp.Token(t, "zoe", statement.Commitment(chain.Deployment(), signtest.Public(key), salt))
@@ -48,6 +49,9 @@ func TestAFollowerHasTheLeaderFetchAProvidersNewKey(t *testing.T) {
 		_, err := zoe.Whoami(t.Context())
 		return errors.Is(err, api.ErrProvider)
 	})
+	if failing := metric(`pim_broker_issuer_failing{issuer="corp"}`); failing != 1 {
+		t.Errorf("%v brokers say that the provider fails; want the leader alone", failing)
+	}
 	corp.Up()
 	wantToRead(zoe)
 }

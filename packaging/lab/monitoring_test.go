@@ -154,7 +154,9 @@ func (s *monitored) checkShippedFiles(t *testing.T) {
 	runOutside(t, "", "promtool", "check", "rules", "../monitoring/rules.yml")
 	runOutside(t, "", "promtool", "test", "rules", "../monitoring/limits_test.yml")
 	for _, name := range regexp.MustCompile(`pim_\w+`).FindAll(read(t, "../monitoring/rules.yml"), -1) {
-		s.await(t, string(name))
+		if string(name) != "pim_broker_issuer_failing" { // this lab has no issuer; cmd/pim-brokerd scrapes it
+			s.await(t, string(name))
+		}
 	}
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }

@@ -106,7 +106,7 @@ func (f Files) saveBinding(uid uint32, b Binding) error {
 func (f Files) Made() (system.Passwd, error) {
 	bound, errBound := f.boundUIDs()
 	passwd, err := system.ReadPasswd(f.Passwd)
-	isOther := func(a system.Account) bool { return !bound[a.UID] && !isMadeUID(a.UID) }
+	isOther := func(a system.Account) bool { return !bound[a.UID] && !looksMade(a) }
 	return slices.DeleteFunc(passwd, isOther), errors.Join(errBound, err)
 }
 
@@ -131,7 +131,7 @@ func (f Files) CheckOwner(chain policy.Chain, g broker.Grant, account statement.
 	}
 	b, err := f.readBinding(local.UID)
 	switch owners := OwnersOf(chain, g); {
-	case errors.Is(err, fs.ErrNotExist) && !isMadeUID(local.UID):
+	case errors.Is(err, fs.ErrNotExist) && !looksMade(local):
 		return nil
 	case err == nil && !slices.Contains(owners, b.Owner):
 		return f.boundToAnother(account, local.UID, b.Owner, owners)
@@ -155,7 +155,7 @@ func (f Files) Note(account statement.Account) (isNew bool, err error) {
 	if !found {
 		return false, err
 	}
-	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil || isMadeUID(local.UID) {
+	if _, err := os.Lstat(f.bindingPath(local.UID)); err == nil || looksMade(local) {
 		return false, nil
 	}
 	path := filepath.Join(f.Noted, local.Name)

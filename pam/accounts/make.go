@@ -28,8 +28,13 @@ const (
 	uidLimit = FirstUID + uidCount + 1_000_000 // a uid that is taken yields to the next
 )
 
-// isMadeUID tells a made account in passwd whose binding is lost. pam/module/ownaccounts.c has the same range.
-func isMadeUID(uid uint32) bool { return uid >= FirstUID && uid < uidLimit }
+const madeComment = "made by pim-ssh"
+
+// looksMade tells a made account in passwd whose binding is lost. The uid alone does not: an administrator may have given
+// it. pam/module/ownaccounts.c has the same rule.
+func looksMade(a system.Account) bool {
+	return a.UID >= FirstUID && a.UID < uidLimit && a.Comment == madeComment
+}
 
 // preferredUID follows from the owner: it is the same on each host, and another person gets another one even if
 // all bindings are lost.
@@ -82,7 +87,7 @@ func (m Maker) Make(ctx context.Context, account statement.Account, owners []Own
 	}
 	// The password is "*", because sshd and PAM may take "!" for a locked account. No password expires or can be set.
 	_, err = system.Run(ctx, nil, "useradd", "--uid", id, "--gid", id, "--no-log-init", "--create-home", "--home-dir", home,
-		"--shell", "/bin/bash", "--comment", "made by pim-ssh", "--password", "*", "--expiredate", "", "--inactive", "-1",
+		"--shell", "/bin/bash", "--comment", madeComment, "--password", "*", "--expiredate", "", "--inactive", "-1",
 		"--key", "PASS_MAX_DAYS=-1", "--key", "HOME_MODE=0700", "--", name)
 	return err
 }

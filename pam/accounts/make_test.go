@@ -175,7 +175,7 @@ func TestAccountDoesNotPassToTheNextPersonOfItsName(t *testing.T) {
 
 func TestAccountWithoutItsBindingIsNobodys(t *testing.T) {
 	m := newMaker(t)
-	m.write("passwd", fmt.Sprintf("zoe:x:%d:1::/:/bin/sh\nbyhand:x:1500:1::/:/bin/sh\nnfsnobody:x:4294967294:1::/:/bin/sh\n", FirstUID))
+	m.write("passwd", fmt.Sprintf("zoe:x:%d:1:%s:/:/bin/sh\nbyhand:x:%d:1::/:/bin/sh\n", FirstUID, madeComment, FirstUID+1))
 	if err := m.CheckOwner(policy.Chain{}, broker.Grant{Person: "zoe"}, "zoe"); err == nil {
 		t.Error("anybody's grant gets it")
 	}

@@ -30,13 +30,13 @@ static bool is_of_account(const char *line, const char *name)
 	return strncmp(line, name, strlen(name)) == 0 && line[strlen(name)] == ':';
 }
 
-/* Whether a line of passwd is that of the name, and has a uid of made accounts. Its binding may be lost. */
+/* Whether a line of passwd is that of the name, and has the uid and comment of a made account. */
 static bool is_of_made_account(const char *line, const char *name)
 {
 	const char *colon = is_of_account(line, name) ? strchr(line + strlen(name) + 1, ':') : NULL;
 	unsigned long uid = colon ? strtoul(colon + 1, NULL, 10) : 0;
 
-	return uid >= FIRST_MADE_UID && uid < MADE_UID_LIMIT;
+	return uid >= FIRST_MADE_UID && uid < MADE_UID_LIMIT && strstr(line, ":made by pim-ssh:");
 }
 
 /* Whether a line of authorized_keys ends in "TYPE BASE64". */

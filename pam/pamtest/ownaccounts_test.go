@@ -2,6 +2,7 @@ package pamtest
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -31,7 +32,10 @@ func TestModuleAloneKeepsOwnAccountsClosed(t *testing.T) {
 	must(t, os.RemoveAll(h.path("/etc/pim-ssh-accounts")))
 	must(t, os.RemoveAll(h.path(keys)))
 	want("a host without own accounts", 0)
-	h.write("/etc/passwd", strings.Replace(passwd, "alice:x:61001", "alice:x:2010000007", 1), 0o644)
+	alice := regexp.MustCompile(`alice:x:61001:(\d+):[^:]*`)
+	h.write("/etc/passwd", alice.ReplaceAllString(passwd, "alice:x:2010000007:$1:Alice"), 0o644)
+	want("an administrator's account with such a uid", 0)
+	h.write("/etc/passwd", alice.ReplaceAllString(passwd, "alice:x:2010000007:$1:made by pim-ssh"), 0o644)
 	want("one that was made, after all bindings are lost", 255)
 	must(t, os.RemoveAll(h.path("/var/lib/pim-ssh/enforcing")))
 	want("a host that observes", 0)
