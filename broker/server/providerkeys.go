@@ -143,8 +143,8 @@ func (s *Server) FailingIssuers() map[statement.IssuerName]bool {
 	s.providers.mu.Lock()
 	defer s.providers.mu.Unlock()
 	for name, entry := range issuers {
-		if source := s.providers.sources[entry.KeySource()]; source != nil {
-			failing[name] = source.failure != nil
+		if source := s.providers.sources[entry.KeySource()]; entry.KeysURL != "" {
+			failing[name] = source != nil && source.failure != nil
 		}
 	}
 	return failing
