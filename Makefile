@@ -25,6 +25,7 @@ LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 MORE := ACopyOfARunningHostIsRefused|BreakglassByThePrintedPage|BrokersUnderLoad|EnforcedFilesAreRepaired|Guides|LostStewards
 MORE := $(MORE)|PackagesAreReproducible|ReadyMeansThatGrantsWork|Restore|SessionsAreWarnedBeforeTheEnd|ThreatDoctorFindsEveryHole|ThreatHostDrift
 MORE := $(MORE)|EnforceAndObserve|EntriesReachTheRecord|OwnAccounts|HostLifecycle|PurgeRestoresEtc|Record|ThreeBrokers|UpgradeInsideAWindow
+MORE := $(MORE)|CustodiansWithHybridCgroups|EnforceWaitsForBreakglass|RemovedTimerIsReplaced|SharedAccounts
 RUN ?= .
 RUNS ?= 5
 COUNT ?= 50
