@@ -55,11 +55,11 @@ func (p HostState) ownHolders() (h ownHolders) {
 
 func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 	host := p.host()
-	if !host.OwnLogins {
+	if !host.OwnLogins && host.ListedKeys == nil {
 		return nil
 	}
 	servers := sshd.Find(ctx, p.Platform).Servers
-	if found := host.WithServers(servers).VerifyOwnLogins(); len(found) > 0 {
+	if found := host.WithServers(servers).VerifyOwnLogins(); len(found) > 0 || !host.OwnLogins {
 		return found
 	}
 	made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read

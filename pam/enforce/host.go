@@ -18,10 +18,11 @@ type Host struct {
 	StopServices bool // root asked to stop the user services of grant-only accounts
 	BeforeAgent  bool // a trial does not demand that the agent runs yet
 
-	passwd       system.Passwd
-	uids         map[statement.Account]uint32
-	accountTaken bool // the account breakglass belongs to somebody else, so there are no custodians here
-	trial        bool // files are written to an overlay, and systemd is told nothing
+	passwd         system.Passwd
+	uids           map[statement.Account]uint32
+	accountTaken   bool   // the account breakglass belongs to somebody else, so there are no custodians here
+	keylessMethods string // see methodsWithoutKey
+	trial          bool   // files are written to an overlay, and systemd is told nothing
 }
 
 // A Check returns all findings about a host on which a plan has been written. doctor.Findings is one.

@@ -22,6 +22,7 @@ func (h Host) withSettings(own sshd.Config) Host {
 	h.CAFileShared = own.SharesCAFile()
 	h.OwnMaxAuthTries = slices.ContainsFunc(own, func(d sshd.Directive) bool { return d.Keyword == "maxauthtries" })
 	h.OwnCertificates, h.OwnAuthMethods = h.ownCertificates(own), demandsMethods(own)
+	h.keylessMethods = methodsWithoutKey(own)
 	level := slices.IndexFunc(own, func(d sshd.Directive) bool { return d.Keyword == "loglevel" && d.Match == "" })
 	h.OwnLogLevel = level >= 0 && strings.HasPrefix(strings.ToUpper(own[level].Value), "DEBUG")
 	return h

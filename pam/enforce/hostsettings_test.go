@@ -84,5 +84,9 @@ func TestListedKeysLeaveTheAdministratorsMethods(t *testing.T) {
 		if text := h.withSettings(c.own).SSHD(); strings.Contains(text, "AuthenticationMethods") != c.ours {
 			t.Errorf("%v:\n%s", c.own, text)
 		}
+		takesNoKey := len(c.own) == 1 && !c.ours
+		if found := h.withSettings(c.own).VerifyOwnLogins(); len(found) > 0 != takesNoKey {
+			t.Errorf("%v: %v", c.own, found)
+		}
 	}
 }

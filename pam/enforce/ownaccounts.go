@@ -61,8 +61,22 @@ func demandsMethods(own sshd.Config) bool {
 	})
 }
 
-// VerifyOwnLogins finds that a role opens own accounts here, and sshd cannot be told so. It needs WithServers.
+// methodsWithoutKey returns where the administrator's AuthenticationMethods for all accounts takes no key, or "".
+func methodsWithoutKey(own sshd.Config) string {
+	at := slices.IndexFunc(own, func(d sshd.Directive) bool { return d.Keyword == "authenticationmethods" && d.Match == "" })
+	if at < 0 || own[at].Value == "any" || strings.Contains(own[at].Value, "publickey") {
+		return ""
+	}
+	return own[at].Where()
+}
+
+// VerifyOwnLogins finds that sshd cannot open own accounts as the policy says. It needs WithServers.
 func (h Host) VerifyOwnLogins() []finding.Finding {
+	if h.keylessMethods != "" && len(h.ListedKeyAccounts()) > 0 {
+		return []finding.Finding{finding.New(finding.OwnAccountsClosed, "sshd",
+			"nobody can log in to their own account: it takes only listed keys, and "+h.keylessMethods+" takes no key",
+			"add publickey to AuthenticationMethods, or remove this host from listed_keys_only")}
+	}
 	if !h.OwnLogins || h.OpensOwnAccounts() {
 		return nil
 	}
