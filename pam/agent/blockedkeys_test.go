@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
@@ -43,7 +44,8 @@ func TestThreatGrantOfABlockedKeyStartsNothing(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	contact := s.Snapshot().Contact
-	b.SendBeat(m.Machine, 8) // it is read after the write that made the list
+	m.Clock.Pass(time.Second) // two beats in one second can give the same contact
+	b.SendBeat(m.Machine, 8)  // it is read after the write that made the list
 	hosttest.WaitFor(t, "the next beat", func() bool { return s.Snapshot().Contact != contact })
 	if err := os.Remove(list); err != nil {
 		t.Fatal(err)

@@ -79,6 +79,7 @@ func TestASkippedEndOpensNothing(t *testing.T) {
 	other := hosttest.DBAdminDossier("alice", "db1")(m.Deployment)
 	b.Lines <- []byte(`{` + unreadable)
 	b.SendFrame(watch.Frame{Dossier: &other})
+	m.Clock.Pass(time.Second) // two beats in one second can give the same contact
 	b.SendBeat(m.Machine, 8)
 	m.WaitPresent(dossier.Stem(), false)
 	m.WaitPresent(other.Stem(), true)
