@@ -133,9 +133,11 @@ configure_browsers() {
 # hush_sssd CMD …: in a tree with sssd's tools, each useradd complains twice that sssd has never run
 hush_sssd() { "$@" 2> >(exec grep --line-buffered -vE "^\[sss_cache\]|was SSSD configured" >&2 7>&- 8>&-); }
 
-# await_sssd: wait until each running host with sssd has reached the directory
-await_sssd() {
+# await_directory: wait until the provider answers, and each running host with sssd has reached the directory
+await_directory() {
   local machine deadline=$((SECONDS + 60))
+  init_of idp
+  [ -z "$INIT" ] || on idp systemctl start lab-provider
   for machine in $(machines); do
     [ "$(kind_of "$machine"):$(system_of "$machine")" = host:directory ] || continue
     init_of "$machine"

@@ -52,7 +52,7 @@ func (s *hostLab) access(t *testing.T, machine string) string {
 	done
 	grep -rv '^#' /etc/pam.d /etc/cron.deny /etc/at.deny
 	ls /var/lib/systemd/linger
-	systemctl list-unit-files --no-legend --state=enabled,masked,static,enabled-runtime | grep -v -e '^pim-uplink\.' -e '^pim-keyfetch'`).Want(t, 0).Out
+	systemctl list-unit-files --no-legend --state=enabled,masked,static,enabled-runtime | grep -v -e '^pim-uplink\.' -e '^pim-keyfetch' -e '^pim-hostd-pool\.service'`).Want(t, 0).Out
 }
 
 // logins tries the logins that worked before, and one that did not.
@@ -110,7 +110,7 @@ func (u cleanHost) installed(t *testing.T, files map[string]string) {
 		t.Errorf("units: %q, want neither enabled nor running", got)
 	}
 	u.root(t, u.host,
-		"systemd-analyze verify --man=no pim-hostd.service pim-hostd.socket pim-uplink.service pim-uplink.socket pim-keyfetch.socket pim-keyfetch@1.service && ! grep -r pam_pim /etc/pam.d").Want(t, 0)
+		"systemd-analyze verify --man=no pim-hostd.service pim-hostd.socket pim-uplink.service pim-uplink.socket pim-keyfetch.socket pim-keyfetch@1.service pim-hostd-pool.timer && ! grep -r pam_pim /etc/pam.d").Want(t, 0)
 	if got := u.root(t, u.host, "dpkg --verify pim-ssh-host; dpkg --audit").Out; got != "" {
 		t.Errorf("dpkg says %s", got)
 	}

@@ -188,7 +188,7 @@ verb__build() { # lab | boot MACHINE | copy DIR | keep MACHINE | renew MACHINE F
     booted+=("$machine")
   done < <(machines)
   await_boot "${booted[@]}"
-  ! has_directory || await_sssd
+  ! has_directory || await_directory
 }
 
 # make_room: raise the limit of inotify instances. Each machine's systemd uses seven, and root has 128. The limit stays
