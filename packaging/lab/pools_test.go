@@ -47,6 +47,7 @@ roles:
 
 // TestPools follows pools.md.
 func TestPools(t *testing.T) {
+	labtest.InstallTrees(t, "cloud")
 	t.Parallel()
 	s := upCloud(t)
 	s.found(t)

@@ -40,11 +40,11 @@ func Up(t testing.TB, flags ...string) *Lab {
 	return l
 }
 
-// InstallTrees installs both releases of Debian if they are not cached. A test that needs Debian 13 calls it before
-// t.Parallel: beside the machines of other tests it would take many times as long.
-func InstallTrees(t testing.TB) {
+// InstallTrees installs systems that are not cached; without any, Debian 12 and 13. A test that needs another than Debian 12
+// calls it before t.Parallel: beside the machines of other tests it would take many times as long.
+func InstallTrees(t testing.TB, systems ...string) {
 	t.Helper()
-	if out, err := exec.Command(program(), "trees").CombinedOutput(); err != nil {
+	if out, err := exec.Command(program(), append([]string{"trees"}, systems...)...).CombinedOutput(); err != nil {
 		t.Fatalf("lab trees: %v\n%s", err, out)
 	}
 }
