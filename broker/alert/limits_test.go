@@ -32,3 +32,17 @@ func TestRequestsAndPeopleWhoLeftAreForgotten(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+func TestSomebodyFromADirectoryIsForgottenAfter90Days(t *testing.T) {
+	r := newRecord(t, nil)
+	r.deny(1)
+	r.alerts("")
+	r.detector.People["zoe@corp"] = &baseline{Asked: r.Now}
+	for _, isKnown := range []bool{true, false} {
+		r.Now = r.Now.Add(directoryMemory/2 + 2*day)
+		r.alerts("")
+		if got := r.detector.People["zoe@corp"] != nil; got != isKnown {
+			t.Errorf("at %s she is known: %v", r.Now, got)
+		}
+	}
+}
