@@ -8,9 +8,9 @@ import (
 )
 
 // Prove checks everything about a dossier that depends on neither host nor clock, under the chain's current policy:
-// every signature; that each key belongs to the person who signed (Identify); eligibility; a quorum of distinct current approvers,
-// never the requester; that nobody denied or ended it; limits, hosts, keys and the window. It refuses with Unavailable
-// when a statement names a newer policy than this chain has: get the newer policy, then ask again.
+// every signature; that each key belongs to the person who signed (Identify); eligibility; a quorum of distinct current
+// approvers, never the requester; that nobody denied or ended it; limits, hosts, keys and the window. It refuses with
+// Unavailable when a statement names a newer policy than this chain has: get the newer policy, then ask again.
 //
 // The window only ever shrinks: another statement in the dossier or another revision in the chain may move its end
 // nearer, never further away. It ends with the first sign-in to end that the request or an approval rests on.
