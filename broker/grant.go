@@ -32,6 +32,7 @@ type Grant struct {
 	SignIn *policy.SignIn    `json:"sign_in,omitzero"` // of the request, with those groups that the role names
 
 	OwnAccount policy.OwnAccount `json:"own_account,omitzero"` // see Logins
+	Record     policy.Record     `json:"record,omitzero"`
 
 	// What makes the person eligible, if all of it is limited in time or hosts.
 	Eligible []policy.Eligibility `json:"eligible,omitempty"`

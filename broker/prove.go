@@ -207,7 +207,7 @@ func (d CheckedDossier) grant(c policy.Chain, certificates []statement.Proof) (G
 		Eligible: unlessUnlimited(entries), Earlier: earlier, Extends: GrantID(d.Request.Extends),
 		Alarm: d.NeedsNoApproval(), Newest: max(d.Request.Created, d.newest), Expires: doc.Expires,
 		Asked: d.Request.Created, SudoFrom: d.Role.SudoFrom, Labels: d.Request.Labels,
-		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()), OwnAccount: d.Role.OwnAccount,
+		SignIn: d.Request.SignedIn.Among(d.Role.AskerNames()), OwnAccount: d.Role.OwnAccount, Record: d.Role.Record,
 	}
 	if len(certificates) > MaxCertificates {
 		return Grant{}, Refuse(Denied, "certificates-too-many", g.ID, len(certificates), MaxCertificates)

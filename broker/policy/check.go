@@ -117,6 +117,7 @@ func (c *checker) checkRules() {
 	c.checkIssuers()
 	c.checkListedKeysOnly()
 	c.checkPools()
+	c.checkRecordings()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}

@@ -56,6 +56,7 @@ type Role struct {
 	ByLabel bool                 `json:"by_label,omitzero"` // a request may name labels in place of hosts
 
 	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login beside Accounts
+	Record     Record     `json:"record,omitzero"`
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -124,6 +125,7 @@ var roleFields = []roleField{
 	{key: "by_label", since: 5, used: func(r Role) bool { return r.ByLabel }},
 	{key: "own_account", since: 5, used: func(r Role) bool { return r.OwnAccount != OwnAccountNone },
 		check: (*checker).checkRoleOwnAccount},
+	{key: "record", since: 5, used: func(r Role) bool { return r.Record != RecordNone }, check: (*checker).checkRecord},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

@@ -195,6 +195,8 @@ const (
 	HostEntered ReportWhat = "entered" // somebody entered without a grant, by break-glass or as root at the console
 	HostLeft    ReportWhat = "left"    // such an entry ended
 	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
+
+	SessionRecorded ReportWhat = "recorded" // how far a recording has come; from rules 6 on
 )
 
 // Mode says whether a host enforces grants or only observes.
@@ -236,4 +238,5 @@ type Report struct {
 	Items    []string        `json:"items,omitempty"`
 	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
 	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
+	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
 }

@@ -1,0 +1,76 @@
+package policy
+
+import (
+	"regexp"
+
+	"pim-ssh/broker/statement"
+)
+
+// Record says whether hosts record the logins and sudo runs of a role's grants.
+type Record string
+
+// The closed set of values. By default nothing is recorded.
+const (
+	RecordNone     Record = ""
+	RecordOn       Record = "true"     // what cannot be recorded goes on, and shows as a gap
+	RecordRequired Record = "required" // what cannot be recorded does not start, and is ended
+)
+
+// Recordings says for whom hosts seal recordings, and how long brokers keep them. With it hosts also send what sudo
+// recorded of break-glass sessions.
+type Recordings struct {
+	Recipients []Recipient       `json:"recipients"` // each one alone can read every recording
+	Keep       statement.Seconds `json:"keep"`
+}
+
+// Recipient is an X25519 public key of age: age1…
+type Recipient string
+
+// Limits of Recordings.
+const (
+	MaxRecipients = 16
+	MinKeep       = statement.Day
+	MaxKeep       = 3660 * statement.Day
+)
+
+var recipientForm = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
+
+func (c *checker) checkRecord(path []string, role Role) {
+	switch {
+	case role.Record == RecordNone:
+	case role.Record != RecordOn && role.Record != RecordRequired:
+		c.report(path, "%.40q: want true or required", role.Record)
+	case c.doc.Recordings == nil:
+		c.report(path, "nobody could read the recordings: list their recipients under recordings")
+	case role.Record == RecordRequired && len(role.Groups) > 0:
+		c.report(path, "groups work in the holder's ordinary logins, which are not recorded: give them a role of their own")
+	}
+}
+
+func (c *checker) checkRecordings() {
+	r, path := c.doc.Recordings, at("recordings")
+	if r == nil {
+		return
+	}
+	c.checkVersion(path, 5)
+	checkSet(c, below(path, "recipients"), r.Recipients)
+	if len(r.Recipients) == 0 || len(r.Recipients) > MaxRecipients {
+		c.report(below(path, "recipients"), "must list 1 to %d keys", MaxRecipients)
+	}
+	for _, recipient := range r.Recipients {
+		if !recipientForm.MatchString(string(recipient)) {
+			c.report(below(path, "recipients"), "must be public keys of age, which begin with age1") // it may be a secret
+		}
+	}
+	if r.Keep < MinKeep || r.Keep > MaxKeep {
+		c.report(below(path, "keep"), "must be between 1d and 3660d")
+	}
+}
+
+// sorted returns a copy with a sorted list. It is nil for nil.
+func (r *Recordings) sorted() *Recordings {
+	if r == nil {
+		return nil
+	}
+	return &Recordings{Recipients: sorted(r.Recipients), Keep: r.Keep}
+}

@@ -1,0 +1,191 @@
+package recording
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+
+	"filippo.io/age"
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// signedAs is the kind under which a host signs headers, so that none counts as a statement.
+const signedAs statement.Kind = "piece"
+
+// Limits of a piece, in bytes.
+const (
+	MaxEvents = 512 << 10         // its events
+	maxSealed = MaxEvents + 8<<10 // age adds about 100 for each recipient
+	maxHeader = 2 << 10
+	MaxPiece  = 768 << 10 // its JSON
+)
+
+// Header is what a host signs of a piece. Brokers can read it.
+type Header struct {
+	V          int                   `json:"v"` // 1
+	Deployment statement.Hash        `json:"deployment"`
+	Host       statement.HostName    `json:"host"`
+	Grant      broker.GrantID        `json:"grant,omitzero"` // none for break-glass
+	Session    string                `json:"session"`        // as in the host's reports: s-3, or e-7 for break-glass
+	Service    string                `json:"service"`        // sshd or sudo
+	Account    statement.Account     `json:"account"`        // logged in as, or run as
+	Recording  statement.RecordingID `json:"recording"`
+	Began      statement.Time        `json:"began"` // of the recording; events count from here
+
+	Number   uint64         `json:"number"`            // 1, 2, 3 …
+	Previous statement.Hash `json:"previous,omitzero"` // of the header before; none for the first
+	Until    statement.Time `json:"until"`             // when the piece was sealed
+	Last     bool           `json:"last,omitzero"`
+	Sealed   statement.Hash `json:"sealed"` // of Piece.Sealed
+}
+
+// Piece is a part of a recording, as hosts send it and brokers keep it.
+type Piece struct {
+	Proof  statement.Proof `json:"proof"`  // a Header; its Hash identifies the piece
+	Sealed []byte          `json:"sealed"` // an age file of events
+}
+
+// Seal makes a piece of encoded events. It sets the header's V and Sealed.
+func Seal(h Header, events []byte, recipients []policy.Recipient, host ssh.Signer) (Piece, error) {
+	if len(events) > MaxEvents {
+		return Piece{}, fmt.Errorf("a piece with %d bytes of events: at most %d", len(events), MaxEvents)
+	}
+	sealed, err := encrypt(events, recipients)
+	if err != nil {
+		return Piece{}, fmt.Errorf("cannot seal a piece: %w", err)
+	}
+	h.V, h.Sealed = 1, statement.HashOf(sealed)
+	if err := h.check(); err != nil {
+		return Piece{}, err
+	}
+	payload, err := json.Marshal(h)
+	if err != nil {
+		return Piece{}, err
+	}
+	proof, err := statement.SignPayload(signedAs, payload, host)
+	return Piece{proof, sealed}, err
+}
+
+func encrypt(events []byte, recipients []policy.Recipient) ([]byte, error) {
+	var to []age.Recipient
+	for _, r := range recipients {
+		recipient, err := age.ParseX25519Recipient(string(r))
+		if err != nil {
+			return nil, err
+		}
+		to = append(to, recipient)
+	}
+	var sealed bytes.Buffer
+	w, err := age.Encrypt(&sealed, to...)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := w.Write(events); err != nil {
+		return nil, err
+	}
+	err = w.Close()
+	return sealed.Bytes(), err
+}
+
+// Encode returns the piece's JSON.
+func (p Piece) Encode() ([]byte, error) { return json.Marshal(p) }
+
+// ParsePiece reads a piece's JSON. It verifies nothing.
+func ParsePiece(data []byte) (p Piece, err error) {
+	if len(data) > MaxPiece {
+		return p, fmt.Errorf("a piece of %d bytes: at most %d", len(data), MaxPiece)
+	}
+	if err := statement.DecodeStrict(data, &p); err != nil {
+		return Piece{}, fmt.Errorf("not a piece of a recording: %w", err)
+	}
+	return p, nil
+}
+
+// Claimed returns the header without verifying who signed it.
+func (p Piece) Claimed() (h Header, err error) {
+	if len(p.Proof.Payload) > maxHeader {
+		return h, fmt.Errorf("a piece's header of %d bytes: at most %d", len(p.Proof.Payload), maxHeader)
+	}
+	if err := statement.DecodeStrict(p.Proof.Payload, &h); err != nil {
+		return Header{}, fmt.Errorf("a piece's header: %w", err)
+	}
+	if err := h.check(); err != nil {
+		return Header{}, err
+	}
+	return h, nil
+}
+
+// ErrAltered is Verify's error for sealed bytes that are not those of a valid header.
+var ErrAltered = errors.New("the sealed bytes are not those that were signed")
+
+// Verify checks the signature and the sealed bytes, and returns the header with the key that signed it. The caller must
+// compare that key with the identity of the header's host, and the deployment with its own.
+func (p Piece) Verify() (Header, statement.Key, error) {
+	h, err := p.Claimed()
+	if err != nil {
+		return Header{}, "", err
+	}
+	if len(p.Proof.Signatures) != 1 {
+		return Header{}, "", fmt.Errorf("a piece with %d signatures: want its host's", len(p.Proof.Signatures))
+	}
+	signers, err := statement.OpenPayload(signedAs, p.Proof)
+	if err != nil {
+		return Header{}, "", err
+	}
+	if len(p.Sealed) > maxSealed || statement.HashOf(p.Sealed) != h.Sealed {
+		return Header{}, "", ErrAltered
+	}
+	return h, signers[0].Key, nil
+}
+
+func (h Header) check() error {
+	_, errHost := statement.ParseHostName(string(h.Host))
+	_, errAccount := statement.ParseAccount(string(h.Account))
+	_, errID := statement.ParseRecordingID(string(h.Recording))
+	err := errors.Join(errHost, errAccount, errID)
+	if err == nil && h.Grant != "" {
+		_, err = broker.ParseGrantID(string(h.Grant))
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("a piece's header: %w", err)
+	case h.V != 1:
+		return fmt.Errorf("a piece of version %d: this build reads version 1", h.V)
+	case !word.MatchString(h.Session) || !word.MatchString(h.Service):
+		return errors.New("a piece's header: want a session and a service of a-z, 0-9 and -")
+	case h.Number == 0 || (h.Number == 1) != h.Previous.IsZero():
+		return errors.New("a piece's header: want a number, and after the first piece the hash of the one before")
+	case h.Began <= 0 || h.Until <= 0:
+		return errors.New("a piece's header: want its times")
+	}
+	return nil
+}
+
+var word = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+
+// Events opens the piece. If no identity fits, the error is an *age.NoIdentityMatchError. Verify the piece first:
+// anybody can seal for a recipient.
+func (p Piece) Events(identities ...age.Identity) ([]Event, error) {
+	plain, err := age.Decrypt(bytes.NewReader(p.Sealed), identities...)
+	if err != nil {
+		return nil, err
+	}
+	var events []Event
+	for {
+		e, err := ReadEvent(plain)
+		if errors.Is(err, io.EOF) {
+			return events, nil
+		}
+		if err != nil {
+			return events, err
+		}
+		events = append(events, e)
+	}
+}
