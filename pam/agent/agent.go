@@ -69,6 +69,8 @@ type Config struct {
 	ExemptKeys func() []policy.ExemptKey
 	// OwnAccounts may be nil: then no account is made.
 	OwnAccounts OwnAccounts
+	// Recorder may be nil: then nothing can be recorded.
+	Recorder Recorder
 	// ApplyPolicy brings /etc in step with the policy in the spool. It is called after each new revision, one call at a
 	// time, and may be nil.
 	ApplyPolicy func(ctx context.Context) error

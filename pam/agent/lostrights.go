@@ -3,9 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -21,14 +23,21 @@ import (
 // so the agent checks what runs against each new revision by itself: a session ends when something that may have let it
 // in is no longer given. Which rule allowed a sudo run cannot be known.
 
-// lostRights holds the sessions that must end because a revision took their rights, and how far their termination is.
-// Only the loop uses it.
+// lostRights holds the sessions that must end although their grants go on, and how far their termination is. Only the
+// loop uses it.
 type lostRights struct {
 	checked     statement.PolicyRef // the revision that what runs was checked against; zero: none is known
-	sessions    map[uint64]bool     // by number
+	sessions    map[uint64]string   // why each ends, by number
 	termination termination
 	nextStepAt  time.Duration // boottime of the next step
 	failedKills int           // kills that failed, in a row
+}
+
+func (n *lostRights) add(session uint64, why string) {
+	if n.sessions == nil {
+		n.sessions = map[uint64]string{}
+	}
+	n.sessions[session] = why
 }
 
 // checkedFile, in /run, holds the last revision after which everything that had to end did: an agent that starts
@@ -105,10 +114,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 		}
 		return losesRight(s, had, has)
 	}) {
-		if a.loop.lostRights.sessions == nil {
-			a.loop.lostRights.sessions = map[uint64]bool{}
-		}
-		a.loop.lostRights.sessions[s.N] = true
+		a.loop.lostRights.add(s.N, "a policy change removed this access")
 		a.log.Warn("ending a session: a policy change removed an account or sudo rule that it may use", "session", s.Name(), "grant",
 			s.Stem.Grant(), "account", s.Account, "revision", now.Revision)
 	}
@@ -169,10 +175,13 @@ func losesRight(s system.Session, before, now []policy.Role) bool {
 	})
 }
 
-// endSessionsWithoutRights takes the next step to end the sessions whose rights a revision took, and returns how long
-// until the step after it.
+// endSessionsWithoutRights takes the next step to end the sessions in lostRights, and returns how long until the step
+// after it.
 func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	n := &a.loop.lostRights
+	for session, why := range a.sessions.takeEnds() {
+		n.add(session, why)
+	}
 	if len(n.sessions) == 0 {
 		return longPause
 	}
@@ -180,17 +189,17 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 	if wait := n.nextStepAt - now; wait > 0 {
 		return wait
 	}
-	cgroups := map[string]system.Cgroup{}
-	for _, s := range a.sessions.filter(func(s system.Session) bool { return n.sessions[s.N] }) {
+	cgroups, reasons := map[string]system.Cgroup{}, map[string]bool{}
+	for _, s := range a.sessions.filter(func(s system.Session) bool { return n.sessions[s.N] != "" }) {
 		if cgroup, exists := a.cgroupOf(s.Stem); exists {
-			cgroups[s.Name()] = cgroup.Child(s.Name())
+			cgroups[s.Name()], reasons[n.sessions[s.N]] = cgroup.Child(s.Name()), true
 		}
 	}
+	why := strings.Join(slices.Sorted(maps.Keys(reasons)), ", or ")
 	if n.termination.killAt == 0 {
 		n.termination.killAt = now + grace
 	}
-	if left := a.terminate(cgroups, &n.termination, n.termination.killAt-now,
-		"this session ends now: a policy change removed this access"); left > 0 {
+	if left := a.terminate(cgroups, &n.termination, n.termination.killAt-now, "this session ends now: "+why); left > 0 {
 		n.nextStepAt = now + left
 		return left
 	}
@@ -198,12 +207,11 @@ func (a *Agent) endSessionsWithoutRights(ctx context.Context) time.Duration {
 		n.failedKills++
 		wait := backoff(n.failedKills)
 		n.nextStepAt = now + wait
-		a.log.Error("cannot kill the sessions whose access a policy change removed; trying again", "error", err)
+		a.log.Error("cannot kill the sessions that lost their access; trying again", "why", why, "error", err)
 		return wait
 	}
-	a.log.Info("ended the sessions whose access a policy change removed", "revision", n.checked.Revision, "sessions",
-		len(n.termination.sessions),
-		"processes", len(n.termination.processes))
+	a.log.Info("ended the sessions that lost their access", "why", why, "revision", n.checked.Revision,
+		"sessions", len(n.termination.sessions), "processes", len(n.termination.processes))
 	a.loop.lostRights = lostRights{checked: n.checked}
 	a.writeCheckedRevision()
 	return longPause

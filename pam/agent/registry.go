@@ -32,6 +32,7 @@ type registry struct {
 	connections int                           // how many sessions are Connected
 	starting    map[uint64]*system.OpenCgroup // of the sessions between start and finishStart
 	prepared    map[broker.Stem][]emptyCgroup // empty cgroups for the next sessions, by unit
+	ends        map[uint64]string             // why the loop is to end sessions, until it takes them
 }
 
 // emptyCgroup is a cgroup that was made for a later session, with the number of that session.
@@ -54,7 +55,7 @@ func loadSessions(dir string, log *slog.Logger) (*registry, error) {
 		return nil, fmt.Errorf("sessions: %w", err)
 	}
 	r := &registry{dir: dir, all: map[uint64]system.Session{}, starting: map[uint64]*system.OpenCgroup{},
-		prepared: map[broker.Stem][]emptyCgroup{}}
+		prepared: map[broker.Stem][]emptyCgroup{}, ends: map[uint64]string{}}
 	for _, e := range entries {
 		if atomicfile.IsTemporary(e.Name()) {
 			continue // an interrupted write of a session that never started
@@ -209,6 +210,21 @@ func (r *registry) markDisconnected(n uint64) {
 		r.all[n] = s
 		r.connections--
 	}
+}
+
+// askEnd notes that a session is to be ended.
+func (r *registry) askEnd(n uint64, why string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ends[n] = why
+}
+
+// takeEnds returns what askEnd noted since the last call.
+func (r *registry) takeEnds() map[uint64]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.ends)
+	return maps.Clone(r.ends)
 }
 
 // connectionCount returns how many sessions are Connected.

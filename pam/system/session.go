@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -23,6 +24,9 @@ type Session struct {
 	Asked int64 `json:"asked,omitzero"`
 	// of sudo: its own command line, as /proc has it. Its caller chose it, so it decides nothing.
 	Cmdline string `json:"-"`
+
+	Record     policy.Record `json:"record,omitzero"`     // whether it should have a recording
+	Unrecorded string        `json:"unrecorded,omitzero"` // with Record: why no recorder runs in it; "": one should
 
 	// the connection that started it is open and may report more; the session is not removed before it closes
 	Connected bool `json:"-"`
