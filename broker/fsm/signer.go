@@ -132,6 +132,10 @@ func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Drill, statement.SubjectBlock:
 		return true
+	case statement.Report:
+		if b.What == statement.SessionRecorded {
+			return true
+		}
 	case statement.Request:
 		if len(b.Labels) > 0 {
 			return true

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// Recording is where brokers keep the pieces whose headers have these fields. All but Host are the host's own word.
+type Recording struct {
+	Host  statement.HostName    `json:"host"`
+	Grant broker.GrantID        `json:"grant,omitzero"` // none for break-glass
+	Began statement.Time        `json:"began"`
+	ID    statement.RecordingID `json:"id"`
+}
+
+// RecordingOf returns the recording that a piece belongs to.
+func RecordingOf(h recording.Header) Recording {
+	return Recording{Host: h.Host, Grant: h.Grant, Began: h.Began, ID: h.Recording}
+}
+
+// NoGrant stands for the grant of a break-glass recording in paths.
+const NoGrant = "breakglass"
+
+// String returns HOST/GRANT/SECONDS/ID.
+func (r Recording) String() string {
+	return fmt.Sprintf("%s/%s/%d/%s", r.Host, cmp.Or(r.Grant, NoGrant), int64(r.Began), r.ID)
+}
+
+// ParseRecording reads what Recording.String returns.
+func ParseRecording(s string) (r Recording, err error) {
+	parts := strings.SplitN(s, "/", 5)
+	if len(parts) != 4 {
+		return r, fmt.Errorf("recording %.80q: want HOST/GRANT/SECONDS/ID", s)
+	}
+	var errHost, errGrant, errID error
+	r.Host, errHost = statement.ParseHostName(parts[0])
+	if parts[1] != NoGrant {
+		r.Grant, errGrant = broker.ParseGrantID(parts[1])
+	}
+	seconds, _ := strconv.ParseUint(parts[2], 10, 37) // what does not parse is not written the same again
+	r.Began = statement.Time(seconds)
+	r.ID, errID = statement.ParseRecordingID(parts[3])
+	if err = errors.Join(errHost, errGrant, errID); err == nil && (seconds == 0 || r.String() != s) {
+		err = fmt.Errorf("recording %.80q: want the seconds since 1970 at which it began", s)
+	}
+	return r, err
+}
+
+// Day returns the start of the day in UTC on which the recording began.
+func (r Recording) Day() statement.Time { return r.Began - r.Began%statement.Time(statement.Day) }
+
+// Compare orders recordings as brokers list them: by day, host, grant, time and id.
+func (r Recording) Compare(o Recording) int {
+	return cmp.Or(cmp.Compare(r.Day(), o.Day()), cmp.Compare(r.Host, o.Host), cmp.Compare(r.Grant, o.Grant),
+		cmp.Compare(r.Began, o.Began), cmp.Compare(r.ID, o.ID))
+}
+
+// RecordingQuery selects the recordings that fit every field that is set.
+type RecordingQuery struct {
+	Grant broker.GrantID
+	Host  statement.HostName
+	From  statement.Time // began at or after, by the host's clock
+	To    statement.Time // began before
+	After Recording      // the last one of the page before
+}
+
+func (q RecordingQuery) encode() string {
+	query := fmt.Sprintf("?grant=%s&host=%s&from=%d&to=%d", q.Grant, q.Host, int64(max(q.From, 0)), int64(max(q.To, 0)))
+	if q.After != (Recording{}) {
+		query += "&after=" + q.After.String()
+	}
+	return query
+}
+
+// Recordings is one page of GET /v1/recordings.
+type Recordings struct {
+	Recordings []Recording            `json:"recordings"`
+	More       bool                   `json:"more"`
+	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // what only these brokers have is left out
+}
+
+// PieceKey tells the pieces of a recording apart, also two of one number.
+type PieceKey struct {
+	Number uint64         `json:"number"`
+	Sum    statement.Hash `json:"sum"` // of the piece's JSON, signature included
+}
+
+// Compare orders pieces by number, then by sum.
+func (k PieceKey) Compare(o PieceKey) int {
+	return cmp.Or(cmp.Compare(k.Number, o.Number), bytes.Compare(k.Sum[:], o.Sum[:]))
+}
+
+func (k PieceKey) encode() string { return fmt.Sprintf("?number=%d&sum=%s", k.Number, k.Sum) }
+
+// StoredPiece is a piece with what a broker noted of it.
+type StoredPiece struct {
+	Key      PieceKey        `json:"key"`
+	Received statement.Time  `json:"received"` // by that broker's clock; the time to keep it counts from here
+	Piece    recording.Piece `json:"piece"`
+}
+
+// Pieces is one page of GET /v1/pieces/…, in the order of their keys.
+type Pieces struct {
+	Pieces     []StoredPiece          `json:"pieces"`
+	More       bool                   `json:"more"`
+	Unanswered []statement.BrokerName `json:"unanswered,omitempty"` // what only these brokers have is left out
+}
+
+// PutPiece sends a host's own piece to each broker at most once, and returns nil when it is on two disks, or on the
+// disk of the only broker. Sending it again is harmless. After an error of kind broker.Invalid no broker will ever take
+// the piece; after any other, keep it and try later. Brokers before 0.3.0 answer broker.Missing.
+func (c *Client) PutPiece(ctx context.Context, piece recording.Piece) error {
+	body, err := piece.Encode()
+	if err != nil {
+		return broker.Refusef(broker.Invalid, "", "cannot encode the piece: %w", err)
+	}
+	return c.tryAll(ctx, http.MethodPost, "/v1/pieces", body, &struct{}{})
+}
+
+// Recordings passes the recordings of which any broker has a piece to take, in the order of Recording.Compare, until
+// take returns an error. It returns the brokers that did not answer. Only auditors and operators may ask.
+func (c *Client) Recordings(ctx context.Context, query RecordingQuery,
+	take func(Recording) error) (unanswered []statement.BrokerName, err error) {
+	for {
+		var page Recordings
+		if err := c.get(ctx, "/v1/recordings"+query.encode(), &page); err != nil {
+			return nil, err
+		}
+		unanswered = union(unanswered, page.Unanswered)
+		for _, one := range page.Recordings {
+			if _, err := ParseRecording(one.String()); err != nil || one.Compare(query.After) <= 0 {
+				return nil, errOutOfOrder
+			}
+			if err := take(one); err != nil {
+				return nil, err
+			}
+			query.After = one
+		}
+		if !page.More || len(page.Recordings) == 0 {
+			return unanswered, nil
+		}
+	}
+}
+
+// Pieces passes the pieces that any broker has of a recording to take, by rising number, until take returns an error.
+// Two different pieces of one number both come. Nothing is verified, the order neither. It returns the brokers that did
+// not answer. Only auditors and operators may ask.
+func (c *Client) Pieces(ctx context.Context, of Recording,
+	take func(recording.Piece) error) (unanswered []statement.BrokerName, err error) {
+	for after := (PieceKey{}); ; {
+		var page Pieces
+		if err := c.get(ctx, "/v1/pieces/"+of.String()+after.encode(), &page); err != nil {
+			return nil, err
+		}
+		unanswered = union(unanswered, page.Unanswered)
+		for _, one := range page.Pieces {
+			if one.Key.Compare(after) <= 0 {
+				return nil, errOutOfOrder
+			}
+			if err := take(one.Piece); err != nil {
+				return nil, err
+			}
+			after = one.Key
+		}
+		if !page.More || len(page.Pieces) == 0 {
+			return unanswered, nil
+		}
+	}
+}
+
+var errOutOfOrder = &broker.Error{Kind: broker.Invalid, Msg: "the broker's answer is malformed or out of order"}
+
+func union(a, b []statement.BrokerName) []statement.BrokerName {
+	return slices.Compact(slices.Sorted(slices.Values(append(a, b...))))
+}
