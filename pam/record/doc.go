@@ -5,5 +5,6 @@
 // sends what the agent lacks. Every message has the form of a recording.Event.
 //
 // Nothing here gives access, and the agent believes nothing that a recorder says of itself: the kernel says in which
-// session it is. Read protocol.go first, then receiver.go.
+// session it is. Read protocol.go first,
+// then receiver.go for the agent and sender.go for recorders.
 package record

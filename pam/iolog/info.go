@@ -1,0 +1,74 @@
+package iolog
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"pim-ssh/broker/recording"
+)
+
+// Info is what log.json says of a run.
+type Info struct {
+	Command string   `json:"command"` // the program's path
+	Argv    []string `json:"runargv"`
+	Env     []string `json:"runenv"`
+	TTY     string   `json:"ttyname"` // "unknown" or empty without a terminal
+	Columns int      `json:"columns"`
+	Lines   int      `json:"lines"`
+}
+
+// ReadInfo reads the log.json in dir, which sudo writes from version 1.9.0 on.
+func ReadInfo(dir string) (info Info, err error) {
+	path := filepath.Join(dir, "log.json")
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return Info{}, err
+	}
+	// sudo copies bytes that are no UTF-8, and older versions copy control characters too.
+	data = controls.ReplaceAllFunc(data, func(c []byte) []byte { return fmt.Appendf(nil, `\u%04x`, c[0]) })
+	if err := json.Unmarshal(data, &info, jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true)); err != nil {
+		return Info{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return info, nil
+}
+
+var controls = regexp.MustCompile(`[\x00-\x08\x0b\x0c\x0e-\x1f]`)
+
+// Words returns the program's path and its arguments.
+func (i Info) Words() []string {
+	return append([]string{i.Command}, i.Argv[min(1, len(i.Argv)):]...)
+}
+
+// Begin returns the first event's detail.
+func (i Info) Begin() recording.Begin {
+	b := recording.Begin{Command: Quote(i.Words())}
+	if !strings.HasPrefix(i.TTY, "/") {
+		return b
+	}
+	b.Columns, b.Rows = i.Columns, i.Lines
+	for _, setting := range i.Env {
+		if name, found := strings.CutPrefix(setting, "TERM="); found {
+			b.Terminal = name
+		}
+	}
+	return b
+}
+
+// Quote returns a command line that a shell would split into these words.
+func Quote(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		if quoted[i] = word; !plain.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}
+
+var plain = regexp.MustCompile(`^[\w@%+=:,./-]+$`)

@@ -1,0 +1,116 @@
+// Package iolog reads an I/O log of sudo as the events of a recording, also while sudo writes it.
+//
+// A log is a directory. log.json says what ran, a file for each stream has its bytes, and each line of the file timing
+// says which stream went on, when, and by how many bytes: see "I/O LOG FILES" in sudoers(5). The log must not be
+// compressed. The package never reads keystrokes (ttyin), and changes no file.
+package iolog
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"pim-ssh/broker/recording"
+)
+
+// Reader reads one log. It opens files when it needs them.
+type Reader struct {
+	dir     string
+	files   map[string]*os.File
+	timing  *bufio.Reader
+	partial []byte // the start of a line that sudo has not finished
+	entry   Entry  // with the bytes that Next has yet to return
+	at      time.Duration
+}
+
+// NewReader returns a reader of the log in dir, from its start.
+func NewReader(dir string) *Reader { return &Reader{dir: dir, files: map[string]*os.File{}} }
+
+// Begin says what the log is of.
+func (r *Reader) Begin() (recording.Begin, error) {
+	info, err := ReadInfo(r.dir)
+	return info.Begin(), err
+}
+
+// Complete reports whether sudo has closed the log. Ask before the Next whose io.EOF you take for the end. A sudo that
+// was killed never closes its log.
+func (r *Reader) Complete() bool {
+	info, err := os.Stat(filepath.Join(r.dir, "timing"))
+	return err == nil && info.Mode()&0o222 == 0
+}
+
+// Next returns the next output, input or resize. It returns io.EOF if the log has nothing more for now. After any other
+// error the rest of the log cannot be read. Every reader of a log returns the same events.
+func (r *Reader) Next() (recording.Event, error) {
+	for r.entry.Bytes == 0 {
+		line, err := r.readLine()
+		if err != nil {
+			return recording.Event{}, err
+		}
+		if r.entry, err = ParseEntry(line); err != nil {
+			return recording.Event{}, fmt.Errorf("%s: %w", r.dir, err)
+		}
+		r.at += r.entry.Delay
+		if r.entry.Size != "" {
+			return recording.Event{Kind: recording.KindResize, At: r.at.Truncate(time.Millisecond), Data: []byte(r.entry.Size)}, nil
+		}
+	}
+	f, err := r.open(r.entry.File)
+	if err != nil {
+		return recording.Event{}, err
+	}
+	data := make([]byte, min(r.entry.Bytes, recording.MaxData))
+	if _, err := io.ReadFull(f, data); err != nil {
+		// sudo writes the bytes before their line, so this is no io.EOF.
+		return recording.Event{}, fmt.Errorf("%s lacks bytes that timing names: %v", f.Name(), err)
+	}
+	r.entry.Bytes -= len(data)
+	return recording.Event{Kind: r.entry.Kind, At: r.at.Truncate(time.Millisecond), Data: data}, nil
+}
+
+// Close closes the files.
+func (r *Reader) Close() {
+	for _, f := range r.files {
+		f.Close()
+	}
+}
+
+const maxLine = 1024 // sudo's own limit
+
+func (r *Reader) readLine() (string, error) {
+	if r.timing == nil {
+		f, err := r.open("timing")
+		if errors.Is(err, os.ErrNotExist) {
+			return "", io.EOF // sudo makes the directory first
+		}
+		if err != nil {
+			return "", err
+		}
+		r.timing = bufio.NewReader(f)
+	}
+	more, err := r.timing.ReadSlice('\n')
+	if r.partial = append(r.partial, more...); len(r.partial) > maxLine {
+		return "", fmt.Errorf("%s: timing has a line of more than %d bytes", r.dir, maxLine)
+	}
+	if err != nil {
+		return "", err
+	}
+	line := string(r.partial)
+	r.partial = r.partial[:0]
+	return line, nil
+}
+
+func (r *Reader) open(name string) (*os.File, error) {
+	if r.files[name] == nil {
+		f, err := os.Open(filepath.Join(r.dir, name))
+		if err != nil {
+			return nil, err
+		}
+		r.files[name] = f
+	}
+	return r.files[name], nil
+}

@@ -1,0 +1,57 @@
+package iolog
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/recording"
+)
+
+// Entry is a line of timing. One for keystrokes, or for what a recording has no event for, has only its Delay.
+type Entry struct {
+	Delay time.Duration // since the line before
+	Size  string        // the terminal's new size, such as 80x24
+
+	File  string // the stream that went on
+	Kind  recording.Kind
+	Bytes int
+}
+
+// streams are by the number that a line begins with. 3 is keystrokes, 5 a resize and 7 a suspension.
+var streams = map[string]Entry{
+	"0": {File: "stdin", Kind: recording.KindInput},
+	"1": {File: "stdout", Kind: recording.KindOutput},
+	"2": {File: "stderr", Kind: recording.KindError},
+	"4": {File: "ttyout", Kind: recording.KindOutput},
+}
+
+// ParseEntry reads a line of timing.
+func ParseEntry(line string) (Entry, error) {
+	bad := func() (Entry, error) { return Entry{}, fmt.Errorf("%.40q is no line of sudo's timing", line) }
+	fields := strings.Fields(line)
+	if len(fields) < 3 {
+		return bad()
+	}
+	e := streams[fields[0]]
+	var err error
+	if e.Delay, err = time.ParseDuration(fields[1] + "s"); err != nil {
+		return bad()
+	}
+	e.Delay = max(e.Delay, 0)
+	first, err := strconv.ParseUint(fields[2], 10, 31)
+	switch {
+	case e.File != "":
+		if e.Bytes = int(first); err != nil {
+			return bad()
+		}
+	case fields[0] == "5":
+		columns, errColumns := strconv.ParseUint(fields[len(fields)-1], 10, 31)
+		if err != nil || errColumns != nil || len(fields) != 4 {
+			return bad()
+		}
+		e.Size = fmt.Sprintf("%dx%d", columns, first)
+	}
+	return e, nil
+}
