@@ -140,7 +140,8 @@ func withEveryField() Document {
 	d.Roles["reports"] = Role{Hosts: Selector{Any: true}, Accounts: []statement.Account{"reports"},
 		Eligible: []Name{"corp:analysts"}, Approvals: Approvals{None: true}, PlainKey: true, Longest: hour, Default: hour,
 		Pending: hour, Offline: Offline{Mode: OfflineStrict},
-		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true}
+		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true, Record: RecordRequired}
+	d.Recordings = &Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day}
 	return d
 }
 

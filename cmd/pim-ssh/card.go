@@ -9,6 +9,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -35,6 +36,7 @@ func signedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 		{Label: "role", Lines: []string{string(r.Role)}},
 		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
 		{Label: "gives", Lines: cli.RoleGives(role)},
+		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
 		{Label: "for", Lines: []string{durationText(r, role)}},
 		{Label: "from", Lines: startText(r)},
 		{Label: "goes on", Lines: extendsText(r)},

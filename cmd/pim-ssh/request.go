@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -253,6 +254,9 @@ func printRequest(c *cli.Connection, r client.Request) error {
 		c.Term.Result("%s", r.ID())
 	}
 	c.Term.Info("%s on %s for %s", r.Role, cli.Scope(r.Hosts, r.Labels), cli.Duration(r.Duration))
+	if recorded := policyfile.Recorded(r.Under.Roles[r.Role].Record); recorded != "" {
+		c.Term.Info("%s", recorded)
+	}
 	if r.At > c.Clock() {
 		c.Term.Info("starts at %s; checked again then", cli.Time(r.At, c.Clock()))
 	}

@@ -46,6 +46,7 @@ type roleJSON struct {
 	ApproverGroups []policy.Name         `json:"approver_groups,omitempty"` // in directories
 	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // where people must have signed in
 	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
+	Record         policy.Record         `json:"record,omitzero"`
 }
 
 func rolesCommand(env *cli.Env) *cobra.Command {
@@ -112,7 +113,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	role := doc.Roles[name]
 	out := roleJSON{
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
-		Default: role.Default, SudoFrom: role.SudoFrom,
+		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record,
 		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
 		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name),
 	}
@@ -202,6 +203,9 @@ func (r roleJSON) extras(now statement.Time) []string {
 	}
 	if len(r.Fallback) > 0 {
 		parts = append(parts, "stand-ins after "+cli.Duration(r.Fallback[0].After))
+	}
+	if r.Record != policy.RecordNone {
+		parts = append(parts, "recorded")
 	}
 	if len(parts) == 0 {
 		return []string{"-"}

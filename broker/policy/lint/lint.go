@@ -41,6 +41,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		if slices.Contains(role.Permit, policy.AgentForwarding) {
 			l.warn(below(path, "permit"), "root on a host can use a forwarded ssh-agent to ask and approve as the agent's owner")
 		}
+		l.unrecorded(path, role)
 		l.fewApprovers(path, role)
 		l.securityKeys(path, role)
 		l.signIns(path, name)
@@ -51,6 +52,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		}
 	}
 	l.weakerRoles()
+	l.unrecordedRoles()
 	l.pools()
 	return l.warnings
 }

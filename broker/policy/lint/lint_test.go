@@ -62,6 +62,13 @@ func TestWarnings(t *testing.T) {
 		want   []string
 	}{
 		"nothing": {func(*policy.Document) {}, nil},
+		"what recordings do not show": {changingRole("root", func(r *policy.Role) {
+			r.Record, r.Groups, r.Permit = policy.RecordOn, []policy.UnixGroup{"adm"}, []policy.Permission{policy.PortForwarding}
+		}), []string{"roles.root.record: does not cover groups", "roles.root.record: does not cover port-forwarding"}},
+		"the same without a recording": {func(d *policy.Document) {
+			d.Roles["recorded"] = d.Roles["root"]
+			changeRole(d, "recorded", func(r *policy.Role) { r.Record = policy.RecordOn })
+		}, []string{"roles.recorded.record: can be avoided: root gives ops"}},
 		"one steward is enough": {func(d *policy.Document) { d.Stewards.Threshold = 1 },
 			[]string{"stewards.threshold: is 1"}},
 		"every steward is needed": {func(d *policy.Document) { d.Stewards.Threshold = 3 },

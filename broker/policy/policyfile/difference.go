@@ -47,6 +47,7 @@ func Difference(old, new *policy.Document) []string {
 	c.breakglass()
 	c.alerts()
 	c.listedKeysOnly()
+	c.recordings()
 	c.pools()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)

@@ -42,6 +42,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"breakglass", false, func(n ast.Node) { d.Breakglass = r.breakglass(n) }},
 		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
 		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
+		field{"recordings", false, func(n ast.Node) { d.Recordings = r.recordings(n) }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()

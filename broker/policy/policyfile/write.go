@@ -39,6 +39,7 @@ func Write(doc *policy.Document) string {
 	y.breakglass(doc)
 	y.alerts(doc)
 	y.listedKeysOnly(doc)
+	y.recordings(doc)
 	y.pools(doc)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")

@@ -41,6 +41,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
 		cmd.AddCommand(sub)
 	}
+	cmd.AddCommand(keygenCommand(env))
 	return cli.Group(cmd)
 }
 

@@ -186,8 +186,10 @@ roles:
     approvals: {count: 1, from: [zoe]}
     trusts: [ci]
     by_label: true
+    record: required
     longest: 30m
 listed_keys_only: {hosts: {labels: {tier: db}}, except: [svc-backup, ansible]}
+recordings: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], keep: 400d}
 alerts:
   same_pair: {severity: off}
   denials: {threshold: 2}

@@ -1,0 +1,66 @@
+package lint
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// unrecorded warns of what a recorded role gives, and no recording shows.
+func (l *linter) unrecorded(path []string, role policy.Role) {
+	if role.Record == policy.RecordNone {
+		return
+	}
+	if len(role.Groups) > 0 {
+		l.warn(below(path, "record"), "does not cover groups: they work in the holder's ordinary logins, which are not recorded")
+	}
+	if slices.Contains(role.Permit, policy.PortForwarding) {
+		l.warn(below(path, "record"), "does not cover port-forwarding: what passes through a forwarded port is not recorded")
+	}
+}
+
+// unrecordedRoles warns of a role by which people can do what a recorded role gives, and leave no recording.
+func (l *linter) unrecordedRoles() {
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Roles)) {
+		role := l.doc.Roles[name]
+		if role.Record == policy.RecordNone {
+			continue
+		}
+		for _, account := range role.GrantOnlyAccounts() {
+			if other := l.unrecordedWay(account, role); other != "" {
+				l.warn([]string{"roles", string(name), "record"}, "can be avoided: %s gives %s to some of the same people and hosts, and is not recorded",
+					other, account)
+				break
+			}
+		}
+	}
+}
+
+// unrecordedWay returns a role without recording that gives all of an account to somebody who may ask for the recorded
+// one; "" if there is none.
+func (l *linter) unrecordedWay(account statement.Account, recorded policy.Role) statement.RoleName {
+	givesAll := func(rule policy.SudoRule) bool {
+		return rule.As == account && slices.Contains(rule.Commands, policy.All)
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.doc.Roles)) {
+		role := l.doc.Roles[name]
+		if role.Record != policy.RecordNone || !role.Hosts.MayOverlap(recorded.Hosts) ||
+			!slices.Contains(role.Accounts, account) && !slices.ContainsFunc(role.Sudo, givesAll) {
+			continue
+		}
+		if l.overlap(role.AskerNames(), recorded.AskerNames()) {
+			return name
+		}
+	}
+	return ""
+}
+
+// overlap reports whether two lists share a name, or a listed person.
+func (l *linter) overlap(a, b []policy.Name) bool {
+	people := l.doc.Members(b)
+	isInB := func(person statement.Person) bool { _, found := slices.BinarySearch(people, person); return found }
+	return slices.ContainsFunc(a, func(name policy.Name) bool { return slices.Contains(b, name) }) ||
+		len(l.doc.FindMembers(a, 1, isInB)) > 0
+}

@@ -1,0 +1,108 @@
+package policyfile
+
+import (
+	"errors"
+	"strings"
+
+	"filippo.io/age"
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// defaultKeep is a year, and a month in which to audit it.
+const defaultKeep = 400 * statement.Day
+
+// recordField is the row of record in roleFields.
+var recordField = roleField{
+	key:   "record",
+	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Record = r.record(n) },
+	write: func(_ style, r policy.Role) string { return string(r.Record) },
+	diff: func(c roleChange) {
+		switch before, after := c.before.Record, c.after.Record; {
+		case before == after:
+		case after == policy.RecordNone:
+			c.add("%s is no longer recorded", c.name)
+		case after == policy.RecordRequired:
+			c.add("%s is now recorded, and hosts refuse and end what they cannot record", c.name)
+		case before == policy.RecordRequired:
+			c.add("%s is still recorded, but now also works where hosts cannot record", c.name)
+		default:
+			c.add("%s is now recorded", c.name)
+		}
+	},
+	explain: func(_ Query, r policy.Role) Rule { return says(Recorded(r.Record)) },
+}
+
+// Recorded tells the holder of a role what is recorded; "" if nothing is.
+func Recorded(record policy.Record) string {
+	if record == policy.RecordNone {
+		return ""
+	}
+	return "logins and sudo runs are recorded: what a terminal shows, and what commands read and print" +
+		when(record == policy.RecordRequired, "; what cannot be recorded is refused")
+}
+
+func (r *reader) record(n ast.Node) policy.Record {
+	if flag, is := n.(*ast.BoolNode); is {
+		return policy.Record(when(flag.Value, string(policy.RecordOn)))
+	}
+	if word, is := n.(*ast.StringNode); is && policy.Record(word.Value) == policy.RecordRequired {
+		return policy.RecordRequired
+	}
+	r.report(placeOf(n), "record must be true, false or required")
+	return policy.RecordNone
+}
+
+func (r *reader) recordings(n ast.Node) *policy.Recordings {
+	recordings := &policy.Recordings{Keep: defaultKeep}
+	r.object(n, "recordings", nil,
+		field{"recipients", true, func(n ast.Node) { recordings.Recipients = textList(r, n, "recipients", parseRecipient) }},
+		field{"keep", false, func(n ast.Node) { recordings.Keep = r.duration(n, "keep") }},
+	)
+	return recordings
+}
+
+// parseRecipient also verifies the key's checksum. Its errors do not repeat the text, which may be a secret.
+func parseRecipient(s string) (policy.Recipient, error) {
+	if strings.Contains(strings.ToUpper(s), "AGE-SECRET-KEY-") {
+		return "", errors.New("this recipient is a secret key: make a new one with pim-ssh audit keygen, and list its public key")
+	}
+	recipient, err := age.ParseX25519Recipient(s)
+	if err != nil {
+		return "", errors.New("a recipient must be a whole X25519 public key of age, age1…, as pim-ssh audit keygen prints it")
+	}
+	return policy.Recipient(recipient.String()), nil
+}
+
+func (y *yamlText) recordings(doc *policy.Document) {
+	if r := doc.Recordings; r != nil {
+		y.line(0, "recordings: {recipients: %s, keep: %s}", flowList(signed, r.Recipients), text.DurationInOneUnit(r.Keep))
+	}
+}
+
+func (c *changes) recordings() {
+	before, after := c.old.Recordings, c.new.Recordings
+	switch {
+	case after == nil && before != nil:
+		c.add("recordings is gone: hosts send no more recordings, also none of break-glass")
+		return
+	case after == nil:
+		return
+	case before == nil:
+		c.add("brokers keep recordings for %s, also those of break-glass", text.DurationInOneUnit(after.Keep))
+		before = &policy.Recordings{}
+	case before.Keep != after.Keep:
+		c.add("brokers keep recordings for %s%s%s", text.DurationInOneUnit(after.Keep),
+			was(text.DurationInOneUnit(before.Keep)), when(after.Keep < before.Keep, ": they delete older ones"))
+	}
+	removed, added := removedAndAdded(before.Recipients, after.Recipients)
+	for _, recipient := range added {
+		c.add("whoever has the key %s reads all new recordings, with every secret in them", recipient)
+	}
+	for _, recipient := range removed {
+		c.add("the key %s opens no new recordings; it still opens earlier ones", recipient)
+	}
+}
