@@ -112,8 +112,12 @@ func authCertificate(info string) (*ssh.Certificate, error) {
 // principal only when a live grant calls for it: an answer here gives access.
 func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *system.Peer) wire.Answer {
 	g, err := a.judgePrincipals(ctx, q)
-	if err != nil && a.catchUp(ctx) {
+	isCatchingUp := err != nil && a.catchUp(ctx)
+	if isCatchingUp {
 		g, err = a.judgePrincipals(ctx, q)
+	}
+	if err != nil && (isCatchingUp || errors.Is(err, errNotOpen)) && a.isNew(q) {
+		return wire.Answer{Seconds: 1} // pim-principals asks again
 	}
 	if err == nil {
 		return wire.Answer{Allow: true, Principal: g.Stem.Principal()}
@@ -122,6 +126,17 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
 	a.observer.Refused("sshd", account, "", err.Error())
 	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
+}
+
+// newGrant is how long after its start a grant may still be on its way to being open here: a script logs in at once, and
+// a busy host may need some seconds for a provider's keys and the unit.
+const newGrant statement.Seconds = 10
+
+// isNew reports whether the certificate's window has only just begun.
+func (a *Agent) isNew(q *wire.Principals) bool {
+	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
+	now := a.clock.Now()
+	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(newGrant)
 }
 
 func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -106,6 +107,28 @@ func TestSignInOpensByKeysThatTheHostFetchedAlsoJustAfterARotation(t *testing.T)
 	h.waitOpen(h.approve(h.m.Deployment.Join(rotated, "yann", "dba")))
 	if got := h.logIn(zoe, before); !got.Allow {
 		t.Errorf("the grant from before the rotation: %+v", got)
+	}
+}
+
+func TestALoginJustAfterItsGrantWaitsForASlowProvider(t *testing.T) {
+	h := newSignInHost(t)
+	zoe := h.m.Deployment.Join(h.corp, "zoe", "dba")
+	h.keys.Answering.Lock()
+	answer := sync.OnceFunc(h.keys.Answering.Unlock)
+	defer answer()
+	d := h.approve(zoe)
+	hosttest.WaitFor(t, "the fetch", func() bool { return h.keys.Fetches.Load() > 0 })
+	if got := h.logIn(zoe, d); got != (wire.Answer{Seconds: 1}) || strings.Contains(h.m.Log.String(), "certificate refused") {
+		t.Errorf("a new grant: %+v\n%s", got, h.m.Log)
+	}
+	h.m.Clock.Pass(10 * time.Second)
+	if got := h.logIn(zoe, d); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "try again") {
+		t.Errorf("10 s later: %+v", got)
+	}
+	answer()
+	h.waitOpen(d)
+	if got := h.logIn(zoe, d); !got.Allow {
+		t.Errorf("with the keys: %+v", got)
 	}
 }
 

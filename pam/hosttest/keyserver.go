@@ -28,6 +28,8 @@ type KeyServer struct {
 	server  *httptest.Server
 	keys    atomic.Pointer[[]byte]
 	Fetches atomic.Int32 // requests so far
+	// Answering is held for each answer. A test that holds it makes the provider slow.
+	Answering sync.Mutex
 }
 
 // NewKeyServer lists the key of a provider on loopback, for the length of the test.
@@ -36,6 +38,8 @@ func NewKeyServer(t testing.TB, p *brokertest.Provider) *KeyServer {
 	s.List(p)
 	s.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		s.Fetches.Add(1)
+		s.Answering.Lock()
+		defer s.Answering.Unlock()
 		if keys := s.keys.Load(); keys != nil {
 			_, _ = w.Write(*keys)
 		} else {

@@ -8,12 +8,24 @@
  */
 #include "client.h"
 
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
 #ifndef PIM_SOCKET /* tests set another one */
 #define PIM_SOCKET "/run/pim-ssh/principals.sock"
 #endif
+
+/* Asks again while the agent says that the grant is about to open. It says so for 10 s at most. */
+static bool ask(const struct pim_question *q, struct pim_answer *a)
+{
+	for (int tries = 1; pim_ask(PIM_SOCKET, q, a, NULL); tries++) {
+		if (a->allow || a->seconds == 0 || tries == 50)
+			return a->allow;
+		(void)poll(NULL, 0, 250);
+	}
+	return false;
+}
 
 int main(int argc, char **argv)
 {
@@ -23,7 +35,7 @@ int main(int argc, char **argv)
 	if (argc != 5)
 		return 1;
 	struct pim_question q = { 'P', { argv[1], argv[2], argv[3], argv[4] } };
-	if (!pim_ask(PIM_SOCKET, &q, &a, NULL) || !a.allow)
+	if (!ask(&q, &a))
 		return 1;
 	n = strlen(a.principal);
 	if (!pim_is_grant(a.principal, n))

@@ -3,11 +3,13 @@ package pamtest
 import (
 	"bytes"
 	"errors"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -38,12 +40,24 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 	allow := func(p string) script {
 		return answering(wire.Answer{Allow: true, Seconds: 60, Principal: p, Text: "hello"})
 	}
+	afterAskingAgain := func(then script) script {
+		var asked atomic.Int32
+		return func(c *net.UnixConn, q wire.Question) {
+			if asked.Add(1) == 1 {
+				answering(wire.Answer{Seconds: 1})(c, q)
+			} else {
+				then(c, q)
+			}
+		}
+	}
 	for sentence, c := range map[string]struct {
 		do   script
 		args []string
 		want string
 	}{
 		"a grant's principal":          {allow(principal), sshdArgs, principal + "\n"},
+		"a grant that was opening":     {afterAskingAgain(allow(principal)), sshdArgs, principal + "\n"},
+		"one that did not open":        {afterAskingAgain(denying), sshdArgs, ""},
 		"refused, though it is named":  {answering(wire.Answer{Principal: principal}), sshdArgs, ""},
 		"allowed without a principal":  {allow(""), sshdArgs, ""},
 		"an option before it":          {allow(`permit-pty ` + principal), sshdArgs, ""},

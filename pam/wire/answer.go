@@ -11,7 +11,7 @@ const MaxAnswer = 1024
 // Answer is the agent's verdict. The zero value denies.
 type Answer struct {
 	Allow     bool
-	Seconds   uint32 // left in the window; 0 on a denial
+	Seconds   uint32 // left in the window; 0 on a denial, but 1 if Principals is to be asked again
 	Principal string // answers Principals: "pim-g-<stem>"; else ""
 	// answers Account, if the agent moved the asking process: the cgroup "pim-g-<stem>.service/s-<N>"; else ""
 	Session string
