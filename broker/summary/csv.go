@@ -3,16 +3,22 @@ package summary
 import (
 	"regexp"
 	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
 // CSVHeader names the cells of Event.CSV.
 func CSVHeader() []string {
 	return []string{"id", "at", "kind", "detail", "actor", "person", "role", "hosts", "request", "duration", "ticket",
-		"source", "what", "why"}
+		"source", "what", "why", "happened", "custodians", "entry", "account"}
 }
 
+const formulaSigns = `=+@＝＋－＠-`
+
 // formula matches where a spreadsheet may begin a formula. Many split a line at semicolons, whatever the quotes say.
-var formula = regexp.MustCompile(`(^|[;\t\r\n])([\s\p{Z}"]*[=+\-@＝＋－＠])`)
+var formula = regexp.MustCompile(`(^|[;\t\r\n])([\s\p{Z}"]*[` + formulaSigns + `])`)
 
 // CSV returns the row's cells. An apostrophe stands before what a spreadsheet would compute.
 func (e Event) CSV() []string {
@@ -20,7 +26,43 @@ func (e Event) CSV() []string {
 	if e.Duration != 0 {
 		duration = strconv.Itoa(int(e.Duration))
 	}
-	text := func(cell string) string { return formula.ReplaceAllString(cell, "$1'$2") }
-	return []string{e.ID, e.At.String(), string(e.Kind), e.Detail, e.Actor, string(e.Person), string(e.Role),
-		Join(e.Scope(), " "), string(e.Request), duration, text(e.Ticket), text(e.Source), text(e.What), text(e.Why)}
+	return asText(e.ID, e.At.String(), string(e.Kind), e.Detail, e.Actor, string(e.Person), string(e.Role),
+		Join(e.Scope(), " "), string(e.Request), duration, e.Ticket, e.Source, e.What, e.Why, e.When().String(),
+		Join(e.Custodians, " "), e.Entry, string(e.Account))
+}
+
+func asText(cells ...string) []string {
+	for i, cell := range cells {
+		if strings.ContainsAny(cell, formulaSigns) {
+			cells[i] = formula.ReplaceAllString(cell, "$1'$2")
+		}
+	}
+	return cells
+}
+
+// AccessCSVHeader names the cells of Access.CSV.
+func AccessCSVHeader() []string {
+	return []string{"id", "kind", "person", "role", "hosts", "accounts", "from", "until", "reason", "ticket", "approvers",
+		"state", "ended_at", "ended_by", "ended_why", "extends", "reviewed_by", "review", "logins", "sudo_runs", "refusals",
+		"recordings", "incomplete_recordings", "commands", "residue"}
+}
+
+// CSV returns the cells of a grant or entry, as Event.CSV does. A cell has at most the first commands and items of
+// residue, because spreadsheets take no more than 32 767 characters.
+func (a *Access) CSV() []string {
+	at := func(t statement.Time) string {
+		if t == 0 {
+			return ""
+		}
+		return t.String()
+	}
+	n := strconv.Itoa
+	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
+		at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
+		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
+		n(a.Recordings), n(a.Incomplete), Some(a.CommandLines(), " | "), Some(a.Residue, " | ")}
+	for i, cell := range cells {
+		cells[i] = text.Printable(cell)
+	}
+	return asText(cells...)
 }

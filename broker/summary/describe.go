@@ -44,7 +44,8 @@ func Describe(ev event.Event) Description {
 	case *event.RevisionProposed:
 		return Description{string(e.Person), "", fmt.Sprintf("proposes policy revision %d", e.Revision)}
 	case *event.RevisionSigned:
-		return Description{"", "", fmt.Sprintf("the proposed policy revision %d has %d signatures", e.Revision, len(e.Proof.Signatures))}
+		return Description{"", "", fmt.Sprintf("the proposed policy revision %d has %s", e.Revision,
+			count(len(e.Proof.Signatures), "signature", "signatures"))}
 	case *event.RevisionDeclined:
 		if e.Withdrawn {
 			return Description{string(e.Person), "", fmt.Sprintf("withdraws the proposed policy revision %d", e.Revision)}
@@ -106,7 +107,8 @@ func Describe(ev event.Event) Description {
 	case *event.FactorReset:
 		return Description{string(e.Person), "", "resets the second factor of " + string(e.Of)}
 	case *event.FactorsResealed:
-		return Description{"", "", fmt.Sprintf("the TOTP seeds of %d people are encrypted again, for the current brokers", len(e.Seeds))}
+		return Description{"", "", fmt.Sprintf("the TOTP seeds of %s are encrypted again, for the current brokers",
+			count(len(e.Seeds), "person", "people"))}
 	case *event.ProviderKeysChanged:
 		return Description{"", "", providerKeysText(e.Set)}
 	case *event.GrantAlerted:
@@ -170,14 +172,14 @@ func describeReport(e *event.HostReported) Description {
 		return Description{Who: string(e.Host), What: "sent a report that cannot be read"}
 	}
 	text := Description{Who: string(e.Host), What: reportText(report)}
-	if report.Account != "" && !report.What.Entry() {
+	if report.Account != "" && !report.What.Entry() && report.What != statement.SessionRecorded {
 		text.What += " for " + string(report.Account)
 	}
 	if grant, is := strings.CutPrefix(report.Grant, "g-"); is {
 		text.Stem = broker.Stem(grant)
 	}
 	if e.Missed > 0 {
-		text.What = fmt.Sprintf("%d reports before it never came; %s", e.Missed, text.What)
+		text.What = count(e.Missed, "report", "reports") + " before it never came; " + text.What
 	}
 	return text
 }
@@ -188,7 +190,10 @@ func reportText(r statement.Report) string {
 	case statement.LogRefused:
 		return "refused a broker's record: " + r.Why
 	case statement.GrantEnded:
-		return fmt.Sprintf("ended %d sessions and %d processes: %s", r.Sessions, r.Processes, cmp.Or(r.Why, "over"))
+		return fmt.Sprintf("ended %s and %s: %s", count(r.Sessions, "session", "sessions"),
+			count(r.Processes, "process", "processes"), cmp.Or(r.Why, "over"))
+	case statement.SessionRecorded:
+		return anchorText(r)
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
@@ -210,6 +215,31 @@ func reportText(r statement.Report) string {
 	default:
 		return "session " + string(r.What)
 	}
+}
+
+// anchorText says how far a recording has come.
+func anchorText(r statement.Report) string {
+	if r.Anchor == nil || r.Anchor.Pieces == 0 {
+		return fmt.Sprintf("session %s is not recorded: %s", r.Session, cmp.Or(r.Why, "the host gives no reason"))
+	}
+	text := fmt.Sprintf("recorded session %s in %s", r.Session, count(r.Anchor.Pieces, "piece", "pieces"))
+	if !r.Anchor.Last {
+		text += " so far"
+	}
+	if r.Anchor.Gaps > 0 {
+		text += ", with " + count(r.Anchor.Gaps, "gap", "gaps")
+	}
+	if r.Why != "" {
+		text += ": " + r.Why
+	}
+	return text
+}
+
+func count[N int | uint64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
 }
 
 // The kinds of entry.

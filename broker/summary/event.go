@@ -2,6 +2,7 @@ package summary
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -20,7 +21,7 @@ const KindAlert broker.EventKind = "Alert"
 type Event struct {
 	ID       string               `json:"id"` // the index, or an alert's id
 	Index    uint64               `json:"index"`
-	At       statement.Time       `json:"at"`
+	At       statement.Time       `json:"at"` // when brokers recorded it
 	Kind     broker.EventKind     `json:"kind"`
 	Detail   string               `json:"detail,omitzero"` // a report's kind, a verdict, or an alert's rule
 	Severity policy.Severity      `json:"severity"`
@@ -38,14 +39,21 @@ type Event struct {
 	Next     string               `json:"next,omitzero"`    // the command to type
 	SignIn   *SignIn              `json:"sign_in,omitzero"` // of Actor; see WithSignIn
 
-	asker *policy.SignIn
+	Happened   statement.Time     `json:"happened,omitzero"`    // see When
+	Custodians []statement.Person `json:"custodians,omitempty"` // of a break-glass entry; Person is the first
+	Entry      string             `json:"entry,omitzero"`       // e-N@HOST: by break-glass or at the console
+	Account    statement.Account  `json:"account,omitzero"`     // of a report
+	Command    string             `json:"command,omitzero"`     // of a report
+
+	asker  *policy.SignIn
+	report *statement.Report // nil unless a host reported
 }
 
 // Of returns the row of an event. WithRequest adds what only the request's own event has.
 func Of(ev event.Event) Event {
 	head, text := ev.Head(), Describe(ev)
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
-		Severity: policy.Info, Actor: text.Who, Source: event.ChecksOf(ev).Source, What: text.What}
+		Severity: policy.Info, Actor: text.Who, Source: event.ChecksOf(ev).Source, What: text.What, Happened: head.At}
 	if text.Stem != "" {
 		row.Request = text.Stem.Request()
 	}
@@ -65,7 +73,13 @@ func Of(ev event.Event) Event {
 		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
 		row.Labels = g.Labels
 	case *event.HostReported:
-		row.Hosts, row.Detail = []statement.HostName{e.Host}, string(Body[statement.Report](e.Proof).What)
+		row.addReport(e.Host, Body[statement.Report](e.Proof))
+	case *event.EntryReviewed:
+		row.Hosts, row.Entry = []statement.HostName{e.Host}, EntryID(e.Session, e.Host)
+	case *event.DrillAnnounced:
+		row.Hosts = []statement.HostName{Body[statement.Drill](e.Proof).On}
+	case *event.EligibilityReviewed:
+		row.Role = Body[statement.Attestation](e.Proof).Role
 	case *event.HostEnrolled:
 		row.Hosts = []statement.HostName{e.Host}
 	case *event.HostRenewed:
@@ -76,6 +90,9 @@ func Of(ev event.Event) Event {
 		row.Hosts = []statement.HostName{e.Host}
 	case *event.StatementRefused:
 		row.Person, row.Detail = e.Person, string(e.Statement)
+		if e.Host != "" {
+			row.Hosts = []statement.HostName{e.Host}
+		}
 	case *event.RenewalAsked:
 		row.Person, row.Role = e.Person, e.Role
 	case *event.FactorEnrolled:
@@ -95,13 +112,48 @@ func Of(ev event.Event) Event {
 	return row
 }
 
+func (e *Event) addReport(host statement.HostName, r statement.Report) {
+	e.report, e.Hosts, e.Detail = &r, []statement.HostName{host}, string(r.What)
+	e.Happened, e.Account, e.Command = cmp.Or(r.At, e.At), r.Account, r.Command
+	if r.Grant == "" && strings.HasPrefix(r.Session, "e-") {
+		e.Entry = EntryID(r.Session, host)
+	}
+	if r.Asked != nil {
+		e.Role = r.Asked.Role
+	}
+	for _, custodian := range r.Custodians() {
+		e.Custodians = append(e.Custodians, statement.Person(custodian.Name))
+		e.Person = e.Custodians[0]
+	}
+}
+
+// When returns the time at which it happened. For a report that is by the host's clock, and can be days before At: a
+// host keeps its reports while it reaches no broker.
+func (e Event) When() statement.Time { return cmp.Or(e.Happened, e.At) }
+
+// Thread returns the id of the request or entry that the event names; "" for none.
+func (e Event) Thread() string {
+	if e.report != nil && e.report.Grant != "" { // also after WithoutGrant
+		return string(broker.GrantID(e.report.Grant).Stem().Request())
+	}
+	return cmp.Or(string(e.Request), e.Entry)
+}
+
+// BeginsThread reports whether the event is the first of a request or an entry.
+func (e Event) BeginsThread() bool {
+	return e.Kind == "RequestFiled" || e.report != nil && e.report.What == statement.HostEntered
+}
+
 // Scope returns the hosts of the row, or its labels.
 func (e Event) Scope() []string { return Scope(e.Hosts, e.Labels) }
 
-// WithRequest fills in person, role, hosts and Asker from the row of the request.
+// WithRequest fills in person, role, hosts and Asker from the row of the request, or from the first row of an entry.
 func (e Event) WithRequest(filed Event) Event {
 	e.Person, e.Role = cmp.Or(e.Person, filed.Person), cmp.Or(e.Role, filed.Role)
 	e.asker = cmp.Or(e.asker, filed.asker)
+	if len(e.Custodians) == 0 {
+		e.Custodians = filed.Custodians
+	}
 	if len(e.Hosts) == 0 {
 		e.Hosts, e.Labels = filed.Hosts, filed.Labels
 	}
@@ -116,15 +168,25 @@ func (e Event) WithoutGrant() Event {
 
 // People returns who acted and whom the event is about.
 func (e Event) People() []statement.Person {
-	var people []statement.Person
-	if e.Person != "" {
-		people = append(people, e.Person)
-	}
-	byHost := e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "HostRenewed" || e.Kind == "StatementRefused"
-	if actor := statement.Person(e.Actor); actor != "" && actor != e.Person && !byHost {
+	people := e.About()
+	if actor := statement.Person(e.Actor); actor != "" && !e.ByHost() && !slices.Contains(people, actor) {
 		people = append(people, actor)
 	}
 	return people
+}
+
+// About returns whom the event is about: one person, the custodians of an entry, or nobody.
+func (e Event) About() []statement.Person {
+	if len(e.Custodians) == 0 && e.Person != "" {
+		return []statement.Person{e.Person}
+	}
+	return slices.Clone(e.Custodians)
+}
+
+// ByHost reports whether Actor is a host.
+func (e Event) ByHost() bool {
+	return e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "HostRenewed" ||
+		e.Kind == "StatementRefused" && e.Person == ""
 }
 
 // Sentence says who did what.

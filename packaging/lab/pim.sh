@@ -116,7 +116,7 @@ set_up_pim() {
 # start with a record in which they observe.
 await_reports() {
   local deadline=$((SECONDS + 60))
-  until [ "$(as frank pim-ssh audit list 2>/dev/null | awk '/ enforcing, version / { print $4 }' | sort -u | wc -l)" = "$1" ]; do
+  until [ "$(as frank pim-ssh audit list 2>/dev/null | sed -n 's/.* HostReported  *\([^ ]*\) .*enforcing, version .*/\1/p' | sort -u | wc -l)" = "$1" ]; do
     [ $SECONDS -lt $deadline ] || die "not every host reported that it enforces: $(as dave pim-ssh host list)"
     pause 0.2
   done

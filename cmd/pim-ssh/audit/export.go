@@ -17,7 +17,7 @@ import (
 )
 
 func exportCommand(env *cli.Env, dir *string) *cobra.Command {
-	var flags selectionFlags
+	var flags SelectionFlags
 	var format string
 	cmd := &cobra.Command{
 		Use:     "export",
@@ -35,7 +35,7 @@ func exportCommand(env *cli.Env, dir *string) *cobra.Command {
 			return export(s, format, &env.Results)
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	cmd.Flags().StringVar(&format, "format", "jsonl", "`jsonl|csv|ocsf`")
 	return cmd
 }

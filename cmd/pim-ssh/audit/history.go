@@ -26,14 +26,15 @@ import (
 )
 
 func listCommand(env *cli.Env, dir *string) *cobra.Command {
-	var flags selectionFlags
+	var flags SelectionFlags
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "list every event, or those of a time or person, one a line",
-		Args:  cli.NoArgs("pim-ssh audit list"),
+		Use:     "list",
+		Short:   "list every event, or those of a time, person, host or role, one a line",
+		Example: "  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02",
+		Args:    cli.NoArgs("pim-ssh audit list"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			read := flags.readLog
-			if flags == (selectionFlags{}) {
+			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
 				read = readLog
 			}
 			log, err := read(cmd.Context(), env, *dir)
@@ -43,19 +44,19 @@ func listCommand(env *cli.Env, dir *string) *cobra.Command {
 			return log.printAll(env)
 		},
 	}
-	flags.add(cmd)
+	flags.Add(cmd)
 	return cmd
 }
 
-func (f selectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
-	log := eventLog{signIns: map[uint64]*summary.SignIn{}, result: replay.Verified{Failed: tiles.NoIndex}}
+func (f SelectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
+	log := eventLog{result: replay.Verified{Failed: tiles.NoIndex}}
 	s, err := f.open(ctx, env, dir)
 	if err != nil {
 		return log, err
 	}
+	s.Late = true
 	log.err = s.Each(func(e event.Event, row summary.Event) error {
-		log.events = append(log.events, replay.Event{Event: e, Index: row.Index})
-		log.signIns[row.Index] = row.SignIn
+		log.events = append(log.events, loggedEvent{replay.Event{Event: e, Index: row.Index}, &row})
 		return nil
 	})
 	return log, nil
@@ -86,10 +87,30 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 
 // eventLog is the longest record, with as many of its events as could be read.
 type eventLog struct {
-	events  []replay.Event
-	signIns map[uint64]*summary.SignIn // by index, of a Selection: its events have no chain
-	result  replay.Verified
-	err     error // why the record is not sound; nil when it is
+	events []loggedEvent
+	chain  policy.Chain
+	result replay.Verified
+	err    error // why the record is not sound; nil when it is
+}
+
+// loggedEvent is an event of the whole record, or one of a Selection: that has its row, and no chain.
+type loggedEvent struct {
+	replay.Event
+	row *summary.Event
+}
+
+// all yields the events with their rows.
+func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
+	f := summary.NewFollower(l.chain)
+	for _, e := range l.events {
+		if e.row == nil {
+			row, _ := f.Row(e.Event.Event)
+			e.row = &row
+		}
+		if !yield(e.Event, *e.row) {
+			return
+		}
+	}
 }
 
 func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
@@ -101,9 +122,9 @@ func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
 	if r.Err != nil {
 		return eventLog{}, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
-	var log eventLog
+	log := eventLog{chain: c.Chain()}
 	record := replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock()}
-	log.result, err = replay.Verify(record, func(e replay.Event) { log.events = append(log.events, e) })
+	log.result, err = replay.Verify(record, func(e replay.Event) { log.events = append(log.events, loggedEvent{Event: e}) })
 	if err != nil {
 		log.err = cli.Invalid("pim-ssh audit verify", "the record of %s is not sound: %v", r.Name, err)
 	}
@@ -113,57 +134,43 @@ func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
 	return log, nil
 }
 
-// signInOf returns the sign-in of an event's statement, or nil.
-func (l eventLog) signInOf(e replay.Event) *summary.SignIn {
-	if l.signIns != nil {
-		return l.signIns[e.Index]
-	}
-	return summary.SignInOf(e.Event, func(uint64) *policy.Document { return e.Chain.Current() })
-}
-
-// printJSON prints an event as the record has it, with its texts and its sign-in.
-func (l eventLog) printJSON(env *cli.Env, e replay.Event) error {
-	leaf, err := event.Encode(event.WithTexts(e.Event))
+// printJSON prints an event as the record has it, with its texts and with what only its row has.
+func printJSON(env *cli.Env, e event.Event, row summary.Event) error {
+	leaf, err := event.Encode(event.WithTexts(e))
 	if err != nil {
 		return err
 	}
-	signIn := l.signInOf(e)
-	if signIn == nil {
-		return env.Term.JSON(jsontext.Value(leaf))
-	}
 	return env.Term.JSON(struct {
-		Event  jsontext.Value  `json:",embed"`
-		SignIn *summary.SignIn `json:"sign_in"`
-	}{leaf, signIn})
+		Event      jsontext.Value     `json:",embed"`
+		SignIn     *summary.SignIn    `json:"sign_in,omitzero"`
+		Happened   statement.Time     `json:"happened"`
+		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
+		Custodians []statement.Person `json:"custodians,omitempty"`
+	}{leaf, row.SignIn, row.When(), row.Person, row.Custodians})
 }
 
 // printAll prints every event. It returns why the record is not sound.
 func (l eventLog) printAll(env *cli.Env) error {
 	var rows [][]string
-	for _, e := range l.events {
+	for e, row := range l.all {
 		if env.JSON() {
-			if err := l.printJSON(env, e); err != nil {
+			if err := printJSON(env, e.Event, row); err != nil {
 				return err
 			}
 			continue
 		}
-		head, text := e.Head(), summary.Describe(e.Event)
-		about := ""
-		if text.Stem != "" {
-			about = cli.ShortID(text.Stem.Request())
-		}
-		if why := summary.Of(e.Event).Why; why != "" {
-			text.What += ": " + why
+		if row.Why != "" {
+			row.What += ": " + row.Why
 		}
 		mark := ""
 		if e.Index >= l.result.Failed {
 			mark = "!"
 		}
-		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, head.At.String(), string(head.Kind),
-			text.Who, about, text.What})
+		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, row.At.String(), row.When().String(),
+			cli.List(row.About()), string(row.Kind), row.Actor, cli.ShortID(row.Request), row.What})
 	}
 	if len(rows) > 0 {
-		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
+		env.Term.WholeTable([]string{"EVENT", "AT", "HAPPENED", "PERSON", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
 	}
 	return l.err
 }
@@ -185,6 +192,9 @@ type eventJSON struct {
 	Holds   bool             `json:"holds"`
 	Verdict string           `json:"verdict"` // on its signatures, in words
 	SignIn  *summary.SignIn  `json:"sign_in,omitzero"`
+
+	Happened statement.Time   `json:"happened"`
+	Person   statement.Person `json:"person,omitzero"` // whom it is about
 }
 
 // printRequest prints the events of one request and its grant. It returns why the record is not sound.
@@ -194,17 +204,14 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 		return err
 	}
 	history := historyJSON{ID: string(stem.Request()), Sound: l.err == nil}
-	var granted grantHosts
-	for _, e := range l.events {
-		granted.observe(e.Event)
-		text := summary.Describe(e.Event)
-		if text.Stem != stem && !refusesFor(e.Event, stem) {
+	for e, row := range l.all {
+		if row.Thread() != history.ID && !refusesFor(e.Event, stem) {
 			continue
 		}
-		if granted.isForeign(e.Event, stem.Request()) {
-			text.What = "is not a host of it, and reported: " + text.What
+		if row.Request == "" && row.Thread() != "" {
+			row.What = "is not a host of it, and reported: " + summary.Describe(e.Event).What
 		}
-		history.Events = append(history.Events, l.newEventJSON(e, text))
+		history.Events = append(history.Events, l.newEventJSON(e, row))
 	}
 	return l.print(env, history)
 }
@@ -212,9 +219,9 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 // printEntry prints who entered a host by break-glass or at its console, when that was over, and who reviewed it.
 func (l eventLog) printEntry(env *cli.Env, id string) error {
 	history := historyJSON{ID: id, Sound: l.err == nil}
-	for _, e := range l.events {
-		if entryIn(e.Event) == id {
-			history.Events = append(history.Events, l.newEventJSON(e, summary.Describe(e.Event)))
+	for e, row := range l.all {
+		if row.Entry == id {
+			history.Events = append(history.Events, l.newEventJSON(e, row))
 		}
 	}
 	if len(history.Events) == 0 {
@@ -227,27 +234,12 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 	return l.print(env, history)
 }
 
-// entryIn returns the id of the entry that an event is about; "" for none.
-func entryIn(ev event.Event) string {
-	switch e := ev.(type) {
-	case *event.EntryReviewed:
-		return summary.EntryID(e.Session, e.Host)
-	case *event.HostReported:
-		var report statement.Report
-		if err := statement.DecodeStrict(e.Proof.Payload, &report); err == nil && report.What.Entry() {
-			return summary.EntryID(report.Session, report.Host)
-		}
-	}
-	return ""
-}
-
-func (l eventLog) newEventJSON(e replay.Event, text summary.Description) eventJSON {
+func (l eventLog) newEventJSON(e replay.Event, row summary.Event) eventJSON {
 	verdict, holds := signatures(e, l.result.Failed)
-	head := e.Head()
 	// else the tree itself is wrong, and no event is known to be in it
 	holds = holds && (l.err == nil || l.result.Failed != tiles.NoIndex)
-	return eventJSON{e.Index, head.At, head.Kind, text.Who, text.What, summary.Reason(e.Event), holds, verdict,
-		l.signInOf(e)}
+	return eventJSON{e.Index, row.At, row.Kind, row.Actor, row.What, summary.Reason(e.Event), holds, verdict,
+		row.SignIn, row.When(), row.Person}
 }
 
 func (l eventLog) print(env *cli.Env, history historyJSON) error {
@@ -260,9 +252,12 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 		if e.SignIn != nil {
 			signer = append(signer, e.SignIn.Text())
 		}
+		when := fmt.Sprintf("%s %s", e.At, e.Kind)
+		if e.Happened != e.At {
+			when += fmt.Sprintf(", happened at %s", e.Happened)
+		}
 		card.Fields = append(card.Fields,
-			term.Field{Label: fmt.Sprintf("event %d", e.Index),
-				Lines: []string{fmt.Sprintf("%s %s", e.At, e.Kind), e.sentence()}},
+			term.Field{Label: fmt.Sprintf("event %d", e.Index), Lines: []string{when, e.sentence()}},
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer})
 	}
 	env.Term.Card(card)
@@ -296,9 +291,10 @@ func refusesFor(e event.Event, stem broker.Stem) bool {
 }
 
 // stemOf finds the one request whose id begins with what was typed.
-func stemOf(events []replay.Event, id string) (broker.Stem, error) {
+func stemOf(events []loggedEvent, id string) (broker.Stem, error) {
 	var found []broker.Stem
-	for _, e := range events {
+	for _, logged := range events {
+		e := logged.Event
 		stem := summary.Describe(e.Event).Stem
 		if refused, is := e.Event.(*event.StatementRefused); is && refused.Statement == statement.KindRequest {
 			stem = broker.StemOf(refused.Hash)

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -51,6 +52,8 @@ type Record struct {
 	Source audit.Source
 	Signed audit.Signed
 	Err    error // why the checkpoint is not signed by that broker; nil when it is
+
+	index func(l summary.Lookup, from uint64) ([]uint64, error) // nil for a copy
 }
 
 // openRecords opens the record of every broker that answers, or the copy in a directory.

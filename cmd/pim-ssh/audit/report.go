@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
@@ -35,7 +36,7 @@ func ReportCommand(env *cli.Env) *cobra.Command {
 }
 
 func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) error {
-	events := Selection{Since: m.since.Add(-leadIn), Until: m.until}
+	events := Selection{Question: summary.Question{Since: m.since.Add(-leadIn), Until: m.until}}
 	c, err := events.Open(ctx, env, dir)
 	if err != nil {
 		return err

@@ -3,35 +3,49 @@ package audit
 import (
 	"cmp"
 	"context"
+	"errors"
+	"maps"
 	"slices"
-	"sort"
-	"time"
-
-	"github.com/spf13/cobra"
+	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-// Selection is the events of a time, or of one person. Each is proved to be under a broker's signed checkpoint. None is
-// decided again: that needs the whole record.
+// Selection is the part of the record that answers a question. Each event is proved to be under a broker's signed
+// checkpoint. None is decided again, and no statement's signature is checked: audit verify does that.
+//
+// A broker's index says which events to read. Whether one fits is decided here, so an index can leave events out but
+// can add none.
 type Selection struct {
-	Since, Until statement.Time // Until is not included; zero: no limit
-	Person       statement.Person
+	summary.Question
+	NoIndex bool // read the record itself
+	Late    bool // Each also takes the reports that happened in the period and were recorded after it
 
+	// Open sets these.
 	Record tiles.Reader
-	chain  policy.Chain
-	// eventsOf is the brokers' index of Person. Without it, all events of the time are read.
-	eventsOf func(from uint64) ([]uint64, error)
+	Signed audit.Signed
+
+	chain policy.Chain
+	now   statement.Time
+	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
+	index    func(l summary.Lookup, from uint64) ([]uint64, error)
+	enrolled map[statement.HostName][]*event.HostEnrolled
 }
 
 // Open finds the record: the longest of the brokers', or a copy in dir.
 func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, error) {
+	if err := checkID(s.ID); err != nil {
+		return nil, err
+	}
 	c, all, err := openRecords(ctx, env, dir)
 	if err == nil && dir == "" {
 		err = AwaitNewest(ctx, c, all)
@@ -43,157 +57,172 @@ func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Co
 	if r.Err != nil {
 		return nil, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
-	s.Record, s.chain = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, c.Chain()
-	if s.Person != "" && !wasListed(c.Chain(), s.Person) {
-		return nil, cli.Missing("pim-ssh policy show", "no revision of the policy has a person %s", s.Person)
+	s.Record, s.Signed = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, r.Signed
+	s.chain, s.now = c.Chain(), c.Clock()
+	if err := s.checkNames(); err != nil {
+		return nil, err
 	}
-	if s.Person == "" || dir != "" {
-		return c, nil
+	if dir == "" && !s.NoIndex {
+		s.index = r.index
 	}
-	brokers, err := c.API(ctx)
-	s.eventsOf = func(from uint64) ([]uint64, error) { return brokers.EventsOf(ctx, s.Person, from) }
-	return c, err
+	return c, nil
 }
 
-func wasListed(chain policy.Chain, person statement.Person) bool {
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		if doc, _ := chain.At(revision); len(doc.People[person].Keys) > 0 || doc.Machines[person].Issuer != "" ||
-			person.FromDirectory() && len(doc.Issuers) > 0 {
-			return true
-		}
+func checkID(id string) error {
+	if id == "" {
+		return nil
 	}
-	return false
+	if !hosts.IsEntry(id) {
+		return client.CheckID(id)
+	}
+	session, host, _ := strings.Cut(id, "@")
+	if _, err := statement.ParseHostName(host); err != nil || strings.Trim(session[len("e-"):], "0123456789") != "" {
+		return cli.Usage("pim-ssh audit grants", "%.80q is not the id of an entry: want e-N@HOST", id)
+	}
+	return nil
 }
 
-// Each calls take for each event in order, until it returns an error. No policy lists the people of a directory, so only
-// the record can tell that such a name is mistyped.
+// checkNames refuses a person or a role that no policy ever had: an empty answer would look like a clean one.
+func (s *Selection) checkNames() error {
+	hasPerson, hasRole := s.Person == "", s.Role == ""
+	for revision := s.chain.Ref().Revision; revision > 0 && !(hasPerson && hasRole); revision-- {
+		doc, _ := s.chain.At(revision)
+		_, isRole := doc.Roles[s.Role]
+		_, isCustodian := doc.Custodians()[policy.CustodianName(s.Person)]
+		hasRole = hasRole || isRole
+		hasPerson = hasPerson || isCustodian || len(doc.People[s.Person].Keys) > 0 || doc.Machines[s.Person].Issuer != "" ||
+			s.Person.FromDirectory() && len(doc.Issuers) > 0
+	}
+	switch {
+	case !hasPerson:
+		return cli.Missing("pim-ssh policy show", "no revision of the policy has a person %s", s.Person)
+	case !hasRole:
+		return cli.Missing("pim-ssh policy show", "no revision of the policy has a role %s%s", s.Role,
+			cli.DidYouMean(string(s.Role), cli.RoleNames(s.chain.Current())))
+	}
+	return nil
+}
+
+// Each calls take for each event that fits, in order, until it returns an error.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
-	found := false
-	err := s.each(func(e event.Event, row summary.Event) error {
-		found = true
-		return take(e, row)
-	})
-	if err != nil || found || !s.Person.FromDirectory() {
+	p, err := s.plan()
+	if err != nil {
 		return err
 	}
-	if s.Since != 0 || s.Until != 0 {
-		always := *s
-		always.Since, always.Until = 0, 0
-		return always.Each(func(event.Event, summary.Event) error { return nil })
+	if p.index == nil && !s.Late {
+		p.stop = p.end
 	}
-	return cli.Missing("pim-ssh audit list", "the record has no event by or about %s", s.Person)
-}
-
-func (s *Selection) each(take func(event.Event, summary.Event) error) error {
-	var adopted uint64 // the latest revision among the events that were read
-	policyFor := func(named uint64) *policy.Document {
-		if doc, known := s.chain.At(max(named, adopted)); known {
-			return doc
-		}
-		return s.chain.Current()
-	}
-	filed := map[broker.RequestID]summary.Event{}
-	var granted grantHosts
-	return s.eachIndex(func(index uint64) error {
-		e, err := s.event(index)
-		if err != nil {
+	if p.index == nil && s.Host == "" && s.Since != 0 { // a host's labels may be of any age
+		if p.start, err = s.firstAt(max(1, s.Since.Add(-policy.MaxWindow-statement.Day)), 0); err != nil {
 			return err
 		}
-		if revised, is := e.(*event.PolicyAdopted); is {
-			adopted = revised.Revision
-		}
-		row := summary.Of(e).WithSignIn(summary.SignInOf(e, policyFor))
-		if row.Kind == "RequestFiled" {
-			filed[row.Request] = summary.Event{Person: row.Person, Role: row.Role, Hosts: row.Hosts, Labels: row.Labels}
-		}
-		if granted.observe(e); granted.isForeign(e, row.Request) {
-			row = row.WithoutGrant()
-		}
-		row = row.WithRequest(filed[row.Request])
-		if s.Person != "" && s.eventsOf == nil && !slices.Contains(row.People(), s.Person) {
-			return nil
-		}
-		return take(e, row)
-	})
-}
-
-func (s *Selection) eachIndex(take func(uint64) error) error {
-	next, errFirst := s.firstAt(s.Since, 0)
-	end, err := s.firstAt(s.Until, s.Record.Head.Size)
-	var page []uint64
-	for err = cmp.Or(errFirst, err); err == nil && next < end; next++ {
-		if s.eventsOf != nil {
-			if len(page) == 0 {
-				page, err = s.eventsOf(next)
+	}
+	p.whole = !s.NamesSomething()
+	found, next := false, p.First
+	follow := func(f *summary.Follower) error {
+		return s.read(p, func(e event.Event) error {
+			row, complete := f.Row(e)
+			switch {
+			case row.Index < next || row.Index >= p.end && !(s.Late && s.Overlaps(row.When(), row.When())):
+				return nil
+			case !complete && p.start > 0:
+				return errReadEarlier
+			case !f.Fits(s.Question, row):
+				return nil
 			}
-			if len(page) == 0 || page[0] >= end {
-				break
-			}
-			next, page = max(next, page[0]), page[1:]
-		}
-		err = take(next)
+			found, next = true, row.Index+1
+			return take(e, row)
+		})
 	}
-	return err
+	f := summary.NewFollower(s.chain)
+	if err = follow(f); errors.Is(err, errReadEarlier) {
+		f, p.start = summary.NewFollower(s.chain), 0
+		err = follow(f)
+	}
+	if err != nil || found {
+		return err
+	}
+	return s.checkEmpty(f)
 }
 
-// firstAt returns the index of the first event at or after a time, and without a time the index given.
-func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, err error) {
-	if at == 0 {
-		return without, nil
-	}
-	index = uint64(sort.Search(int(s.Record.Head.Size), func(i int) bool {
-		e, failed := s.event(uint64(i))
-		err = cmp.Or(err, failed)
-		return err != nil || e.Head().At >= at
-	}))
-	return index, err
-}
+var errReadEarlier = errors.New("an event needs one from before the first that was read")
 
-func (s *Selection) event(index uint64) (event.Event, error) {
-	leaf, err := s.Record.Leaf(index)
-	if err != nil && broker.KindOf(err) == "" {
-		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
-	}
+// Grants returns the grants and entries that fit and were open in the period, oldest first. With an ID it returns one.
+func (s *Selection) Grants() ([]*summary.Access, error) {
+	p, err := s.plan()
 	if err != nil {
 		return nil, err
 	}
-	return event.DecodeUnchecked(leaf)
-}
-
-// selectionFlags are the flags that select events.
-type selectionFlags struct{ since, until, person string }
-
-func (f *selectionFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.since, "since", "", "only events from this `TIME` on: 2026-12-01 (UTC) or 7d")
-	cmd.Flags().StringVar(&f.until, "until", "", "only events before this `TIME`")
-	cmd.Flags().StringVar(&f.person, "person", "", "only events by or about this `PERSON`")
-}
-
-func (f selectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Selection, error) {
-	since, errSince := parsePast(f.since, env.Clock())
-	until, err := parsePast(f.until, env.Clock())
-	if err = cmp.Or(errSince, err); err != nil {
+	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
+	if err := s.read(p, func(e event.Event) error {
+		row, _ := f.Row(e)
+		sum.Add(e, row)
+		return nil
+	}); err != nil {
 		return nil, err
 	}
-	if until != 0 && until <= since {
-		return nil, cli.Usage("give a later --until; events at exactly that time are left out", "--until is not after --since")
+	found := sum.Answer(f, s.now)
+	switch {
+	case s.ID != "" && len(found) == 0:
+		return nil, cli.Missing("pim-ssh audit grants", "the record has no grant or entry %s", s.ID)
+	case s.ID != "" && found[0].ID != found[len(found)-1].ID:
+		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", s.ID, found[0].ID,
+			found[len(found)-1].ID)
+	case len(found) == 0:
+		return nil, s.checkEmpty(f)
 	}
-	s := &Selection{Since: since, Until: until, Person: statement.Person(f.person)}
-	_, err = s.Open(ctx, env, dir)
-	return s, err
+	return found, nil
 }
 
-func parsePast(text string, now statement.Time) (statement.Time, error) {
-	if text == "" {
-		return 0, nil
+// checkEmpty finds the mistyped names that only the record can tell: no policy lists hosts, or people of a directory.
+func (s *Selection) checkEmpty(f *summary.Follower) error {
+	if s.Host != "" && !f.Knows(s.Host) {
+		return cli.Missing("pim-ssh host list", "no host %s was ever enrolled", s.Host)
 	}
-	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return max(1, statement.TimeOf(t)), nil
+	if !s.Person.FromDirectory() {
+		return nil
+	}
+	always, errFound := *s, errors.New("found")
+	always.Question = summary.Question{Person: s.Person}
+	p, err := always.plan()
+	if err == nil {
+		err = s.read(p, func(e event.Event) error {
+			if slices.Contains(summary.Of(e).People(), s.Person) {
+				return errFound
+			}
+			return nil
+		})
+	}
+	if errors.Is(err, errFound) {
+		return nil
+	}
+	return cmp.Or(err, cli.Missing("pim-ssh audit list", "the record has no event by or about %s", s.Person))
+}
+
+// Enrolment returns the latest enrolment under a host's name before an event.
+func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.HostEnrolled, error) {
+	if s.enrolled[host] == nil {
+		found := map[statement.HostName][]*event.HostEnrolled{}
+		never := summary.Lookup{Question: summary.Question{Host: host, Since: 1, Until: 1}}
+		p, err := s.planFor(never)
+		if err == nil {
+			err = s.read(p, func(ev event.Event) error {
+				if e, is := ev.(*event.HostEnrolled); is && (p.index == nil || e.Host == host) {
+					found[e.Host] = append(found[e.Host], e)
+				}
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(found, s.enrolled)
+		s.enrolled = found
+	}
+	for _, e := range slices.Backward(s.enrolled[host]) {
+		if e.Index < before {
+			return e, nil
 		}
 	}
-	if ago, err := cli.ParseDuration(text); err == nil {
-		return now.Add(-ago), nil
-	}
-	return 0, cli.Usage("write it like 2026-12-01, 2026-12-01T08:00:00Z or 7d", "%q is not a time", text)
+	return nil, cli.Missing("pim-ssh audit verify", "the record has no enrolment of %s before event %d", host, before)
 }

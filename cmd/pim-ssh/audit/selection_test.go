@@ -49,10 +49,10 @@ func (r *companyRecord) read(path string) ([]byte, error) {
 }
 
 func (r *companyRecord) selection(person statement.Person, from, until statement.Seconds) *Selection {
-	s := &Selection{Person: person, Since: firstDay.Add(from), Until: firstDay.Add(until),
+	s := &Selection{Question: summary.Question{Person: person, Since: firstDay.Add(from), Until: firstDay.Add(until)},
 		Record: tiles.Reader{Source: r.read, Head: r.head}}
 	if r.bundles = 0; person != "" {
-		s.eventsOf = func(from uint64) ([]uint64, error) { return r.history.EventsOf(person, from, 7), nil }
+		s.index = func(_ summary.Lookup, from uint64) ([]uint64, error) { return r.history.EventsOf(person, from, 7), nil }
 	}
 	return s
 }
@@ -62,7 +62,7 @@ func TestASelectionReadsOnlyItsBundlesAndChecksThem(t *testing.T) {
 	var indexed, scanned strings.Builder
 	err := export(r.selection("p010", 0, 9*statement.Day), "csv", &indexed)
 	few, scan := r.bundles, r.selection("p010", 0, 9*statement.Day)
-	scan.eventsOf = nil
+	scan.index = nil
 	if err = cmp.Or(err, export(scan, "csv", &scanned)); err != nil || indexed.String() != scanned.String() ||
 		!strings.Contains(indexed.String(), "the primary database is down") || 2*few > r.bundles {
 		t.Errorf("%v; from %d bundles:\n%s\nfrom %d:\n%s", err, few, &indexed, r.bundles, &scanned)

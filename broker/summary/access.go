@@ -1,0 +1,277 @@
+package summary
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// ByGrant is the kind of an Access that is no entry.
+const ByGrant = "grant"
+
+// The states of an entry. A grant's is a broker.Phase.
+const (
+	EntryOpen = "open" // the host has reported no end
+	EntryLeft = "left"
+)
+
+// Access is one grant, or one entry without a grant, with what hosts reported of it. Its JSON is a released format.
+type Access struct {
+	ID         string               `json:"id"`   // g-… or e-N@HOST
+	Kind       string               `json:"kind"` // ByGrant, or an EntryKind
+	Person     statement.Person     `json:"person"`
+	Custodians []statement.Person   `json:"custodians,omitempty"` // Person is the first
+	SignIn     *SignIn              `json:"sign_in,omitzero"`     // of the request
+	Role       statement.RoleName   `json:"role"`
+	Hosts      []statement.HostName `json:"hosts"`
+	Labels     map[string]string    `json:"labels,omitempty"`
+	Accounts   []statement.Account  `json:"accounts"` // for logins
+	From       statement.Time       `json:"from"`
+	Until      statement.Time       `json:"until,omitzero"` // as granted; an entry has none
+	Reason     string               `json:"reason"`
+	Ticket     string               `json:"ticket"`
+	Approvers  []statement.Person   `json:"approvers"`
+	Extends    broker.GrantID       `json:"extends,omitzero"`
+
+	State      string           `json:"state"`
+	EndedAt    statement.Time   `json:"ended_at,omitzero"`
+	EndedBy    statement.Person `json:"ended_by,omitzero"`
+	EndedWhy   string           `json:"ended_why,omitzero"`
+	ReviewedBy statement.Person `json:"reviewed_by,omitzero"`
+	Review     string           `json:"review,omitzero"`
+
+	Logins     int       `json:"logins"`
+	SudoRuns   int       `json:"sudo_runs"`
+	Refusals   int       `json:"refusals"`
+	Recordings int       `json:"recordings"`            // that have a piece
+	Incomplete int       `json:"incomplete_recordings"` // that have a gap, or no piece
+	Commands   []Command `json:"commands"`
+	Residue    []string  `json:"residue"`
+
+	Events []uint64 `json:"events"` // the indexes of all that it follows from
+
+	reach    policy.Selector
+	lastUsed statement.Time // by the clocks of hosts, which may learn late of an end
+	anchors  map[recordingKey]statement.Anchor
+}
+
+// recordingKey keeps one host from speaking for another's recording.
+type recordingKey struct {
+	host string
+	id   statement.RecordingID
+}
+
+// Command is one run of sudo.
+type Command struct {
+	At      statement.Time     `json:"at"` // by the host's clock
+	Host    statement.HostName `json:"host"`
+	Account statement.Account  `json:"account"` // that it ran as
+	Line    string             `json:"command"`
+}
+
+// People returns the holder, or the custodians. Nobody knows who was at a console.
+func (a *Access) People() []statement.Person {
+	return Event{Person: a.Person, Custodians: a.Custodians}.About()
+}
+
+// Scope returns the hosts, or the labels.
+func (a *Access) Scope() []string { return Scope(a.Hosts, a.Labels) }
+
+// CommandLines returns each command once, in the order in which they were reported.
+func (a *Access) CommandLines() []string {
+	var lines []string
+	seen := map[string]bool{}
+	for _, c := range a.Commands {
+		if !seen[c.Line] {
+			seen[c.Line], lines = true, append(lines, c.Line)
+		}
+	}
+	return lines
+}
+
+// Done counts what hosts reported, in words.
+func (a *Access) Done() string {
+	var parts []string
+	add := func(n int, one, many string) {
+		if n > 0 {
+			parts = append(parts, count(n, one, many))
+		}
+	}
+	add(a.Logins, "login", "logins")
+	add(a.SudoRuns, "sudo run", "sudo runs")
+	add(a.Refusals, "refusal", "refusals")
+	add(a.Recordings, "recording", "recordings")
+	add(a.Incomplete, "session not wholly recorded", "sessions not wholly recorded")
+	add(len(a.Residue), "thing left behind", "things left behind")
+	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
+}
+
+// Ending says how it ended, by whom and why.
+func (a *Access) Ending() string {
+	text := a.State
+	if a.State == EntryOpen {
+		text = "no end reported"
+	}
+	if a.EndedBy != "" && (a.EndedBy != a.Person || a.State != string(broker.PhaseReturned)) {
+		text += " by " + string(a.EndedBy)
+	}
+	if a.EndedAt != 0 && a.EndedAt < a.From {
+		text += " before it began"
+	}
+	if a.EndedWhy != "" {
+		text += ": " + a.EndedWhy
+	}
+	return text
+}
+
+// Accesses sums up rows by grant and entry.
+type Accesses struct {
+	q    Question
+	all  []*Access
+	byID map[string]*Access // by Event.Thread
+}
+
+// NewAccesses returns an empty sum. With a host in the question, it counts the reports of that host alone.
+func NewAccesses(q Question) *Accesses { return &Accesses{q: q, byID: map[string]*Access{}} }
+
+// Add adds the next event, with the row that a Follower gave it.
+func (s *Accesses) Add(ev event.Event, row Event) {
+	id := cmp.Or(string(row.Request), row.Entry)
+	if row.BeginsThread() && s.q.HasThread(id) && s.q.hasRoleAndOneOf(row.Role, row.About()) {
+		s.byID[id] = &Access{ID: id, Person: row.Person, Custodians: row.Custodians, SignIn: row.SignIn, Role: row.Role,
+			Hosts: row.Hosts, Reason: row.Why, Ticket: row.Ticket}
+		s.all = append(s.all, s.byID[id])
+	} else if row.BeginsThread() {
+		delete(s.byID, id) // a host that was installed anew numbers its entries from 1 again
+	}
+	a := s.byID[id]
+	if a == nil || row.report != nil && s.q.Host != "" && row.Hosts[0] != s.q.Host {
+		return
+	}
+	a.Events = append(a.Events, row.Index)
+	switch e := ev.(type) {
+	case *event.DecisionFiled:
+		if e.Verdict == statement.Approve && !slices.Contains(a.Approvers, e.Person) {
+			a.Approvers = append(a.Approvers, e.Person)
+		}
+	case *event.GrantOpened:
+		g := e.Grant
+		a.ID, a.Kind, a.Hosts, a.Labels, a.Accounts = string(g.ID), ByGrant, g.Hosts, g.Labels, g.Logins()
+		a.From, a.Until, a.Extends, a.reach = g.From, g.Until, g.Extends, g.Reach
+	case *event.GrantReturned:
+		a.State, a.EndedAt, a.EndedBy, a.EndedWhy = string(broker.PhaseReturned), row.At, e.Person, row.Why
+	case *event.GrantRevoked:
+		a.State, a.EndedAt, a.EndedBy, a.EndedWhy = string(broker.PhaseRevoked), row.At, e.Person, row.Why
+	case *event.GrantLapsed:
+		a.State, a.EndedAt = string(broker.PhaseLapsed), a.Until
+	case *event.GrantReviewed, *event.EntryReviewed:
+		a.ReviewedBy, a.Review = statement.Person(row.Actor), row.Why
+	case *event.HostReported:
+		a.addReport(row, *row.report)
+	}
+}
+
+func (a *Access) addReport(row Event, r statement.Report) {
+	switch r.What {
+	case statement.SessionOpened:
+		if a.lastUsed = max(a.lastUsed, row.Happened); !strings.HasPrefix(r.Service, "sudo") {
+			a.Logins++
+		}
+	case statement.SessionClosed:
+		a.lastUsed = max(a.lastUsed, row.Happened)
+	case statement.SessionRefused:
+		a.Refusals++
+	case statement.CommandRan:
+		a.lastUsed, a.SudoRuns = max(a.lastUsed, row.Happened), a.SudoRuns+1
+		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
+	case statement.ResidueFound:
+		a.Residue = append(a.Residue, r.Items...)
+	case statement.SessionRecorded:
+		a.addAnchor(row.Actor, r.Anchor)
+	case statement.HostEntered:
+		a.Kind, a.From, a.State = EntryKind(r), row.Happened, EntryOpen
+		if a.Kind == ByGap {
+			a.State, a.EndedAt, a.EndedWhy = ByGap, a.From, strings.Join(r.Items, "; ")
+			return
+		}
+		a.Logins, a.Accounts = 1, []statement.Account{r.Account}
+	case statement.HostLeft:
+		a.State, a.EndedAt = EntryLeft, row.Happened
+		for _, item := range r.Items {
+			if strings.HasPrefix(item, statement.ItemRecording) {
+				a.SudoRuns++
+			} else {
+				a.Incomplete++
+			}
+		}
+	}
+}
+
+// addAnchor counts a recording by its latest anchor.
+func (a *Access) addAnchor(host string, anchor *statement.Anchor) {
+	if anchor == nil {
+		return
+	}
+	if a.anchors == nil {
+		a.anchors = map[recordingKey]statement.Anchor{}
+	}
+	tally := func(of statement.Anchor, n int) {
+		if of.Pieces > 0 {
+			a.Recordings += n
+		}
+		if of.Pieces == 0 || of.Gaps > 0 {
+			a.Incomplete += n
+		}
+	}
+	key := recordingKey{host, anchor.ID}
+	if before, known := a.anchors[key]; known {
+		tally(before, -1)
+	}
+	tally(*anchor, 1)
+	a.anchors[key] = *anchor
+}
+
+// Answer returns the grants and entries that fit the question, by their beginning. f has read the same events.
+func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
+	var found []*Access
+	for _, a := range s.all {
+		first, last := a.span()
+		if a.Kind == "" || !s.q.Overlaps(first, last) || !s.isOnHost(f, a) {
+			continue
+		}
+		if a.State == "" {
+			a.State = string(broker.Grant{From: a.From, Until: a.Until}.Phase(now))
+			if now >= a.Until {
+				a.EndedAt = a.Until
+			}
+		}
+		found = append(found, a)
+	}
+	slices.SortStableFunc(found, func(a, b *Access) int { return cmp.Compare(a.From, b.From) })
+	return found
+}
+
+// span returns the first and the last second of the access. One that ended before it began has the second of its end.
+func (a *Access) span() (first, last statement.Time) {
+	end := cmp.Or(a.EndedAt, a.Until, math.MaxInt64)
+	first = min(a.From, end)
+	return first, max(first, end-1, a.lastUsed)
+}
+
+func (s *Accesses) isOnHost(f *Follower, a *Access) bool {
+	if s.q.Host == "" || len(a.Hosts) > 0 {
+		return s.q.Host == "" || slices.Contains(a.Hosts, s.q.Host)
+	}
+	first, last := a.span()
+	if s.q.Until != 0 {
+		last = min(last, s.q.Until-1)
+	}
+	return a.lastUsed != 0 && a.lastUsed < cmp.Or(s.q.Until, math.MaxInt64) ||
+		f.wasSelected(s.q.Host, first, last, policy.Selector{Labels: a.Labels}, a.reach)
+}

@@ -1,0 +1,69 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// SelectionFlags are the flags that select events or grants.
+type SelectionFlags struct {
+	since, until, person, host, role string
+	noIndex                          bool
+}
+
+// Add adds the flags to a command.
+func (f *SelectionFlags) Add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` on: 2026-12-01 (UTC) or 7d")
+	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
+	cmd.Flags().StringVar(&f.person, "person", "", "only what concerns this `PERSON`")
+	cmd.Flags().StringVar(&f.host, "host", "", "only what concerns this `HOST`")
+	cmd.Flags().StringVar(&f.role, "role", "", "only what concerns this `ROLE`")
+	cmd.Flags().BoolVar(&f.noIndex, "no-index", false, "read the record itself: a broker's index could leave events out")
+}
+
+// Selection returns what the flags select. The caller opens it.
+func (f SelectionFlags) Selection(env *cli.Env) (*Selection, error) {
+	since, errSince := parsePast(f.since, env.Clock())
+	until, err := parsePast(f.until, env.Clock())
+	if err = cmp.Or(errSince, err); err != nil {
+		return nil, err
+	}
+	if until != 0 && until <= since {
+		return nil, cli.Usage("give a later --until; events at exactly that time are left out", "--until is not after --since")
+	}
+	if _, err := statement.ParseHostName(f.host); err != nil && f.host != "" {
+		return nil, cli.Usage("name one host, as pim-ssh host list does", "--host: %v", err)
+	}
+	return &Selection{NoIndex: f.noIndex, Question: summary.Question{Since: since, Until: until,
+		Person: statement.Person(f.person), Host: statement.HostName(f.host), Role: statement.RoleName(f.role)}}, nil
+}
+
+func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Selection, error) {
+	s, err := f.Selection(env)
+	if err == nil {
+		_, err = s.Open(ctx, env, dir)
+	}
+	return s, err
+}
+
+func parsePast(text string, now statement.Time) (statement.Time, error) {
+	if text == "" {
+		return 0, nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return max(1, statement.TimeOf(t)), nil
+		}
+	}
+	if ago, err := cli.ParseDuration(text); err == nil {
+		return max(1, now.Add(-ago)), nil
+	}
+	return 0, cli.Usage("write it like 2026-12-01, 2026-12-01T08:00:00Z or 7d", "%q is not a time", text)
+}

@@ -1,0 +1,112 @@
+package audit
+
+import (
+	"cmp"
+	"sort"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// plan says which events to read.
+type plan struct {
+	summary.Lookup
+	end         uint64 // of the events that were recorded in the period
+	start, stop uint64 // nothing outside is read
+	whole       bool   // the events of the period are read whatever the index says
+
+	index func(l summary.Lookup, from uint64) ([]uint64, error) // nil: all events are read
+	page  []uint64                                              // its first answer
+}
+
+func (s *Selection) plan() (plan, error) {
+	size := s.Record.Head.Size
+	first, errFirst := s.firstAt(s.Since, 0)
+	end, err := s.firstAt(s.Until, size)
+	l := summary.Lookup{Question: s.Question, First: first, End: end}
+	if err == nil && s.Late && end < size {
+		l.End, err = s.firstAt(s.Until.Add(summary.Prompt), size)
+	}
+	if err = cmp.Or(errFirst, err); err != nil {
+		return plan{}, err
+	}
+	p, err := s.planFor(l)
+	p.end = end
+	return p, err
+}
+
+func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
+	p = plan{Lookup: l, stop: s.Record.Head.Size}
+	if s.index == nil || l.Question == (summary.Question{}) {
+		return p, nil
+	}
+	if p.page, err = s.index(l, 0); broker.KindOf(err) == broker.Missing { // a broker of 0.2.0 has no such index
+		return p, nil
+	}
+	p.index = s.index
+	return p, err
+}
+
+// read calls take for the events of a plan, in order.
+func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
+	page, more := p.page, len(p.page) > 0
+	for next := p.start; next < p.stop; next++ {
+		if inWhole := p.whole && next >= p.First && next < p.End; p.index != nil && !inWhole {
+			for len(page) > 0 && page[0] < next {
+				page = page[1:]
+			}
+			if len(page) == 0 && more {
+				if page, err = p.index(p.Lookup, next); err != nil {
+					return err
+				}
+				more = len(page) > 0
+			}
+			named := p.stop
+			if len(page) > 0 {
+				named = max(next, page[0])
+			}
+			if p.whole && next < p.First {
+				named = min(named, p.First)
+			}
+			if next = named; next >= p.stop {
+				break
+			}
+		}
+		e, err := s.Event(next)
+		if err == nil {
+			err = take(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// firstAt returns the index of the first event at or after a time, and without a time the index given.
+func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, err error) {
+	if at == 0 {
+		return without, nil
+	}
+	index = uint64(sort.Search(int(s.Record.Head.Size), func(i int) bool {
+		e, failed := s.Event(uint64(i))
+		err = cmp.Or(err, failed)
+		return err != nil || e.Head().At >= at
+	}))
+	return index, err
+}
+
+// Event returns one event of the record. The index must be below the checkpoint's size.
+func (s *Selection) Event(index uint64) (event.Event, error) {
+	leaf, err := s.Record.Leaf(index)
+	if err != nil && broker.KindOf(err) == "" {
+		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return event.DecodeUnchecked(leaf)
+}
