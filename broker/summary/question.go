@@ -21,6 +21,7 @@ type Question struct {
 type Lookup struct {
 	Question
 	First, End uint64 // the events that were recorded in the period, or up to Prompt after it; End is not included
+	Keys       bool   // also every event ProviderKeysChanged
 }
 
 // Prompt is how soon a report is recorded unless something held it back. An index keeps the times of later ones.

@@ -140,13 +140,18 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event) error {
 	if err != nil {
 		return err
 	}
-	return env.Term.JSON(struct {
-		Event      jsontext.Value     `json:",embed"`
-		SignIn     *summary.SignIn    `json:"sign_in,omitzero"`
+	more, err := json.Marshal(struct {
 		Happened   statement.Time     `json:"happened"`
 		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
 		Custodians []statement.Person `json:"custodians,omitempty"`
-	}{leaf, row.SignIn, row.When(), row.Person, row.Custodians})
+	}{row.When(), row.Person, row.Custodians})
+	if err != nil {
+		return err
+	}
+	return env.Term.JSON(struct {
+		Event  jsontext.Value  `json:",embed"`
+		SignIn *summary.SignIn `json:"sign_in,omitzero"`
+	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // the record's members stay in their place
 }
 
 // printAll prints every event. It returns why the record is not sound.

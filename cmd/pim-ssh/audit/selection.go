@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 
@@ -197,32 +196,4 @@ func (s *Selection) checkEmpty(f *summary.Follower) error {
 		return nil
 	}
 	return cmp.Or(err, cli.Missing("pim-ssh audit list", "the record has no event by or about %s", s.Person))
-}
-
-// Enrolment returns the latest enrolment under a host's name before an event.
-func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.HostEnrolled, error) {
-	if s.enrolled[host] == nil {
-		found := map[statement.HostName][]*event.HostEnrolled{}
-		never := summary.Lookup{Question: summary.Question{Host: host, Since: 1, Until: 1}}
-		p, err := s.planFor(never)
-		if err == nil {
-			err = s.read(p, func(ev event.Event) error {
-				if e, is := ev.(*event.HostEnrolled); is && (p.index == nil || e.Host == host) {
-					found[e.Host] = append(found[e.Host], e)
-				}
-				return nil
-			})
-		}
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(found, s.enrolled)
-		s.enrolled = found
-	}
-	for _, e := range slices.Backward(s.enrolled[host]) {
-		if e.Index < before {
-			return e, nil
-		}
-	}
-	return nil, cli.Missing("pim-ssh audit verify", "the record has no enrolment of %s before event %d", host, before)
 }

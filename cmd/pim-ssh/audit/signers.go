@@ -1,0 +1,58 @@
+package audit
+
+import (
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// This file finds the keys that the policy does not list, for those who check the statements of a Selection.
+
+// Enrolment returns the latest enrolment under a host's name before an event.
+func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.HostEnrolled, error) {
+	if s.enrolled[host] == nil {
+		found := map[statement.HostName][]*event.HostEnrolled{}
+		p, err := s.planFor(summary.Lookup{Question: summary.Question{Host: host, Until: never}})
+		if err == nil {
+			err = s.read(p, func(ev event.Event) error {
+				if e, is := ev.(*event.HostEnrolled); is && (p.index == nil || e.Host == host) {
+					found[e.Host] = append(found[e.Host], e)
+				}
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(found, s.enrolled)
+		s.enrolled = found
+	}
+	for _, e := range slices.Backward(s.enrolled[host]) {
+		if e.Index < before {
+			return e, nil
+		}
+	}
+	return nil, cli.Missing("pim-ssh audit verify", "the record has no enrolment of %s before event %d", host, before)
+}
+
+// ProviderKeys returns every change of a provider's keys, in order.
+func (s *Selection) ProviderKeys() (found []*event.ProviderKeysChanged, err error) {
+	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: never}, Keys: true})
+	if err != nil {
+		return nil, err
+	}
+	err = s.read(p, func(ev event.Event) error {
+		if e, is := ev.(*event.ProviderKeysChanged); is {
+			found = append(found, e)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// never ends a period that has no event.
+const never statement.Time = 1
