@@ -1,0 +1,314 @@
+package verify
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// Step is the next thing in a recording: a remark, or else a piece that the host signed.
+type Step struct {
+	Remark *Remark
+	Header recording.Header
+	Piece  recording.Piece
+	Events []recording.Event // all of it may be hostile; none without an identity that opens the piece
+}
+
+// Result is what Read found.
+type Result struct {
+	Pieces uint64         `json:"pieces"`          // the highest number of a sound piece
+	Until  statement.Time `json:"until,omitzero"`  // when that was sealed
+	Locked uint64         `json:"locked,omitzero"` // how many pieces are sealed for other keys
+}
+
+// reader is one run of Read.
+type reader struct {
+	Result
+	access     *Access
+	rec        *Recording
+	identities []age.Identity
+	take       func(Step) error
+	err        error // from take
+
+	previous   []statement.Hash // of the pieces with the number Pieces
+	confirmed  uint64           // the pieces up to here were compared with an anchor
+	isLast     bool
+	isLate     bool // it went on after the window
+	gaps       uint64
+	locked     Remark // the pieces in a row that no identity opens
+	complaints []complaint
+}
+
+// Read verifies a recording, and gives take its sound pieces in order, with each remark in its place. Without identities
+// it opens no piece. The only error is take's.
+//
+// Each piece that take gets is signed by the host for this place in this recording. Whether it is also the piece that
+// the record anchors shows at the next anchor, so only all remarks together are the verdict.
+func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
+	r := &reader{access: a, rec: rec, identities: identities, take: take}
+	var streams []*stream
+	for _, store := range stores {
+		next, stop := iter.Pull2(store.Pieces(rec.Listed))
+		defer stop()
+		streams = append(streams, &stream{name: store.Name, next: next})
+	}
+	for r.err == nil {
+		twins := r.nextPieces(streams)
+		if len(twins) == 0 {
+			break
+		}
+		r.takeNumber(twins)
+	}
+	r.tellLocked()
+	r.tellComplaints(math.MaxUint64)
+	r.checkEnd()
+	return r.Result, r.err
+}
+
+func (r *reader) about() Remark {
+	return Remark{Host: r.rec.Host, Session: r.rec.Session, Recording: r.rec.ID}
+}
+
+// aboutPieces begins a remark about pieces that cover the time from the last sound piece on.
+func (r *reader) aboutPieces(first, last uint64, until statement.Time) Remark {
+	about := r.about()
+	about.First, about.Last, about.From, about.Until = first, last, cmp.Or(r.Until, r.rec.Began), until
+	return about
+}
+
+func (r *reader) remark(remark Remark) { r.step(Step{Remark: &remark}) }
+
+func (r *reader) step(s Step) {
+	if r.err == nil {
+		r.err = r.take(s)
+	}
+}
+
+// takeNumber takes the pieces of the next number. All are played: only the host's key can make more than one.
+func (r *reader) takeNumber(twins []piece) {
+	h := twins[0].Header
+	about := r.aboutPieces(h.Number, h.Number, h.Until)
+	r.tellComplaints(h.Number)
+	if r.Pieces == 0 {
+		r.checkBeginning(h)
+	}
+	follows := func(p piece) bool { return slices.Contains(r.previous, p.Previous) }
+	switch {
+	case h.Number > r.Pieces+1:
+		r.tellMissing(r.aboutPieces(r.Pieces+1, h.Number-1, h.Until), "")
+	case r.isLast:
+		r.remark(about.saying(Replaced, "piece %d comes after the last piece", h.Number))
+	case h.Number > 1 && !slices.ContainsFunc(twins, follows):
+		r.remark(about.saying(Replaced, "piece %d does not follow this piece %d: the key of %s signed another one",
+			h.Number, r.Pieces, h.Host))
+	}
+	if len(twins) > 1 {
+		r.remark(about.saying(Twice, "the key of %s signed %d different pieces %d (%s); all of them follow", h.Host,
+			len(twins), h.Number, period(about.From, about.Until)))
+	}
+	r.previous, r.isLast = r.previous[:0], true
+	for _, p := range twins {
+		r.open(p, about)
+		r.previous, r.isLast = append(r.previous, p.hash), r.isLast && p.Last
+	}
+	r.Pieces, r.Until = h.Number, h.Until
+	r.checkAnchors()
+}
+
+// checkBeginning compares the first sound header with the grant.
+func (r *reader) checkBeginning(h recording.Header) {
+	a, about := r.access, r.about()
+	about.From = h.Began
+	if h.Began < a.From.Add(-slack) || a.Until != 0 && h.Began > a.Until.Add(slack) {
+		r.isLate = true
+		r.remark(about.saying(OutsideGrant, "the recording began at %s, and %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
+	}
+	if a.Grant != nil && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) && !a.laterOpens(h.Account) {
+		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not open", h.Account, a.ID))
+	}
+	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(slack) }) {
+		r.remark(about.saying(OutsideGrant, "the recording began at %s, after that machine was removed or replaced", h.Began))
+	}
+}
+
+// laterOpens reports whether a revision after the grant's gave its role an account: hosts go by the newest.
+func (a *Access) laterOpens(account statement.Account) bool {
+	for revision := a.revision + 1; revision <= a.chain.Ref().Revision; revision++ {
+		if slices.Contains(a.chain.Until(revision).Current().Roles[a.Grant.Role].Accounts, account) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkAnchors compares the piece that was taken last with the anchors of its number.
+func (r *reader) checkAnchors() {
+	for _, report := range r.rec.anchors {
+		if report.Anchor.Pieces != r.Pieces {
+			continue
+		}
+		if !slices.Contains(r.previous, report.Anchor.Newest) {
+			about := r.about()
+			about.First, about.Last, about.Until = min(r.confirmed+1, r.Pieces), r.Pieces, r.Until
+			pieces, _ := numbered("piece", about.First, about.Last)
+			r.remark(about.saying(Replaced, "piece %d is not the one that %s anchored at %s: its key signed another, so distrust %s",
+				r.Pieces, r.rec.Host, report.At, pieces))
+		}
+		r.confirmed = r.Pieces
+	}
+}
+
+// open passes a piece on. It is cut after each gap, so that the remark stands in its place.
+func (r *reader) open(p piece, about Remark) {
+	step := Step{Header: p.Header, Piece: p.Piece}
+	if len(r.identities) == 0 {
+		r.checkWindow(p.Until, !p.Last)
+		r.step(step)
+		return
+	}
+	events, err := p.Events(r.identities...)
+	if _, isLocked := errors.AsType[*age.NoIdentityMatchError](err); isLocked {
+		if r.Locked++; r.locked.First == 0 {
+			r.locked = about
+		}
+		r.locked.Last, r.locked.Until = p.Number, p.Until
+	} else {
+		r.tellLocked()
+	}
+	for _, e := range events {
+		r.checkWindow(timeOf(p.Header, e), e.Kind != recording.KindEnd && e.Kind != recording.KindGap)
+	}
+	for {
+		end := slices.IndexFunc(events, func(e recording.Event) bool { return e.Kind == recording.KindGap }) + 1
+		if end == 0 {
+			break
+		}
+		step.Events = events[:end]
+		r.step(step)
+		r.tellGap(about, timeOf(p.Header, events[end-1]), events[end-1])
+		events = events[end:]
+	}
+	step.Events = events
+	r.step(step)
+	if err != nil && r.locked.First == 0 {
+		r.remark(about.saying(Unreadable, "the host signed piece %d, and it cannot be read to its end: %v", p.Number, err))
+	}
+}
+
+func timeOf(h recording.Header, e recording.Event) statement.Time {
+	return h.Began.Add(statement.Seconds(e.At / time.Second))
+}
+
+// checkWindow says once that a session went on too long. A host may write the end of a recording at any later time.
+func (r *reader) checkWindow(at statement.Time, isActivity bool) {
+	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(slack) {
+		about := r.about()
+		about.From, about.Until, r.isLate = a.Until, at, true
+		r.remark(about.saying(OutsideGrant, "the session went on at %s, and %s ended at %s", at, a.ID, a.Until))
+	}
+}
+
+func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
+	gap, _ := recording.DetailOf[recording.Gap](e) // a gap that does not decode is a gap all the same
+	what := "something"
+	if gap.Bytes > 0 {
+		what = fmt.Sprintf("%d bytes", gap.Bytes)
+	}
+	about.From, about.Until = at, at
+	r.gaps++
+	r.remark(about.saying(Gap, "the host left out %s at %s, in piece %d: %.300s", what, at, about.First, gap.Why))
+}
+
+func (r *reader) tellLocked() {
+	if l := r.locked; l.First != 0 {
+		pieces, are := numbered("piece", l.First, l.Last)
+		r.locked = Remark{}
+		r.remark(l.saying(Unreadable, "%s (%s) %s sealed for other keys: the recipients of that time are %s", pieces,
+			period(l.From, l.Until), are, r.access.Recipients(r.rec)))
+	}
+}
+
+func (r *reader) tellMissing(about Remark, more string) {
+	pieces, are := numbered("piece", about.First, about.Last)
+	sealed := about.From // the last of them was not sealed before
+	for _, report := range r.rec.anchors {
+		if report.Anchor.Pieces < about.Last {
+			sealed = max(sealed, report.At)
+		}
+	}
+	if keep := r.access.keep(r.rec); keep != 0 && sealed.Add(keep) <= r.access.now {
+		r.remark(about.saying(Expired, "%s (%s) %s deleted: the policy keeps recordings for %d days", pieces,
+			period(about.From, about.Until), are, keep/statement.Day))
+		return
+	}
+	r.remark(about.saying(Missing, "%s (%s) %s missing%s", pieces, period(about.From, about.Until), are, more))
+}
+
+// checkEnd compares how far the pieces go with how far the anchors do.
+func (r *reader) checkEnd() {
+	anchor, report := r.rec.newestAnchor()
+	about := r.about()
+	switch {
+	case len(r.rec.anchors) == 0 && r.Pieces == 0:
+		r.remark(about.saying(Missing, "recording %s is listed, but it has no anchor and no sound piece", r.rec.ID))
+		return
+	case anchor.Last && anchor.Pieces == 0:
+		about.From = r.rec.Began
+		r.remark(about.saying(Unrecorded, "%s could not record session %s: %s", r.rec.Host, r.rec.Session, report.Why))
+	case anchor.Gaps > r.gaps:
+		r.remark(about.saying(Gap, "%s reports gaps in this recording, %d in all: %s", r.rec.Host, anchor.Gaps, report.Why))
+	}
+	if anchor.Pieces > r.Pieces {
+		more := fmt.Sprintf(": the record anchors %d", anchor.Pieces)
+		if r.access.now < report.At.Add(reportDelay) {
+			more += ", since a moment ago"
+		}
+		r.tellMissing(r.aboutPieces(r.Pieces+1, anchor.Pieces, report.At), more)
+	}
+	isOver := anchor.Last || r.isOver()
+	about.From = max(r.Until, report.At)
+	switch {
+	case anchor.Last || isOver && r.isLast:
+	case isOver:
+		r.remark(about.saying(Cut, "the recording stops at %s without an end: the host lost power or its network, or the rest is withheld", about.From))
+	default:
+		r.remark(about.saying(Running, "the recording is not finished at %s: it is still running, or the host has not been heard since", about.From))
+	}
+	if r.Pieces > anchor.Pieces {
+		r.tellUnanchored(anchor.Pieces+1, cmp.Or(report.At, r.rec.Began), isOver)
+	}
+}
+
+// isOver reports whether the host has had time to anchor the end. What a session left in the background may still write
+// after the session has closed.
+func (r *reader) isOver() bool {
+	return r.access.isOver() || r.isLast && r.access.now > r.Until.Add(reportDelay) ||
+		slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return r.access.endedOn(m, r.rec) })
+}
+
+// endedOn reports whether a machine said a while ago that the grant is over, and the session of a recording too.
+func (a *Access) endedOn(m *machine, rec *Recording) bool {
+	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r statement.Report) bool {
+		return a.isAbout(r) && r.What == statement.GrantEnded && a.now > max(r.At, rec.closed).Add(reportDelay)
+	})
+}
+
+func (r *reader) tellUnanchored(first uint64, from statement.Time, isOver bool) {
+	about, kind, yet := r.about(), Unanchored, ""
+	about.First, about.Last, about.From, about.Until = first, r.Pieces, from, r.Until
+	if !isOver {
+		kind, yet = Running, " yet"
+	}
+	pieces, are := numbered("piece", first, r.Pieces)
+	r.remark(about.saying(kind, "%s (%s) %s signed by %s, but no anchor in the record covers that%s", pieces,
+		period(from, r.Until), are, r.rec.Host, yet))
+}

@@ -1,0 +1,119 @@
+package verify
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Recording is one recording that the record anchors or a store lists. Of one that is only listed nothing is proven
+// before Read has found a sound piece.
+type Recording struct {
+	Listed
+	Service string            `json:"service"` // sshd or sudo
+	Account statement.Account `json:"account"`
+	Command string            `json:"command,omitzero"` // of a sudo run, as the record has it
+
+	machines []*machine         // those that may have signed it
+	anchors  []statement.Report // in the order of their numbers
+	opened   uint64             // the number of the report that opened its session
+	closed   statement.Time
+	revision uint64 // of the policy on the host when it began
+}
+
+// addAnchored adds the recordings that a machine's reports name.
+func (a *Access) addAnchored(m *machine) {
+	found := map[statement.RecordingID]*Recording{}
+	for _, r := range m.reports {
+		if r.What != statement.SessionRecorded || !a.isAbout(r) {
+			continue
+		}
+		rec := found[r.Anchor.ID]
+		if rec == nil {
+			rec = &Recording{Listed: Listed{r.Anchor.ID, m.Name, r.Session, r.At}, Service: r.Service, Account: r.Account,
+				machines: []*machine{m}, revision: r.Policy.Revision}
+			rec.addSession(m, m.opening(r.Session, r.Sequence))
+			found[rec.ID], a.Recordings = rec, append(a.Recordings, rec)
+		}
+		rec.anchors = append(rec.anchors, r)
+	}
+}
+
+// addListed adds the recordings of a host that stores list and no anchor names.
+func (a *Access) addListed(host statement.HostName, machines []*machine, listed []Listed) {
+	anchored, seen := map[statement.RecordingID]bool{}, map[Listed]bool{}
+	for _, rec := range a.Recordings {
+		anchored[rec.ID] = anchored[rec.ID] || rec.Host == host
+	}
+	for _, l := range listed {
+		key := Listed{ID: l.ID, Session: l.Session}
+		if l.Host != host || anchored[l.ID] || seen[key] {
+			continue
+		}
+		if seen[key] = true; len(machines) == 0 {
+			a.remark(Remark{Host: host, Session: l.Session, Recording: l.ID}.saying(OutsideGrant,
+				"recording %s of %s is listed for %s, and is not shown: no machine of that name had this access", l.ID, host, a.ID))
+			continue
+		}
+		rec := &Recording{Listed: l, machines: machines, revision: a.revision}
+		for _, m := range machines {
+			opened := m.opening(l.Session, math.MaxUint64)
+			for opened.Sequence != 0 && (!a.isAbout(opened) || opened.At > l.Began.Add(reportDelay)) {
+				opened = m.opening(l.Session, opened.Sequence)
+			}
+			rec.addSession(m, opened)
+		}
+		a.Recordings = append(a.Recordings, rec)
+	}
+}
+
+// addSession takes what the reports of its session say.
+func (rec *Recording) addSession(m *machine, opened statement.Report) {
+	if opened.Sequence == 0 {
+		return
+	}
+	rec.Began, rec.Service, rec.Account = opened.At, cmp.Or(rec.Service, opened.Service), cmp.Or(rec.Account, opened.Account)
+	rec.opened, rec.closed, rec.revision = opened.Sequence, m.closing(opened).At, opened.Policy.Revision
+	start, _ := slices.BinarySearchFunc(m.reports, opened.Sequence, bySequence)
+	for _, r := range m.reports[start:] {
+		if r.What == statement.CommandRan && r.Session == opened.Session {
+			rec.Command = r.Command
+			return
+		}
+	}
+}
+
+// newestAnchor returns the anchor that covers most; the zero anchor if there is none.
+func (rec *Recording) newestAnchor() (newest statement.Anchor, by statement.Report) {
+	for _, r := range rec.anchors {
+		if r.Anchor.Pieces >= newest.Pieces {
+			newest, by = *r.Anchor, r
+		}
+	}
+	return newest, by
+}
+
+// Recipients returns those of the revisions that may have been on the host during a recording.
+func (a *Access) Recipients(rec *Recording) (all []policy.Recipient) {
+	_, newest := rec.newestAnchor()
+	for revision := rec.revision; revision <= cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision); revision++ {
+		if r := a.chain.Until(revision).Current().Recordings; r != nil {
+			all = append(all, r.Recipients...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// keep returns the shortest time for which any revision since a recording let brokers keep it; 0 if none says.
+func (a *Access) keep(rec *Recording) (shortest statement.Seconds) {
+	for revision := rec.revision; revision <= a.chain.Ref().Revision; revision++ {
+		if r := a.chain.Until(revision).Current().Recordings; r != nil {
+			shortest = min(cmp.Or(shortest, r.Keep), r.Keep)
+		}
+	}
+	return shortest
+}

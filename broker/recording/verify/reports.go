@@ -1,0 +1,221 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// readReports gives each machine the reports that it signed, in the order of their numbers.
+func (a *Access) readReports(in Input) {
+	for _, e := range in.Events {
+		reported, is := e.(*event.HostReported)
+		if !is || in.Host != "" && reported.Host != in.Host {
+			continue
+		}
+		var claimed statement.Report
+		_ = statement.DecodeStrict(reported.Proof.Payload, &claimed) // addReport refuses what does not decode
+		// Another forged report only leaves a hole.
+		if err := a.addReport(reported.Proof); err != nil && a.isAbout(claimed) {
+			a.remark(Remark{Host: reported.Host, Session: claimed.Session, From: reported.At}.saying(Forged,
+				"the report %q of %s in event %d is forged: %v", claimed.What, reported.Host, reported.Index, err))
+		}
+	}
+	for _, m := range a.machines {
+		slices.SortStableFunc(m.reports, func(x, y statement.Report) int { return cmp.Compare(x.Sequence, y.Sequence) })
+	}
+}
+
+func (a *Access) addReport(p statement.Proof) error {
+	r, o, err := broker.OpenStatement[statement.Report](a.chain, p)
+	if err != nil {
+		return err
+	}
+	m := a.machines[machineKey{r.Host, o.Signers[0].Key}]
+	if m == nil {
+		return fmt.Errorf("it is signed by %s, which was never enrolled as that host", o.Signers[0].Key.Fingerprint())
+	}
+	m.reports = append(m.reports, r)
+	return nil
+}
+
+// judgeHost finds the recordings of one host, and says what else the host should have sent.
+func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
+	var covered []*machine
+	for _, m := range a.machinesOf(host) {
+		hasReported := slices.ContainsFunc(m.reports, a.isAbout)
+		switch err := a.checkCovers(m); {
+		case err == nil && (hasReported || a.entry == ""):
+			covered = append(covered, m)
+		case err != nil && slices.ContainsFunc(m.reports, func(r statement.Report) bool { return a.isAbout(r) && r.Session != "" }):
+			a.remark(Remark{Host: host}.saying(OutsideGrant, "%s reports sessions of %s, which are not shown: %v", host, a.ID, err))
+		}
+	}
+	for _, m := range covered {
+		a.addAnchored(m)
+	}
+	a.addListed(host, covered, listed)
+	if len(a.machinesOf(host)) == 0 && a.Grant != nil && slices.Contains(a.Grant.Hosts, host) {
+		a.remark(Remark{Host: host}.saying(ReportsMissing, "the record has no sound enrolment of %s, so nothing is known of it", host))
+	}
+	for _, m := range covered {
+		if m.doubt != nil {
+			a.remark(Remark{Host: host}.saying(Unconfirmed, "the identity of %s is not confirmed: %v", host, m.doubt))
+		}
+		a.checkNumbers(m)
+		a.checkSessions(m)
+	}
+}
+
+// checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
+// that shows the access to be over. Brokers who hide a whole session cannot hide that.
+func (a *Access) checkNumbers(m *machine) {
+	first, last, isEnded := 0, len(m.reports), false
+	previous := statement.Report{At: m.enrolled}
+	for i, r := range m.reports {
+		switch {
+		case a.isAbout(r) && isEnded:
+			last = i + 1
+		case isEnded:
+		case a.isEndedBy(r):
+			last, isEnded = i+1, true
+		case a.beginsAfter(r):
+			first, previous = i+1, r
+		}
+	}
+	for _, r := range m.reports[first:last] {
+		if r.Sequence > previous.Sequence+1 && !(a.entry != "" && r.What == statement.HostEntered && a.isAbout(r)) {
+			hole := Remark{Host: m.Name, First: previous.Sequence + 1, Last: r.Sequence - 1, From: previous.At, Until: r.At}
+			reports, are := numbered("report", hole.First, hole.Last)
+			a.remark(hole.saying(ReportsMissing, "%s of %s %s not in the record (%s): whole sessions may be missing",
+				reports, m.Name, are, period(hole.From, hole.Until)))
+		}
+		previous = r
+	}
+	silent := Remark{Host: m.Name, From: previous.At}
+	switch {
+	case isEnded:
+	case a.isOver():
+		a.remark(silent.saying(ReportsMissing, "%s has reported nothing since %s, and not the end of %s: whole sessions may be missing",
+			m.Name, previous.At, a.ID))
+	default:
+		a.remark(silent.saying(Running, "%s has not reported the end of %s: more may come", m.Name, a.ID))
+	}
+}
+
+// beginsAfter reports whether all reports of the access have higher numbers than this one.
+func (a *Access) beginsAfter(r statement.Report) bool {
+	return a.entry == "" && r.Created < a.From && !a.isAbout(r)
+}
+
+func (a *Access) isEndedBy(r statement.Report) bool {
+	return a.isAbout(r) && (r.What == statement.GrantEnded || r.What == statement.HostLeft) ||
+		a.entry == "" && r.At > a.Until.Add(slack)
+}
+
+// checkSessions names the sessions without a recording.
+func (a *Access) checkSessions(m *machine) {
+	for _, r := range m.reports {
+		if !a.isAbout(r) {
+			continue
+		}
+		about := Remark{Host: m.Name, Session: r.Session, From: r.At}
+		switch opened := m.opening(r.Session, r.Sequence); {
+		case r.What == statement.SessionOpened && a.recordsUnder(r.Policy) && a.countRecordings(m, r) == 0:
+			a.remark(a.withoutRecording(about, r, m.closing(r)))
+		case r.What == statement.CommandRan && opened.Grant != "" && opened.Grant != a.ID:
+			a.remark(about.saying(Elsewhere, "sudo run %s on %s at %s is recorded under %s", r.Session, m.Name, r.At, opened.Grant))
+		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy):
+			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s belongs to no session, so its recording is not known: %s",
+				m.Name, r.At, r.Command))
+		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
+			a.checkEntry(about, m, r)
+		}
+	}
+}
+
+func (a *Access) recordsUnder(ref statement.PolicyRef) bool {
+	return a.Grant != nil && a.chain.Until(ref.Revision).Current().Roles[a.Grant.Role].Record != policy.RecordNone
+}
+
+// countRecordings counts those of the session that a report opens, or of an entry.
+func (a *Access) countRecordings(m *machine, opened statement.Report) (n int) {
+	for _, rec := range a.Recordings {
+		if rec.Host == m.Name && rec.Session == opened.Session && (a.entry != "" || rec.opened == opened.Sequence) {
+			n++
+		}
+	}
+	return n
+}
+
+func (a *Access) withoutRecording(about Remark, opened, closed statement.Report) Remark {
+	about.Until = closed.At
+	what := "sudo run"
+	if opened.Service == serviceLogin {
+		what = "login"
+	}
+	what = fmt.Sprintf("%s %s as %s on %s at %s", what, opened.Session, opened.Account, opened.Host, opened.At)
+	switch {
+	case a.now < opened.At.Add(reportDelay):
+		return about.saying(Running, "%s has no recording yet", what)
+	case opened.Service != serviceLogin:
+		return about.saying(Unrecorded, "%s has no recording", what)
+	case slices.Contains(a.Grant.Permit, policy.PortForwarding):
+		return about.saying(NoCommand, "%s has no recording: a login that only forwards ports has none", what)
+	default:
+		return about.saying(Unrecorded, "%s has no recording: it ran no command, or the host could not record it", what)
+	}
+}
+
+// checkEntry compares an entry's recordings with those of sudo that the report of its end lists.
+func (a *Access) checkEntry(about Remark, m *machine, left statement.Report) {
+	made := 0
+	for _, item := range left.Items {
+		if strings.HasPrefix(item, statement.ItemRecording) {
+			made++
+		}
+		if what, is := strings.CutPrefix(item, statement.ItemMissing); is {
+			a.remark(about.saying(Gap, "%s says that something of %s is missing: %s", m.Name, a.ID, what))
+		}
+	}
+	switch sent := a.countRecordings(m, left); {
+	case sent >= made:
+	case a.now < left.At.Add(reportDelay):
+		a.remark(about.saying(Running, "%s has not sent all recordings of %s yet", m.Name, a.ID))
+	default:
+		a.remark(about.saying(Unrecorded, "%d of the %d recordings of %s are only on %s: pim-ssh show %s", made-sent, made, a.ID,
+			m.Name, a.ID))
+	}
+}
+
+const serviceLogin = "sshd"
+
+// opening returns the last report before a number that opens a session of a name: a host may use a name again.
+func (m *machine) opening(session string, before uint64) statement.Report {
+	end, _ := slices.BinarySearchFunc(m.reports, before, bySequence)
+	for _, r := range slices.Backward(m.reports[:end]) {
+		if r.What == statement.SessionOpened && r.Session == session {
+			return r
+		}
+	}
+	return statement.Report{}
+}
+
+// closing returns the report that closes a session; the zero report if there is none.
+func (m *machine) closing(opened statement.Report) statement.Report {
+	start, _ := slices.BinarySearchFunc(m.reports, opened.Sequence, bySequence)
+	for _, r := range m.reports[start:] {
+		if r.What == statement.SessionClosed && r.Session == opened.Session && opened.Session != "" {
+			return r
+		}
+	}
+	return statement.Report{}
+}
+
+func bySequence(r statement.Report, sequence uint64) int { return cmp.Compare(r.Sequence, sequence) }
