@@ -62,11 +62,7 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.HostPrivileges:
 		d.comparePrivileges(h, e.Host, report.Items)
 	case statement.ResidueFound:
-		if row.Request != "" {
-			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
-			about.Next = "pim-ssh show " + report.Grant
-		}
-		d.occurred(policy.Residue, about, "something was left behind on %s after a grant: %s", e.Host, items)
+		d.observeResidue(about, row, report)
 	case statement.HostEntered:
 		id := summary.EntryID(report.Session, e.Host)
 		about.Next = "pim-ssh show " + id
@@ -89,6 +85,32 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		about.Next = "pim-ssh audit verify"
 		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts an earlier one: %s", e.Host, report.Why)
 	}
+}
+
+// observeResidue names the holder of the grant only if the host says that they may have done it. Otherwise the alert is
+// about the host, and no role acts on it.
+func (d *Detector) observeResidue(about Alert, row summary.Event, report statement.Report) {
+	residue := inventory.ParseResidue(report.Items)
+	if row.Request != "" {
+		about.Next = "pim-ssh show " + report.Grant
+		if residue.Cleared == "" {
+			about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+		}
+	}
+	what := "something was left behind on %s after a grant"
+	switch {
+	case residue.IsUnknown():
+		what = "%s could not check everything after a grant"
+	case residue.Cleared != "":
+		what = "something privileged changed on %s during a grant, but not under it"
+	case residue.Beside != "":
+		what = "something was left behind on %s under this grant or another that was in use; the host cannot tell which"
+	}
+	if residue.Beside == "" {
+		d.occurred(policy.Residue, about, what+": %s", about.Host, residue.Summary())
+		return
+	}
+	d.occurred(policy.Residue, about, what+": %s; also in use: %s", about.Host, residue.Summary(), residue.Beside)
 }
 
 // checkClock finds a clock that is ahead by the time of a report. An old time may only be a late report, so a clock
@@ -123,7 +145,7 @@ func (d *Detector) comparePrivileges(h *host, name statement.HostName, items []s
 	if len(appeared) > 0 {
 		d.occurred(policy.StandingPrivilege, Alert{Host: name, Next: "pim-ssh standing"},
 			"privileges without a grant on %s: %d, of which %d new: %s", name, len(hashes), len(appeared),
-			summary.Some(appeared, "; "))
+			summary.Some(inventory.WorstFirst(appeared), "; "))
 	}
 	h.Listed, h.Privileges = true, hashes
 }

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -126,6 +127,24 @@ func Effective(items []string) []string {
 		}
 	}
 	return effective
+}
+
+// privilegeOrder has the kinds of privileges that give most, the worst first.
+var privilegeOrder = []Kind{KindSudoRule, KindUID0, KindKey, KindCA, KindLogin, KindSetuid, KindCapability, KindGroup}
+
+// WorstFirst sorts the items of a report for a list that is cut. Void ones come last.
+func WorstFirst(items []string) []string {
+	rank := func(item string) int {
+		p := ParseItem(item)
+		if p.Void {
+			return len(privilegeOrder) + 1
+		}
+		if i := slices.Index(privilegeOrder, p.Kind); i >= 0 {
+			return i
+		}
+		return len(privilegeOrder)
+	}
+	return slices.SortedStableFunc(slices.Values(items), func(a, b string) int { return rank(a) - rank(b) })
 }
 
 // Line joins the three fields of an item. Items about residue have them too.

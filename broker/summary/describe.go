@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -197,7 +198,7 @@ func reportText(r statement.Report) string {
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:
-		return "found left behind: " + strings.Join(r.Items, "; ")
+		return residueText(inventory.ParseResidue(r.Items))
 	case statement.HostReady:
 		return fmt.Sprintf("%s, version %s: %s", r.Mode, r.Version, cmp.Or(strings.Join(r.Items, "; "), "ready"))
 	case statement.HostKeysChanged:
@@ -240,6 +241,14 @@ func count[N int | uint64](n N, one, many string) string {
 		return "1 " + one
 	}
 	return fmt.Sprintf("%d %s", n, many)
+}
+
+func residueText(r inventory.Residue) string {
+	items := strings.Join(r.Items(statement.MaxItems), "; ")
+	if r.Cleared != "" {
+		return "found changes, " + items
+	}
+	return "found left behind: " + items
 }
 
 // The kinds of entry.

@@ -175,6 +175,12 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 		m.commands[program+" as "+string(report.Account)]++
 		m.Ran++
 	case statement.ResidueFound:
+		residue := inventory.ParseResidue(report.Items)
+		if one.What = residue.Summary(); residue.Cleared != "" {
+			one.Who = "not known"
+		} else if residue.Beside != "" {
+			one.Who += ", or the holder of " + residue.Beside
+		}
 		m.Residue = append(m.Residue, one)
 	case statement.HostEntered:
 		one.Who = summary.EntryKind(report)

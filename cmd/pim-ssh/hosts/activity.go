@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
@@ -45,6 +46,9 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 		if _, unsigned := enrolled[r.Host].Report(&proof, r.What); unsigned != nil {
 			err = fmt.Errorf("a report of %s: %w", r.Host, unsigned)
 			continue
+		}
+		if r.What == statement.ResidueFound {
+			r.Items = inventory.ParseResidue(r.Items).Items(statement.MaxItems)
 		}
 		all = append(all, Activity{r.At, r.Host, r.What, r.Account,
 			append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
@@ -87,7 +91,11 @@ func ActivityFields(all []Activity) []term.Field {
 	var fields []term.Field
 	for _, a := range all {
 		where := strings.TrimPrefix(string(a.Account)+"@"+string(a.Host), "@")
-		fields = append(fields, term.Field{Label: activityLabels[a.What], Lines: []string{a.At.String() + " " + where}},
+		label := activityLabels[a.What]
+		if a.What == statement.ResidueFound && inventory.ParseResidue(a.Detail).Cleared != "" {
+			label = "noticed"
+		}
+		fields = append(fields, term.Field{Label: label, Lines: []string{a.At.String() + " " + where}},
 			term.Field{Lines: a.Detail, Quoted: true})
 	}
 	return fields

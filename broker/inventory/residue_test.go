@@ -1,0 +1,36 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestResidueKeepsTheWorstWhenItIsCut(t *testing.T) {
+	const rule = "planted: /etc/sudoers.d/zz: sudo rules, mode 0440 (by 2026-01-01T00:00:00Z, perhaps before the window)"
+	const cutShort, root = "planted: /etc/sudoers.d/zzzz…", "planted: /etc/passwd:toor: account, uid 0, gid 0"
+	r := Residue{Cleared: "why", Beside: "g-a", Findings: []string{"left out: after: x"}}
+	for n := range 200 {
+		r.Findings = append(r.Findings, fmt.Sprintf("changed: /bin/%d: program, mode 0755", n))
+	}
+	r.Findings = append(r.Findings, root, rule, cutShort)
+	items := r.Items(100)
+	got := ParseResidue(items)
+	if len(items) != 100 || got.Cleared != "why" || got.Beside != "g-a" || got.More != 107 {
+		t.Errorf("%d items: %+v", len(items), got)
+	}
+	if line := got.Summary(); !strings.HasPrefix(line, rule+"; "+cutShort+"; "+root+"; ") || !strings.HasSuffix(line, " and 199 more") {
+		t.Error(line)
+	}
+}
+
+func FuzzParseResidue(f *testing.F) {
+	f.Add("not by this grant: x\nplanted: a: keys\nand 3 more\nbeside: g-a: open in the same time")
+	f.Fuzz(func(t *testing.T, text string) {
+		r := ParseResidue(strings.Split(text, "\n"))
+		if items := r.Items(4); len(items) > 4 || len(r.Findings) > 0 && !slices.Contains(items, r.Findings[0]) {
+			t.Errorf("%+v gives %q", r, items)
+		}
+	})
+}
