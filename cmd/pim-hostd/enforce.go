@@ -33,7 +33,11 @@ func enforceHere(ctx context.Context, stopServices bool) error {
 		printUserServices(stdout, "stopping", f.plan)
 		host.StopServices = true
 	}
+	saveOwnWrites := thisMachine().WatchOwnWrites(ctx, ownWritesFile, enforce.Touched)
 	left, err := host.Apply(ctx, doctor.Findings)
+	if err := saveOwnWrites(); err != nil {
+		fmt.Fprintln(os.Stderr, "pim-hostd: cannot save what enforce wrote, so it may be reported as residue:", err)
+	}
 	for _, found := range left {
 		fmt.Fprintf(os.Stderr, "pim-hostd: enforce cannot repair %s: %s\n  try: %s\n", found.ID, found.What, found.Next)
 	}

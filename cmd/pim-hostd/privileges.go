@@ -19,6 +19,7 @@ import (
 	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/report"
 )
 
 // scanLimit limits the time of a scan for privileges, and scanProperties its load. A scan runs outside of the agent's
@@ -41,15 +42,30 @@ func scanInUnit(ctx context.Context) (privileges.Scan, error) {
 	return found, err
 }
 
-// printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. First it waits until no other
-// process changes /etc.
+// ownWritesFile has what enforce changed, so that it is not reported as residue.
+const ownWritesFile = spoolDir + "/own-writes.json"
+
+// printScan is `pim-hostd surface`. It prints the snapshot that the agent compares. It waits for a running enforce before
+// the scan, and again afterwards, when that has saved what it wrote meanwhile.
 func printScan(ctx context.Context) error {
+	began := time.Now()
 	if err := withLock(ctx, func(context.Context) error { return nil }); err != nil {
 		return err
 	}
 	found, err := scan(ctx)
 	if err != nil {
 		return err
+	}
+	inTime, cancel := context.WithDeadline(ctx, began.Add(scanTime))
+	defer cancel()
+	previous := report.LastSnapshot(spoolDir)
+	found.Snapshot, _ = thisMachine().WithOrigins(inTime, found.Snapshot, previous) // found.Failed has that error
+	found.Began = began
+	if err := withLock(ctx, func(context.Context) (err error) {
+		found.OwnWrites, err = privileges.ReadOwnWrites(ownWritesFile)
+		return err
+	}); err != nil {
+		found.Snapshot.LeftOut = append(found.Snapshot.LeftOut, inventory.Printable(ownWritesFile+": "+err.Error()))
 	}
 	if found.Enforcing {
 		found.Written = found.Snapshot.AsWritten(policyFiles(ctx))

@@ -32,6 +32,8 @@ var residues = []struct {
 		"planted: /var/spool/cron/crontabs/root: cron"},
 	{"an at job", "mkdir -p /var/spool/cron/atjobs; echo id >/var/spool/cron/atjobs/a0001",
 		"planted: /var/spool/cron/atjobs/a0001: at"},
+	{"a line in a file that enforce writes too", "echo mallory >>/etc/cron.deny", "changed: /etc/cron.deny: cron"},
+	{"a setuid bit on a package's program", "chmod u+s /usr/bin/tool", "changed: /usr/bin/tool: setuid"},
 	{"a unit", "printf '[Service]\\nExecStart=/bin/id\\n' >/etc/systemd/system/evil.service",
 		"planted: /etc/systemd/system/evil.service: unit"},
 	{"a timer that systemd-run made", "systemd-run -q --unit=later --on-active=1h /bin/id",
@@ -80,17 +82,22 @@ func (s fullLab) residue(t *testing.T) {
 	labtest.WaitFor(t, "a check since it enforces", time.Minute, func() bool {
 		return s.Exec(t, "db1", "grep", "-q", `"enforcing":true`, "/var/lib/pim-ssh/host/surface/last").Code == 0
 	})
+	s.installTool(t, "1")
+	s.root(t, "db1", "touch /etc/cron.deny /etc/at.deny; pim-hostd enforce; useradd -m reports; systemctl restart pim-hostd")
+	labtest.WaitFor(t, "a check that has seen all that", time.Minute, func() bool {
+		return s.Exec(t, "db1", "sh", "-c", `cd /var/lib/pim-ssh/host/surface && grep -q passwd:reports "$(cut -d'"' -f4 last).print"`).Code == 0
+	})
 	quiet := s.grant(t, "alice", "db-admin@db1", "20m", "bob")
 	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
 	labtest.WaitFor(t, "the first check in the window", time.Minute, func() bool { return s.watched(t, quiet) })
+	s.ownWritesAndUpgrade(t)
 	s.pim(t, "alice", "return", quiet).Want(t, 0)
 	s.awaitResidueCheck(t, quiet)
-	if got := s.reportsOf(t, "db1", statement.ResidueFound); len(got) != 0 {
-		t.Errorf("nothing was changed, but %q was reported", got[0].Items)
-	}
 
 	loud := s.grant(t, "alice", "root@db1", "20m", "bob", "carol")
 	beside := s.grant(t, "erin", "db-admin@db1", "20m", "bob")
+	unused := s.grant(t, "frank", "root@db1", "20m", "bob", "carol")
+	labtest.WaitFor(t, "frank's grant to open", time.Minute, func() bool { return s.watched(t, unused) })
 	s.awaitSuccess(t, "db1", "alice", "sudo -n true")
 	s.awaitSuccess(t, "db1", "erin", "sudo -n -u postgres true")
 	// some of it ends what runs under grants on this host, so the script leaves the grant's unit first
@@ -119,11 +126,52 @@ func (s fullLab) residue(t *testing.T) {
 	if last := got.Items[len(got.Items)-1]; !strings.HasPrefix(last, "beside: ") || !strings.Contains(last, beside) {
 		t.Errorf("the other grant is not named: the last item is %q", last)
 	}
+	for _, r := range s.reportsOf(t, "db1", statement.ResidueFound) { // reports arrive in order
+		if r.Grant == quiet {
+			t.Errorf("its holder changed nothing, but %q was reported", r.Items)
+		}
+	}
+	if strings.Contains(all, unused) {
+		t.Errorf("a grant under which nothing ran is named:\n%s", all)
+	}
+	s.pim(t, "frank", "return", unused).Want(t, 0)
+	var alerts string
+	labtest.WaitFor(t, "an alert that accuses nobody", time.Minute, func() bool {
+		alerts = s.pim(t, "frank", "alerts", "-o", "json").Out
+		return strings.Contains(alerts, "but not under it: planted: /etc/sudoers.d/aa")
+	})
+	if !strings.Contains(alerts, "the host cannot tell which: planted: /etc/sudoers.d/aa") {
+		t.Errorf("alice's alert does not begin with the sudo rule:\n%s", alerts)
+	}
+	t.Logf("\n%s\n%s", s.pim(t, "frank", "alerts").Out, s.pim(t, "frank", "show", unused).Out)
 	labtest.WaitFor(t, "audit list to show it", time.Minute, func() bool {
 		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out,
-			"found left behind: planted: process")
+			"found left behind: planted: /etc/sudoers.d/aa")
 	})
 	s.standingPrivilege(t)
+}
+
+// ownWritesAndUpgrade changes db1 in the ways for which no holder answers. A revision makes an account grant-only, so
+// enforce adds it to cron.deny and at.deny and masks its user manager.
+func (s fullLab) ownWritesAndUpgrade(t *testing.T) {
+	t.Helper()
+	s.root(t, "db1", "grep -q /etc/passwd:breakglass /var/lib/pim-ssh/host/own-writes.json") // of the first enforce
+	s.revise(t, "accounts: [postgres]", "accounts: [postgres, reports]", "eligible: [alice, bob]", "eligible: [alice, bob, frank]")
+	labtest.WaitFor(t, "db1 to enforce the revision", time.Minute, func() bool {
+		return s.Exec(t, "db1", "sh", "-c", "grep -qx reports /etc/at.deny && test -L /etc/systemd/system/user@$(id -u reports).service").Code == 0
+	})
+	s.installTool(t, "2")
+}
+
+// installTool installs a version of a package with a program, a conffile and an enabled unit.
+func (s fullLab) installTool(t *testing.T, version string) {
+	t.Helper()
+	s.root(t, "db1", `set -e; v=`+version+`; cd $(mktemp -d); mkdir -p t/DEBIAN t/usr/bin t/etc/cron.d t/usr/lib/systemd/system; cd t
+		for f in usr/bin/tool etc/cron.d/tool usr/lib/systemd/system/tool.service; do echo "# $v" >$f; done
+		find usr -type f | xargs md5sum >DEBIAN/md5sums; echo /etc/cron.d/tool >DEBIAN/conffiles
+		printf 'Package: tool\nVersion: %s\nArchitecture: all\nMaintainer: m\nDescription: d\n' $v >DEBIAN/control
+		dpkg-deb --build . ../t.deb; dpkg --install ../t.deb
+		[ $v != 1 ] || ln -s /usr/lib/systemd/system/tool.service /etc/systemd/system/alias.service`)
 }
 
 // awaitResidueCheck waits until the host has checked what a grant left behind.

@@ -61,6 +61,7 @@ func (h Host) run(ctx context.Context, tool string, args ...string) ([]byte, err
 	if h.trial { // systemctl then changes files only, and ignores commands for PID 1
 		runner.Env = append(slices.Clone(runner.Env), "SYSTEMD_OFFLINE=1")
 	}
+	h.touchByTool(tool, args)
 	return runner.Run(ctx, tool, args...)
 }
 

@@ -16,6 +16,7 @@ func WriteFile(path, content string, mode fs.FileMode) error {
 	if have, err := os.ReadFile(path); err == nil && string(have) == content {
 		return nil
 	}
+	touch(path)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
@@ -34,6 +35,7 @@ func writeKeepingOwner(path, content string) error {
 	if have, err := os.ReadFile(path); err == nil && string(have) == content {
 		return nil
 	}
+	touch(path)
 	stat, _ := info.Sys().(*syscall.Stat_t) // always this type on Linux
 	return atomicfile.WriteOwned(path, []byte(content), info.Mode().Perm(), int(stat.Uid), int(stat.Gid))
 }

@@ -87,7 +87,7 @@ type Packages struct {
 	InstallCommand, ReinstallCommand, RemoveCommand string   // for hints, before the name of a package
 	Verify                                          []string // prints a line that ends in its path for each altered file
 	FileLists                                       string   // a pattern for the files that list what packages installed
-	ListFiles                                       []string // where there are no such files, the command that prints their lines
+	ListFiles                                       []string // where there are no such files, the command that prints packages, files and digests
 	HookDirs                                        []string // where root's programs can be hooked into the tool
 
 	Host, SSHD, Sudo, NSSSystemd, Libc, TimeSync string

@@ -1,5 +1,8 @@
 package plan
 
+// rpmFileFormat prints a line for each package, and then one for each of its files.
+const rpmFileFormat = `package %{NAME}.%{ARCH} %{EVR}\n[%{FILEDIGESTS} %{FILENAMES}\n]`
+
 // Authselect is the PAM.Tool of the RHEL family. A host may lack it, or not use it.
 const Authselect = "authselect"
 
@@ -36,7 +39,7 @@ func RHEL() Platform {
 		ReinstallCommand: "dnf reinstall",
 		RemoveCommand:    "dnf remove",
 		Verify:           []string{"rpm", "--verify", "--nodeps", "--nomtime"},
-		ListFiles:        []string{"rpm", "--query", "--all", "--list"},
+		ListFiles:        []string{"rpm", "--query", "--all", "--queryformat", rpmFileFormat},
 		HookDirs:         []string{"/etc/dnf", "/etc/yum.repos.d", "/etc/rpm", "/etc/pki/rpm-gpg"},
 		Host:             "pim-ssh-host",
 		SSHD:             "openssh-server",

@@ -17,7 +17,7 @@ func TestOnlyDevicesThatOpenAreReported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	found := Diff(before, takeSnapshot(t, m))
+	found := lines(Diff(before, takeSnapshot(t, m)))
 	if len(found) != 1 || !strings.Contains(found[0], "/opt/mem") {
 		t.Errorf("%q", found)
 	}

@@ -22,7 +22,7 @@ func watched(platform plan.Platform) []watchedPaths {
 }
 
 var watchedEverywhere = []watchedPaths{
-	{"sudo rules", []string{"/etc/sudoers", "/etc/sudoers.d", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf",
+	{sudoRules, []string{"/etc/sudoers", "/etc/sudoers.d", "/etc/sudo.conf", "/etc/sudo_logsrvd.conf",
 		"/run/pim-ssh/sudoers.d", "/etc/doas.conf", "/etc/doas.d"}},
 	{"polkit", []string{"/etc/polkit-1", "/usr/share/polkit-1/rules.d", "/usr/share/polkit-1/actions",
 		"/usr/local/share/polkit-1", "/run/polkit-1/rules.d"}},
@@ -37,7 +37,7 @@ var watchedEverywhere = []watchedPaths{
 	{"unit", []string{"/etc/systemd", "/run/systemd/system", "/run/systemd/system.control", "/run/systemd/transient",
 		"/usr/local/lib/systemd", "/usr/lib/systemd",
 		"/etc/init.d", "/etc/rc.local", "/etc/rc?.d", "/etc/inittab", "/var/lib/systemd/linger"}},
-	{"shell start", []string{"/etc/profile", "/etc/profile.d", "/etc/bash.bashrc", "/etc/bashrc",
+	{startFile, []string{"/etc/profile", "/etc/profile.d", "/etc/bash.bashrc", "/etc/bashrc",
 		"/etc/environment", "/etc/zsh",
 		"/etc/update-motd.d"}},
 	{"kernel", []string{"/etc/modules", "/etc/modules-load.d", "/etc/modprobe.d", "/etc/sysctl.conf", "/etc/sysctl.d",

@@ -7,15 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"pim-ssh/pam/system"
 )
 
 // foreignFileSystems hold files of other machines, or no real files.
@@ -139,41 +136,4 @@ func capabilityOf(path string) string {
 		return ""
 	}
 	return fmt.Sprintf("%x", value[:n])
-}
-
-// packageFiles returns the files that belong to a package, by the package tool's lists.
-func (m Machine) packageFiles(ctx context.Context) (map[string]bool, error) {
-	files := map[string]bool{}
-	add := func(list []byte) {
-		for path := range strings.Lines(string(list)) {
-			files[usrMerged(strings.TrimSuffix(path, "\n"))] = true
-		}
-	}
-	if command := m.Platform.Packages.ListFiles; command != nil {
-		list, err := system.Run(ctx, nil, command[0], command[1:]...)
-		add(list)
-		return files, err
-	}
-	lists, err := filepath.Glob(m.path(m.Platform.Packages.FileLists))
-	if err != nil || len(lists) == 0 {
-		return nil, errors.Join(err, errors.New("cannot tell which files belong to packages: the package database has no file lists"))
-	}
-	for _, list := range lists {
-		text, err := os.ReadFile(list)
-		if err != nil {
-			return nil, err
-		}
-		add(text)
-	}
-	return files, nil
-}
-
-// usrMerged returns the path of a file on a machine where /bin is a link to /usr/bin.
-func usrMerged(path string) string {
-	for _, dir := range []string{"/bin/", "/sbin/", "/lib/", "/lib32/", "/lib64/"} {
-		if strings.HasPrefix(path, dir) {
-			return "/usr" + path
-		}
-	}
-	return path
 }

@@ -209,8 +209,9 @@ func unixMode(m fs.FileMode) uint32 {
 	return bits
 }
 
-// homes adds the keys of every account, and the shell start files of privileged accounts.
-func (s *scanner) homes(ctx context.Context, accounts []system.Account) {
+// homes adds the keys of every account, and the shell start files of privileged accounts. It returns Snapshot.Homes.
+func (s *scanner) homes(ctx context.Context, accounts []system.Account) []string {
+	grantOnly := []string{}
 	seen := map[string]bool{}
 	for _, a := range accounts {
 		if !strings.HasPrefix(a.Home, "/") || a.Home == "/" {
@@ -220,6 +221,9 @@ func (s *scanner) homes(ctx context.Context, accounts []system.Account) {
 		if a.UID == 0 || slices.Contains(s.GrantOnly, a.Name) {
 			files = append(slices.Clone(keyFiles), startFiles...)
 		}
+		if a.UID != 0 && slices.Contains(s.GrantOnly, a.Name) {
+			grantOnly = append(grantOnly, filepath.Clean(a.Home))
+		}
 		for _, file := range files {
 			if path := filepath.Join(a.Home, file); !seen[path] {
 				seen[path] = true
@@ -227,11 +231,12 @@ func (s *scanner) homes(ctx context.Context, accounts []system.Account) {
 			}
 		}
 	}
+	return grantOnly
 }
 
 func homeKind(file string) Kind {
 	if slices.Contains(keyFiles, file) {
 		return "keys"
 	}
-	return "shell start"
+	return startFile
 }

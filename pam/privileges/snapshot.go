@@ -2,8 +2,6 @@ package privileges
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"pim-ssh/broker/inventory"
@@ -46,12 +44,22 @@ const (
 	capabilityFile = Kind(inventory.KindCapability)
 )
 
+const (
+	sudoRules Kind = "sudo rules"
+	startFile Kind = "shell start"
+)
+
 // Snapshot is the state of everything that can give privileges. The key of a state is a path, or a path and the name
 // of a line in it.
 type Snapshot struct {
 	At      time.Time        `json:"at"`
 	States  map[string]State `json:"entries"`
 	LeftOut []string         `json:"left_out,omitempty"` // what could not be read, or was too much to read
+	Homes   []string         `json:"homes,omitzero"`     // whose start files are watched because only a grant opens the account
+
+	// WithOrigins adds these.
+	Packages map[string]Package `json:"packages,omitempty"`
+	Origins  map[string]Origin  `json:"origins,omitempty"`
 }
 
 // Scan is the result of one scan, as `pim-hostd surface` prints it.
@@ -61,6 +69,8 @@ type Scan struct {
 	Standing  []inventory.Privilege `json:"standing"`
 	Failed    []string              `json:"failed,omitempty"`  // errors of StandingPrivileges
 	Written   map[string]bool       `json:"written,omitempty"` // see Snapshot.AsWritten
+	Began     time.Time             `json:"began,omitzero"`
+	OwnWrites []OwnWrite            `json:"own_writes,omitempty"` // read after the snapshot was taken
 }
 
 // TakeSnapshot reads the machine. It fails only if the accounts cannot be read. LeftOut has everything else that is
@@ -79,37 +89,10 @@ func (m Machine) TakeSnapshot(ctx context.Context) (Snapshot, error) {
 			s.paths(ctx, w.kind, path, m.Limits.Files)
 		}
 	}
-	s.homes(ctx, accounts)
+	homes := s.homes(ctx, accounts)
 	s.programs(ctx)
 	s.dropEndedGrants()
-	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: s.leftOut}, nil
-}
-
-// Diff returns the differences of two snapshots as lines "planted|changed|removed: subject: detail", sorted by subject.
-func Diff(before, after Snapshot) []string {
-	subjects := map[string]bool{}
-	for s := range before.States {
-		subjects[s] = true
-	}
-	for s := range after.States {
-		subjects[s] = true
-	}
-	var lines []string
-	for _, s := range slices.Sorted(maps.Keys(subjects)) {
-		old, had := before.States[s]
-		now, has := after.States[s]
-		switch {
-		case !had:
-			lines = append(lines, inventory.Line("planted", s, now.description()))
-		case !has:
-			lines = append(lines, inventory.Line("removed", s, old.description()))
-		case old.Mark != now.Mark && old.Detail == now.Detail:
-			lines = append(lines, inventory.Line("changed", s, now.description()))
-		case old.Mark != now.Mark:
-			lines = append(lines, inventory.Line("changed", s, now.description()+", was "+old.Detail))
-		}
-	}
-	return lines
+	return Snapshot{At: m.Now().UTC().Truncate(time.Second), States: s.states, LeftOut: s.leftOut, Homes: homes}, nil
 }
 
 func (e State) description() string {

@@ -158,7 +158,7 @@ func TestDiffNamesEachPlantedPrivilege(t *testing.T) {
 			before := takeSnapshot(t, m)
 			c.do(t, m)
 			after := takeSnapshot(t, m)
-			if diff := cmp.Diff(c.want, Diff(before, after)); diff != "" {
+			if diff := cmp.Diff(c.want, lines(Diff(before, after))); diff != "" {
 				t.Error(diff)
 			}
 			if len(before.LeftOut)+len(after.LeftOut) != 0 {

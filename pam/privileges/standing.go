@@ -226,12 +226,12 @@ func (c *collector) text(path string) ([]byte, fs.FileInfo, error) {
 
 // addUnpackaged adds setuid files and files with capabilities that belong to no package.
 func (c *collector) addUnpackaged(ctx context.Context, p Snapshot) {
-	packaged, err := c.packageFiles(ctx)
+	db, err := c.readPackages(ctx)
 	if err != nil {
 		c.failed = append(c.failed, err)
 	}
 	for path, e := range p.States {
-		if e.Kind != setuidFile && e.Kind != capabilityFile || packaged[usrMerged(path)] {
+		if e.Kind != setuidFile && e.Kind != capabilityFile || db.files[usrMerged(path)].pkg != "" {
 			continue
 		}
 		i := inventory.Privilege{Kind: inventory.Kind(e.Kind), Subject: path, Detail: e.Detail + ", of no package"}

@@ -35,9 +35,9 @@ func (s Snapshot) AsWritten(files map[string]string) map[string]bool {
 	return written
 }
 
-// WithPolicy returns an earlier snapshot as it would be under the scan's policy: with the files that are as that needs
+// withPolicy returns an earlier snapshot as it would be under the scan's policy: with the files that are as that needs
 // them, and without those that it no longer needs. What enforce did for a revision is then no difference.
-func (s Scan) WithPolicy(earlier Snapshot) Snapshot {
+func (s Scan) withPolicy(earlier Snapshot) Snapshot {
 	if len(s.Written) == 0 || earlier.States == nil {
 		return earlier
 	}

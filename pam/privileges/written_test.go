@@ -30,7 +30,7 @@ func TestWhatARevisionWritesIsNoDifference(t *testing.T) {
 		}
 		holder(m)
 		after := takeSnapshot(t, m)
-		got := Diff(Scan{Snapshot: after, Written: after.AsWritten(revision)}.WithPolicy(before), after)
+		got := lines(Scan{Snapshot: after, Written: after.AsWritten(revision)}.Since(before))
 		if len(got) != min(len(want), 1) || !strings.HasPrefix(strings.Join(got, ""), want) {
 			t.Errorf("%q, want %q", got, want)
 		}

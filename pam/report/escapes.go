@@ -26,7 +26,8 @@ type escapeWatcher struct {
 	agent  Agent
 	clock  clock.Clock
 	bootID string
-	proc   string // /proc
+	proc   string               // /proc
+	inUse  func(...broker.Stem) // is told at each sample which grants have sessions
 
 	mu   sync.Mutex                              // guards seen
 	seen map[broker.Stem]map[system.Process]bool // processes that were in the grant's unit at some sample
@@ -102,6 +103,7 @@ func (w *escapeWatcher) realUID(pid int) (uint32, error) {
 func (w *escapeWatcher) run(ctx context.Context) {
 	for {
 		for stem, cgroup := range w.agent.UnitsWithSessions() {
+			w.inUse(stem)
 			w.sample(stem, cgroup)
 		}
 		select {

@@ -98,6 +98,7 @@ func (r *Reporter) Run(ctx context.Context, a Agent) {
 	tasks.Go(func() { r.sudoRuns.run(ctx) })
 	r.saveBatches(ctx)
 	tasks.Wait()
+	r.residue.saveIdle()
 	r.Flush()
 }
 
@@ -119,6 +120,7 @@ func (r *Reporter) SessionOpened(s system.Session) {
 	r.sessionCount.Add(1)
 	r.Put(sessionReport(statement.SessionOpened, s, s.Opened))
 	r.sudoRuns.sessionStarted(s)
+	r.residue.markUsed(append([]broker.Stem{s.Stem}, s.Grants...)...)
 }
 
 // SessionClosed reports that a session is over.

@@ -1,10 +1,13 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -46,7 +49,7 @@ type residueWatcher struct {
 
 // snapshotRef identifies a snapshot in the spool.
 type snapshotRef struct {
-	Hash      string    `json:"print,omitzero"` // of its states; "": there is none
+	Hash      string    `json:"print,omitzero"` // of its content; "": there is none
 	At        time.Time `json:"at,omitzero"`
 	Enforcing bool      `json:"enforcing"`
 }
@@ -63,6 +66,10 @@ type baseline struct {
 	Person string        `json:"person"`
 	Uids   []uint32      `json:"uids"` // of the accounts that it gives
 	Holder uint32        `json:"holder"`
+
+	reach       *reach
+	others      map[broker.Stem]*reach // of With
+	idleAtFirst bool                   // nothing had run under the grant when the scan First ended
 }
 
 const (
@@ -84,6 +91,7 @@ const (
 func newResidueWatcher(c Config, out *outbox) *residueWatcher {
 	w := &residueWatcher{Config: c, out: out, escapes: newEscapeWatcher(c), wake: clock.NewEvent(), scanDue: true,
 		baselines: map[broker.Stem]*baseline{}, dirty: map[broker.Stem]bool{}, ended: map[broker.Stem]bool{}}
+	w.escapes.inUse = w.markUsed // for sessions that began under an earlier agent
 	w.load()
 	return w
 }
@@ -103,22 +111,37 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	}
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
 	b.Uids, b.Holder = w.uidsOf(g)
+	// A job that cron starts gets a grant's groups without a session.
+	b.reach, b.others = b.newReach(len(g.Groups) == 0), map[broker.Stem]*reach{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.ended, g.Stem)
 	if w.baselines[g.Stem] != nil {
-		return // it was open already
+		w.widen(g.Stem, b) // it was open already
+		return
 	}
 	b.Before = w.last
 	for stem, other := range w.baselines {
 		// also with a grant that has ended: there was no scan between the two
 		if len(b.With) < maxWith && len(other.With) < maxWith {
 			b.With, other.With = append(b.With, stem), append(other.With, g.Stem)
+			b.others[stem], other.others[g.Stem] = other.reach, b.reach
 			w.dirty[stem] = true
 		}
 	}
 	w.baselines[g.Stem], w.dirty[g.Stem], w.scanDue = b, true, true
 	w.wake.Set()
+}
+
+// widen adds to a grant's baseline what the grant gives now, for example an account that did not exist at first. The
+// caller holds mu.
+func (w *residueWatcher) widen(stem broker.Stem, now *baseline) {
+	b := w.baselines[stem]
+	for _, uid := range now.reach.uids {
+		if !slices.Contains(b.reach.uids, uid) {
+			b.Uids, b.reach.uids, w.dirty[stem] = append(b.Uids, uid), append(b.reach.uids, uid), true
+		}
+	}
 }
 
 func (w *residueWatcher) requestScan() {
@@ -138,11 +161,15 @@ func (w *residueWatcher) grantClosed(stem broker.Stem) {
 	}
 }
 
-// uidsOf resolves the accounts that a grant gives, and its holder's.
+// uidsOf resolves the accounts that a grant gives, and its holder's. A group counts as root, because nobody knows what
+// it opens.
 func (w *residueWatcher) uidsOf(g broker.Grant) (given []uint32, holder uint32) {
 	accounts := slices.Clone(g.Accounts)
 	for _, rule := range g.Sudo {
 		accounts = append(accounts, rule.As)
+	}
+	if len(g.Groups) > 0 {
+		given = []uint32{0}
 	}
 	for _, account := range accounts {
 		if uid, err := w.Lookup(account); err == nil && !slices.Contains(given, uid) {
@@ -162,6 +189,7 @@ const nobody = ^uint32(0)
 // load reads what an earlier agent did not finish. The residue of a grant whose baseline is damaged is reported as
 // unknown.
 func (w *residueWatcher) load() {
+	idle := w.takeIdle()
 	names, err := w.Spool.List(spool.PrivilegesDir)
 	if err != nil {
 		w.Log.Error("cannot list the saved privilege scans; the residue of open grants is not reported", "error", err)
@@ -176,10 +204,21 @@ func (w *residueWatcher) load() {
 		case isBase:
 			var b baseline
 			err = statement.DecodeStrict(data, &b)
+			if err != nil {
+				b.Uids = []uint32{0} // what the grant gave is not known
+			}
+			b.reach, b.others = b.newReach(slices.Contains(idle, broker.Stem(stem))), map[broker.Stem]*reach{}
 			w.baselines[broker.Stem(stem)] = &b
 		}
 		if err != nil {
 			w.Log.Error("a saved privilege scan is damaged", "file", name, "error", err)
+		}
+	}
+	for _, b := range w.baselines {
+		for _, stem := range b.With {
+			if other := w.baselines[stem]; other != nil {
+				b.others[stem] = other.reach
+			}
 		}
 	}
 	w.standing = loadStanding(w.Spool)
@@ -242,6 +281,9 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		}
 	} else {
 		w.failures = 0
+		w.mu.Lock()
+		w.last = now
+		w.mu.Unlock()
 		w.reportStanding(found)
 	}
 	for _, stem := range ended {
@@ -250,7 +292,7 @@ func (w *residueWatcher) compare(ctx context.Context) {
 	w.mu.Lock()
 	for _, stem := range opened {
 		if b := w.baselines[stem]; err == nil && b != nil && b.First.Hash == "" {
-			b.First, w.dirty[stem] = now, true
+			b.First, b.idleAtFirst, w.dirty[stem] = now, b.reach.idle, true
 		}
 	}
 	for stem, b := range w.baselines {
@@ -258,9 +300,6 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		if err == nil && b.Before.Hash == "" && b.First.Hash == "" {
 			b.First, w.dirty[stem] = now, true
 		}
-	}
-	if err == nil {
-		w.last = now
 	}
 	w.mu.Unlock()
 	w.saveBaselines()
@@ -272,17 +311,16 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	w.mu.Lock()
 	b := *w.baselines[stem]
 	w.mu.Unlock()
-	items := w.escapes.find(stem, b)
-	items = append(items, w.changes(b, after, unknown)...)
-	if len(items) > 0 {
-		if len(b.With) > 0 {
-			items = append(items, "beside: "+grantsOf(b.With)+": open in the same time")
-		}
+	found, gaps := w.changes(b, after, unknown)
+	enforced := cmp.Or(b.Before, b.First).Enforcing && w.agent.IsEnforcing()
+	own, others := w.attribute(b, enforced, found, w.escapes.find(stem, b), gaps)
+	if len(own.Findings) > 0 {
 		w.Log.Warn("RESIDUE: a grant left privileged files or processes behind", "grant", stem.Grant(), "person", b.Person,
-			"items", limitItems(items))
-		w.out.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
-			At: w.Clock.Now(), Items: limitItems(items)})
-		w.out.Flush()
+			"items", w.put(stem, own))
+	}
+	if len(others.Findings) > 0 {
+		w.Log.Warn("RESIDUE: privileged files changed during a grant, but not under it", "grant", stem.Grant(),
+			"items", w.put(stem, others))
 	}
 	w.mu.Lock()
 	delete(w.baselines, stem)
@@ -295,38 +333,42 @@ func (w *residueWatcher) report(stem broker.Stem, after privileges.Scan, unknown
 	}
 }
 
-func grantsOf(stems []broker.Stem) string {
-	var ids []string
-	for _, stem := range stems {
-		ids = append(ids, string(stem.Grant()))
-	}
-	return strings.Join(ids, ", ")
+// put reports residue, and returns the report's items.
+func (w *residueWatcher) put(stem broker.Stem, r inventory.Residue) []string {
+	items := limitItems(r.Items(statement.MaxItems))
+	w.out.Put(statement.Report{What: statement.ResidueFound, Grant: string(stem.Grant()), Service: "pim-hostd",
+		At: w.Clock.Now(), Items: items})
+	w.out.Flush()
+	return items
 }
 
-// changes lists the differences to the baseline of a grant. It marks those that were there at the first scan after
-// the grant opened, because they may be older than the grant.
-func (w *residueWatcher) changes(b baseline, found privileges.Scan, unknown error) []string {
+// changes lists the differences to the baseline of a grant, and what could not be compared. It marks differences that
+// were there at the first scan after the grant opened, because they may be older than the grant.
+func (w *residueWatcher) changes(b baseline, after privileges.Scan, unknown error) (found []finding, gaps []string) {
 	before, err := w.loadSnapshot(b.Before)
 	first, errFirst := w.loadSnapshot(b.First)
-	before, first, after := found.WithPolicy(before), found.WithPolicy(first), found.Snapshot
 	switch {
 	case unknown != nil:
-		return []string{"unknown: surface: it could not be read: " + inventory.Printable(unknown.Error())}
-	case b.Before.Hash == "" && b.First.Hash == "", err != nil && errFirst != nil:
-		return []string{"unknown: surface: what it was before the window is not known"}
-	case b.Before.Hash == "" || err != nil:
-		return append(privileges.Diff(first, after), leftOut(first, after)...)
-	case b.First.Hash == "" || errFirst != nil || b.First.Hash == b.Before.Hash:
-		return append(privileges.Diff(before, after), leftOut(before, after)...)
+		return nil, []string{"unknown: surface: it could not be read: " + inventory.Printable(unknown.Error())}
+	case err != nil && errFirst != nil:
+		return nil, []string{"unknown: surface: what it was before the window is not known"}
+	case err != nil:
+		before = first
 	}
-	lines := privileges.Diff(before, after)
-	early := privileges.Diff(before, first)
-	for i, line := range lines {
-		if slices.Contains(early, line) {
-			lines[i] = line + " (by " + b.First.At.UTC().Format(time.RFC3339) + ", perhaps before the window)"
+	late := map[string]bool{}
+	if errFirst == nil {
+		for _, c := range after.Since(first) {
+			late[c.Subject] = true
 		}
 	}
-	return append(lines, leftOut(before, after)...)
+	for _, c := range after.Since(before) {
+		f := finding{c, c.Line(), errFirst == nil && !late[c.Subject]}
+		if f.early {
+			f.line += " (by " + b.First.At.UTC().Format(time.RFC3339) + ", perhaps before the window)"
+		}
+		found = append(found, f)
+	}
+	return found, leftOut(before, after.Snapshot)
 }
 
 func leftOut(before, after privileges.Snapshot) []string {
@@ -354,11 +396,13 @@ func limitItems(items []string) []string {
 	return out
 }
 
-// saveSnapshot writes a snapshot into the spool. The hash of its states is its name, so that equal snapshots are
+// saveSnapshot writes a snapshot into the spool. The hash of its content is its name, so that equal snapshots are
 // stored once.
 func (w *residueWatcher) saveSnapshot(found privileges.Scan) (snapshotRef, error) {
 	p := found.Snapshot
-	states, err := json.Marshal(p.States, json.Deterministic(true))
+	content := p
+	content.At, content.LeftOut = time.Time{}, nil
+	states, err := json.Marshal(content, json.Deterministic(true))
 	if err != nil {
 		return snapshotRef{}, err
 	}
@@ -379,7 +423,23 @@ func (w *residueWatcher) loadSnapshot(l snapshotRef) (p privileges.Snapshot, err
 	if err != nil {
 		return p, err
 	}
-	return p, statement.DecodeStrict(data, &p)
+	err = statement.DecodeStrict(data, &p)
+	p.At = l.At // equal snapshots share a file
+	return p, err
+}
+
+// LastSnapshot returns the newest snapshot that an agent saved in a spool, or the zero value.
+func LastSnapshot(spoolDir string) privileges.Snapshot {
+	read := func(name string, into any) bool {
+		data, err := os.ReadFile(filepath.Join(spoolDir, spool.PrivilegesDir, name))
+		return err == nil && statement.DecodeStrict(data, into) == nil
+	}
+	var last snapshotRef
+	var p privileges.Snapshot
+	if !read("last", &last) || !read(last.Hash+".print", &p) {
+		return privileges.Snapshot{}
+	}
+	return p
 }
 
 // saveBaselines writes changed baselines into the spool, for the next agent.

@@ -137,6 +137,8 @@ func TestResidueIsReportedWithItsGrant(t *testing.T) {
 	a.residue.compare(t.Context())
 	h.plant("root/.ssh/authorized_keys", "key")
 	beside := h.openGrant(a, "db-admin", 900)
+	useGrant(a, dirty)
+	useGrant(a, beside)
 	h.revoke(a, dirty)
 	a.residue.compare(t.Context())
 	want := map[string][]string{string(dirty.Grant()): {"planted: /root/.ssh/authorized_keys: keys, mode 0644",
@@ -154,6 +156,7 @@ func TestFilePlantedBeforeTheFirstLookIsReported(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
+	useGrant(a, stem)
 	h.plant("etc/cron.d/quick", "x")
 	a.residue.compare(t.Context())
 	h.plant("etc/ld.so.preload", "x")
@@ -162,7 +165,7 @@ func TestFilePlantedBeforeTheFirstLookIsReported(t *testing.T) {
 	a.residue.compare(t.Context())
 	got := strings.Join(h.reportedItems(statement.ResidueFound)[string(stem.Grant())], "\n")
 	for _, want := range []string{"planted: /etc/cron.d/quick: cron, mode 0644 (by 20",
-		"perhaps before the window)\nplanted: /etc/ld.so.preload: loader, mode 0644"} {
+		"perhaps before the window)", plantedPreload + "\n"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in\n%s", want, got)
 		}
@@ -204,6 +207,7 @@ func TestUnreadablePrivilegesAreReportedAsUnknown(t *testing.T) {
 	h := newFileMachine(t)
 	a := h.startAndLook()
 	stem := h.openGrant(a, "root", 300)
+	useGrant(a, stem)
 	h.broken = errors.New("no memory")
 	h.Clock.Pass(301 * time.Second)
 	h.waitClosed(a, stem)

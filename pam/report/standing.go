@@ -51,6 +51,9 @@ func (w *residueWatcher) reportStanding(found privileges.Scan) {
 		now >= w.standing.At {
 		return
 	}
+	if len(items) > statement.MaxItems {
+		items = inventory.WorstFirst(items)
+	}
 	w.out.Put(statement.Report{What: statement.HostPrivileges, Service: "pim-hostd", At: now,
 		Items: limitItems(items)})
 	w.out.Flush()

@@ -1,0 +1,58 @@
+package enforce
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/units"
+)
+
+// touched has a pattern for everything that this process has written, itself or through a tool. The holder of a grant
+// may change /etc while enforce runs, so the time of a change does not say who made it.
+var touched struct {
+	sync.Mutex
+	patterns []string
+}
+
+func touch(patterns ...string) {
+	touched.Lock()
+	defer touched.Unlock()
+	touched.patterns = append(touched.patterns, patterns...)
+}
+
+// touchByTool notes what a tool is about to write.
+func (h Host) touchByTool(tool string, args []string) {
+	switch {
+	case tool == "systemctl" && (args[0] == "mask" || args[0] == "unmask"):
+		for _, unit := range args[1:] {
+			touch("/etc/systemd/system/" + unit)
+		}
+	case tool == "systemd-sysusers", tool == "usermod", tool == "userdel":
+		touch("/etc/*:" + string(policy.BreakglassAccount))
+	case tool == plan.Authselect && args[0] != "test":
+		touch("/etc/pam.d/*-auth", "/etc/pam.d/postlogin", "/etc/nsswitch.conf", "/etc/authselect/*")
+	case tool == h.Platform.PAM.Tool && tool != plan.Authselect:
+		touch("/etc/pam.d/common-*")
+	}
+}
+
+// Touched reports whether this process may have changed a path, or the line FILE:NAME of an account file. Of what no longer
+// exists, that is true for the files that enforce removes.
+func Touched(subject string, exists bool) bool {
+	if !exists && (strings.Contains(subject, "pim-ssh") || subject == plan.BreakglassUnitFile ||
+		filepath.Dir(subject) == units.LingerDir ||
+		subject == atDeny || subject == userManagerStack) {
+		return true
+	}
+	target, _ := filepath.EvalSymlinks(subject) // a link changes with its target
+	touched.Lock()
+	defer touched.Unlock()
+	return slices.ContainsFunc(touched.patterns, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, subject) // a path that is no pattern is compared as it is
+		return matches || pattern == target || strings.HasPrefix(pattern+"/", subject+"/")
+	})
+}

@@ -1,0 +1,162 @@
+package privileges
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/inventory"
+)
+
+// Change is one difference between two snapshots. The state of what does not exist is the zero value.
+type Change struct {
+	Subject       string
+	Before, After State
+}
+
+// Line returns "planted|changed|removed: subject: detail".
+func (c Change) Line() string {
+	switch {
+	case c.Before.Mark == "":
+		return inventory.Line("planted", c.Subject, c.After.description())
+	case c.After.Mark == "":
+		return inventory.Line("removed", c.Subject, c.Before.description())
+	case c.Before.Detail == c.After.Detail:
+		return inventory.Line("changed", c.Subject, c.After.description())
+	}
+	return inventory.Line("changed", c.Subject, c.After.description()+", was "+c.Before.Detail)
+}
+
+func subjectsOf[V any](before, after map[string]V) []string {
+	subjects := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+	slices.Sort(subjects)
+	return slices.Compact(subjects)
+}
+
+// Diff returns the differences of two snapshots, sorted by subject.
+func Diff(before, after Snapshot) []Change {
+	var changes []Change
+	for _, subject := range subjectsOf(before.States, after.States) {
+		c := Change{subject, before.States[subject], after.States[subject]}
+		onlyTimes := slices.Contains(programDirs, subject) && c.Before.Detail == c.After.Detail // its files say why
+		if c.Before.Mark != c.After.Mark && !onlyTimes {
+			changes = append(changes, c)
+		}
+	}
+	return changes
+}
+
+// Since returns the differences to an earlier snapshot that neither enforce nor the upgrade of a package explains. A
+// package that came or went is one change, if it has watched files.
+func (s Scan) Since(earlier Snapshot) []Change {
+	before, after := s.withPolicy(s.withOwnWrites(earlier)), s.Snapshot
+	var changes []Change
+	kinds := map[string][]string{} // by package that came or went
+	for _, c := range Diff(before, after) {
+		pkg, byPackage := c.packageThatMade(before, after)
+		switch {
+		case byPackage && before.Packages != nil && (before.Packages[pkg].Version == "" || after.Packages[pkg].Version == ""):
+			kinds[pkg] = append(kinds[pkg], string(max(c.Before.Kind, c.After.Kind)))
+		case byPackage, c.isOfWatchedHomes(before, after), c.isOurNewAccount(before, after):
+		default:
+			changes = append(changes, c)
+		}
+	}
+	for _, pkg := range slices.Sorted(maps.Keys(kinds)) {
+		with := strings.Join(slices.Compact(slices.Sorted(slices.Values(kinds[pkg]))), ", ")
+		state := func(p Package) State {
+			return State{Kind: "package", Mark: p.Version, Detail: "version " + p.Version + ", with " + with}
+		}
+		changes = append(changes, Change{"package " + pkg, state(before.Packages[pkg]), state(after.Packages[pkg])})
+	}
+	return changes
+}
+
+// givesRoot are the kinds of which a new file is a change whichever package brings it, because anybody can build a package.
+var givesRoot = []Kind{sudoRules, "keys", setuidFile, capabilityFile, "loader", "device"}
+
+// packageThatMade returns the package whose installation, upgrade or removal explains a change. No package explains
+// sudo rules, nor another mode or owner: dpkg does not record those.
+func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bool) {
+	old, now := before.Origins[c.Subject], after.Origins[c.Subject]
+	if before.Packages == nil { // the snapshot is of a version that did not read packages
+		old = now
+	}
+	hasOtherVersion := func(pkg string) bool { return before.Packages[pkg].Version != after.Packages[pkg].Version }
+	switch {
+	case c.Before.Kind == sudoRules, c.After.Kind == sudoRules, after.Packages == nil:
+		return "", false
+	case c.Before.Mark == "":
+		return now.Package, now.Matches && !now.Unlisted && hasOtherVersion(now.Package) &&
+			!slices.Contains(givesRoot, c.After.Kind) && (now.Target != "" || !c.After.isWritableBeyondRoot())
+	case c.After.Mark == "":
+		return old.Package, old.Matches && !old.Unlisted && now.Package == "" && hasOtherVersion(old.Package)
+	}
+	// New digests under the same version mean that somebody edited the database.
+	return now.Package, old.Matches && now.Matches && old.Target == now.Target && c.Before.Kind == c.After.Kind &&
+		c.Before.Detail == c.After.Detail &&
+		(hasOtherVersion(now.Package) || before.Packages[now.Package] == after.Packages[now.Package])
+}
+
+// isOfWatchedHomes reports whether a start file only came into view or left it, because a revision changed the roles.
+func (c Change) isOfWatchedHomes(before, after Snapshot) bool {
+	if c.Before.Mark == "" {
+		return after.Origins[c.Subject].Preexisting
+	}
+	return c.Before.Kind == startFile && c.After.Mark == "" && isBelow(c.Subject, before.Homes...) &&
+		!isBelow(c.Subject, after.Homes...)
+}
+
+// serviceAccount matches the lines that systemd-sysusers adds for one of our programs.
+var serviceAccount = regexp.MustCompile(`^planted: /etc/(passwd|shadow|group|gshadow):pim-[a-z]+: (` +
+	`account, uid [1-9]\d*, gid [1-9]\d*, home /, shell (/usr)?/sbin/nologin|password, none|` +
+	`group, gid \d{3}, members |group password)$`)
+
+// isOurNewAccount reports whether an upgrade of our package added a line for an account that nobody can log in to.
+func (c Change) isOurNewAccount(before, after Snapshot) bool {
+	ours := after.Origins[hostProgram].Package
+	return ours != "" && before.Packages[ours].Version != after.Packages[ours].Version && serviceAccount.MatchString(c.Line())
+}
+
+// hostProgram is a file of our package under every package tool.
+const hostProgram = "/usr/sbin/pim-hostd"
+
+// ownership reads what describeMode wrote. A link and a line of a file have none.
+func (e State) ownership() (mode, uid, gid uint32) {
+	_, _ = fmt.Sscanf(e.Detail, "mode %o of %d:%d", &mode, &uid, &gid) // root's files end after the mode
+	return mode, uid, gid
+}
+
+func (e State) isWritableBeyondRoot() bool {
+	_, uid, _ := e.ownership()
+	return uid != 0 || e.isShared()
+}
+
+// isShared reports whether somebody besides the owner and root's group can write a file.
+func (e State) isShared() bool {
+	mode, _, gid := e.ownership()
+	return mode&0o002 != 0 || mode&0o020 != 0 && gid != 0
+}
+
+// IsPossibleFor reports whether somebody who had only these uids may have made a change. In doubt it is true.
+func (c Change) IsPossibleFor(uids []uint32) bool {
+	if slices.Contains(uids, 0) {
+		return true
+	}
+	_, oldOwner, _ := c.Before.ownership()
+	_, owner, _ := c.After.ownership()
+	switch {
+	case slices.Contains(uids, oldOwner), slices.Contains(uids, owner), c.Before.isShared():
+		return true
+	case c.Before.Mark != "" && c.After.Mark != "" && (c.After.Kind == "password" || c.After.Kind == "account"):
+		return true // by passwd and chsh
+	case isBelow(c.Subject, "/var/lib/systemd/linger"):
+		return true // by loginctl
+	case isBelow(c.Subject, "/etc", "/usr", "/run", "/root", "/bin", "/sbin", "/lib", "/proc"), !strings.HasPrefix(c.Subject, "/"):
+		return false
+	}
+	// The owner of a directory can remove any file from it, and the owner of a link is not known.
+	return c.After.Mark == "" || !strings.HasPrefix(c.After.Detail, "mode ")
+}

@@ -1,0 +1,258 @@
+package privileges
+
+import (
+	"crypto/md5"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func lines(changes []Change) []string {
+	var all []string
+	for _, c := range changes {
+		all = append(all, c.Line())
+	}
+	return all
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// scanAfter scans as `pim-hostd surface` does.
+func scanAfter(t *testing.T, m Machine, previous Snapshot) Scan {
+	t.Helper()
+	began := m.Now()
+	p, err := m.WithOrigins(t.Context(), takeSnapshot(t, m), previous)
+	must(t, err)
+	writes, err := ReadOwnWrites(m.path("own-writes.json"))
+	must(t, err)
+	return Scan{Snapshot: p, Began: began, OwnWrites: writes}
+}
+
+func runTool(t *testing.T, command ...string) {
+	t.Helper()
+	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
+		t.Fatalf("%q: %v: %s", command, err, out)
+	}
+}
+
+func dpkg(t *testing.T, m Machine, args ...string) {
+	t.Helper()
+	runTool(t, append([]string{"dpkg", "--root", m.Root, "--log", os.DevNull, "--force-unsafe-io", "--force-confnew"}, args...)...)
+}
+
+// install builds a package and lets dpkg install it. Files in /etc are conffiles, and the content of each file is the version.
+func install(t *testing.T, m Machine, name, version string, files map[string]os.FileMode) {
+	t.Helper()
+	tree := Machine{Root: filepath.Join(t.TempDir(), "tree")}
+	var sums, conffiles string
+	for _, path := range slices.Sorted(maps.Keys(files)) {
+		writeFile(t, tree, path, version, files[path])
+		if isBelow(path, "/etc") {
+			conffiles += path + "\n"
+		} else {
+			sums += fmt.Sprintf("%x  %s\n", md5.Sum([]byte(version)), path[1:])
+		}
+	}
+	writeFile(t, tree, "DEBIAN/md5sums", sums, 0o644)
+	writeFile(t, tree, "DEBIAN/conffiles", conffiles, 0o644)
+	writeFile(t, tree, "DEBIAN/control", "Package: "+name+"\nVersion: "+version+"\nArchitecture: all\nMaintainer: m\nDescription: d\n", 0o644)
+	runTool(t, "dpkg-deb", "--build", "-Znone", tree.Root, tree.Root+".deb")
+	dpkg(t, m, "--install", tree.Root+".deb")
+}
+
+func TestPackagesExplainOnlyTheirOwnFiles(t *testing.T) {
+	const unit, program, job = "/usr/lib/systemd/system/tool.service", "/usr/bin/tool", "/etc/cron.d/tool"
+	files := map[string]os.FileMode{unit: 0o644, program: 0o755, job: 0o644, "/usr/bin/su-tool": 0o755 | os.ModeSetuid,
+		hostProgram: 0o755}
+	upgrade := func(t *testing.T, m Machine, more map[string]os.FileMode) {
+		next := maps.Clone(files)
+		maps.Copy(next, more)
+		maps.DeleteFunc(next, func(_ string, mode os.FileMode) bool { return mode == 0 })
+		install(t, m, "tool", "2", next)
+	}
+	addAccount := func(t *testing.T, m Machine, line string) {
+		text, err := os.ReadFile(m.path("/etc/passwd"))
+		must(t, err)
+		writeFile(t, m, "/etc/passwd", string(text)+line+"\n", 0o644)
+	}
+	for sentence, c := range map[string]struct {
+		before, during func(*testing.T, Machine)
+		want           []string
+	}{
+		"an upgrade that changes, adds and drops files": {during: func(t *testing.T, m Machine) {
+			upgrade(t, m, map[string]os.FileMode{program: 0, "/usr/lib/systemd/tool/helper": 0o755})
+		}},
+		"the same version again": {during: func(t *testing.T, m Machine) { install(t, m, "tool", "1", files) }},
+		"edits after an upgrade": {during: func(t *testing.T, m Machine) {
+			upgrade(t, m, nil)
+			writeFile(t, m, job, "mine", 0o644)
+			must(t, os.Chmod(m.path(program), 0o755|os.ModeSetuid))
+			must(t, os.Chown(m.path(hostProgram), 1000, 0))
+			must(t, os.Remove(m.path("/usr/bin/su-tool")))
+			must(t, os.Symlink("../../.."+unit, m.path("/etc/systemd/system/mine.service")))
+		}, want: []string{"changed: " + job + ": cron, mode 0644",
+			"planted: /etc/systemd/system/mine.service: unit, link to ../../.." + unit,
+			"removed: /usr/bin/su-tool: setuid, mode 4755", "changed: " + program + ": setuid, mode 4755, was mode 0755",
+			"changed: " + hostProgram + ": program, mode 0755 of 1000:0, was mode 0755"}},
+		"an edited list of digests": {during: func(t *testing.T, m Machine) {
+			writeFile(t, m, program, "mine", 0o755)
+			writeFile(t, m, "/var/lib/dpkg/info/tool.md5sums", fmt.Sprintf("%x  usr/bin/tool\n", md5.Sum([]byte("mine"))), 0o644)
+		}, want: []string{"changed: " + program + ": program, mode 0755"}},
+		"an administrator's settings are replaced by the package's": {
+			before: func(t *testing.T, m Machine) { writeFile(t, m, job, "hardened", 0o644) },
+			during: func(t *testing.T, m Machine) { upgrade(t, m, nil) },
+			want:   []string{"changed: " + job + ": cron, mode 0644", "planted: " + job + ".dpkg-old: cron, mode 0644"}},
+		"an upgrade that brings a way to root": {during: func(t *testing.T, m Machine) {
+			upgrade(t, m, map[string]os.FileMode{"/usr/bin/sh2": 0o755 | os.ModeSetuid, "/etc/cron.d/open": 0o666})
+		}, want: []string{"planted: /etc/cron.d/open: cron, mode 0666", "planted: /usr/bin/sh2: setuid, mode 4755"}},
+		"a package of the holder's own": {during: func(t *testing.T, m Machine) {
+			install(t, m, "mine", "1", map[string]os.FileMode{"/etc/doas.conf": 0o440, "/etc/cron.d/mine": 0o644, "/usr/bin/a": 0o755})
+		}, want: []string{"planted: /etc/doas.conf: sudo rules, mode 0440", "planted: package mine: package, version 1, with cron, program"}},
+		"a package is removed": {
+			before: func(t *testing.T, m Machine) {
+				install(t, m, "guard", "1", map[string]os.FileMode{"/usr/bin/guard": 0o755})
+			},
+			during: func(t *testing.T, m Machine) { dpkg(t, m, "--remove", "guard") },
+			want:   []string{"removed: package guard: package, version 1, with program"}},
+		"our upgrade adds an account, and the holder another": {during: func(t *testing.T, m Machine) {
+			upgrade(t, m, nil)
+			addAccount(t, m, "pim-uplink:x:990:990::/:/usr/sbin/nologin\npim-mine:x:0:0::/:/usr/sbin/nologin")
+		}, want: []string{"planted: /etc/passwd:pim-mine: account, uid 0, gid 0, home /, shell /usr/sbin/nologin"}},
+	} {
+		t.Run(sentence, func(t *testing.T) {
+			t.Parallel()
+			m := testMachine(t)
+			install(t, m, "tool", "1", files)
+			must(t, os.Symlink("../../.."+unit, m.path("/etc/systemd/system/enabled.service")))
+			if c.before != nil {
+				c.before(t, m)
+			}
+			before := scanAfter(t, m, Snapshot{}).Snapshot
+			c.during(t, m)
+			after := scanAfter(t, m, scanAfter(t, m, before).Snapshot) // the second scan reads no file again
+			if diff := cmp.Diff(c.want, lines(after.Since(before))); diff != "" {
+				t.Error(diff)
+			}
+		})
+	}
+}
+
+func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
+	const deny, rule = "/etc/cron.deny", "/etc/doas.conf"
+	// Each letter is a step. e: enforce adds a line; E: so does it, while the holder plants a rule; h: the holder adds a
+	// line; u: the holder undoes all; s: the window begins; w: an hour passes.
+	for steps, want := range map[string]string{"se": "", "see": "", "ese": "", "ewuws": "", "she": deny, "seh": deny,
+		"sehe": deny, "seu": deny, "sE": rule} {
+		m, now := testMachine(t), time.Now()
+		m.Now = func() time.Time { now = now.Add(time.Second); return now }
+		text := ""
+		write := func(next string) { text = next; writeFile(t, m, deny, text, 0o644) }
+		write("")
+		var before Snapshot
+		for _, step := range steps {
+			switch step {
+			case 'e', 'E':
+				save := m.WatchOwnWrites(t.Context(), m.path("own-writes.json"), func(path string, _ bool) bool { return path == deny })
+				if write(text + "postgres\n"); step == 'E' {
+					writeFile(t, m, rule, "x", 0o440)
+				}
+				must(t, save())
+			case 'h':
+				write(text + "mine\n")
+			case 'u':
+				write("")
+			case 'w':
+				now = now.Add(time.Hour)
+			case 's':
+				before = scanAfter(t, m, Snapshot{}).Snapshot
+			}
+		}
+		var got []string
+		for _, c := range scanAfter(t, m, before).Since(before) {
+			got = append(got, c.Subject)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: %q, want %q", steps, got, want)
+		}
+	}
+}
+
+func TestStartFilesThatARevisionBringsIntoViewAreNoChange(t *testing.T) {
+	m := testMachine(t)
+	first := scanAfter(t, m, Snapshot{}).Snapshot
+	m.GrantOnly = []string{"alice"}
+	second := scanAfter(t, m, first)
+	third := scanAfter(t, m, second.Snapshot)
+	m.GrantOnly = nil
+	if got := slices.Concat(third.Since(first), scanAfter(t, m, third.Snapshot).Since(third.Snapshot)); got != nil {
+		t.Errorf("%q", lines(got))
+	}
+	m.GrantOnly = []string{"alice"}
+	writeFile(t, m, "/home/alice/.bashrc", "mine", 0o644)
+	if got := scanAfter(t, m, third.Snapshot).Since(first); len(got) != 1 {
+		t.Errorf("after an edit: %q", lines(got))
+	}
+}
+
+func TestChangeIsPossibleOnlyWithItsAccess(t *testing.T) {
+	state := func(kind Kind, detail string) State { return State{kind, "m", detail} }
+	for c, want := range map[Change]bool{
+		{"/etc/sudoers.d/a", State{}, state(sudoRules, "mode 0440")}:                         false,
+		{"/etc/passwd:toor", State{}, state("account", "uid 0")}:                             false,
+		{"/tmp/sh", State{}, state(setuidFile, "mode 4777")}:                                 false,
+		{"/home/bob/.ssh/authorized_keys", State{}, state("keys", "mode 0600 of 1001:1001")}: false,
+		{"/home/pg/.ssh/authorized_keys", State{}, state("keys", "mode 0600 of 110:110")}:    true,
+		{"/home/pg/.ssh/authorized_keys", State{}, state("keys", "link to /tmp/k")}:          true,
+		{"/home/pg/.profile", state(startFile, "mode 0644"), State{}}:                        true,
+		{"/etc/cron.d/a", state("cron", "mode 0666"), state("cron", "mode 0666")}:            true,
+		{"/etc/shadow:pg", state("password", "set"), state("password", "set")}:               true,
+	} {
+		if c.IsPossibleFor([]uint32{110}) != want || !c.IsPossibleFor([]uint32{110, 0}) {
+			t.Errorf("%s: want %v", c.Line(), want)
+		}
+	}
+}
+
+// rpmList is in the form in which rpm 4.18 prints plan.Packages.ListFiles.
+const rpmList = "package tool.noarch 1-1\n /usr/lib/tool\n" +
+	"6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b /usr/bin/a tool\npackage gpg-pubkey.(none) a-b\n"
+
+func TestFileMatchesItsRPM(t *testing.T) {
+	m, db := testMachine(t), packageDB{map[string]Package{}, map[string]packagedFile{}}
+	db.addRPM(rpmList)
+	for content, want := range map[string]bool{"1": true, "2": false} {
+		writeFile(t, m, "/usr/bin/a tool", content, 0o755)
+		o, file, digest := m.origin(db, "/usr/bin/a tool")
+		if db.packages[o.Package].Version != "1-1" || hasDigest(m.path(file), digest) != want {
+			t.Errorf("%s: %+v in %+v", content, o, db)
+		}
+	}
+}
+
+func FuzzPackageDB(f *testing.F) {
+	f.Add(rpmList, "")
+	f.Add("Package: a\nVersion: 1\nConffiles:\n /etc/a 00\n", "/etc/a\n00  usr/bin/a\n")
+	f.Fuzz(func(t *testing.T, status, list string) {
+		db := packageDB{map[string]Package{}, map[string]packagedFile{}}
+		db.addRPM(status)
+		db.addDpkg("a", parseDpkgStatus(status)["a"], list, list)
+		for name, p := range db.packages {
+			if text := name + p.Version; text != strings.ToValidUTF8(text, "") {
+				t.Errorf("JSON cannot hold %q", text)
+			}
+		}
+	})
+}

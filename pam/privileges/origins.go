@@ -1,0 +1,97 @@
+package privileges
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/hex"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"pim-ssh/broker/inventory"
+)
+
+// Origin says where a watched path comes from.
+type Origin struct {
+	Package string `json:"p,omitzero"` // that lists it; for a link that none lists, the target's
+	Matches bool   `json:"m,omitzero"` // its content, or its target's, is the package's
+	Target  string `json:"t,omitzero"` // of a link, after all links
+	// it is a link that no package lists, such as one that enables a unit
+	Unlisted bool `json:"u,omitzero"`
+	// it is unchanged since a revision made its home a watched one
+	Preexisting bool `json:"e,omitzero"`
+}
+
+// WithOrigins adds to a snapshot where its files come from. It reads only files that changed since the previous
+// snapshot, which may be the zero value. After an error no file has a package.
+func (m Machine) WithOrigins(ctx context.Context, now, previous Snapshot) (Snapshot, error) {
+	db, err := m.readPackages(ctx)
+	if err != nil {
+		db = packageDB{}
+	}
+	now.Packages, now.Origins = db.packages, map[string]Origin{}
+	newHomes := slices.DeleteFunc(slices.Clone(now.Homes), func(home string) bool {
+		return previous.Homes == nil || slices.Contains(previous.Homes, home)
+	})
+	for path, state := range now.States {
+		old, unchanged := previous.Origins[path], previous.States[path].Mark == state.Mark
+		o, file, digest := m.origin(db, path)
+		if o.Package != "" {
+			known := unchanged && old.Matches && old.Package == o.Package && old.Target == o.Target &&
+				previous.Packages[o.Package] == now.Packages[o.Package]
+			o.Matches = known || ctx.Err() == nil && hasDigest(m.path(file), digest)
+		}
+		o.Preexisting = state.Kind == startFile && (unchanged && old.Preexisting || isBelow(path, newHomes...))
+		if o != (Origin{}) {
+			now.Origins[path] = o
+		}
+	}
+	for path := range previous.Origins { // a file that is missing although its package lists it
+		if _, exists := now.States[path]; !exists && db.files[usrMerged(path)].pkg != "" {
+			now.Origins[path] = Origin{Package: db.files[usrMerged(path)].pkg}
+		}
+	}
+	return now, err
+}
+
+// origin finds the package of a path, and which file must have which digest for the path to match it.
+func (m Machine) origin(db packageDB, path string) (o Origin, file, digest string) {
+	listed := db.files[usrMerged(path)]
+	if info, err := os.Lstat(m.path(path)); err != nil || info.Mode()&fs.ModeSymlink == 0 {
+		return Origin{Package: listed.pkg}, path, listed.digest
+	}
+	real, _ := filepath.EvalSymlinks(m.path(path)) // a link to nothing has no package
+	file = m.machinePath(real)
+	target := db.files[usrMerged(file)]
+	if target.pkg == "" {
+		return Origin{}, "", ""
+	}
+	return Origin{Package: cmp.Or(listed.pkg, target.pkg), Target: inventory.Printable(file), Unlisted: listed.pkg == ""},
+		file, target.digest
+}
+
+// hasDigest compares a file with dpkg's MD5 or rpm's SHA-256. A directory has no digest.
+func hasDigest(path, digest string) bool {
+	var sum hash.Hash
+	switch len(digest) {
+	case hex.EncodedLen(md5.Size):
+		sum = md5.New()
+	case hex.EncodedLen(sha256.Size):
+		sum = sha256.New()
+	default:
+		info, err := os.Lstat(path)
+		return err == nil && info.IsDir()
+	}
+	f, _, err := openFile(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = io.Copy(sum, f)
+	return err == nil && hex.EncodeToString(sum.Sum(nil)) == digest
+}

@@ -1,0 +1,108 @@
+package privileges
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+)
+
+// OwnWrite is one change that enforce made. It explains a difference only from the state that enforce found to the state
+// that it left, so what somebody else does to the same file before or afterwards remains a difference.
+type OwnWrite struct {
+	At      time.Time `json:"at"` // when enforce ended
+	Subject string    `json:"subject"`
+	From    string    `json:"from,omitzero"` // a mark; "": it did not exist
+	To      State     `json:"to,omitzero"`
+}
+
+// maxOwnWrites is how many writes are kept. An older one is a difference again.
+const maxOwnWrites = 4096
+
+// WatchOwnWrites reads the machine's configuration. The function that it returns reads it again, and adds to a file the
+// differences for which isOurs is true. The caller holds enforce's lock throughout.
+func (m Machine) WatchOwnWrites(ctx context.Context, file string, isOurs func(subject string, exists bool) bool) func() error {
+	before := m.configuration(ctx)
+	return func() error {
+		after, now := m.configuration(ctx), m.Now()
+		var added []OwnWrite
+		for _, subject := range subjectsOf(before, after) {
+			to, exists := after[subject]
+			if from := before[subject].Mark; from != to.Mark && isOurs(subject, exists) {
+				added = append(added, OwnWrite{now, subject, from, to})
+			}
+		}
+		if len(added) == 0 {
+			return nil
+		}
+		writes, _ := ReadOwnWrites(file) // a damaged file is replaced
+		writes = append(writes, added...)
+		data, err := json.Marshal(writes[max(0, len(writes)-maxOwnWrites):])
+		if err != nil {
+			return err
+		}
+		return atomicfile.Write(file, data, 0o600)
+	}
+}
+
+// configuration returns the states of accounts, and of the watched paths where enforce can write.
+func (m Machine) configuration(ctx context.Context) map[string]State {
+	s := m.newScanner()
+	s.accounts()
+	for _, w := range watched(m.Platform) {
+		for _, path := range w.paths {
+			if isBelow(path, "/etc", "/run", "/var") {
+				s.paths(ctx, w.kind, path, m.Limits.Files)
+			}
+		}
+	}
+	return s.states
+}
+
+func isBelow(path string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(path, dir+"/") })
+}
+
+// ReadOwnWrites returns what WatchOwnWrites saved, the oldest first.
+func ReadOwnWrites(file string) ([]OwnWrite, error) {
+	data, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var writes []OwnWrite
+	if err := json.Unmarshal(data, &writes); err != nil {
+		return nil, err
+	}
+	return writes, nil
+}
+
+// withOwnWrites returns an earlier snapshot as it would be if only enforce had changed the machine since.
+func (s Scan) withOwnWrites(earlier Snapshot) Snapshot {
+	states := map[string]State{}
+	maps.Copy(states, earlier.States)
+	earlier.States = states
+	began := earlier.At.Add(-DefaultLimits().Time) // it may have read a file that long before its end
+	for _, w := range s.OwnWrites {
+		mark := earlier.States[w.Subject].Mark
+		cameTooLate := !w.At.Before(s.Began) && mark == s.Snapshot.States[w.Subject].Mark
+		switch {
+		case w.At.Before(began), mark != w.From, cameTooLate:
+		case w.To.Mark == "":
+			delete(earlier.States, w.Subject)
+		default:
+			earlier.States[w.Subject] = w.To
+		}
+	}
+	return earlier
+}

@@ -1,0 +1,123 @@
+package report
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/inventory"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/privileges"
+	"pim-ssh/pam/spool"
+)
+
+// reach is what the holder of a grant could do on this host. residueWatcher.mu guards it.
+type reach struct {
+	uids []uint32
+	idle bool // it is certain that no login and no sudo run has started under the grant
+}
+
+// covers reports whether the holder may have made a change.
+func (r *reach) covers(c privileges.Change) bool { return !r.idle && c.IsPossibleFor(r.uids) }
+
+func (b *baseline) newReach(idle bool) *reach {
+	return &reach{append(slices.Clone(b.Uids), b.Holder), idle}
+}
+
+// markUsed notes that grants have a session.
+func (w *residueWatcher) markUsed(stems ...broker.Stem) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, stem := range stems {
+		if b := w.baselines[stem]; b != nil {
+			b.reach.idle = false
+		}
+	}
+}
+
+// idleFile lists the grants that were idle when the last agent stopped. An agent that is killed leaves none, and then
+// every grant counts as used: otherwise its holder could clear themselves by killing the agent before it has saved that.
+const idleFile = "idle"
+
+// saveIdle is called when the agent no longer starts sessions.
+func (w *residueWatcher) saveIdle() {
+	w.mu.Lock()
+	var idle []broker.Stem
+	for stem, b := range w.baselines {
+		if b.reach.idle {
+			idle = append(idle, stem)
+		}
+	}
+	w.mu.Unlock()
+	if len(idle) == 0 {
+		return
+	}
+	if err := w.Spool.PutJSON(idle, spool.PrivilegesDir, idleFile); err != nil {
+		w.Log.Error("cannot save which grants are unused; they count as used", "error", err)
+	}
+}
+
+// takeIdle reads and removes idleFile.
+func (w *residueWatcher) takeIdle() (idle []broker.Stem) {
+	data, err := w.Spool.Read(spool.PrivilegesDir, idleFile)
+	if err != nil || atomicfile.Remove(w.Spool.Path(spool.PrivilegesDir, idleFile)) != nil ||
+		statement.DecodeStrict(data, &idle) != nil {
+		return nil
+	}
+	return idle
+}
+
+// finding is a change, and its line in a report.
+type finding struct {
+	privileges.Change
+	line  string
+	early bool // it was there at the first scan after the grant opened
+}
+
+// maxBeside is how many other grants a report names: that many fit into an item.
+const maxBeside = 8
+
+// attribute divides what was found after a grant into what its holder may have done, and the rest. A host that observes
+// clears nobody, because people there need no grant.
+func (w *residueWatcher) attribute(b baseline, enforcing bool, found []finding, processes, gaps []string) (own, others inventory.Residue) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var possible, impossible []finding
+	for _, f := range found {
+		if !enforcing || b.reach.covers(f.Change) && !(f.early && b.idleAtFirst) {
+			possible = append(possible, f)
+		} else {
+			impossible = append(impossible, f)
+		}
+	}
+	own, others = b.residueOf(possible, enforcing), b.residueOf(impossible, enforcing)
+	others.Cleared = "these changes are older than its first use, or need access that it did not give"
+	if enforcing && b.reach.idle {
+		others.Cleared = "nothing ran under it on this host"
+		others.Findings = slices.Concat(others.Findings, processes, gaps)
+	} else {
+		own.Findings = slices.Concat(own.Findings, processes, gaps)
+	}
+	return own, others
+}
+
+// residueOf returns findings with the other grants under which one of them may have been made.
+func (b baseline) residueOf(found []finding, enforcing bool) inventory.Residue {
+	var r inventory.Residue
+	for _, f := range found {
+		r.Findings = append(r.Findings, f.line)
+	}
+	var beside []string
+	for _, stem := range b.With {
+		other := b.others[stem] // nil if an earlier agent has reported it
+		if slices.ContainsFunc(found, func(f finding) bool { return !enforcing || other == nil || other.covers(f.Change) }) {
+			beside = append(beside, string(stem.Grant()))
+		}
+	}
+	if len(beside) > maxBeside {
+		beside = append(beside[:maxBeside], "and others")
+	}
+	r.Beside = strings.Join(beside, ", ")
+	return r
+}

@@ -1,0 +1,70 @@
+package report
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/system"
+)
+
+const outOfReach = "these changes are older than its first use, or need access that it did not give"
+
+const plantedPreload = "planted: /etc/ld.so.preload: loader, mode 0644"
+
+func useGrant(a *reportingHost, stem broker.Stem) {
+	a.SessionOpened(system.Session{N: 1, Stem: stem, Service: "sshd", Account: "root", Opened: a.clock.Now()})
+}
+
+func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
+	h := newFileMachine(t)
+	h.Enforce()
+	a := h.startAndLook()
+	idle, weak, root := h.openGrant(a, "root", 300), h.openGrant(a, "db-admin", 300), h.openGrant(a, "root", 300)
+	a.residue.baselines[weak].reach.uids = []uint32{110} // as without the role's one command as root
+	useGrant(a, weak)
+	useGrant(a, root)
+	a.residue.compare(t.Context())
+	h.plant("etc/ld.so.preload", "x")
+	for _, stem := range []broker.Stem{idle, root, weak} {
+		h.revoke(a, stem)
+		a.residue.compare(t.Context())
+	}
+	beside := "beside: " + string(root.Grant()) + ": open in the same time"
+	want := map[string][]string{string(root.Grant()): {plantedPreload},
+		string(idle.Grant()): {"not by this grant: nothing ran under it on this host", plantedPreload, beside},
+		string(weak.Grant()): {"not by this grant: " + outOfReach, plantedPreload, beside}}
+	if diff := cmp.Diff(want, h.reportedItems(statement.ResidueFound)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestChangeBeforeAGrantsFirstUseIsNotItsHolders(t *testing.T) {
+	h := newFileMachine(t)
+	h.Enforce()
+	a := h.startAndLook()
+	h.plant("etc/ld.so.preload", "x")
+	stem := h.openGrant(a, "root", 300)
+	a.residue.compare(t.Context())
+	useGrant(a, stem)
+	h.revoke(a, stem)
+	a.residue.compare(t.Context())
+	if got := h.reportedItems(statement.ResidueFound)[string(stem.Grant())]; len(got) != 2 || got[0] != "not by this grant: "+outOfReach {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestGrantStaysUnusedOnlyOverAnOrderlyRestart(t *testing.T) {
+	h := newFileMachine(t)
+	a := h.startAndLook()
+	stem := h.openGrant(a, "root", 300)
+	a.residue.compare(t.Context())
+	a.residue.saveIdle()
+	for _, want := range []bool{true, false} { // the second agent is killed
+		if got := newResidueWatcher(a.residue.Config, a.outbox).baselines[stem].reach.idle; got != want {
+			t.Errorf("idle is %v, want %v", got, want)
+		}
+	}
+}
