@@ -88,6 +88,20 @@ static bool take_field(const uint8_t **b, size_t *left, char *out, size_t size)
 	return true;
 }
 
+/* Reads the last field, which only the answer for a recorded session has. */
+static bool take_record(const uint8_t **b, size_t *left, struct pim_answer *a)
+{
+	char word[sizeof "required"];
+
+	if (*left == 0)
+		return true;
+	if (!take_field(b, left, word, sizeof word))
+		return false;
+	a->required = strcmp(word, "required") == 0;
+	a->record = a->required || strcmp(word, "true") == 0;
+	return a->record;
+}
+
 bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a)
 {
 	const size_t fixed = PIM_PREFIX + sizeof magic + 1 + 4;
@@ -104,7 +118,7 @@ bool pim_decode(const uint8_t *buf, size_t size, struct pim_answer *a)
 	if (!take_field(&rest, &left, a->principal, sizeof a->principal) ||
 	    !take_field(&rest, &left, a->session, sizeof a->session) ||
 	    !take_field(&rest, &left, a->run_as, sizeof a->run_as) ||
-	    !take_field(&rest, &left, a->text, sizeof a->text) || left != 0) {
+	    !take_field(&rest, &left, a->text, sizeof a->text) || !take_record(&rest, &left, a) || left != 0) {
 		memset(a, 0, sizeof *a);
 		return false;
 	}

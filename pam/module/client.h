@@ -36,6 +36,8 @@ struct pim_answer {
 	char session[PIM_MAX_ANSWER]; /* the cgroup that the agent moved the asking process into */
 	char run_as[PIM_MAX_ANSWER];  /* accounts that commands may run as there */
 	char text[PIM_MAX_ANSWER];
+	bool record;   /* pim-record is to run in the session */
+	bool required; /* with record: nothing may run without it */
 };
 
 /* Writes a question with its length prefix; returns its size, or 0 if it does not fit. */

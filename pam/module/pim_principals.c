@@ -3,14 +3,15 @@
  * %k %K` under its own system account. It prints the one principal the agent allows
  * and exits 0, or prints nothing and exits 1; sshd then refuses the certificate.
  *
- * sshd would accept options before a principal. So the agent's answer is checked
- * again here, and nothing but pim-g-<stem> is ever printed.
+ * sshd accepts options before a principal. So the agent's answer is checked again
+ * here, and nothing of it but pim-g-<stem> is ever printed. The one option, which
+ * makes pim-record the command of a recorded login, is a constant.
  */
 #include "client.h"
 
 #include <poll.h>
+#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #ifndef PIM_SOCKET /* tests set another one */
 #define PIM_SOCKET "/run/pim-ssh/principals.sock"
@@ -27,19 +28,20 @@ static bool ask(const struct pim_question *q, struct pim_answer *a)
 	return false;
 }
 
+#define RECORDER "/usr/lib/pim-ssh/pim-record login"
+
 int main(int argc, char **argv)
 {
 	struct pim_answer a;
-	size_t n;
+	const char *option;
 
 	if (argc != 5)
 		return 1;
 	struct pim_question q = { 'P', { argv[1], argv[2], argv[3], argv[4] } };
 	if (!ask(&q, &a))
 		return 1;
-	n = strlen(a.principal);
-	if (!pim_is_grant(a.principal, n))
+	if (!pim_is_grant(a.principal, strlen(a.principal)))
 		return 1;
-	a.principal[n] = '\n';
-	return write(STDOUT_FILENO, a.principal, n + 1) == (ssize_t)(n + 1) ? 0 : 1;
+	option = a.required ? "command=\"" RECORDER " --required\" " : a.record ? "command=\"" RECORDER "\" " : "";
+	return printf("%s%s\n", option, a.principal) > 0 && fflush(stdout) == 0 ? 0 : 1;
 }

@@ -17,6 +17,9 @@ type Answer struct {
 	Session string
 	RunAs   string // with Session: the accounts that its grants run commands as, separated by single spaces; else ""
 	Text    string // one line for the person, "" for none; the module does not print control characters
+	// with an allowance: "true" or "required" if a recorder is to run in the session. It is a last field that is left out
+	// when it is empty, so a module that cannot record refuses exactly those answers.
+	Record string
 }
 
 const allowed = 1 // every other verdict byte denies
@@ -30,7 +33,11 @@ func encodeAnswer(a Answer) ([]byte, error) {
 	}
 	b := append([]byte(magic), verdict)
 	b = order.AppendUint32(b, a.Seconds)
-	for _, s := range []string{a.Principal, a.Session, a.RunAs, a.Text} {
+	fields := []string{a.Principal, a.Session, a.RunAs, a.Text}
+	if a.Record != "" {
+		fields = append(fields, a.Record)
+	}
+	for _, s := range fields {
 		var err error
 		if b, err = appendField(b, s); err != nil {
 			return nil, fmt.Errorf("answer: %w", err)
@@ -48,6 +55,11 @@ func DecodeAnswer(b []byte) (Answer, error) {
 	}
 	a := Answer{Allow: r.byte() == allowed, Seconds: r.uint32(), Principal: r.field(), Session: r.field(),
 		RunAs: r.field(), Text: r.field()}
+	if len(r.b) > 0 {
+		if a.Record = r.field(); a.Record != "true" && a.Record != "required" {
+			return Answer{}, fmt.Errorf("answer: %w", errLong)
+		}
+	}
 	if err := r.done(); err != nil {
 		return Answer{}, fmt.Errorf("answer: %w", err)
 	}
