@@ -33,6 +33,8 @@ type verdict struct {
 func deny(why error, hint string) verdict {
 	if s := ledger.StaleError(""); errors.As(why, &s) {
 		hint = ledger.StaleHint
+	} else if errors.Is(why, errCannotRecord) {
+		hint = "pim-ssh host list, and tell an operator"
 	} else if errors.Is(why, ledger.ErrCopy) {
 		hint = "log in to the original machine, and tell an operator"
 	}
@@ -102,7 +104,7 @@ func (a *Agent) refuseService(service string, account statement.Account) verdict
 // refuse.
 func (a *Agent) toAnswer(service, user string, p *system.Peer, r verdict) wire.Answer {
 	if r.allow {
-		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second))}
+		answer := wire.Answer{Allow: true, Seconds: uint32(max(0, r.left/time.Second)), Record: recorderOf(r.placed)}
 		if r.runAs != "" && r.placed.Stem != "" {
 			answer.Session, answer.RunAs = r.placed.CgroupPath(), r.runAs
 		}

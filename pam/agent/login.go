@@ -48,6 +48,7 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	if err != nil {
 		return deny(err, a.suggestCommand("", account))
 	}
+	session.Record = g.Record
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
 }
 
@@ -120,7 +121,9 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 		return wire.Answer{Seconds: 1} // pim-principals asks again
 	}
 	if err == nil {
-		return wire.Answer{Allow: true, Principal: g.Stem.Principal()}
+		s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
+		_ = a.checkRecording(&s) // PAM refuses, and can tell the person why
+		return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
 	}
 	account, _ := statement.ParseAccount(q.Account)
 	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
@@ -178,6 +181,9 @@ func (a *Agent) judgeLoginNow(account statement.Account) verdict {
 	firstLive := func(grants []ledger.Grant) verdict {
 		for _, g := range grants {
 			left, err := a.timeLeft(s, g.Grant, finding.Logins)
+			if err == nil {
+				err = a.checkRecording(&system.Session{Account: account, Record: g.Record})
+			}
 			if err == nil {
 				return verdict{allow: true, left: left, grant: g.Stem}
 			}

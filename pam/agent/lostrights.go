@@ -77,6 +77,7 @@ func (a *Agent) checkNewRevision() {
 	}
 	if before, known := chain.At(n.checked.Revision); known && chain.Place(n.checked) == policy.Known {
 		a.withdrawRights(before, chain.Current())
+		a.raiseRecording()
 	}
 	n.checked = chain.Ref()
 	if len(n.sessions) == 0 {
@@ -84,8 +85,8 @@ func (a *Agent) checkNewRevision() {
 	}
 }
 
-// withdrawRights first closes the grants whose roles give less, until they are opened by the new rules, and only then
-// looks at what runs: so nothing can start by the old rules after that look.
+// withdrawRights first closes the grants whose roles give less or record otherwise, until they are opened by the new
+// rules, and only then looks at what runs: so nothing can start by the old rules after that look.
 func (a *Agent) withdrawRights(before, now *policy.Document) {
 	roles := map[broker.Stem]statement.RoleName{}
 	for _, stem := range a.ledger.Stems() {
@@ -94,7 +95,7 @@ func (a *Agent) withdrawRights(before, now *policy.Document) {
 	}
 	narrower := map[statement.RoleName]bool{}
 	for name, role := range before.Roles {
-		narrower[name] = len(missing(rights(role), rights(now.Roles[name]))) > 0
+		narrower[name] = len(missing(rights(role), rights(now.Roles[name]))) > 0 || role.Record != now.Roles[name].Record
 	}
 	for _, stem := range a.windows.onMachine() {
 		if !narrower[roles[stem]] {

@@ -158,5 +158,5 @@ func (a *Agent) isUpToDate(s ledger.Snapshot, w *window, g broker.Grant) bool {
 func sameRules(a, b broker.Grant) bool {
 	sameRule := func(x, y policy.SudoRule) bool { return x.As == y.As && slices.Equal(x.Commands, y.Commands) }
 	return a.Until == b.Until && a.Account == b.Account && slices.EqualFunc(a.Sudo, b.Sudo, sameRule) &&
-		a.SudoFrom == b.SudoFrom && slices.Equal(a.Groups, b.Groups) && a.RootEquivalent == b.RootEquivalent
+		a.SudoFrom == b.SudoFrom && slices.Equal(a.Groups, b.Groups) && a.RootEquivalent == b.RootEquivalent && a.Record == b.Record
 }

@@ -87,6 +87,7 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 		return deny(err, "pim-ssh status")
 	}
 	grants := []ledger.Grant{g}
+	session.Record = g.Record
 	if len(a.groupGrants(session.Account, true)) > 0 {
 		others, r := a.judgePersonalLogin(session.Account)
 		if !r.allow {

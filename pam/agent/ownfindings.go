@@ -27,6 +27,7 @@ func (a *Agent) OwnFindings() []finding.Finding {
 		a.stuckFinding(),
 		a.unopenedFinding(),
 		a.unwrittenFinding(),
+		a.recorderFinding(),
 	)
 }
 

@@ -2,8 +2,14 @@ package agent
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/system"
 )
 
@@ -35,4 +41,104 @@ func (a *Agent) Sessions() []system.Session { return a.sessions.list() }
 func (a *Agent) EndSession(n uint64, why string) {
 	a.sessions.askEnd(n, "it cannot be recorded: "+text.Printable(why))
 	a.wake.Set()
+}
+
+func stricter(a, b policy.Record) policy.Record {
+	if a == policy.RecordNone || b == policy.RecordRequired {
+		return b
+	}
+	return a
+}
+
+// recordOfSudo returns the strictest that the grants of a sudo run ask. sudo logs the terminal by the caller's account,
+// whichever rule matched, and only a recorder empties that log. So any open grant of the account can turn recording on.
+func (a *Agent) recordOfSudo(caller statement.Account, grants []ledger.Grant) (record policy.Record) {
+	for _, g := range grants {
+		record = stricter(record, g.Record)
+	}
+	uid, _ := a.config.Lookup(caller) // sudoCaller has found it
+	for _, stem := range a.openGrants.forSudo(caller, uid) {
+		if open, _ := a.windows.state(stem); open != nil && !open.rulesHidden && open.grant.Record != policy.RecordNone {
+			record = stricter(record, policy.RecordOn)
+		}
+	}
+	return record
+}
+
+var errCannotRecord = errors.New("the role requires a recording, and this host cannot make it")
+
+// checkRecording refuses a session whose recording is required and would not be whole. Otherwise it sets Unrecorded if
+// pim-record cannot start: a login that sshd forced through it would fail.
+func (a *Agent) checkRecording(s *system.Session) error {
+	if s.Record == policy.RecordNone {
+		return nil
+	}
+	part, accounts := finding.RecordedLogins, []statement.Account{s.Account}
+	if s.Caller != "" {
+		part = finding.RecordedSudo
+	} else if !a.isGrantOnly(s.Account) {
+		accounts = append(accounts, finding.OwnAccounts)
+	}
+	for _, f := range slices.Concat(a.Snapshot().Findings.All, a.recorderFinding()) {
+		switch {
+		case !f.SpoilsRecording(part, accounts...):
+		case s.Record == policy.RecordRequired:
+			return fmt.Errorf("%w: %s", errCannotRecord, f.What)
+		case f.ID == finding.RecorderMissing || f.ID == finding.RecorderOverruled:
+			s.Unrecorded = f.What
+		}
+	}
+	return nil
+}
+
+// recorderOf returns the Record of the answer that starts a session.
+func recorderOf(s system.Session) string {
+	if s.Unrecorded != "" {
+		return ""
+	}
+	return string(s.Record)
+}
+
+// recorderFinding says why the Recorder takes nothing, on a host that a role records on.
+func (a *Agent) recorderFinding() []finding.Finding {
+	err, host := errors.New("this agent takes no recordings"), a.ledger.Host()
+	if a.config.Recorder != nil {
+		err = a.config.Recorder.CanRecord()
+	}
+	for _, role := range a.Policy().Roles {
+		if err != nil && role.Record != policy.RecordNone && role.Hosts.Selects(host.Name, host.Labels) {
+			return []finding.Finding{finding.New(finding.RecordingStopped, "agent", err.Error(),
+				"journalctl -u pim-hostd -p err; see recording_stopped in pim-hostd(8)")}
+		}
+	}
+	return nil
+}
+
+// raiseRecording gives the sessions that run what a new revision asks of their recording. No recorder can join a
+// session that began without one: that shows as a gap, or ends the session.
+func (a *Agent) raiseRecording() {
+	for _, s := range a.sessions.list() {
+		before := s.Record
+		for i, stem := range s.Grants {
+			g, _ := a.ledger.Lookup(stem)
+			if s.Caller != "" || i == 0 && slices.Contains(g.Logins(), s.Account) { // else it gave only groups
+				s.Record = stricter(s.Record, a.Policy().Roles[g.Role].Record)
+			}
+		}
+		if before == policy.RecordNone && s.Record != before {
+			s.Unrecorded = "it began before a policy change turned recording on"
+			if a.config.Recorder != nil && !s.IsPending() {
+				a.config.Recorder.Missed(s)
+			}
+		}
+		if s.Record == policy.RecordRequired && s.Unrecorded != "" {
+			a.loop.lostRights.add(s.N, "a policy change requires a recording, and it has none")
+		}
+		if s.Record == before {
+			continue
+		}
+		if err := a.sessions.setRecord(s.N, s.Record, s.Unrecorded); err != nil {
+			a.logUnsavedSession(s, err)
+		}
+	}
 }

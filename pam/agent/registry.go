@@ -16,6 +16,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/system"
 )
@@ -182,6 +183,17 @@ func (r *registry) setUnit(n uint64, stem broker.Stem) error {
 	r.mu.Lock()
 	if s, known := r.all[n]; known {
 		s.Stem = stem
+		r.all[n] = s
+	}
+	r.mu.Unlock()
+	return r.save(n)
+}
+
+// setRecord notes that a revision asks more of a session's recording.
+func (r *registry) setRecord(n uint64, record policy.Record, unrecorded string) error {
+	r.mu.Lock()
+	if s, known := r.all[n]; known {
+		s.Record, s.Unrecorded = record, unrecorded
 		r.all[n] = s
 	}
 	r.mu.Unlock()

@@ -18,6 +18,12 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	if !a.IsEnforcing() {
 		return verdict{allow: true} // an observing host moves nobody
 	}
+	if s.Caller != "" {
+		s.Record = a.recordOfSudo(s.Caller, grants)
+	}
+	if err := a.checkRecording(&s); err != nil {
+		return deny(err, "")
+	}
 	var held []*window
 	for _, g := range grants {
 		held, s.Grants = append(held, cmp.Or(a.windows.find(g.Stem), &window{stem: g.Stem})), append(s.Grants, g.Stem)

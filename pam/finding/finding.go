@@ -23,7 +23,7 @@ type Finding struct {
 	Accepted  bool   `json:"accepted,omitzero"`  // by root, in host.yaml
 
 	Fails   Parts             `json:"fails,omitzero"`   // what sshd or sudo refuses although the agent allows it
-	Account statement.Account `json:"account,omitzero"` // if set, logins fail only as this account
+	Account statement.Account `json:"account,omitzero"` // if set, logins fail, or lack a recording, only as this account
 }
 
 // OwnAccounts is the Account of a finding under which logins fail only to the own accounts of holders.
@@ -63,6 +63,9 @@ const (
 	SudoRules  Part = "sudo_rules" // sudo under all grants; their rules are removed, because sudo does not ask PAM
 	Groups     Part = "groups"     // Unix groups
 	OneAccount Part = "account"    // logins and sudo as the account in Where
+
+	RecordedLogins Part = "recorded_logins" // logins under roles with record: required
+	RecordedSudo   Part = "recorded_sudo"   // sudo under such roles
 )
 
 // Parts is a set of parts. It is a string with spaces between them, so that findings can be compared with ==.
@@ -82,6 +85,12 @@ func (p Parts) All() []Part {
 
 // Has reports whether a part is in the set.
 func (p Parts) Has(part Part) bool { return slices.Contains(p.All(), part) }
+
+// SpoilsRecording reports whether the finding keeps a part from being recorded whole: RecordedSudo, or RecordedLogins as
+// one of the accounts.
+func (f Finding) SpoilsRecording(part Part, accounts ...statement.Account) bool {
+	return f.Withholds.Has(part) && (f.Account == "" || slices.Contains(accounts, f.Account))
+}
 
 // IsWayPast reports whether somebody may get privileges without a grant, and root has not accepted that. A kind that
 // this version does not know counts as such.

@@ -97,6 +97,15 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case Unreadable:
 		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount
 
+	case UserReadenv:
+		return Mended, RecordedLogins
+	case RecorderOverruled, RecordingEvadable:
+		return Unfit, RecordedLogins
+	case RecordingSudo:
+		return Unfit, RecordedSudo
+	case RecorderMissing, RecordingStopped:
+		return Unfit, RecordedLogins + " " + RecordedSudo
+
 	case UserServices:
 		if about == AboutRoot {
 			return Unfit, "" // root can have systemd start anything anyway

@@ -28,6 +28,8 @@ type Plan struct {
 	OwnLogins  bool        // a role here opens its holder's own account
 	ListedKeys *ListedKeys // nil: own accounts take what the host's sshd and PAM accept
 
+	RecordsLogins bool // a role here records its logins
+
 	Exempt     []Exempt           // from host.yaml
 	ExemptKeys []policy.ExemptKey // from host.yaml
 	Accept     []string           // from host.yaml: the names of accepted findings
@@ -60,6 +62,8 @@ func For(platform Platform, doc *policy.Document, name statement.HostName, label
 			p.Logins = append(p.Logins, role.Accounts...)
 			p.Permit = append(p.Permit, role.Permit...)
 			p.OwnLogins = p.OwnLogins || role.OwnAccount != policy.OwnAccountNone
+			p.RecordsLogins = p.RecordsLogins ||
+				role.Record != policy.RecordNone && (len(role.Accounts) > 0 || role.OwnAccount != policy.OwnAccountNone)
 		}
 	}
 	for person := range maps.Values(doc.People) {

@@ -16,6 +16,8 @@ const (
 	SudoersDropIn = "/etc/sudoers.d/zz-pim-ssh"
 	// GrantRulesDir has a sudoers file of the agent for each open grant.
 	GrantRulesDir = "/run/pim-ssh/sudoers.d"
+	// TerminalLogDir is where sudo opens its log of a recorded run's terminal, which pim-record then takes over.
+	TerminalLogDir = "/run/pim-ssh/iolog"
 )
 
 // Sudoers returns the sudo drop-in. It first denies everything to everybody but uid 0, whatever earlier files allow.

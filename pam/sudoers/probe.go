@@ -23,6 +23,11 @@ type Tools struct {
 	Sudoers    string // the first file that sudo reads; needed with Log
 	Log        string // where sudo logs what runs under a grant, on a persistent disk; empty: sudo logs nothing there
 
+	// TerminalLog is where sudo logs the terminal of a recorded grant's run, for the program Recorder to empty. Probe
+	// clears it if this sudo cannot, the administrator has such a log, or the program is missing.
+	TerminalLog, Recorder string
+	LogsPipes             bool // set by Probe: this sudo cannot leave pipes out of that log
+
 	// Basic is set by Probe for a sudo like sudo-rs. Its rules have no NOTAFTER, cvtsudoers is not its parser, and no
 	// setting makes it ask PAM for sudoedit.
 	Basic bool
@@ -60,6 +65,9 @@ func (t Tools) Probe(ctx context.Context) (Tools, error) {
 			t.Log = ""
 		}
 	}
+	if t.TerminalLog != "" {
+		return t.probeTerminalLog(ctx)
+	}
 	return t, nil
 }
 
@@ -86,6 +94,16 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 	if can, err := t.understands(ctx, logDefaults("nobody", t.Log)); !can || t.Basic {
 		return false, err
 	}
+	return t.lacksDefaults(ctx, func(d Defaults) bool {
+		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log })
+		return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
+			return o["logfile"] != nil && o["logfile"] != false || o["log_format"] != nil
+		})
+	})
+}
+
+// lacksDefaults reports whether sudoers can be read, and have no line of Defaults that fits.
+func (t Tools) lacksDefaults(ctx context.Context, fits func(Defaults) bool) (bool, error) {
 	out, err := system.Runner{Timeout: system.AgentTimeout}.Run(ctx, t.Cvtsudoers, "-c", "/dev/null", "-f", "json",
 		"-s", "aliases,privileges", t.Sudoers)
 	if err != nil && !isRefusal(err) {
@@ -95,12 +113,7 @@ func (t Tools) isLogFree(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	all, unread := Parse(out)
-	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, func(d Defaults) bool {
-		isOurs := slices.ContainsFunc(d.Options, func(o Item) bool { return o["logfile"] == t.Log })
-		return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
-			return o["logfile"] != nil && o["logfile"] != false || o["log_format"] != nil
-		})
-	}), nil
+	return err == nil && unread == nil && !slices.ContainsFunc(all.Defaults, fits), nil
 }
 
 // UnknownSettings returns those settings of Defaults, such as "!intercept", that this machine's sudo does not have.

@@ -74,7 +74,7 @@ func TestRulesOfABasicSudoHaveNoEndAndNoSudoedit(t *testing.T) {
 	}
 	rules := []Rule{{"alice", "root", "20301231235959Z", "/usr/bin/id"}, {"alice", "postgres", "20301231235959Z", "ALL"}}
 	text, err := basic.render(stem27, rules)
-	if err = errors.Join(err, basic.verify(t.Context(), text, rules)); err != nil {
+	if err = errors.Join(err, basic.verify(t.Context(), text, rules, nil)); err != nil {
 		t.Fatal(err)
 	}
 	const want = "alice ALL=(root) NOPASSWD: /usr/bin/id \"\"\nalice ALL=(postgres) NOPASSWD: ALL, !sudoedit\n"

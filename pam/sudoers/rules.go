@@ -80,9 +80,9 @@ func (r Rule) check() error {
 	return nil
 }
 
-// readBack converts the JSON of cvtsudoers back to rules. It refuses everything that our rules and our line about the
-// log do not contain, unknown members included.
-func readBack(data []byte, log string) ([]Rule, error) {
+// readBack converts the JSON of cvtsudoers back to rules. It refuses everything that our rules and our lines about
+// logs do not contain, unknown members included.
+func readBack(data []byte, log string, terminal []Item) ([]Rule, error) {
 	var file File
 	if err := statement.DecodeStrict(data, &file); err != nil {
 		return nil, err
@@ -101,6 +101,9 @@ func readBack(data []byte, log string) ([]Rule, error) {
 			Binding: []Item{{"username": string(rules[0].Account)}},
 			Options: []Item{{"log_format": "json"}, {"logfile": log}, {"log_allowed": true}, {"log_denied": true}},
 		}}
+	}
+	if len(rules) > 0 && terminal != nil {
+		want = append(want, Defaults{Binding: []Item{{"username": string(rules[0].Account)}}, Options: terminal})
 	}
 	if !slices.EqualFunc(file.Defaults, want, func(a, b Defaults) bool { return reflect.DeepEqual(a, b) }) {
 		return nil, fmt.Errorf("unexpected Defaults %+v", file.Defaults)
@@ -174,7 +177,7 @@ func notAfterOf(options []Item, all bool) (notAfter string, err error) {
 
 // verify has sudo's own parsers read the text, and compares the result with the intended rules. A basic sudo cannot
 // say what it has read, only whether it takes the text and its names.
-func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
+func (t Tools) verify(ctx context.Context, text []byte, want []Rule, terminal []Item) error {
 	if err := t.check(ctx, string(text)); err != nil {
 		return err
 	}
@@ -191,7 +194,7 @@ func (t Tools) verify(ctx context.Context, text []byte, want []Rule) error {
 	if err != nil {
 		return err
 	}
-	got, err := readBack(parsed, t.Log)
+	got, err := readBack(parsed, t.Log, terminal)
 	if err != nil {
 		return fmt.Errorf("%s reads our rules back differently: %w", t.Cvtsudoers, err)
 	}
@@ -218,7 +221,11 @@ func (t Tools) WriteRules(ctx context.Context, dir string, g broker.Grant) error
 	if t.Log != "" {
 		text = append([]byte(logDefaults(g.SudoCaller(), t.Log)), text...)
 	}
-	if err := t.verify(ctx, text, rules); err != nil {
+	terminal := t.terminalOptions(g)
+	if terminal != nil {
+		text = append(text, defaultsLine(g.SudoCaller(), terminal)...)
+	}
+	if err := t.verify(ctx, text, rules, terminal); err != nil {
 		return fmt.Errorf("cannot write the sudo rules of %s: %w", g.ID, err)
 	}
 	return atomicfile.Write(dir+"/"+g.Stem.SudoersFile(), text, sudoersMode)

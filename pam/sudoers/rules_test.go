@@ -50,7 +50,7 @@ func TestSudoReadsRulesAsMeant(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := tools.verify(t.Context(), text, want); err != nil {
+		if err := tools.verify(t.Context(), text, want, nil); err != nil {
 			t.Fatalf("%v\n%s", err, text)
 		}
 	})
@@ -60,7 +60,7 @@ func TestSudoReadsAccountsOfDirectories(t *testing.T) {
 	for _, account := range []statement.Account{"ALICE", "NOPASSWD", `CORP\xab`, "o'brien@corp.example", "josé", "1.2.3.4"} {
 		want := []Rule{{account, account, "20301231235959Z", "ALL"}}
 		text, err := tools.render("", want)
-		if err = errors.Join(err, tools.verify(t.Context(), text, want)); err != nil {
+		if err = errors.Join(err, tools.verify(t.Context(), text, want, nil)); err != nil {
 			t.Errorf("%v\n%s", err, text)
 		}
 	}
@@ -70,7 +70,7 @@ func TestSudoReadsAccountsOfDirectories(t *testing.T) {
 func TestReadBackRefusesOtherRules(t *testing.T) {
 	want := []Rule{{"alice", "root", "20301231235959Z", "/usr/bin/systemctl restart postgresql"}}
 	const rule = "alice ALL=(root) NOTAFTER=20301231235959Z NOPASSWD: /usr/bin/systemctl restart postgresql\n"
-	if err := tools.verify(t.Context(), []byte(rule), want); err != nil {
+	if err := tools.verify(t.Context(), []byte(rule), want, nil); err != nil {
 		t.Fatalf("the meant one: %v", err)
 	}
 	for sentence, text := range map[string]string{
@@ -102,7 +102,7 @@ func TestReadBackRefusesOtherRules(t *testing.T) {
 		"another working directory": strings.Replace(rule, "NOPASSWD:", "CWD=* NOPASSWD:", 1),
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			if tools.verify(t.Context(), []byte(text), want) == nil {
+			if tools.verify(t.Context(), []byte(text), want, nil) == nil {
 				t.Errorf("accepted:\n%s", text)
 			}
 		})

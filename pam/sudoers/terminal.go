@@ -1,0 +1,70 @@
+package sudoers
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// terminalOptions returns the settings by which sudo logs the terminal of a recorded grant's runs; nil if it is not to.
+// Input stays out, since it holds passwords. So do pipes: sudo loses their end if the reader is slow. Without
+// ignore_iolog_errors a full disk would refuse runs, or make them hang.
+func (t Tools) terminalOptions(g broker.Grant) []Item {
+	if g.Record == policy.RecordNone || t.TerminalLog == "" {
+		return nil
+	}
+	options := []Item{{"log_output": true}, {"iolog_dir": t.TerminalLog}, {"iolog_file": "XXXXXX"},
+		{"iolog_user": "root"}, {"iolog_flush": true}, {"compress_io": false}, {"ignore_iolog_errors": true}}
+	if !t.LogsPipes {
+		options = append(options, Item{"log_stdout": false}, Item{"log_stderr": false})
+	}
+	return options
+}
+
+// defaultsLine sets options, whose values have no special characters, for the runs of an account.
+func defaultsLine(account statement.Account, options []Item) string {
+	var words []string
+	for _, option := range options {
+		for name, value := range option {
+			switch value {
+			case true:
+				words = append(words, name)
+			case false:
+				words = append(words, "!"+name)
+			default:
+				words = append(words, fmt.Sprintf("%s=%s", name, value))
+			}
+		}
+	}
+	return "Defaults:" + account.Sudoers() + " " + strings.Join(words, ", ") + "\n"
+}
+
+// probeTerminalLog clears TerminalLog where it cannot be used. A run has one I/O log, and an administrator's stays.
+func (t Tools) probeTerminalLog(ctx context.Context) (_ Tools, err error) {
+	usable := false
+	if _, missing := os.Stat(t.Recorder); missing == nil && !t.Basic {
+		usable, err = t.lacksDefaults(ctx, t.isOthersIOLog)
+	}
+	if !usable {
+		t.TerminalLog = ""
+		return t, err
+	}
+	canLeaveOut, err := t.understands(ctx, "Defaults !log_stdout, !log_stderr\n")
+	t.LogsPipes = !canLeaveOut
+	return t, err
+}
+
+func (t Tools) isOthersIOLog(d Defaults) bool {
+	isOurs := FormatItems(d.Binding) == string(policy.BreakglassAccount) ||
+		slices.ContainsFunc(d.Options, func(o Item) bool { return o["iolog_dir"] == t.TerminalLog })
+	return !isOurs && slices.ContainsFunc(d.Options, func(o Item) bool {
+		return slices.ContainsFunc([]string{"log_input", "log_output", "log_stdin", "log_stdout", "log_stderr", "log_ttyin",
+			"log_ttyout", "log_servers"}, func(name string) bool { return o[name] != nil && o[name] != false })
+	})
+}
