@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -93,7 +94,7 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 		return r
 	}
 	host := p.host()
-	r.Findings = append(r.Findings, finished(Findings(ctx, host))...)
+	r.Findings = append(r.Findings, finished(slices.Concat(Findings(ctx, host), checkRecording(ctx, p)))...)
 	if len(host.GrantOnly) > 0 { // one account is enough, because the module is the same for all
 		r.Findings = append(r.Findings, p.checkPAM("login", string(host.GrantOnly[0]))...)
 	}

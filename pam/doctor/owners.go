@@ -13,6 +13,7 @@ import (
 	"pim-ssh/pam/accounts"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/record"
 	"pim-ssh/pam/system"
 )
 
@@ -45,6 +46,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,
 		platform.Sudo.Visudo, platform.Sudo.Cvtsudoers, platform.Programs.Su, platform.Programs.Systemctl,
+		platform.RecorderProgram(),
 	}
 	for _, dir := range platform.Sudo.PluginDirs {
 		files = append(files, dir+"/*")
@@ -108,8 +110,8 @@ func verifyOwner(path string, info fs.FileInfo) []Finding {
 	switch {
 	case !known || mode&fs.ModeCharDevice != 0: // /dev/null, the target of a masked unit
 		return nil
-	// everybody may ask here, so everybody may write to it
-	case stat.Uid == 0 && path == askSocket && mode&fs.ModeSocket != 0:
+	// everybody may connect to these, so everybody may write to them
+	case stat.Uid == 0 && (path == askSocket || path == record.Socket) && mode&fs.ModeSocket != 0:
 		return nil
 	case stat.Uid != 0:
 		return []Finding{finding.New(finding.FileOwner, path,

@@ -103,6 +103,7 @@ func (h Host) steps(ctx context.Context, first bool) []func() error {
 		func() error { return h.addModuleLines(ctx, true) },
 		h.addInsideLines,
 		addNoPasswordLines,
+		h.setUserReadenv,
 		func() error { return h.setCustodianLines(h.Breakglass != nil) },
 		func() error {
 			if sshdErr != nil {

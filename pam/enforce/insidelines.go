@@ -28,10 +28,10 @@ func (h Host) ownStacks() ([]string, error) {
 // addInsideLines puts our line before every pam_systemd line of these files.
 func (h Host) addInsideLines() error { return h.editOwnStacks(plan.WithInsideLines) }
 
-// removeOurLines removes exactly our lines.
+// removeOurLines removes exactly our lines, and our change to user_readenv.
 func (h Host) removeOurLines() error {
 	return h.editOwnStacks(func(text string) string {
-		return plan.WithoutLines(text, plan.InsideLine, plan.NoPasswordLine, plan.CustodianLine("account"),
+		return plan.WithoutLines(withUserReadenv(text), plan.InsideLine, plan.NoPasswordLine, plan.CustodianLine("account"),
 			plan.CustodianLine("session"))
 	})
 }

@@ -78,7 +78,7 @@ func (h Host) Verify() []finding.Finding {
 		}
 	}
 	return slices.Concat(found, h.exemptKeys().verify(), h.ownKeys().verify(), h.verifyAuthselect(), h.verifyOwnStacks(),
-		verifyNoPasswordLines(), h.verifySchedulers())
+		verifyNoPasswordLines(), h.verifyUserReadenv(), h.verifySchedulers())
 }
 
 // verifyOwnStacks checks for our line before each pam_systemd that a service calls itself.

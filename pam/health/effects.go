@@ -68,7 +68,7 @@ func (all *effects) add(f finding.Finding, part finding.Part, role statement.Rol
 
 func (all *effects) addFailures(found []finding.Finding, part finding.Part, g broker.Grant) {
 	for _, f := range found {
-		if fails(f, part, g) || ledger.WithholdsAccountOf(f, part, g) {
+		if fails(f, part, g) || lacksRecording(f, part, g) || ledger.WithholdsAccountOf(f, part, g) {
 			all.add(f, part, g.Role)
 		}
 	}
@@ -88,7 +88,7 @@ func sampleGrants(s ledger.Snapshot, from statement.Time) []broker.Grant {
 	sample := func(name statement.RoleName, role policy.Role) broker.Grant {
 		return broker.Grant{ID: "g-new", Role: name, Hosts: []statement.HostName{s.Host.Name}, Reach: role.Hosts,
 			Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Offline: role.Offline,
-			Account: finding.OwnAccounts, OwnAccount: role.OwnAccount,
+			Account: finding.OwnAccounts, OwnAccount: role.OwnAccount, Record: role.Record,
 			Asked: max(from, s.Host.Restored+1, s.Host.Admitted), Newest: from, From: from,
 			Until: from.Add(role.Default), Expires: doc.Expires}
 	}
@@ -125,6 +125,14 @@ func partsOf(g broker.Grant) []finding.Part {
 func fails(f finding.Finding, part finding.Part, g broker.Grant) bool {
 	return f.Fails.Has(part) && (f.Where != finding.MadeAccounts || g.OwnAccount == policy.OwnAccountCreate) &&
 		(f.Account == "" || part != finding.Logins || slices.Contains(g.Logins(), f.Account))
+}
+
+// recordedParts has the part that a finding withholds if a part cannot be recorded.
+var recordedParts = map[finding.Part]finding.Part{finding.Logins: finding.RecordedLogins, finding.Sudo: finding.RecordedSudo}
+
+// lacksRecording reports whether the agent refuses a part of a grant because the finding spoils its recording.
+func lacksRecording(f finding.Finding, part finding.Part, g broker.Grant) bool {
+	return g.Record == policy.RecordRequired && f.SpoilsRecording(recordedParts[part], g.Logins()...)
 }
 
 // findingOf names a reason to refuse, and the next step.

@@ -80,7 +80,9 @@ func isUnread(f finding.Finding) bool { return f.Kind == finding.Unread }
 func stillCounted(before, now []finding.Finding) []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(before), func(old finding.Finding) bool {
 		hidden := func(f finding.Finding) bool {
-			return isUnread(f) && slices.ContainsFunc(f.Withholds.All(), old.Withholds.Has)
+			return isUnread(f) && slices.ContainsFunc(f.Withholds.All(), func(part finding.Part) bool {
+				return old.Withholds.Has(part) || old.Withholds.Has(recordedParts[part])
+			})
 		}
 		return isUnread(old) || slices.Contains(now, old) || !slices.ContainsFunc(now, hidden)
 	})

@@ -1,0 +1,220 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+	"pim-ssh/pam/sshd"
+)
+
+// recorded is what the roles of a host record.
+type recorded struct {
+	logins      []statement.Account // of roles, then the own accounts of listed people
+	inDirectory bool                // also own accounts whose names are not known
+	sudo        bool
+}
+
+func (p HostState) recorded() (r recorded) {
+	doc := p.Chain.Current()
+	var own []statement.Account
+	for _, role := range doc.Roles {
+		if role.Record == policy.RecordNone || !role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
+			continue
+		}
+		r.logins, r.sudo = append(r.logins, role.Accounts...), r.sudo || len(role.Sudo) > 0
+		if role.OwnAccount == policy.OwnAccountNone {
+			continue
+		}
+		for _, person := range doc.Members(role.AskerNames()) {
+			own = append(own, doc.People[person].Account)
+		}
+		r.inDirectory = r.inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
+	}
+	if r.inDirectory {
+		made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
+		for _, account := range made {
+			own = append(own, statement.Account(account.Name))
+		}
+	}
+	slices.Sort(r.logins)
+	own = slices.Compact(slices.Sorted(slices.Values(own)))
+	r.logins = append(slices.Compact(r.logins), own[:min(len(own), maxOwnAccounts)]...)
+	if r.inDirectory {
+		r.logins = append(r.logins, finding.OwnAccounts)
+	}
+	return r
+}
+
+// checkRecording finds what keeps this host from recording what its roles record. It is no part of Findings, because
+// none of it keeps a host from enforcing.
+func checkRecording(ctx context.Context, p HostState) (found []Finding) {
+	if p.Unread != nil {
+		return nil
+	}
+	r, program := p.recorded(), p.Platform.RecorderProgram()
+	if len(r.logins) == 0 && !r.sudo {
+		return nil
+	}
+	if !isProgram(program) {
+		return []Finding{finding.New(finding.RecorderMissing, program, "nothing is recorded: "+program+" is missing or cannot be run",
+			p.Platform.Packages.Reinstall(p.Platform.Packages.Host))}
+	}
+	if r.sudo {
+		found = checkTerminalLog(ctx, p)
+	}
+	if len(r.logins) == 0 {
+		return found
+	}
+	for _, s := range sshd.Find(ctx, p.Platform).Servers {
+		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
+	}
+	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // Findings reports what cannot be read
+	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // sshd calls pam_setcred
+	found = append(found, checkPAMEnv(append(stack, auth...))...)
+	seen := map[string]bool{}
+	return slices.DeleteFunc(found, func(f Finding) bool {
+		again := seen[f.Name()]
+		seen[f.Name()] = true
+		return again
+	})
+}
+
+func checkTerminalLog(ctx context.Context, p HostState) []Finding {
+	const what = "the terminals of sudo runs are not recorded: "
+	switch sudo, err := p.Tools.Probe(ctx); {
+	case err != nil || sudo.TerminalLog != "": // checkVersions reports the error
+		return nil
+	case sudo.Basic:
+		return []Finding{finding.New(finding.RecordingSudo, "sudo", what+"this sudo keeps no log of them", "use classic sudo")}
+	}
+	return []Finding{finding.New(finding.RecordingSudo, plan.SudoersFile,
+		what+"sudoers has an I/O log of its own, or cannot be read",
+		"remove log_input, log_output and log_servers from its Defaults; to see them: cvtsudoers -s privileges -f sudoers "+plan.SudoersFile)}
+}
+
+// checkRecordedLogins asks one sshd about the accounts. It does not know where people connect from, so a setting for any
+// connection counts for all.
+func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.Account) (found []Finding) {
+	all, err := sshd.ReadConfig(s.ConfigFile())
+	if err != nil {
+		return nil // Findings reports that, and an sshd that does not answer
+	}
+	if !all.MatchesByUser() {
+		logins = logins[:1]
+	}
+	next := "change that in " + s.ConfigFile() + " or the files that it includes; systemctl reload " + s.SSH.ShortName()
+	for _, account := range logins {
+		name, only, which := string(account), account, "logins as "+string(account)
+		if account == finding.OwnAccounts {
+			name, which = "pim-ssh-anybody", "logins to own accounts"
+		}
+		if !all.MatchesByUser() {
+			only, which = "", "logins"
+		}
+		add := func(id finding.ID, what string) {
+			f := finding.New(id, cmp.Or(string(only), "sshd"), which+what, next)
+			f.Account = only
+			found = append(found, f)
+		}
+		for _, c := range all.Connections() {
+			have, err := s.Settings(ctx, name, c)
+			if err != nil {
+				return found
+			}
+			if setting := overrulesRecorder(have); setting != "" {
+				add(finding.RecorderOverruled, " are not recorded: sshd has "+setting)
+			} else if setting := letsCodeRunFirst(have); setting != "" {
+				add(finding.RecordingEvadable, " can run code before their recording begins: sshd has "+setting)
+			}
+		}
+	}
+	return found
+}
+
+// overrulesRecorder returns the setting of sshd under which pim-record does not start.
+func overrulesRecorder(have sshd.Settings) string {
+	for _, keyword := range []string{"ForceCommand", "ChrootDirectory"} {
+		if value := have.Get(keyword); !sshd.SameValue(value, "none") {
+			return keyword + " " + value
+		}
+	}
+	return ""
+}
+
+// startVariables make the shell that starts pim-record, or its loader, run code.
+var startVariables = []string{"BASH_ENV", "BASH_FUNC_x%%", "ENV", "PS4", "SHELLOPTS", "ZDOTDIR", "XDG_CONFIG_HOME",
+	"XDG_DATA_HOME", "XDG_DATA_DIRS", "LD_PRELOAD", "LD_AUDIT", "LD_LIBRARY_PATH", "GCONV_PATH"}
+
+// letsCodeRunFirst returns the setting of sshd by which an account decides one of startVariables.
+func letsCodeRunFirst(have sshd.Settings) string {
+	admits := func(pattern string) bool {
+		return strings.HasPrefix(pattern, "BASH_FUNC_") || slices.ContainsFunc(startVariables, func(name string) bool {
+			matches, _ := path.Match(pattern, name) // sshd takes a bad pattern for letters
+			return matches
+		})
+	}
+	if value := have.Get("PermitUserEnvironment"); value == "yes" || slices.ContainsFunc(strings.Split(value, ","), admits) {
+		return "PermitUserEnvironment " + value
+	}
+	if i := slices.IndexFunc(have.All("AcceptEnv"), admits); i >= 0 {
+		return "AcceptEnv " + have.All("AcceptEnv")[i]
+	}
+	if i := slices.IndexFunc(have.All("SetEnv"), leadsHome); i >= 0 {
+		return "SetEnv " + have.All("SetEnv")[i]
+	}
+	return ""
+}
+
+var (
+	assignment = regexp.MustCompile(`^\s*(?:export\s+)?(\w+)[\s=](.*)`)
+	inHome     = regexp.MustCompile(`HOME|USER|~|/home/|/root\b`)
+)
+
+// leadsHome reports whether an assignment sets HOME, which the PAM module has hidden, or points one of startVariables
+// to files of an account.
+func leadsHome(line string) bool {
+	m := assignment.FindStringSubmatch(line)
+	return m != nil && (m[1] == "HOME" || slices.Contains(startVariables, m[1]) && inHome.MatchString(m[2]))
+}
+
+// checkPAMEnv finds the calls of pam_env by which an account decides one of startVariables.
+func checkPAMEnv(stack []pamLine) (found []Finding) {
+	add := func(file, what, next string) {
+		found = append(found, finding.New(finding.RecordingEvadable, file,
+			"logins can run code before their recording begins: "+file+" "+what, next))
+	}
+	for _, line := range stack {
+		words := strings.Fields(line.text)
+		if !slices.ContainsFunc(words, func(word string) bool { return path.Base(word) == "pam_env.so" }) {
+			continue
+		}
+		options := map[string]string{"conffile": "/etc/security/pam_env.conf", "envfile": "/etc/environment", "user_readenv": "0"}
+		for _, word := range words {
+			name, value, _ := strings.Cut(word, "=")
+			options[name] = value
+		}
+		isForEnforce := line.file == plan.PAMDir+"/sshd" && options["user_readenv"] == "1"
+		if !strings.HasPrefix(options["user_readenv"], "0") && !isForEnforce {
+			add(line.file, "reads ~/.pam_environment", "remove user_readenv from "+line.file)
+		}
+		for _, file := range []string{options["conffile"], options["envfile"]} {
+			text, _ := os.ReadFile(file) // pam_env goes on without it too
+			for line := range strings.Lines(string(text)) {
+				if leadsHome(line) {
+					add(file, "has "+strings.TrimSpace(line), "set that variable in /etc/profile.d instead")
+				}
+			}
+		}
+	}
+	return found
+}

@@ -1,0 +1,47 @@
+package enforce
+
+import (
+	"os"
+	"strings"
+
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/plan"
+)
+
+// With user_readenv, pam_env reads ~/.pam_environment. That file could name code which the account's shell runs before
+// pim-record. So the option is off for sshd while a role records logins here.
+
+const (
+	sshdStack = plan.PAMDir + "/sshd"
+
+	readenvOn = "user_readenv=1"
+	// pam_env reads the number and stops. The rest says that the change is ours to take back.
+	readenvOff = "user_readenv=0(pim-ssh)"
+)
+
+func withoutUserReadenv(text string) string {
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		rule, _, _ := strings.Cut(line, "#")
+		b.WriteString(strings.ReplaceAll(rule, readenvOn, readenvOff) + line[len(rule):])
+	}
+	return b.String()
+}
+
+func withUserReadenv(text string) string { return strings.ReplaceAll(text, readenvOff, readenvOn) }
+
+func (h Host) setUserReadenv() error {
+	if h.RecordsLogins {
+		return editStacks([]string{sshdStack}, withoutUserReadenv)
+	}
+	return editStacks([]string{sshdStack}, withUserReadenv)
+}
+
+func (h Host) verifyUserReadenv() []finding.Finding {
+	text, _ := os.ReadFile(sshdStack) // verifyOwnStacks reports one that cannot be read
+	if !h.RecordsLogins || withoutUserReadenv(string(text)) == string(text) {
+		return nil
+	}
+	return []finding.Finding{finding.New(finding.UserReadenv, sshdStack,
+		sshdStack+" reads ~/.pam_environment, which can run code before a login's recording begins", RunEnforce)}
+}
