@@ -130,8 +130,8 @@ func (s *Sender) Err() error {
 	return s.err
 }
 
-// Close ends the recording. A required one waits until the agent has all of it, or until it fails. Any other waits a
-// moment for the agent to be able to read it.
+// Close ends the recording. It waits until the agent has all of it: a required one until it fails, any other for a
+// moment.
 func (s *Sender) Close(end recording.End) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +144,7 @@ func (s *Sender) Close(end recording.End) error {
 			s.changed.Wait()
 		}
 	} else {
-		s.await(briefWait, func() bool { return s.sent == s.total() || s.link == linkStopped })
+		s.await(briefWait, func() bool { return len(s.queue) == 0 || s.link == linkStopped })
 	}
 	s.closed = true
 	if s.conn != nil {

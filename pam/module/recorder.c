@@ -1,0 +1,196 @@
+/*
+ * recorder.c: starts `pim-record sudo` with sudo's standard descriptors and a socket, and lets it
+ * replace descriptors of sudo with its pipes. The recorder decides which (pam/recorder/sudo.go).
+ * The messages on the socket:
+ *
+ *   recorder  a count and that many numbers of descriptors, with a replacement for each
+ *   module    one byte: they are in place
+ *   module    one byte: the command has exited, and sudo has its standard descriptors back
+ *   recorder  "." when the output is passed on, or a text that says what failed
+ */
+#define _GNU_SOURCE
+#include "recorder.h"
+
+#include "client.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#ifndef PIM_RECORD
+#define PIM_RECORD "/usr/lib/pim-ssh/pim-record"
+#endif
+
+enum {
+	STANDARD = 3,     /* descriptors 0 to 2 */
+	CONTROL = 3,      /* the recorder's descriptor of the socket */
+	MAX_SWAPS = 9,    /* the standard ones, and the six files of sudo's I/O log */
+	START_MS = 10000, /* the recorder gives the agent 5 s */
+};
+
+static const char recorder_data[] = "pim_recorder";
+
+struct recorder {
+	pid_t sudo;
+	int control;         /* -1 once finished */
+	int saved[STANDARD]; /* what the standard descriptors were; -1 if not replaced */
+	bool failed;
+};
+
+static void close_from(int first)
+{
+#ifdef SYS_close_range
+	if (syscall(SYS_close_range, first, ~0U, 0) == 0)
+		return;
+#endif
+	for (int fd = first; fd < 4096; fd++)
+		close(fd);
+}
+
+/* The caller of sudo chose the limits, the environment and the terminal, and can signal a process with its uid. */
+static _Noreturn void exec_recorder(int control, bool required)
+{
+	static const int limits[] = { RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_NPROC };
+	static const struct rlimit unlimited = { RLIM_INFINITY, RLIM_INFINITY }, files = { 1024, 1024 };
+	char name[] = "pim-record", mode[] = "sudo", flag[] = "--required";
+	char *argv[] = { name, mode, required ? flag : NULL, NULL }, *envp[] = { NULL };
+
+	for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++)
+		(void)setrlimit(limits[i], &unlimited);
+	(void)setrlimit(RLIMIT_NOFILE, &files);
+	if (setsid() < 0 || setresgid(0, 0, 0) != 0 || setresuid(0, 0, 0) != 0 || chdir("/") != 0 ||
+	    dup2(control, CONTROL) < 0 || fcntl(CONTROL, F_SETFD, 0) != 0)
+		_exit(1);
+	close_from(CONTROL + 1);
+	/* The recorder can outlive sudo, and must be no child that sudo waits for. */
+	if (fork() == 0)
+		execve(PIM_RECORD, argv, envp);
+	_exit(1);
+}
+
+/* Returns the socket to a new recorder, or -1. */
+static int spawn(bool required)
+{
+	int ends[2];
+	pid_t pid;
+
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+		return -1;
+	pid = fork();
+	if (pid == 0)
+		exec_recorder(ends[1], required);
+	close(ends[1]); /* without a recorder, the first read finds the socket closed */
+	while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR)
+		;
+	return ends[0];
+}
+
+/* Receives the recorder's descriptors, and puts them in place. */
+static bool swap(struct recorder *r)
+{
+	int numbers[1 + MAX_SWAPS], fds[MAX_SWAPS], ready;
+	union { struct cmsghdr align; char bytes[CMSG_SPACE(sizeof fds)]; } rights;
+	struct iovec data = { numbers, sizeof numbers };
+	struct msghdr message = { .msg_iov = &data, .msg_iovlen = 1, .msg_control = &rights, .msg_controllen = sizeof rights };
+	struct pollfd control = { .fd = r->control, .events = POLLIN };
+	const struct cmsghdr *header;
+	size_t count = 0;
+	ssize_t size;
+	bool ok;
+
+	while ((ready = poll(&control, 1, START_MS)) < 0 && errno == EINTR)
+		;
+	if (ready != 1 || (size = recvmsg(r->control, &message, MSG_CMSG_CLOEXEC)) <= 0)
+		return false;
+	header = CMSG_FIRSTHDR(&message);
+	if (header && header->cmsg_level == SOL_SOCKET && header->cmsg_type == SCM_RIGHTS) {
+		count = (header->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+		count = count < MAX_SWAPS ? count : MAX_SWAPS;
+		memcpy(fds, rights.bytes + CMSG_LEN(0), count * sizeof(int));
+	}
+	ok = (size_t)size == (1 + count) * sizeof(int) && numbers[0] == (int)count;
+	for (size_t i = 0; i < count; i++) {
+		int fd = ok ? numbers[1 + i] : -1;
+
+		if (fd >= 0 && fd < STANDARD)
+			ok = (r->saved[fd] = fcntl(fd, F_DUPFD_CLOEXEC, STANDARD)) >= 0;
+		ok = ok && dup3(fds[i], fd, fd < STANDARD ? 0 : O_CLOEXEC) >= 0;
+		close(fds[i]);
+	}
+	return ok && send(r->control, "S", 1, MSG_NOSIGNAL) == 1;
+}
+
+static void restore(struct recorder *r)
+{
+	for (int fd = 0; fd < STANDARD; fd++) {
+		if (r->saved[fd] < 0)
+			continue;
+		(void)dup2(r->saved[fd], fd);
+		close(r->saved[fd]);
+		r->saved[fd] = -1;
+	}
+}
+
+/* It waits without a limit, as the command would for a slow reader. */
+static void finish(struct recorder *r)
+{
+	char text[PIM_MAX_ANSWER] = "";
+	ssize_t size;
+
+	if (r->control < 0 || r->sudo != getpid())
+		return;
+	restore(r);
+	(void)send(r->control, "F", 1, MSG_NOSIGNAL);
+	while ((size = recv(r->control, text, sizeof text - 1, 0)) < 0 && errno == EINTR)
+		;
+	close(r->control);
+	r->control = -1;
+	r->failed = size != 1 || text[0] != '.';
+	pim_make_printable(text);
+	if (r->failed)
+		(void)dprintf(STDERR_FILENO, "pim-ssh: %s\n", size > 0 ? text : "pim-record was killed; output may be missing");
+}
+
+/* sudo would exit with the status of a command that knows nothing of the failure. */
+static void free_recorder(pam_handle_t *pamh, void *data, int status)
+{
+	struct recorder *r = data;
+
+	(void)pamh, (void)status;
+	finish(r);
+	if (r->failed && r->sudo == getpid())
+		_exit(1);
+	free(r);
+}
+
+bool pim_start_recorder(pam_handle_t *pamh, bool required)
+{
+	struct recorder *r = malloc(sizeof *r);
+
+	if (!r)
+		return false;
+	*r = (struct recorder){ .sudo = getpid(), .control = spawn(required), .saved = { -1, -1, -1 } };
+	if (r->control >= 0 && swap(r) && pam_set_data(pamh, recorder_data, r, free_recorder) == PAM_SUCCESS)
+		return true;
+	restore(r);
+	if (r->control >= 0)
+		close(r->control);
+	free(r);
+	return false;
+}
+
+void pim_finish_recorder(pam_handle_t *pamh)
+{
+	union { const void *in; struct recorder *out; } data = { NULL };
+
+	if (pam_get_data(pamh, recorder_data, &data.in) == PAM_SUCCESS && data.in)
+		finish(data.out);
+}

@@ -1,0 +1,105 @@
+package recorder
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/recording"
+)
+
+// runTransfer gives a transfer the recorder's own standard input and output, so its bytes are not even copied. No
+// shell ever has them: its startup files could read commands there.
+func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
+	if !strings.HasPrefix(l.command, internalSFTP) { // sshd uses no shell for that
+		var err error
+		if t, err = l.expand(); err != nil {
+			l.sender.Add(recording.KindNote, fmt.Appendf(nil, "recorded as a command: %v", err))
+			return l.runOnPipes()
+		}
+	}
+	errs, err := newPipe()
+	if err != nil {
+		return 0, fmt.Errorf("cannot make pipes: %w", err)
+	}
+	messages := stream{errs.read, stderr, l.recordAs(recording.KindError)}
+	if filepath.Base(t.path) == "sftp-server" {
+		t.argv, messages = l.logSFTP(t.argv, errs.read)
+	}
+	pid, err := l.start(t.program, stdin, stdout, errs.write)
+	if err != nil {
+		return 0, err
+	}
+	release(stdin, stdout, errs.write)
+	relay(messages, never)
+	return wait(pid)
+}
+
+// expand lets the account's shell read its startup files and expand the command's words, as it would under sshd, and
+// adopts the umask and directory that it then has. Those files can change the answer, so it is judged anew.
+func (l *login) expand() (transfer, error) {
+	shell := l.shell
+	if !slices.Contains([]string{"bash", "dash", "ksh", "sh", "zsh"}, filepath.Base(shell)) {
+		shell = "/bin/sh"
+	}
+	answer, err := l.ask(program{shell, []string{filepath.Base(shell), "-c", `{ umask; printf '\000%s' "$PWD" ` + l.command + "; } >&3"}})
+	if err != nil {
+		return transfer{}, err
+	}
+	fields := strings.Split(answer, "\x00")
+	umask, err := strconv.ParseUint(strings.TrimSpace(fields[0]), 8, 9)
+	if err != nil || len(fields) < 3 {
+		return transfer{}, errors.New("the shell did not expand it")
+	}
+	t, found := transferIn(fields[2:])
+	if !found {
+		return transfer{}, errors.New("it is no transfer once the shell has expanded it")
+	}
+	if typed, _ := splitWords(l.command); !slices.Equal(typed, fields[2:]) {
+		l.sender.Add(recording.KindNote, fmt.Appendf(nil, "expanded to %q", fields[2:]))
+	}
+	unix.Umask(int(umask))
+	_ = os.Chdir(fields[1]) // sshd too goes on without a home
+	return t, nil
+}
+
+// ask runs a program without input, and returns what it writes to descriptor 3. Its output is recorded, and passed on
+// as errors. It does not wait for the program's background children.
+func (l *login) ask(p program) (string, error) {
+	null, errNull := openNull()
+	out, errOut := newPipe()
+	fd, errFile := unix.MemfdCreate("answer", unix.MFD_CLOEXEC)
+	exited, errExited := newLatch()
+	if err := errors.Join(errNull, errOut, errFile, errExited); err != nil {
+		return "", err
+	}
+	answer := os.NewFile(uintptr(fd), "the shell's answer")
+	defer answer.Close()
+	pid, err := l.start(p, null, out.write, out.write, fd)
+	release(null, out.write)
+	if err != nil {
+		return "", err
+	}
+	go func() {
+		_, _ = wait(pid)
+		exited.set()
+	}()
+	output := stream{out.read, stderr, l.recordAs(recording.KindError)}
+	if output.copy(exited) == errInterrupted && output.drain() == nil {
+		go relay(output, never)
+	} else {
+		release(out.read)
+	}
+	poll(int(exited), unix.POLLIN, -1)
+	const most = 8 << 20 // more than the kernel takes as arguments
+	words, err := io.ReadAll(io.NewSectionReader(answer, 0, most))
+	return string(words), err
+}

@@ -1,0 +1,125 @@
+package recorder
+
+import (
+	"errors"
+	"io"
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// input carries sudo's standard input to the command, and takes from it only what the command has read. So
+// `while read x; do sudo true; done <list` reads the whole list, and what no command read is not recorded.
+//
+// It offers the command a copy of the next page, in a pipe that holds one page and so is writable only when empty.
+type input struct {
+	to     int
+	peek   func([]byte) (int, error) // copies the next bytes of standard input
+	skip   func(n int)               // takes them
+	record func([]byte)
+
+	// mu is held while offered or the pipe's content change, so that settle sees both agree.
+	mu      sync.Mutex
+	offered []byte // written to the pipe, and neither taken nor recorded yet
+}
+
+// newInput returns the input for a standard input of that type, and the descriptor from which the command reads it.
+func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
+	p, err := newPipe()
+	if err != nil {
+		return nil, none, err
+	}
+	in := &input{to: p.write, record: record}
+	_, err = unix.FcntlInt(uintptr(p.write), unix.F_SETPIPE_SZ, os.Getpagesize())
+	taken := make([]byte, os.Getpagesize())
+	_, errSeek := unix.Seek(stdin, 0, io.SeekCurrent)
+	switch {
+	case fileType == unix.S_IFIFO:
+		scratch, errPipe := newPipe()
+		null, errNull := openNull()
+		err = errors.Join(err, errPipe, errNull)
+		in.peek = func(b []byte) (int, error) {
+			if n, err := unix.Tee(stdin, scratch.write, len(b), unix.SPLICE_F_NONBLOCK); n <= 0 {
+				return 0, err
+			}
+			return unix.Read(scratch.read, b)
+		}
+		in.skip = func(n int) { _, _ = unix.Splice(stdin, nil, null, nil, n, unix.SPLICE_F_NONBLOCK) }
+	case fileType == unix.S_IFSOCK:
+		in.peek = func(b []byte) (int, error) {
+			n, _, err := unix.Recvfrom(stdin, b, unix.MSG_PEEK|unix.MSG_DONTWAIT)
+			return n, err
+		}
+		in.skip = func(n int) { _, _, _ = unix.Recvfrom(stdin, taken[:n], unix.MSG_DONTWAIT) }
+	case fileType != unix.S_IFCHR && errSeek == nil:
+		in.peek = func(b []byte) (int, error) {
+			offset, _ := unix.Seek(stdin, 0, io.SeekCurrent)
+			return unix.Pread(stdin, b, offset)
+		}
+		in.skip = func(n int) { _, _ = unix.Seek(stdin, int64(n), io.SeekCurrent) }
+	default: // a device has no way to look ahead
+		in.peek, in.skip = func(b []byte) (int, error) { return unix.Read(stdin, b) }, func(int) {}
+	}
+	return in, p.read, err
+}
+
+// copy carries bytes until standard input ends (io.EOF) or nobody can read them (EPIPE).
+func (in *input) copy() error {
+	page := make([]byte, os.Getpagesize())
+	for {
+		if err := awaitBytes(stdin, in.to, never); err != nil {
+			return err
+		}
+		switch n, err := in.peek(page); {
+		case isTransient(err):
+		case err != nil:
+			return err
+		case n == 0:
+			return io.EOF
+		default:
+			if err := in.offer(page[:n]); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// offer returns when the command has read all of data, or never will.
+func (in *input) offer(data []byte) error {
+	in.mu.Lock()
+	err := writeAll(in.to, data)
+	if err == nil {
+		in.offered = data
+	}
+	in.mu.Unlock()
+	for err == nil {
+		// A shell reads one line and runs it, so a part of a page is recorded after half a second too.
+		gone := poll(in.to, unix.POLLOUT, 500)&unix.POLLERR != 0
+		if in.settle() == 0 {
+			return nil
+		}
+		if gone {
+			err = unix.EPIPE
+		}
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.offered = nil
+	return err
+}
+
+// settle takes and records what the command has read so far, and returns how many bytes it has yet to read.
+func (in *input) settle() int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.offered) == 0 {
+		return 0
+	}
+	if n := len(in.offered) - unread(in.to); n > 0 {
+		in.record(in.offered[:n])
+		in.skip(n)
+		in.offered = in.offered[n:]
+	}
+	return len(in.offered)
+}

@@ -1,0 +1,134 @@
+package recorder
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker/recording"
+)
+
+// relay carries the streams. When the command has exited, sudo waits until all that it wrote has been passed on. The
+// recorder stays for background children that keep a stream open.
+func (r *run) relay() {
+	finishing := make(chan struct{})
+	drained, done := r.startStreams(finishing)
+	select {
+	case <-finishing:
+	case <-r.sender.Failed():
+		r.endCommand(finishing)
+		return
+	}
+	if r.await(drained, nil) {
+		r.settleInput()
+		// sudo's monitor process has the pipes too, and exits a moment after the command.
+		if r.await(done, time.After(100*time.Millisecond)) {
+			r.close()
+			r.answer(nil)
+			return
+		}
+	}
+	if err := r.sender.Err(); err != nil {
+		r.answer(ended(err))
+		return
+	}
+	r.answer(nil)
+	r.await(done, nil)
+	r.close()
+}
+
+// close ends the recording without a status, because sudo tells PAM none.
+func (r *run) close() { _ = r.sender.Close(recording.End{}) }
+
+func (r *run) await(event <-chan struct{}, limit <-chan time.Time) bool {
+	select {
+	case <-event:
+		return true
+	case <-limit:
+	case <-r.sender.Failed():
+	}
+	return false
+}
+
+// startStreams closes finishing when the command has exited, drained when its output is passed on, and done when all
+// streams have ended.
+func (r *run) startStreams(finishing chan<- struct{}) (drained, done <-chan struct{}) {
+	var draining, copying sync.WaitGroup
+	carried := map[int]bool{}
+	if r.input != nil {
+		carried[stdin] = true
+		copying.Go(func() {
+			r.check("read", r.input.copy())
+			release(stdin, r.input.to)
+		})
+	}
+	for _, s := range r.outputs {
+		carried[s.to] = true
+		draining.Add(1)
+		copying.Go(func() {
+			err := s.copy(r.exited)
+			if err == errInterrupted {
+				err = s.drain()
+			}
+			r.check("write", err)
+			draining.Done()
+			if err == nil {
+				_ = s.copy(never)
+			}
+			release(s.from, s.to)
+		})
+	}
+	for _, fd := range []int{stdin, stdout, stderr} {
+		if !carried[fd] {
+			release(fd)
+		}
+	}
+	go func() {
+		hearModule()
+		r.exited.set()
+		close(finishing)
+	}()
+	return whenDone(&draining), whenDone(&copying)
+}
+
+func whenDone(group *sync.WaitGroup) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		group.Wait()
+		close(done)
+	}()
+	return done
+}
+
+// check keeps an error that the command would have met itself, such as a full disk.
+func (r *run) check(verb string, err error) {
+	if err != nil && err != io.EOF && err != unix.EPIPE && err != unix.ECONNRESET {
+		r.failures <- fmt.Errorf("cannot %s for the command: %w", verb, err)
+	}
+}
+
+// answer lets sudo exit. With an error, sudo shows it and exits with 1.
+func (r *run) answer(err error) {
+	if err == nil && len(r.failures) > 0 {
+		err = <-r.failures
+	}
+	text := "."
+	if err != nil {
+		text = err.Error()
+	}
+	_ = unix.Sendmsg(module, []byte(text), nil, nil, unix.MSG_NOSIGNAL) // sudo may have been killed
+}
+
+// endCommand tells sudo that its command's time is up. sudo then sends SIGHUP, SIGTERM and SIGKILL.
+func (r *run) endCommand(finishing <-chan struct{}) {
+	_ = unix.Kill(r.pid, unix.SIGALRM)
+	select {
+	case <-finishing:
+		r.answer(ended(r.sender.Err()))
+	case <-time.After(5 * grace):
+		_ = unix.Kill(r.pid, unix.SIGKILL)
+	}
+}

@@ -1,0 +1,126 @@
+package recorder
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+
+	"pim-ssh/broker/recording"
+)
+
+// terminal is the pseudo-terminal that the command gets in place of sshd's, which is the recorder's standard input and
+// output. The recorder keeps the slave open, so the master never reports a hang-up of its own.
+type terminal struct {
+	master, slave int
+	name          string
+	modes         *unix.Termios // as sshd set them
+	resized       chan os.Signal
+}
+
+func openTerminal() (*terminal, error) {
+	t := &terminal{resized: make(chan os.Signal, 1)}
+	if err := t.open(); err != nil {
+		return nil, fmt.Errorf("cannot open a terminal to record: %w; `ssh -T` needs none", err)
+	}
+	signal.Notify(t.resized, unix.SIGWINCH)
+	return t, nil
+}
+
+func (t *terminal) open() (err error) {
+	const flags = unix.O_RDWR | unix.O_NOCTTY | unix.O_CLOEXEC
+	if t.modes, err = unix.IoctlGetTermios(stdin, unix.TCGETS); err != nil {
+		return err
+	}
+	if t.master, err = unix.Open("/dev/ptmx", flags|unix.O_NONBLOCK, 0); err != nil {
+		return err
+	}
+	number, err := unix.IoctlGetUint32(t.master, unix.TIOCGPTN)
+	if err = errors.Join(err, unix.IoctlSetPointerInt(t.master, unix.TIOCSPTLCK, 0)); err != nil {
+		return err
+	}
+	t.name = fmt.Sprintf("/dev/pts/%d", number)
+	if t.slave, err = unix.Open(t.name, flags, 0); err != nil {
+		return err
+	}
+	return unix.IoctlSetTermios(t.slave, unix.TCSETS, t.modes)
+}
+
+// copySize gives the command's terminal the size of sshd's. A terminal of no size counts as 80x24 in the recording.
+func (t *terminal) copySize() (columns, rows int) {
+	size, err := unix.IoctlGetWinsize(stdin, unix.TIOCGWINSZ)
+	if err != nil || unix.IoctlSetWinsize(t.master, unix.TIOCSWINSZ, size) != nil || size.Col == 0 || size.Row == 0 {
+		return 80, 24
+	}
+	return int(size.Col), int(size.Row)
+}
+
+// makeRaw leaves all editing, echo and signals to the command's terminal. It returns the lines that were typed ahead.
+// They must be read before the change, which would turn each Ctrl-D among them into a NUL.
+func (t *terminal) makeRaw() (typed []byte) {
+	if t.modes.Lflag&unix.ICANON != 0 {
+		lines := *t.modes
+		lines.Lflag &^= unix.ECHO | unix.ISIG
+		lines.Cc = [len(lines.Cc)]uint8{} // from here on only a newline is special
+		_ = unix.IoctlSetTermios(stdin, unix.TCSETS, &lines)
+		line := make([]byte, 4096)
+		for len(typed) < bufferSize && poll(stdin, unix.POLLIN, 0) == unix.POLLIN {
+			n, err := unix.Read(stdin, line)
+			if err != nil {
+				break
+			}
+			if typed = append(typed, line[:n]...); n == 0 || line[n-1] != '\n' {
+				typed = append(typed, t.modes.Cc[unix.VEOF])
+			}
+		}
+	}
+	_, _ = term.MakeRaw(stdin) // fails after a hang-up, which the next read finds
+	return typed
+}
+
+func (t *terminal) restore() { _ = unix.IoctlSetTermios(stdin, unix.TCSETS, t.modes) }
+
+// errHungUp ends the recorder, and with its descriptors the kernel hangs up the command's terminal.
+var errHungUp = errors.New("the terminal was hung up")
+
+// runOnTerminal returns when the command has exited and all that it wrote is passed on. Like sshd, it does not wait
+// for background children. It records output alone, so what is typed shows only if it is echoed.
+func (l *login) runOnTerminal(t *terminal) (status syscall.WaitStatus, err error) {
+	exited, err := newLatch()
+	if err != nil {
+		return 0, err
+	}
+	typed := t.makeRaw()
+	os.Setenv("SSH_TTY", t.name)
+	pid, err := l.start(l.inShell(), t.slave, t.slave, t.slave)
+	if err != nil {
+		return 0, err
+	}
+	go func() {
+		_ = writeAll(t.master, typed)
+		_ = stream{from: stdin, to: t.master}.copy(never)
+	}()
+	go func() {
+		for range t.resized {
+			columns, rows := t.copySize()
+			l.sender.Add(recording.KindResize, fmt.Appendf(nil, "%dx%d", columns, rows))
+		}
+	}()
+	waited := make(chan syscall.WaitStatus, 1)
+	go func() {
+		status, _ := wait(pid) // nobody else waits for it
+		waited <- status
+		exited.set()
+	}()
+	output := stream{t.master, stdout, func(data []byte) { l.sender.AddAll(recording.KindOutput, data) }}
+	if output.copy(exited) != errInterrupted {
+		_ = unix.Kill(pid, unix.SIGHUP) // now, and not only after the agent has the recording
+		return 0, errHungUp
+	}
+	_ = output.drain()
+	return <-waited, nil
+}
