@@ -163,7 +163,7 @@ func readDecoded(t *testing.T, r io.Reader) (wire.Answer, bool) {
 	if err := binary.Read(r, binary.LittleEndian, &head); err != nil {
 		t.Fatal(err)
 	}
-	var s [4]string
+	var s [5]string
 	for i := range s {
 		var n uint16
 		if err := binary.Read(r, binary.LittleEndian, &n); err != nil {
@@ -176,5 +176,5 @@ func readDecoded(t *testing.T, r io.Reader) (wire.Answer, bool) {
 		s[i] = string(b)
 	}
 	return wire.Answer{Allow: head.Allow == 1, Seconds: head.Seconds, Principal: s[0], Session: s[1], RunAs: s[2],
-		Text: s[3]}, head.OK == 1
+		Text: s[3], Record: s[4]}, head.OK == 1
 }

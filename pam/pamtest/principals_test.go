@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"pim-ssh/pam/plan"
 	"pim-ssh/pam/wire"
 )
 
@@ -40,6 +41,7 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 	allow := func(p string) script {
 		return answering(wire.Answer{Allow: true, Seconds: 60, Principal: p, Text: "hello"})
 	}
+	recorded := func(p, how string) script { return answering(wire.Answer{Allow: true, Principal: p, Record: how}) }
 	afterAskingAgain := func(then script) script {
 		var asked atomic.Int32
 		return func(c *net.UnixConn, q wire.Question) {
@@ -55,26 +57,31 @@ func TestPrincipalsPrintsOnePrincipalOrNothing(t *testing.T) {
 		args []string
 		want string
 	}{
-		"a grant's principal":          {allow(principal), sshdArgs, principal + "\n"},
-		"a grant that was opening":     {afterAskingAgain(allow(principal)), sshdArgs, principal + "\n"},
-		"one that did not open":        {afterAskingAgain(denying), sshdArgs, ""},
-		"refused, though it is named":  {answering(wire.Answer{Principal: principal}), sshdArgs, ""},
-		"allowed without a principal":  {allow(""), sshdArgs, ""},
-		"an option before it":          {allow(`permit-pty ` + principal), sshdArgs, ""},
-		"a command before it":          {allow(`command="id" ` + principal), sshdArgs, ""},
-		"a second line":                {allow(principal + "\nroot"), sshdArgs, ""},
-		"a comma and another":          {allow(principal + ",root"), sshdArgs, ""},
-		"an account's name":            {allow("root"), sshdArgs, ""},
-		"a letter too few":             {allow(principal[:31]), sshdArgs, ""},
-		"a letter too many":            {allow(principal + "a"), sshdArgs, ""},
-		"a digit base32 does not have": {allow(principal[:31] + "1"), sshdArgs, ""},
-		"a capital":                    {allow(principal[:31] + "A"), sshdArgs, ""},
-		"a space after it":             {allow(principal[:31] + " "), sshdArgs, ""},
-		"garbage":                      {sending([]byte("garbage")), sshdArgs, ""},
-		"silence":                      {neverAnswering, sshdArgs, ""},
-		"an argument too few":          {allow(principal), sshdArgs[:3], ""},
-		"an argument too many":         {allow(principal), append(sshdArgs[:4:4], "x"), ""},
-		"no argument":                  {allow(principal), nil, ""},
+		"a grant's principal":      {allow(principal), sshdArgs, principal + "\n"},
+		"a grant that was opening": {afterAskingAgain(allow(principal)), sshdArgs, principal + "\n"},
+		"a recorded login":         {recorded(principal, "true"), sshdArgs, `command="` + plan.RecorderProgram + ` login" ` + principal + "\n"},
+		"one that must be": {recorded(principal, "required"), sshdArgs,
+			`command="` + plan.RecorderProgram + ` login --required" ` + principal + "\n"},
+		"a recorded one without a principal": {recorded("root", "true"), sshdArgs, ""},
+		"an unknown way to record":           {recorded(principal, `"; id`), sshdArgs, ""},
+		"one that did not open":              {afterAskingAgain(denying), sshdArgs, ""},
+		"refused, though it is named":        {answering(wire.Answer{Principal: principal}), sshdArgs, ""},
+		"allowed without a principal":        {allow(""), sshdArgs, ""},
+		"an option before it":                {allow(`permit-pty ` + principal), sshdArgs, ""},
+		"a command before it":                {allow(`command="id" ` + principal), sshdArgs, ""},
+		"a second line":                      {allow(principal + "\nroot"), sshdArgs, ""},
+		"a comma and another":                {allow(principal + ",root"), sshdArgs, ""},
+		"an account's name":                  {allow("root"), sshdArgs, ""},
+		"a letter too few":                   {allow(principal[:31]), sshdArgs, ""},
+		"a letter too many":                  {allow(principal + "a"), sshdArgs, ""},
+		"a digit base32 does not have":       {allow(principal[:31] + "1"), sshdArgs, ""},
+		"a capital":                          {allow(principal[:31] + "A"), sshdArgs, ""},
+		"a space after it":                   {allow(principal[:31] + " "), sshdArgs, ""},
+		"garbage":                            {sending([]byte("garbage")), sshdArgs, ""},
+		"silence":                            {neverAnswering, sshdArgs, ""},
+		"an argument too few":                {allow(principal), sshdArgs[:3], ""},
+		"an argument too many":               {allow(principal), append(sshdArgs[:4:4], "x"), ""},
+		"no argument":                        {allow(principal), nil, ""},
 		"a certificate longer than the wire": {allow(principal),
 			[]string{"postgres", "x", strings.Repeat("A", 20000), "x"}, ""},
 	} {

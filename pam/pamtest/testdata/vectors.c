@@ -10,7 +10,7 @@
  *   vectors names L N        whether N is one of L's words: exits 0 or 1
  *   vectors clean            reads standard input, prints it cleaned
  *   vectors serve            decodes frame after frame for a fuzzer: u16 size and bytes in;
- *                            ok, allow, u32 seconds, and u16 + bytes of principal, session, accounts, text out
+ *                            ok, allow, u32 seconds, and u16 + bytes of principal, session, accounts, text, record out
  */
 #include "client.h"
 
@@ -96,6 +96,11 @@ static void question(const struct row *r)
 	}
 }
 
+static const char *record_of(const struct pim_answer *a)
+{
+	return a->required ? "required" : a->record ? "true" : "";
+}
+
 static void answer(const struct row *r)
 {
 	struct pim_answer a;
@@ -106,12 +111,12 @@ static void answer(const struct row *r)
 			fail(r, "not refused");
 		return;
 	}
-	if (!ok || r->count != 5)
+	if (!ok || r->count < 5)
 		fail(r, "refused");
 	else if (a.allow != (strcmp(r->is, "allow") == 0) || a.seconds != strtoul(r->says[0], NULL, 10))
 		fail(r, "wrong verdict or seconds");
 	else if (strcmp(a.principal, r->says[1]) != 0 || strcmp(a.session, r->says[2]) != 0 || strcmp(a.run_as, r->says[3]) != 0 ||
-	    strcmp(a.text, r->says[4]) != 0)
+	    strcmp(a.text, r->says[4]) != 0 || strcmp(record_of(&a), r->count > 5 ? r->says[5] : "") != 0)
 		fail(r, "wrong strings");
 }
 
@@ -185,6 +190,7 @@ static int serve(void)
 		put_string(a.session);
 		put_string(a.run_as);
 		put_string(a.text);
+		put_string(record_of(&a));
 		fflush(stdout);
 	}
 	return 0;
