@@ -46,7 +46,7 @@ func writableByRootOnly(platform plan.Platform) []string {
 		"/etc/ld.so.preload", "/etc/environment", "/etc/cron.allow", "/etc/cron.deny", "/etc/at.allow", "/etc/at.deny",
 		"/etc/systemd/system/*", "/etc/systemd/system/*.d/*", platform.Sudo.Program, platform.SSH.Program,
 		platform.Sudo.Visudo, platform.Sudo.Cvtsudoers, platform.Programs.Su, platform.Programs.Systemctl,
-		platform.RecorderProgram(),
+		plan.RecorderProgram,
 	}
 	for _, dir := range platform.Sudo.PluginDirs {
 		files = append(files, dir+"/*")

@@ -61,7 +61,7 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if p.Unread != nil {
 		return nil
 	}
-	r, program := p.recorded(), p.Platform.RecorderProgram()
+	r, program := p.recorded(), plan.RecorderProgram
 	if len(r.logins) == 0 && !r.sudo {
 		return nil
 	}

@@ -18,7 +18,8 @@ import (
 
 // SudoTools returns the programs that read this host's sudoers.
 func SudoTools(sudo plan.Sudo) sudoers.Tools {
-	return sudoers.Tools{Sudo: sudo.Program, Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile}
+	return sudoers.Tools{Sudo: sudo.Program, Visudo: sudo.Visudo, Cvtsudoers: sudo.Cvtsudoers, Sudoers: plan.SudoersFile,
+		TerminalLog: plan.TerminalLogDir, Recorder: plan.RecorderProgram}
 }
 
 // SudoProbe is what this host's sudo answered.

@@ -20,9 +20,11 @@
 #define _GNU_SOURCE
 #include "client.h"
 #include "host.h"
+#include "recorder.h"
 
 #include <security/pam_ext.h>
 #include <security/pam_modules.h>
+#include <security/pam_modutil.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -228,6 +230,36 @@ static bool is_allowed_already(pam_handle_t *pamh)
 	       pim_inside(result->answer.session) && pim_send_on(&result->connection, &q);
 }
 
+/* ---- recorded sessions ---- */
+
+/*
+ * sshd starts pim-record through the account's shell, which first runs files of the account: ~/.bashrc. So that
+ * shell gets a home that not even root can make, and pim-record gives the real one back.
+ */
+static bool hide_home(pam_handle_t *pamh)
+{
+	const struct passwd *pw = pam_modutil_getpwnam(pamh, item(pamh, PAM_USER));
+	char *real;
+	bool hidden;
+
+	if (!pw || asprintf(&real, "PIM_SSH_HOME=%s", pw->pw_dir) < 0)
+		return false;
+	hidden = pam_putenv(pamh, real) == PAM_SUCCESS && pam_putenv(pamh, "HOME=/proc/pim-ssh-no-home") == PAM_SUCCESS;
+	free(real);
+	return hidden;
+}
+
+/* Prepares the recording of a session that is allowed. Returns false if it is required and cannot begin. */
+static bool begin_recording(pam_handle_t *pamh, const struct pim_answer *a)
+{
+	bool sudo = kind_of(item(pamh, PAM_SERVICE)) == SERVICE_SUDO;
+
+	if (!a->record || (sudo ? pim_start_recorder(pamh, a->required) : hide_home(pamh)))
+		return true;
+	pam_syslog(pamh, LOG_ERR, "cannot record this session%s", a->required ? ", so it is refused" : "");
+	return !a->required;
+}
+
 /* ---- the verdict ---- */
 
 /* Asks the agent, shows its text and returns the result, which is always success while the host observes. */
@@ -241,6 +273,7 @@ static int decide(pam_handle_t *pamh, const struct settings *s, char kind, int f
 	store_result(pamh, &a, &connection);
 	if (yes || enforcing)
 		show_text(pamh, &a, flags);
+	yes = yes && (kind != 'O' || begin_recording(pamh, &a));
 	return yes || !enforcing ? PAM_SUCCESS : PAM_PERM_DENIED;
 }
 
@@ -388,7 +421,7 @@ EXPORT int pam_sm_open_session(pam_handle_t *pamh, int flags, int argc, const ch
 		_exit(1);
 	if (is_allowed_already(pamh)) {
 		pim_set_socket_dir(pamh);
-		return PAM_SUCCESS;
+		return begin_recording(pamh, &stored_result(pamh)->answer) ? PAM_SUCCESS : PAM_PERM_DENIED;
 	}
 	if (pim_is_console_login(pamh, s.state))
 		pim_record_console_login(pamh);
@@ -409,6 +442,7 @@ EXPORT int pam_sm_close_session(pam_handle_t *pamh, int flags, int argc, const c
 	(void)flags;
 	if ((s.inside || s.breakglass) && !s.invalid)
 		return (s.inside ? pim_inside(NULL) : pim_is_custodian(pamh)) ? PAM_SUCCESS : PAM_IGNORE;
+	pim_finish_recorder(pamh);
 	/* With a stored result, the end of its connection tells the agent. */
 	if (!s.invalid && !stored_result(pamh) && must_ask(pamh, &s, 'C'))
 		pim_send(s.socket, &q);

@@ -21,7 +21,7 @@ type Program struct {
 func Module() Program {
 	return Program{Output: "pam_pim.so", Flags: []string{"-shared", "-fPIC", "-Wl,-z,defs", "-lpam"},
 		Sources: []string{"pam_pim.c", "accounts.c", "ownaccounts.c", "blockedkeys.c", "cgroup.c", "socketdir.c",
-			"breakglass.c", "host.h"}}
+			"breakglass.c", "recorder.c", "host.h", "recorder.h"}}
 }
 
 // Principals returns pim-principals for a socket.

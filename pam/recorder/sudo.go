@@ -64,6 +64,7 @@ func Sudo(o Options) error {
 		}
 		r.sender.Gap("the terminal is not recorded: sudo keeps no log of it for pim-ssh")
 	}
+	tellSudo(args)
 	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != "")); err == nil {
 		err = r.handOver()
 	}

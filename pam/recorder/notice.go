@@ -1,0 +1,38 @@
+package recorder
+
+import (
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// tellSudo tells a person that a sudo run is recorded. Programs are not told: they would take the line for output.
+func tellSudo(args []string) {
+	if _, err := unix.IoctlGetTermios(stderr, unix.TCGETS); err == nil && !isByProgram(args) {
+		_, _ = unix.Write(stderr, []byte("pim-ssh: this sudo run is recorded\n"))
+	}
+}
+
+// isByProgram reports whether sudo's options say that nobody types: ansible calls it on a terminal, with -n or -S.
+func isByProgram(args []string) bool {
+	const withValue = "aCcDghpRrTtUu"
+	for i := 1; i < len(args) && strings.HasPrefix(args[i], "-") && args[i] != "--"; i++ {
+		if strings.HasPrefix(args[i], "--") {
+			if args[i] == "--non-interactive" || args[i] == "--stdin" {
+				return true
+			}
+			continue
+		}
+		flags := args[i]
+		if at := strings.IndexAny(flags, withValue); at >= 0 {
+			if at == len(flags)-1 {
+				i++
+			}
+			flags = flags[:at]
+		}
+		if strings.ContainsAny(flags, "nS") {
+			return true
+		}
+	}
+	return false
+}
