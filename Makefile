@@ -33,7 +33,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -41,12 +41,12 @@ help: ## this list
 deps: ## install what is missing from Debian; silent and instant when nothing is; starts no service
 	@.ci/deps $(PACKAGES)
 
-build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
-pim-ssh pim-brokerd pim-keyfetch: # none needs C
+build: pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record $(OUT)/pam_pim.so $(OUT)/pim-principals ## everything we install, into build/
+pim-ssh pim-brokerd pim-keyfetch pim-record: # none needs C
 	@CGO_ENABLED=0 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
 pim-hostd pim-uplink: # libpam, and the name service of libc
 	@CGO_ENABLED=1 $(GO_BUILD) -o $(OUT)/ ./cmd/$@
-$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c client.c client.h host.h) Makefile $(TOOLCHAIN)
+$(OUT)/pam_pim.so: $(addprefix pam/module/,pam_pim.c accounts.c ownaccounts.c blockedkeys.c cgroup.c socketdir.c breakglass.c recorder.c client.c client.h host.h recorder.h) Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -shared -fPIC -Wl,-z,defs -o $@.$$$$ $(filter %.c,$^) -lpam && mv $@.$$$$ $@
 $(OUT)/pim-principals: pam/module/pim_principals.c pam/module/client.c pam/module/client.h Makefile $(TOOLCHAIN)
 	@mkdir -p $(@D) && $(CC) $(CFLAGS) -fPIE -pie -o $@.$$$$ $(filter %.c,$^) && mv $@.$$$$ $@

@@ -167,9 +167,9 @@ func (b builder) checkSBOM(t *testing.T) {
 				*.zip) unzip -q "$file" -d "${file##*/}" ;;
 			esac
 		done
-		find "$PWD" -type f -regextype egrep -regex '.*/(pim-(ssh|ssh\.exe|brokerd|hostd|uplink|keyfetch|principals)|pam_pim\.so)' -size +8k \
+		find "$PWD" -type f -regextype egrep -regex '.*/(pim-(ssh|ssh\.exe|brokerd|hostd|uplink|keyfetch|record|principals)|pam_pim\.so)' -size +8k \
 			-not -path '*/share/*'`))
-	if len(shipped) != 7*4+4 || len(refs) != 7*2+4 {
+	if len(shipped) != 8*4+4 || len(refs) != 8*2+4 {
 		t.Errorf("%d programs are shipped, and %d are in the SBOM", len(shipped), len(refs))
 	}
 	for _, path := range shipped {

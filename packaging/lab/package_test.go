@@ -106,12 +106,15 @@ func read(t testing.TB, file string) []byte {
 	return text
 }
 
+const recorderProgram = "/usr/lib/pim-ssh/pim-record"
+
 // programs are the only executable files of each package.
 var programs = map[string][]string{
 	"pim-ssh":        {"/usr/bin/pim-ssh"},
 	"pim-ssh-broker": {"/usr/sbin/pim-brokerd"},
 	"pim-ssh-host": {"/usr/sbin/pim-hostd", "/usr/lib/pim-ssh/enter", "/usr/lib/pim-ssh/pim-principals",
-		"/usr/lib/pim-ssh/pim-uplink", "/usr/lib/pim-ssh/pim-keyfetch", "/usr/share/pim-ssh/selinux/module.sh"},
+		"/usr/lib/pim-ssh/pim-uplink", "/usr/lib/pim-ssh/pim-keyfetch", recorderProgram,
+		"/usr/share/pim-ssh/selinux/module.sh"},
 }
 
 // others are further files that each package must have.
@@ -213,6 +216,9 @@ func checkFiles(t *testing.T, name, file string) []string {
 		want := int64(0o644)
 		if h.Typeflag == tar.TypeDir || slices.Contains(programs[name], at) {
 			want = 0o755
+		}
+		if at == recorderProgram {
+			want = 0o711
 		}
 		if h.Mode&0o7777 != want { // no setuid, setgid or sticky bit, nobody but root writes
 			t.Errorf("%s: mode %04o, want %04o", at, h.Mode, want)

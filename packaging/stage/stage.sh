@@ -43,7 +43,7 @@ install_documents() { # licences, changelog, and the manuals of the package's pr
   case $PACKAGE in
     pim-ssh) programs=("$DIR/pim-ssh") ;;
     pim-ssh-broker) programs=("$DIR/pim-brokerd") ;;
-    pim-ssh-host) programs=("$DIR/pim-hostd" "$DIR/pim-uplink" "$DIR/pim-keyfetch") ;;
+    pim-ssh-host) programs=("$DIR/pim-hostd" "$DIR/pim-uplink" "$DIR/pim-keyfetch" "$DIR/pim-record") ;;
   esac
   mkdir -p "$doc"
   packaging/licences.sh "${programs[@]}" >"$doc/copyright"
@@ -52,7 +52,7 @@ install_documents() { # licences, changelog, and the manuals of the package's pr
     name=${page##*/} section=${page##*.}
     case $name in
       pim-brokerd.* | broker.yaml.*) owner=pim-ssh-broker ;;
-      pim-hostd.* | pim-uplink.* | pim-keyfetch.* | host.yaml.*) owner=pim-ssh-host ;;
+      pim-hostd.* | pim-uplink.* | pim-keyfetch.* | pim-record.* | host.yaml.*) owner=pim-ssh-host ;;
       *) owner=pim-ssh ;;
     esac
     [ "$owner" = "$PACKAGE" ] || continue
