@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/http"
 
+	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 )
 
@@ -101,6 +102,14 @@ const (
 	RoutePeerSeed         RouteName = "peer seed"
 	RoutePeerProviderKeys RouteName = "peer provider-keys"
 	RoutePeerStatus       RouteName = "peer status"
+	RoutePutPiece         RouteName = "put piece"
+	RouteRecordings       RouteName = "recordings"
+	RoutePieces           RouteName = "pieces"
+	RoutePeerPutPiece     RouteName = "peer put piece"
+	RoutePeerRecordings   RouteName = "peer recordings"
+	RoutePeerPieces       RouteName = "peer pieces"
+	RoutePeerJournals     RouteName = "peer journals"
+	RoutePeerJournal      RouteName = "peer journal"
 )
 
 // Route is one route of a broker's API.
@@ -189,6 +198,12 @@ func Routes() []Route {
 			"the indexes of the events by or about a person"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
 			"how far the leader has served each address of broker.yaml"},
+		{RoutePutPiece, http.MethodPost, "/v1/pieces", nil, Host, recording.MaxPiece,
+			"stores a piece of the calling host's recordings on two disks"},
+		{RouteRecordings, http.MethodGet, "/v1/recordings", []string{"grant", "host", "from", "to", "after"},
+			OperatorOrAuditor, 0, "the recordings of a grant, a host or a period that any broker has: those after one"},
+		{RoutePieces, http.MethodGet, "/v1/pieces/{recording...}", []string{"number", "sum"}, OperatorOrAuditor, 0,
+			"the pieces of one recording that any broker has: those after one"},
 
 		// Brokers call each other on these.
 		{RoutePeerHostStates, http.MethodGet, "/v1/peer/host-states", []string{"hosts"}, Broker, 0,
@@ -207,6 +222,16 @@ func Routes() []Route {
 			"has the leader fetch an issuer's keys, for a token of that time whose key is unknown"},
 		{RoutePeerStatus, http.MethodGet, "/v1/peer/status", []string{"after"}, Broker, 0,
 			"how this broker is, by its own word"},
+		{RoutePeerPutPiece, http.MethodPost, "/v1/peer/pieces", nil, Broker, recording.MaxPiece,
+			"stores the second copy of a piece"},
+		{RoutePeerRecordings, http.MethodGet, "/v1/peer/recordings", []string{"grant", "host", "from", "to", "after"},
+			Broker, 0, "the recordings that this broker has"},
+		{RoutePeerPieces, http.MethodGet, "/v1/peer/pieces/{recording...}", []string{"number", "sum"}, Broker, 0,
+			"the pieces of one recording that this broker has"},
+		{RoutePeerJournals, http.MethodGet, "/v1/peer/journals", nil, Broker, 0,
+			"the journals in which this broker notes its pieces, with their sizes"},
+		{RoutePeerJournal, http.MethodGet, "/v1/peer/journals/{name}", []string{"offset"}, Broker, 0,
+			"the pieces that one of them names, from an offset on"},
 	}
 }
 

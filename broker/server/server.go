@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
+	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -82,6 +83,7 @@ type Config struct {
 
 	History    *history.History      // nil: the server has one of its own
 	Deliveries func() api.Deliveries // nil: it notifies nobody
+	Pieces     *pieces.Store         // nil: it keeps no recordings
 }
 
 // Server answers every route of package api.
@@ -123,6 +125,8 @@ type Server struct {
 	deliveries   func() api.Deliveries
 	policies     policyLog
 	blocks       blockLog
+	pieces       *pieces.Cluster
+	putting      puttingSlots
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams
 }
@@ -148,6 +152,7 @@ func New(config Config) *Server {
 	if s.deliveries == nil {
 		s.deliveries = func() api.Deliveries { return nil }
 	}
+	s.pieces = s.newPieces(config.Pieces)
 	bound := s.handlers()
 	for _, route := range api.Routes() {
 		s.mux.Handle(route.Method+" "+route.Path, checkedRoute{s, route, bound[route.Name]})
@@ -206,6 +211,14 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RoutePeerSeed:         s.peerSeed,
 		api.RoutePeerProviderKeys: s.peerProviderKeys,
 		api.RoutePeerStatus:       s.peerStatus,
+		api.RoutePutPiece:         s.withPieces(s.putPiece),
+		api.RouteRecordings:       s.withPieces(s.recordings),
+		api.RoutePieces:           s.withPieces(s.piecesOf),
+		api.RoutePeerPutPiece:     s.withPieces(s.peerPutPiece),
+		api.RoutePeerRecordings:   s.withPieces(s.peerRecordings),
+		api.RoutePeerPieces:       s.withPieces(s.peerPieces),
+		api.RoutePeerJournals:     s.withPieces(s.peerJournals),
+		api.RoutePeerJournal:      s.withPieces(s.peerJournal),
 	}
 }
 

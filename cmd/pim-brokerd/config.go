@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/notify"
+	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/metrics"
 	"pim-ssh/cmd/program"
@@ -46,6 +47,8 @@ type config struct {
 	Notify  []notify.Address `yaml:"notify"`
 	Feed    []notify.Feed    `yaml:"feed"`
 	Metrics metrics.Config   `yaml:"metrics"`
+
+	Recordings pieces.Limits `yaml:"recordings"`
 }
 
 // settingNames returns the keys of a struct of settings, and those of the structs in it after their parent's and a dot:

@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/pieces"
 	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
@@ -103,6 +104,7 @@ type member struct {
 	secrets secrets
 	front   *server.Listener
 	calls   *api.Peers
+	pieces  *pieces.Store                // nil if it cannot be opened
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
 }
@@ -144,10 +146,11 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	parts, ctx := errgroup.WithContext(running)
 	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
+	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
-		Deliveries: oversight.notifier.Deliveries})
+		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
 	parts.Go(func() error { return m.front.Run(ctx) })
 	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })
@@ -157,6 +160,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	for _, run := range []func(context.Context){ // these log their errors and go on
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
+		srv.KeepPieces,
 	} {
 		parts.Go(func() error { run(ctx); return nil })
 	}

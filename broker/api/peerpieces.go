@@ -1,0 +1,65 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"pim-ssh/broker/policy"
+)
+
+// Journals is the size in bytes of each journal in which a broker notes the pieces that it stores, by name.
+type Journals map[string]int64
+
+// Journal is one page of a journal.
+type Journal struct {
+	Pieces []JournalEntry `json:"pieces"`
+	Next   int64          `json:"next"` // the offset after them
+}
+
+// JournalEntry names one piece.
+type JournalEntry struct {
+	Recording Recording `json:"recording"`
+	Key       PieceKey  `json:"key"`
+}
+
+// PutPiece has another broker store a piece's JSON, which has just come from its host.
+func (p *Peers) PutPiece(ctx context.Context, to policy.Broker, piece []byte) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+to.Address+"/v1/peer/pieces",
+		bytes.NewReader(piece))
+	if err != nil {
+		return fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
+	}
+	request.Header["Idempotency-Key"] = nil // net/http sends it again if the idle connection was closed
+	response, err := p.client(to.Identity).Do(request)
+	if err != nil {
+		return err
+	}
+	return readAnswer(response, &struct{}{})
+}
+
+// Recordings asks another broker for one page of its own recordings.
+func (p *Peers) Recordings(ctx context.Context, from policy.Broker, query RecordingQuery) (page Recordings, err error) {
+	err = p.get(ctx, from, "/v1/peer/recordings"+query.encode(), &page)
+	return page, err
+}
+
+// Pieces asks another broker for one page of its own pieces of a recording.
+func (p *Peers) Pieces(ctx context.Context, from policy.Broker, of Recording, after PieceKey) (page Pieces, err error) {
+	err = p.get(ctx, from, "/v1/peer/pieces/"+of.String()+after.encode(), &page)
+	return page, err
+}
+
+// Journals asks another broker which journals it has.
+func (p *Peers) Journals(ctx context.Context, from policy.Broker) (sizes Journals, err error) {
+	err = p.get(ctx, from, "/v1/peer/journals", &sizes)
+	return sizes, err
+}
+
+// Journal asks another broker for one page of a journal.
+func (p *Peers) Journal(ctx context.Context, from policy.Broker, name string, offset int64) (page Journal, err error) {
+	err = p.get(ctx, from, fmt.Sprintf("/v1/peer/journals/%s?offset=%d", url.PathEscape(name), offset), &page)
+	return page, err
+}

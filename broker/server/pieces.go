@@ -1,0 +1,267 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/pieces"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Limits of pieces that are read and stored at once.
+const (
+	maxPutting       = 256
+	maxPuttingByHost = 8
+)
+
+// keepEvery is how often a broker deletes expired pieces and copies missing ones.
+const keepEvery = 5 * time.Second
+
+var errNoStore = broker.Refusef(broker.Unavailable, "an operator finds the cause in the broker's journal",
+	"this broker cannot use its directory of recordings")
+
+// newPieces joins a store to the other members of the cluster. It is nil without a store.
+func (s *Server) newPieces(store *pieces.Store) *pieces.Cluster {
+	if store == nil {
+		return nil
+	}
+	own := s.member.Self().Name
+	return &pieces.Cluster{Name: own, Store: store, Peers: s.peers, Others: func() map[statement.BrokerName]policy.Broker {
+		others, listed := map[statement.BrokerName]policy.Broker{}, s.member.Chain().Current().Brokers
+		for _, seat := range s.member.Seats() {
+			if to, is := listed[seat.Name]; is && seat.Name != own {
+				others[seat.Name] = to
+			}
+		}
+		return others
+	}}
+}
+
+// withPieces refuses a route if this broker has no store, so that the caller asks another one.
+func (s *Server) withPieces(handle handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		if s.pieces == nil {
+			return nil, errNoStore
+		}
+		return handle(w, r)
+	}
+}
+
+// putPiece takes a piece from the enrolled host that signed it and that it names. Whether the host should have
+// recorded it is not judged: readers compare pieces with the record.
+func (s *Server) putPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
+	key, _ := hostKey(r)
+	var host fsm.EnrolledHost
+	var deployment statement.Hash
+	if err := s.readState(r.Context(), func(state *fsm.State) error {
+		var enrolled bool
+		if host, enrolled = state.HostOf(key); !enrolled {
+			return broker.Refusef(broker.Denied, "pim-hostd enrol TOKENFILE", "only an enrolled host may send pieces")
+		}
+		if deployment = state.Chain().Deployment(); state.Chain().KeepRecordings() == 0 {
+			return broker.Refusef(broker.Denied, "ask a steward", "the policy has no recordings")
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	if !s.putting.take(host.Name) {
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "too many pieces are being stored at once")
+	}
+	defer s.putting.release(host.Name)
+	piece, err := s.readPiece(r)
+	if err != nil {
+		return nil, err
+	}
+	if piece.Signer != key || piece.Header.Host != host.Name || piece.Header.Deployment != deployment {
+		s.malformed.Add(1)
+		return nil, broker.Refusef(broker.Invalid, "", "%s sent a piece of another host, key or deployment", host.Name)
+	}
+	return struct{}{}, s.pieces.Put(r.Context(), piece)
+}
+
+func (s *Server) readPiece(r *http.Request) (pieces.Verified, error) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil { // not Invalid: the host would drop a piece for a slow network
+		return pieces.Verified{}, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the piece: %w", err)
+	}
+	piece, err := pieces.Verify(body)
+	if err != nil {
+		s.malformed.Add(1)
+	}
+	return piece, err
+}
+
+// puttingSlots counts the pieces that are being stored.
+type puttingSlots struct {
+	mu     sync.Mutex // guards all below
+	total  int
+	byHost map[statement.HostName]int
+}
+
+func (p *puttingSlots) take(host statement.HostName) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.total == maxPutting || p.byHost[host] == maxPuttingByHost {
+		return false
+	}
+	if p.byHost == nil {
+		p.byHost = map[statement.HostName]int{}
+	}
+	p.total++
+	p.byHost[host]++
+	return true
+}
+
+func (p *puttingSlots) release(host statement.HostName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.total--
+	if p.byHost[host]--; p.byHost[host] == 0 {
+		delete(p.byHost, host)
+	}
+}
+
+// checkReadsRecordings accepts those who may read the record. Holders and approvers may not: they could keep sealed
+// bytes for the day on which a recipient's key leaks.
+func (s *Server) checkReadsRecordings(r *http.Request) error { return s.checkRecordAccess(r, true) }
+
+func (s *Server) recordings(_ http.ResponseWriter, r *http.Request) (any, error) {
+	query, err := recordingQuery(r)
+	if err = cmp.Or(s.checkReadsRecordings(r), err); err != nil {
+		return nil, err
+	}
+	return s.pieces.Recordings(r.Context(), query)
+}
+
+func (s *Server) piecesOf(_ http.ResponseWriter, r *http.Request) (any, error) {
+	of, after, err := piecesQuery(r)
+	if err = cmp.Or(s.checkReadsRecordings(r), err); err != nil {
+		return nil, err
+	}
+	return s.pieces.Pieces(r.Context(), of, after)
+}
+
+func (s *Server) peerPutPiece(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	piece, err := s.readPiece(r)
+	if err != nil {
+		return nil, err
+	}
+	return struct{}{}, s.pieces.Store.Put(piece)
+}
+
+func (s *Server) peerRecordings(_ http.ResponseWriter, r *http.Request) (any, error) {
+	query, err := recordingQuery(r)
+	if err = cmp.Or(s.checkPeer(r), err); err != nil {
+		return nil, err
+	}
+	return s.pieces.Store.Recordings(query)
+}
+
+func (s *Server) peerPieces(_ http.ResponseWriter, r *http.Request) (any, error) {
+	of, after, err := piecesQuery(r)
+	if err = cmp.Or(s.checkPeer(r), err); err != nil {
+		return nil, err
+	}
+	return s.pieces.Store.Pieces(of, after)
+}
+
+func (s *Server) peerJournals(_ http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	return s.pieces.Store.Journals(), nil
+}
+
+func (s *Server) peerJournal(_ http.ResponseWriter, r *http.Request) (any, error) {
+	offset, _, err := number(r, "offset")
+	if err = cmp.Or(s.checkPeer(r), err); err != nil {
+		return nil, err
+	}
+	return s.pieces.Store.Journal(r.PathValue("name"), int64(offset))
+}
+
+func recordingQuery(r *http.Request) (q api.RecordingQuery, err error) {
+	var errGrant, errHost, errAfter error
+	q.Grant, errGrant = optional(r, "grant", broker.ParseGrantID)
+	q.Host, errHost = optional(r, "host", statement.ParseHostName)
+	q.After, errAfter = optional(r, "after", api.ParseRecording)
+	from, _, errFrom := number(r, "from")
+	to, _, errTo := number(r, "to")
+	const never = 1 << 40
+	q.From, q.To = statement.Time(min(from, never)), statement.Time(min(to, never))
+	return q, cmp.Or(errGrant, errHost, errAfter, errFrom, errTo)
+}
+
+func piecesQuery(r *http.Request) (of api.Recording, after api.PieceKey, err error) {
+	if of, err = api.ParseRecording(r.PathValue("recording")); err != nil {
+		return of, after, broker.Refusef(broker.Invalid, "", "%w", err)
+	}
+	after.Number, _, err = number(r, "number")
+	sum, errSum := optional(r, "sum", statement.ParseHash)
+	after.Sum = sum
+	return of, after, cmp.Or(err, errSum)
+}
+
+// optional parses a parameter of the query, unless it is absent or empty.
+func optional[T any](r *http.Request, name string, parse func(string) (T, error)) (value T, err error) {
+	if text := r.URL.Query().Get(name); text != "" {
+		if value, err = parse(text); err != nil {
+			err = broker.Refusef(broker.Invalid, "", "%s: %w", name, err)
+		}
+	}
+	return value, err
+}
+
+// KeepPieces deletes expired pieces and copies missing ones from the other brokers, until ctx ends. It logs the first
+// of a run of failures.
+func (s *Server) KeepPieces(ctx context.Context) {
+	tick := time.NewTicker(keepEvery)
+	defer tick.Stop()
+	for failing := false; s.pieces != nil; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		err := s.keepPieces(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			s.log.Warn("cannot expire or copy recordings; trying again", "error", err)
+		}
+		failing = err != nil
+	}
+}
+
+// keepPieces does nothing while the cluster does not answer: a broker that was away may not know the newest keep.
+func (s *Server) keepPieces(ctx context.Context) error {
+	if s.member.Chain().KeepRecordings() == 0 {
+		return nil
+	}
+	var keep statement.Seconds
+	var agreed statement.Time
+	if err := s.cluster.ReadLinearizable(ctx, func(state *fsm.State) {
+		keep, agreed = state.Chain().KeepRecordings(), state.Now()
+	}); err != nil || keep == 0 {
+		return err
+	}
+	return cmp.Or(s.pieces.Store.Expire(ctx, keep, agreed), s.pieces.Repair(ctx))
+}
+
+// PiecesBehind returns how many bytes of each other broker's journals of pieces this one has yet to copy.
+func (s *Server) PiecesBehind() map[statement.BrokerName]int64 {
+	if s.pieces == nil {
+		return nil
+	}
+	return s.pieces.Behind()
+}

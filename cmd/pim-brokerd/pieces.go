@@ -1,0 +1,42 @@
+package main
+
+import (
+	"path/filepath"
+
+	"pim-ssh/broker/pieces"
+	"pim-ssh/broker/server"
+	"pim-ssh/cmd/metrics"
+)
+
+// piecesDir holds the recordings, in a broker's directory.
+const piecesDir = "pieces"
+
+// openPieces returns nil if the recordings cannot be opened. The broker runs all the same: they give no access.
+func (m *member) openPieces() *pieces.Store {
+	store, err := pieces.Open(pieces.Config{Dir: filepath.Join(m.config.Dir, piecesDir), Limits: m.config.Recordings,
+		Now: clock, Log: m.log})
+	if err != nil {
+		m.log.Error("this broker takes no recordings", "error", err, "hint",
+			"repair that directory or move it away, then: systemctl restart pim-brokerd")
+	}
+	return store
+}
+
+// scrapePieces adds the recordings' metrics, once the policy has had recordings.
+func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server) {
+	if m.Chain().KeepRecordings() == 0 {
+		return
+	}
+	var usage pieces.Usage
+	if m.pieces != nil {
+		usage = m.pieces.Usage()
+	}
+	s.Add("pim_broker_recordings_bytes", "What recordings take on this disk.", float64(usage.Used))
+	s.Add("pim_broker_recordings_room_bytes", "What recordings may still take.", float64(usage.Room))
+	s.Add("pim_broker_pieces_stored_total", "Pieces of recordings that were stored.", float64(usage.Stored))
+	s.Add("pim_broker_pieces_damaged_total", "Reads that met damage in a file of recordings.", float64(usage.Damaged))
+	for name, behind := range srv.PiecesBehind() {
+		s.Add("pim_broker_pieces_behind_bytes", "What is left to copy of another broker's journals of pieces.",
+			float64(behind), "broker", string(name))
+	}
+}
