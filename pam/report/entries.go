@@ -179,6 +179,13 @@ func (w *entryWatcher) reportEnd(number uint64) bool {
 		e = entry{service: "sshd", account: policy.BreakglassAccount, boot: w.BootID}
 	}
 	left, over := w.Entries.end(number, e, w.BootID)
+	if w.Entries.Logs != nil && e.service == "sshd" {
+		var dirs []string
+		if err == nil {
+			dirs, _ = w.Entries.recordingDirs(e.lastRecording, left.lastRecording) // the end's report says what is missing
+		}
+		w.Entries.Logs(number, dirs, over)
+	}
 	if !over {
 		return false
 	}

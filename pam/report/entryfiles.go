@@ -23,6 +23,10 @@ type EntryFiles struct {
 	Spare      string // the same, written while the disk of Spool was full
 	Recordings string
 	Cgroups    string // the cgroups in which break-glass sessions run
+
+	// Logs is told the directories of sudo's recordings during a break-glass entry: at each poll while the entry lasts,
+	// and last with isOver. It may be nil.
+	Logs func(entry uint64, dirs []string, isOver bool)
 }
 
 // entry is the content of one file.

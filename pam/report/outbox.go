@@ -171,12 +171,13 @@ func (o *outbox) writeIfRoom(report statement.Report) error {
 	if err := o.checkRoom(report.What); err != nil {
 		return err
 	}
-	return o.write(report, head)
+	return o.write(report, head, 1+len(o.queue))
 }
 
-// write numbers and signs a report and writes it into the spool. The caller holds filesMu.
-func (o *outbox) write(report statement.Report, head statement.Head) (err error) {
-	if report.Sequence, err = o.spool.NextSequence(1 + len(o.queue)); err != nil {
+// write numbers and signs a report and writes it into the spool. coming is how many are about to be written, with
+// this one. The caller holds filesMu.
+func (o *outbox) write(report statement.Report, head statement.Head, coming int) (err error) {
+	if report.Sequence, err = o.spool.NextSequence(coming); err != nil {
 		return err
 	}
 	report.Head, report.Why = head, text.Shorten(text.Printable(report.Why), statement.MaxReason)

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -20,6 +21,22 @@ func recordingNumber(text string) (uint64, error) {
 	return strconv.ParseUint(strings.ReplaceAll(strings.TrimSpace(text), "/", ""), 36, 63)
 }
 
+// recordingDirs returns the directories of sudo's recordings after one number and up to another; 0 means up to the last.
+func (f EntryFiles) recordingDirs(after, last uint64) (dirs []string, err error) {
+	err = filepath.WalkDir(f.Recordings, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || d.Name() != "log" {
+			return err
+		}
+		dir := filepath.Dir(path)
+		number, odd := recordingNumber(strings.TrimPrefix(dir, f.Recordings))
+		if odd == nil && number > after && (last == 0 || number <= last) {
+			dirs = append(dirs, dir)
+		}
+		return nil
+	})
+	return dirs, err
+}
+
 // recordings returns an item for each of sudo's recordings after one number and up to another; 0 means up to the
 // last. A recording is a directory. Its hash is that of its files joined together, as `cat PATH/* | sha256sum` prints
 // it.
@@ -29,19 +46,11 @@ func (f EntryFiles) recordings(after, last uint64) []string {
 		last, _ = recordingNumber(string(text))
 	}
 	var items []string
-	err := filepath.WalkDir(f.Recordings, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() != "log" {
-			return err
-		}
-		dir := filepath.Dir(path)
-		number, odd := recordingNumber(strings.TrimPrefix(dir, f.Recordings))
-		if odd != nil || number <= after || number > last {
-			return nil
-		}
-		sum, err := hashAll(dir)
-		items = append(items, statement.ItemRecording+dir+": "+sum)
-		return err
-	})
+	dirs, err := f.recordingDirs(after, last)
+	for _, dir := range dirs {
+		sum, unread := hashAll(dir)
+		items, err = append(items, statement.ItemRecording+dir+": "+sum), cmp.Or(err, unread)
+	}
 	missing := uint64(0)
 	if last > after {
 		missing = last - after - uint64(len(items))

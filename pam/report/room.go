@@ -61,6 +61,31 @@ func (o *outbox) checkRoom(what statement.ReportWhat) error {
 // HasRoom reports whether one more report may wait without another being dropped.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
+// SaveIfRoom saves reports whose source can hold them back, and returns how many are on disk. They use only the first
+// quarter of the places, so they displace no other report.
+func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
+	if len(o.queue) > 0 { // what came earlier has a lower number
+		o.Flush()
+	}
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	reports = reports[:max(0, min(len(reports), o.maxWaiting/4-o.count))]
+	for ; saved < len(reports); saved++ {
+		var head statement.Head
+		if head, err = o.host.NewHead(statement.KindReport, reportLife); err == nil {
+			err = o.write(reports[saved], head, len(reports)-saved)
+		}
+		if err != nil {
+			break
+		}
+	}
+	if saved > 0 {
+		err = errors.Join(err, atomicfile.SyncDir(o.spool.Path(spool.ReportDir)))
+		o.saved.Set()
+	}
+	return saved, err
+}
+
 func (o *outbox) waiting() int {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
@@ -156,7 +181,7 @@ func (o *outbox) mergeClosedOf(c closedSessions) error {
 		return err
 	}
 	c.last.Why = fmt.Sprintf(mergedPrefix+", the first reported at %s: no broker took reports", c.count, c.first)
-	if err := o.write(c.last, head); err != nil {
+	if err := o.write(c.last, head, 1); err != nil {
 		return err
 	}
 	for _, name := range c.names {

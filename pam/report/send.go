@@ -42,7 +42,7 @@ const (
 func isUrgent(what statement.ReportWhat) bool {
 	switch what {
 	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused, statement.CommandRan,
-		statement.HostPrivileges:
+		statement.HostPrivileges, statement.SessionRecorded:
 		return false
 	default:
 		return true

@@ -1,0 +1,230 @@
+package sealing
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/atomicfile"
+)
+
+// The journal is numbered files of lines, so that one sync serves all recordings. A line is
+//
+//	MARK CRC STATE<tab>PIECE
+//
+// STATE and PIECE are JSON, and PIECE may be missing. A piece and the state after it are one line, so that a crash
+// leaves both or neither. MARK is overwritten when brokers have the piece, and is outside the CRC.
+//
+// The checkpoint has all states as of the end of one file. A file up to that one is deleted when no piece in it waits.
+const (
+	markWaiting = '+'
+	markDone    = '-'
+
+	lineHead       = len("+ 01234567 ")
+	segmentSize    = 2 << 20
+	checkpointFile = "checkpoint"
+)
+
+// checkpoint is the content of checkpointFile.
+type checkpoint struct {
+	Covers uint64  `json:"covers"` // the number of a segment
+	States []state `json:"states"`
+}
+
+// journal is the directory. Sealer.mu guards it.
+type journal struct {
+	dir      string
+	segments []*segment
+	newest   uint64       // the highest number of a segment
+	covered  uint64       // by the checkpoint
+	size     atomic.Int64 // of all segments; it may be read without the lock
+	open     *os.File     // the last segment, while lines are added to it
+}
+
+// segment is one file of the journal.
+type segment struct {
+	number   uint64
+	path     string
+	size     int64
+	waiting  int  // pieces that no broker has
+	unsynced bool // its content
+	isNew    bool // its name is not synced either
+}
+
+// piece is the line of a piece that no broker has.
+type piece struct {
+	chain        *chain
+	segment      *segment
+	offset, size int64
+}
+
+func encodeLine(st state, piece []byte) ([]byte, error) {
+	body, err := json.Marshal(st)
+	mark := markDone
+	if piece != nil {
+		body, mark = append(append(body, '\t'), piece...), markWaiting
+	}
+	return fmt.Appendf(nil, "%c %08x %s\n", mark, crc32.ChecksumIEEE(body), body), err
+}
+
+var errDamaged = errors.New("a damaged line in the spool of recordings")
+
+// parseLine returns the state in a line, and its piece if that still waits.
+func parseLine(line []byte) (st state, piece []byte, err error) {
+	if len(line) <= lineHead || line[len(line)-1] != '\n' {
+		return state{}, nil, errDamaged
+	}
+	body := line[lineHead : len(line)-1]
+	if !bytes.Equal(line[1:lineHead], fmt.Appendf(nil, " %08x ", crc32.ChecksumIEEE(body))) {
+		return state{}, nil, errDamaged
+	}
+	head, piece, _ := bytes.Cut(body, []byte{'\t'})
+	if json.Unmarshal(head, &st) != nil {
+		return state{}, nil, errDamaged
+	}
+	if line[0] == markDone {
+		piece = nil
+	}
+	return st, piece, nil
+}
+
+// append adds a line, and does not sync it.
+func (j *journal) append(st state, encoded []byte) (*piece, error) {
+	line, err := encodeLine(st, encoded)
+	if err != nil {
+		return nil, err
+	}
+	if j.open == nil {
+		if err := j.beginSegment(); err != nil {
+			return nil, err
+		}
+	}
+	last := j.segments[len(j.segments)-1]
+	if _, err := j.open.Write(line); err != nil {
+		j.endSegment() // nothing may follow a part of a line
+		return nil, errors.Join(err, os.Truncate(last.path, last.size))
+	}
+	p := &piece{segment: last, offset: last.size, size: int64(len(line))}
+	last.size, last.unsynced = last.size+p.size, true
+	j.size.Add(p.size)
+	if last.size >= segmentSize {
+		j.endSegment()
+	}
+	return p, nil
+}
+
+func (j *journal) beginSegment() (err error) {
+	if err := os.MkdirAll(j.dir, 0o700); err != nil {
+		return err
+	}
+	j.newest++
+	path := filepath.Join(j.dir, fmt.Sprintf("%016d", j.newest))
+	if j.open, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+		return err
+	}
+	j.segments = append(j.segments, &segment{number: j.newest, path: path, isNew: true})
+	return nil
+}
+
+func (j *journal) endSegment() {
+	if j.open != nil {
+		_ = j.open.Close() // the sync reports what was not written
+		j.open = nil
+	}
+}
+
+// unsynced returns the files and directories to sync, so that all lines so far are on the disk.
+func (j *journal) unsynced() (paths []string) {
+	isNew := false
+	for _, s := range j.segments {
+		if s.unsynced {
+			paths, isNew = append(paths, s.path), isNew || s.isNew
+		}
+	}
+	if isNew {
+		paths = append(paths, j.dir, filepath.Dir(j.dir))
+	}
+	return paths
+}
+
+// takeUnsynced is unsynced for the caller that deals with a failure.
+func (j *journal) takeUnsynced() []string {
+	paths := j.unsynced()
+	for _, s := range j.segments {
+		s.unsynced, s.isNew = false, false
+	}
+	return paths
+}
+
+func syncFiles(paths []string) (all error) {
+	for _, path := range paths {
+		f, err := os.Open(path)
+		if err == nil {
+			err = errors.Join(f.Sync(), f.Close())
+		}
+		all = errors.Join(all, err)
+	}
+	return all
+}
+
+// needsCheckpoint reports whether a checkpoint would let a segment be deleted. The last one counts only if the host is
+// idle, so that a checkpoint does not follow each piece.
+func (j *journal) needsCheckpoint(isIdle bool) bool {
+	closed := j.segments
+	if j.open != nil && !isIdle {
+		closed = closed[:len(closed)-1]
+	}
+	return slices.ContainsFunc(closed, func(s *segment) bool { return s.waiting == 0 && s.number > j.covered })
+}
+
+func (j *journal) writeCheckpoint(c checkpoint) error {
+	data, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(j.dir, checkpointFile), data, 0o600)
+}
+
+// takeDone returns the segments that nothing needs any more.
+func (j *journal) takeDone() (paths []string) {
+	j.segments = slices.DeleteFunc(j.segments, func(s *segment) bool {
+		isDone := s.waiting == 0 && s.number <= j.covered
+		if isDone {
+			paths = append(paths, s.path)
+			j.size.Add(-s.size)
+		}
+		return isDone
+	})
+	return paths
+}
+
+// read returns the piece's JSON.
+func (p *piece) read() ([]byte, error) {
+	f, err := os.Open(p.segment.path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	line := make([]byte, p.size)
+	if n, _ := f.ReadAt(line, p.offset); n < len(line) {
+		return nil, errDamaged
+	}
+	line[0] = markWaiting
+	_, encoded, err := parseLine(line)
+	return encoded, err
+}
+
+// markDone keeps the next agent from sending the piece again. It may fail, since that would do no harm.
+func (p *piece) markDone() {
+	if f, err := os.OpenFile(p.segment.path, os.O_WRONLY, 0); err == nil {
+		_, _ = f.WriteAt([]byte{markDone}, p.offset)
+		_ = f.Close()
+	}
+}

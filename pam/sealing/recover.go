@@ -1,0 +1,141 @@
+package sealing
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+)
+
+// load reads what the last agent left, and ends the recordings that cannot go on.
+func (s *Sealer) load() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	j := &s.journal
+	if !s.c.Spool.Has(piecesDir) {
+		return nil
+	}
+	names, err := s.c.Spool.List(piecesDir)
+	if err != nil {
+		return err
+	}
+	var saved checkpoint
+	data, err := os.ReadFile(filepath.Join(j.dir, checkpointFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	isDamaged := err == nil && json.Unmarshal(data, &saved) != nil
+	if isDamaged {
+		saved = checkpoint{}
+	}
+	j.covered, j.newest = saved.Covers, saved.Covers
+	states, waiting := map[statement.RecordingID]state{}, map[statement.RecordingID][]*piece{}
+	for _, st := range saved.States {
+		states[st.Header.Recording] = st
+	}
+	for _, name := range names {
+		if number, err := strconv.ParseUint(name, 10, 63); err == nil {
+			if err := s.loadSegment(number, name, states, waiting); err != nil {
+				return err
+			}
+		}
+	}
+	for id, st := range states {
+		if !st.Forgotten {
+			s.resume(st, waiting[id], isDamaged)
+		}
+	}
+	if len(j.segments) > 0 || len(s.chains) > 0 {
+		s.keepUntil = s.c.Clock.Boot() + returnWait
+		s.wake.Set()
+	}
+	return nil
+}
+
+// loadSegment adds a file's states and pieces. It passes over a damaged line, so that the newest state counts.
+func (s *Sealer) loadSegment(number uint64, name string, states map[statement.RecordingID]state,
+	waiting map[statement.RecordingID][]*piece) error {
+	j := &s.journal
+	// The last agent may not have synced it.
+	seg := &segment{number: number, path: filepath.Join(j.dir, name), unsynced: true, isNew: true}
+	data, err := os.ReadFile(seg.path)
+	if err != nil {
+		return err
+	}
+	for line := range bytes.Lines(data) {
+		p := &piece{segment: seg, offset: seg.size, size: int64(len(line))}
+		seg.size += p.size
+		st, encoded, err := parseLine(line)
+		if err != nil {
+			s.logRarely("a part of the spool of recordings is damaged, as after a crash", err)
+			continue
+		}
+		id := st.Header.Recording
+		if number > j.covered {
+			states[id] = st
+		}
+		if len(encoded) > 0 {
+			waiting[id] = append(waiting[id], p)
+		}
+	}
+	j.segments, j.newest = append(j.segments, seg), max(j.newest, number)
+	j.size.Add(seg.size)
+	return nil
+}
+
+// resume takes over one recording. If mayBeOld, a newer state may have been lost.
+func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
+	host := s.c.Host.Snapshot()
+	c := &chain{state: st, taken: st.Have, leftAt: host.Boot}
+	if st.Signer != s.identity {
+		s.resumeForeign(c, pieces, st.Header.Host == host.Host.Name && st.Header.Deployment == host.Chain.Deployment())
+		return
+	}
+	s.remember(c)
+	for _, p := range pieces {
+		s.hold(c, p)
+	}
+	switch {
+	case c.Over:
+	case mayBeOld: // its next number may have been used
+		c.Over = true
+		c.countGap("the host's spool was damaged")
+		s.note(c)
+	case c.Log != "":
+		s.newLogs.Set()
+	case c.Boot != s.c.BootID:
+		s.abort(c, "the host stopped", true)
+	}
+}
+
+// resumeForeign ends a recording of an earlier enrolment. Brokers take no piece by that identity, and the new one does
+// not vouch for them, so they stay on the host. Under the same name an anchor says so.
+func (s *Sealer) resumeForeign(c *chain, pieces []*piece, isSameHost bool) {
+	for _, p := range pieces {
+		if encoded, err := p.read(); err == nil {
+			s.setAside(encoded)
+		}
+		p.markDone()
+	}
+	if len(pieces) > 0 {
+		s.logRarely("pieces of recordings were set aside", errEnrolledAnew)
+	}
+	s.remember(c)
+	if !isSameHost {
+		s.forget(c)
+		return
+	}
+	if len(pieces) > 0 || !c.Over {
+		c.countGap(errEnrolledAnew.Error())
+	}
+	c.Signer, c.Over, c.Anchored = s.identity, true, statement.Anchor{} // the reports that waited went with the enrolment
+	s.note(c)
+}
+
+var errEnrolledAnew = errors.New("the host enrolled anew before brokers had everything; the rest is in its spool, under aside")

@@ -1,0 +1,119 @@
+package sealing
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/text"
+	"pim-ssh/pam/clock"
+)
+
+// Recordings take turns, one piece each, so that a backlog of one does not delay what is typed in another.
+const (
+	maxAtOnce      = 8 // pieces on their way; after a failure it is one, because the line may be slow
+	firstShipPause = 500 * time.Millisecond
+	maxShipPause   = 5 * time.Second
+)
+
+type putFunc = func(ctx context.Context, piece []byte) error
+
+// Ship sends the pieces that wait, and each new one, until ctx ends. One goroutine calls it at a time. put
+// returns nil once brokers have a piece on their disks, and an error of kind Invalid if they never will.
+func (s *Sealer) Ship(ctx context.Context, put putFunc) {
+	for width, pause := 1, firstShipPause; ctx.Err() == nil; {
+		pieces := s.nextPieces(width)
+		if len(pieces) == 0 {
+			select {
+			case <-ctx.Done():
+			case <-s.newReady:
+			}
+			continue
+		}
+		err := s.shipAll(ctx, pieces, put)
+		if err == nil {
+			width, pause = min(2*width, maxAtOnce), firstShipPause
+			continue
+		}
+		if ctx.Err() == nil && !s.logged.Recently("ship", clock.LogPause) {
+			s.c.Log.Warn("cannot send recordings; they wait in the spool", "error", err)
+		}
+		s.pause(ctx, pause)
+		width, pause = 1, min(2*pause, maxShipPause)
+	}
+}
+
+// nextPieces returns the first piece of each recording whose turn it is.
+func (s *Sealer) nextPieces(most int) (pieces []*piece) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.turns[:min(most, len(s.turns))] {
+		pieces = append(pieces, c.ready[0])
+	}
+	return pieces
+}
+
+// shipAll sends what nextPieces returned, and returns why some of it still waits.
+func (s *Sealer) shipAll(ctx context.Context, pieces []*piece, put putFunc) (failed error) {
+	lost, errs := make([]error, len(pieces)), make([]error, len(pieces))
+	var sending sync.WaitGroup
+	for i, p := range pieces {
+		sending.Go(func() { lost[i], errs[i] = s.ship(ctx, p, put) })
+	}
+	sending.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.turns = s.turns[len(pieces):]
+	for i, p := range pieces {
+		c := p.chain
+		if errs[i] != nil {
+			failed = errs[i]
+		} else {
+			c.ready = c.ready[1:]
+			s.shipped(p, lost[i])
+		}
+		if len(c.ready) > 0 {
+			s.turns = append(s.turns, c)
+		}
+	}
+	return failed
+}
+
+// ship sends one piece. It returns why brokers will never have it, or else why they do not have it yet.
+func (s *Sealer) ship(ctx context.Context, p *piece, put putFunc) (lost, err error) {
+	encoded, err := p.read()
+	if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
+		return errors.New("a piece was damaged on the host's disk"), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	switch err = put(ctx, encoded); {
+	case err == nil:
+		return nil, nil
+	case broker.KindOf(err) == broker.Invalid:
+		s.refusedCount.Add(1)
+		s.setAside(encoded)
+		return errors.New("brokers refused a piece: " + err.Error()), nil
+	}
+	return nil, err
+}
+
+// shipped gives up the room of a piece. The caller holds mu.
+func (s *Sealer) shipped(p *piece, lost error) {
+	c := p.chain
+	if lost != nil {
+		s.logRarely("a piece of a recording does not reach the brokers", lost)
+		s.gapCount.Add(1)
+		c.countGap(text.Shorten(lost.Error(), maxWhy))
+		s.note(c)
+	}
+	p.markDone()
+	c.unshipped--
+	p.segment.waiting--
+	s.spooled.add(c.Header.Grant, -p.size)
+	s.wake.Set()
+}
