@@ -14,6 +14,7 @@ import (
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/sealing"
 )
 
 // metricsConfig is the key metrics of host.yaml.
@@ -104,12 +105,20 @@ func scrapeState(s *samples, halt error, findings []finding.Finding, state hosts
 	}
 }
 
+func (s *samples) addRecordings(r sealing.Stats) {
+	s.add("pim_host_recorders", "Recorders that are connected.", float64(r.Streams))
+	s.add("pim_host_pieces_waiting_bytes", "Pieces of recordings that no broker has yet.", float64(r.WaitingBytes))
+	s.add("pim_host_pieces_sealed_total", "Pieces of recordings that were sealed.", float64(r.Sealed))
+	s.add("pim_host_pieces_refused_total", "Pieces that brokers refused for good.", float64(r.Refused))
+	s.add("pim_host_recording_gaps_total", "Places in which a recording lacks something.", float64(r.Gaps))
+}
+
 // scrapeAgent is ready while grants may start on this host.
-func scrapeAgent(a *agent.Agent, reports report.Stats, state hoststate.State) link.Metrics {
+func scrapeAgent(a *agent.Agent, reports report.Stats, recordings sealing.Stats, state hoststate.State) link.Metrics {
 	s := new(samples)
 	now := a.Snapshot()
 	used := a.LimitsUsed()
-	used["reports"] = reports.Used
+	used["reports"], used["recordings"] = reports.Used, recordings.Used
 	s.add("pim_host_build_info", "The version.", 1, "version", version)
 	s.flag("pim_host_enforcing", "This host enforces grants.", enforce.Enforcing())
 	scrapeState(s, now.Stopped, now.Findings.All, state)
@@ -121,6 +130,7 @@ func scrapeAgent(a *agent.Agent, reports report.Stats, state hoststate.State) li
 	s.addLimits("pim_host_limit_used_ratio", used)
 	s.add("pim_host_sessions_total", "Logins and sudo runs under grants.", float64(reports.Sessions))
 	s.add("pim_host_refusals_total", "Refusals of the agent.", float64(reports.Refusals))
+	s.addRecordings(recordings)
 	s.addProcess()
 	return link.Metrics{Ready: now.Stopped == nil, Samples: *s}
 }

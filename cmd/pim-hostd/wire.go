@@ -34,7 +34,9 @@ import (
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/plan"
+	"pim-ssh/pam/record"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/sealing"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
@@ -115,18 +117,31 @@ func run(ctx context.Context) error {
 	}
 	defer l.Close()
 	name.Store(string(l.Host().Name))
+	recorders, err := agent.Listen(record.Socket, -1, 0o666)
+	if err != nil {
+		log.Error("cannot listen for pim-record; nothing is recorded", "error", err)
+	}
+	sealer, err := sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Socket: recorders,
+		BootID: m.bootID, Clock: clocks, Log: log})
+	if err != nil {
+		return err
+	}
+	entries := entryFiles
+	entries.Logs = sealer.EntryLogs
 	reporter, err := report.New(report.Config{Host: l, Identity: l.Enrolment().Identity, Spool: m.spool, Clock: clocks, Log: log,
-		SudoLog: tools.Log, Entries: entryFiles, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
+		SudoLog: tools.Log, Entries: entries, BootID: m.bootID, RefusedCustodians: new(refusedLogins).read,
 		Scan: scanInUnit, Lookup: m.users.Lookup,
 		Accepted: func() []inventory.Privilege { return health.AcceptedPrivileges(l.Snapshot().Findings.All) }})
 	if err != nil {
 		return err
 	}
-	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Uplink: uplink, Broker: config.Broker,
-		MachineID: m.id, HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read, Clock: clocks, Log: log})
+	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: uplink,
+		Broker: config.Broker, MachineID: m.id, HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read,
+		Clock: clocks, Log: log})
 	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
-		Ledger: l, Spool: m.spool, Observer: reporter, Connection: follower, Tools: tools, Clock: clocks, Log: log,
+		Ledger: l, Spool: m.spool, Observer: observers{reporter, sealer}, Recorder: sealer, Connection: follower,
+		Tools: tools, Clock: clocks, Log: log,
 		Units: system.Systemd{Hierarchies: m.cgroups, Monotonic: clockOf(unix.CLOCK_MONOTONIC),
 			Sleep: programs.Sleep, Systemctl: programs.Systemctl, Rm: programs.Rm},
 		Names: groups.NameService{Getent: programs.Getent, ID: programs.ID, Switch: "/etc/nsswitch.conf",
@@ -140,7 +155,8 @@ func run(ctx context.Context) error {
 	}
 	monitor := health.New(health.Config{Agent: a, Reports: reporter, Checks: checks(a.RepairEtc), Publish: follower.Publish,
 		Changed: follower.Connected(), Clock: clocks, Log: log, RunDir: runDir, Version: version})
-	go serveMetrics(ctx, func() link.Metrics { return scrapeAgent(a, reporter.Stats(), monitor.State()) }, config.Metrics, log)
+	scrape := func() link.Metrics { return scrapeAgent(a, reporter.Stats(), sealer.Stats(), monitor.State()) }
+	go serveMetrics(ctx, scrape, config.Metrics, log)
 
 	sockets, err := listen(log)
 	if err != nil {
@@ -166,9 +182,22 @@ func run(ctx context.Context) error {
 	reporting, stopReporting := context.WithCancel(context.WithoutCancel(ctx)) // it outlasts the agent's last answer
 	var reports sync.WaitGroup
 	reports.Go(func() { reporter.Run(reporting, a) })
+	reports.Go(func() { sealer.Run(reporting, a, reporter) })
 	defer reports.Wait()
 	defer stopReporting()
 	return a.Run(ctx, sockets, tasks...)
+}
+
+// observers tells the reporter what happens, and the sealer which sessions should have a recording.
+type observers struct {
+	*report.Reporter
+	sealer *sealing.Sealer
+}
+
+// SessionOpened tells both.
+func (o observers) SessionOpened(s system.Session) {
+	o.Reporter.SessionOpened(s)
+	o.sealer.SessionOpened(s)
 }
 
 // machine is what run reads of this machine once.

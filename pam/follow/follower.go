@@ -38,6 +38,7 @@ type Config struct {
 	Ledger    *ledger.Ledger
 	Spool     *spool.Spool
 	Reports   Reports
+	Pieces    Pieces // may be nil
 	Uplink    link.Uplink
 	Broker    string // host:port to dial in place of the policy's addresses; may be empty
 	MachineID statement.Hash
@@ -136,8 +137,9 @@ const proveTimeout = 3 * time.Second
 // until it breaks or the policy changes.
 func (f *Follower) followOnce(ctx context.Context) error {
 	chain, labels := f.ledger.Chain(), f.ledger.Host().Labels
-	client, err := f.config.Uplink.Open(ctx, link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker,
-		Skip: f.skipBrokers, Blocks: f.ledger.BlocksDigest()}, f.ledger.Enrolment().Identity)
+	route := link.Route{Brokers: chain.Current().Brokers, Address: f.config.Broker, Skip: f.skipBrokers,
+		Blocks: f.ledger.BlocksDigest()}
+	client, err := f.config.Uplink.Open(ctx, route, f.ledger.Enrolment().Identity)
 	if err != nil {
 		return err
 	}
@@ -162,6 +164,7 @@ func (f *Follower) followOnce(ctx context.Context) error {
 	var sending sync.WaitGroup
 	sending.Go(func() { f.config.Reports.Send(ctx, submitter.submit) })
 	sending.Go(func() { f.fetchKeys(ctx, client) })
+	sending.Go(func() { f.shipPieces(ctx, route) })
 	defer sending.Wait()
 	defer stop()
 

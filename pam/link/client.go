@@ -64,6 +64,12 @@ func (c *Client) Submit(ctx context.Context, p statement.Proof) (uint64, error) 
 	return callFor[uint64](ctx, c, Call{Op: OpSubmit, Statement: p}, maxShort)
 }
 
+// PutPiece hands the JSON of a recording's piece to the brokers. Handing it in again is harmless.
+func (c *Client) PutPiece(ctx context.Context, piece []byte) error {
+	_, err := callFor[struct{}](ctx, c, Call{Op: OpPutPiece, Piece: piece}, maxShort)
+	return err
+}
+
 // revisions is a list of proofs that is checked while it is decoded, so that millions of empty ones take no memory.
 type revisions []statement.Proof
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -36,6 +38,7 @@ type Op string
 const (
 	OpOpen               Op = "open"                // Done with a session, which lasts as long as this connection
 	OpSubmit             Op = "submit"              // Done with the statement's index in the record
+	OpPutPiece           Op = "put-piece"           // Done once brokers have a piece of a recording
 	OpPolicies           Op = "policies"            // Done with a list of proofs
 	OpUnverifiedPolicies Op = "unverified-policies" // an Item with such a list for each address that answers, then Done
 	OpClaimIdentity      Op = "claim-identity"      // Done with whether the identity was in use
@@ -61,6 +64,7 @@ type Call struct {
 	Endpoint  Endpoint        `json:"endpoint,omitzero"`  // OpMetrics
 
 	Issuer statement.IssuerName `json:"issuer,omitzero"` // OpKeyPipe
+	Piece  jsontext.Value       `json:"piece,omitzero"`  // OpPutPiece
 }
 
 // Route says which brokers to call.

@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/text"
 	"pim-ssh/broker/watch"
@@ -152,6 +153,12 @@ func relay(ctx context.Context, root io.Writer, brokers *api.Client, call link.C
 	case link.OpSubmit:
 		answer, err := brokers.Submit(ctx, call.Statement)
 		return done(root, answer.Index, err)
+	case link.OpPutPiece:
+		piece, err := recording.ParsePiece(call.Piece)
+		if err != nil {
+			return broker.Refusef(broker.Invalid, "", "%w", err)
+		}
+		return done(root, struct{}{}, brokers.PutPiece(ctx, piece))
 	case link.OpPolicies:
 		shown, err := brokers.Policies(ctx, revision)
 		return done(root, shown.Policies, err)
