@@ -3,71 +3,167 @@ package summary
 import (
 	"cmp"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
 )
 
-// Classes of the Open Cybersecurity Schema Framework 1.3.0. The thousands are the category.
+// OCSF is an event of the Open Cybersecurity Schema Framework 1.3.0, with its host profile. Its JSON is a released
+// format.
+type OCSF struct {
+	ActivityID   int                  `json:"activity_id"`
+	ActivityName broker.EventKind     `json:"activity_name,omitzero"`
+	Actor        ocsfActor            `json:"actor"`
+	CategoryUID  int                  `json:"category_uid"`
+	ClassUID     int                  `json:"class_uid"`
+	Device       ocsfDevice           `json:"device,omitzero"`
+	DstEndpoint  ocsfEndpoint         `json:"dst_endpoint,omitzero"`
+	Entity       ocsfNamed            `json:"entity,omitzero"`
+	FindingInfo  ocsfFinding          `json:"finding_info,omitzero"`
+	Message      string               `json:"message"`
+	Metadata     ocsfMetadata         `json:"metadata"`
+	Privileges   []statement.RoleName `json:"privileges,omitempty"`
+	Process      ocsfProcess          `json:"process,omitzero"`
+	Resource     ocsfNamed            `json:"resource,omitzero"`
+	Resources    []ocsfNamed          `json:"resources,omitempty"`
+	SeverityID   int                  `json:"severity_id"`
+	SrcEndpoint  ocsfEndpoint         `json:"src_endpoint,omitzero"` // of Actor
+	StatusID     int                  `json:"status_id"`
+	Time         int64                `json:"time"` // in milliseconds, as all its times
+	TypeUID      int                  `json:"type_uid"`
+	Unmapped     Event                `json:"unmapped"`
+	User         ocsfUser             `json:"user,omitzero"`
+}
+
+type (
+	ocsfActor struct {
+		AppName string   `json:"app_name,omitzero"`
+		User    ocsfUser `json:"user,omitzero"`
+	}
+	ocsfUser struct {
+		Account ocsfNamed `json:"account,omitzero"`
+		Name    string    `json:"name"`
+	}
+	ocsfNamed struct {
+		Name string `json:"name"`
+		Type string `json:"type,omitzero"`
+	}
+	ocsfDevice struct {
+		Hostname statement.HostName `json:"hostname"`
+		TypeID   int                `json:"type_id"`
+	}
+	ocsfEndpoint struct {
+		Hostname statement.HostName `json:"hostname,omitzero"`
+		IP       string             `json:"ip,omitzero"`
+	}
+	ocsfFinding struct {
+		Desc  string `json:"desc"`
+		Title string `json:"title"`
+		UID   string `json:"uid"`
+	}
+	ocsfProcess struct {
+		CmdLine string   `json:"cmd_line"`
+		UID     string   `json:"uid"` // the row's id: hosts report no pid, and the schema wants one of the two
+		User    ocsfUser `json:"user,omitzero"`
+	}
+	ocsfMetadata struct {
+		CorrelationUID broker.RequestID `json:"correlation_uid,omitzero"`
+		EventCode      broker.EventKind `json:"event_code"`
+		LoggedTime     int64            `json:"logged_time"`
+		Product        ocsfProduct      `json:"product"`
+		Profiles       []string         `json:"profiles"`
+		UID            string           `json:"uid"`
+		Version        string           `json:"version"`
+	}
+	ocsfProduct struct {
+		Name       string `json:"name"`
+		VendorName string `json:"vendor_name"`
+	}
+)
+
+// Values of the schema.
 const (
-	detectionFinding = 2004
-	authentication   = 3002
-	entityManagement = 3004
-	userAccess       = 3005
-
-	otherActivity = 99
+	ocsfSuccess = 1 // of a finding: new
+	ocsfFailure = 2
+	ocsfServer  = 1
+	ocsfMaxText = 65535
 )
-
-type object = map[string]any
 
 var ocsfSeverities = map[policy.Severity]int{policy.Info: 1, policy.Warning: 3, policy.Critical: 5}
 
 // OCSF returns the row as an OCSF event. The whole row is in "unmapped".
-func (e Event) OCSF() map[string]any {
-	class, activity, event := e.ocsfClass()
-	event["class_uid"], event["category_uid"] = class, class/1000
-	event["activity_id"], event["type_uid"] = activity, class*100+activity
-	event["time"], event["severity_id"] = int64(e.At)*1000, ocsfSeverities[e.Severity]
-	event["message"], event["unmapped"], event["status_id"] = e.Sentence(), e, 1
-	metadata := object{"version": "1.3.0", "uid": e.ID, "event_code": e.Kind,
-		"product": object{"name": "pim-ssh", "vendor_name": "pim-ssh"}}
-	if event["metadata"] = metadata; e.Request != "" {
-		metadata["correlation_uid"] = e.Request
-	}
-	if activity == otherActivity {
-		event["activity_name"] = e.Kind
+func (e Event) OCSF() OCSF {
+	kind := e.ocsfType()
+	o := OCSF{TypeUID: int(kind), ClassUID: kind.class(), CategoryUID: kind.class() / 1000, ActivityID: int(kind % 100),
+		Time: int64(e.When()) * 1000, SeverityID: ocsfSeverities[e.Severity], StatusID: ocsfSuccess,
+		Message: text.Shorten(e.Sentence(), ocsfMaxText), Actor: e.ocsfActor(), Unmapped: e,
+		Metadata: ocsfMetadata{CorrelationUID: e.Request, EventCode: e.Kind, LoggedTime: int64(e.At) * 1000,
+			Product: ocsfProduct{"pim-ssh", "pim-ssh"}, Profiles: []string{"host"}, UID: e.ID, Version: "1.3.0"}}
+	if o.ActivityID == otherActivity {
+		o.ActivityName = e.Kind
 	}
 	if e.Kind == "StatementRefused" || e.Kind == "RequestDenied" || e.Detail == string(statement.SessionRefused) {
-		event["status_id"] = 2
+		o.StatusID = ocsfFailure
 	}
-	if e.Source != "" && class != detectionFinding {
-		event["src_endpoint"] = object{"ip": e.Source}
+	if len(e.Hosts) == 1 {
+		o.Device = ocsfDevice{e.Hosts[0], ocsfServer}
 	}
-	return event
+	if o.ClassUID != detectionFinding && o.ClassUID != processActivity {
+		o.SrcEndpoint.IP = e.Source
+	}
+	o.addClassMembers(e)
+	return o
 }
 
-// ocsfClass returns class and activity, and the members that the class requires.
-func (e Event) ocsfClass() (class, activity int, members object) {
-	user := object{"name": cmp.Or(e.Person, "unknown")}
-	access := object{"user": user, "privileges": []statement.RoleName{cmp.Or(e.Role, "unknown")}}
-	switch e.Kind {
-	case KindAlert:
-		return detectionFinding, 1, object{"finding_info": object{"uid": e.ID, "title": e.Detail, "desc": e.What}}
-	case "GrantOpened":
-		return userAccess, 1, access
-	case "GrantReturned", "GrantRevoked", "GrantLapsed":
-		return userAccess, 2, access
-	case "HostReported":
-		session := object{"user": user, "dst_endpoint": object{"hostname": e.Actor}}
-		switch statement.ReportWhat(e.Detail) {
-		case statement.SessionOpened, statement.SessionRefused, statement.HostEntered:
-			return authentication, 1, session
-		case statement.SessionClosed, statement.HostLeft:
-			return authentication, 2, session
+func (o *OCSF) addClassMembers(e Event) {
+	switch o.ClassUID {
+	case processActivity:
+		o.Process = ocsfProcess{e.Command, e.ID, ocsfUser{Name: string(e.Account)}}
+	case detectionFinding:
+		if o.FindingInfo = (ocsfFinding{text.Shorten(e.What, ocsfMaxText), e.Detail, e.ID}); e.Person != "" {
+			o.Resources = []ocsfNamed{{string(e.Person), "User"}}
 		}
+	case accountChange:
+		o.User = e.ocsfUser()
+	case authentication:
+		o.User, o.DstEndpoint.Hostname = e.ocsfUser(), o.Device.Hostname
+	case userAccess:
+		o.User, o.Privileges = e.ocsfUser(), []statement.RoleName{e.Role}
+		o.Resource.Name = Some(e.Scope(), ",")
+	case entityManagement:
+		o.Entity = e.ocsfEntity()
 	}
-	if e.Request != "" {
-		return userAccess, otherActivity, access
+}
+
+// ocsfUser returns whom the row is about. The account stands for a person whom nobody knows, such as root at a console.
+func (e Event) ocsfUser() ocsfUser {
+	return ocsfUser{ocsfNamed{Name: string(e.Account)}, cmp.Or(string(e.Person), string(e.Account))}
+}
+
+// ocsfActor returns the person who acted, or else the program.
+func (e Event) ocsfActor() ocsfActor {
+	switch kind := e.ocsfType(); {
+	case kind == launch && e.Person != "": // the account is the one that the command ran as
+		return ocsfActor{User: ocsfUser{Name: string(e.Person)}}
+	case kind.class() == authentication:
+		return ocsfActor{User: e.ocsfUser()}
+	case e.ByHost():
+		return ocsfActor{AppName: "pim-hostd"}
+	case e.Actor == "" || e.Kind == "GrantOpened": // whose row has the holder as its actor
+		return ocsfActor{AppName: "pim-brokerd"}
 	}
-	return entityManagement, otherActivity,
-		object{"entity": object{"name": cmp.Or(string(e.Person), Join(e.Hosts, ","), "pim-ssh")}}
+	return ocsfActor{User: ocsfUser{Name: e.Actor}}
+}
+
+func (e Event) ocsfEntity() ocsfNamed {
+	switch {
+	case e.Kind == "PolicyAdopted":
+		return ocsfNamed{"pim-ssh", "Policy"}
+	case len(e.Hosts) > 0:
+		return ocsfNamed{Some(e.Hosts, ","), "Device"}
+	case e.Person != "":
+		return ocsfNamed{string(e.Person), "User"}
+	}
+	return ocsfNamed{Name: cmp.Or(string(e.Request), "pim-ssh")}
 }
