@@ -7,13 +7,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"pim-ssh/broker/policy"
-	"pim-ssh/broker/summary"
 )
 
 // Endpoint is where messages go.
@@ -38,18 +36,14 @@ type Address struct {
 	GiveUp   string   `yaml:"give_up"`
 }
 
-// Feed is one entry of feed in broker.yaml. It gets every event and alert, and gives nothing up.
-type Feed struct {
-	Endpoint `yaml:",inline"`
-	Format   string `yaml:"format"`
-}
-
-// sender delivers messages for one recipient, or fails. It may return errRejected.
+// sender delivers messages for one recipient.
 type sender interface {
-	send(ctx context.Context, batch []message) error
+	// send returns how many of the first messages the receiver took, and what went wrong with the rest. Without an error
+	// it took at least one.
+	send(ctx context.Context, batch []message) (taken int, err error)
 }
 
-// errRejected says that the receiver works, and will never take this message.
+// errRejected says that the receiver answers, and will never take one of these messages.
 var errRejected = errors.New("rejected")
 
 // route is an Address or a Feed, ready for use.
@@ -58,7 +52,7 @@ type route struct {
 	schedule
 	sender sender
 	batch  int           // messages that one send takes
-	giveUp time.Duration // 0: never
+	giveUp time.Duration // 0: never, as for a feed
 }
 
 // credentials is the directory of the service's systemd credentials.
@@ -110,7 +104,9 @@ func (a Address) route(dir credentials) (r route, err error) {
 	case isHTTP(address) && a.SigningKey == "":
 		return r, errors.New("a webhook needs signing_key; for Slack, Teams and others see broker.yaml(5)")
 	case isHTTP(address):
-		r.sender, err = newWebhook(a.Endpoint, address, dir, "application/json", rowJSON)
+		client, err := newPoster(a.Endpoint, address, dir)
+		r.sender = webhook{client, "application/json", rowJSON,
+			[]int{http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}}
 		return r, err
 	case a.Endpoint != Endpoint{Name: a.Name, URL: a.URL, URLCredential: a.URLCredential}:
 		return r, errors.New("signing_key, authorization, client_cert and ca are for https addresses: remove them")
@@ -121,34 +117,6 @@ func (a Address) route(dir credentials) (r route, err error) {
 	r.sender, err = newService(address)
 	return r, err
 }
-
-const feedBatch = 500
-
-func (f Feed) route(dir credentials) (route, error) {
-	address, err := f.url(dir)
-	if err != nil {
-		return route{}, err
-	}
-	format, known := map[string]format{"jsonl": rowJSON, "ocsf": ocsfJSON}[cmp.Or(f.Format, "jsonl")]
-	r := route{filter: filter{topics: []string{everything}, severity: policy.Info}, batch: feedBatch}
-	switch {
-	case !known:
-		err = fmt.Errorf("format %q: want jsonl or ocsf", f.Format)
-	case isHTTP(address):
-		r.sender, err = newWebhook(f.Endpoint, address, dir, "application/x-ndjson", format)
-	case strings.HasPrefix(address, syslogScheme):
-		r.sender, err = newSyslog(f.Endpoint, address, dir, format)
-	default:
-		err = errors.New("want a URL that begins with https:// or " + syslogScheme)
-	}
-	return r, err
-}
-
-// format returns what is written as one line of JSON.
-type format func(summary.Event) any
-
-func rowJSON(row summary.Event) any  { return row }
-func ocsfJSON(row summary.Event) any { return row.OCSF() }
 
 func (e Endpoint) tls(dir credentials) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}

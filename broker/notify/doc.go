@@ -3,5 +3,5 @@
 // The event log is the queue, and each address has a cursor in it. So a dead receiver delays no decision and no other
 // address. Only the leader sends. The others copy its cursors, and the next leader repeats what was sent since.
 //
-// Read config.go, notifier.go and queue.go first.
+// Read config.go, notifier.go and queue.go first, and feed.go for SIEMs.
 package notify

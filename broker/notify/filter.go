@@ -64,8 +64,9 @@ func newFilter(a Address) (f filter, err error) {
 // message is a row on its way to one recipient.
 type message struct {
 	summary.Event
-	to     statement.Person // "": the address is shared
-	before history.Position
+	to         statement.Person // "": the address is shared
+	before     history.Position
+	deployment string // the start of its id: deployments may share a receiver
 }
 
 // messages returns what an address gets of a row.
@@ -83,12 +84,12 @@ func (f filter) messages(doc *policy.Document, row summary.Event, before history
 		row.Next = "pim-ssh show " + string(row.Request)
 	}
 	if !f.perPerson {
-		return []message{{row, "", before}}
+		return []message{{Event: row, before: before}}
 	}
 	var all []message
 	for _, person := range slices.Compact(slices.Sorted(slices.Values(concerned(doc, row, approvers)))) {
 		if _, known := doc.People[person]; known {
-			all = append(all, message{row, person, before})
+			all = append(all, message{Event: row, to: person, before: before})
 		}
 	}
 	return all

@@ -48,7 +48,7 @@ func TestOnlyTheNewestGivenUpMessagesAreListed(t *testing.T) {
 func TestCallsThatNeverReturnAreLimited(t *testing.T) {
 	var s service
 	s.calls.Store(maxCalls)
-	if err := s.send(context.Background(), nil); err == nil || !strings.Contains(err.Error(), "restart it") {
+	if _, err := s.send(context.Background(), nil); err == nil || !strings.Contains(err.Error(), "restart it") {
 		t.Error(err)
 	}
 }

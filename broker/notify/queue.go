@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -10,6 +11,7 @@ import (
 
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
@@ -20,10 +22,12 @@ import (
 
 const (
 	readEvery    = 200 * time.Millisecond
+	longestAsked = time.Hour // of a pause that a receiver asks for
 	firstPause   = time.Second
 	longestPause = 5 * time.Minute
 	sendTimeout  = 30 * time.Second
 	maxWaiting   = 10_000 // messages of one address in memory; the rest waits in the log
+	maxError     = 400    // bytes
 	maxGivenUp   = 200    // that are listed; the journal has all
 )
 
@@ -37,6 +41,7 @@ type queue struct {
 	read     history.Position
 	waiting  []message
 	released int                        // so many of the first waiting messages are past digest and quiet hours
+	narrowed int                        // if not 0, the size of a batch while the queue seeks a rejected row
 	retries  map[statement.Person]retry // by recipient: one full mailbox must not hold up the others
 }
 
@@ -88,7 +93,7 @@ func (q *queue) fill() {
 			return
 		}
 		var doc *policy.Document
-		counts := q.countWaiting()
+		counts, deployment := q.countWaiting(), q.deployment()
 		q.History.WithDetector(func(d *alert.Detector) { doc = d.Document() })
 		for _, row := range rows {
 			if q.epoch.Number > 0 && row.Index >= q.epoch.Index { // after a restore, indexes may repeat
@@ -98,12 +103,23 @@ func (q *queue) fill() {
 				clear(q.retries)
 			}
 			if row.At >= since || row.Kind != summary.KindAlert {
-				q.add(row.Event, q.messages(doc, row.Event, q.read), counts)
+				messages := q.messages(doc, row.Event, q.read)
+				for i := range messages {
+					messages[i].deployment = deployment
+				}
+				q.add(row.Event, messages, counts)
 			}
 			q.read = row.End
 		}
 		q.cursors.update(q.name, q.moveCursor)
 	}
+}
+
+// deployment returns the start of the deployment's id, which is the hash of its first policy.
+func (q *queue) deployment() string {
+	first, _ := q.History.Event(0) // a log that cannot be read stops the broker
+	proof, _ := event.ProofOf(first)
+	return proof.Hash().String()[:12]
 }
 
 // moveCursor sets a cursor before the first message that waits.
@@ -117,26 +133,46 @@ func (q *queue) moveCursor(d *api.Delivery) {
 
 // attempt sends the first released messages of one recipient.
 func (q *queue) attempt(ctx context.Context, to statement.Person) {
-	var batch, others []message
+	var batch []message
 	for _, m := range q.waiting[:q.released] {
-		if len(batch) == q.batch {
+		if len(batch) == cmp.Or(q.narrowed, q.batch) {
 			break
 		} else if m.to == to {
 			batch = append(batch, m)
-		} else {
-			others = append(others, m)
 		}
 	}
-	limited, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
-	err := q.sender.send(limited, batch)
-	if err != nil && ctx.Err() != nil {
-		return
+	taken, err := q.sendInTime(ctx, batch)
+	if taken > 0 {
+		q.remove(batch[:taken], nil)
 	}
-	age := q.Now().Sub(batch[len(batch)-1].At).Std()
-	if err != nil && (q.giveUp == 0 || age < q.giveUp && !errors.Is(err, errRejected)) {
+	rest := batch[taken:]
+	switch rejected := errors.Is(err, errRejected); {
+	case err == nil:
+		q.widen()
+	case ctx.Err() != nil:
+	case q.giveUp == 0 && rejected:
+		q.passRejected(ctx, rest, err)
+	case q.giveUp != 0 && (rejected || q.Now().Sub(batch[len(batch)-1].At).Std() >= q.giveUp):
+		q.remove(rest, err)
+	default:
 		q.retryLater(to, err)
-		return
+	}
+}
+
+func (q *queue) sendInTime(ctx context.Context, batch []message) (taken int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	return q.sender.send(ctx, batch)
+}
+
+// remove takes the first messages of one recipient out of the queue: as sent, or with an error as given up.
+func (q *queue) remove(batch []message, err error) {
+	to := batch[0].to
+	var others []message
+	for i := 0; i < len(batch)+len(others); i++ {
+		if q.waiting[i].to != to {
+			others = append(others, q.waiting[i])
+		}
 	}
 	q.waiting, q.released = q.waiting[len(batch):], q.released-len(batch)
 	delete(q.retries, to)
@@ -148,13 +184,17 @@ func errorText(err error) string {
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		return "the receiver's certificate is not trusted: set ca to the file of its CA certificate"
 	}
-	return text.Shorten(text.Printable(err.Error()), 300)
+	return text.Shorten(text.Printable(err.Error()), maxError)
 }
 
 func (q *queue) retryLater(to statement.Person, err error) {
 	pause := min(max(2*q.retries[to].pause, firstPause), longestPause)
-	q.retries[to] = retry{pause, time.Now().Add(pause)}
-	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", pause)
+	wait := pause
+	if refused, is := errors.AsType[*refusal](err); is {
+		wait = max(pause, min(refused.retryAfter, longestAsked))
+	}
+	q.retries[to] = retry{pause, time.Now().Add(wait)}
+	q.Log.Warn("NOTIFY: delivery failed; retrying", "address", q.name, "error", errorText(err), "again_in", wait)
 	q.cursors.update(q.name, func(d *api.Delivery) { d.Error, d.Failures = errorText(err), d.Failures+1 })
 }
 

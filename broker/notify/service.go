@@ -70,7 +70,14 @@ func newService(address string) (*service, error) {
 // quotedURL matches the URLs in errors. A service makes them of the secrets, in forms that the address does not have.
 var quotedURL = regexp.MustCompile(`[a-z+]+://[^\s"]+`)
 
-func (s *service) send(ctx context.Context, batch []message) error {
+func (s *service) send(ctx context.Context, batch []message) (int, error) {
+	if err := s.callInTime(ctx, batch); err != nil {
+		return 0, err
+	}
+	return len(batch), nil
+}
+
+func (s *service) callInTime(ctx context.Context, batch []message) error {
 	if s.calls.Load() >= maxCalls {
 		return errors.New("the receiver keeps connections open without an answer: restart it")
 	}

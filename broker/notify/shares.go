@@ -8,7 +8,7 @@ import (
 )
 
 // maxWaitingOfOne is how many messages about one person or host may wait for an address. More are given up, so that
-// they do not hold up everybody else's. Alerts have no such limit, and feeds give up nothing.
+// they do not hold up everybody else's. Alerts have no such limit, and neither have feeds.
 const maxWaitingOfOne = maxWaiting / 4
 
 var errShareUsed = errors.New("too many messages about this person or host are queued; pim-ssh audit list shows the events")

@@ -1,0 +1,93 @@
+package notify
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"pim-ssh/broker/summary"
+)
+
+// bulk sends to the bulk API of Elasticsearch or OpenSearch. It creates each document under an id, so a row that is
+// sent twice is stored once, and the feed's user needs no right to overwrite.
+type bulk struct {
+	*poster
+	format format
+}
+
+func newBulk(f Feed, client *poster) sender {
+	index := strings.TrimSuffix(strings.TrimRight(client.url.Path, "/"), "/_bulk")
+	if index == "" {
+		index = "/pim-ssh"
+	}
+	client.url.Path = index + "/_bulk"
+	client.defaultScheme("ApiKey")
+	return bulk{client, formats[f.Format]}
+}
+
+// An index gives a field the type of its first value, and rejects later values of another. So people must choose
+// neither the names of fields, nor a text that is read as a date.
+var (
+	likeDate   = regexp.MustCompile(`^[+-]?\d{4,}(T|[-/]\d\d($|[-/T]))`)
+	fixedTypes = json.WithMarshalers(json.JoinMarshalers(
+		json.MarshalToFunc(func(to *jsontext.Encoder, labels map[string]string) error {
+			return json.MarshalEncode(to, summary.Scope(nil, labels))
+		}),
+		json.MarshalToFunc(func(to *jsontext.Encoder, text string) error {
+			if likeDate.MatchString(text) {
+				text += " "
+			}
+			return to.WriteToken(jsontext.String(text))
+		})))
+)
+
+func (b bulk) send(ctx context.Context, batch []message) (int, error) {
+	actions, err := encodeSome(batch, b.encode)
+	if err != nil {
+		return 0, err
+	}
+	a, err := b.post(ctx, batch[:len(actions)], "application/x-ndjson", joinLines(actions))
+	if err != nil {
+		return 0, err
+	}
+	return b.taken(a, len(actions))
+}
+
+func (b bulk) encode(m message) ([]byte, error) {
+	document, err := marshal(b.format(m.Event), fixedTypes)
+	if err != nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, `{"create":{"_id":"%s-%s"}}`+"\n"+`{"@timestamp":"%s",%s`, m.deployment, m.ID,
+		stamp(m.Event, longestLate), document[1:]), nil
+}
+
+type bulkAnswer struct {
+	Items []struct {
+		Create struct {
+			Status int            `json:"status"`
+			Error  jsontext.Value `json:"error"`
+		} `json:"create"`
+	} `json:"items"`
+}
+
+// taken reads an answer, whose status is 200 also if no row was stored. Rows after one that failed are sent again.
+func (b bulk) taken(a answer, sent int) (int, error) {
+	var said bulkAnswer
+	if a.status != http.StatusOK || json.Unmarshal(a.body, &said, jsontext.AllowInvalidUTF8(true)) != nil ||
+		len(said.Items) != sent {
+		return 0, b.refusal(a, slices.Contains(aboutRows, a.status))
+	}
+	for i, item := range said.Items {
+		if status := item.Create.Status; status/100 != 2 && status != http.StatusConflict { // it has the row already
+			return i, b.refusal(answer{status, item.Create.Error, a.retryAfter}, slices.Contains(aboutRows, status))
+		}
+	}
+	return sent, nil
+}

@@ -1,0 +1,72 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/summary"
+)
+
+// datadog sends to version 2 of Datadog's log intake.
+type datadog struct {
+	*poster
+	ocsf bool
+}
+
+func newDatadog(f Feed, client *poster) sender {
+	client.defaultPath("/api/v2/logs")
+	client.header.Set("DD-API-KEY", client.header.Get("Authorization"))
+	client.header.Del("Authorization")
+	return datadog{client, f.Format == "ocsf"}
+}
+
+// datadogLog has the row one level down, because Datadog gives source and severity meanings of its own.
+type datadogLog struct {
+	Source    string          `json:"ddsource"`
+	Tags      string          `json:"ddtags"`
+	Service   string          `json:"service"`
+	Hostname  string          `json:"hostname"`
+	Status    policy.Severity `json:"status"`
+	Timestamp int64           `json:"timestamp"` // in milliseconds
+	Message   string          `json:"message"`
+	Row       summary.Event   `json:"pim,omitzero"`
+	OCSF      summary.OCSF    `json:"ocsf,omitzero"`
+}
+
+// datadogOldest is the age up to which a log keeps its time. Datadog takes none that is older than 18 hours, and its
+// answer does not say so.
+const datadogOldest = 17 * time.Hour
+
+func (d datadog) send(ctx context.Context, batch []message) (int, error) {
+	logs, err := encodeSome(batch, d.encode)
+	if err != nil {
+		return 0, err
+	}
+	a, err := d.post(ctx, batch[:len(logs)], "application/json", fmt.Appendf(nil, "[%s]", bytes.Join(logs, []byte(","))))
+	if err != nil {
+		return 0, err
+	} else if a.status != http.StatusAccepted {
+		return 0, d.refusal(a, slices.Contains(aboutRows, a.status))
+	}
+	return len(logs), nil
+}
+
+func (d datadog) encode(m message) ([]byte, error) {
+	at := stamp(m.Event, longestLate).Std()
+	if time.Since(at) > datadogOldest {
+		at = time.Now()
+	}
+	log := datadogLog{Source: "pim-ssh", Tags: "deployment:" + m.deployment, Service: "pim-ssh", Hostname: m.host(),
+		Status: m.Severity, Timestamp: at.UnixMilli(), Message: m.Sentence()}
+	if d.ocsf {
+		log.OCSF = m.OCSF()
+	} else {
+		log.Row = m.Event
+	}
+	return marshal(log)
+}

@@ -1,0 +1,131 @@
+package notify
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Feed is one entry of feed in broker.yaml. It gets every event and alert, however long that takes.
+type Feed struct {
+	Endpoint `yaml:",inline"`
+	Receiver string `yaml:"receiver"` // the product whose API the URL has; "": lines of JSON, or syslog
+	Format   string `yaml:"format"`   // of a row, whatever the receiver wants around it
+	Tenant   string `yaml:"tenant"`   // of Loki
+	MaxLine  int    `yaml:"max_line"` // of syslog, in bytes
+}
+
+const (
+	feedBatch = 500     // rows; Datadog takes 1000
+	maxBatch  = 900_000 // bytes; some Splunks take no more than 1 000 000
+)
+
+var formats = map[string]format{"": rowJSON, "jsonl": rowJSON, "ocsf": ocsfJSON}
+
+var receivers = map[string]func(Feed, *poster) sender{"": newLines, "splunk": newSplunk, "elasticsearch": newBulk,
+	"opensearch": newBulk, "loki": newLoki, "datadog": newDatadog}
+
+func (f Feed) route(dir credentials) (route, error) {
+	r := route{filter: filter{topics: []string{everything}, severity: policy.Info}, batch: feedBatch}
+	address, err := f.url(dir)
+	if err := cmp.Or(err, f.check(address)); err != nil {
+		return r, err
+	}
+	if !isHTTP(address) {
+		r.sender, err = newSyslog(f, address, dir, formats[f.Format])
+		return r, err
+	}
+	client, err := newPoster(f.Endpoint, address, dir)
+	if err == nil {
+		r.sender = receivers[f.Receiver](f, client)
+	}
+	return r, err
+}
+
+func (f Feed) check(address string) error {
+	switch isSyslog := strings.HasPrefix(address, syslogScheme); {
+	case formats[f.Format] == nil && receivers[f.Format] != nil:
+		return fmt.Errorf("format %q: want jsonl or ocsf; write receiver: %[1]s", f.Format)
+	case formats[f.Format] == nil:
+		return fmt.Errorf("format %q: want jsonl or ocsf", f.Format)
+	case receivers[f.Receiver] == nil:
+		return fmt.Errorf("receiver %q: want splunk, elasticsearch, opensearch, loki or datadog", f.Receiver)
+	case !isSyslog && !isHTTP(address):
+		return errors.New("want a URL that begins with https:// or " + syslogScheme)
+	case isSyslog && f.Receiver != "":
+		return fmt.Errorf("receiver %s wants a URL that begins with https://", f.Receiver)
+	case f.Receiver == "datadog" && f.Authorization == "":
+		return errors.New("receiver datadog needs authorization: a credential with the API key")
+	case f.Tenant != "" && f.Receiver != "loki":
+		return errors.New("tenant is for receiver loki: remove it")
+	case f.MaxLine != 0 && !isSyslog:
+		return errors.New("max_line is for " + syslogScheme + ": remove it")
+	}
+	return nil
+}
+
+// newLines returns the sender of a feed that names no receiver.
+func newLines(f Feed, client *poster) sender {
+	return webhook{client, "application/x-ndjson", formats[f.Format], aboutRows}
+}
+
+// aboutRows are the statuses by which a feed's receiver may refuse what a batch holds.
+var aboutRows = []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}
+
+// format returns what is written as JSON for a row.
+type format func(summary.Event) any
+
+func rowJSON(row summary.Event) any  { return row }
+func ocsfJSON(row summary.Event) any { return row.OCSF() }
+
+// marshal gives the same bytes each time: Loki knows a repeated row by them.
+func marshal(value any, options ...json.Options) ([]byte, error) {
+	data, err := json.Marshal(value, append(options, json.Deterministic(true))...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errRejected, err)
+	}
+	return data, nil
+}
+
+// encodeSome encodes the first messages, as many as fit into maxBatch. It returns at least one, or an error.
+func encodeSome(batch []message, encode func(message) ([]byte, error)) (entries [][]byte, err error) {
+	size := 0
+	for _, m := range batch {
+		entry, err := encode(m)
+		if size += len(entry) + 1; len(entries) > 0 && (err != nil || size > maxBatch) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		entries = append(entries, entry)
+	}
+	return entries, nil
+}
+
+// longestLate is how long before its recording a row may be filed at a receiver.
+const longestLate = 30 * statement.Day
+
+// stamp returns the time under which a receiver files a row: when it happened, unless that is after its recording or
+// more than late before. A host chooses that time, and must not hide a row where nobody searches.
+func stamp(row summary.Event, late statement.Seconds) statement.Time {
+	if happened := row.When(); happened <= row.At && row.At.Sub(happened) <= late {
+		return happened
+	}
+	return row.At
+}
+
+// host returns the name under which a receiver files a row: that of the host that reported it, or pim-ssh.
+func (m message) host() string {
+	if m.Kind == "HostReported" {
+		return string(m.Hosts[0])
+	}
+	return "pim-ssh"
+}

@@ -1,0 +1,77 @@
+package notify
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+const (
+	roomForPart = 64 // bytes, for the number of a part in the id and in what; OCSF has both twice
+	leastText   = 64 // bytes
+)
+
+// fit returns the lines of a row, none longer than most bytes. It cuts the texts of a row that is too long, but leaves
+// out no host: these are spread over parts, whose ids end in /2, /3 and so on after the first.
+func fit(row summary.Event, most int, line func(summary.Event) ([]byte, error)) ([][]byte, error) {
+	whole, err := line(row)
+	if err != nil {
+		return nil, err
+	} else if len(whole) <= most {
+		return [][]byte{whole}, nil
+	}
+	size := func(row summary.Event, hosts int) int {
+		row.Hosts = row.Hosts[:min(hosts, len(row.Hosts))]
+		written, _ := line(row) // the whole row had no error
+		return len(written) + roomForPart
+	}
+	room := most
+	if len(row.Hosts) > 1 {
+		row.What = strings.Replace(row.What, summary.Join(row.Hosts, ","), summary.Some(row.Hosts, ","), 1)
+		room = most * 3 / 4
+	}
+	for limit := most; size(row, 1) > room && limit >= leastText; limit = limit * 7 / 8 {
+		row = shortened(row, limit)
+	}
+	parts := spread(row, func(part summary.Event) bool { return size(part, len(part.Hosts)) <= most })
+	var lines [][]byte
+	for i, part := range parts {
+		if len(parts) > 1 {
+			part.What += fmt.Sprintf(" (part %d of %d)", i+1, len(parts))
+		}
+		if i > 0 {
+			part.ID += fmt.Sprintf("/%d", i+1)
+		}
+		written, _ := line(part)
+		if len(written) > most {
+			return nil, fmt.Errorf("%w: the row has %d bytes even when cut: raise max_line", errRejected, len(written))
+		}
+		lines = append(lines, written)
+	}
+	return lines, nil
+}
+
+// shortened cuts each text of a row to a number of bytes. Labels that are longer are left out: fewer would name more
+// hosts.
+func shortened(row summary.Event, limit int) summary.Event {
+	for _, field := range []*string{&row.What, &row.Why, &row.Ticket, &row.Command} {
+		*field = text.Shorten(*field, limit)
+	}
+	if len(summary.Join(summary.Scope(nil, row.Labels), ",")) > limit {
+		row.Labels = nil
+	}
+	return row
+}
+
+// spread halves the hosts of a row until each part fits, or has one host.
+func spread(row summary.Event, fits func(summary.Event) bool) []summary.Event {
+	if len(row.Hosts) < 2 || fits(row) {
+		return []summary.Event{row}
+	}
+	first, second, half := row, row, len(row.Hosts)/2
+	first.Hosts, second.Hosts = row.Hosts[:half], row.Hosts[half:]
+	return slices.Concat(spread(first, fits), spread(second, fits))
+}

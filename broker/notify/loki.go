@@ -1,0 +1,78 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"pim-ssh/broker/statement"
+)
+
+// loki pushes JSON to Grafana Loki, which shows entries with the same labels, time and line as one.
+type loki struct {
+	*poster
+	format format
+}
+
+func newLoki(f Feed, client *poster) sender {
+	client.defaultPath("/loki/api/v1/push")
+	client.defaultScheme("Bearer")
+	if f.Tenant != "" {
+		client.header.Set("X-Scope-OrgID", f.Tenant)
+	}
+	return loki{client, formats[f.Format]}
+}
+
+// A stream takes no entry that is more than an hour behind its newest. These two together stay below that, so a batch
+// can be sent twice.
+const (
+	lokiLate statement.Seconds = 30 * 60 // see stamp
+	lokiSpan statement.Seconds = 20 * 60 // between the first row of a batch and any other
+)
+
+// lokiAboutTime matches Loki's reasons to refuse the time of an entry.
+var lokiAboutTime = regexp.MustCompile(`timestamp too (old|new)|too far behind|out of order`)
+
+func (l loki) send(ctx context.Context, batch []message) (int, error) {
+	isFar := func(m message) bool { return max(m.At.Sub(batch[0].At), batch[0].At.Sub(m.At)) > lokiSpan }
+	if far := slices.IndexFunc(batch, isFar); far > 0 {
+		batch = batch[:far]
+	}
+	sent, a, err := l.push(ctx, batch, "", func(m message) time.Time {
+		return stamp(m.Event, lokiLate).Std().Add(time.Duration(m.Index % 1e9)) // keeps the order within a second
+	})
+	if err == nil && a.status == http.StatusBadRequest && lokiAboutTime.Match(a.body) {
+		// The present time in the usual stream would put all rows that still wait too far behind.
+		sent, a, err = l.push(ctx, batch[:sent], `,"late":"true"`, func(message) time.Time { return time.Now() })
+	}
+	if err != nil {
+		return 0, err
+	} else if a.status != http.StatusNoContent { // Loki discards with 260 while a tenant is blocked
+		return 0, l.refusal(a, slices.Contains(aboutRows, a.status))
+	}
+	return sent, nil
+}
+
+// push sends the first messages as one stream, and returns how many.
+func (l loki) push(ctx context.Context, batch []message, moreLabels string,
+	timeOf func(message) time.Time) (int, answer, error) {
+	entries, err := encodeSome(batch, func(m message) ([]byte, error) {
+		line, err := marshal(l.format(m.Event))
+		if err != nil {
+			return nil, err
+		}
+		return marshal([]string{strconv.FormatInt(timeOf(m).UnixNano(), 10), string(line)})
+	})
+	if err != nil {
+		return 0, answer{}, err
+	}
+	a, err := l.post(ctx, batch[:len(entries)], "application/json",
+		fmt.Appendf(nil, `{"streams":[{"stream":{"service_name":"pim-ssh","deployment":%q%s},"values":[%s]}]}`,
+			batch[0].deployment, moreLabels, bytes.Join(entries, []byte(","))))
+	return len(entries), a, err
+}

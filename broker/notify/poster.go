@@ -1,0 +1,136 @@
+package notify
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// poster posts to one URL. With a key it signs as the Standard Webhooks specification says.
+type poster struct {
+	url     *url.URL
+	header  http.Header
+	key     []byte
+	secrets *strings.Replacer
+	client  *http.Client
+}
+
+const (
+	minKey    = 16      // bytes
+	maxAnswer = 4 << 20 // bytes; a bulk answer has an item for each row
+)
+
+func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
+	parsed, err := url.Parse(address)
+	if err != nil || parsed.Host == "" {
+		return nil, errors.New("the URL is malformed: want https://HOST/PATH")
+	}
+	if host := parsed.Hostname(); parsed.Scheme == "http" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return nil, errors.New("http is for loopback only: use https")
+	}
+	config, errTLS := e.tls(dir)
+	key, errKey := dir.read("signing_key", e.SigningKey)
+	authorization, err := dir.read("authorization", e.Authorization)
+	if err := cmp.Or(errTLS, errKey, err); err != nil {
+		return nil, err
+	}
+	p := &poster{parsed, http.Header{"User-Agent": {"pim-brokerd"}}, []byte(key),
+		mask(append(secretsOfURL(parsed, e.URLCredential != ""), append(secretsOfHeader(authorization), key)...)),
+		&http.Client{
+			Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}}
+	if authorization != "" {
+		p.header.Set("Authorization", authorization)
+	}
+	if encoded, is := strings.CutPrefix(key, "whsec_"); is {
+		p.key, err = base64.StdEncoding.DecodeString(encoded)
+	}
+	if key != "" && (err != nil || len(p.key) < minKey) {
+		return nil, fmt.Errorf("signing_key: want %d bytes or more, plain or as whsec_BASE64", minKey)
+	}
+	return p, nil
+}
+
+// defaultPath gives a path to a URL that has none.
+func (p *poster) defaultPath(path string) {
+	if strings.Trim(p.url.Path, "/") == "" {
+		p.url.Path = path
+	}
+}
+
+var authScheme = regexp.MustCompile(`^[A-Za-z]+ +`)
+
+// defaultScheme completes an authorization that names no scheme: USER:PASSWORD as Basic, and a token with this one.
+func (p *poster) defaultScheme(scheme string) {
+	switch value := p.header.Get("Authorization"); {
+	case value == "" || authScheme.MatchString(value):
+	case strings.Contains(value, ":"):
+		p.header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(value)))
+	default:
+		p.header.Set("Authorization", scheme+" "+value)
+	}
+}
+
+// answer is what a receiver said.
+type answer struct {
+	status     int
+	body       []byte
+	retryAfter time.Duration
+}
+
+// post sends a body that holds these messages.
+func (p *poster) post(ctx context.Context, batch []message, contentType string, body []byte) (answer, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url.String(), bytes.NewReader(body))
+	if err != nil {
+		return answer{}, errors.Unwrap(err) // without the URL, which may be secret
+	}
+	request.Header = p.header.Clone()
+	request.Header.Set("Content-Type", contentType)
+	p.sign(request.Header, batch, body)
+	response, err := p.client.Do(request)
+	if err != nil {
+		return answer{}, errors.Unwrap(err)
+	}
+	defer response.Body.Close()
+	said, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // the status counts, also if the rest is cut
+	return answer{response.StatusCode, said, retryAfter(response.Header.Get("Retry-After"), time.Now())}, nil
+}
+
+func (p *poster) sign(header http.Header, batch []message, body []byte) {
+	id, now := batch[0].ID, strconv.FormatInt(time.Now().Unix(), 10)
+	if len(batch) > 1 {
+		id += "_" + batch[len(batch)-1].ID
+	}
+	header.Set("Webhook-Id", id)
+	header.Set("Webhook-Timestamp", now)
+	if len(p.key) > 0 {
+		mac := hmac.New(sha256.New, p.key)
+		fmt.Fprintf(mac, "%s.%s.%s", id, now, body)
+		header.Set("Webhook-Signature", "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+	}
+}
+
+// retryAfter reads that header, which has seconds or a date. It returns 0 for anything else.
+func retryAfter(value string, now time.Time) time.Duration {
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(0, at.Sub(now))
+	}
+	return 0
+}

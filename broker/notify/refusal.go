@@ -1,0 +1,84 @@
+package notify
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/text"
+)
+
+// refusal is an HTTP receiver's no, in words that are safe to show.
+type refusal struct {
+	text       string
+	rejected   bool
+	retryAfter time.Duration
+}
+
+func (r *refusal) Error() string        { return r.text }
+func (r *refusal) Is(target error) bool { return r.rejected && target == errRejected }
+
+// refusal returns the error for an answer, with the receiver's explanation. rejected makes it errRejected.
+func (p *poster) refusal(a answer, rejected bool) error {
+	words := fmt.Sprintf("the receiver answered %d %s", a.status, http.StatusText(a.status))
+	if rejected {
+		words = fmt.Sprintf("%v with status %d", errRejected, a.status)
+	} else if a.status/100 == 2 {
+		words += ", which does not confirm the rows (check url and receiver)"
+	}
+	// Secrets go first: a receiver may repeat the request, and a secret that was cut is not found.
+	if said := strings.Fields(text.Printable(p.secrets.Replace(string(a.body)))); len(said) > 0 {
+		words += ": " + strings.Join(said, " ")
+	}
+	return &refusal{text.Shorten(words, maxError), rejected, a.retryAfter}
+}
+
+// secretsOfURL returns the password and the query's values, and the path too if the URL is a secret as a whole.
+func secretsOfURL(u *url.URL, whole bool) (secrets []string) {
+	if u.User != nil {
+		password, _ := u.User.Password()
+		secrets = append(secretsOfHeader(u.User.Username()+":"+password), password)
+	}
+	for _, values := range u.Query() {
+		secrets = append(secrets, urlWord.FindAllString(strings.Join(values, "/"), -1)...)
+	}
+	if whole {
+		secrets = append(secrets, urlWord.FindAllString(u.Path+"/"+u.RawQuery, -1)...)
+	}
+	return secrets
+}
+
+// secretsOfHeader returns the forms in which a receiver may repeat the value of Authorization.
+func secretsOfHeader(value string) []string {
+	token := authScheme.ReplaceAllString(value, "")
+	pair := token
+	if decoded, err := base64.StdEncoding.DecodeString(token); err == nil && slices.Contains(decoded, ':') {
+		pair = string(decoded)
+	}
+	if _, password, is := strings.Cut(pair, ":"); is {
+		return []string{password, base64.StdEncoding.EncodeToString([]byte(pair))}
+	}
+	return []string{token}
+}
+
+// plainRun matches the parts of a secret that stay as they are when JSON, HTML or a URL escapes it.
+var plainRun = regexp.MustCompile(`[A-Za-z0-9]{6,}`)
+
+// mask returns what replaces secrets, and their longer parts, with ***.
+func mask(secrets []string) *strings.Replacer {
+	secrets = append(secrets, plainRun.FindAllString(strings.Join(secrets, " "), -1)...)
+	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // the first that matches wins
+	var pairs []string
+	for _, secret := range secrets {
+		if secret != "" {
+			pairs = append(pairs, secret, "***")
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}
