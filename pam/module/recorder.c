@@ -55,17 +55,30 @@ static void close_from(int first)
 		close(fd);
 }
 
+/* In a container root may lack the right to raise a hard limit. */
+static void lift_limits(void)
+{
+	static const int limits[] = { RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_NOFILE, RLIMIT_NPROC };
+
+	for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
+		struct rlimit limit = { RLIM_INFINITY, RLIM_INFINITY };
+
+		if (limits[i] == RLIMIT_NOFILE)
+			limit = (struct rlimit){ 1024, 1024 };
+		if (setrlimit(limits[i], &limit) != 0 && getrlimit(limits[i], &limit) == 0) {
+			limit.rlim_cur = limit.rlim_max;
+			(void)setrlimit(limits[i], &limit);
+		}
+	}
+}
+
 /* The caller of sudo chose the limits, the environment and the terminal, and can signal a process with its uid. */
 static _Noreturn void exec_recorder(int control, bool required)
 {
-	static const int limits[] = { RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_NPROC };
-	static const struct rlimit unlimited = { RLIM_INFINITY, RLIM_INFINITY }, files = { 1024, 1024 };
 	char name[] = "pim-record", mode[] = "sudo", flag[] = "--required";
 	char *argv[] = { name, mode, required ? flag : NULL, NULL }, *envp[] = { NULL };
 
-	for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++)
-		(void)setrlimit(limits[i], &unlimited);
-	(void)setrlimit(RLIMIT_NOFILE, &files);
+	lift_limits();
 	if (setsid() < 0 || setresgid(0, 0, 0) != 0 || setresuid(0, 0, 0) != 0 || chdir("/") != 0 ||
 	    dup2(control, CONTROL) < 0 || fcntl(CONTROL, F_SETFD, 0) != 0)
 		_exit(1);

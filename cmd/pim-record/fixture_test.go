@@ -1,0 +1,251 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/record"
+)
+
+// shared is a directory for all tests. Its pim-record is this test binary, which runs main under that name.
+var shared string
+
+func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "pim-record" {
+		main()
+	}
+	self, err := os.Executable()
+	if err == nil {
+		shared, err = os.MkdirTemp("", "record")
+	}
+	if err == nil {
+		err = os.Symlink(self, filepath.Join(shared, "pim-record"))
+	}
+	if err == nil {
+		err = os.Chmod(shared, 0o755)
+	}
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	code := m.Run()
+	os.RemoveAll(shared)
+	os.Exit(code)
+}
+
+const limit = time.Minute // for what takes milliseconds on an idle machine
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func waitFor(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(limit); !holds(); <-ticker.C {
+		if time.Now().After(deadline) {
+			t.Fatalf("waited in vain for %s", what)
+		}
+	}
+}
+
+// screen is output that a test reads while it is written.
+type screen struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (s *screen) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.Write(p)
+}
+
+func (s *screen) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.String()
+}
+
+func (s *screen) expect(t *testing.T, words string) {
+	t.Helper()
+	defer func() {
+		if t.Failed() {
+			t.Logf("the screen has %q", s)
+		}
+	}()
+	waitFor(t, words, func() bool { return strings.Contains(s.String(), words) })
+}
+
+// taken is one recording.
+type taken struct {
+	id     statement.RecordingID
+	begin  recording.Begin
+	events []recording.Event
+}
+
+func (r taken) text(kind recording.Kind) string {
+	var all strings.Builder
+	for _, e := range r.events {
+		if e.Kind == kind {
+			all.Write(e.Data)
+		}
+	}
+	return all.String()
+}
+
+func (r taken) want(t *testing.T, kind recording.Kind, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if got := r.text(kind); !strings.Contains(got, part) {
+			t.Errorf("the events %q lack %q: %.2000q", kind, part, got)
+		}
+	}
+}
+
+func (r taken) wantNowhere(t *testing.T, secret string) {
+	t.Helper()
+	for _, kind := range []recording.Kind{recording.KindInput, recording.KindOutput, recording.KindError, recording.KindNote} {
+		if strings.Contains(r.text(kind), secret) {
+			t.Errorf("the events %q have %q", kind, secret)
+		}
+	}
+}
+
+// desk is a test's directory, with a socket that takes recordings.
+type desk struct {
+	dir, socket string
+
+	mu         sync.Mutex
+	recordings []*taken
+	receivers  []*record.Receiver
+	refusal    string
+}
+
+func newDesk(t *testing.T) *desk {
+	t.Parallel()
+	dir, err := os.MkdirTemp(shared, "")
+	check(t, err)
+	check(t, os.Chmod(dir, 0o777))
+	d := &desk{dir: dir, socket: filepath.Join(dir, "record.sock")}
+	listener, err := net.Listen("unix", d.socket)
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go d.receive(conn)
+		}
+	}()
+	return d
+}
+
+func (d *desk) receive(conn net.Conn) {
+	defer conn.Close()
+	r, err := record.Receive(conn)
+	if err != nil {
+		return
+	}
+	d.mu.Lock()
+	refusal, kept := d.refusal, &taken{id: r.Hello.ID, begin: r.Hello.Begin}
+	if refusal == "" {
+		d.recordings, d.receivers = append(d.recordings, kept), append(d.receivers, r)
+	}
+	d.mu.Unlock()
+	if refusal != "" {
+		_ = r.Stop(refusal)
+		return
+	}
+	_ = r.Accept(0)
+	for e, err := r.Next(); err == nil; e, err = r.Next() {
+		d.mu.Lock()
+		kept.events = append(kept.events, e)
+		have := len(kept.events)
+		d.mu.Unlock()
+		_ = r.Ack(uint64(have))
+	}
+}
+
+// stop takes no more of any recording.
+func (d *desk) stop(why string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.refusal = why
+	for _, r := range d.receivers {
+		_ = r.Stop(why)
+	}
+}
+
+// newest returns the last recording as it is now.
+func (d *desk) newest() taken {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.recordings) == 0 {
+		return taken{}
+	}
+	r := *d.recordings[len(d.recordings)-1]
+	r.events = slices.Clone(r.events)
+	return r
+}
+
+// ended returns the last recording when it has its End.
+func (d *desk) ended(t *testing.T) taken {
+	t.Helper()
+	waitFor(t, "the end of the recording", func() bool { return d.newest().text(recording.KindEnd) != "" })
+	return d.newest()
+}
+
+func (d *desk) path(name string) string { return filepath.Join(d.dir, name) }
+
+func (d *desk) put(t *testing.T, name, content string) {
+	t.Helper()
+	check(t, os.MkdirAll(filepath.Dir(d.path(name)), 0o755))
+	check(t, os.WriteFile(d.path(name), []byte(content), 0o644))
+}
+
+func (d *desk) get(name string) string {
+	content, _ := os.ReadFile(d.path(name))
+	return string(content)
+}
+
+// command runs in the desk's directory, and ends with the test.
+func (d *desk) command(t *testing.T, argv ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.WaitDelay = d.dir, limit
+	return cmd
+}
+
+// wantOutput runs a command, which must succeed and print just that.
+func wantOutput(t *testing.T, cmd *exec.Cmd, want string) {
+	t.Helper()
+	if got, err := cmd.CombinedOutput(); err != nil || string(got) != want {
+		t.Fatalf("%s: %v; got %.2000q, want %.2000q", cmd.Args[len(cmd.Args)-1], err, got, want)
+	}
+}
+
+// wantGone waits until the process whose pid is in that file has exited.
+func (d *desk) wantGone(t *testing.T, pidFile string) {
+	t.Helper()
+	waitFor(t, "the end of the process in "+pidFile, func() bool {
+		pid := strings.TrimSpace(d.get(pidFile))
+		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		return pid != "" && (err != nil || strings.Contains(string(stat), ") Z "))
+	})
+}
