@@ -14,7 +14,7 @@ import (
 
 // Allowances for clocks that differ and for what is still on its way.
 const (
-	slack       = 2 * broker.MaxAhead   // between a window and what a host did in it
+	Slack       = 2 * broker.MaxAhead   // between a window and what a host did in it
 	reportDelay = statement.Seconds(30) // between something on a host and its report
 )
 
@@ -28,10 +28,11 @@ type Input struct {
 	// reports from the last one before the grant to the first one after. Other events do no harm.
 	Events []event.Event
 
-	Listed []Listed              // what stores say that they have; the record names the rest
-	Known  []statement.Enrolment // enrolments that the caller has verified by other means; optional
-	Host   statement.HostName    // judge only this host; optional
-	Now    statement.Time        // or the time at which the events and pieces were copied
+	Listed   []Listed              // what stores say that they have; the record names the rest
+	Removals []statement.Proof     // of hosts, beside those in Events; optional
+	Known    []statement.Enrolment // enrolments that the caller has verified by other means; optional
+	Host     statement.HostName    // judge only this host; optional
+	Now      statement.Time        // or the time at which the events and pieces were copied
 }
 
 // Listed is a store's claim that it has a recording. The session is what its first piece claims.
@@ -173,6 +174,7 @@ func (a *Access) proveEntry(host statement.HostName) bool {
 					names = append(names, custodian.Name)
 				}
 				a.Who, a.From, a.Until = cmp.Or(strings.Join(names, ", "), string(r.Account)), r.At, 0
+				a.revision = r.Policy.Revision
 			case r.Session == a.entry && r.What == statement.HostLeft:
 				a.Until = r.At
 			}
@@ -199,6 +201,31 @@ func (a *Access) hosts(in Input) []statement.HostName {
 	return slices.Compact(names)
 }
 
+// IsRecorded is false if the access is proven, and no policy of its time asked for recordings of it.
+func (a *Access) IsRecorded() bool {
+	if a.From == 0 {
+		return true
+	}
+	last := a.chain.Ref().Revision
+	if !slices.ContainsFunc(a.Remarks, func(r Remark) bool { return r.Kind.IsFault() || r.Kind == Running }) {
+		last = a.revision // the hosts' reports are complete, and name every revision that they went by
+		for _, m := range a.machines {
+			for _, r := range m.reports {
+				if a.isAbout(r) {
+					last = max(last, r.Policy.Revision)
+				}
+			}
+		}
+	}
+	for revision := a.revision; revision <= last; revision++ {
+		doc := a.chain.Until(revision).Current()
+		if a.Grant == nil && doc.Recordings != nil || a.Grant != nil && doc.Roles[a.Grant.Role].Record != policy.RecordNone {
+			return true
+		}
+	}
+	return false
+}
+
 // isAbout reports whether a report is of this grant or entry.
 func (a *Access) isAbout(r statement.Report) bool {
 	if a.entry != "" {
@@ -208,4 +235,4 @@ func (a *Access) isAbout(r statement.Report) bool {
 }
 
 // isOver reports whether hosts have had time to report the end.
-func (a *Access) isOver() bool { return a.Until != 0 && a.now > a.Until.Add(slack) }
+func (a *Access) isOver() bool { return a.Until != 0 && a.now > a.Until.Add(Slack) }

@@ -34,12 +34,16 @@ func (a *Access) readMachines(in Input) {
 	for _, known := range in.Known {
 		vouched[machineKey{known.Host, known.Identity}] = true
 	}
+	removals := slices.Clone(in.Removals)
 	for _, e := range in.Events {
 		if e, is := e.(*event.HostRemoved); is {
-			if removal, backed := backedRemoval(a.chain, e.Proof); backed {
-				key := machineKey{removal.Name, removal.Identity}
-				vouched[key], removed[key] = true, removal.Created
-			}
+			removals = append(removals, e.Proof)
+		}
+	}
+	for _, p := range removals {
+		if removal, backed := backedRemoval(a.chain, p); backed {
+			key := machineKey{removal.Name, removal.Identity}
+			vouched[key], removed[key] = true, removal.Created
 		}
 	}
 	for _, e := range in.Events {
@@ -175,7 +179,7 @@ func (a *Access) machinesOf(name statement.HostName) (all []*machine) {
 
 // checkCovers refuses a machine on which the grant gave no access.
 func (a *Access) checkCovers(m *machine) error {
-	if m.retired != 0 && m.retired.Add(slack) < a.From {
+	if m.retired != 0 && m.retired.Add(Slack) < a.From {
 		return fmt.Errorf("that machine was removed or replaced at %s, before %s began", m.retired, a.ID)
 	}
 	if a.Grant == nil {

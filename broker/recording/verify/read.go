@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -25,6 +26,7 @@ type Step struct {
 
 // Result is what Read found.
 type Result struct {
+	Sound  uint64         `json:"sound"`           // how many pieces take got
 	Pieces uint64         `json:"pieces"`          // the highest number of a sound piece
 	Until  statement.Time `json:"until,omitzero"`  // when that was sealed
 	Locked uint64         `json:"locked,omitzero"` // how many pieces are sealed for other keys
@@ -118,6 +120,7 @@ func (r *reader) takeNumber(twins []piece) {
 	r.previous, r.isLast = r.previous[:0], true
 	for _, p := range twins {
 		r.open(p, about)
+		r.Sound++
 		r.previous, r.isLast = append(r.previous, p.hash), r.isLast && p.Last
 	}
 	r.Pieces, r.Until = h.Number, h.Until
@@ -128,14 +131,14 @@ func (r *reader) takeNumber(twins []piece) {
 func (r *reader) checkBeginning(h recording.Header) {
 	a, about := r.access, r.about()
 	about.From = h.Began
-	if h.Began < a.From.Add(-slack) || a.Until != 0 && h.Began > a.Until.Add(slack) {
+	if h.Began < a.From.Add(-Slack) || a.Until != 0 && h.Began > a.Until.Add(Slack) {
 		r.isLate = true
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, and %s lasted from %s to %s", h.Began, a.ID, a.From, a.Until))
 	}
 	if a.Grant != nil && h.Service == serviceLogin && !slices.Contains(a.Grant.Logins(), h.Account) && !a.laterOpens(h.Account) {
 		r.remark(about.saying(OutsideGrant, "the login is as %s, which %s does not open", h.Account, a.ID))
 	}
-	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(slack) }) {
+	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.retired == 0 || h.Began <= m.retired.Add(Slack) }) {
 		r.remark(about.saying(OutsideGrant, "the recording began at %s, after that machine was removed or replaced", h.Began))
 	}
 }
@@ -210,7 +213,7 @@ func timeOf(h recording.Header, e recording.Event) statement.Time {
 
 // checkWindow says once that a session went on too long. A host may write the end of a recording at any later time.
 func (r *reader) checkWindow(at statement.Time, isActivity bool) {
-	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(slack) {
+	if a := r.access; isActivity && !r.isLate && a.Grant != nil && at > a.Until.Add(Slack) {
 		about := r.about()
 		about.From, about.Until, r.isLate = a.Until, at, true
 		r.remark(about.saying(OutsideGrant, "the session went on at %s, and %s ended at %s", at, a.ID, a.Until))
@@ -233,7 +236,7 @@ func (r *reader) tellLocked() {
 		pieces, are := numbered("piece", l.First, l.Last)
 		r.locked = Remark{}
 		r.remark(l.saying(Unreadable, "%s (%s) %s sealed for other keys: the recipients of that time are %s", pieces,
-			period(l.From, l.Until), are, r.access.Recipients(r.rec)))
+			period(l.From, l.Until), are, strings.Join(r.access.recipients(r.rec), ", ")))
 	}
 }
 

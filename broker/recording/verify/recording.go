@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -96,12 +95,20 @@ func (rec *Recording) newestAnchor() (newest statement.Anchor, by statement.Repo
 	return newest, by
 }
 
-// Recipients returns those of the revisions that may have been on the host during a recording.
-func (a *Access) Recipients(rec *Recording) (all []policy.Recipient) {
+// Overlaps reports whether the recording may have a part in a period. Zero times are no limits.
+func (rec *Recording) Overlaps(since, until statement.Time) bool {
+	anchor, report := rec.newestAnchor()
+	return !(anchor.Last && report.At < since) && (until == 0 || rec.Began < until || len(rec.anchors) == 0)
+}
+
+// recipients returns those of the revisions that may have been on the host during a recording.
+func (a *Access) recipients(rec *Recording) (all []string) {
 	_, newest := rec.newestAnchor()
 	for revision := rec.revision; revision <= cmp.Or(newest.Policy.Revision, a.chain.Ref().Revision); revision++ {
 		if r := a.chain.Until(revision).Current().Recordings; r != nil {
-			all = append(all, r.Recipients...)
+			for _, recipient := range r.Recipients {
+				all = append(all, string(recipient))
+			}
 		}
 	}
 	slices.Sort(all)

@@ -51,7 +51,7 @@ func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
 	for _, m := range a.machinesOf(host) {
 		hasReported := slices.ContainsFunc(m.reports, a.isAbout)
 		switch err := a.checkCovers(m); {
-		case err == nil && (hasReported || a.entry == ""):
+		case err == nil && (hasReported || a.entry == "" && m.enrolled <= a.Until):
 			covered = append(covered, m)
 		case err != nil && slices.ContainsFunc(m.reports, func(r statement.Report) bool { return a.isAbout(r) && r.Session != "" }):
 			a.remark(Remark{Host: host}.saying(OutsideGrant, "%s reports sessions of %s, which are not shown: %v", host, a.ID, err))
@@ -90,7 +90,7 @@ func (a *Access) checkNumbers(m *machine) {
 		}
 	}
 	for _, r := range m.reports[first:last] {
-		if r.Sequence > previous.Sequence+1 && !(a.entry != "" && r.What == statement.HostEntered && a.isAbout(r)) {
+		if r.Sequence > previous.Sequence+1 {
 			hole := Remark{Host: m.Name, First: previous.Sequence + 1, Last: r.Sequence - 1, From: previous.At, Until: r.At}
 			reports, are := numbered("report", hole.First, hole.Last)
 			a.remark(hole.saying(ReportsMissing, "%s of %s %s not in the record (%s): whole sessions may be missing",
@@ -109,14 +109,17 @@ func (a *Access) checkNumbers(m *machine) {
 	}
 }
 
-// beginsAfter reports whether all reports of the access have higher numbers than this one.
+// beginsAfter reports whether all sessions of the access have higher numbers than this report.
 func (a *Access) beginsAfter(r statement.Report) bool {
-	return a.entry == "" && r.Created < a.From && !a.isAbout(r)
+	if a.entry != "" {
+		return r.What == statement.HostEntered && a.isAbout(r)
+	}
+	return r.Created < a.From && !a.isAbout(r)
 }
 
 func (a *Access) isEndedBy(r statement.Report) bool {
 	return a.isAbout(r) && (r.What == statement.GrantEnded || r.What == statement.HostLeft) ||
-		a.entry == "" && r.At > a.Until.Add(slack)
+		a.entry == "" && r.At > a.Until.Add(Slack)
 }
 
 // checkSessions names the sessions without a recording.
