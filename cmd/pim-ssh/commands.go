@@ -13,6 +13,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/eligibility"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
+	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/standing"
@@ -66,7 +67,7 @@ func commands(env *cli.Env) *cobra.Command {
 			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
 			alerts.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
-		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), standing.Command(env),
+		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), standing.Command(env),
 			audit.ReportCommand(env)}},
 		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
 	} {

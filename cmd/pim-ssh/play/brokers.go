@@ -1,0 +1,145 @@
+package play
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Limits of what one broker may list for one grant or entry.
+const (
+	maxListed     = 1_000_000
+	maxUnanchored = 10_000
+	maxPlaces     = 4 // of one recording
+)
+
+// brokerStore is one broker's pieces. Each broker answers for all, but play asks every one: any of them may lie.
+type brokerStore struct {
+	name   statement.BrokerName
+	client *api.Client
+	places map[recordingKey][]api.Recording // for the last Input
+	err    error                            // why it is asked no more
+}
+
+type recordingKey struct {
+	host statement.HostName
+	id   statement.RecordingID
+}
+
+func (s *Source) connect(ctx context.Context) error {
+	reader, err := s.c.Reader(ctx)
+	if err != nil {
+		return err
+	}
+	brokers, only := s.c.Policy().Brokers, s.c.Getenv("PIM_SSH_BROKER")
+	for _, name := range slices.Sorted(maps.Keys(brokers)) {
+		if only != "" && only != brokers[name].Address && len(brokers) > 1 {
+			continue
+		}
+		client, err := api.NewClient(api.Config{Policy: s.c.Policy(), Address: cmp.Or(only, brokers[name].Address), Reader: reader})
+		if err != nil {
+			return err
+		}
+		s.brokers = append(s.brokers, &brokerStore{name: name, client: client})
+	}
+	return nil
+}
+
+// list asks each broker for the recordings of a grant or entry, and returns those that the record does not anchor.
+func (s *Source) list(ctx context.Context, g *gathering) (all []verify.Listed) {
+	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
+	if g.Kind != summary.ByGrant {
+		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack),
+			To: cmp.Or(g.EndedAt, g.From.Add(2*statement.Day)).Add(verify.Slack)}
+	}
+	for _, b := range s.brokers {
+		if b.places = map[recordingKey][]api.Recording{}; b.err != nil {
+			continue
+		}
+		listed, err := b.list(ctx, query, g)
+		if all, b.err = append(all, listed...), err; err != nil && ctx.Err() == nil {
+			s.c.Term.Warn("going on without the recordings of broker %s: %s", b.name, err)
+		}
+	}
+	return all
+}
+
+func (b *brokerStore) list(ctx context.Context, query api.RecordingQuery, g *gathering) (listed []verify.Listed, err error) {
+	seen, unanchored := 0, 0
+	_, err = b.client.Recordings(ctx, query, func(r api.Recording) error {
+		key := recordingKey{r.Host, r.ID}
+		if seen++; seen > maxListed || unanchored > maxUnanchored {
+			return fmt.Errorf("it lists too many for %s", g.ID)
+		}
+		if r.Grant != query.Grant || len(b.places[key]) == maxPlaces {
+			return nil
+		}
+		if b.places[key] = append(b.places[key], r); g.anchored[r.ID] {
+			return nil
+		}
+		unanchored++
+		session, err := b.sessionOf(ctx, r)
+		if err == nil && (g.Kind == summary.ByGrant || strings.HasPrefix(g.ID, session+"@")) {
+			listed = append(listed, verify.Listed{ID: r.ID, Host: r.Host, Session: session, Began: r.Began})
+		}
+		return err
+	})
+	return listed, err
+}
+
+// sessionOf returns the session that a recording's first piece claims.
+func (b *brokerStore) sessionOf(ctx context.Context, r api.Recording) (session string, err error) {
+	_, err = b.client.Pieces(ctx, r, func(p recording.Piece) error {
+		h, _ := p.Claimed() // package verify names a piece without a header
+		session = h.Session
+		return errEnough
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return session, err
+}
+
+// Stores returns the places that have pieces of a recording of the last Input.
+func (s *Source) Stores(ctx context.Context, rec *verify.Recording) (all []verify.Store) {
+	for _, b := range s.brokers {
+		for _, place := range b.places[recordingKey{rec.Host, rec.ID}] {
+			all = append(all, verify.Store{Name: "broker " + string(b.name),
+				Pieces: func(verify.Listed) iter.Seq2[[]byte, error] { return b.pieces(ctx, place) }})
+		}
+	}
+	return all
+}
+
+func (b *brokerStore) pieces(ctx context.Context, of api.Recording) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		err := b.err
+		if err == nil {
+			_, err = b.client.Pieces(ctx, of, func(p recording.Piece) error {
+				data, err := p.Encode()
+				if err == nil && !yield(data, nil) {
+					return errEnough
+				}
+				return err
+			})
+		}
+		if broker.KindOf(err) == broker.Unavailable {
+			b.err = err // or each recording would wait for it
+		}
+		if err != nil && !errors.Is(err, errEnough) {
+			yield(nil, err)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package play
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/play/screen"
+)
+
+// cast is a terminal that writes asciicast v2. It gets what a real one would, so a cast is as harmless as playing.
+type cast struct {
+	out           io.Writer
+	columns, rows int
+	began         statement.Time
+	hasHeader     bool
+	at            time.Duration
+}
+
+type castHeader struct {
+	Version   int   `json:"version"`
+	Width     int   `json:"width"`
+	Height    int   `json:"height"`
+	Timestamp int64 `json:"timestamp,omitzero"`
+}
+
+// castView is a player whose terminal is a cast.
+type castView struct {
+	*player
+	cast *cast
+}
+
+func newCastView(out io.Writer, o Options) castView {
+	c := &cast{out: out, columns: 80, rows: 24}
+	text := &textView{printer: newPrinter(c, func() (int, int) { return c.columns, c.rows })}
+	return castView{&player{textView: text, to: c, options: o, pause: c.pause, resized: c.grow, restore: func() {}}, c}
+}
+
+func (v castView) begin(h *heading) error {
+	v.cast.began = cmp.Or(v.cast.began, h.Began)
+	return v.player.begin(h)
+}
+
+// end leaves a moment to read the last screen.
+func (v castView) end(s state) error {
+	defer func() { v.cast.at += min(v.options.Idle, time.Second) }()
+	return v.player.end(s)
+}
+
+func (v castView) close() error { return cmp.Or(v.player.close(), v.cast.writeHeader()) }
+
+func (c *cast) pause(_ context.Context, d time.Duration) error {
+	c.at += d
+	return nil
+}
+
+// grow makes room for a recorded terminal beside the margin, and above the cursor's line.
+func (c *cast) grow(columns, rows int) error {
+	columns, rows = min(columns, screen.MaxColumns)+len(screen.Margin), min(rows, screen.MaxRows)+1
+	if columns <= c.columns && rows <= c.rows {
+		return nil
+	}
+	if c.columns, c.rows = max(c.columns, columns), max(c.rows, rows); !c.hasHeader {
+		return nil
+	}
+	return c.writeEvent("r", fmt.Sprintf("%dx%d", c.columns, c.rows))
+}
+
+func (c *cast) writeHeader() error {
+	if c.hasHeader {
+		return nil
+	}
+	c.hasHeader = true
+	header, err := json.Marshal(castHeader{2, c.columns, c.rows, int64(c.began)})
+	if err == nil {
+		_, err = c.out.Write(append(header, '\n'))
+	}
+	return err
+}
+
+// Write takes whole runes.
+func (c *cast) Write(data []byte) (int, error) {
+	return len(data), cmp.Or(c.writeHeader(), c.writeEvent("o", string(data)))
+}
+
+func (c *cast) writeEvent(kind, data string) error {
+	quoted, err := json.Marshal(data)
+	if err == nil {
+		_, err = fmt.Fprintf(c.out, "[%.3f, %q, %s]\n", c.at.Seconds(), kind, quoted)
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package play
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+)
+
+// ownLine begins each line that is play's and no recording's.
+const ownLine = "== "
+
+// heading says who did what, where and when. Its JSON is a released format.
+type heading struct {
+	Grant           string                `json:"grant"` // or e-N@HOST
+	Person          string                `json:"person"`
+	Role            statement.RoleName    `json:"role,omitzero"`
+	Host            statement.HostName    `json:"host"`
+	Session         string                `json:"session"`
+	Service         string                `json:"service"`
+	Account         statement.Account     `json:"account"`
+	Recording       statement.RecordingID `json:"recording"`
+	Began           statement.Time        `json:"began"`
+	Until           statement.Time        `json:"until,omitzero"` // of the last piece that was read
+	recording.Begin `json:",embed"`
+
+	isOpened bool // Begin was read
+}
+
+func newHeading(a *verify.Access, rec *verify.Recording) *heading {
+	h := &heading{Grant: a.ID, Person: a.Who, Host: rec.Host, Session: rec.Session, Service: rec.Service,
+		Account: rec.Account, Recording: rec.ID, Began: rec.Began, Begin: recording.Begin{Command: rec.Command}}
+	if a.Grant != nil {
+		h.Role = a.Grant.Role
+	}
+	return h
+}
+
+// complete adds what the first sound piece says. The command in the record stays: the account cannot have chosen it.
+func (h *heading) complete(first verify.Step) {
+	h.Service, h.Account, h.Began = first.Header.Service, first.Header.Account, first.Header.Began
+	if len(first.Events) == 0 || first.Events[0].Kind != recording.KindBegin {
+		return
+	}
+	if begin, err := recording.DetailOf[recording.Begin](first.Events[0]); err == nil {
+		begin.Command = cmp.Or(h.Command, begin.Command)
+		h.Begin, h.isOpened = begin, true
+	}
+}
+
+func (h *heading) timeOf(at time.Duration) statement.Time {
+	return h.Began.Add(statement.Seconds(at / time.Second))
+}
+
+func (h *heading) what() string {
+	how := "login"
+	if h.Service != "sshd" {
+		how = cmp.Or(h.Service, "session")
+	}
+	switch {
+	case h.Transfer != "":
+		return fmt.Sprintf("%s for a transfer by %s, whose bytes are not recorded: %s", how, h.Transfer, h.Command)
+	case h.Command != "":
+		return how + ": " + h.Command
+	case h.isOpened:
+		return how + ": shell"
+	}
+	return how
+}
+
+func (h *heading) String() string {
+	return fmt.Sprintf("%s on %s as %s at %s (%s, %s, recording %s), %s", h.Person, h.Host, h.Account, h.Began, h.Grant,
+		h.Session, shortID(h.Recording), h.what())
+}
+
+// endingOf says how a command ended.
+func endingOf(e recording.Event) string {
+	end, _ := recording.DetailOf[recording.End](e) // what does not decode says nothing
+	switch {
+	case end.Why != "":
+		return "ended: " + end.Why
+	case end.Signal != "":
+		return "ended by signal " + end.Signal
+	case end.Status != nil:
+		return fmt.Sprintf("ended with status %d", *end.Status)
+	}
+	return "ended"
+}
+
+// sizeOf reads an event of KindResize.
+func sizeOf(e recording.Event) (columns, rows int, ok bool) {
+	_, err := fmt.Sscanf(string(e.Data), "%dx%d", &columns, &rows)
+	return columns, rows, err == nil && columns > 0 && rows > 0
+}

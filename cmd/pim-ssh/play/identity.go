@@ -1,0 +1,97 @@
+package play
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"filippo.io/age"
+	"filippo.io/age/armor"
+
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+const (
+	maxIdentityFile = 1 << 20
+	identityHint    = "name the file that pim-ssh audit keygen or age-keygen wrote"
+)
+
+// ReadIdentities reads files with secret keys of age. It asks for the passphrase of one that age -p has encrypted.
+func ReadIdentities(ctx context.Context, env *cli.Env, paths []string) (all []age.Identity, err error) {
+	for _, path := range paths {
+		data, err := cli.ReadFile(path, maxIdentityFile)
+		if err != nil {
+			return nil, cli.Invalid(identityHint, "cannot read the key: %v", err)
+		}
+		data, err = decrypted(path, data, func() ([]byte, error) { return env.Term.Passphrase(ctx, "passphrase of "+path) })
+		if err != nil {
+			return nil, err
+		}
+		identities, err := parseIdentities(path, data)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, identities...)
+	}
+	return all, nil
+}
+
+// decrypted returns the content of a file that is encrypted, and any other file as it is.
+func decrypted(path string, data []byte, ask func() ([]byte, error)) ([]byte, error) {
+	var sealed io.Reader = bytes.NewReader(data)
+	if armored := bytes.TrimSpace(text.Decode(data)); bytes.HasPrefix(armored, []byte(armor.Header)) {
+		sealed = armor.NewReader(bytes.NewReader(armored))
+	} else if !bytes.HasPrefix(data, []byte("age-encryption.org/")) {
+		return data, nil
+	}
+	passphrase, err := ask()
+	if errors.Is(err, term.ErrNoInput) {
+		return nil, cli.Usage("run it on a terminal", "%s has a passphrase, and there is no terminal to ask on", path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	identity, err := age.NewScryptIdentity(string(passphrase))
+	if err == nil {
+		sealed, err = age.Decrypt(sealed, identity)
+	}
+	if _, isWrong := errors.AsType[*age.NoIdentityMatchError](err); isWrong || len(passphrase) == 0 {
+		return nil, cli.Denied("", "that passphrase does not open %s", path)
+	}
+	if err == nil {
+		data, err = io.ReadAll(sealed)
+	}
+	if err != nil {
+		return nil, cli.Invalid(identityHint, "%s is encrypted, and damaged: %v", path, err)
+	}
+	return data, nil
+}
+
+// parseIdentities takes a file as editors save it. No error quotes the file.
+func parseIdentities(path string, data []byte) (all []age.Identity, err error) {
+	for i, line := range strings.Split(string(text.Decode(data)), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		identities, err := age.ParseIdentities(strings.NewReader(line))
+		switch {
+		case err == nil:
+			all = append(all, identities...)
+		case strings.HasPrefix(line, "age1"):
+			return nil, cli.Invalid(identityHint, "%s, line %d: this is a public key; the secret one begins with AGE-SECRET-KEY-1", path, i+1)
+		case strings.HasPrefix(line, "AGE-PLUGIN-"):
+			return nil, cli.Invalid(identityHint, "%s, line %d: keys of age's plugins cannot open recordings", path, i+1)
+		default:
+			return nil, cli.Invalid(identityHint, "%s, line %d: want a whole secret key of age, which begins with AGE-SECRET-KEY-1", path, i+1)
+		}
+	}
+	if len(all) == 0 {
+		return nil, cli.Invalid(identityHint, "%s holds no secret key", path)
+	}
+	return all, nil
+}

@@ -1,0 +1,71 @@
+package play
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// maxSearch is the most bytes of a text to search for.
+const maxSearch = 256
+
+// Options say what to show, and how. Without List, Text, Cast or Search, recordings play on the terminal.
+type Options struct {
+	Identities       []age.Identity
+	Recording        string // the beginning of an id, or a session
+	List, Text, Cast bool
+	Search           string
+	Speed            float64 // 0: as recorded
+	Idle             time.Duration
+
+	identityFiles []string
+	question      summary.Question
+}
+
+// AddFlags adds the flags that set the options to a command.
+func (o *Options) AddFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringArrayVarP(&o.identityFiles, "identity", "i", nil, "a `FILE` with a recipient's secret key of age; may be repeated")
+	flags.BoolVar(&o.List, "list", false, "verify and list the recordings; needs no key")
+	flags.StringVar(&o.Recording, "recording", "", "only the recording whose `ID` begins so, or that of a session such as s-3")
+	flags.BoolVar(&o.Text, "text", false, "print lines for grep; the default where output is no terminal")
+	flags.BoolVar(&o.Cast, "cast", false, "print asciicast v2, for asciinema")
+	flags.StringVar(&o.Search, "search", "", "list the lines that have this `TEXT`, in upper or lower case")
+	flags.Float64Var(&o.Speed, "speed", 1, "play this `FACTOR` faster")
+	flags.DurationVar(&o.Idle, "idle", 2*time.Second, "cut pauses to this `DURATION`")
+}
+
+// Prepare checks the flags and reads the keys. Of the question, the period and the ID count.
+func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) (err error) {
+	searches := cmd.Flags().Changed("search")
+	views := slices.DeleteFunc([]bool{o.List, o.Text, o.Cast, searches}, func(chosen bool) bool { return !chosen })
+	switch {
+	case len(views) > 1:
+		return cli.Usage(cmd.CommandPath()+" --help", "give only one of --list, --text, --cast and --search")
+	case o.Cast && env.JSON():
+		return cli.Usage("leave out -o json", "--cast has a format of its own")
+	case searches && (strings.TrimSpace(o.Search) == "" || len(o.Search) > maxSearch || strings.ContainsAny(o.Search, "\r\n")):
+		return cli.Usage("--search 'DROP TABLE'", "--search wants a text of one line, and of at most %d bytes", maxSearch)
+	case len(o.identityFiles) == 0 && !o.List:
+		return cli.Usage(cmd.CommandPath()+" --help", "recordings are sealed: name a recipient's key with --identity, or use --list")
+	case !(o.Speed >= 0.01) || math.IsInf(o.Speed, 0):
+		return cli.Usage("--speed 2", "--speed wants a number from 0.01 on")
+	case o.Idle < 0:
+		return cli.Usage("--idle 1s", "--idle cannot be negative")
+	}
+	o.question = q
+	o.Identities, err = ReadIdentities(cmd.Context(), env, o.identityFiles)
+	return err
+}
+
+func (o Options) picks(rec *verify.Recording) bool {
+	return (rec.Session == o.Recording || strings.HasPrefix(string(rec.ID), o.Recording)) && rec.Overlaps(o.question.Since, o.question.Until)
+}

@@ -1,0 +1,111 @@
+package play
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+const example = "pim-ssh play g-k7q2 --identity recordings.key"
+
+// Command is pim-ssh play.
+func Command(env *cli.Env) *cobra.Command {
+	var selection audit.SelectionFlags
+	var o Options
+	cmd := &cobra.Command{
+		Use:   "play [GRANT]",
+		Short: "verify and play what was done under a grant, or search recordings for a text",
+		Long: "Plays the recordings of a grant or of a break-glass entry (e-N@HOST), or those of a period. Each piece must be\n" +
+			"signed by its host, anchored in the record, and within the grant that people signed. What is missing or\n" +
+			"altered is named, the rest is played, and the exit code is 1.\n\n" +
+			"Lines that begin with == are this program's. A recording's lines begin with | for output, ! for errors,\n" +
+			"< for piped input, * for a transfer, and in --text with ~ for what was overwritten or erased.",
+		Example: "  " + example + "\n  pim-ssh play g-k7q2 --list\n" +
+			"  pim-ssh play --search 'DROP TABLE' --since 7d --identity recordings.key",
+		Args: cli.AtMostOneArg("GRANT", example),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := selection.Selection(env)
+			if err != nil {
+				return err
+			}
+			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
+				return cli.Usage("pim-ssh audit grants", "play wants a GRANT, or a period from --since on")
+			}
+			if err := o.Prepare(cmd, env, s.Question); err != nil {
+				return err
+			}
+			return play(cmd.Context(), env, s, o)
+		},
+	}
+	selection.Add(cmd)
+	o.AddFlags(cmd)
+	return cmd
+}
+
+func play(ctx context.Context, env *cli.Env, s *audit.Selection, o Options) error {
+	c, err := s.Open(ctx, env, "")
+	if err != nil {
+		return err
+	}
+	source, err := NewSource(ctx, c, s)
+	if err != nil {
+		return err
+	}
+	accesses, err := source.accesses()
+	if err != nil {
+		return err
+	}
+	show := NewShow(env, o)
+	for _, a := range accesses {
+		if s.ID == "" && !mayBeRecorded(c.Chain(), a) {
+			show.NotRecorded++
+			continue
+		}
+		var in verify.Input
+		if in, err = source.Input(ctx, a); err == nil {
+			err = show.Access(ctx, verify.Open(in), source.Stores)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return show.Finish(err)
+}
+
+// accesses returns what was asked for. A period also has the earlier grants whose sessions went on into it.
+func (s *Source) accesses() ([]*summary.Access, error) {
+	all, err := s.record.Grants()
+	for i := 0; err == nil && s.record.ID == "" && i < len(all); {
+		extends := string(all[i].Extends)
+		if extends == "" || slices.ContainsFunc(all, func(a *summary.Access) bool { return a.ID == extends }) {
+			i++
+			continue
+		}
+		var before []*summary.Access
+		if before, err = s.ask(summary.Question{ID: extends, Host: s.record.Host}).Grants(); broker.KindOf(err) == broker.Missing {
+			i, err = i+1, nil // it was on other hosts
+		}
+		all = slices.Insert(all, i, before...)
+	}
+	return all, err
+}
+
+// mayBeRecorded spares a period the grants of roles that no revision ever recorded.
+func mayBeRecorded(chain policy.Chain, a *summary.Access) bool {
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		doc, _ := chain.At(revision)
+		if doc.Roles[a.Role].Record != policy.RecordNone || a.Kind == summary.ByBreakglass && doc.Recordings != nil {
+			return true
+		}
+	}
+	return false
+}

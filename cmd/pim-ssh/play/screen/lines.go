@@ -1,0 +1,169 @@
+package screen
+
+import (
+	"slices"
+	"strings"
+)
+
+// Line is a line of text. It has visible runes and tabs only.
+type Line struct {
+	Text   string
+	Gone   bool // it was overwritten or erased, or it was in a sequence that shows nothing
+	Broken bool // it is too long, and goes on in the next line that is not Gone
+}
+
+// Limits in runes.
+const (
+	maxLine = 16 << 10
+	context = 256 // of a long line, around the part that is overwritten
+)
+
+// Lines turns what a program wrote into text, as a person would have read it. Before text is overwritten or erased it is
+// passed on as a line that is Gone, so nothing that was written escapes a search. A line that the terminal wrapped stays
+// one line.
+type Lines struct {
+	Columns int // of the terminal; 0 for none
+	Take    func(Line)
+
+	parser      parser
+	text        []rune
+	at          int
+	from, until int // the part of the text that was not passed on yet
+	hidden      string
+}
+
+// Write reads more of the stream.
+func (l *Lines) Write(data []byte) { l.parser.write(data, l) }
+
+// Flush passes on the line that is not finished.
+func (l *Lines) Flush() {
+	l.parser.end(l)
+	l.leave()
+}
+
+// payload passes on a text unless it is the same again: shells set the window's title at each prompt.
+func (l *Lines) payload(text string) {
+	if text != l.hidden {
+		l.hidden = text
+		l.Take(Line{Text: text, Gone: true})
+	}
+}
+
+func (l *Lines) print(r rune) {
+	if l.at >= maxLine {
+		l.Take(Line{Text: string(l.text), Broken: true})
+		l.empty()
+	}
+	for len(l.text) <= l.at {
+		l.text = append(l.text, ' ')
+	}
+	if l.text[l.at] != r {
+		l.save(l.at, l.at+1)
+	}
+	if l.text[l.at] = r; l.from == l.until {
+		l.from, l.until = l.at, l.at
+	}
+	l.at++
+	l.from, l.until = min(l.from, l.at-1), max(l.until, l.at)
+}
+
+// save passes the line on if a part that is about to change has text that was not.
+func (l *Lines) save(from, until int) {
+	from, until = max(from, l.from), min(until, l.until, len(l.text))
+	if from < until && slices.ContainsFunc(l.text[from:until], func(r rune) bool { return r != ' ' }) {
+		l.Take(Line{Text: trimmed(l.text[max(0, l.from-context):min(len(l.text), l.until+context)]), Gone: true})
+		l.from, l.until = 0, 0
+	}
+}
+
+func trimmed(text []rune) string { return strings.TrimRight(string(text), " ") }
+
+func (l *Lines) empty() { l.text, l.at, l.from, l.until = l.text[:0], 0, 0, 0 }
+
+// leave ends the line because the cursor goes to another.
+func (l *Lines) leave() {
+	if text := trimmed(l.text); text != "" {
+		l.Take(Line{Text: text})
+	}
+	l.empty()
+}
+
+// rowStart returns where the terminal's row begins on which the cursor is. After the last column the cursor stays there.
+func (l *Lines) rowStart() int {
+	if l.Columns <= 0 || l.at == 0 {
+		return 0
+	}
+	if l.at < len(l.text) {
+		return l.at / l.Columns * l.Columns
+	}
+	return (l.at - 1) / l.Columns * l.Columns
+}
+
+func (l *Lines) control(c control) {
+	switch n := c.number(0, 1); c.name {
+	case "\n", "\v", "\f", "D", "E":
+		if next := l.rowStart() + l.Columns; l.Columns > 0 && next < len(l.text) {
+			l.at = next
+			return
+		}
+		l.Take(Line{Text: trimmed(l.text)})
+		l.empty()
+	case "\t":
+		l.print('\t')
+	case "\r":
+		l.at = l.rowStart()
+	case "\b", "[D":
+		l.at = max(l.at-n, 0)
+	case "[C", "[a":
+		l.at = min(l.at+n, maxLine)
+	case "[G", "[`":
+		l.at = min(l.rowStart()+n-1, maxLine)
+	case "[A":
+		if l.Columns > 0 && l.at >= n*l.Columns {
+			l.at -= n * l.Columns
+			return
+		}
+		l.leave()
+	case "[H", "[f":
+		l.leave()
+		l.at = c.number(1, 1) - 1
+	case "[B", "[E", "[F", "[d", "[e", "[u", "8", "M", "c", "[L", "[M", "[r":
+		l.leave()
+	case "[?h", "[?l":
+		if switchesScreens(c) {
+			l.leave()
+		}
+	default:
+		l.edit(c, min(l.at, len(l.text)), n)
+	}
+}
+
+func (l *Lines) edit(c control, at, n int) {
+	end := min(at+n, len(l.text))
+	switch part := c.number(0, afterCursor); {
+	case c.name == "[J" && part != afterCursor:
+		l.leave()
+	case (c.name == "[K" || c.name == "[J") && part == afterCursor:
+		l.save(at, len(l.text))
+		l.text = l.text[:at]
+	case c.name == "[K" && part == beforeCursor:
+		l.blank(l.rowStart(), at+1)
+	case c.name == "[K":
+		l.blank(l.rowStart(), len(l.text))
+	case c.name == "[X":
+		l.blank(at, end)
+	case c.name == "[P":
+		l.save(at, len(l.text))
+		l.text = slices.Delete(l.text, at, end)
+	case c.name == "[@" && len(l.text)+n <= maxLine:
+		l.save(at, len(l.text))
+		l.text = slices.Insert(l.text, at, slices.Repeat([]rune{' '}, n)...)
+	}
+}
+
+func (l *Lines) blank(from, until int) {
+	l.save(from, until)
+	for i := from; i < min(until, len(l.text)); i++ {
+		l.text[i] = ' '
+	}
+}

@@ -1,0 +1,185 @@
+package screen
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// handler is told what a parser reads.
+type handler interface {
+	print(r rune)        // a visible rune
+	control(c control)   // anything else that it may obey
+	payload(text string) // of a sequence that shows nothing, such as a window's title
+}
+
+// control is a control character or an escape sequence.
+type control struct {
+	name   string // "\r"; "7" for ESC 7; "[K" or "[?h" for ESC [ with parameters
+	params string
+}
+
+// number returns a parameter, and for one that is missing or 0 the default.
+func (c control) number(i, otherwise int) int {
+	for text := range strings.SplitSeq(c.params, ";") {
+		if i--; i < 0 {
+			if n, _ := strconv.ParseUint(text, 10, 16); n > 0 { // too large a number gives the largest
+				return min(int(n), MaxColumns)
+			}
+			break
+		}
+	}
+	return otherwise
+}
+
+type state int
+
+const (
+	inText state = iota
+	inEscape
+	inSequence // after ESC [
+	inPayload  // after ESC ], ESC P and the like
+)
+
+// Limits of one sequence, in bytes. What goes on beyond them is text, so that an open sequence hides nothing after it.
+const (
+	maxSequence = 128
+	maxPayload  = 4096
+)
+
+// parser splits a stream into text and controls, wherever the stream is cut.
+type parser struct {
+	state   state
+	partial []byte // of a rune
+	held    []byte // of a sequence
+	last    rune   // printed
+}
+
+func (p *parser) write(data []byte, h handler) {
+	if len(p.partial) > 0 {
+		data, p.partial = append(p.partial, data...), nil
+	}
+	for len(data) > 0 {
+		if !utf8.FullRune(data) {
+			p.partial = append(p.partial, data...)
+			return
+		}
+		r, size := utf8.DecodeRune(data)
+		p.take(r, h)
+		data = data[size:]
+	}
+}
+
+// end gives up the sequence or rune that is not finished.
+func (p *parser) end(h handler) {
+	if p.begin(inText, h); len(p.partial) > 0 {
+		p.partial = nil
+		h.print(utf8.RuneError)
+	}
+}
+
+func (p *parser) begin(s state, h handler) {
+	if p.state == inPayload && len(p.held) > 0 {
+		h.payload(string(p.held))
+	}
+	p.state, p.held = s, p.held[:0]
+}
+
+func (p *parser) take(r rune, h handler) {
+	switch {
+	case r == '\x1b':
+		p.begin(inEscape, h)
+	case r < ' ' || r == '\x7f':
+		if p.state == inPayload || r == '\n' || r == '\x18' || r == '\x1a' {
+			p.begin(inText, h)
+		}
+		h.control(control{name: string(r)})
+	case p.state == inPayload && len(p.held) < maxPayload:
+		if r, isShown := visible(r); isShown {
+			p.held = utf8.AppendRune(p.held, r)
+		}
+	case p.state == inEscape && r < utf8.RuneSelf && len(p.held) < maxSequence:
+		p.takeEscape(byte(r), h)
+	case p.state == inSequence && r < utf8.RuneSelf && len(p.held) < maxSequence:
+		p.takeSequence(byte(r), h)
+	default:
+		p.begin(inText, h)
+		if r, isShown := visible(r); isShown {
+			p.last = r
+			h.print(r)
+		}
+	}
+}
+
+func (p *parser) takeEscape(b byte, h handler) {
+	switch {
+	case b < '0':
+		p.held = append(p.held, b)
+	case len(p.held) > 0:
+		p.begin(inText, h)
+	case b == '[':
+		p.begin(inSequence, h)
+	case strings.IndexByte("]PX^_k", b) >= 0:
+		p.begin(inPayload, h)
+	default:
+		p.begin(inText, h)
+		h.control(control{name: string(b)})
+	}
+}
+
+func (p *parser) takeSequence(b byte, h handler) {
+	if b < '@' {
+		p.held = append(p.held, b)
+		return
+	}
+	params, isPrivate := strings.CutPrefix(string(p.held), "?")
+	p.begin(inText, h)
+	switch c := (control{"[" + string(b), params}); {
+	case strings.Trim(params, "0123456789;:") != "":
+	case isPrivate:
+		h.control(control{"[?" + string(b), params})
+	case b == 'b' && p.last != 0: // repeats the rune before
+		for range c.number(0, 1) {
+			h.print(p.last)
+		}
+	default:
+		h.control(c)
+	}
+}
+
+// visible returns what stands for a rune. Those that take no room, and may turn text around, are left out.
+func visible(r rune) (_ rune, isShown bool) {
+	switch {
+	case r < utf8.RuneSelf:
+		return r, true
+	case unicode.In(r, unicode.Cf, unicode.Variation_Selector):
+		return 0, false
+	case unicode.Is(unicode.Zs, r):
+		return ' ', true
+	case !unicode.IsPrint(r) || unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r):
+		return utf8.RuneError, true
+	}
+	return r, true
+}
+
+// wide is the runes of East Asia and the pictures, which take two columns. A terminal that differs only shifts a line.
+var wide = &unicode.RangeTable{
+	R16: []unicode.Range16{{Lo: 0x1100, Hi: 0x115f, Stride: 1}, {Lo: 0x2e80, Hi: 0xa4cf, Stride: 1},
+		{Lo: 0xac00, Hi: 0xd7a3, Stride: 1}, {Lo: 0xf900, Hi: 0xfaff, Stride: 1},
+		{Lo: 0xfe30, Hi: 0xfe6f, Stride: 1}, {Lo: 0xff00, Hi: 0xff60, Stride: 1},
+		{Lo: 0xffe0, Hi: 0xffe6, Stride: 1}},
+	R32: []unicode.Range32{{Lo: 0x1f300, Hi: 0x1faff, Stride: 1}, {Lo: 0x20000, Hi: 0x3fffd, Stride: 1}},
+}
+
+func widthOf(r rune) int {
+	switch {
+	case r < 0x300:
+		return 1
+	case unicode.In(r, unicode.Mn, unicode.Me):
+		return 0
+	case unicode.Is(wide, r):
+		return 2
+	}
+	return 1
+}

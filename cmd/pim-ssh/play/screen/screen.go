@@ -1,0 +1,128 @@
+package screen
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Margin stands before each line of a recording.
+const Margin = "| "
+
+// Screen plays a recorded terminal on a real one, from the line on which the real cursor is. Each write to the real
+// terminal leaves its modes and colours as they were, so the program may die at any moment.
+type Screen struct {
+	out  io.Writer
+	size func() (columns, rows int) // of the real terminal
+	grid grid
+
+	finished []string // lines that will not change any more, and that Draw has not written
+	drawn    []string // the lines above the real cursor that the next Draw may replace
+	err      error
+}
+
+// New returns an empty screen of 80 columns and 24 rows. size is asked for that of the real terminal.
+func New(out io.Writer, size func() (columns, rows int)) *Screen {
+	s := &Screen{out: out, size: size}
+	s.grid.finish = s.finish
+	s.grid.resize(80, 24)
+	return s
+}
+
+// Resize gives the recorded terminal another size.
+func (s *Screen) Resize(columns, rows int) { s.grid.resize(columns, rows) }
+
+// Take obeys what a program wrote. It may not show before the next Draw.
+func (s *Screen) Take(data []byte) { s.grid.parser.write(data, &s.grid) }
+
+// maxFinished is how many finished lines wait for a Draw.
+const maxFinished = 1000
+
+func (s *Screen) finish(r row) {
+	if s.finished = append(s.finished, s.linesOf(r)...); len(s.finished) >= maxFinished {
+		s.replace(nil)
+	}
+}
+
+// Draw shows the screen as it is now. Of a screen that is too high it shows the part with the cursor.
+func (s *Screen) Draw() error {
+	var lines []string
+	cursor := 0
+	for y, r := range s.grid.rows[:used(s.grid.rows)] {
+		if lines = append(lines, s.linesOf(r)...); y <= s.grid.at.y {
+			cursor = len(lines)
+		}
+	}
+	_, rows := s.size()
+	room := max(rows-1, 1)
+	first := max(0, cursor-room)
+	s.replace(lines[first:min(first+room, len(lines))])
+	return s.err
+}
+
+// Flush draws all of the screen for good, and goes on with an empty one below whatever the caller writes next.
+func (s *Screen) Flush() error {
+	s.grid.parser.end(&s.grid)
+	s.grid.reset(s.grid.columns, len(s.grid.rows))
+	return s.Draw()
+}
+
+// replace writes the finished lines and these in the place of those that were drawn last. Wrapping is off meanwhile: if
+// the terminal took a line for wider than it is, the rest would stand outside the margin.
+func (s *Screen) replace(live []string) {
+	lines, same := append(s.finished, live...), 0
+	for same < min(len(lines), len(s.drawn)) && lines[same] == s.drawn[same] {
+		same++
+	}
+	var b strings.Builder
+	if up := len(s.drawn) - same; up > 0 {
+		fmt.Fprintf(&b, "\x1b[%dA", up)
+	}
+	for i := same; i < len(lines); i++ {
+		if i >= len(s.drawn) || lines[i] != s.drawn[i] {
+			b.WriteString("\r\x1b[K" + Margin + lines[i])
+		}
+		b.WriteString("\r\n")
+	}
+	if len(lines) < len(s.drawn) {
+		b.WriteString("\r\x1b[J")
+	}
+	if s.finished, s.drawn = nil, live; b.Len() > 0 && s.err == nil {
+		_, s.err = io.WriteString(s.out, "\x1b[?7l"+b.String()+"\x1b[?7h")
+	}
+}
+
+// linesOf returns a row as lines that fit beside the margin.
+func (s *Screen) linesOf(r row) (lines []string) {
+	columns, _ := s.size()
+	var b strings.Builder
+	var current style
+	restyle := func(to style) {
+		if to != current {
+			current = to
+			b.WriteString(to.sequence())
+		}
+	}
+	filled, isWide := 0, false
+	for _, c := range r.trimmed() {
+		if c.r == rightHalf && isWide {
+			isWide = false
+			continue
+		}
+		shown := cmp.Or(max(c.r, 0), ' ')
+		width := widthOf(shown)
+		if filled += width; filled > max(columns-len(Margin), 2) {
+			restyle(style{})
+			lines, filled = append(lines, b.String()), width
+			b.Reset()
+		}
+		restyle(c.style)
+		if b.WriteRune(shown); c.mark != 0 {
+			b.WriteRune(c.mark)
+		}
+		isWide = width == 2
+	}
+	restyle(style{})
+	return append(lines, b.String())
+}

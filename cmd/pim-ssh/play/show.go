@@ -1,0 +1,247 @@
+package play
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Stores returns the places that have pieces of a recording.
+type Stores func(context.Context, *verify.Recording) []verify.Store
+
+// view is one way to show recordings. For each it gets begin, then events and remarks in their order, then end.
+type view interface {
+	begin(*heading) error
+	event(context.Context, recording.Event) error
+	remark(verify.Remark) error
+	end(state) error
+	close() error
+}
+
+// state is the verdict on one recording, or on all.
+type state string
+
+const (
+	sound    state = "sound"
+	expired  state = "expired" // deleted, wholly or in part, as the policy allows
+	running  state = "running" // sound so far
+	notSound state = "not-sound"
+)
+
+func (s state) with(r verify.Remark) state {
+	switch {
+	case s == notSound || r.Kind.IsFault():
+		return notSound
+	case r.Kind == verify.Running:
+		return running
+	case r.Kind == verify.Expired && s == sound:
+		return expired
+	}
+	return s
+}
+
+// maxRepeated is how many remarks stand with the verdict.
+const maxRepeated = 200
+
+// verdictJSON is the last line of -o json.
+type verdictJSON struct {
+	Type        string `json:"type"` // verdict
+	State       state  `json:"state"`
+	Recordings  int    `json:"recordings"`
+	Pieces      uint64 `json:"pieces"`
+	Faults      int    `json:"faults"`
+	NotRecorded int    `json:"not_recorded"` // grants and entries that the policy did not record
+}
+
+type remarkJSON struct {
+	Type          string `json:"type"` // remark
+	Grant         string `json:"grant"`
+	Fault         bool   `json:"fault"`
+	verify.Remark `json:",embed"`
+}
+
+// Show hands recordings to a view, and keeps the verdict.
+type Show struct {
+	verdictJSON
+	env      *cli.Env
+	options  Options
+	view     view
+	repeated []string
+	omitted  int
+}
+
+// NewShow returns the show that the options ask for. Call Access for each grant or entry, then Finish.
+func NewShow(env *cli.Env, o Options) *Show {
+	s := &Show{env: env, options: o, verdictJSON: verdictJSON{Type: "verdict", State: sound}}
+	switch {
+	case o.List:
+		s.view = &listView{env: env}
+	case o.Search != "":
+		s.view = newSearchView(env, o.Search)
+	case o.Cast:
+		s.view = newCastView(&env.Results, o)
+	case o.Text || env.JSON():
+		s.view = newTextView(env)
+	default:
+		s.view = newTerminalView(env, o)
+	}
+	return s
+}
+
+// Access verifies and shows the recordings of a grant or entry. Faults are no error here.
+func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) error {
+	if !a.IsRecorded() && len(a.Recordings) == 0 {
+		s.NotRecorded++
+		return nil
+	}
+	for _, rec := range a.Recordings {
+		if !s.options.picks(rec) {
+			continue
+		}
+		if err := s.recording(ctx, a, rec, stores(ctx, rec)); err != nil {
+			return err
+		}
+	}
+	for _, r := range a.Remarks {
+		if s.options.Recording != "" && r.Session != "" && r.Session != s.options.Recording {
+			continue
+		}
+		if err := s.note(a, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Recording, stores []verify.Store) error {
+	h, verdict := newHeading(a, rec), sound
+	var early []verify.Remark // those before the first piece wait for the heading, which that piece completes
+	hasBegun := false
+	begin := func() error {
+		err := s.view.begin(h)
+		for _, r := range early {
+			err = cmp.Or(err, s.view.remark(r), s.note(a, r))
+		}
+		hasBegun = true
+		return err
+	}
+	result, err := a.Read(rec, stores, s.options.Identities, func(step verify.Step) (err error) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if r := step.Remark; r != nil {
+			if verdict = verdict.with(*r); !hasBegun {
+				early = append(early, *r)
+				return nil
+			}
+			return cmp.Or(s.view.remark(*r), s.note(a, *r))
+		}
+		if !hasBegun {
+			h.complete(step)
+			err = begin()
+		}
+		h.Until = step.Header.Until
+		for i := 0; err == nil && i < len(step.Events); i++ {
+			err = s.view.event(ctx, step.Events[i])
+		}
+		return err
+	})
+	if err == nil && !hasBegun {
+		err = begin()
+	}
+	if s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound; err != nil {
+		return err
+	}
+	return s.view.end(verdict)
+}
+
+// note counts a remark for the verdict.
+func (s *Show) note(a *verify.Access, r verify.Remark) error {
+	if s.State = s.State.with(r); r.Kind.IsFault() {
+		s.Faults++
+	}
+	where := shortGrant(a.ID)
+	if r.Recording != "" {
+		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
+	}
+	if len(s.repeated) < maxRepeated {
+		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, r.Text))
+	} else {
+		s.omitted++
+	}
+	if s.env.JSON() {
+		return s.env.Term.JSON(remarkJSON{"remark", a.ID, r.Kind.IsFault(), r})
+	}
+	return nil
+}
+
+func labelOf(r verify.Remark) string {
+	if r.Kind.IsFault() {
+		return "FAULT"
+	}
+	return "note"
+}
+
+// shortGrant cuts the id of a grant. That of an entry is needed whole.
+func shortGrant(id string) string {
+	if strings.Contains(id, "@") {
+		return id
+	}
+	return cli.ShortID(id)
+}
+
+func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8)]) }
+
+// Finish prints the remarks again with the verdict, to standard error, where no filter of the output drops them. failed
+// is why the caller stopped early. A fault is an error.
+func (s *Show) Finish(failed error) error {
+	failed = cmp.Or(failed, s.view.close())
+	for _, line := range s.repeated {
+		s.env.Term.Warn("%s%s", ownLine, line)
+	}
+	if s.omitted > 0 {
+		s.env.Term.Warn("%sand %d more, which -o json lists", ownLine, s.omitted)
+	}
+	if failed != nil {
+		s.env.Term.Warn("%sno verdict: play stopped before it had verified everything", ownLine)
+		return failed
+	}
+	if s.env.JSON() {
+		if err := s.env.Term.JSON(s.verdictJSON); err != nil {
+			return err
+		}
+	}
+	return s.verdict()
+}
+
+func (s *Show) verdict() error {
+	id, t := s.options.question.ID, s.env.Term
+	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "piece"))
+	if s.NotRecorded > 0 && id == "" {
+		t.Warn("%snote: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants", ownLine, s.NotRecorded)
+	}
+	switch {
+	case s.State == notSound:
+		return cli.Invalid("pim-ssh audit verify", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
+	case s.Recordings == 0 && s.options.Recording != "":
+		return cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
+	case s.NotRecorded > 0 && id != "":
+		return cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy of its time did not ask for any", id)
+	case s.State == running:
+		t.Warn("%ssound so far, but not finished: %s", ownLine, counted)
+	case s.State == expired:
+		t.Warn("%ssound as far as it is kept: %s", ownLine, counted)
+	case s.Recordings == 0:
+		t.Info("%sno recordings", ownLine)
+	default:
+		t.Info("%s%s %s, signed by their hosts and anchored in the record", ownLine, term.Strong("sound:"), counted)
+	}
+	return nil
+}

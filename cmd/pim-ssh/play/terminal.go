@@ -1,0 +1,137 @@
+package play
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	xterm "golang.org/x/term"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/play/screen"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// frameTime is the shortest pause before which the screen is drawn.
+const frameTime = 20 * time.Millisecond
+
+// player plays recordings in their own time: one of a terminal on a screen, any other as lines.
+type player struct {
+	*textView
+	to      io.Writer
+	options Options
+	pause   func(context.Context, time.Duration) error
+	resized func(columns, rows int) error // the recorded terminal was
+	restore func()
+
+	screen *screen.Screen // nil for a recording without a terminal
+	at     time.Duration  // of the last event
+	due    time.Duration  // of pauses that were too short to make
+}
+
+// newTerminalView falls back to text where standard output cannot move a cursor.
+func newTerminalView(env *cli.Env, o Options) view {
+	size := terminalSize(env)
+	if size == nil || env.Getenv("TERM") == "dumb" {
+		return newTextView(env)
+	}
+	restore, err := allowSequences(env.Stdout)
+	if err != nil {
+		return newTextView(env)
+	}
+	return &player{textView: newTextView(env), to: &env.Results, options: o, pause: sleep,
+		resized: func(int, int) error { return nil }, restore: restore}
+}
+
+// terminalSize returns nil if standard output is no terminal.
+func terminalSize(env *cli.Env) func() (columns, rows int) {
+	if env.Stdout == nil || !term.IsTerminal(env.Stdout) {
+		return nil
+	}
+	return func() (int, int) {
+		columns, rows, _ := xterm.GetSize(int(env.Stdout.Fd())) // a serial line has no size
+		return cmp.Or(max(columns, 0), 80), cmp.Or(max(rows, 0), 24)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (p *player) begin(h *heading) error {
+	p.screen, p.at, p.due = nil, 0, 0
+	var err error
+	if h.Columns > 0 {
+		err = p.resize(h.Columns, cmp.Or(h.Rows, 24))
+	}
+	return cmp.Or(err, p.textView.begin(h), p.out.Flush())
+}
+
+func (p *player) resize(columns, rows int) error {
+	if p.screen == nil {
+		p.screen = screen.New(p.to, p.size)
+	}
+	p.screen.Resize(columns, rows)
+	return p.resized(columns, rows)
+}
+
+func (p *player) event(ctx context.Context, e recording.Event) error {
+	if err := p.wait(ctx, e.At); err != nil {
+		return err
+	}
+	switch {
+	case e.Kind == recording.KindResize:
+		if columns, rows, isSize := sizeOf(e); isSize {
+			return cmp.Or(p.out.Flush(), p.resize(columns, rows))
+		}
+		return nil
+	case e.Kind == recording.KindOutput && p.screen != nil:
+		p.screen.Take(e.Data)
+		return nil
+	case e.Kind == recording.KindBegin || e.Kind == recording.KindGap:
+		return nil
+	case p.screen == nil:
+		return p.textView.event(ctx, e)
+	}
+	return cmp.Or(p.screen.Flush(), p.textView.event(ctx, e), p.out.Flush())
+}
+
+// wait shows what came so far, and lets the time until the next event pass.
+func (p *player) wait(ctx context.Context, at time.Duration) error {
+	p.due += time.Duration(float64(min(max(at-p.at, 0), p.options.Idle)) / cmp.Or(p.options.Speed, 1))
+	if p.at = max(p.at, at); p.due < frameTime {
+		return nil
+	}
+	err := p.out.Flush()
+	if p.screen != nil {
+		err = cmp.Or(err, p.screen.Draw())
+	}
+	due := p.due
+	p.due = 0
+	return cmp.Or(err, p.pause(ctx, due))
+}
+
+// flush ends the screen, so that the next line stands below it.
+func (p *player) flush() error {
+	if p.screen == nil {
+		return nil
+	}
+	return p.screen.Flush()
+}
+
+func (p *player) remark(r verify.Remark) error { return cmp.Or(p.flush(), p.textView.remark(r)) }
+
+func (p *player) end(s state) error { return cmp.Or(p.flush(), p.textView.end(s)) }
+
+func (p *player) close() error {
+	defer p.restore()
+	return cmp.Or(p.flush(), p.textView.close())
+}
