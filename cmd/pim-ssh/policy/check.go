@@ -13,12 +13,13 @@ import (
 
 // checkJSON is what policy check prints with -o json.
 type checkJSON struct {
-	File       string                   `json:"file"`
-	People     int                      `json:"people"`
-	Roles      int                      `json:"roles"`
-	Warnings   []warningJSON            `json:"warnings"`
-	Breakglass []breakglassFindingsJSON `json:"break_glass,omitempty"` // hosts on which it does not work
-	Exposure   []policyfile.Exposure    `json:"exposure,omitempty"`
+	File       string                `json:"file"`
+	People     int                   `json:"people"`
+	Roles      int                   `json:"roles"`
+	Warnings   []warningJSON         `json:"warnings"`
+	Breakglass []hostFindingsJSON    `json:"break_glass,omitempty"` // hosts on which it does not work
+	Exposure   []policyfile.Exposure `json:"exposure,omitempty"`
+	Recording  []hostFindingsJSON    `json:"cannot_record,omitempty"`
 }
 
 type warningJSON struct {
@@ -52,13 +53,13 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		return err
 	}
 	people, roles := len(file.Document.People), len(file.Document.Roles)
-	findings := breakglassFindings(ctx, env, &file.Document)
+	findings, unrecorded := hostFindings(ctx, env, &file.Document)
 	if env.JSON() {
 		all := []warningJSON{}
 		for _, w := range warnings {
 			all = append(all, warningJSON{w.Line, w.Column, w.Msg})
 		}
-		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(&file.Document)}); err != nil {
+		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(&file.Document), unrecorded}); err != nil {
 			return err
 		}
 	} else {
@@ -74,6 +75,11 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 	for _, host := range findings {
 		if !env.JSON() {
 			env.Term.Warn("break-glass on %s: %s", host.Host, strings.Join(host.Findings, "; "))
+		}
+	}
+	for _, host := range unrecorded {
+		if !env.JSON() {
+			env.Term.Warn("recording on %s: %s", host.Host, strings.Join(host.Findings, "; "))
 		}
 	}
 	if strict && len(warnings) > 0 {
