@@ -73,6 +73,9 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
+	if !enforce.Enforcing() { // else CheckEnforcement has them, because the agent refuses by them
+		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
+	}
 	return r
 }
 

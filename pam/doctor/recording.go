@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/accounts"
+	"pim-ssh/pam/enforce"
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
@@ -19,14 +20,14 @@ import (
 
 // recorded is what the roles of a host record.
 type recorded struct {
-	logins      []statement.Account // of roles, then the own accounts of listed people
-	inDirectory bool                // also own accounts whose names are not known
-	sudo        bool
+	logins []statement.Account // of roles, then own accounts; OwnAccounts stands for those whose names are not known
+	sudo   bool
 }
 
 func (p HostState) recorded() (r recorded) {
 	doc := p.Chain.Current()
 	var own []statement.Account
+	inDirectory := false
 	for _, role := range doc.Roles {
 		if role.Record == policy.RecordNone || !role.Hosts.Selects(p.Host.Name, p.Host.Labels) {
 			continue
@@ -38,9 +39,9 @@ func (p HostState) recorded() (r recorded) {
 		for _, person := range doc.Members(role.AskerNames()) {
 			own = append(own, doc.People[person].Account)
 		}
-		r.inDirectory = r.inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
+		inDirectory = inDirectory || len(policy.DirectoryGroups(role.AskerNames())) > 0
 	}
-	if r.inDirectory {
+	if inDirectory {
 		made, _ := accounts.Machine.Made() // Findings reports a passwd that cannot be read
 		for _, account := range made {
 			own = append(own, statement.Account(account.Name))
@@ -49,7 +50,7 @@ func (p HostState) recorded() (r recorded) {
 	slices.Sort(r.logins)
 	own = slices.Compact(slices.Sorted(slices.Values(own)))
 	r.logins = append(slices.Compact(r.logins), own[:min(len(own), maxOwnAccounts)]...)
-	if r.inDirectory {
+	if inDirectory {
 		r.logins = append(r.logins, finding.OwnAccounts)
 	}
 	return r
@@ -77,6 +78,9 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	}
 	for _, s := range sshd.Find(ctx, p.Platform).Servers {
 		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
+	}
+	if enforce.SELinuxEnforces() {
+		found = append(found, checkConfinedLogins("/etc/selinux", r.logins)...)
 	}
 	stack, _ := readPhase(p.Platform.PAM, "sshd", "session", 0) // Findings reports what cannot be read
 	auth, _ := readPhase(p.Platform.PAM, "sshd", "auth", 0)     // sshd calls pam_setcred
@@ -114,16 +118,16 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 	}
 	next := "change that in " + s.ConfigFile() + " or the files that it includes; systemctl reload " + s.SSH.ShortName()
 	for _, account := range logins {
-		name, only, which := string(account), account, "logins as "+string(account)
+		name := string(account)
 		if account == finding.OwnAccounts {
-			name, which = "pim-ssh-anybody", "logins to own accounts"
+			name = "pim-ssh-anybody"
 		}
 		if !all.MatchesByUser() {
-			only, which = "", "logins"
+			account = ""
 		}
 		add := func(id finding.ID, what string) {
-			f := finding.New(id, cmp.Or(string(only), "sshd"), which+what, next)
-			f.Account = only
+			f := finding.New(id, cmp.Or(string(account), "sshd"), describeLogins(account)+what, next)
+			f.Account = account
 			found = append(found, f)
 		}
 		for _, c := range all.Connections() {
@@ -139,6 +143,42 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 		}
 	}
 	return found
+}
+
+// checkConfinedLogins finds the accounts that SELinux confines: their recorder may not connect to the agent.
+func checkConfinedLogins(dir string, logins []statement.Account) (found []Finding) {
+	config, _ := linesOf(dir + "/config") // without these files SELinux confines no login
+	users := map[string]string{}
+	for _, words := range config {
+		if name, is := strings.CutPrefix(words[0], "SELINUXTYPE="); is {
+			lines, _ := linesOf(path.Join(dir, name, "seusers"))
+			for _, words := range lines {
+				fields := strings.Split(words[0]+":", ":")
+				users[fields[0]] = fields[1]
+			}
+		}
+	}
+	for _, account := range logins {
+		if user := cmp.Or(users[string(account)], users["__default__"], "unconfined_u"); user != "unconfined_u" {
+			f := finding.New(finding.RecorderOverruled, string(account),
+				describeLogins(account)+" are not recorded: SELinux confines them as "+user,
+				"map the account to unconfined_u; see: semanage login -l")
+			f.Account = account
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// describeLogins names the logins of a finding with this Account.
+func describeLogins(account statement.Account) string {
+	switch account {
+	case "":
+		return "logins"
+	case finding.OwnAccounts:
+		return "logins to own accounts"
+	}
+	return "logins as " + string(account)
 }
 
 // overrulesRecorder returns the setting of sshd under which pim-record does not start.

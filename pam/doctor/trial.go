@@ -38,7 +38,7 @@ func TryEnforce(ctx context.Context, p HostState) (Outcome, error) {
 	if err != nil {
 		return outcome, err
 	}
-	outcome.Logins = append(CheckLogins(ctx, p), finished(checkRecording(ctx, p))...) // this process now sees a host that enforces
+	outcome.Logins = CheckLogins(ctx, p) // this process now sees a host that enforces
 	for _, rule := range IneffectiveRules(ctx, p.Platform.Sudo) {
 		outcome.Changes = append(outcome.Changes,
 			enforce.Change{Kind: enforce.SudoRule, Where: plan.SudoersFile, What: "no longer counts: " + oneLine(rule)})

@@ -18,10 +18,16 @@ const (
 	enterType     = "pim_ssh_enter_exec_t"
 )
 
+// SELinuxEnforces asks the kernel whether it does.
+func SELinuxEnforces() bool {
+	mode, _ := os.ReadFile(selinuxFS + "/enforce") // there is no file without SELinux
+	return string(mode) == "1"
+}
+
 // VerifySELinux checks that SELinux, if it enforces, lets sshd ask the agent and lets custodians enter. It asks the
 // kernel, because the policy on disk may not be the one that counts.
 func (h Host) VerifySELinux() []finding.Finding {
-	if mode, _ := os.ReadFile(selinuxFS + "/enforce"); string(mode) != "1" { // there is no file without SELinux
+	if !SELinuxEnforces() {
 		return nil
 	}
 	if lacksType(socketType) {

@@ -42,6 +42,6 @@ func (h Host) verifyUserReadenv() []finding.Finding {
 	if !h.RecordsLogins || withoutUserReadenv(string(text)) == string(text) {
 		return nil
 	}
-	return []finding.Finding{finding.New(finding.UserReadenv, sshdStack,
+	return []finding.Finding{finding.New(finding.RecordingReadenv, sshdStack,
 		sshdStack+" reads ~/.pam_environment, which can run code before a login's recording begins", RunEnforce)}
 }

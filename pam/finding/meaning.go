@@ -97,7 +97,7 @@ func meaning(id ID, about Subject) (Kind, Part) {
 	case Unreadable:
 		return Unread, Logins + " " + Sudo + " " + SudoRules + " " + Groups + " " + OneAccount
 
-	case UserReadenv:
+	case RecordingReadenv:
 		return Mended, RecordedLogins
 	case RecorderOverruled, RecordingEvadable:
 		return Unfit, RecordedLogins
