@@ -93,6 +93,8 @@ const (
 	RouteHealth           RouteName = "health"
 	RouteAlerts           RouteName = "alerts"
 	RouteEligibility      RouteName = "eligibility"
+	RouteEventsFor        RouteName = "events-for"
+	RouteRevocation       RouteName = "revocation"
 	RouteEventsOf         RouteName = "events-of"
 	RouteDeliveries       RouteName = "deliveries"
 	RoutePeerDeliveries   RouteName = "peer deliveries"
@@ -196,6 +198,10 @@ func Routes() []Route {
 			"who is eligible for a role and used it: for its reviewers, and operators, auditors and stewards"},
 		{RouteEventsOf, http.MethodGet, "/v1/events-of/{person}", []string{"from"}, OperatorOrAuditor, 0,
 			"the indexes of the events by or about a person"},
+		{RouteEventsFor, http.MethodGet, "/v1/events-for",
+			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "from"}, OperatorOrAuditor, 0,
+			"the indexes of the events that an auditor's question needs"},
+		{RouteRevocation, http.MethodGet, "/v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
 			"how far the leader has served each address of broker.yaml"},
 		{RoutePutPiece, http.MethodPost, "/v1/pieces", nil, Host, recording.MaxPiece,

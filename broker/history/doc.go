@@ -1,5 +1,5 @@
-// Package history is what a broker derives from its whole event log: alerts, and which events are whose. The state
-// cannot tell, because it drops what ended an hour ago.
+// Package history is what a broker derives from its whole event log: alerts, and an index of the events by person,
+// host, role and time. The state cannot tell, because it drops what ended an hour ago.
 //
 // Every broker follows its own log, behind the decisions. Its file only shortens the next start: one that is missing or
 // damaged is made again.

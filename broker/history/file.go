@@ -12,8 +12,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// fileVersion changes with the fields or the rules of package alert: a file of another version is made again.
-const fileVersion = 2
+// fileVersion changes with the fields or the rules of the index or of package alert: a file of another version is made
+// again.
+const fileVersion = 3
 
 // saved is the file's content. The SHA-256 of its JSON stands before it.
 type saved struct {
@@ -53,6 +54,7 @@ func (h *History) Load(path string) error {
 	if err := file.Derived.Detector.Resume(policyfile.Difference); err != nil {
 		return err
 	}
+	file.Derived.Index.resume()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.derived = file.Derived

@@ -1,8 +1,8 @@
 package history
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"sync"
 
 	"pim-ssh/broker"
@@ -33,20 +33,16 @@ type History struct {
 // derived is all that follows from the events.
 type derived struct {
 	Detector *alert.Detector
-	ByPerson map[statement.Person]indexes
-}
-
-// indexes is a rising list of event indexes, as the varints of their differences: about two bytes each.
-type indexes struct {
-	Last  uint64
-	Steps []byte
+	ByPerson map[statement.Person]*indexes
+	Index    *index
 }
 
 const batchSize = 256
 
 // New returns the history of a log, of which it has read nothing yet. It calls tell for each event and alert.
 func New(log Log, tell func(summary.Event)) *History {
-	return &History{log: log, tell: tell, derived: derived{alert.New(policyfile.Difference), map[statement.Person]indexes{}}}
+	return &History{log: log, tell: tell,
+		derived: derived{alert.New(policyfile.Difference), map[statement.Person]*indexes{}, newIndex()}}
 }
 
 // CatchUp reads the events that are new. If ctx ends first, it returns Unavailable.
@@ -70,9 +66,9 @@ func (h *History) readBatch() (n int, err error) {
 			}
 			row := d.Observe(e)
 			for _, person := range row.People() {
-				list := h.derived.ByPerson[person]
-				h.derived.ByPerson[person] = indexes{row.Index, binary.AppendUvarint(list.Steps, row.Index-list.Last)}
+				entryOf(h.derived.ByPerson, person).add(row.Index)
 			}
+			h.derived.Index.add(e, row, d.Document())
 			rows = append(rows, row)
 		}
 		n = len(rows)
@@ -122,9 +118,8 @@ func (h *History) EventsOf(person statement.Person, from uint64, limit int) []ui
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var found []uint64
-	for steps, index := h.derived.ByPerson[person].Steps, uint64(0); len(steps) > 0 && len(found) < limit; {
-		step, size := binary.Uvarint(steps)
-		if steps, index = steps[size:], index+step; index >= from {
+	for index := range cmp.Or(h.derived.ByPerson[person], &indexes{}).all {
+		if index >= from && len(found) < limit {
 			found = append(found, index)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
+	"pim-ssh/broker/summary"
 )
 
 var update = flag.Bool("update", false, "write what the broker does into testdata/access.txt; then read it")
@@ -259,6 +260,12 @@ func (m *accessTable) callRoute(route api.Route, c accessCaller) (string, error)
 	case api.RouteEventsOf:
 		all, err := c.client.EventsOf(ctx, "carol", 0)
 		return okCount(len(all)), err
+	case api.RouteEventsFor:
+		_, err := c.client.EventsFor(ctx, summary.Lookup{Question: summary.Question{Person: "o'zoe+x@corp"}}, 0)
+		return "ok", err
+	case api.RouteRevocation:
+		_, err := c.client.Revocation(ctx, m.grant)
+		return "ok", err
 	case api.RouteDeliveries:
 		_, err := c.client.Deliveries(ctx)
 		return "ok", err

@@ -202,6 +202,8 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteHealth:           s.health,
 		api.RouteAlerts:           s.alerts,
 		api.RouteEligibility:      s.eligibility,
+		api.RouteEventsFor:        s.eventsFor,
+		api.RouteRevocation:       s.revocation,
 		api.RouteEventsOf:         s.eventsOf,
 		api.RouteDeliveries:       s.leadersDeliveries,
 		api.RoutePeerDeliveries:   s.peerDeliveries,

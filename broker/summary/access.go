@@ -8,6 +8,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -52,7 +53,8 @@ type Access struct {
 	Recordings int       `json:"recordings"`            // that have a piece
 	Incomplete int       `json:"incomplete_recordings"` // that have a gap, or no piece
 	Commands   []Command `json:"commands"`
-	Residue    []string  `json:"residue"`
+	Residue    []string  `json:"residue"`           // one line for each report, but for those in which the host clears the grant
+	Unchecked  int       `json:"residue_unchecked"` // reports in which the host only says what it could not check
 
 	Events []uint64 `json:"events"` // the indexes of all that it follows from
 
@@ -108,11 +110,12 @@ func (a *Access) Done() string {
 	add(a.Refusals, "refusal", "refusals")
 	add(a.Recordings, "recording", "recordings")
 	add(a.Incomplete, "session not wholly recorded", "sessions not wholly recorded")
-	add(len(a.Residue), "thing left behind", "things left behind")
+	add(len(a.Residue), "report of residue", "reports of residue")
+	add(a.Unchecked, "incomplete check for residue", "incomplete checks for residue")
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
 }
 
-// Ending says how it ended, by whom and why.
+// Ending says how it ended, by whom, when and why.
 func (a *Access) Ending() string {
 	text := a.State
 	if a.State == EntryOpen {
@@ -121,8 +124,11 @@ func (a *Access) Ending() string {
 	if a.EndedBy != "" && (a.EndedBy != a.Person || a.State != string(broker.PhaseReturned)) {
 		text += " by " + string(a.EndedBy)
 	}
+	if a.EndedAt != 0 && a.EndedAt != a.Until && a.Kind != ByGap {
+		text += " at " + a.EndedAt.String()
+	}
 	if a.EndedAt != 0 && a.EndedAt < a.From {
-		text += " before it began"
+		text += ", before it began"
 	}
 	if a.EndedWhy != "" {
 		text += ": " + a.EndedWhy
@@ -191,7 +197,11 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		a.lastUsed, a.SudoRuns = max(a.lastUsed, row.Happened), a.SudoRuns+1
 		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
 	case statement.ResidueFound:
-		a.Residue = append(a.Residue, r.Items...)
+		if found := inventory.ParseResidue(r.Items); found.Cleared == "" && found.IsUnknown() {
+			a.Unchecked++
+		} else if found.Cleared == "" {
+			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
+		}
 	case statement.SessionRecorded:
 		a.addAnchor(row.Actor, r.Anchor)
 	case statement.HostEntered:

@@ -36,6 +36,7 @@ type requestJSON struct {
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`
 
 	Activity []hosts.Activity `json:"activity,omitempty"` // with show
+	EndedWhy string           `json:"ended_why,omitzero"` // with show: why its grant was revoked, as brokers say
 }
 
 // secondFactorJSON is a second factor that a signature shows.
@@ -59,6 +60,7 @@ type grantJSON struct {
 
 	SignIn     *policy.SignIn   `json:"sign_in,omitzero"`      // of the holder
 	CutShortBy statement.Person `json:"cut_short_by,omitzero"` // whose sign-in ends the window early
+	EndedWhy   string           `json:"ended_why,omitzero"`    // with show: why it was revoked, as brokers say
 }
 
 func newRequestJSON(r client.Request, now statement.Time) requestJSON {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/term"
 )
 
 func showCommand(env *cli.Env) *cobra.Command {
@@ -57,18 +59,36 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		r = withEnd(ctx, c, r)
 		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
 	}
+	why := whyRevoked(ctx, c, r)
 	switch {
 	case !c.JSON():
-		c.Term.Card(requestCard(ctx, c, r).With(hosts.ActivityFields(activity)))
+		card := requestCard(ctx, c, r)
+		if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
+			card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
+		}
+		c.Term.Card(card.With(hosts.ActivityFields(activity)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(r, now)
-		out.Activity = activity
+		out.Activity, out.EndedWhy = activity, why
 		return c.Term.JSON(out)
 	}
 	out, unverified := newRequestJSON(r, now), newUnverifiedJSON(c, r)
-	out.Brokers, out.Activity = &unverified, activity
+	out.Brokers, out.Activity, out.EndedWhy = &unverified, activity, why
 	return c.Term.JSON(out)
+}
+
+// whyRevoked returns why a grant was revoked, as brokers say; "" if it was not, or if they are too old to tell.
+func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string {
+	if r.Grant == nil || r.Grant.Phase(c.Clock()) != broker.PhaseRevoked {
+		return ""
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return ""
+	}
+	revocation, _ := brokers.Revocation(ctx, r.GrantID())
+	return revocation.Why
 }
 
 // withEnd adds who ended a grant, and which hosts reported that it has ended there. Only brokers know that: an end

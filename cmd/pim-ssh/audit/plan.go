@@ -34,7 +34,7 @@ func (s *Selection) plan() (plan, error) {
 		return plan{}, err
 	}
 	p, err := s.planFor(l)
-	p.end = end
+	p.end, p.whole = end, !s.NamesSomething()
 	return p, err
 }
 
@@ -43,8 +43,9 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	if s.index == nil || l.Question == (summary.Question{}) {
 		return p, nil
 	}
-	if p.page, err = s.index(l, 0); broker.KindOf(err) == broker.Missing { // a broker of 0.2.0 has no such index
-		return p, nil
+	p.page, err = s.index(l, 0)
+	if kind := broker.KindOf(err); kind == broker.Missing || kind == broker.Unavailable {
+		return p, nil // the broker is older than the index, or still builds it
 	}
 	p.index = s.index
 	return p, err

@@ -36,8 +36,8 @@ func Command(env *cli.Env) *cobra.Command {
 			"commands read the brokers' records, or a copy of one (a broker's DIR/record) without any broker. They\n" +
 			"check every signature and decide every event again, unless only a part of the record is read.",
 	}
-	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), listCommand(env, &dir), showCommand(env, &dir),
-		exportCommand(env, &dir)} {
+	for _, sub := range []*cobra.Command{verifyCommand(env, &dir), grantsCommand(env, &dir), listCommand(env, &dir),
+		showCommand(env, &dir), exportCommand(env, &dir)} {
 		sub.Flags().StringVar(&dir, "dir", "",
 			"read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
 		cmd.AddCommand(sub)
@@ -109,6 +109,7 @@ func BrokerRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 			return nil, err
 		}
 		r := Record{Name: string(name), Source: one.Record(ctx)}
+		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
 		err = r.awaitCheckpoint(ctx, c.Chain(), name)
 		if broker.KindOf(err) == broker.Unavailable {
 			c.Term.Warn("broker %s does not answer: its record is not audited", name)

@@ -48,6 +48,10 @@ func writeReport(ctx context.Context, env *cli.Env, m *month, dir, file string) 
 	if m.Events == 0 {
 		return cli.Missing("another --month", "the record has no events in %s", m.Name())
 	}
+	events.Since = m.since
+	if m.Accesses, err = events.Grants(); err != nil {
+		return err
+	}
 	var text bytes.Buffer
 	if err := m.render(&text, events.Record.Head); err != nil {
 		return err

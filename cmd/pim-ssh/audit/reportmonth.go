@@ -27,6 +27,9 @@ type month struct {
 	Unapproved  []*incident // emergencies and entries
 	Residue     []*incident
 	Drills      []*incident
+	Reviews     []*incident
+	Revisions   []revision
+	Accesses    []*summary.Access // that were open in the month
 
 	roles      map[statement.RoleName]*roleCounts
 	requests   map[broker.RequestID]summary.Event // until their grant opens
@@ -116,6 +119,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 	if row.At >= m.since {
 		m.Events, m.Last = m.Events+1, row.At
 		m.count(ev, row)
+		m.noteOversight(ev, row)
 		m.countReport(report, row)
 	}
 	return nil
@@ -165,7 +169,7 @@ func (m *month) addUnapproved(id string, one *incident) {
 }
 
 func (m *month) countReport(report statement.Report, row summary.Event) {
-	one := &incident{At: row.At, Who: string(row.Person), Where: row.Actor, What: summary.Some(report.Items, "; ")}
+	one := &incident{At: row.When(), Who: string(row.Person), Where: row.Actor, What: summary.Some(report.Items, "; ")}
 	switch report.What {
 	case statement.CommandRan:
 		program, _, _ := strings.Cut(report.Command, " ")
@@ -183,7 +187,9 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 		}
 		m.Residue = append(m.Residue, one)
 	case statement.HostEntered:
-		one.Who = summary.EntryKind(report)
+		if one.Who = summary.EntryKind(report); len(row.Custodians) > 0 {
+			one.Who += ": " + summary.Join(row.Custodians, ", ")
+		}
 		m.unapprovedByDay[m.dayOf(row.At)]++
 		m.addUnapproved(summary.EntryID(report.Session, report.Host), one)
 	case statement.HostDrilled:

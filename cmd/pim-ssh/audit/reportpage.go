@@ -57,6 +57,7 @@ type notCounted struct {
 const (
 	maxCommands  = 15
 	maxIncidents = 100 // lines of one table
+	maxAccesses  = 1000
 )
 
 func (m *month) render(to io.Writer, head statement.LogHead) error {
@@ -69,6 +70,7 @@ func (m *month) render(to io.Writer, head statement.LogHead) error {
 	t, err := template.New("").Funcs(template.FuncMap{
 		"span": text.Duration, "text": text.Printable, "share": percent[int], "wait": percent[statement.Seconds],
 		"date":  func(at statement.Time) string { return at.Std().Format("Jan 2, 15:04") },
+		"some":  func(words []string) string { return summary.Some(words, ", ") },
 		"names": func(people []statement.Person) string { return summary.Join(people, ", ") },
 		"first": func(all []*incident) []*incident { return all[:min(len(all), maxIncidents)] },
 	}).Parse(pageText)
@@ -130,6 +132,16 @@ func (p *page) addUnused() {
 			p.Unused = append(p.Unused, u)
 		}
 	}
+}
+
+// FirstAccesses returns the grants and entries that the page has room for.
+func (p *page) FirstAccesses() []*summary.Access {
+	return p.Accesses[:min(len(p.Accesses), maxAccesses)]
+}
+
+// Period returns the flags that select the month.
+func (p *page) Period() string {
+	return p.since.Std().Format("--since 2006-01") + p.until.Std().Format(" --until 2006-01")
 }
 
 // People returns how many the policy lists.

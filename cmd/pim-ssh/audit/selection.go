@@ -116,7 +116,6 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 			return err
 		}
 	}
-	p.whole = !s.NamesSomething()
 	found, next := false, p.First
 	follow := func(f *summary.Follower) error {
 		return s.read(p, func(e event.Event) error {

@@ -10,26 +10,35 @@ import (
 	"testing"
 	"time"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
 var firstDay = statement.TimeOf(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC))
 
-// companyRecord is a record in memory that counts the bundles that are read.
-type companyRecord struct {
+// day returns a midnight, counted from the first.
+func day(n int) statement.Time { return firstDay.Add(statement.Seconds(n) * statement.Day) }
+
+// memoryRecord is a record in memory with a broker's index. It counts the bundles that are read.
+type memoryRecord struct {
 	files   map[string][]byte
 	head    statement.LogHead
+	chain   policy.Chain
 	history *history.History
+	page    int // of the index's answers
 	bundles int
 }
 
-func newCompanyRecord(t testing.TB, days int) *companyRecord {
-	leaves := new(brokertest.Leaves).Follow(brokertest.NewCompany(t, 1, firstDay, days).Log)
-	r := &companyRecord{files: map[string][]byte{}, history: history.New(leaves, func(summary.Event) {})}
+func newMemoryRecord(t testing.TB, d *brokertest.Deployment, log *brokertest.Log) *memoryRecord {
+	leaves := new(brokertest.Leaves).Follow(log)
+	r := &memoryRecord{files: map[string][]byte{}, chain: d.Chain, history: history.New(leaves, func(summary.Event) {}),
+		page: 7}
 	all, _, _ := leaves.Events(0, math.MaxInt)
 	head, files, err := tiles.Grow(r.head, r.read, all)
 	if err = cmp.Or(err, r.history.CatchUp(t.Context())); err != nil {
@@ -41,44 +50,109 @@ func newCompanyRecord(t testing.TB, days int) *companyRecord {
 	return r
 }
 
-func (r *companyRecord) read(path string) ([]byte, error) {
+func (r *memoryRecord) read(path string) ([]byte, error) {
 	if strings.Contains(path, "entries") {
 		r.bundles++
 	}
 	return r.files[path], nil
 }
 
-func (r *companyRecord) selection(person statement.Person, from, until statement.Seconds) *Selection {
-	s := &Selection{Question: summary.Question{Person: person, Since: firstDay.Add(from), Until: firstDay.Add(until)},
-		Record: tiles.Reader{Source: r.read, Head: r.head}}
-	if r.bundles = 0; person != "" {
-		s.index = func(_ summary.Lookup, from uint64) ([]uint64, error) { return r.history.EventsOf(person, from, 7), nil }
-	}
-	return s
+func (r *memoryRecord) selection(q summary.Question) *Selection {
+	r.bundles = 0
+	return &Selection{Question: q, Record: tiles.Reader{Source: r.read, Head: r.head}, chain: r.chain, now: day(1000),
+		index: func(l summary.Lookup, from uint64) ([]uint64, error) {
+			return r.history.EventsFor(l, from, r.page), nil
+		}}
 }
 
-func TestASelectionReadsOnlyItsBundlesAndChecksThem(t *testing.T) {
-	r := newCompanyRecord(t, 4)
-	var indexed, scanned strings.Builder
-	err := export(r.selection("p010", 0, 9*statement.Day), "csv", &indexed)
-	few, scan := r.bundles, r.selection("p010", 0, 9*statement.Day)
-	scan.index = nil
-	if err = cmp.Or(err, export(scan, "csv", &scanned)); err != nil || indexed.String() != scanned.String() ||
-		!strings.Contains(indexed.String(), "the primary database is down") || 2*few > r.bundles {
-		t.Errorf("%v; from %d bundles:\n%s\nfrom %d:\n%s", err, few, &indexed, r.bundles, &scanned)
+// newFleet returns the record of so many days. Each host has five grants a day, of seven events each; "rare" has one.
+func newFleet(t testing.TB, days, hosts int) *memoryRecord {
+	d := brokertest.New(t, nil)
+	log := d.NewLog(firstDay)
+	log.Add(&event.HostEnrolled{Host: "rare", Proof: d.Enrolment("rare", "db", brokertest.Key(t))})
+	for n := range days {
+		for i := range 5 * hosts {
+			host, person := statement.HostName(fmt.Sprint("h", i%hosts)), statement.Person("erin")
+			if log.Now = day(n) + statement.Time(10*i); i == hosts {
+				host, person = "rare", "alice"
+			}
+			g := log.Ask(person, "db-admin", host, "", "planned work")
+			log.Open(g, "bob")
+			log.Report(host, statement.Report{What: statement.SessionOpened, Grant: string(g.ID), Service: "sshd"})
+			log.Report(host, statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
+			log.Add(&event.GrantReturned{Grant: g.ID, Person: person, Proof: brokertest.Unsigned(statement.End{})})
+		}
+	}
+	return newMemoryRecord(t, d, log)
+}
+
+func TestAQuestionReadsOnlyItsBundlesAndChecksThem(t *testing.T) {
+	const days, hosts = 30, 15
+	r := newFleet(t, days, hosts)
+	all := int(r.head.Size / 256)
+	for _, first := range []int{1, days - 3} {
+		q := summary.Question{Host: "rare", Since: day(first), Until: day(first + 2)}
+		// three searches by time, the enrolment, and each grant in one or two bundles
+		most := 3*(int(math.Log2(float64(all)))+2) + 1 + 2*2
+		if found, err := r.selection(q).Grants(); err != nil || len(found) != 2 || r.bundles > most {
+			t.Errorf("day %d: %d grants from %d of %d bundles: %v", first, len(found), r.bundles, all, err)
+		}
+		if rows := listed(t, r.selection(q)); len(rows) != 2*7 || r.bundles > most {
+			t.Errorf("day %d: %d events from %d of %d bundles", first, len(rows), r.bundles, all)
+		}
 	}
 	for path, data := range r.files {
-		r.files[path] = bytes.ReplaceAll(data, []byte("p010"), []byte("p011"))
+		r.files[path] = bytes.ReplaceAll(data, []byte("alice"), []byte("carol"))
 	}
-	if err := export(r.selection("p010", 0, 9*statement.Day), "csv", io.Discard); err == nil {
+	if _, err := r.selection(summary.Question{Host: "rare"}).Grants(); broker.KindOf(err) != broker.Invalid {
+		t.Errorf("an altered event is taken: %v", err)
+	}
+	if err := export(r.selection(summary.Question{Person: "alice"}), "csv", io.Discard); err == nil {
 		t.Error("an altered event is exported")
+	}
+}
+
+// listed returns the rows of audit list.
+func listed(t testing.TB, s *Selection) (rows []summary.Event) {
+	s.Late = true
+	if err := s.Each(func(_ event.Event, row summary.Event) error { rows = append(rows, row); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return rows
+}
+
+// BenchmarkQuestion asks the same of records of two sizes. The smaller one is the floor.
+func BenchmarkQuestion(b *testing.B) {
+	for _, days := range []int{29, 290} {
+		r := newFleet(b, days, 100)
+		r.page = 8192
+		for week, first := range map[string]int{"early": 7, "last": days - 7} {
+			q := summary.Question{Host: "h7", Since: day(first), Until: day(first + 7)}
+			for command, ask := range map[string]func() int{
+				"list":   func() int { return len(listed(b, r.selection(q))) },
+				"grants": func() int { found, _ := r.selection(q).Grants(); return len(found) },
+			} {
+				b.Run(fmt.Sprintf("%s/%s-week-of-%d-days", command, week, days), func(b *testing.B) {
+					rows := 0
+					for b.Loop() {
+						rows = ask()
+					}
+					b.ReportMetric(float64(rows), "rows")
+					b.ReportMetric(float64(r.bundles), "bundles")
+					b.ReportMetric(float64(r.head.Size), "events")
+					b.ReportMetric(b.Elapsed().Seconds()*1000/float64(b.N), "mean-ms")
+				})
+			}
+		}
 	}
 }
 
 // BenchmarkExport exports the same from records of two sizes. The smaller one is the floor.
 func BenchmarkExport(b *testing.B) {
 	for _, days := range []int{30, 290} {
-		r := newCompanyRecord(b, days)
+		company := brokertest.NewCompany(b, 1, firstDay, days)
+		r := newMemoryRecord(b, company.Deployment, company.Log)
+		r.page = 8192
 		for _, c := range []struct {
 			person statement.Person
 			days   int
@@ -87,8 +161,8 @@ func BenchmarkExport(b *testing.B) {
 				var out bytes.Buffer
 				for b.Loop() {
 					out.Reset()
-					if err := export(r.selection(c.person, 0, statement.Seconds(c.days)*statement.Day), "jsonl",
-						&out); err != nil {
+					q := summary.Question{Person: c.person, Since: firstDay, Until: day(c.days)}
+					if err := export(r.selection(q), "jsonl", &out); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -1,0 +1,31 @@
+package api
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/summary"
+)
+
+// EventsFor returns the indexes of some of the events that a lookup needs, from an index on; none at the end.
+func (c *Client) EventsFor(ctx context.Context, l summary.Lookup, from uint64) ([]uint64, error) {
+	var answer Indexes
+	person := base64.RawURLEncoding.EncodeToString([]byte(l.Person)) // a name may have a +, and a query no escapes
+	err := c.get(ctx, fmt.Sprintf("/v1/events-for?person=%s&host=%s&role=%s&id=%s&since=%d&until=%d&first=%d&end=%d&keys=%t&from=%d",
+		person, l.Host, l.Role, l.ID, int64(l.Since), int64(l.Until), l.First, l.End, l.Keys, from), &answer)
+	return answer.Indexes, err
+}
+
+// Revocation answers GET /v1/revocations/{id}.
+type Revocation struct {
+	Why string `json:"why"` // as the person wrote it, or the rules; "" if the grant was not revoked
+}
+
+// Revocation returns why a grant was revoked.
+func (c *Client) Revocation(ctx context.Context, id broker.GrantID) (Revocation, error) {
+	var answer Revocation
+	err := c.get(ctx, "/v1/revocations/"+string(id), &answer)
+	return answer, err
+}

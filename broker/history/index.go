@@ -1,0 +1,198 @@
+package history
+
+import (
+	"slices"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// index knows which events an auditor must read to answer a question. It may name too many: the auditor's program
+// decides what fits. Its fields are exported so that it can be saved as JSON.
+type index struct {
+	Threads  []thread
+	People   map[statement.Person]*postings
+	Roles    map[statement.RoleName]*postings
+	Hosts    map[statement.HostName]*host
+	ByLabels map[string]*labelled // by their summary.Scope
+	Pools    map[statement.PoolName]labelSet
+	Policies indexes // PolicyAdopted
+	Keys     indexes // ProviderKeysChanged
+
+	numbers map[string]int // of the newest thread with an id
+}
+
+// thread is the events of one request or entry. A late report that belongs to neither is a thread too, without an id.
+type thread struct {
+	ID          string `json:",omitzero"`
+	First       uint64
+	From, Until int64   // cover the window, and the times at which the events happened
+	Open        bool    `json:",omitzero"` // an entry whose end is not reported
+	ByLabel     bool    `json:",omitzero"`
+	Events      indexes // twice the index, plus one for what concerns only the host of a report
+}
+
+// postings says where a name occurs.
+type postings struct {
+	Threads indexes // by their numbers
+	Events  indexes // outside threads; of a host also its reports inside them
+}
+
+type host struct {
+	postings `json:",embed"`
+	Terms    indexes              // the events by which it joined and left
+	Enrolled uint64               `json:",omitzero"` // the latest
+	Labels   labelSet             `json:",omitempty"`
+	Pools    []statement.PoolName `json:",omitempty"`
+}
+
+// labelled is the requests that name the same labels.
+type labelled struct {
+	Labels  labelSet
+	Threads indexes
+}
+
+// labelSet is every label that something ever had, as KEY=VALUE.
+type labelSet []string
+
+func (s labelSet) with(labels map[string]string) labelSet {
+	for _, label := range summary.Scope(nil, labels) {
+		if !slices.Contains(s, label) {
+			s = append(s, label)
+		}
+	}
+	return s
+}
+
+func newIndex() *index {
+	return &index{People: map[statement.Person]*postings{}, Roles: map[statement.RoleName]*postings{},
+		Hosts: map[statement.HostName]*host{}, ByLabels: map[string]*labelled{},
+		Pools: map[statement.PoolName]labelSet{}, numbers: map[string]int{}}
+}
+
+// resume makes an index ready that was read from JSON.
+func (x *index) resume() {
+	x.numbers = make(map[string]int, len(x.Threads))
+	for n, t := range x.Threads {
+		if t.ID != "" {
+			x.numbers[t.ID] = n
+		}
+	}
+}
+
+// first returns the index of the first event of a request or entry.
+func (x *index) first(id string) (uint64, bool) {
+	n, known := x.numbers[id]
+	if !known {
+		return 0, false
+	}
+	return x.Threads[n].First, true
+}
+
+// add adds the next event. doc is the policy in force after it.
+func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
+	x.addContext(e, doc)
+	var names []*postings
+	for _, person := range row.People() {
+		names = append(names, entryOf(x.People, person))
+	}
+	if row.Role != "" {
+		names = append(names, entryOf(x.Roles, row.Role))
+	}
+	for _, name := range row.Hosts {
+		names = append(names, &entryOf(x.Hosts, name).postings)
+	}
+	n, inThread := x.threadOf(row)
+	if !inThread {
+		for _, p := range names {
+			p.Events.add(row.Index)
+		}
+		return
+	}
+	for _, p := range names {
+		p.Threads.add(uint64(n))
+	}
+	x.addToThread(n, e, row)
+}
+
+// threadOf returns the number of a row's thread, which it begins if the row does.
+func (x *index) threadOf(row summary.Event) (n int, found bool) {
+	n, found = x.numbers[row.Thread()]
+	begins := row.BeginsThread()
+	if !begins && (found || row.At.Sub(row.When()) < summary.Prompt) {
+		return n, found
+	}
+	n = len(x.Threads)
+	x.Threads = append(x.Threads, thread{First: row.Index, From: int64(row.When()), Until: int64(row.When())})
+	if begins {
+		x.Threads[n].ID, x.numbers[row.Thread()] = row.Thread(), n
+	}
+	return n, true
+}
+
+func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
+	t := &x.Threads[n]
+	t.cover(row.When())
+	switch e := ev.(type) {
+	case *event.RequestFiled:
+		if t.ByLabel = len(row.Hosts) == 0; t.ByLabel {
+			same := entryOf(x.ByLabels, summary.Join(row.Scope(), "\n"))
+			same.Labels = row.Scope()
+			same.Threads.add(uint64(n))
+		}
+	case *event.GrantOpened:
+		t.cover(e.Grant.From)
+		t.cover(e.Grant.Until)
+	case *event.HostReported:
+		h := entryOf(x.Hosts, e.Host)
+		if t.ByLabel || h.Enrolled > t.First { // the enrolment tells whether the grant is this machine's
+			t.Events.add(2*h.Enrolled + 1)
+		}
+		t.Open = row.BeginsThread() || t.Open && row.Detail != string(statement.HostLeft)
+		t.Events.add(2*row.Index + 1)
+		h.Events.add(row.Index)
+		return
+	}
+	t.Events.add(2 * row.Index)
+}
+
+func (t *thread) cover(at statement.Time) {
+	t.From, t.Until = min(t.From, int64(at)), max(t.Until, int64(at))
+}
+
+// addContext notes the events without which others cannot be read.
+func (x *index) addContext(ev event.Event, doc *policy.Document) {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		x.Policies.add(e.Index)
+		for name, pool := range doc.Pools {
+			x.Pools[name] = x.Pools[name].with(pool.Labels)
+		}
+	case *event.ProviderKeysChanged:
+		x.Keys.add(e.Index)
+	case *event.HostEnrolled:
+		h, enrolment := entryOf(x.Hosts, e.Host), summary.EnrolmentOf(e)
+		h.Enrolled, h.Labels = e.Index, h.Labels.with(enrolment.Labels)
+		if h.Terms.add(e.Index); enrolment.Pool != "" && !slices.Contains(h.Pools, enrolment.Pool) {
+			h.Pools = append(h.Pools, enrolment.Pool)
+		}
+	case *event.HostRenewed:
+		if e.Returned {
+			entryOf(x.Hosts, e.Host).Terms.add(e.Index)
+		}
+	case *event.HostRemoved:
+		entryOf(x.Hosts, e.Host).Terms.add(e.Index)
+	case *event.HostDropped:
+		entryOf(x.Hosts, e.Host).Terms.add(e.Index)
+	}
+}
+
+// entryOf returns a map's value, which it adds if there is none.
+func entryOf[K comparable, V any](m map[K]*V, key K) *V {
+	if m[key] == nil {
+		m[key] = new(V)
+	}
+	return m[key]
+}

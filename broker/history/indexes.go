@@ -1,0 +1,65 @@
+package history
+
+import "encoding/binary"
+
+// indexes is a list of numbers that mostly rise, as the varints of their differences: about two bytes each.
+type indexes struct {
+	Last  uint64
+	Steps []byte
+}
+
+// add appends a number, unless it is the last one already.
+func (l *indexes) add(n uint64) {
+	if n != l.Last || len(l.Steps) == 0 {
+		l.Last, l.Steps = n, binary.AppendVarint(l.Steps, int64(n-l.Last))
+	}
+}
+
+// all yields the numbers in the order in which they were added.
+func (l indexes) all(yield func(uint64) bool) {
+	for steps, n := l.Steps, uint64(0); len(steps) > 0; {
+		step, size := binary.Varint(steps)
+		if steps, n = steps[size:], n+uint64(step); !yield(n) {
+			return
+		}
+	}
+}
+
+// bits is a set of the numbers below the size that it was made with.
+type bits []uint64
+
+func newBits(size uint64) bits { return make(bits, size/64+1) }
+
+func (b bits) add(n uint64) { b[n/64] |= 1 << (n % 64) }
+
+func (b bits) has(n uint64) bool { return b[n/64]&(1<<(n%64)) != 0 }
+
+func (b bits) addAll(l indexes) bits {
+	for n := range l.all {
+		b.add(n)
+	}
+	return b
+}
+
+// and returns what both sets have. A nil set has everything. It may change b.
+func (b bits) and(other bits) bits {
+	if b == nil {
+		return other
+	}
+	for i := range b {
+		b[i] &= other[i]
+	}
+	return b
+}
+
+// from returns at most limit members from a number on.
+func (b bits) from(n uint64, limit int) (found []uint64) {
+	for ; n/64 < uint64(len(b)) && len(found) < limit; n++ {
+		if b[n/64] == 0 {
+			n |= 63
+		} else if b.has(n) {
+			found = append(found, n)
+		}
+	}
+	return found
+}

@@ -1,0 +1,90 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/csv"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
+	var flags SelectionFlags
+	var format string
+	cmd := &cobra.Command{
+		Use:   "grants",
+		Short: "list who had access, why, who approved it, how it ended and what was done",
+		Long: "One line for each grant that was open in the period, also if it began before it, and for each entry by\n" +
+			"break-glass or at a console. --host also finds the grants by label that covered the host, and counts\n" +
+			"only what that host reported. --person is the holder or a custodian, not an approver.",
+		Example: "  pim-ssh audit grants --host db1 --since 2026-12-01 --until 2026-12-02",
+		Args:    cli.NoArgs("pim-ssh audit grants --host HOST"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !slices.Contains([]string{"", "text", "csv", "json"}, format) {
+				return cli.Usage("--format text, csv or json", "%q is not a format", format)
+			}
+			s, err := flags.open(cmd.Context(), env, *dir)
+			if err != nil {
+				return err
+			}
+			found, err := s.Grants()
+			switch {
+			case err != nil:
+				return err
+			case format == "csv":
+				return writeGrantsCSV(&env.Results, found)
+			case format == "json" || format == "" && env.JSON():
+				return term.JSONLines(env.Term, found)
+			}
+			printGrants(env.Term, found)
+			return nil
+		},
+	}
+	flags.Add(cmd)
+	cmd.Flags().StringVar(&format, "format", "", "`text|csv|json` (default: text)")
+	return cmd
+}
+
+func writeGrantsCSV(to io.Writer, found []*summary.Access) error {
+	rows := [][]string{summary.AccessCSVHeader()}
+	for _, a := range found {
+		rows = append(rows, a.CSV())
+	}
+	return csv.NewWriter(to).WriteAll(rows)
+}
+
+// widestCell is where the table cuts what people wrote: one long text would widen every line.
+const widestCell = 100
+
+func printGrants(t *term.Terminal, found []*summary.Access) {
+	if len(found) == 0 {
+		t.Info("no grant or entry fits")
+		return
+	}
+	var rows [][]string
+	for _, a := range found {
+		id, until := a.ID, ""
+		if a.Kind == summary.ByGrant {
+			id, until = cli.ShortID(a.ID), a.Until.String()
+		}
+		done := a.Done()
+		if lines := a.CommandLines(); len(lines) > 0 {
+			done += "; ran: " + summary.Some(lines, " | ")
+		}
+		row := []string{id, cli.List(a.People()), cmp.Or(string(a.Role), "("+a.Kind+")"), summary.Some(a.Scope(), ","),
+			a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
+			text.Shorten(a.Reason, widestCell), text.Shorten(a.Ending(), 2*widestCell), done}
+		for i := range row {
+			row[i] = cmp.Or(row[i], "-")
+		}
+		rows = append(rows, row)
+	}
+	t.WholeTable([]string{"ID", "PERSON", "ROLE", "HOSTS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE", "DONE"},
+		rows)
+}
