@@ -21,9 +21,14 @@ func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 
 // Revocation returns the event that revoked a grant; nil if none did.
 func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
+	return eventIn[*event.GrantRevoked](h, id.Stem().Request())
+}
+
+// eventIn returns a request's event of one type, which is not a report; nil if it has none.
+func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
-	if n, known := h.derived.Index.numbers[string(id.Stem().Request())]; known {
+	if n, known := h.derived.Index.numbers[string(id)]; known {
 		for flagged := range h.derived.Index.Threads[n].Events.all {
 			if flagged%2 == 0 {
 				candidates = append(candidates, flagged/2)
@@ -31,13 +36,13 @@ func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
 		}
 	}
 	h.mu.RUnlock()
-	for _, index := range slices.Backward(candidates) {
+	for _, index := range candidates {
 		e, err := h.Event(index)
-		if revoked, is := e.(*event.GrantRevoked); is || err != nil {
-			return revoked, err
+		if found, is := e.(E); is || err != nil {
+			return found, err
 		}
 	}
-	return nil, nil
+	return none, nil
 }
 
 func (x *index) find(l summary.Lookup, size uint64) bits {

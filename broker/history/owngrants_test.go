@@ -48,3 +48,28 @@ func TestReportsStayWithTheirGrantWhenTheHostIsEnrolledAnew(t *testing.T) {
 		}
 	}
 }
+
+// A host that was cut off reports weeks later, and a SIEM that was down reads weeks later.
+func TestLateRowsNameThePerson(t *testing.T) {
+	log := brokertest.New(t, nil).NewLog(brokertest.Now())
+	g := log.Ask("alice", "db-admin", "db1", "", "work")
+	log.Open(g, "bob")
+	log.Add(&event.GrantLapsed{Grant: g.ID})
+	log.Report("db1", statement.Report{What: statement.HostEntered, Session: "e-1", Items: []string{"custodian: c1: SHA256:x"}})
+	log.Now = log.Now.Add(30 * statement.Day)
+	late := uint64(len(log.Events))
+	log.Report("db1", statement.Report{What: statement.HostLeft, Session: "e-1"})
+	for _, host := range []statement.HostName{"db1", "web1"} {
+		log.Report(host, statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
+	}
+	h := New(new(brokertest.Leaves).Follow(log), ignore)
+	must(t, h.CatchUp(t.Context()))
+	if _, known := h.Request(g.Stem.Request()); known {
+		t.Fatal("the detector still has the request")
+	}
+	for i, want := range []statement.Person{"c1", "alice", ""} {
+		if row, err := h.row(late + uint64(i)); err != nil || row.Person != want {
+			t.Errorf("%s is about %q, want %q: %v", row.What, row.Person, want, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -68,14 +69,37 @@ func (h *History) row(index uint64) (summary.Event, error) {
 		return summary.Event{}, err
 	}
 	row := summary.Of(e).WithSignIn(summary.SignInOf(e, h.newestPolicy))
-	if r, known := h.Request(row.Request); known && r.Index < index {
-		if reported, is := e.(*event.HostReported); is && !h.CountsFor(reported, row.Request) {
-			return row.WithoutGrant(), nil
-		}
-		filed, err := h.row(r.Index)
-		return row.WithRequest(filed), err
+	h.mu.RLock()
+	first, known := h.derived.Index.first(row.Thread())
+	h.mu.RUnlock()
+	if !known || first >= index {
+		return row, nil
 	}
-	return row, nil
+	if reported, is := e.(*event.HostReported); is && row.Request != "" {
+		if counts, err := h.countsForEver(reported, row.Request, first); !counts || err != nil {
+			return row.WithoutGrant(), err
+		}
+	}
+	filed, err := h.row(first)
+	return row.WithRequest(filed), err
+}
+
+// countsForEver is CountsFor, also for a request that the detector has forgotten.
+func (h *History) countsForEver(report *event.HostReported, id broker.RequestID, filed uint64) (bool, error) {
+	if _, known := h.Request(id); known {
+		return h.CountsFor(report, id), nil
+	}
+	opened, err := eventIn[*event.GrantOpened](h, id)
+	if opened == nil || err != nil {
+		return false, err
+	}
+	var host summary.Enrolment
+	h.WithDetector(func(d *alert.Detector) {
+		if known := d.Hosts[report.Host]; known != nil {
+			host = summary.Enrolment{Index: known.Enrolled, Labels: known.Labels, Pool: known.Pool}.Under(d.Document())
+		}
+	})
+	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
 }
 
 // newestPolicy returns the policy in force, whatever revision a statement names: no other is kept.
