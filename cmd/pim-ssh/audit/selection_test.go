@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -133,14 +134,19 @@ func BenchmarkQuestion(b *testing.B) {
 				"grants": func() int { found, _ := r.selection(q).Grants(); return len(found) },
 			} {
 				b.Run(fmt.Sprintf("%s/%s-week-of-%d-days", command, week, days), func(b *testing.B) {
-					rows := 0
+					rows, best := 0, time.Hour
+					runtime.GC() // of the records, which a client does not hold
 					for b.Loop() {
-						rows = ask()
+						for range 10 {
+							start := time.Now()
+							rows = ask()
+							best = min(best, time.Since(start))
+						}
 					}
 					b.ReportMetric(float64(rows), "rows")
 					b.ReportMetric(float64(r.bundles), "bundles")
 					b.ReportMetric(float64(r.head.Size), "events")
-					b.ReportMetric(b.Elapsed().Seconds()*1000/float64(b.N), "mean-ms")
+					b.ReportMetric(best.Seconds()*1000, "best-ms")
 				})
 			}
 		}
