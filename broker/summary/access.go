@@ -33,6 +33,7 @@ type Access struct {
 	Hosts      []statement.HostName `json:"hosts"`
 	Labels     map[string]string    `json:"labels,omitempty"`
 	Accounts   []statement.Account  `json:"accounts"` // for logins
+	SudoAs     []statement.Account  `json:"sudo_as"`  // as which sudo may run some commands or all
 	From       statement.Time       `json:"from"`
 	Until      statement.Time       `json:"until,omitzero"` // as granted; an entry has none
 	Reason     string               `json:"reason"`
@@ -170,6 +171,11 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		g := e.Grant
 		a.ID, a.Kind, a.Hosts, a.Labels, a.Accounts = string(g.ID), ByGrant, g.Hosts, g.Labels, g.Logins()
 		a.From, a.Until, a.Extends, a.reach = g.From, g.Until, g.Extends, g.Reach
+		for _, rule := range g.Sudo {
+			if !slices.Contains(a.SudoAs, rule.As) {
+				a.SudoAs = append(a.SudoAs, rule.As)
+			}
+		}
 	case *event.GrantReturned:
 		a.State, a.EndedAt, a.EndedBy, a.EndedWhy = string(broker.PhaseReturned), row.At, e.Person, row.Why
 	case *event.GrantRevoked:

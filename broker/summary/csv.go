@@ -42,7 +42,8 @@ func asText(cells ...string) []string {
 
 // AccessCSVHeader names the cells of Access.CSV.
 func AccessCSVHeader() []string {
-	return []string{"id", "kind", "person", "role", "hosts", "accounts", "from", "until", "reason", "ticket", "approvers",
+	return []string{"id", "kind", "person", "role", "hosts", "accounts", "sudo_as",
+		"from", "until", "reason", "ticket", "approvers",
 		"state", "ended_at", "ended_by", "ended_why", "extends", "reviewed_by", "review", "logins", "sudo_runs", "refusals",
 		"recordings", "incomplete_recordings", "commands", "residue", "residue_unchecked"}
 }
@@ -58,7 +59,7 @@ func (a *Access) CSV() []string {
 	}
 	n := strconv.Itoa
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
-		at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
+		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
 		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
 		n(a.Recordings), n(a.Incomplete), Some(a.CommandLines(), " | "), Some(a.Residue, " | "), n(a.Unchecked)}
 	for i, cell := range cells {

@@ -77,14 +77,18 @@ func printGrants(t *term.Terminal, found []*summary.Access) {
 		if lines := a.CommandLines(); len(lines) > 0 {
 			done += "; ran: " + summary.Some(lines, " | ")
 		}
+		as := cli.Strings(a.Accounts)
+		for _, account := range a.SudoAs {
+			as = append(as, "sudo:"+string(account))
+		}
 		row := []string{id, cli.List(a.People()), cmp.Or(string(a.Role), "("+a.Kind+")"), summary.Some(a.Scope(), ","),
-			a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
+			cli.List(as), a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
 			text.Shorten(a.Reason, widestCell), text.Shorten(a.Ending(), 2*widestCell), done}
 		for i := range row {
 			row[i] = cmp.Or(row[i], "-")
 		}
 		rows = append(rows, row)
 	}
-	t.WholeTable([]string{"ID", "PERSON", "ROLE", "HOSTS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE", "DONE"},
-		rows)
+	t.WholeTable([]string{"ID", "PERSON", "ROLE", "HOSTS", "AS", "FROM", "UNTIL", "APPROVERS", "TICKET", "REASON", "STATE",
+		"DONE"}, rows)
 }

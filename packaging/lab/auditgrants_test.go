@@ -1,0 +1,38 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// What a real sshd and sudo did under a grant stands in one line, for the host that the auditor asks about.
+func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t)}
+	id := s.grant(t, "alice", "root@db1,web1", "10m", "bob", "carol")
+	s.awaitSuccess(t, "web1", "alice", "sudo -n true")
+	s.As(t, "alice", "ssh", "root@db1", "true").Want(t, 0)
+	s.ExecAs(t, "db1", "alice", "sudo", "-n", "/usr/bin/id", "-un").Want(t, 0)
+	s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0)
+
+	ask := func(more ...string) string {
+		words := append([]string{"audit", "grants", "--host", "db1", "--role", "root", "--since", "1h"}, more...)
+		return strings.Join(strings.Fields(s.pim(t, "frank", words...).Want(t, 0).Out), " ")
+	}
+	labtest.WaitFor(t, "the line to count the login and the command", time.Minute, func() bool {
+		return strings.HasSuffix(ask(), ": enough 1 login, 1 sudo run; ran: /usr/bin/id -un")
+	})
+	line := ask("--no-index")
+	for _, want := range []string{"alice root db1,web1 root,sudo:root", "bob,carol", "revoked by dave at ", "1 login, 1 sudo run"} {
+		if !strings.Contains(line, want) {
+			t.Errorf("want %q in\n%s", want, line)
+		}
+	}
+	t.Log(s.pim(t, "frank", "audit", "grants", "--since", "1h").Out,
+		s.pim(t, "frank", "audit", "list", "--host", "db1", "--person", "alice").Out)
+}
