@@ -19,6 +19,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -381,4 +382,26 @@ func FuzzAnswer(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAFeedNamesCustodiansAndThePersonOfAnOldGrant(t *testing.T) {
+	q := newTestFeed(t, Feed{Format: "ocsf"}, 0)
+	g := q.log.Ask("alice", "root", "db1", "", "work")
+	q.log.Open(g, "bob")
+	q.log.Add(&event.GrantLapsed{Grant: g.ID})
+	q.log.Now = q.log.Now.Add(9 * statement.Day) // the alert rules forget a request after 7
+	entry := statement.Report{What: statement.HostEntered, Service: "sshd", Account: "breakglass", Session: "e-1",
+		Items: []string{statement.ItemCustodian + "carol: SHA256:x"}}
+	first := len(q.log.Events)
+	q.log.Report("db1", entry)
+	entry.What, entry.Items = statement.HostLeft, nil
+	q.log.Report("db1", entry)
+	q.log.Report("db1", statement.Report{What: statement.SessionRecorded, Grant: string(g.ID), Session: "s-1",
+		Anchor: &statement.Anchor{Pieces: 3, Last: true}})
+	q.drain()
+	for i, want := range []statement.Person{"carol", "carol", "alice"} {
+		if row := q.find(fmt.Sprint(first + i)); row.Person != want || row.OCSF().User.Name != string(want) {
+			t.Errorf("want %s in %+v", want, row)
+		}
+	}
 }
