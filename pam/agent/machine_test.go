@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,7 @@ import (
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/ledger"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/sealing"
 	"pim-ssh/pam/spool"
 	"pim-ssh/pam/sudoers"
 	"pim-ssh/pam/system"
@@ -36,6 +38,7 @@ type machine struct {
 	brokerAddress string // the broker; nobody when empty
 	runDir        string // in place of Dir/run
 	limits        ledger.Limits
+	records       bool  // the agent has a sealer, which does not run
 	units         Units // Machine.Units, or systemd
 }
 
@@ -74,8 +77,16 @@ func (m *machine) newAgent(clocks clock.Clock, log *slog.Logger) (*testAgent, er
 	a.follower = follow.New(follow.Config{Ledger: l, Spool: files, Reports: a.reporter, Uplink: uplinktest.Start(m.T),
 		Broker: cmp.Or(m.brokerAddress, "127.0.0.1:1"), MachineID: hosttest.MachineID, HostKeys: hosttest.ReadHostKeys,
 		Clock: clocks, Log: log})
+	var recorder Recorder
+	if m.records {
+		if recorder, err = sealing.New(sealing.Config{Host: l, Identity: l.Enrolment().Identity, Spool: files,
+			Socket: new(net.UnixListener), Clock: clocks, Log: log}); err != nil {
+			return nil, errors.Join(err, l.Close())
+		}
+	}
 	a.Agent, err = New(m.T.Context(), Config{
-		Ledger: l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
+		Recorder: recorder,
+		Ledger:   l, Spool: files, Observer: a.reporter, Connection: a.follower, Units: m.units, Names: m.NameService(),
 		Tools: sudoers.Tools{Visudo: cmp.Or(m.visudo, "/usr/sbin/visudo"), Cvtsudoers: "/usr/bin/cvtsudoers"},
 		Clock: clocks, Log: log, RunDir: runDir, BootID: m.BootID, OwnProcs: m.ownProcs(), Helper: hosttest.HelperUID,
 		Lookup: hosttest.LookupUID, Exempt: func() []statement.Account { return []statement.Account{"backup"} },
