@@ -90,6 +90,7 @@ func TestScripts(t *testing.T) {
 			"confirmcode": withScript((*script).confirmCode),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
 			"reply": withScript((*script).reply), "replyafter": withScript((*script).replyAfter), "gpgagent": withScript((*script).gpgAgent),
+			"session": withScript((*script).session), "losepiece": withScript((*script).losePiece),
 			"custodiansshd": withScript((*script).custodianSSHD), "provider": withScript((*script).provider),
 		},
 	})

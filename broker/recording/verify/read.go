@@ -37,6 +37,7 @@ type reader struct {
 	Result
 	access     *Access
 	rec        *Recording
+	anchors    map[uint64][]statement.Report // by the number of the piece that they name
 	identities []age.Identity
 	take       func(Step) error
 	err        error // from take
@@ -56,7 +57,10 @@ type reader struct {
 // Each piece that take gets is signed by the host for this place in this recording. Whether it is also the piece that
 // the record anchors shows at the next anchor, so only all remarks together are the verdict.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
-	r := &reader{access: a, rec: rec, identities: identities, take: take}
+	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]statement.Report{}}
+	for _, report := range rec.anchors {
+		r.anchors[report.Anchor.Pieces] = append(r.anchors[report.Anchor.Pieces], report)
+	}
 	var streams []*stream
 	for _, store := range stores {
 		next, stop := iter.Pull2(store.Pieces(rec.Listed))
@@ -155,10 +159,7 @@ func (a *Access) laterOpens(account statement.Account) bool {
 
 // checkAnchors compares the piece that was taken last with the anchors of its number.
 func (r *reader) checkAnchors() {
-	for _, report := range r.rec.anchors {
-		if report.Anchor.Pieces != r.Pieces {
-			continue
-		}
+	for _, report := range r.anchors[r.Pieces] {
 		if !slices.Contains(r.previous, report.Anchor.Newest) {
 			about := r.about()
 			about.First, about.Last, about.Until = min(r.confirmed+1, r.Pieces), r.Pieces, r.Until

@@ -76,6 +76,9 @@ func (rec *Recording) addSession(m *machine, opened statement.Report) {
 	}
 	rec.Began, rec.Service, rec.Account = opened.At, cmp.Or(rec.Service, opened.Service), cmp.Or(rec.Account, opened.Account)
 	rec.opened, rec.closed, rec.revision = opened.Sequence, m.closing(opened).At, opened.Policy.Revision
+	if opened.Service == serviceLogin {
+		return
+	}
 	start, _ := slices.BinarySearchFunc(m.reports, opened.Sequence, bySequence)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.CommandRan && r.Session == opened.Session {

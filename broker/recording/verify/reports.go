@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -187,8 +188,17 @@ func (a *Access) checkEntry(about Remark, m *machine, left statement.Report) {
 			a.remark(about.saying(Gap, "%s says that something of %s is missing: %s", m.Name, a.ID, what))
 		}
 	}
+	shared := map[statement.RecordingID]string{} // sudo cannot tell entries apart that overlap
+	for _, r := range m.reports {
+		if r.Anchor != nil && r.Grant == "" && r.Session != a.entry && r.At >= a.From && r.At <= left.At.Add(Slack) {
+			shared[r.Anchor.ID] = r.Session + "@" + string(m.Name)
+		}
+	}
 	switch sent := a.countRecordings(m, left); {
 	case sent >= made:
+	case sent+len(shared) >= made:
+		a.remark(about.saying(Elsewhere, "%d of the %d recordings of %s are recorded under an entry of the same time: %s",
+			made-sent, made, a.ID, strings.Join(slices.Compact(slices.Sorted(maps.Values(shared))), ", ")))
 	case a.now < left.At.Add(reportDelay):
 		a.remark(about.saying(Running, "%s has not sent all recordings of %s yet", m.Name, a.ID))
 	default:

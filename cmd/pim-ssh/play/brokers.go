@@ -61,8 +61,7 @@ func (s *Source) connect(ctx context.Context) error {
 func (s *Source) list(ctx context.Context, g *gathering) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
 	if g.Kind != summary.ByGrant {
-		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack),
-			To: cmp.Or(g.EndedAt, g.From.Add(2*statement.Day)).Add(verify.Slack)}
+		query = api.RecordingQuery{Host: g.Hosts[0], From: g.From.Add(-verify.Slack), To: g.entryEnd()}
 	}
 	for _, b := range s.brokers {
 		if b.places = map[recordingKey][]api.Recording{}; b.err != nil {

@@ -234,9 +234,14 @@ func (s *Source) addReports(g *gathering, host statement.HostName, since stateme
 	return kept[0].Head().Index, nil
 }
 
+// entryEnd returns a time after which an entry has no more recordings.
+func (g *gathering) entryEnd() statement.Time {
+	return cmp.Or(g.EndedAt, g.From.Add(2*statement.Day)).Add(verify.Slack)
+}
+
 func (g *gathering) isEndedBy(r statement.Report) bool {
 	if g.Kind != summary.ByGrant {
-		return r.What == statement.HostLeft && summary.EntryID(r.Session, r.Host) == g.ID || r.At > g.From.Add(2*statement.Day)
+		return r.At > g.entryEnd()
 	}
 	return r.What == statement.GrantEnded && r.Grant == g.ID || r.At > g.until.Add(verify.Slack)
 }

@@ -1,0 +1,191 @@
+package verify
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+var (
+	frank     = must(age.GenerateX25519Identity())
+	recipient = policy.Recipient(frank.Recipient().String())
+	firstID   = statement.RecordingID(strings.Repeat("a", 26))
+)
+
+func withRecordings(doc *policy.Document) {
+	doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 30 * statement.Day}
+	for name, role := range doc.Roles {
+		role.Record = policy.RecordOn
+		doc.Roles[name] = role
+	}
+}
+
+// story is a grant of alice's on one host, with a login of five pieces. Tests change its parts before they read it.
+type story struct {
+	*brokertest.Deployment
+	host       statement.HostName
+	key        ssh.Signer
+	dossier    broker.Dossier
+	grant      broker.Grant
+	enrolment  statement.Proof
+	reports    []statement.Report    // opened, an anchor of 2 pieces, the last anchor, closed, ended
+	signers    map[uint64]ssh.Signer // of reports, if not key
+	more       []event.Event
+	pieces     [][]byte
+	others     [][][]byte // what further brokers have
+	identities []age.Identity
+	in         Input
+}
+
+func newStory(t *testing.T) *story {
+	d, key := brokertest.New(t, withRecordings), brokertest.Key(t)
+	enrolment := d.Enrolment("db1", "db", key)
+	return tell(d, "db1", key, enrolment, d.Dossier("alice", "db-admin", "db1", 3600, key, "bob"))
+}
+
+func tell(d *brokertest.Deployment, host statement.HostName, key ssh.Signer, enrolment statement.Proof, dossier broker.Dossier) *story {
+	s := &story{Deployment: d, host: host, key: key, enrolment: enrolment, dossier: dossier, signers: map[uint64]ssh.Signer{},
+		grant: must(broker.Prove(d.Chain, dossier)), identities: []age.Identity{frank}}
+	s.in = Input{ID: string(s.grant.ID), Now: s.at(7200)}
+	s.record(nil)
+	return s
+}
+
+func (s *story) at(seconds statement.Seconds) statement.Time { return s.grant.From.Add(seconds) }
+
+// record makes the pieces and the reports, with each header changed by edit.
+func (s *story) record(edit func(*recording.Header)) {
+	s.pieces = nil
+	for range 5 {
+		s.pieces = append(s.pieces, s.seal(uint64(len(s.pieces)+1), s.key, edit))
+	}
+	s.reports = nil
+	s.report(statement.SessionOpened, 10, nil)
+	s.report(statement.SessionRecorded, 30, &statement.Anchor{ID: firstID, Pieces: 2, Newest: s.hash(2)})
+	s.report(statement.SessionRecorded, 60, &statement.Anchor{ID: firstID, Pieces: 5, Newest: s.hash(5), Last: true})
+	s.report(statement.SessionClosed, 60, nil)
+	s.report(statement.GrantEnded, 3600, nil)
+}
+
+func (s *story) report(what statement.ReportWhat, at statement.Seconds, anchor *statement.Anchor) {
+	r := statement.Report{Head: s.Head(statement.KindReport, ""), Sequence: uint64(len(s.reports) + 1), What: what,
+		Grant: string(s.grant.ID), Session: "s-1", Service: "sshd", Account: s.grant.Accounts[0], At: s.at(at), Anchor: anchor}
+	r.Host, r.Created, r.NotAfter = s.host, r.At, r.At+60
+	if what == statement.GrantEnded {
+		r.Session, r.Service, r.Account = "", "pim-hostd", ""
+	}
+	s.reports = append(s.reports, r)
+}
+
+func (s *story) hash(number uint64) statement.Hash {
+	return must(recording.ParsePiece(s.pieces[number-1])).Proof.Hash()
+}
+
+// seal makes a piece that prints its number, or has the events given.
+func (s *story) seal(number uint64, key ssh.Signer, edit func(*recording.Header), events ...recording.Event) []byte {
+	h := recording.Header{Deployment: s.Chain.Deployment(), Host: s.host, Grant: s.grant.ID, Session: "s-1", Service: "sshd",
+		Account: s.grant.Accounts[0], Recording: firstID, Began: s.at(10), Number: number,
+		Until: s.at(statement.Seconds(10 + 10*number)), Last: number == 5}
+	if number > 1 {
+		h.Previous = s.hash(number - 1)
+	}
+	if edit != nil {
+		edit(&h)
+	}
+	if len(events) == 0 {
+		events = append(events, recording.Event{Kind: recording.KindOutput, At: time.Second, Data: fmt.Append(nil, number)})
+	}
+	var data []byte
+	for _, e := range events {
+		data = e.Append(data)
+	}
+	return must(must(recording.Seal(h, data, []policy.Recipient{recipient}, key)).Encode())
+}
+
+func filed(d broker.Dossier) []event.Event {
+	events := []event.Event{&event.RequestFiled{Proof: d.Request}}
+	for _, decision := range d.Decisions {
+		events = append(events, &event.DecisionFiled{Request: d.Stem().Request(), Proof: decision})
+	}
+	return events
+}
+
+func storeOf(name string, pieces [][]byte) Store {
+	return Store{name, func(Listed) iter.Seq2[[]byte, error] {
+		return func(yield func([]byte, error) bool) {
+			for _, p := range pieces {
+				if !yield(p, nil) {
+					return
+				}
+			}
+		}
+	}}
+}
+
+// read returns what was played, and the remarks, each as its kind and its numbers.
+func (s *story) read() (played, remarks string, texts []string) {
+	in := s.in
+	in.Chain, in.Events = s.Chain, append(filed(s.dossier), &event.HostEnrolled{Host: s.host, Proof: s.enrolment})
+	in.Events = append(in.Events, s.more...)
+	for _, r := range s.reports {
+		proof := must(statement.Sign(r, cmp.Or(s.signers[r.Sequence], s.key)))
+		in.Events = append(in.Events, &event.HostReported{Host: r.Host, Proof: proof})
+	}
+	stores := []Store{storeOf("b1", s.pieces)}
+	for i, pieces := range s.others {
+		stores = append(stores, storeOf(fmt.Sprint("b", i+2), pieces))
+	}
+	var short []string
+	note := func(r Remark) {
+		word := string(r.Kind)
+		if r.First != 0 {
+			word += fmt.Sprintf(" %d-%d", r.First, r.Last)
+		}
+		short, texts = append(short, word), append(texts, r.Text)
+	}
+	a := Open(in)
+	for _, rec := range a.Recordings {
+		must(a.Read(rec, stores, s.identities, func(step Step) error {
+			if step.Remark != nil {
+				note(*step.Remark)
+			}
+			for _, e := range step.Events {
+				if e.Kind == recording.KindOutput {
+					played += string(e.Data)
+				}
+			}
+			return nil
+		}))
+	}
+	for _, r := range a.Remarks {
+		note(r)
+	}
+	return played, strings.Join(short, ", "), texts
+}
+
+func (s *story) expect(t *testing.T, played, remarks string) {
+	t.Helper()
+	if gotPlayed, got, texts := s.read(); gotPlayed != played || got != remarks {
+		t.Errorf("played %q with %q, want %q with %q\n%s", gotPlayed, got, played, remarks, strings.Join(texts, "\n"))
+	}
+}
