@@ -23,17 +23,16 @@ var december = time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 func pageOf(t *testing.T, d *brokertest.Deployment, log *brokertest.Log) (*month, string) {
 	m := newMonth(december)
 	m.chain = d.Chain
-	filed := map[broker.RequestID]summary.Event{}
+	follower, accesses := summary.NewFollower(d.Chain), summary.NewAccesses(summary.Question{Since: m.since})
 	for _, e := range log.Events {
 		if e.Head().At < m.since.Add(-leadIn) {
 			continue
 		}
-		row := summary.Of(e)
-		if row.Kind == "RequestFiled" {
-			filed[row.Request] = row
-		}
-		_ = m.add(e, row.WithRequest(filed[row.Request]))
+		row, _ := follower.Row(e)
+		accesses.Add(e, row)
+		_ = m.add(e, row)
 	}
+	m.Accesses = accesses.Answer(follower, log.Now)
 	var page strings.Builder
 	if err := m.render(&page, statement.LogHead{Size: uint64(len(log.Events))}); err != nil {
 		t.Fatal(err)
@@ -100,13 +99,17 @@ func TestADroppedHostHasNoStandingPrivilege(t *testing.T) {
 func TestHostileTextStaysText(t *testing.T) {
 	c := brokertest.NewCompany(t, 1, statement.TimeOf(december).Add(-60*statement.Day), 90)
 	hostile := "</table><script>alert(1)</script><img/src=x>\u202e" + strings.Repeat("W", 120)
-	c.Open(c.Ask("p001", "emergency-root", "h0", "", hostile))
+	g := c.Ask("p001", "emergency-root", "h0", "", hostile)
+	c.Open(g)
+	c.Events[len(c.Events)-1].(*event.GrantOpened).Grant.From = 1 // the first of the grants
+	c.Add(&event.GrantRevoked{Grant: g.ID, Why: broker.Reason{Text: hostile}},
+		&event.GrantReviewed{Grant: g.ID, Person: "frank", Proof: brokertest.Unsigned(statement.Review{Reason: hostile})})
 	for _, what := range []statement.ReportWhat{"ran", "residue", "entered", "drilled"} {
 		c.Report("h0", statement.Report{What: what, Service: "sshd", Account: `CORP\SQL`, Command: hostile,
 			Items: []string{hostile}})
 	}
 	_, page := pageOf(t, c.Deployment, c.Log)
-	if n := strings.Count(page, "&lt;script&gt;"); n != 5 {
+	if n := strings.Count(page, "&lt;script&gt;"); n != 8 {
 		t.Errorf("the text stands %d times", n)
 	}
 	for _, active := range []string{"<script", "<img", "\u202e", "://", "ZgotmplZ"} {

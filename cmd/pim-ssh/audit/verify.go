@@ -147,8 +147,8 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 		if v.Refused > 0 {
 			refused = fmt.Sprintf("%d refused", v.Refused)
 		}
-		env.Term.Info("%s", fmt.Sprintf("  %d statements verified, %s; %d grants computed again", v.Statements, refused,
-			v.Grants))
+		env.Term.Info("%s", fmt.Sprintf("  %s verified, %s; %s computed again", cli.Count(int(v.Statements), "statement"),
+			refused, cli.Count(int(v.Grants), "grant")))
 		return nil
 	}
 	env.Term.Result("%s: NOT SOUND", v.Record)
