@@ -1,9 +1,11 @@
 package main
 
 import (
+	"net"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker/recording"
 	"pim-ssh/pam/record"
@@ -226,6 +228,31 @@ func TestTransferGetsTheUmaskOfBashrcWhichGetsNoInput(t *testing.T) {
 	h.put(t, "file", "content")
 	wantOutput(t, h.sh(t, `scp -O file h:copy; kill $(cat job); stat -c %a copy; cat stolen`), "from bashrc\n600\n")
 	h.ended(t).want(t, recording.KindError, "from bashrc")
+}
+
+func TestTransferDoesNotGoPastARestrictingShell(t *testing.T) {
+	d := newDesk(t)
+	cmd := d.command(t, "sh", "-c", `../pim-record login --socket record.sock`)
+	cmd.Env = []string{"SHELL=/bin/echo", "SSH_ORIGINAL_COMMAND=scp -t ."}
+	wantOutput(t, cmd, "-c scp -t .\n")
+	d.ended(t).want(t, recording.KindNote, "recorded as a command")
+}
+
+func TestSFTPStillLogsToSyslog(t *testing.T) {
+	d := newDesk(t)
+	log, err := net.ListenPacket("unixgram", d.path("log"))
+	check(t, err)
+	defer log.Close()
+	cmd := d.command(t, "unshare", "--mount", "sh", "-ec", `mkdir dev; for f in null log; do touch dev/$f; done
+		mount --bind /dev/null dev/null; mount --bind log dev/log; mount --rbind dev /dev; ../pim-record login --socket record.sock`)
+	cmd.Env = []string{"PATH=/usr/bin:/bin", "SSH_ORIGINAL_COMMAND=internal-sftp -f LOCAL3 -l INFO"}
+	wantOutput(t, cmd, "")
+	line := make([]byte, 1024)
+	check(t, log.SetDeadline(time.Now().Add(limit)))
+	n, _, err := log.ReadFrom(line)
+	if got := string(line[:n]); err != nil || !strings.HasPrefix(got, "<158>") || !strings.Contains(got, "session opened") {
+		t.Errorf("got %q, %v", got, err)
+	}
 }
 
 func TestDisguisedTransfersAreRecorded(t *testing.T) {

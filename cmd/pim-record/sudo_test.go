@@ -100,6 +100,22 @@ func TestSudoRecordsTheTerminalAndNoUnechoedPassword(t *testing.T) {
 	r.wantNowhere(t, "hunter2")
 }
 
+func TestSudoTakesKeysWhileItsOutputGoesToAFile(t *testing.T) {
+	s := newSudoer(t, "required", logSettings)
+	terminal, shown := s.onTerminal(t, `sudo bash -c 'read -sp password: p; echo length ${#p}' >file; cat file`)
+	shown.expect(t, "password:")
+	fmt.Fprint(terminal, "hunter2\r")
+	shown.expect(t, "length 7")
+	s.ended(t).wantNowhere(t, "hunter2")
+}
+
+func TestSudoSaysThatItsRecorderWasKilled(t *testing.T) {
+	s := newSudoer(t, "", logSettings)
+	wantOutput(t, s.sh(t, `sudo sh -c 'for p in /proc/[0-9]*; do
+		if [ $p/fd/1 -ef file ] && [ "$(cat $p/comm)" = pim-record ]; then kill -9 ${p#/proc/}; fi; done' >file || echo $?`),
+		"pim-ssh: pim-record was killed; output may be missing\n1\n")
+}
+
 func TestSudoStreamsBehaveAsWithoutRecording(t *testing.T) {
 	for name, c := range map[string]struct{ script, want, input, output string }{
 		"a piped script":      {`echo 'echo $((6*7))' | sudo -i sh | tail -1`, "42\n", "echo $((6*7))\n", "42\n"},

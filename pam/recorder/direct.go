@@ -47,8 +47,12 @@ func (l *login) runTransfer(t transfer) (syscall.WaitStatus, error) {
 // adopts the umask and directory that it then has. Those files can change the answer, so it is judged anew.
 func (l *login) expand() (transfer, error) {
 	shell := l.shell
-	if !slices.Contains([]string{"bash", "dash", "ksh", "sh", "zsh"}, filepath.Base(shell)) {
+	switch filepath.Base(shell) {
+	case "bash", "dash", "ksh", "sh", "zsh":
+	case "csh", "fish", "tcsh": // they have another syntax
 		shell = "/bin/sh"
+	default:
+		return transfer{}, fmt.Errorf("the shell %s may decide what the account runs", shell)
 	}
 	answer, err := l.ask(program{shell, []string{filepath.Base(shell), "-c", `{ umask; printf '\000%s' "$PWD" ` + l.command + "; } >&3"}})
 	if err != nil {
