@@ -75,9 +75,9 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 	if err != nil {
 		return // brokers adopt no such policy
 	}
+	about := Alert{Next: "pim-ssh policy show"}
 	if e.Index > 0 {
 		changes := d.difference(d.doc, next)
-		about := Alert{Next: "pim-ssh policy show"}
 		signers, _ := statement.OpenPayload(statement.KindPolicy, e.Proof)
 		for _, signer := range signers {
 			if steward, is := d.doc.KeyOwner(signer.Key); is {
@@ -87,6 +87,7 @@ func (d *Detector) adoptPolicy(e *event.PolicyAdopted) {
 		d.occurred(policy.PolicyChange, about, "policy revision %d: %s", e.Revision,
 			cmp.Or(summary.Some(changes, "; "), "nothing changes"))
 	}
+	d.observeKeep(next, about.Actors)
 	d.doc, d.Policy = next, e.Proof.Payload
 	d.updateEligibility()
 	d.announceRounds()

@@ -15,11 +15,12 @@ import (
 // Detector is what the rules remember of the events so far. Its fields are exported so that it can be saved as JSON.
 // It is not safe for concurrent use.
 type Detector struct {
-	Events  uint64         // how many it has seen
-	Raised  int            // alerts since the last event
-	Now     statement.Time // of the last event or hourly check
-	Checked statement.Time // the last full hour that was checked
-	Policy  []byte         // the payload in force
+	Events  uint64            // how many it has seen
+	Raised  int               // alerts since the last event
+	Now     statement.Time    // of the last event or hourly check
+	Checked statement.Time    // the last full hour that was checked
+	Policy  []byte            // the payload in force
+	Keep    statement.Seconds `json:",omitzero"` // of recordings, by the last policy that had any
 
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // on which a role has not acted yet
@@ -29,7 +30,7 @@ type Detector struct {
 	Roles      map[statement.RoleName]*roleUse
 	Hosts      map[statement.HostName]*host
 	Unreviewed map[string]*unreviewed // by the id of the grant or entry
-	Today      map[string]int         // see occurred
+	Today      map[string]int         // see occurred and observeAnchor
 
 	doc        *policy.Document
 	difference DifferenceFunc

@@ -81,6 +81,8 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 			d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", e.Host,
 				items)
 		}
+	case statement.SessionRecorded:
+		d.observeAnchor(report, about, row)
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
 		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts an earlier one: %s", e.Host, report.Why)

@@ -158,6 +158,13 @@ var ruleCases = map[policy.AlertRule]struct {
 	policy.DrillFailed: {nil,
 		func(r *record) { r.report(statement.HostDrilled, "") },
 		func(r *record) { r.report(statement.HostDrilled, "", "sudo") }, "it failed: sudo"},
+	policy.RecordingGap: {keep(400),
+		func(r *record) { r.anchor("db1", "", statement.Anchor{Pieces: 1}) },
+		func(r *record) { r.anchor("db1", "", statement.Anchor{Pieces: 2, Gaps: 1}) },
+		"db1 has a gap in the recording of session s-1 as root: the spool is full"},
+	policy.RecordingsShortened: {keep(30),
+		func(r *record) { r.revise(keep(400)); r.revise(func(doc *policy.Document) { doc.Recordings = nil }) },
+		func(r *record) { r.revise(keep(399)) }, "keeps recordings for 399d in place of 400d"},
 	policy.ReviewOverdue: {emergency,
 		func(r *record) {
 			g := r.ask(office)

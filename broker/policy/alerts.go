@@ -42,6 +42,9 @@ const (
 	DrillFailed        AlertRule = "drill_failed"
 	ReviewOverdue      AlertRule = "review_overdue"
 	EligibilityDue     AlertRule = "eligibility_due"
+
+	RecordingGap        AlertRule = "recording_gap"
+	RecordingsShortened AlertRule = "recordings_shortened"
 )
 
 // Severity says how urgent an alert is.
@@ -81,6 +84,7 @@ var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
 	ofGrant      bool // a role may act on it
 	offByDefault bool
+	ofRecordings bool // only a policy with recordings may name it, so its version is one that knows the rule
 }{
 	NewNetwork:      {ofGrant: true},
 	UnusualHour:     {ofGrant: true},
@@ -98,6 +102,7 @@ var alertRules = map[AlertRule]struct {
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
 	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
+	RecordingGap: {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
 }
 
 // AlertRules returns all rules, sorted.
@@ -129,6 +134,9 @@ func (c *checker) checkAlerts() {
 		c.checkVersion(path, 4)
 		if !c.checkAlertRule(path, rule) {
 			continue
+		}
+		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
+			c.report(path, "the policy has no recordings: remove this rule too")
 		}
 		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)

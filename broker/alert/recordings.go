@@ -1,0 +1,64 @@
+package alert
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+)
+
+// observeAnchor raises an alert when a host reports a gap that it had not reported today, or a recording without
+// pieces. Gaps come in floods, so a grant gets no second alert within a day while its first is open. Nor does a host
+// for its gaps outside known grants.
+func (d *Detector) observeAnchor(report statement.Report, about Alert, row summary.Event) {
+	anchor := *cmp.Or(report.Anchor, &statement.Anchor{Pieces: 1})
+	gaps, what := int(anchor.Gaps), "has a gap in the recording of"
+	if anchor.Pieces == 0 {
+		gaps, what = gaps+1, "could not record"
+	}
+	key := fmt.Sprint(policy.RecordingGap, " ", about.Host, " ", anchor.ID)
+	if gaps <= d.Today[key] {
+		return
+	}
+	d.Today[key] = gaps
+	if d.Requests[row.Request] != nil {
+		about.Person, about.Role, about.Request = row.Person, row.Role, row.Request
+		about.Next = "pim-ssh show " + report.Grant
+	}
+	if !d.hasOpenGap(about) {
+		d.occurred(policy.RecordingGap, about, "%s %s session %s as %s: %s", about.Host, what, report.Session,
+			report.Account, cmp.Or(report.Why, "it gives no reason"))
+	}
+}
+
+func (d *Detector) hasOpenGap(about Alert) bool {
+	for _, a := range slices.Backward(d.Alerts) {
+		if d.Now.Sub(a.At) >= statement.Day {
+			break
+		}
+		if a.Rule == policy.RecordingGap && a.AcknowledgedBy == "" && a.Request == about.Request &&
+			(a.Request != "" || a.Host == about.Host) {
+			return true
+		}
+	}
+	return false
+}
+
+// observeKeep raises an alert for a revision that keeps recordings for less time than the last one that had any.
+func (d *Detector) observeKeep(next *policy.Document, stewards []statement.Person) {
+	if next.Recordings == nil {
+		return
+	}
+	if keep := next.Recordings.Keep; keep < d.Keep {
+		about := Alert{Actors: stewards, Next: "to keep them, stewards must raise keep again before then: pim-ssh policy sign"}
+		d.occurred(policy.RecordingsShortened, about,
+			"policy revision %d keeps recordings for %s in place of %s: brokers delete older ones from %s on",
+			next.Revision, text.DurationInOneUnit(keep), text.DurationInOneUnit(d.Keep),
+			d.Now.Add(policy.ShorterKeepDelay))
+	}
+	d.Keep = next.Recordings.Keep
+}
