@@ -100,21 +100,29 @@ func (s *Store) trim(r api.Recording) error {
 		if f.size = 0; len(kept) == 0 { // which drops the index
 			return s.remove(r)
 		}
-		in, err := os.Open(f.path)
-		if err != nil {
-			return err
-		}
-		defer in.Close()
-		err = atomicfile.WriteStream(f.path, 0o600, func(w io.Writer) error {
-			for _, e := range kept {
-				if _, err := io.Copy(w, io.NewSectionReader(in, e.offset, e.length)); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		return cmp.Or(err, atomicfile.SyncDir(filepath.Dir(f.path)))
+		return s.rewrite(f.path, kept)
 	})
+}
+
+// rewrite replaces a file by some of its lines. The new file has one name for all, so a crash leaves at most one behind,
+// and the next call takes it.
+func (s *Store) rewrite(path string, kept []entry) error {
+	in, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(filepath.Join(s.config.Dir, "trimmed"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(kept) && err == nil; i++ {
+		_, err = io.Copy(out, io.NewSectionReader(in, kept[i].offset, kept[i].length))
+	}
+	if err = cmp.Or(err, out.Sync(), out.Close()); err != nil {
+		return errors.Join(err, os.Remove(out.Name()))
+	}
+	return cmp.Or(os.Rename(out.Name(), path), atomicfile.SyncDir(filepath.Dir(path)))
 }
 
 func readJSON[T keeping | copied](path string, into *T) error {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"hash/maphash"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -40,14 +39,16 @@ func (s *Store) withFile(r api.Recording, fn func(*file) error) error {
 	shard := &s.shards[maphash.Comparable(s.seed, r)%uint64(len(s.shards))]
 	shard.mu.Lock()
 	defer shard.mu.Unlock()
-	f, err := s.current(r, shard.files[r])
+	known := shard.files[r]
+	s.forget(shard, r)
+	f, err := s.current(r, known)
 	if err == nil {
 		err = fn(f)
 	}
-	if err != nil || f.size == 0 {
-		delete(shard.files, r)
+	if err != nil || f.size == 0 || s.indexed.Load()+int64(len(f.pieces)) > maxIndexed {
 		return err
 	}
+	s.indexed.Add(int64(len(f.pieces)))
 	f.usedAt, shard.files[r] = s.config.Now(), f
 	return nil
 }
@@ -79,15 +80,31 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	return f, err
 }
 
-// idleAfter is how long the index of a recording is kept without use.
-const idleAfter statement.Seconds = 120
+// Limits of indexes. A recording without one is read whole for each piece.
+const (
+	idleAfter  statement.Seconds = 120       // without use, after which one is dropped
+	maxIndexed                   = 4_000_000 // pieces in all that are kept, of 64 bytes each
+	maxPieces                    = 1_000_000 // of one recording: one every 2 s for 23 days
+)
+
+// forget drops an index. The caller holds the shard's lock.
+func (s *Store) forget(shard *shard, r api.Recording) {
+	if f := shard.files[r]; f != nil {
+		s.indexed.Add(-int64(len(f.pieces)))
+		delete(shard.files, r)
+	}
+}
 
 func (s *Store) forgetIdle() {
 	since := s.config.Now().Add(-idleAfter)
 	for i := range s.shards {
 		shard := &s.shards[i]
 		shard.mu.Lock()
-		maps.DeleteFunc(shard.files, func(_ api.Recording, f *file) bool { return f.usedAt < since })
+		for r, f := range shard.files {
+			if f.usedAt < since {
+				s.forget(shard, r)
+			}
+		}
 		shard.mu.Unlock()
 	}
 }

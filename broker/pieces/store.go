@@ -34,6 +34,7 @@ type Store struct {
 	config   Config
 	seed     maphash.Seed
 	shards   [1024]shard
+	indexed  atomic.Int64 // pieces in the shards
 	journals journals
 	folders  sync.RWMutex // held for reading from making a file's folders until it exists, and for writing to remove folders
 	keptFrom atomic.Int64 // the first day whose pieces have not expired
@@ -94,6 +95,9 @@ func (s *Store) Put(piece Verified) error {
 	return s.withFile(r, func(f *file) error {
 		if _, has := f.find(piece.key); has {
 			return syncFile(f.path) // the process that wrote it may have been killed before its sync
+		}
+		if len(f.pieces) >= maxPieces {
+			return broker.Refusef(broker.Invalid, "", "recording %s has %d pieces, and takes no more", r.ID, len(f.pieces))
 		}
 		cost := f.cost(piece)
 		if err := s.checkRoom(cost, r.Host); err != nil {

@@ -55,7 +55,7 @@ func TestAccessOfEveryCallerToEveryRoute(t *testing.T) {
 		for i, c := range m.callers {
 			cells[i] = fmt.Sprintf("%-12s", m.call(route, c))
 		}
-		fmt.Fprintf(&got, "%-28s%s\n", route.Method+" "+route.Path, strings.TrimRight(strings.Join(cells, ""), " "))
+		fmt.Fprintf(&got, "%-27s %s\n", route.Method+" "+route.Path, strings.TrimRight(strings.Join(cells, ""), " "))
 	}
 	if *update {
 		m.broker.must(os.WriteFile(accessFile, []byte(got.String()), 0o600))
@@ -83,6 +83,7 @@ func newAccessTable(t *testing.T) *accessTable {
 		fire.Emergency, fire.PlainKey, fire.Eligible = true, true, []policy.Name{"alice"}
 		fire.Dated = []policy.Eligibility{{Who: "erin", Until: brokertest.Now() + 3600}}
 		doc.Roles["fire"] = fire
+		brokertest.WithRecordings(doc)
 	}, nil)}
 	s := m.broker
 	s.grant("alice", "fire", "db1", brokertest.Key(t))
@@ -339,7 +340,7 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		status, err := c.peers.Status(ctx, "b1", m.broker.deployment.Chain.Current().Brokers["b1"], 0)
 		return string(status.Name), err
 	default:
-		return "", fmt.Errorf("no caller for %s", route.Name)
+		return m.callPiecesRoute(ctx, route, c)
 	}
 }
 
@@ -423,7 +424,8 @@ func TestEveryRouteHasAHandler(t *testing.T) {
 		if !strings.HasPrefix(route.Path, "/v1/") && route.Path != "/healthz" {
 			t.Errorf("%s is outside /v1/", route.Path)
 		}
-		if (route.MaxBody > 0) != (route.Name == api.RouteStatements || route.Name == api.RouteHostWatch) {
+		if (route.MaxBody > 0) != (route.Name == api.RouteStatements || route.Name == api.RouteHostWatch ||
+			route.Name == api.RoutePutPiece || route.Name == api.RoutePeerPutPiece) {
 			t.Errorf("%s %s takes %d bytes", route.Method, route.Path, route.MaxBody)
 		}
 		delete(bound, route.Name)

@@ -9,6 +9,8 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 )
 
 // Limits of one page of activity.
@@ -29,7 +31,7 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	known, _ := s.history.Request(id.Stem().Request())
-	return s.readActivity(id, max(after, known.Index), known.Last+1)
+	return s.readActivity(id, max(after, known.Index), known.Last+1, knownRules(r))
 }
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
@@ -40,7 +42,7 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
 }
 
-func (s *Server) readActivity(id broker.GrantID, after, events uint64) (api.Activity, error) {
+func (s *Server) readActivity(id broker.GrantID, after, events uint64, rules int) (api.Activity, error) {
 	var page api.Activity
 	member := []byte(`"grant":"` + id + `"`)
 	for read := 0; after < events-1; {
@@ -56,7 +58,8 @@ func (s *Server) readActivity(id broker.GrantID, after, events uint64) (api.Acti
 			after, read = after+1, read+1
 			var e event.HostReported
 			if event.MayBeKind(leaf, "HostReported") && json.Unmarshal(leaf, &e) == nil &&
-				bytes.Contains(e.Proof.Payload, member) && s.history.CountsFor(&e, id.Stem().Request()) {
+				bytes.Contains(e.Proof.Payload, member) && s.history.CountsFor(&e, id.Stem().Request()) &&
+				(rules >= 6 || summary.Body[statement.Report](e.Proof).What != statement.SessionRecorded) {
 				page.Reports = append(page.Reports, e.Proof)
 			}
 		}

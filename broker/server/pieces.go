@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
@@ -23,7 +25,7 @@ const (
 )
 
 // keepEvery is how often a broker deletes expired pieces and copies missing ones.
-const keepEvery = 5 * time.Second
+const keepEvery = 2 * time.Second
 
 var errNoStore = broker.Refusef(broker.Unavailable, "an operator finds the cause in the broker's journal",
 	"this broker cannot use its directory of recordings")
@@ -45,13 +47,20 @@ func (s *Server) newPieces(store *pieces.Store) *pieces.Cluster {
 	}}
 }
 
-// withPieces refuses a route if this broker has no store, so that the caller asks another one.
+// withPieces refuses a route if this broker has no store, so that the caller asks another one. It logs one failure a
+// minute: when a disk is full every host fails, and their lines would push alarms out of the journal.
 func (s *Server) withPieces(handle handler) handler {
-	return func(w http.ResponseWriter, r *http.Request) (any, error) {
-		if s.pieces == nil {
-			return nil, errNoStore
+	logging := rate.Sometimes{Interval: time.Minute}
+	return func(w http.ResponseWriter, r *http.Request) (answer any, err error) {
+		if err = errNoStore; s.pieces != nil {
+			answer, err = handle(w, r)
 		}
-		return handle(w, r)
+		if kind := broker.KindOf(err); err == nil || kind != "" && kind != broker.Unavailable {
+			return answer, err
+		}
+		logging.Do(func() { s.logFailure(r, err) })
+		answerError(w, err)
+		return nil, nil
 	}
 }
 

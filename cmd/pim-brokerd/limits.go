@@ -17,5 +17,6 @@ func (o *oversight) scrapeLimits(s metrics.Scrape, srv *server.Server) {
 	// a node that fails here is about to stop
 	_ = o.node.Load().ReadStaleUnsynced(func(state *fsm.State) { maps.Copy(used, state.LimitsUsed(clock())) })
 	o.history.WithDetector(func(d *alert.Detector) { used["open_alerts"] = float64(d.Open()) / alert.MaxAlerts })
+	o.scrapePieces(s, srv, used)
 	s.Limits("pim_broker_limit_used_ratio", used, o.config.Dir)
 }

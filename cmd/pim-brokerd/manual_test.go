@@ -38,7 +38,7 @@ func TestManualNamesEveryCommandAndFlag(t *testing.T) {
 
 func TestManualDescribesEverySettingOnce(t *testing.T) {
 	parents := map[string][]string{"SETTINGS": {""}, "ADDRESSES": {"notify.", "feed."}, "NOTIFY": {"notify."},
-		"FEED": {"feed."}, "METRICS": {"metrics."}}
+		"FEED": {"feed."}, "METRICS": {"metrics."}, "RECORDINGS": {"recordings."}}
 	var listed []string
 	section, depth := "", 0
 	for line := range strings.Lines(manual(t, "broker.yaml.5")) {

@@ -80,7 +80,6 @@ func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions
 		o.scrapeHosts(s, srv)
 		o.scrapeAlerts(s)
 		o.scrapeLimits(s, srv)
-		o.scrapePieces(s, srv)
 	}
 	return metrics.Server{Config: config, Log: o.log,
 		Collectors: []prometheus.Collector{metrics.Func(scrape), o.counts.events, o.counts.alerts, decisions.seconds},

@@ -22,15 +22,16 @@ func (m *member) openPieces() *pieces.Store {
 	return store
 }
 
-// scrapePieces adds the recordings' metrics, once the policy has had recordings.
-func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server) {
-	if m.Chain().KeepRecordings() == 0 {
+// scrapePieces adds the recordings' metrics and their limit's use, once the policy has had recordings.
+func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server, used map[string]float64) {
+	if used["recordings"] = 0; m.Chain().KeepRecordings() == 0 {
 		return
 	}
 	var usage pieces.Usage
 	if m.pieces != nil {
 		usage = m.pieces.Usage()
 	}
+	used["recordings"] = 1 - float64(usage.Room)/float64(max(1, usage.Used+usage.Room))
 	s.Add("pim_broker_recordings_bytes", "What recordings take on this disk.", float64(usage.Used))
 	s.Add("pim_broker_recordings_room_bytes", "What recordings may still take.", float64(usage.Room))
 	s.Add("pim_broker_pieces_stored_total", "Pieces of recordings that were stored.", float64(usage.Stored))

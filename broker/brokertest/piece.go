@@ -1,0 +1,38 @@
+package brokertest
+
+import (
+	"crypto/rand"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// recipient is a public key of age whose identity no test has.
+const recipient policy.Recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+
+// WithRecordings has a policy keep recordings for 30 days.
+func WithRecordings(doc *policy.Document) {
+	doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 30 * statement.Day}
+}
+
+// Header returns the header of a new recording that begins now.
+func (d *Deployment) Header(host statement.HostName, grant broker.GrantID) recording.Header {
+	return recording.Header{Deployment: d.Chain.Deployment(), Host: host, Grant: grant, Session: "s-1", Service: "sshd",
+		Account: "root", Recording: statement.RecordingID(strings.ToLower(rand.Text())), Began: Now(), Until: Now()}
+}
+
+// Piece seals so many bytes as one piece of a recording. It is not chained to the one before.
+func (d *Deployment) Piece(h recording.Header, number uint64, bytes int, host ssh.Signer) recording.Piece {
+	d.T.Helper()
+	if h.Number = number; number > 1 {
+		h.Previous = statement.Hash{1}
+	}
+	piece, err := recording.Seal(h, make([]byte, bytes), []policy.Recipient{recipient}, host)
+	d.must(err)
+	return piece
+}

@@ -1,0 +1,201 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/pieces"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+func (s *testBroker) hostSigner(name statement.HostName) ssh.Signer {
+	signer, err := ssh.NewSignerFromSigner(s.hosts[name])
+	s.must(err)
+	return signer
+}
+
+// callPiecesRoute is the access table's part about recordings. Everybody sends a piece that db1 signed.
+func (m *accessTable) callPiecesRoute(ctx context.Context, route api.Route, c accessCaller) (string, error) {
+	s := m.broker
+	b1, header := s.deployment.Chain.Current().Brokers["b1"], s.deployment.Header("db1", m.grant)
+	piece := s.deployment.Piece(header, 1, 10, s.hostSigner("db1"))
+	var err error
+	switch route.Name {
+	case api.RoutePutPiece:
+		err = c.client.PutPiece(ctx, piece)
+	case api.RouteRecordings:
+		_, err = c.client.Recordings(ctx, api.RecordingQuery{Grant: m.grant}, func(api.Recording) error { return nil })
+	case api.RoutePieces:
+		_, err = c.client.Pieces(ctx, api.RecordingOf(header), func(recording.Piece) error { return nil })
+	case api.RoutePeerPutPiece:
+		data, _ := piece.Encode()
+		err = c.peers.PutPiece(ctx, b1, data)
+	case api.RoutePeerRecordings:
+		_, err = c.peers.Recordings(ctx, b1, api.RecordingQuery{})
+	case api.RoutePeerPieces:
+		_, err = c.peers.Pieces(ctx, b1, api.RecordingOf(header), api.PieceKey{})
+	case api.RoutePeerJournals:
+		_, err = c.peers.Journals(ctx, b1)
+	case api.RoutePeerJournal:
+		_, err = c.peers.Journal(ctx, b1, "none", 0)
+	default:
+		err = fmt.Errorf("no caller for %s", route.Name)
+	}
+	return "ok", err
+}
+
+func TestAHostStoresOnlyItsOwnWholePieces(t *testing.T) {
+	s := newTestBroker(t, brokertest.WithRecordings, nil)
+	own, db1, web1 := s.deployment.Header("db1", ""), s.hostSigner("db1"), s.hostSigner("web1")
+	foreign := own
+	foreign.Deployment[0]++
+	altered, large := s.deployment.Piece(own, 1, 10, db1), s.deployment.Piece(own, 1, 10, db1)
+	altered.Sealed[0]++
+	large.Sealed = make([]byte, recording.MaxPiece)
+	for sentence, piece := range map[string]recording.Piece{
+		"another host's piece":        s.deployment.Piece(s.deployment.Header("web1", ""), 1, 10, web1),
+		"its piece under other names": s.deployment.Piece(s.deployment.Header("web1", ""), 1, 10, db1),
+		"its name with another key":   s.deployment.Piece(own, 1, 10, web1),
+		"another deployment's piece":  s.deployment.Piece(foreign, 1, 10, db1),
+		"altered sealed bytes":        altered,
+		"too many bytes":              large,
+		"a report":                    {Proof: s.refusalReport("db1", s.hosts["db1"])},
+		"garbage":                     {Proof: statement.Proof{Payload: []byte("\x00{"), Signatures: [][]byte{{1}}}},
+	} {
+		if err := s.hostClient("db1").PutPiece(t.Context(), piece); broker.KindOf(err) != broker.Invalid {
+			t.Errorf("%s: %v", sentence, err)
+		}
+	}
+	_, err := s.clientOf("frank").Recordings(t.Context(), api.RecordingQuery{}, func(r api.Recording) error {
+		return fmt.Errorf("%s was stored", r)
+	})
+	s.must(err)
+}
+
+func TestAuditorsGetEachPieceOnceAcrossPages(t *testing.T) {
+	s := newTestBroker(t, brokertest.WithRecordings, nil)
+	header, host := s.deployment.Header("db1", ""), s.hostClient("db1")
+	for _, number := range []uint64{4, 1, 3, 3, 2} { // the two of one number differ
+		piece := s.deployment.Piece(header, number, recording.MaxEvents, s.hostSigner("db1"))
+		s.must(host.PutPiece(t.Context(), piece))
+		s.must(host.PutPiece(t.Context(), piece))
+	}
+	var numbers []uint64
+	_, err := s.clientOf("frank").Pieces(t.Context(), api.RecordingOf(header), func(p recording.Piece) error {
+		h, _, err := p.Verify()
+		numbers = append(numbers, h.Number)
+		return err
+	})
+	if err != nil || !slices.Equal(numbers, []uint64{1, 2, 3, 3, 4}) {
+		t.Errorf("%v, %v", numbers, err)
+	}
+}
+
+func TestPiecesAreTakenOnceAPolicyHasHadRecordings(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	piece := s.deployment.Piece(s.deployment.Header("db1", ""), 1, 10, s.hostSigner("db1"))
+	if err := s.hostClient("db1").PutPiece(t.Context(), piece); broker.KindOf(err) != broker.Denied {
+		t.Errorf("before: %v", err)
+	}
+	s.revise(func(doc *policy.Document) { brokertest.WithRecordings(doc); doc.V = policy.Version })
+	s.revise(func(doc *policy.Document) { doc.Recordings = nil })
+	s.must(s.hostClient("db1").PutPiece(t.Context(), piece))
+	if keep := s.node.Chain().KeepRecordings(); keep != 30*statement.Day {
+		t.Errorf("pieces are kept for %d s", keep)
+	}
+}
+
+func TestOneHostTakesFewOfTheSlotsForPieces(t *testing.T) {
+	var slots puttingSlots
+	taken := 0
+	for host := range maxPutting {
+		for slots.take(statement.HostName(fmt.Sprint("h", host))) {
+			taken++
+		}
+	}
+	if taken != maxPutting || slots.byHost["h0"] != maxPuttingByHost {
+		t.Errorf("%d slots, %d of one host", taken, slots.byHost["h0"])
+	}
+	if slots.release("h0"); !slots.take("late") {
+		t.Error("a released slot is not free")
+	}
+}
+
+func TestActivityHasAnchorsOnlyForClientsThatKnowThem(t *testing.T) {
+	s := newTestBroker(t, brokertest.WithRecordings, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.submitReport("db1", statement.Report{What: statement.SessionRecorded, Grant: string(grant), Service: "sshd",
+		Account: "postgres", Session: "s-1", At: brokertest.Now(),
+		Anchor: &statement.Anchor{ID: s.deployment.Header("db1", grant).Recording}})
+	page, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
+	if err != nil || len(page.Reports) != 1 || !bytes.Contains(page.Reports[0].Payload, []byte(`"anchor"`)) {
+		t.Errorf("today's client: %+v, %v", page, err)
+	}
+	request := httptest.NewRequest(http.MethodGet, "/v1/activity/"+string(grant), nil)
+	request.Header, err = s.reader("alice").Sign(request.Method, request.RequestURI)
+	s.must(err)
+	request.Header.Set(api.HeaderRules, "5")
+	answer := httptest.NewRecorder()
+	if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK || strings.Contains(answer.Body.String(), "payload") {
+		t.Errorf("a client of 0.2.0: %d %s", answer.Code, answer.Body)
+	}
+}
+
+func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
+	s := newTestBroker(t, brokertest.WithRecordings, nil)
+	header := s.deployment.Header("db1", "")
+	for number := range uint64(5) {
+		s.must(s.hostClient("db1").PutPiece(t.Context(), s.deployment.Piece(header, number+1, recording.MaxEvents, s.hostSigner("db1"))))
+	}
+	dir, now, calls := t.TempDir(), brokertest.Now(), s.peersWithKey(s.deployment.BrokerKey)
+	defer calls.Close()
+	start := func(quota pieces.Size) *pieces.Cluster {
+		store, err := pieces.Open(pieces.Config{Dir: dir, Limits: pieces.Limits{Quota: quota},
+			Now: func() statement.Time { return now }, Log: slog.New(slog.DiscardHandler)})
+		s.must(err)
+		return &pieces.Cluster{Name: "b2", Store: store, Peers: calls,
+			Others: func() map[statement.BrokerName]policy.Broker { return s.deployment.Chain.Current().Brokers }}
+	}
+	b2 := start(3 << 20)
+	if err := b2.Repair(t.Context()); err == nil || b2.Behind()["b1"] == 0 {
+		t.Errorf("with too small a quota: %v, behind %v", err, b2.Behind())
+	}
+	stored := b2.Store.Usage().Stored
+	b2 = start(8 << 20)
+	if s.must(b2.Repair(t.Context())); stored+b2.Store.Usage().Stored != 5 || b2.Behind()["b1"] != 0 {
+		t.Errorf("%d pieces, then %+v, behind %v", stored, b2.Store.Usage(), b2.Behind())
+	}
+
+	files, _ := filepath.Glob(filepath.Join(dir, "days/*/*/*/*"))
+	data, err := os.ReadFile(files[0])
+	data[len(data)/2] ^= 1
+	s.must(cmp.Or(err, os.WriteFile(files[0], data, 0o600)))
+	b2 = start(8 << 20)
+	if s.must(b2.Repair(t.Context())); b2.Store.Usage().Damaged != 0 {
+		t.Error("it read a recording of which no journal has news")
+	}
+	for range 90 {
+		now = now.Add(statement.Day)
+		s.must(b2.Repair(t.Context()))
+	}
+	if usage := b2.Store.Usage(); usage.Stored != 1 {
+		t.Errorf("after 90 days: %+v", usage)
+	}
+}
