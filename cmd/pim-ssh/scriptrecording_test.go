@@ -70,7 +70,7 @@ func (s *script) losePiece(ts *testscript.TestScript, _ bool, args []string) {
 	files, err := filepath.Glob(filepath.Join(s.work, "dev", "broker", "*", "days", "*", "*", "*", "*"))
 	ts.Check(err)
 	for _, file := range files {
-		if lines := strings.Fields(ts.ReadFile(file)); len(lines) >= number {
+		if lines := strings.FieldsFunc(ts.ReadFile(file), func(r rune) bool { return r == '\n' }); len(lines) >= number {
 			ts.Check(os.WriteFile(file, []byte("\n"+strings.Join(slices.Delete(lines, number-1, number), "\n")+"\n"), 0o600))
 		}
 	}
