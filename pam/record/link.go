@@ -4,11 +4,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"net"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/sys/unix"
 
 	"pim-ssh/broker/recording"
 )
@@ -48,7 +50,7 @@ func (s *Sender) keepConnected() {
 
 // converse serves one connection. It returns the agent's reason if the agent stopped the recording, and otherwise nil.
 func (s *Sender) converse() (stop error) {
-	conn, err := net.Dial("unix", s.options.Socket)
+	conn, err := dial(s.options.Socket)
 	if err != nil {
 		return nil
 	}
@@ -68,6 +70,23 @@ func (s *Sender) converse() (stop error) {
 			}
 		}
 	}
+}
+
+// dial waits its turn if the socket's backlog is full, which any account can cause. net.Dial would fail then.
+func dial(path string) (net.Conn, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	socket := os.NewFile(uintptr(fd), path)
+	defer socket.Close()
+	for err = unix.EINTR; err == unix.EINTR; {
+		err = unix.Connect(fd, &unix.SockaddrUnix{Name: path})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return net.FileConn(socket)
 }
 
 func (s *Sender) hello() []byte {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"pim-ssh/broker/recording"
 )
 
@@ -199,6 +201,29 @@ func TestOnlyRequiredRecordingNeedsAnAnswerToStart(t *testing.T) {
 	o.Required, o.Patience = true, time.Millisecond
 	if _, err := Start(o); err == nil || !strings.Contains(err.Error(), "pim-hostd doctor") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestRecorderWaitsItsTurnInAFullBacklog(t *testing.T) {
+	l := listen(t, false)
+	raw, err := l.Listener.(*net.UnixListener).SyscallConn()
+	check(t, err)
+	check(t, raw.Control(func(fd uintptr) { check(t, unix.Listen(int(fd), 0)) }))
+	const recorders = 20
+	dialled := make(chan error, recorders)
+	for range recorders {
+		go func() {
+			conn, err := dial(l.options.Socket)
+			if dialled <- err; err == nil {
+				conn.Close()
+			}
+		}()
+	}
+	for range recorders {
+		check(t, <-dialled)
+		conn, err := l.Accept()
+		check(t, err)
+		conn.Close()
 	}
 }
 
