@@ -138,11 +138,12 @@ set_up_host() { # MACHINE
   on "$1" pim-hostd enforce
 }
 
-# fill_policy: put the keys of people, custodians and brokers into the policy template
+# fill_policy: put the keys of people, custodians, brokers and recordings into the policy template
 fill_policy() {
   local policy person machine stanzas='' stanza
   policy=$(<"$STATE/policy.yaml")$'\n'
   ! has_directory || policy=$(fill_issuer "$policy")$'\n'
+  [[ $policy != *@recordings@* ]] || policy=${policy//@recordings@/"$(as frank pim-ssh audit keygen --quiet recordings.key)"}
   for person in "${PEOPLE[@]}" "${CUSTODIANS[@]}"; do
     policy=${policy//"@$person@"/"$(<"$STATE/keys/$person.pub")"}
   done

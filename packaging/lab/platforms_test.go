@@ -81,8 +81,11 @@ type platformLab struct {
 }
 
 func (p platform) withBroker(t *testing.T) {
-	s := platformLab{fullLab{labtest.Up(t, "--hosts", "1",
-		"--system", "b1="+p.name, "--system", "db1="+p.name, "--system", "desk="+p.name)}, p}
+	flags := []string{"--hosts", "1", "--system", "b1=" + p.name, "--system", "db1=" + p.name, "--system", "desk=" + p.name}
+	if p.name == "sudo-rs" { // it logs no terminal, which doctor would find
+		flags = append(flags, "--unrecorded")
+	}
+	s := platformLab{fullLab{labtest.Up(t, flags...)}, p}
 	s.root(t, p.is)
 	t.Run("the story", s.story)
 	t.Run("an upgrade ends no session", s.upgrade)

@@ -1,5 +1,5 @@
 # The lab's policy. `lab up` writes each person's and custodian's key in place of the name between two @, and the brokers' lines in
-# place of their own.
+# place of their own. The recipient of recordings is the key that it makes as frank's ~/recordings.key.
 version: 1
 people:
   alice: {keys: ["@alice@"]}
@@ -42,3 +42,13 @@ roles:
     approvals: none
     plain_key: true
     longest: 8h
+  # `lab up --unrecorded` leaves out everything from here on.
+  recorded:
+    hosts: any
+    accounts: [root]
+    sudo: [{as: root, commands: [ALL]}]
+    eligible: [alice]
+    approvals: {count: 1, from: [approvers]}
+    longest: 2h
+    record: true
+recordings: {recipients: ["@recordings@"], keep: 30d}

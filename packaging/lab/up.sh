@@ -11,7 +11,7 @@ verb_up() {
   # Without a trap, bash ignores an interrupt while it waits for a program that the interrupt does not end.
   trap 'exit 130' INT
   trap 'exit 143' TERM HUP
-  local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' off=() systems=() choice machine
+  local brokers=1 hosts=2 bare='' policy='' directory='' hybrid='' keep='' idle='' unrecorded='' off=() systems=() choice machine
   while [ $# -gt 0 ]; do
     case $1 in
       --brokers) brokers=${2:?}; shift 2 ;;
@@ -22,6 +22,7 @@ verb_up() {
       --directory) directory=y; shift ;;
       --keep) keep=y; shift ;;
       --idle) idle=y; shift ;;
+      --unrecorded) unrecorded=y; shift ;;
       --system) systems+=("${2:?}"); shift 2 ;;
       --trixie) systems+=("${2:?}=trixie"); shift 2 ;;
       --off) off+=("${2:?}"); shift 2 ;;
@@ -45,6 +46,7 @@ verb_up() {
   chmod 700 "$STATE"
   name_machines "$brokers" "$hosts" "$directory" >"$STATE/order"
   plan "$bare" "${policy:-$HERE/${directory:+directory/}policy.yaml}" "$hybrid"
+  [[ -z $unrecorded || -n $bare ]] || sed -i '/^  # .lab up --unrecorded/,$d' "$STATE/policy.yaml"
   [ -z "$idle" ] || touch "$STATE/idle"
   for machine in "${off[@]}"; do
     need_machine "$machine"

@@ -20,7 +20,7 @@ func TestUpgradeFromAReleaseWithoutUplink(t *testing.T) {
 	source := t.TempDir()
 	tool(t, "bash", "-ec", `git -c safe.directory='*' -C "$0" archive "$1" | tar -xC "$2"; SOURCE_DATE_EPOCH=1 COMMIT=$1 make -s -C "$2" package`,
 		top, release020, source)
-	s := fullLab{labtest.Up(t)}
+	s := fullLab{labtest.Up(t, "--unrecorded")} // 0.2.0 cannot read a policy that records
 	s.Put(t, "db1", "/root/old.deb", 0o644, read(t, debs(t, filepath.Join(source, "build"))["pim-ssh-host"]))
 	s.Put(t, "db1", "/root/new.deb", 0o644, read(t, packages(t)["pim-ssh-host"]))
 	root := func(line string) string { return s.Exec(t, "db1", "sh", "-ec", line).Want(t, 0).Out }
