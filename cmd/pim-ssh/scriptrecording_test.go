@@ -23,7 +23,8 @@ import (
 
 // session HOST REQUEST|- NAME OUTPUT... does what a host does for a login under a grant, or with - for a break-glass
 // entry: it sends a piece for each output, which may have Go's escapes, and reports. Without outputs it reports the
-// grant's end. The host has enrolled with hostkey.pub, and the recipient is $RECIPIENT.
+// grant's end. A session named hidden was an hour ago, and is not reported.
+// The host has enrolled with hostkey.pub, and the recipient is $RECIPIENT.
 func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	host, now := s.hosts[statement.HostName(args[0])], statement.TimeOf(time.Now())
 	h := recording.Header{Deployment: host.chain.Deployment(), Host: host.head.Host, Session: args[2], Service: "sudo",
@@ -34,6 +35,9 @@ func (s *script) session(ts *testscript.TestScript, _ bool, args []string) {
 	report := func(what statement.ReportWhat, anchor *statement.Anchor) {
 		ts.Check(host.report(statement.Report{What: what, Grant: string(h.Grant), Session: h.Session, Service: h.Service,
 			Account: h.Account, Anchor: anchor}))
+	}
+	if h.Session == "hidden" {
+		h.Began, report = now.Add(-3600), func(statement.ReportWhat, *statement.Anchor) {}
 	}
 	outputs := args[3:]
 	if len(outputs) == 0 {

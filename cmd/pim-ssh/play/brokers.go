@@ -18,7 +18,7 @@ import (
 	"pim-ssh/broker/summary"
 )
 
-// Limits of what one broker may list for one grant or entry.
+// Limits of what one broker may list for one grant, entry or period.
 const (
 	maxListed     = 1_000_000
 	maxUnanchored = 10_000
@@ -57,6 +57,39 @@ func (s *Source) connect(ctx context.Context) error {
 	return nil
 }
 
+// listedGrants returns the grants of which any broker has a recording from the period, so that the broker whose record
+// is read cannot hide one. Lists have no person or role. The newest grants may not be in that record yet.
+func (s *Source) listedGrants(ctx context.Context) map[string]bool {
+	q, grants := s.record.Question, map[string]bool{}
+	if q.ID != "" || q.Person != "" || q.Role != "" {
+		return grants
+	}
+	settled := s.shared.Now.Add(-verify.Slack)
+	query := api.RecordingQuery{Host: q.Host, From: q.Since, To: min(cmp.Or(q.Until, settled), settled)}
+	for _, b := range s.brokers {
+		seen := 0
+		_, err := b.client.Recordings(ctx, query, func(r api.Recording) error {
+			if seen++; seen > maxListed {
+				return errEnough
+			}
+			grants[string(r.Grant)] = true
+			return nil
+		})
+		if !errors.Is(err, errEnough) {
+			s.leave(ctx, b, err)
+		}
+	}
+	delete(grants, "") // break-glass
+	return grants
+}
+
+// leave asks a broker no more after an error.
+func (s *Source) leave(ctx context.Context, b *brokerStore, err error) {
+	if b.err = err; err != nil && ctx.Err() == nil {
+		s.c.Term.Warn("going on without the recordings of broker %s: %s", b.name, err)
+	}
+}
+
 // list asks each broker for the recordings of a grant or entry, and returns those that the record does not anchor.
 func (s *Source) list(ctx context.Context, g *gathering) (all []verify.Listed) {
 	query := api.RecordingQuery{Grant: broker.GrantID(g.ID), Host: s.record.Host}
@@ -68,9 +101,8 @@ func (s *Source) list(ctx context.Context, g *gathering) (all []verify.Listed) {
 			continue
 		}
 		listed, err := b.list(ctx, query, g)
-		if all, b.err = append(all, listed...), err; err != nil && ctx.Err() == nil {
-			s.c.Term.Warn("going on without the recordings of broker %s: %s", b.name, err)
-		}
+		all = append(all, listed...)
+		s.leave(ctx, b, err)
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package play
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -65,20 +66,40 @@ func play(ctx context.Context, env *cli.Env, s *audit.Selection, o Options) erro
 		return err
 	}
 	show := NewShow(env, o)
+	return show.Finish(source.showAll(ctx, show, accesses))
+}
+
+// showAll shows the accesses, and then the grants that only a broker's list of recordings names.
+func (s *Source) showAll(ctx context.Context, show *Show, accesses []*summary.Access) error {
+	listed := s.listedGrants(ctx)
 	for _, a := range accesses {
-		if s.ID == "" && !mayBeRecorded(c.Chain(), a) {
+		isListed := listed[a.ID]
+		if delete(listed, a.ID); s.record.ID == "" && !isListed && !mayBeRecorded(s.shared.Chain, a) {
 			show.NotRecorded++
-			continue
-		}
-		var in verify.Input
-		if in, err = source.Input(ctx, a); err == nil {
-			err = show.Access(ctx, verify.Open(in), source.Stores)
-		}
-		if err != nil {
-			break
+		} else if err := s.show(ctx, show, a); err != nil {
+			return err
 		}
 	}
-	return show.Finish(err)
+	for _, id := range slices.Sorted(maps.Keys(listed)) {
+		found, err := s.ask(summary.Question{ID: id, Host: s.record.Host}).Grants()
+		if err == nil {
+			err = s.show(ctx, show, found[0])
+		} else if broker.KindOf(err) == broker.Missing {
+			err = show.Access(ctx, verify.Open(verify.Input{ID: id, Chain: s.shared.Chain}), s.Stores)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Source) show(ctx context.Context, show *Show, a *summary.Access) error {
+	in, err := s.Input(ctx, a)
+	if err != nil {
+		return err
+	}
+	return show.Access(ctx, verify.Open(in), s.Stores)
 }
 
 // accesses returns what was asked for. A period also has the earlier grants whose sessions went on into it.

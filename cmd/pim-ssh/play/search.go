@@ -96,7 +96,7 @@ func (v *searchView) end(state) error {
 	}
 	if v.searched++; v.isBroken {
 		if v.incomplete++; v.incomplete <= maxUnsearched {
-			v.unsearched = append(v.unsearched, v.heading.String())
+			v.unsearched = append(v.unsearched, fmt.Sprintf("  %.300s", v.heading))
 		}
 	}
 	return v.out.Flush()
@@ -108,8 +108,6 @@ func (v *searchView) close() error {
 	if v.incomplete > 0 {
 		v.env.Term.Warn("%scould not search all of %s:", ownLine, cli.Count(v.incomplete, "recording"))
 	}
-	for _, heading := range v.unsearched {
-		v.env.Term.Warn("%s  %.300s", ownLine, heading)
-	}
+	warn(v.env, v.unsearched)
 	return err
 }

@@ -203,9 +203,7 @@ func shortID(id statement.RecordingID) string { return string(id[:min(len(id), 8
 // is why the caller stopped early. A fault is an error.
 func (s *Show) Finish(failed error) error {
 	failed = cmp.Or(failed, s.view.close())
-	for _, line := range s.repeated {
-		s.env.Term.Warn("%s%s", ownLine, line)
-	}
+	warn(s.env, s.repeated)
 	if s.omitted > 0 {
 		s.env.Term.Warn("%sand %d more, which -o json lists", ownLine, s.omitted)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"os"
 	"time"
 
 	xterm "golang.org/x/term"
@@ -34,7 +35,7 @@ type player struct {
 
 // newTerminalView falls back to text where standard output cannot move a cursor.
 func newTerminalView(env *cli.Env, o Options) view {
-	size := terminalSize(env)
+	size := terminalSize(env.Stdout)
 	if size == nil || env.Getenv("TERM") == "dumb" {
 		return newTextView(env)
 	}
@@ -46,13 +47,13 @@ func newTerminalView(env *cli.Env, o Options) view {
 		resized: func(int, int) error { return nil }, restore: restore}
 }
 
-// terminalSize returns nil if standard output is no terminal.
-func terminalSize(env *cli.Env) func() (columns, rows int) {
-	if env.Stdout == nil || !term.IsTerminal(env.Stdout) {
+// terminalSize returns nil for a file that is no terminal.
+func terminalSize(file *os.File) func() (columns, rows int) {
+	if file == nil || !term.IsTerminal(file) {
 		return nil
 	}
 	return func() (int, int) {
-		columns, rows, _ := xterm.GetSize(int(env.Stdout.Fd())) // a serial line has no size
+		columns, rows, _ := xterm.GetSize(int(file.Fd())) // a serial line has no size
 		return cmp.Or(max(columns, 0), 80), cmp.Or(max(rows, 0), 24)
 	}
 }

@@ -48,6 +48,15 @@ func (p printer) print(margin, text string) {
 	}
 }
 
+// warn prints lines of play's that quote a recording to standard error.
+func warn(env *cli.Env, lines []string) {
+	p := newPrinter(env.Stderr, terminalSize(env.Stderr))
+	for _, text := range lines {
+		p.print(ownLine, text)
+	}
+	p.out.Flush()
+}
+
 type headingJSON struct {
 	Type     string `json:"type"` // recording
 	*heading `json:",embed"`
@@ -72,7 +81,7 @@ type textView struct {
 }
 
 func newTextView(env *cli.Env) *textView {
-	return &textView{printer: newPrinter(&env.Results, terminalSize(env)), isJSON: env.JSON()}
+	return &textView{printer: newPrinter(&env.Results, terminalSize(env.Stdout)), isJSON: env.JSON()}
 }
 
 func (v *textView) begin(h *heading) error {

@@ -19,6 +19,11 @@ type cell struct {
 
 const rightHalf = -1
 
+func (c cell) isBlank() bool {
+	const reversed = 1 << 7
+	return (c.r == 0 || c.r == ' ') && c.mark == 0 && c.style.background == "" && c.style.attributes&reversed == 0
+}
+
 // row has the cells up to the last one that was written.
 type row []cell
 
@@ -61,7 +66,7 @@ func used(rows []row) int {
 }
 
 func (r row) trimmed() row {
-	for len(r) > 0 && (r[len(r)-1] == cell{} || r[len(r)-1] == cell{r: ' '}) {
+	for len(r) > 0 && r[len(r)-1].isBlank() {
 		r = r[:len(r)-1]
 	}
 	return r
