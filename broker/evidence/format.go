@@ -1,0 +1,172 @@
+package evidence
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+)
+
+// Kind is that of the manifest. Its signature counts for no statement.
+const Kind statement.Kind = "evidence"
+
+// format is the only version of the folder that this code reads and writes.
+const format = 1
+
+// Limits of a folder.
+const (
+	maxFiles    = 500_000
+	maxList     = 64 << 20 // bytes of SHA256SUMS, and of contents.json
+	maxDocument = 4 << 20  // bytes of an event, a policy revision or the manifest
+	maxSmall    = 8 << 10  // bytes of a signature, a checkpoint or a proof
+	maxHeld     = 1 << 30  // bytes of all that is read into memory; recordings are not
+	maxFaults   = 1000
+)
+
+// The files that every folder has.
+const (
+	fileManifest  = "manifest.json"
+	fileSignature = "manifest.sig"
+	fileSums      = "SHA256SUMS"
+	fileContents  = "contents.json"
+	fileSigners   = "allowed_signers"
+	fileReadme    = "README.txt"
+)
+
+// No name comes from people or hosts, so each is valid and distinct on every file system.
+var (
+	directories = []string{"checkpoints", "events", "policy", "recordings", "removals", "statements"}
+	listedName  = regexp.MustCompile(`^(README\.txt|allowed_signers|contents\.json|(` + strings.Join(directories, "|") +
+		`)/[0-9]{1,20}(\.[a-z0-9-]{1,20}){1,3})$`)
+)
+
+func policyName(revision uint64) string     { return fmt.Sprintf("policy/%d", revision) }
+func eventName(index uint64) string         { return fmt.Sprintf("events/%d", index) }
+func checkpointName(n int) string           { return fmt.Sprintf("checkpoints/%d", n) }
+func removalName(n int) string              { return fmt.Sprintf("removals/%d", n) }
+func recordingFile(n int) string            { return fmt.Sprintf("recordings/%d.jsonl", n) }
+func signatureFile(of string, n int) string { return fmt.Sprintf("%s.%d.sig", of, n) }
+
+// manifest is what the auditor signs. Its head names the newest policy revision in the folder.
+type manifest struct {
+	statement.Head `json:",embed"`
+	Format         int            `json:"format"`
+	Sums           statement.Hash `json:"sums"`  // of SHA256SUMS, which names every other file
+	Bytes          int64          `json:"bytes"` // of the largest of those files
+}
+
+// Question is what the auditor asked for.
+type Question struct {
+	ID     string             `json:"id,omitzero"`
+	Since  statement.Time     `json:"since,omitzero"`
+	Until  statement.Time     `json:"until,omitzero"`
+	Person statement.Person   `json:"person,omitzero"`
+	Host   statement.HostName `json:"host,omitzero"`
+	Role   statement.RoleName `json:"role,omitzero"`
+}
+
+// contents says which files belong to which grant or entry.
+type contents struct {
+	Question     Question       `json:"question"`
+	Copied       statement.Time `json:"copied"` // when the record was read, by the auditor's clock
+	AllReports   bool           `json:"all_reports"`
+	Disputed     bool           `json:"disputed,omitzero"` // the auditor has seen another revision of the newest number
+	Checkpoints  int            `json:"checkpoints"`
+	ProviderKeys []uint64       `json:"provider_keys"` // events
+	Accesses     []listedAccess `json:"accesses"`
+}
+
+type listedAccess struct {
+	ID         string            `json:"id"`
+	Events     []uint64          `json:"events"`             // rising
+	Removals   []int             `json:"removals,omitempty"` // of its hosts; an operator signed each, so it needs no event
+	Recordings []listedRecording `json:"recordings"`
+	Holes      []verify.Remark   `json:"holes,omitempty"` // in hosts' reports, where the folder has not all of them
+}
+
+type listedRecording struct {
+	verify.Listed `json:",embed"`
+	File          int `json:"file,omitzero"` // none if no broker had a piece
+}
+
+// isHole reports whether a remark follows from the numbers of a host's reports, those about other people included.
+func isHole(r verify.Remark) bool { return r.Kind == verify.ReportsMissing && r.From != 0 }
+
+// sums has the hash of each file by its name. Its text is that of sha256sum(1).
+type sums map[string]statement.Hash
+
+func (s sums) encode() []byte {
+	var text bytes.Buffer
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		fmt.Fprintf(&text, "%s  %s\n", s[name], name)
+	}
+	return text.Bytes()
+}
+
+func parseSums(text []byte) (sums, error) {
+	s, previous := sums{}, ""
+	for line := range strings.Lines(string(text)) {
+		digits, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
+		hash, err := statement.ParseHash(digits)
+		switch {
+		case err != nil || !listedName.MatchString(name) || name <= previous:
+			return nil, fmt.Errorf("line %d: want a sha256 and the name of a file of evidence, sorted by name", len(s)+1)
+		case len(s) == maxFiles:
+			return nil, fmt.Errorf("it lists more than %d files", maxFiles)
+		}
+		s[name], previous = hash, name
+	}
+	return s, nil
+}
+
+// encodeHashes writes a proof of inclusion or consistency, a hash a line.
+func encodeHashes(hashes []tlog.Hash) []byte {
+	var text []byte
+	for _, hash := range hashes {
+		text = append(base64.StdEncoding.AppendEncode(text, hash[:]), '\n')
+	}
+	return text
+}
+
+func parseHashes(text []byte) (hashes []tlog.Hash, err error) {
+	for line := range strings.Lines(string(text)) {
+		hash, err := tlog.ParseHash(strings.TrimSuffix(line, "\n"))
+		if err != nil {
+			return nil, errors.New("want a hash in base64 on each line")
+		}
+		hashes = append(hashes, hash)
+	}
+	return hashes, nil
+}
+
+const readme = `This folder is evidence from pim-ssh. This text is only for reading, and proves nothing.
+
+Verify the folder, with no key and no network:
+
+    pim-ssh evidence verify FOLDER --deployment ID
+
+Get ID from a steward of the deployment, or from a contract or an earlier audit, and get pim-ssh yourself.
+Never take either from this folder or from whoever handed it over: a forger would bring their own.
+
+With the key of a recipient of recordings:
+
+    pim-ssh evidence play FOLDER --deployment ID --identity FILE
+
+Without pim-ssh, check the files and any one statement:
+
+    sha256sum -c SHA256SUMS
+    ssh-keygen -Y verify -f allowed_signers -I alice -n request@pim-ssh \
+        -s statements/12.request.1.sig < statements/12.request.json
+
+The name after -I is the statement's "person", or host:NAME. That shows which key signed. Whose key it is follows
+from policy/: the sha256 of policy/1.json is ID, and each later revision names the one before it.
+`

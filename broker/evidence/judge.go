@@ -1,0 +1,278 @@
+package evidence
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Access is a grant or an entry of a folder. Its Remarks say what is wrong with it.
+type Access struct {
+	*verify.Access
+	holds []string
+	dir   fs.FS
+	files map[recordingKey]string
+}
+
+type recordingKey struct {
+	host    statement.HostName
+	id      statement.RecordingID
+	session string
+}
+
+func (a *Access) say(format string, args ...any) {
+	a.holds = append(a.holds, fmt.Sprintf(format, args...))
+}
+
+func (a *Access) fault(kind verify.Kind, format string, args ...any) {
+	a.Remarks = append(a.Remarks, verify.Remark{Kind: kind, Text: fmt.Sprintf(format, args...)})
+}
+
+// judge finds what the events prove of one grant or entry.
+func (f *Folder) judge(listed listedAccess) *Access {
+	a := &Access{dir: f.files.fs, files: map[recordingKey]string{}}
+	in := verify.Input{ID: listed.ID, Chain: f.chain.WithKeys(nil), Host: f.contents.Question.Host, Now: f.contents.Copied}
+	var own []event.Event
+	for _, index := range slices.Concat(f.contents.ProviderKeys, listed.Events) {
+		e := f.events[index]
+		if in.Events = append(in.Events, e); subjectOf(e) == listed.ID {
+			own = append(own, e)
+		}
+	}
+	for _, n := range listed.Removals {
+		in.Removals = append(in.Removals, f.removals[n])
+	}
+	for _, rec := range listed.Recordings {
+		if in.Listed = append(in.Listed, rec.Listed); rec.File != 0 {
+			a.files[recordingKey{rec.Host, rec.ID, rec.Session}] = recordingFile(rec.File)
+		}
+	}
+	a.Access = verify.Open(in)
+	if !f.contents.AllReports {
+		a.Remarks = slices.DeleteFunc(a.Remarks, isHole)
+		for _, hole := range listed.Holes {
+			hole.Kind = verify.ReportsMissing
+			a.Remarks = append(a.Remarks, hole)
+		}
+	}
+	if a.From == 0 { // Remarks says why
+		return a
+	}
+	if a.Grant != nil {
+		f.tellGrant(a, own)
+	}
+	for _, r := range a.Reports() {
+		a.tellReport(r)
+	}
+	for _, e := range own {
+		f.tellEnd(a, e, own)
+	}
+	return a
+}
+
+// tellGrant proves the grant under the policy of its time.
+func (f *Folder) tellGrant(a *Access, own []event.Event) {
+	var d broker.Dossier
+	var opened *event.GrantOpened
+	for _, e := range own {
+		switch e := e.(type) {
+		case *event.RequestFiled:
+			d.Request = e.Proof
+		case *event.DecisionFiled:
+			d.Decisions = append(d.Decisions, e.Proof)
+		case *event.GrantOpened:
+			opened = e
+		}
+	}
+	if opened == nil {
+		a.fault(verify.Unapproved, "the folder lacks the event by which brokers opened %s", a.ID)
+		return
+	}
+	then, err := f.policyOf(d, opened.Grant)
+	if err != nil {
+		a.fault(verify.Unapproved, "the signed statements do not prove %s as brokers opened it: %v", a.ID, err)
+		return
+	}
+	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
+	r, g := checked.Request, opened.Grant
+	a.say("%s asked for %s on %s at %s, and signed with %s: %q", r.Person, r.Role,
+		strings.Join(summary.Scope(r.Hosts, r.Labels), ", "), r.Created, signedWith(r.Signer.Key, r.SignedIn), r.Reason)
+	f.doubtSignIn(then, r.Head)
+	if r.Ticket != "" {
+		a.say("The request names the ticket %q.", r.Ticket)
+	}
+	if r.Extends != "" {
+		a.say("It extends %s.", r.Extends)
+	}
+	f.tellApprovals(a, then, d, checked)
+	a.say("Revision %d of the policy proves the grant: %s may use %s on %s from %s until %s.", then.Ref().Revision, g.Person,
+		g.Role, strings.Join(summary.Scope(g.Hosts, g.Labels), ", "), g.From, g.Until)
+	a.say("The role gave: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
+	if _, err := broker.Prove(f.chain, d); err != nil {
+		a.say("The newest revision here, %d, would no longer give it: %v.", f.chain.Ref().Revision, err)
+	}
+}
+
+// policyOf returns the chain up to the first revision under which the dossier proves the grant that brokers opened.
+func (f *Folder) policyOf(d broker.Dossier, opened broker.Grant) (policy.Chain, error) {
+	request, _, first := broker.OpenStatement[statement.Request](f.chain, d.Request)
+	if first != nil {
+		return policy.Chain{}, first
+	}
+	for revision := request.Policy.Revision; revision <= f.chain.Ref().Revision; revision++ {
+		g, err := broker.Prove(f.chain.Until(revision), d)
+		if err == nil && g.Person == opened.Person && g.Role == opened.Role && slices.Equal(g.Hosts, opened.Hosts) &&
+			maps.Equal(g.Labels, opened.Labels) && g.From == opened.From && g.Until == opened.Until {
+			return f.chain.Until(revision), nil
+		}
+		if first == nil || broker.KindOf(first) == broker.Unavailable { // a decision names a later revision
+			first = cmp.Or(err, errors.New("they give another person, role, hosts or window"))
+		}
+	}
+	return policy.Chain{}, first
+}
+
+func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, checked broker.CheckedDossier) {
+	if checked.NeedsNoApproval() {
+		a.say("The policy asked for no approval.")
+	}
+	var counted []broker.Approval
+	checked.DropApprovals(func(approval broker.Approval) bool {
+		counted = append(counted, approval)
+		return false
+	})
+	for _, approval := range counted {
+		at := slices.IndexFunc(d.Decisions, func(p statement.Proof) bool { return p.Hash() == approval.Decision })
+		decision, o, err := broker.OpenStatement[statement.Decision](then, d.Decisions[at])
+		if err != nil {
+			continue
+		}
+		a.say("%s approved at %s, and signed with %s%s", approval.Person, approval.Created,
+			signedWith(o.Signers[0].Key, approval.SignIn), because(decision.Reason))
+		f.doubtSignIn(then, decision.Head)
+	}
+}
+
+func signedWith(key statement.Key, s *policy.SignIn) string {
+	if s == nil {
+		return key.Fingerprint()
+	}
+	return fmt.Sprintf("%s, signed in at %s as %q", key.Fingerprint(), s.Issuer, s.Subject)
+}
+
+func because(reason string) string {
+	if reason == "" {
+		return "."
+	}
+	return fmt.Sprintf(": %q", reason)
+}
+
+// doubtSignIn notes a token whose key no steward signed.
+func (f *Folder) doubtSignIn(then policy.Chain, head statement.Head) {
+	issuer := then.Current().Issuers[head.SignIn.Issuer]
+	if key, err := broker.KeyOfToken(then, head.SignIn); err == nil && issuer.KeysURL != "" {
+		f.doubt("That the key %q, on which the sign-in of %s rests, was a key of %s. Brokers fetched it from %s, and the folder "+
+			"has only their word; the provider can confirm it.", key.ID, head.Person, head.SignIn.Issuer, issuer.KeysURL)
+	}
+}
+
+// tellEnd tells of ends and reviews, and whose word each is.
+func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
+	p, isSigned := event.ProofOf(e)
+	switch e := e.(type) {
+	case *event.GrantLapsed:
+		a.say("Brokers say that it ran to its end.")
+		return
+	case *event.GrantAlerted:
+		a.say("Brokers say that the alert %s fired for it at %s.", e.Rule, e.At)
+		return
+	case *event.GrantRevoked:
+		if !isSigned {
+			a.say("Brokers say that it was revoked at %s%s", e.At, because(e.Why.String()))
+			return
+		}
+	case *event.GrantReturned, *event.GrantReviewed, *event.EntryReviewed, *event.CertificateIssued:
+	default:
+		return
+	}
+	if !isSigned {
+		return
+	}
+	if err := f.tellSigned(a, p, own); err != nil {
+		a.fault(verify.Forged, "the statement in event %d is forged: %v", e.Head().Index, err)
+	}
+}
+
+func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) error {
+	o, err := statement.Open(p)
+	if err != nil {
+		return err
+	}
+	then, _, err := identify(f.chain, o)
+	if err != nil {
+		return err
+	}
+	head := o.Body.Header()
+	f.doubtSignIn(then, head)
+	isOwn := func(hash statement.Hash) bool {
+		return slices.ContainsFunc(own, func(e event.Event) bool {
+			p, has := event.ProofOf(e)
+			return has && p.Hash() == hash
+		})
+	}
+	end, _ := o.Body.(statement.End)
+	review, isReview := o.Body.(statement.Review)
+	certificate, _ := o.Body.(statement.Certificate)
+	switch isHolder := string(head.Person) == a.Who; {
+	case end.Grant == a.ID && end.How == statement.Return && isHolder:
+		a.say("%s signed its return at %s%s", head.Person, head.Created, because(end.Reason))
+	case end.Grant == a.ID && end.How == statement.Revoke:
+		a.say("%s signed its revocation at %s%s", head.Person, head.Created, because(end.Reason))
+	case isReview && (review.Grant == a.ID || isOwn(review.Entry)):
+		a.say("%s signed a review at %s%s", head.Person, head.Created, because(review.Reason))
+	case certificate.Grant == a.ID && isHolder:
+		a.say("%s added the key %s at %s.", head.Person, certificate.Key.Fingerprint(), head.Created)
+	default:
+		return fmt.Errorf("this %s of %s is not one of %s", head.Kind, head.Person, a.ID)
+	}
+	return nil
+}
+
+// tellReport tells what a host signed.
+func (a *Access) tellReport(r statement.Report) {
+	var what string
+	switch items := strings.Join(r.Items, "; "); r.What {
+	case statement.SessionOpened:
+		what = fmt.Sprintf("session %s began, by %s as %s", r.Session, r.Service, r.Account)
+	case statement.SessionClosed:
+		what = fmt.Sprintf("session %s ended", r.Session)
+	case statement.SessionRefused:
+		what = fmt.Sprintf("it refused %s as %s: %s", r.Service, r.Account, r.Why)
+	case statement.CommandRan:
+		what = fmt.Sprintf("sudo ran as %s: %s", r.Account, r.Command)
+	case statement.GrantEnded:
+		what = fmt.Sprintf("the grant was over; sessions that it ended: %d", r.Sessions)
+	case statement.ResidueFound:
+		what = "this was left behind: " + items
+	case statement.HostEntered:
+		what = strings.TrimSuffix(fmt.Sprintf("an entry without a grant (%s) began as %s: %s", summary.EntryKind(r), r.Account,
+			items), ": ")
+	case statement.HostLeft:
+		what = strings.TrimSuffix("the entry ended: "+items, ": ")
+	default:
+		return
+	}
+	a.say("%s signed that at %s %s", r.Host, r.At, what)
+}

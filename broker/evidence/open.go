@@ -1,0 +1,385 @@
+package evidence
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+)
+
+// Folder is a folder whose files are as an auditor of the deployment signed them, and whose events are in the record.
+// What they prove of each grant is in Accesses, and in Verdict.
+type Folder struct {
+	Accesses []*Access
+
+	files       *files
+	manifest    manifest
+	signers     []statement.Signer // of the manifest
+	contents    contents
+	chain       policy.Chain // with the keys of providers that the record has
+	checkpoints []audit.Signed
+	events      map[uint64]event.Event
+	removals    map[int]statement.Proof
+	doubts      []string // what the folder cannot prove, beyond what no folder can
+}
+
+// Open verifies a folder for the deployment with an id. It opens no link. If any file is wrong the error is a *Damage,
+// which names each. The folder must stay readable while its recordings are read.
+func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
+	files := &files{fs: dir, present: map[string]bool{}, used: map[string]bool{}, faults: map[string]string{}}
+	if err := files.list("."); err != nil {
+		return nil, err
+	}
+	f := &Folder{files: files, events: map[uint64]event.Event{}, removals: map[int]statement.Proof{}}
+	if !files.present[fileManifest] && !files.present[fileSums] {
+		return nil, ErrNoFolder
+	}
+	if f.readManifest(deployment) && f.readChain(deployment) && f.readContents() && f.readCheckpoints() {
+		f.readEvents()
+		f.checkWriter()
+	}
+	if len(files.faults) == 0 {
+		f.checkRest()
+	}
+	if err := files.damage(); err != nil {
+		return nil, err
+	}
+	for _, listed := range f.contents.Accesses {
+		f.Accesses = append(f.Accesses, f.judge(listed))
+	}
+	return f, nil
+}
+
+// ErrNoFolder is the error for a directory that has neither of the files with which evidence begins.
+var ErrNoFolder = errors.New("it is no folder of evidence: it has no " + fileManifest)
+
+// readManifest compares every file with the signed list. Who signed that is known only with the policy.
+func (f *Folder) readManifest(deployment statement.Hash) bool {
+	payload, hasPayload := f.files.readUnlisted(fileManifest, maxDocument)
+	text, hasSignature := f.files.readUnlisted(fileSignature, maxSmall)
+	list, hasList := f.files.readUnlisted(fileSums, maxList)
+	if !hasPayload || !hasSignature || !hasList {
+		return false
+	}
+	var version struct {
+		Format int `json:"format"`
+	}
+	signature, err := unarmour(text)
+	if err != nil {
+		f.files.fault(fileSignature, "it was altered: %v", err)
+		return false
+	}
+	if f.signers, err = statement.OpenPayload(Kind, statement.Proof{Payload: payload, Signatures: [][]byte{signature}}); err != nil {
+		f.files.fault(fileManifest, "it or %s was altered: %v", fileSignature, err)
+	} else if json.Unmarshal(payload, &version) == nil && version.Format > format {
+		f.files.fault(fileManifest, "it has format %d, and this program reads %d: get a newer pim-ssh", version.Format, format)
+	} else if err = statement.DecodeStrict(payload, &f.manifest); err != nil || f.manifest.Format != format || f.manifest.Kind != Kind {
+		f.files.fault(fileManifest, "it is no manifest of evidence")
+	} else if f.manifest.Deployment != deployment { // its own id is not shown, lest somebody type that
+		f.files.fault(fileManifest, "it is of another deployment than %s", deployment)
+	}
+	if _, isWrong := f.files.faults[fileManifest]; isWrong {
+		return false
+	}
+	if statement.HashOf(list) != f.manifest.Sums {
+		f.files.fault(fileSums, "it was altered: it is not the list that %s names", fileManifest)
+	}
+	if f.files.sums, err = parseSums(list); err != nil {
+		f.files.fault(fileSums, "%v", err)
+		return false
+	}
+	f.files.compareAll(f.manifest.Bytes)
+	return true
+}
+
+func unarmour(text []byte) ([]byte, error) {
+	block, _ := pem.Decode(text)
+	if block == nil || !bytes.Equal(armour(block.Bytes), text) {
+		return nil, errors.New("it is no SSH signature as pim-ssh writes them")
+	}
+	return block.Bytes, nil
+}
+
+// readChain follows the policy from the revision whose hash is the deployment's id.
+func (f *Folder) readChain(deployment statement.Hash) bool {
+	for revision := uint64(1); revision <= max(f.manifest.Policy.Revision, 1); revision++ {
+		name := policyName(revision) + ".json"
+		p, read := f.readProof(policyName(revision))
+		if !read {
+			return false
+		}
+		if err := f.advance(p, deployment); err != nil {
+			f.files.fault(name, "the policy chain breaks or forks here: %v", err)
+			return false
+		}
+	}
+	if f.chain.Ref() != f.manifest.Policy {
+		f.files.fault(policyName(f.chain.Ref().Revision)+".json", "the policy chain is forked: %s names another revision %d",
+			fileManifest, f.manifest.Policy.Revision)
+	}
+	return f.chain.Ref() == f.manifest.Policy
+}
+
+func (f *Folder) readProof(name string) (p statement.Proof, read bool) {
+	p.Payload, read = f.files.read(name+".json", statement.MaxPolicy)
+	for n := 1; read && (n == 1 || f.files.present[signatureFile(name, n)]); n++ {
+		text, has := f.files.read(signatureFile(name, n), maxSmall)
+		signature, err := unarmour(text)
+		if err != nil {
+			f.files.fault(signatureFile(name, n), "%v", err)
+		}
+		p.Signatures, read = append(p.Signatures, signature), has && err == nil
+	}
+	return p, read
+}
+
+func (f *Folder) advance(p statement.Proof, deployment statement.Hash) (err error) {
+	if f.chain.Ref().Revision == 0 {
+		if p.Hash() != deployment {
+			return errors.New("its hash is not the deployment's id")
+		}
+		f.chain, err = policy.Genesis(p)
+		return err
+	}
+	next, err := f.chain.Advance(p)
+	if errors.As(err, new(*policy.Announced)) {
+		next, err = f.chain.Adopt(p)
+		f.doubt("That revision %d of the policy came into force. Custodians signed it in place of the stewards, who could "+
+			"overtake it during a delay.", next.Ref().Revision)
+	}
+	if err == nil {
+		f.chain = next
+	}
+	return err
+}
+
+func (f *Folder) doubt(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(f.doubts, text) {
+		f.doubts = append(f.doubts, text)
+	}
+}
+
+func (f *Folder) readContents() bool {
+	data, read := f.files.read(fileContents, maxList)
+	if !read {
+		return false
+	}
+	err := statement.DecodeStrict(data, &f.contents)
+	if err == nil && (f.contents.Checkpoints < 1 || len(f.contents.Accesses) == 0) {
+		err = errors.New("it names no checkpoint, or no grant or entry")
+	}
+	if err != nil {
+		f.files.fault(fileContents, "%v", err)
+	}
+	return err == nil
+}
+
+// readCheckpoints verifies the first checkpoint, and that each other is of the same record.
+func (f *Folder) readCheckpoints() bool {
+	for n := 1; n <= f.contents.Checkpoints; n++ {
+		name := checkpointName(n) + ".txt"
+		text, read := f.files.read(name, maxSmall)
+		if !read {
+			return false
+		}
+		signed, err := replay.OpenCheckpoint(f.chain, text)
+		if err == nil && slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Broker == signed.Broker }) {
+			err = fmt.Errorf("it is a second one of broker %s", signed.Broker)
+		}
+		if err == nil && n > 1 {
+			err = f.checkAgrees(checkpointName(n)+".proof", signed)
+		}
+		if err != nil {
+			f.files.fault(name, "%v", err)
+			return false
+		}
+		if _, err := audit.Open(text, f.chain.Deployment(), f.chain.Current().LogKeys()); err != nil {
+			f.doubt("That broker %s signed its checkpoint while its key counted. The newest policy here no longer lists that key.",
+				signed.Broker)
+		}
+		f.checkpoints = append(f.checkpoints, signed)
+	}
+	return true
+}
+
+func (f *Folder) checkAgrees(name string, newer audit.Signed) error {
+	older := f.checkpoints[0]
+	if older.Size > newer.Size {
+		older, newer = newer, older
+	}
+	proof, read := f.readHashes(name)
+	if read && tlog.CheckTree(proof, int64(newer.Size), tlog.Hash(newer.Root), int64(older.Size), tlog.Hash(older.Root)) != nil {
+		return fmt.Errorf("%s does not show that brokers %s and %s signed the same record", name, older.Broker, newer.Broker)
+	}
+	return nil
+}
+
+func (f *Folder) readHashes(name string) ([]tlog.Hash, bool) {
+	text, read := f.files.read(name, maxSmall)
+	hashes, err := parseHashes(text)
+	if err != nil {
+		f.files.fault(name, "%v", err)
+	}
+	return hashes, read && err == nil
+}
+
+func (f *Folder) readEvents() {
+	var keys []policy.KeySet
+	for _, index := range f.contents.ProviderKeys {
+		switch e := f.readEvent(index).(type) {
+		case nil:
+		case *event.ProviderKeysChanged:
+			keys = append(keys, e.Set)
+		default:
+			f.files.fault(eventName(index)+".json", "it has no keys of a provider")
+		}
+	}
+	f.chain = f.chain.WithKeys(keys)
+	for _, listed := range f.contents.Accesses {
+		for i, index := range listed.Events {
+			if i > 0 && index <= listed.Events[i-1] {
+				f.files.fault(fileContents, "the events of %.80s are out of order", listed.ID)
+			}
+			f.readEvent(index)
+		}
+		for _, n := range listed.Removals {
+			if _, has := f.removals[n]; !has && len(f.files.faults) < maxFaults {
+				f.removals[n], _ = f.readProof(removalName(n))
+			}
+		}
+	}
+}
+
+// readEvent returns an event that every checkpoint covers; nil after a fault.
+func (f *Folder) readEvent(index uint64) event.Event {
+	name := eventName(index) + ".json"
+	if f.files.used[name] || len(f.files.faults) == maxFaults {
+		return f.events[index]
+	}
+	leaf, hasLeaf := f.files.read(name, maxDocument)
+	proof, hasProof := f.readHashes(eventName(index) + ".proof")
+	if !hasLeaf || !hasProof {
+		return nil
+	}
+	first := f.checkpoints[0]
+	if slices.ContainsFunc(f.checkpoints, func(c audit.Signed) bool { return c.Size <= index }) ||
+		tlog.CheckRecord(proof, int64(first.Size), tlog.Hash(first.Root), int64(index), tlog.RecordHash(leaf)) != nil {
+		f.files.fault(name, "its proof does not show it as event %d of the record that the brokers signed", index)
+		return nil
+	}
+	e, err := event.Decode(leaf)
+	if err == nil && e.Head().Index != index {
+		err = fmt.Errorf("it calls itself event %d", e.Head().Index)
+	}
+	if err != nil {
+		f.files.fault(name, "%v", err)
+		return nil
+	}
+	f.checkPlace(e)
+	f.events[index] = e
+	return e
+}
+
+// checkPlace refuses a chain that lacks the revision under which a statement in the record was made.
+func (f *Folder) checkPlace(e event.Event) {
+	p, _ := event.ProofOf(e)
+	var head statement.Head
+	if json.Unmarshal(p.Payload, &head) != nil || head.Deployment != f.chain.Deployment() || head.Policy.Revision == 0 {
+		return // it has no statement, or a forged one, which is a finding about its grant
+	}
+	switch name := policyName(head.Policy.Revision) + ".json"; f.chain.Place(head.Policy) {
+	case policy.Ahead:
+		f.files.fault(name, "the policy chain is cut: event %d was made under this revision", e.Head().Index)
+	case policy.Foreign:
+		f.files.fault(name, "the policy chain is forked: event %d was made under another revision %d", e.Head().Index,
+			head.Policy.Revision)
+	case policy.Known:
+	}
+}
+
+// checkWriter refuses a manifest that no auditor of the newest revision signed.
+func (f *Folder) checkWriter() {
+	then, signIn, err := identify(f.chain, signedBy(f.manifest.Head, f.signers))
+	switch {
+	case err != nil:
+		f.files.fault(fileSignature, "no auditor signed the folder: %v", err)
+	case !then.Current().As(signIn).Auditor(f.manifest.Person):
+		f.files.fault(fileSignature, "%s signed the folder, and is no auditor", f.manifest.Person)
+	default:
+		f.doubtSignIn(then, f.manifest.Head)
+	}
+}
+
+// checkRest checks the files that follow from others, and refuses those that belong to nothing.
+func (f *Folder) checkRest() {
+	loose := newLooseFiles(f.chain, f.files.expect)
+	for _, e := range f.events {
+		loose.add(e)
+	}
+	for n, p := range f.removals {
+		loose.addRemoval(n, p)
+	}
+	loose.close(f.manifest.Head)
+	f.files.used[fileReadme] = true
+	for _, listed := range f.contents.Accesses {
+		for _, rec := range listed.Recordings {
+			name := recordingFile(rec.File)
+			if _, has := f.files.sums[name]; rec.File != 0 && (!has || f.files.used[name]) {
+				f.files.fault(name, "it is missing, or stands for two recordings")
+			}
+			f.files.used[name] = rec.File != 0
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.files.sums)) {
+		if !f.files.used[name] {
+			f.files.fault(name, "it was added: it belongs to nothing in %s", fileContents)
+		}
+	}
+	f.checkBelonging()
+}
+
+// Stores returns where the pieces of one of the access's recordings are, for verify.Access.Read.
+func (a *Access) Stores(rec *verify.Recording) []verify.Store {
+	name, has := a.files[recordingKey{rec.Host, rec.ID, rec.Session}]
+	if !has {
+		return nil
+	}
+	return []verify.Store{{Name: name, Pieces: func(verify.Listed) iter.Seq2[[]byte, error] { return lines(a.dir, name) }}}
+}
+
+func lines(dir fs.FS, name string) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		file, err := dir.Open(name)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer file.Close()
+		scanner := bufio.NewScanner(file)
+		scanner.Buffer(nil, recording.MaxPiece+1)
+		for scanner.Scan() {
+			if !yield(bytes.Clone(scanner.Bytes()), nil) {
+				return
+			}
+		}
+		if err := scanner.Err(); err != nil {
+			yield(nil, err)
+		}
+	}
+}

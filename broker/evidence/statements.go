@@ -1,0 +1,124 @@
+package evidence
+
+import (
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// signatureType is the armour that ssh-keygen -Y reads.
+const signatureType = "SSH SIGNATURE"
+
+func armour(signature []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: signatureType, Bytes: signature})
+}
+
+// looseFiles makes the files for ssh-keygen: each statement beside its signatures, and allowed_signers. The writer
+// writes them, and the verifier makes them again and compares.
+type looseFiles struct {
+	chain   policy.Chain // with the keys of providers
+	put     func(name string, data []byte)
+	signers map[string]bool // the lines of allowed_signers
+}
+
+func newLooseFiles(chain policy.Chain, put func(name string, data []byte)) *looseFiles {
+	l := &looseFiles{chain: chain, put: put, signers: map[string]bool{}}
+	for i, p := range chain.Proofs() {
+		revision := uint64(i + 1)
+		l.putProof(policyName(revision), p)
+		signers, _ := statement.OpenPayload(statement.KindPolicy, p) // the chain has verified it
+		authority := chain.Until(max(revision-1, 1)).Current()
+		for _, signer := range signers {
+			if person, listed := authority.KeyOwner(signer.Key); listed {
+				l.allow(string(person), signer.Key)
+			} else if name, listed := authority.Breakglass.Custodian(signer.Key); listed {
+				l.allow("custodian:"+string(name), signer.Key)
+			}
+		}
+	}
+	return l
+}
+
+func (l *looseFiles) putProof(name string, p statement.Proof) {
+	l.put(name+".json", p.Payload)
+	for i, signature := range p.Signatures {
+		l.put(signatureFile(name, i+1), armour(signature))
+	}
+}
+
+func (l *looseFiles) allow(principal string, key statement.Key) {
+	l.signers[fmt.Sprintf("%s namespaces=\"*@pim-ssh\" %s\n", principal, key)] = true
+}
+
+// add adds an event's statement if it has one that is well signed. A host's key is listed for its enrolment alone.
+func (l *looseFiles) add(e event.Event) {
+	p, has := event.ProofOf(e)
+	if !has {
+		return
+	}
+	o, err := statement.Open(p)
+	if err != nil {
+		return
+	}
+	head := o.Body.Header()
+	l.putProof(fmt.Sprintf("statements/%d.%s", e.Head().Index, head.Kind), p)
+	if head.Kind == statement.KindEnrolment {
+		for _, signer := range o.Signers {
+			l.allow("host:"+string(head.Host), signer.Key)
+		}
+	} else if head.Person != "" {
+		l.addSigner(o)
+	}
+}
+
+func (l *looseFiles) addRemoval(n int, p statement.Proof) {
+	l.putProof(removalName(n), p)
+	if o, err := statement.Open(p); err == nil {
+		l.addSigner(o)
+	}
+}
+
+func (l *looseFiles) addSigner(o statement.Opened) {
+	if _, _, err := identify(l.chain, o); err == nil {
+		l.allow(string(o.Body.Header().Person), o.Signers[0].Key)
+	}
+}
+
+// close writes allowed_signers, with the keys that the policy lists for the auditor who signs the manifest.
+func (l *looseFiles) close(manifest statement.Head) {
+	for _, key := range l.chain.Current().People[manifest.Person].Keys {
+		l.allow(string(manifest.Person), key)
+	}
+	l.put(fileSigners, []byte(strings.Join(slices.Sorted(maps.Keys(l.signers)), "")))
+}
+
+// identify checks that the person in a statement's head signed it. It returns the first revision that says so, from the
+// one that the statement names.
+func identify(c policy.Chain, o statement.Opened) (then policy.Chain, s *policy.SignIn, first error) {
+	head := o.Body.Header()
+	if err := broker.CheckHead(c, head); err != nil {
+		return then, nil, err
+	}
+	for revision := head.Policy.Revision; revision <= c.Ref().Revision; revision++ {
+		s, err := broker.Identify(c.Until(revision), o)
+		if err == nil {
+			return c.Until(revision), s, nil
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return then, nil, first
+}
+
+// signedBy lets what judges statements judge the manifest's head and signer.
+func signedBy(head statement.Head, signers []statement.Signer) statement.Opened {
+	return statement.Opened{Body: statement.Session{Head: head}, Signers: signers}
+}

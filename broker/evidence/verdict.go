@@ -1,0 +1,92 @@
+package evidence
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+)
+
+// Verdict is what an intact folder proves and what it cannot. Its JSON is a released format; its sentences are for
+// people, may change, and quote people and hosts: escape them.
+type Verdict struct {
+	Sound      bool                   `json:"sound"` // no finding is a fault
+	Deployment statement.Hash         `json:"deployment"`
+	Policy     statement.PolicyRef    `json:"policy"` // the newest revision in the folder
+	Auditor    statement.Person       `json:"auditor"`
+	Copied     statement.Time         `json:"copied"`
+	Question   Question               `json:"question"`
+	Brokers    []statement.BrokerName `json:"brokers"` // whose checkpoints cover every event
+	Record     statement.LogHead      `json:"record"`  // of the first of them
+	Events     int                    `json:"events"`
+	Accesses   []AccessVerdict        `json:"accesses"`
+	Limits     []string               `json:"cannot_prove"`
+	Unverified []string               `json:"unverified"` // files that are no part of the evidence
+}
+
+// AccessVerdict is what a folder proves of one grant or entry.
+type AccessVerdict struct {
+	ID       string          `json:"id"`
+	Sound    bool            `json:"sound"`
+	Holds    []string        `json:"holds"`
+	Findings []verify.Remark `json:"findings"`
+}
+
+// Verdict verifies the recordings too, without opening them, and sums up.
+func (f *Folder) Verdict() Verdict {
+	v := Verdict{Sound: true, Deployment: f.chain.Deployment(), Policy: f.chain.Ref(), Auditor: f.manifest.Person,
+		Copied: f.contents.Copied, Question: f.contents.Question, Record: f.checkpoints[0].LogHead, Events: len(f.events),
+		Limits: f.limits(), Unverified: append([]string{fileReadme}, slices.Sorted(slices.Values(f.files.ignored))...)}
+	for _, c := range f.checkpoints {
+		v.Brokers = append(v.Brokers, c.Broker)
+	}
+	for _, a := range f.Accesses {
+		one := a.verdict()
+		v.Accesses, v.Sound = append(v.Accesses, one), v.Sound && one.Sound
+	}
+	return v
+}
+
+func (a *Access) verdict() AccessVerdict {
+	v := AccessVerdict{ID: a.ID, Holds: slices.Clone(a.holds), Findings: slices.Clone(a.Remarks)}
+	for _, rec := range a.Recordings {
+		result, _ := a.Read(rec, a.Stores(rec), nil, func(s verify.Step) error {
+			if s.Remark != nil {
+				remark := *s.Remark
+				remark.Text = fmt.Sprintf("the recording of %s on %s: %s", rec.Session, rec.Host, remark.Text)
+				v.Findings = append(v.Findings, remark)
+			}
+			return nil
+		})
+		if result.Sound > 0 {
+			v.Holds = append(v.Holds, fmt.Sprintf("%s signed a sealed recording of %s from %s to %s; pieces here: %d", rec.Host,
+				rec.Session, rec.Began, result.Until, result.Sound))
+		}
+	}
+	v.Sound = !slices.ContainsFunc(v.Findings, func(r verify.Remark) bool { return r.Kind.IsFault() })
+	return v
+}
+
+func (f *Folder) limits() []string {
+	auditor := f.manifest.Person
+	all := []string{fmt.Sprintf("That it is complete. %s chose the grants and events, and could have left out an end, a review or "+
+		"a whole grant. The time of the copy, by which a recording counts as expired, is their word too.", auditor)}
+	if !f.contents.AllReports {
+		all = append(all, fmt.Sprintf("That it has every report of the hosts. Those about other people are left out, so only %s "+
+			"has seen whether their numbers have holes. A folder written with --all-reports shows that.", auditor))
+	}
+	all = append(all,
+		"That the brokers signed no other record. Brokers who all lie together can hide events and change the times and ends "+
+			"that are their word. They cannot forge what people, stewards or hosts signed. After a restore from a backup "+
+			"the record lacks what came after that backup.",
+		fmt.Sprintf("That revision %d of the policy is the newest, or the only one of its number. Ask a steward whether its hash "+
+			"is %s. Whoever keeps a key that a later revision removed can still sign under an earlier one.",
+			f.chain.Ref().Revision, f.chain.Ref().Hash),
+		"That hosts saw everything. Root on a host has its key, and can stop or falsify what it reports and records from then on.")
+	if f.contents.Disputed {
+		all = append(all, fmt.Sprintf("Which revision %d of the policy counts: %s has seen two that stewards signed.",
+			f.chain.Ref().Revision, auditor))
+	}
+	return append(all, f.doubts...)
+}

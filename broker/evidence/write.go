@@ -1,0 +1,355 @@
+package evidence
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/mod/sumdb/tlog"
+	"golang.org/x/sync/errgroup"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+)
+
+// Record is one broker's record under its checkpoint.
+type Record struct {
+	Signed audit.Signed
+	Source audit.Source
+}
+
+// Config is what a folder is written from.
+type Config struct {
+	Chain        policy.Chain
+	Record       Record // the events are proved under its checkpoint
+	ProviderKeys []*event.ProviderKeysChanged
+	Question     Question
+	Now          statement.Time
+	AllReports   bool // keep the hosts' reports about other people, by which a verifier sees that none is left out
+	Disputed     bool // the stewards signed two revisions of the chain's newest number
+}
+
+// Gathered is a grant or an entry as the record and the brokers have it.
+type Gathered struct {
+	Own    []event.Event // its request, decisions, end, review, and the reports about it
+	Input  verify.Input
+	Stores func(*verify.Recording) []verify.Store
+}
+
+// Signer signs a manifest. It fills in the head, has it encoded, and signs those bytes under Kind.
+type Signer func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error)
+
+// Writer writes a folder under another name, and gives it its own once it is whole and verifies.
+type Writer struct {
+	config    Config
+	dir, temp string
+	hashes    tlog.HashReader
+	loose     *looseFiles
+	contents  contents
+	sums      sums
+	removals  map[statement.Hash]int
+	largest   int64
+	newest    uint64 // the highest index of an event
+	files     int    // of recordings
+	err       error  // the first; nothing is written after it
+}
+
+// Create begins a folder where nothing is. The caller calls Discard in any case.
+func Create(dir string, c Config) (*Writer, error) {
+	dir = filepath.Clean(dir)
+	if err := CheckAbsent(dir); err != nil {
+		return nil, err
+	}
+	temp, err := os.MkdirTemp(filepath.Dir(dir), "unfinished-evidence-")
+	if err != nil {
+		return nil, fmt.Errorf("cannot write beside %s: %w", dir, err)
+	}
+	w := &Writer{config: c, dir: dir, temp: temp, sums: sums{}, removals: map[statement.Hash]int{},
+		hashes:   audit.ProvenHashes(c.Record.Signed.LogHead, cached(c.Record.Source)),
+		contents: contents{Question: c.Question, Copied: c.Now, AllReports: c.AllReports, Disputed: c.Disputed}}
+	for _, name := range directories {
+		w.fail(os.Mkdir(filepath.Join(temp, name), 0o700))
+	}
+	var keys []policy.KeySet
+	for _, e := range c.ProviderKeys {
+		keys, w.contents.ProviderKeys = append(keys, e.Set), append(w.contents.ProviderKeys, e.Index)
+	}
+	w.loose = newLooseFiles(c.Chain.WithKeys(keys), w.put)
+	for _, e := range c.ProviderKeys {
+		w.putEvent(e)
+	}
+	return w, nil
+}
+
+// CheckAbsent refuses a name that anything has, with an error that is fs.ErrExist.
+func CheckAbsent(dir string) error {
+	_, err := os.Lstat(dir)
+	switch {
+	case err == nil:
+		return fmt.Errorf("%s: %w", dir, fs.ErrExist)
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	}
+	return err
+}
+
+// Discard removes what an unfinished folder has.
+func (w *Writer) Discard() { os.RemoveAll(w.temp) }
+
+// cached keeps the tiles that were read last: the proofs of neighbours need the same ones.
+func cached(source audit.Source) audit.Source {
+	tiles := map[string][]byte{}
+	return func(name string) (data []byte, err error) {
+		if len(tiles) > 1024 {
+			clear(tiles)
+		}
+		if data = tiles[name]; data == nil {
+			data, err = source(name)
+			tiles[name] = data
+		}
+		return data, err
+	}
+}
+
+// Add adds a grant or an entry, with the sound pieces of its recordings. It returns what is wrong with the stores.
+func (w *Writer) Add(g Gathered) (ofStores []verify.Remark, err error) {
+	g.Input.Known = nil // the verifier knows nothing
+	access, listed := verify.Open(g.Input), listedAccess{ID: g.Input.ID}
+	hosts := map[statement.HostName]bool{}
+	for _, e := range w.needed(g) {
+		w.putEvent(e)
+		listed.Events = append(listed.Events, e.Head().Index)
+		switch e := e.(type) {
+		case *event.HostEnrolled:
+			hosts[e.Host] = true
+		case *event.HostRenewed:
+			hosts[e.Host] = true
+		}
+	}
+	for _, p := range g.Input.Removals {
+		if removal, err := broker.CheckRemoval(w.config.Chain, p); err == nil && hosts[removal.Name] {
+			listed.Removals = append(listed.Removals, w.putRemoval(p))
+		}
+	}
+	for _, r := range access.Remarks {
+		if isHole(r) && !w.config.AllReports {
+			listed.Holes = append(listed.Holes, r)
+		}
+	}
+	for _, rec := range access.Recordings {
+		file, remarks := w.putRecording(access, rec, g.Stores(rec))
+		listed.Recordings, ofStores = append(listed.Recordings, listedRecording{rec.Listed, file}), append(ofStores, remarks...)
+	}
+	w.contents.Accesses = append(w.contents.Accesses, listed)
+	return ofStores, w.err
+}
+
+// needed returns, in order, the events that a verifier needs. What anybody was refused is not among them.
+func (w *Writer) needed(g Gathered) []event.Event {
+	all := slices.DeleteFunc(slices.Clone(g.Own), func(e event.Event) bool { return subjectOf(e) != g.Input.ID })
+	continued := map[string]bool{g.Input.ID: true}
+	for _, e := range g.Input.Events {
+		if continued[Extended(e)] {
+			continued[subjectOf(e)] = true
+		}
+		isNeeded := false
+		switch e.(type) {
+		case *event.RequestFiled, *event.DecisionFiled:
+			isNeeded = continued[subjectOf(e)]
+		case *event.HostEnrolled, *event.HostRenewed, *event.HostRemoved:
+			isNeeded = true
+		case *event.HostReported:
+			isNeeded = w.config.AllReports
+		}
+		if isNeeded {
+			all = append(all, e)
+		}
+	}
+	slices.SortFunc(all, func(a, b event.Event) int { return cmp.Compare(a.Head().Index, b.Head().Index) })
+	return slices.CompactFunc(all, func(a, b event.Event) bool { return a.Head().Index == b.Head().Index })
+}
+
+func (w *Writer) putEvent(e event.Event) {
+	index := e.Head().Index
+	name := eventName(index)
+	if _, has := w.sums[name+".json"]; has || w.err != nil {
+		return
+	}
+	leaf, err := event.Encode(e)
+	w.fail(err)
+	proof, err := tlog.ProveRecord(int64(w.config.Record.Signed.Size), int64(index), w.hashes)
+	if err != nil {
+		w.fail(fmt.Errorf("cannot prove event %d: %w", index, err))
+	}
+	w.put(name+".json", leaf)
+	w.put(name+".proof", encodeHashes(proof))
+	w.loose.add(e)
+	w.newest = max(w.newest, index)
+}
+
+func (w *Writer) putRemoval(p statement.Proof) int {
+	if w.removals[p.Hash()] == 0 {
+		n := len(w.removals) + 1
+		w.removals[p.Hash()] = n
+		w.loose.addRemoval(n, p)
+	}
+	return w.removals[p.Hash()]
+}
+
+// putRecording returns the number of the recording's file; 0 if it has no sound piece.
+func (w *Writer) putRecording(a *verify.Access, rec *verify.Recording, stores []verify.Store) (int, []verify.Remark) {
+	var ofStores []verify.Remark
+	var result verify.Result
+	name := recordingFile(w.files + 1)
+	w.putStream(name, func(to io.Writer) (err error) {
+		result, err = a.Read(rec, stores, nil, func(s verify.Step) error {
+			if s.Remark == nil {
+				line, err := s.Piece.Encode()
+				if err == nil {
+					_, err = to.Write(append(line, '\n'))
+				}
+				return err
+			}
+			switch s.Remark.Kind {
+			case verify.Unavailable, verify.Altered, verify.Foreign, verify.Forged, verify.Reordered:
+				ofStores = append(ofStores, *s.Remark)
+			}
+			return nil
+		})
+		return err
+	})
+	if result.Pieces == 0 && w.err == nil {
+		delete(w.sums, name)
+		w.fail(os.Remove(filepath.Join(w.temp, name)))
+		return 0, ofStores
+	}
+	w.files++
+	return w.files, ofStores
+}
+
+// Finish adds the checkpoints, those of other brokers too if they cover the events, has the folder signed, verifies it
+// and gives it its name. It returns what Folder.Verdict says of it.
+func (w *Writer) Finish(others []Record, sign Signer) (Verdict, error) {
+	w.putCheckpoints(others)
+	listed, err := json.Marshal(w.contents, jsontext.Multiline(true))
+	w.fail(err)
+	w.put(fileContents, append(listed, '\n'))
+	w.put(fileReadme, []byte(readme))
+	if w.err == nil {
+		w.putManifest(sign)
+	}
+	if w.err != nil {
+		return Verdict{}, w.err
+	}
+	folder, err := Open(os.DirFS(w.temp), w.config.Chain.Deployment())
+	if err != nil {
+		return Verdict{}, fmt.Errorf("the folder would not verify: %w", err)
+	}
+	verdict := folder.Verdict()
+	return verdict, w.commit()
+}
+
+func (w *Writer) putCheckpoints(others []Record) {
+	first := w.config.Record
+	w.contents.Checkpoints = 1
+	w.put(checkpointName(1)+".txt", first.Signed.Text)
+	for _, other := range others {
+		if other.Signed.Broker == first.Signed.Broker || other.Signed.Size <= w.newest {
+			continue
+		}
+		older, newer := first, other
+		if older.Signed.Size > newer.Signed.Size {
+			older, newer = newer, older
+		}
+		proof, err := tlog.ProveTree(int64(newer.Signed.Size), int64(older.Signed.Size),
+			audit.ProvenHashes(newer.Signed.LogHead, newer.Source))
+		if err = cmp.Or(err, audit.Extends(newer.Source, older.Signed.LogHead, newer.Signed.LogHead)); err != nil {
+			w.fail(fmt.Errorf("brokers %s and %s: %w", first.Signed.Broker, other.Signed.Broker, err))
+		}
+		w.contents.Checkpoints++
+		w.put(checkpointName(w.contents.Checkpoints)+".txt", other.Signed.Text)
+		w.put(checkpointName(w.contents.Checkpoints)+".proof", encodeHashes(proof))
+	}
+}
+
+func (w *Writer) putManifest(sign Signer) {
+	var list []byte
+	proof, err := sign(func(head statement.Head) ([]byte, error) {
+		head.Kind, head.Policy = Kind, w.config.Chain.Ref()
+		w.loose.close(head)
+		list = w.sums.encode()
+		return json.Marshal(manifest{Head: head, Format: format, Sums: statement.HashOf(list), Bytes: w.largest})
+	})
+	if w.fail(err); err == nil {
+		w.put(fileSums, list)
+		w.put(fileManifest, proof.Payload)
+		w.put(fileSignature, armour(proof.Signatures[0]))
+	}
+}
+
+// commit puts every file on the disk before the folder has its name. Rename replaces neither a file nor a folder.
+func (w *Writer) commit() error {
+	var syncs errgroup.Group
+	syncs.SetLimit(32) // a disk serves many in the time of one
+	for name := range w.sums {
+		syncs.Go(func() error {
+			file, err := os.OpenFile(filepath.Join(w.temp, name), os.O_WRONLY, 0)
+			if err != nil {
+				return err
+			}
+			return errors.Join(file.Sync(), file.Close())
+		})
+	}
+	if runtime.GOOS != "windows" { // which cannot sync a directory
+		for _, name := range append([]string{"."}, directories...) {
+			syncs.Go(func() error { return atomicfile.SyncDir(filepath.Join(w.temp, name)) })
+		}
+	}
+	if err := cmp.Or(syncs.Wait(), CheckAbsent(w.dir)); err != nil {
+		return err
+	}
+	return os.Rename(w.temp, w.dir)
+}
+
+func (w *Writer) fail(err error) { w.err = cmp.Or(w.err, err) }
+
+func (w *Writer) put(name string, data []byte) {
+	w.putStream(name, func(to io.Writer) error {
+		_, err := to.Write(data)
+		return err
+	})
+}
+
+func (w *Writer) putStream(name string, fill func(io.Writer) error) {
+	if len(w.sums) >= maxFiles {
+		w.fail(fmt.Errorf("a folder holds at most %d files: ask for a shorter period, or for one host", maxFiles))
+	}
+	if w.err != nil {
+		return
+	}
+	file, err := os.OpenFile(filepath.Join(w.temp, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if w.fail(err); err != nil {
+		return
+	}
+	hash := sha256.New()
+	buffered := bufio.NewWriter(io.MultiWriter(file, hash))
+	w.fail(cmp.Or(fill(buffered), buffered.Flush()))
+	size, err := file.Seek(0, io.SeekCurrent)
+	w.fail(cmp.Or(err, file.Close()))
+	w.sums[name], w.largest = statement.Hash(hash.Sum(nil)), max(w.largest, size)
+}
