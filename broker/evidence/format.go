@@ -154,7 +154,7 @@ Verify the folder, with no key and no network:
 
     pim-ssh evidence verify FOLDER --deployment ID
 
-Get ID from a steward of the deployment, or from a contract or an earlier audit, and get pim-ssh yourself.
+Get ID from a steward of the deployment, or from a contract or an earlier audit, and get the program yourself.
 Never take either from this folder or from whoever handed it over: a forger would bring their own.
 
 With the key of a recipient of recordings:

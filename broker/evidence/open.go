@@ -111,7 +111,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 func unarmour(text []byte) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || !bytes.Equal(armour(block.Bytes), text) {
-		return nil, errors.New("it is no SSH signature as pim-ssh writes them")
+		return nil, errors.New("it is not one armoured SSH signature")
 	}
 	return block.Bytes, nil
 }

@@ -11,6 +11,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/cluster"
 	"pim-ssh/cmd/pim-ssh/eligibility"
+	"pim-ssh/cmd/pim-ssh/evidence"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
 	"pim-ssh/cmd/pim-ssh/play"
@@ -67,8 +68,8 @@ func commands(env *cli.Env) *cobra.Command {
 			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
 			alerts.NotifyCommand(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
-		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), standing.Command(env),
-			audit.ReportCommand(env)}},
+		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), evidence.Command(env),
+			standing.Command(env), audit.ReportCommand(env)}},
 		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})

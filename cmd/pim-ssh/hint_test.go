@@ -48,7 +48,7 @@ func checkHint(t *testing.T, root *cobra.Command, place string, words []string, 
 		}
 		return
 	}
-	if cmd.HasSubCommands() && len(left) > 0 && !prose[left[0]] {
+	if cmd.HasSubCommands() && cmd.Use == cmd.Name() && len(left) > 0 && !prose[left[0]] {
 		t.Errorf("%s: pim-ssh %s is no command", place, strings.Join(words, " "))
 	}
 	for _, flag := range longFlag.FindAllStringSubmatch(rest, -1) {

@@ -1,0 +1,238 @@
+package evidence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/evidence"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/play"
+)
+
+const example = "pim-ssh evidence g-k7q2 -o INC-42"
+
+// Command is pim-ssh evidence.
+func Command(env *cli.Env) *cobra.Command {
+	var selection audit.SelectionFlags
+	var dir string
+	var allReports bool
+	cmd := &cobra.Command{
+		Use:   "evidence [GRANT] -o FOLDER",
+		Short: "write a folder that proves a grant or a period to somebody who never joined",
+		Long: "Writes the signed statements, the policy, the hosts' enrolments, proofs that the events are in the record,\n" +
+			"and the sealed recordings of a grant, a break-glass entry (e-N@HOST) or a period. You sign the list of its files.\n" +
+			"Anybody verifies it offline, given the deployment's id.\n\n" +
+			"The folder discloses every revision of the whole policy, and the reasons and sudo commands of its grants.",
+		Example: "  " + example + "\n  pim-ssh evidence --host db1 --since 2026-12-01 --until 2027-01-01 -o db1-december\n" +
+			"  " + verifyExample,
+		Args: cli.AtMostOneArg("GRANT", example),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := selection.Selection(env)
+			if err != nil {
+				return err
+			}
+			if s.ID = strings.Join(args, ""); s.ID == "" && s.Since == 0 {
+				return cli.Usage(example, "evidence wants a GRANT, or a period from --since on")
+			}
+			if dir == "" {
+				return cli.Usage(example, "name the new folder with -o")
+			}
+			if err = evidence.CheckAbsent(dir); err == nil {
+				err = write(cmd.Context(), env, s, dir, allReports)
+			}
+			if errors.Is(err, fs.ErrExist) {
+				return cli.Invalid("name a new folder with -o", "%s exists, and evidence is never written over anything", dir)
+			}
+			return err
+		},
+	}
+	selection.Add(cmd)
+	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &dir}, "output", "o", "the new `FOLDER`; json also prints the verdict")
+	cmd.Flags().BoolVar(&allReports, "all-reports", false,
+		"add what the hosts reported of other people meanwhile, which proves that no report is left out")
+	cmd.AddCommand(verifyCommand(env), playCommand(env))
+	return cmd
+}
+
+// export is one run of the command.
+type export struct {
+	c      *cli.Connection
+	record *audit.Selection
+	source *play.Source
+	writer *evidence.Writer
+	added  map[string]bool // grants; two entries can have one id
+}
+
+func write(ctx context.Context, env *cli.Env, s *audit.Selection, dir string, allReports bool) error {
+	c, err := s.Open(ctx, env, "")
+	if err != nil {
+		return err
+	}
+	if err := c.Update(ctx); err != nil { // the checkpoint may cover a revision that came meanwhile
+		return err
+	}
+	accesses, err := s.Grants()
+	if err != nil {
+		return err
+	}
+	if len(accesses) == 0 {
+		return cli.Missing("pim-ssh audit grants", "no grant or entry fits, and no folder can prove that there was none")
+	}
+	x := &export{c: c, record: s, added: map[string]bool{}}
+	if x.source, err = play.NewSource(ctx, c, s); err != nil {
+		return err
+	}
+	if x.writer, err = x.create(dir, allReports); err != nil {
+		return err
+	}
+	defer x.writer.Discard()
+	for _, a := range accesses {
+		if err := x.add(ctx, a); err != nil {
+			return err
+		}
+	}
+	verdict, err := x.finish(ctx)
+	if err != nil {
+		return err
+	}
+	return tellWritten(env, dir, verdict, allReports)
+}
+
+func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
+	s, chain := x.record, x.c.Chain()
+	head, err := x.c.Head(evidence.Kind, 0) // it names the newest revision that is not disputed
+	if err != nil {
+		return nil, err
+	}
+	config := evidence.Config{Chain: chain, Record: evidence.Record{Signed: s.Signed, Source: s.Record.Source},
+		Question: evidence.Question{ID: s.ID, Since: s.Since, Until: s.Until, Person: s.Person, Host: s.Host, Role: s.Role},
+		Now:      head.Created, AllReports: allReports, Disputed: head.Policy != chain.Ref()}
+	for revision := chain.Ref().Revision; revision > 0; revision-- {
+		if doc, _ := chain.At(revision); len(doc.Issuers) > 0 {
+			if config.ProviderKeys, err = s.ProviderKeys(); err != nil {
+				return nil, err
+			}
+			break
+		}
+	}
+	return evidence.Create(dir, config)
+}
+
+// add adds a grant or entry, after the grant that it extends and before those that extend it: sessions go on from one to
+// the next.
+func (x *export) add(ctx context.Context, a *summary.Access) error {
+	if a.Kind == summary.ByGrant && x.added[a.ID] {
+		return nil
+	}
+	x.added[a.ID] = true
+	if err := x.addGrant(ctx, a.Extends); err != nil {
+		return err
+	}
+	g := evidence.Gathered{Stores: func(rec *verify.Recording) []verify.Store { return x.source.Stores(ctx, rec) }}
+	for _, index := range a.Events {
+		e, err := x.record.Event(index)
+		if err != nil {
+			return err
+		}
+		g.Own = append(g.Own, e)
+	}
+	var err error
+	if g.Input, err = x.source.Input(ctx, a); err != nil {
+		return err
+	}
+	ofStores, err := x.writer.Add(g)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	} else if err != nil {
+		return err
+	}
+	for _, r := range ofStores {
+		x.c.Term.Warn("%s, the recording of %s on %s: %s", a.ID, r.Session, r.Host, r.Text)
+	}
+	for _, e := range g.Input.Events {
+		if filed, is := e.(*event.RequestFiled); is && evidence.Extended(e) == a.ID {
+			if err := x.addGrant(ctx, filed.Request.Stem().Grant()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (x *export) addGrant(ctx context.Context, id broker.GrantID) error {
+	if id == "" || x.added[string(id)] {
+		return nil
+	}
+	other := *x.record
+	other.Question = summary.Question{ID: string(id), Host: x.record.Host}
+	found, err := other.Grants()
+	switch {
+	case broker.KindOf(err) == broker.Missing: // it was on other hosts
+		return nil
+	case err != nil:
+		return err
+	}
+	return x.add(ctx, found[0])
+}
+
+func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
+	records, err := audit.BrokerRecords(ctx, x.c)
+	if err != nil {
+		return evidence.Verdict{}, err
+	}
+	var others []evidence.Record
+	for _, r := range records {
+		if r.Err != nil {
+			x.c.Term.Warn("the checkpoint of broker %s is left out: %v", r.Name, r.Err)
+			continue
+		}
+		others = append(others, evidence.Record{Signed: r.Signed, Source: r.Source})
+	}
+	return x.writer.Finish(others, func(encode func(statement.Head) ([]byte, error)) (statement.Proof, error) {
+		return x.c.SignAsReader(ctx, evidence.Kind, encode)
+	})
+}
+
+// tellWritten succeeds with faults too: evidence of a fault is evidence.
+func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) error {
+	var faults []string
+	for _, a := range v.Accesses {
+		for _, r := range a.Findings {
+			if r.Kind.IsFault() {
+				faults = append(faults, fmt.Sprintf("whoever verifies it will see a fault of %s: %s", a.ID, r.Text))
+			}
+		}
+	}
+	command := fmt.Sprintf("pim-ssh evidence verify %s --deployment %s", dir, v.Deployment)
+	env.Term.WarnSome(faults, command)
+	if env.JSON() {
+		return env.Term.JSON(verdictJSON{Intact: true, Verdict: v})
+	}
+	env.Term.Result("wrote %s: %s, %s", dir, counted(v), cli.Count(v.Events, "event"))
+	env.Term.Info("it discloses the whole policy in %s, and the reasons and sudo commands of its grants; recordings stay sealed",
+		cli.Count(int(v.Policy.Revision), "revision"))
+	if allReports {
+		env.Term.Info("it also discloses what other people did on these hosts meanwhile")
+	}
+	env.Term.Info("the reader gets the deployment's id from a steward, not with the folder, and types:")
+	env.Term.Info("  %s", command)
+	return nil
+}
+
+func counted(v evidence.Verdict) string {
+	if len(v.Accesses) == 1 {
+		return v.Accesses[0].ID
+	}
+	return fmt.Sprintf("%d grants or entries", len(v.Accesses))
+}
