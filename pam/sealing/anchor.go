@@ -25,13 +25,13 @@ func (c *chain) needsAnchor() bool {
 // dueAnchors returns the reports to save after the next sync. Until then a recording's state stands for its anchor, so
 // a host that is cut off piles up none. The caller holds mu.
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
-	host := s.c.Host.Snapshot()
-	if host.Rules < anchorRules || host.Removed != nil || host.Boot < s.anchorsFrom {
+	host, now := s.c.Host.Snapshot(), s.c.Clock.Boot()
+	if host.Rules < anchorRules || host.Removed != nil || now < s.anchorsFrom {
 		return nil
 	}
 	var due []*chain
 	for _, c := range s.chains {
-		if c.needsAnchor() && (c.Over || host.Boot >= c.anchorAt || c.Gaps > 0 && c.Anchored.Gaps == 0) {
+		if c.needsAnchor() && (c.Over || now >= c.anchorAt || c.Gaps > 0 && c.Anchored.Gaps == 0) {
 			due = append(due, c)
 		}
 	}

@@ -8,4 +8,5 @@
 //
 // Nothing here gives access, and no plain text is written. Read sealer.go first, then serve.go and seal.go. journal.go
 // has the files, ship.go and anchor.go what leaves the host, and recover.go what an agent does when it starts.
+// sessions.go, logins.go and gone.go notice recorders that never came or left early.
 package sealing

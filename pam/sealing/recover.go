@@ -92,7 +92,7 @@ func (s *Sealer) loadSegment(number uint64, name string, states map[statement.Re
 // resume takes over one recording. If mayBeOld, a newer state may have been lost.
 func (s *Sealer) resume(st state, pieces []*piece, mayBeOld bool) {
 	host := s.c.Host.Snapshot()
-	c := &chain{state: st, taken: st.Have, leftAt: host.Boot}
+	c := &chain{state: st, taken: st.Have, since: s.c.Clock.Boot()}
 	if st.Signer != s.identity {
 		s.resumeForeign(c, pieces, st.Header.Host == host.Host.Name && st.Header.Deployment == host.Chain.Deployment())
 		return

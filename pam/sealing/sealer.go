@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/ledger"
@@ -23,12 +24,14 @@ import (
 // Host is the host in whose name pieces are signed.
 type Host interface {
 	Snapshot() ledger.Snapshot
+	Lookup(broker.Stem) (g ledger.Grant, known bool)
 }
 
 // Agent knows the sessions.
 type Agent interface {
 	SessionOf(*system.Peer) (system.Session, error)
 	Sessions() []system.Session
+	UnitsWithSessions() map[broker.Stem]system.Cgroup
 	EndSession(n uint64, why string)
 }
 
@@ -154,8 +157,9 @@ func (s *Sealer) repeat(ctx context.Context, wake clock.Event, step func() (more
 
 // tick seals what is due, syncs, and then lets pieces and anchors go. It reports whether something is left to do later.
 func (s *Sealer) tick() (more bool) {
+	more = s.checkLogins()
 	s.mu.Lock()
-	more = s.checkSessions()
+	more = s.checkSessions() || more
 	for _, c := range s.chains {
 		more = s.advance(c) || more
 	}
@@ -234,13 +238,13 @@ func (s *Sealer) checkpoint() error {
 // left to do that no event will announce.
 func (s *Sealer) tidy(isIdle bool) (more bool) {
 	s.mu.Lock()
-	host := s.c.Host.Snapshot()
+	isRemoved, now := s.c.Host.Snapshot().Removed != nil, s.c.Clock.Boot()
 	for _, c := range s.chains {
 		switch {
 		case c.needsAnchor():
-			more = more || host.Removed == nil
+			more = more || !isRemoved
 		case !c.Over || c.unshipped > 0 || len(c.Entries) > 0:
-		case host.Boot < s.keepUntil:
+		case now < s.keepUntil:
 			more = true
 		default:
 			s.forget(c)

@@ -21,13 +21,6 @@ const (
 	helloWait = 5 * time.Second // for a recorder's first message
 	// pendingWait is how long a recorder's events wait until sudo has told the agent as whom it runs.
 	pendingWait = 900 * time.Millisecond
-	// goneWait is how long after its recorder a session may end, for that to be an ordinary end.
-	goneWait = 3 * time.Second
-	// returnWait is how long a recorder that lives may take to connect again.
-	returnWait = 45 * time.Second
-	// strangerPause follows a connection from outside a recorded session, once many have come, so that no account can
-	// keep root busy.
-	strangerPause = time.Millisecond
 )
 
 var errTooMany = errors.New("the session starts too many recordings")
@@ -48,12 +41,11 @@ type stream struct {
 }
 
 // serve takes connections until ctx ends, and returns when their events are taken. It looks who connects before it reads
-// a byte.
+// a byte. It never pauses for strangers: any account could then fill the queue in which recorders wait.
 func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	var streams sync.WaitGroup
 	defer streams.Wait()
-	strangers := rate.NewLimiter(rate.Every(strangerPause), 1024)
 	for {
 		conn, err := socket.AcceptUnix()
 		if ctx.Err() != nil && err != nil {
@@ -67,11 +59,10 @@ func (s *Sealer) serve(ctx context.Context, socket *net.UnixListener) {
 		st := s.admit(conn)
 		if st == nil {
 			_ = conn.Close()
-			s.pause(ctx, s.delay(strangers, 1))
 			continue
 		}
 		streams.Go(func() {
-			defer s.release(st)
+			defer s.release(ctx, st)
 			s.receive(ctx, st)
 		})
 	}
@@ -133,14 +124,16 @@ func (s *Sealer) identify(st *stream) error {
 	return err
 }
 
-func (s *Sealer) release(st *stream) {
+func (s *Sealer) release(ctx context.Context, st *stream) {
 	_ = st.conn.Close()
 	s.streams.add(st.session.AllowedBy().Grant(), -1)
 	s.sessions.with(st.session, s.c.Clock.Boot(), func(e *session) { e.streams-- })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := st.chain; c != nil && c.stream == st {
-		c.stream, c.leftAt = nil, s.c.Clock.Boot()
+		if c.stream = nil; !c.Over && ctx.Err() == nil {
+			s.recorderLeft(c, st.session.Grants)
+		}
 		s.wake.Set()
 	}
 }
@@ -230,13 +223,17 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 		c.stream.stop(errors.New("the recorder has connected again"))
 	}
 	s.dropEvents(c, c.Have) // the recorder sends them again
-	c.stream, c.begin, st.chain = st, &hello.Begin, c
+	c.connect(st)
 	if hello.Acked > c.Have {
 		s.dropEvents(c, hello.Acked)
 		s.addGap(c, recording.Gap{Why: "pim-hostd could not save how far it had come"})
 	}
 	s.wake.Set()
 	return c.Have, nil
+}
+
+func (c *chain) connect(st *stream) {
+	c.stream, c.begin, st.chain = st, &st.in.Hello.Begin, c
 }
 
 func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }
@@ -254,7 +251,7 @@ func (s *Sealer) begin(st *stream, header recording.Header, skipped uint64) erro
 	}
 	header.Began = max(header.Began, statement.TimeOf(s.c.Clock.Wall().Add(-time.Duration(st.in.Hello.Age)*time.Millisecond)))
 	c := s.newChain(state{Header: header, Source: st.source(), Have: skipped, Session: st.session.N, Recorder: st.process})
-	c.stream, c.begin, st.chain = st, &st.in.Hello.Begin, c
+	c.connect(st)
 	if skipped > 0 {
 		s.addGap(c, recording.Gap{Why: "what came before is in another recording, or was not recorded"})
 	}
@@ -329,41 +326,4 @@ func (s *Sealer) flushStream(c *chain) {
 	if c.stream != nil {
 		c.stream.news.Set()
 	}
-}
-
-// endIfRequired ends the session of a recording that is required. The caller holds mu.
-func (s *Sealer) endIfRequired(c *chain, why error) bool {
-	session, isRunning := s.running(c.Session)
-	if !isRunning || session.Record != policy.RecordRequired {
-		return false
-	}
-	if c.stream != nil {
-		c.stream.stop(why)
-	}
-	s.agent.EndSession(c.Session, why.Error())
-	return true
-}
-
-// checkRecorder ends a recording whose recorder has gone without a word. The caller holds mu.
-func (s *Sealer) checkRecorder(c *chain) {
-	away := s.c.Clock.Boot() - c.leftAt
-	if away < goneWait {
-		return
-	}
-	why := "its recorder did not connect again"
-	if stat, err := system.ReadStat(c.Recorder.PID); err != nil || stat.Process != c.Recorder {
-		why = "its recorder was killed"
-	} else if away < returnWait {
-		return
-	}
-	session, isRunning := s.running(c.Session)
-	switch {
-	case c.begin == nil:
-		s.abort(c, "it ended while pim-hostd did not run", true)
-	case isRunning && !session.Closed:
-		s.abort(c, why, true)
-	default:
-		s.abort(c, "it ended with its session", false)
-	}
-	s.endIfRequired(c, errors.New(why))
 }

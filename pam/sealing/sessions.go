@@ -48,6 +48,8 @@ type session struct {
 
 	isHeard   bool          // a recorder came
 	awaitedBy time.Duration // boottime until which one may come; 0: none need
+	isWatched bool          // a login that has had no recorder yet
+	busySince time.Duration // boottime since which it runs a program; 0: it runs none
 	missed    string        // why something of it is not recorded, until there is an anchor for that
 	missedAt  time.Duration // boottime of the last such anchor
 }
@@ -74,7 +76,7 @@ func (all *sessions) with(of system.Session, now time.Duration, use func(*sessio
 // header begins the header of a session's recordings. Its grant is the one under which the session was reported.
 func (e *session) header() recording.Header {
 	stem := e.Stem
-	if e.Service != "sudo" {
+	if e.Caller == "" {
 		stem = e.AllowedBy() // an extension changes Stem
 	}
 	return recording.Header{Grant: stem.Grant(), Session: e.Name(), Service: e.Service,
@@ -89,8 +91,12 @@ func (s *Sealer) SessionOpened(opened system.Session) {
 	now := s.c.Clock.Boot()
 	s.sessions.with(opened, now, func(e *session) {
 		e.missed = cmp.Or(opened.Unrecorded, e.missed)
-		if opened.Service == "sudo" && opened.Unrecorded == "" { // a login may run no command
+		switch {
+		case opened.Unrecorded != "":
+		case opened.Caller != "":
 			e.awaitedBy = now + recorderWait
+		default: // a login may run no command
+			e.isWatched = true
 		}
 	})
 	s.wake.Set()
@@ -122,7 +128,7 @@ func (s *Sealer) checkSessions() (more bool) {
 		}
 		if e.awaitedBy != 0 || e.missed != "" {
 			more = true
-		} else if e.streams == 0 && now-e.usedAt > sessionMemory {
+		} else if e.streams == 0 && !e.isWatched && now-e.usedAt > sessionMemory {
 			delete(s.sessions.byNumber, n)
 		}
 	}

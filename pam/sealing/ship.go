@@ -14,8 +14,8 @@ import (
 
 // Recordings take turns, one piece each, so that a backlog of one does not delay what is typed in another.
 const (
-	maxAtOnce      = 8 // pieces on their way; after a failure it is one, because the line may be slow
-	firstShipPause = 500 * time.Millisecond
+	maxAtOnce      = 6 // pieces on their way, of 8 that a broker takes; after a failure it is one, because the line may be slow
+	firstShipPause = 300 * time.Millisecond
 	maxShipPause   = 5 * time.Second
 )
 

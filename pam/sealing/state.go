@@ -46,9 +46,8 @@ type chain struct {
 	events     []byte             // encoded, and in no piece yet
 	dataSize   uint64             // the bytes that were recorded in them
 	taken      uint64             // Have, and the source's events in events
-	since      time.Duration      // boottime at which it began
+	since      time.Duration      // boottime at which it began, or this agent took it over
 	stream     *stream            // nil while no recorder is connected
-	leftAt     time.Duration      // boottime at which its recorder's connection ended
 	anchorAt   time.Duration      // boottime from which it gets an anchor, if it has grown
 
 	unshipped int      // pieces that no broker has
@@ -72,8 +71,8 @@ const maxGaps = 1_000_000
 
 // newChain begins a recording. The agent chooses its id, so that no recorder can make it sign a number twice.
 func (s *Sealer) newChain(from state) *chain {
-	host := s.c.Host.Snapshot()
-	c := &chain{state: from, taken: from.Have, recipients: s.recipients(), since: host.Boot, anchorAt: host.Boot + firstAnchor}
+	host, now := s.c.Host.Snapshot(), s.c.Clock.Boot()
+	c := &chain{state: from, taken: from.Have, recipients: s.recipients(), since: now, anchorAt: now + firstAnchor}
 	c.Header.Recording = statement.RecordingID(strings.ToLower(rand.Text())[:26])
 	c.Header.Deployment, c.Header.Host, c.Signer, c.Boot = host.Chain.Deployment(), host.Host.Name, s.identity, s.c.BootID
 	s.remember(c)

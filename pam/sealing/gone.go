@@ -1,0 +1,65 @@
+package sealing
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/system"
+)
+
+// A recorder sends an End whenever it can, also after a hang-up or SIGTERM. A recording without one has a gap, unless the
+// end of a grant killed the whole session. The caller of each function in this file holds Sealer.mu.
+
+// returnWait is how long a recorder may take to connect to a new agent.
+const returnWait = 45 * time.Second
+
+var (
+	errRecorderGone  = errors.New("its recorder ended without a word")
+	errRecorderAway  = errors.New("its recorder did not connect again")
+	errGoneMeanwhile = errors.New("its recorder ended while pim-hostd did not run")
+)
+
+// recorderLeft ends a recording whose recorder has closed its connection without an End. What a required one leaves
+// behind is ended too.
+func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
+	if slices.ContainsFunc(grants, s.endedEarly) {
+		s.abort(c, "its grant ended", false)
+		return
+	}
+	s.endIfRequired(c, errRecorderGone)
+	s.abort(c, errRecorderGone.Error(), true)
+}
+
+// endedEarly is false for a grant that has lapsed: that hangs up first, or is extended.
+func (s *Sealer) endedEarly(stem broker.Stem) bool {
+	g, _ := s.c.Host.Lookup(stem)
+	return g.Tombstone != nil && g.Tombstone.At < g.Until
+}
+
+// checkRecorder ends a recording of the last agent, unless its recorder may still return.
+func (s *Sealer) checkRecorder(c *chain) {
+	why := errGoneMeanwhile
+	if stat, err := system.ReadStat(c.Recorder.PID); err == nil && stat.Process == c.Recorder {
+		if why = errRecorderAway; s.c.Clock.Boot()-c.since < returnWait {
+			return
+		}
+	}
+	s.endIfRequired(c, why)
+	s.abort(c, why.Error(), true)
+}
+
+// endIfRequired ends the session of a recording that is required.
+func (s *Sealer) endIfRequired(c *chain, why error) bool {
+	session, isRunning := s.running(c.Session)
+	if !isRunning || session.Record != policy.RecordRequired {
+		return false
+	}
+	if c.stream != nil {
+		c.stream.stop(why)
+	}
+	s.agent.EndSession(c.Session, why.Error())
+	return true
+}

@@ -1,0 +1,61 @@
+package sealing
+
+import (
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/pam/system"
+)
+
+// sshd can start a login past pim-record, for example by a line in an own account's authorized_keys. A login without a
+// recorder is fine while it has only processes of sshd, as for ssh -N. PAM modules run programs too, so others count
+// only after recorderWait.
+
+const bypassed = "the login runs programs, and sshd started no recorder"
+
+// checkLogins looks into the logins that have had no recorder, and reports whether any is left.
+func (s *Sealer) checkLogins() (more bool) {
+	var watched []*session
+	s.sessions.mu.Lock()
+	for _, e := range s.sessions.byNumber {
+		if e.isWatched = e.isWatched && !e.isHeard; e.isWatched {
+			watched = append(watched, e)
+		}
+	}
+	s.sessions.mu.Unlock()
+	if len(watched) == 0 {
+		return false
+	}
+	units, now := s.agent.UnitsWithSessions(), s.c.Clock.Boot()
+	for _, e := range watched {
+		login, isRunning := s.running(e.N)
+		unit, hasUnit := units[login.Stem]
+		isBusy := hasUnit && runsPrograms(unit.Child(login.Name()))
+		s.sessions.mu.Lock()
+		if !isBusy {
+			e.busySince = 0
+		} else if e.busySince == 0 {
+			e.busySince = now
+		}
+		isBypassed := isBusy && !e.isHeard && now-e.busySince >= recorderWait
+		if isBypassed {
+			e.missed = bypassed
+		}
+		e.isWatched = isRunning && !isBypassed
+		more = more || e.isWatched
+		s.sessions.mu.Unlock()
+		if isBypassed && login.Record == policy.RecordRequired {
+			s.agent.EndSession(login.N, bypassed)
+		}
+	}
+	return more
+}
+
+func runsPrograms(session system.Cgroup) bool {
+	pids, _ := session.PIDs() // one that is gone has none
+	return slices.ContainsFunc(pids, func(pid int) bool {
+		stat, err := system.ReadStat(pid)
+		return err == nil && !strings.HasPrefix(stat.Name, "sshd")
+	})
+}
