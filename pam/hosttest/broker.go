@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/watch"
 )
@@ -27,13 +28,16 @@ import (
 type ScriptedBroker struct {
 	t            *testing.T
 	deployment   *brokertest.Deployment
+	isCutOff     atomic.Bool
 	server       *httptest.Server
-	mu           sync.Mutex // guards the four fields that are not exported below
+	mu           sync.Mutex // guards the fields that are not exported below
 	posted       []statement.Opened
-	refuse       map[statement.Kind]int            // status to answer a kind with
-	Lines        chan []byte                       // lines of the one open stream; nil ends it
-	watchQueries []string                          // queries of watches
-	hostKey      []statement.Key                   // keys shown on watches
+	refuse       map[statement.Kind]int // status to answer a kind with
+	Lines        chan []byte            // lines of the one open stream; nil ends it
+	watchQueries []string               // queries of watches
+	hostKey      []statement.Key        // keys shown on watches
+	pieces       []recording.Piece
+	refusePiece  func(recording.Header) broker.Kind
 	Record       Record                            // whose tiles it serves
 	Policies     atomic.Pointer[[]statement.Proof] // the chain that it shows; nil: it has no such route
 	PipeTo       atomic.Pointer[string]            // the address to which its key pipes lead; nil: it reaches no provider
@@ -49,6 +53,7 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/statements", b.serveStatements)
+	mux.HandleFunc("POST /v1/pieces", b.servePiece)
 	mux.HandleFunc("GET /v1/policy", b.servePolicies)
 	mux.HandleFunc("GET /v1/watch", b.serveWatch)
 	mux.HandleFunc("POST /v1/key-pipe/{issuer}", b.serveKeyPipe)
@@ -59,13 +64,25 @@ func NewScriptedBroker(t *testing.T, w *brokertest.Deployment, identity ed25519.
 		}
 		_, _ = w.Write(data)
 	})
-	b.server = httptest.NewUnstartedServer(mux)
+	b.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if b.isCutOff.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		mux.ServeHTTP(w, r)
+	}))
 	b.server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	b.server.TLS = api.ServerTLS(own, func() []statement.Key { return nil })
 	b.server.StartTLS()
 	b.server.TLS.Certificates = []tls.Certificate{own}
 	t.Cleanup(func() { b.server.CloseClientConnections(); b.server.Close() })
 	return b
+}
+
+// Disconnect breaks every connection, and each new one until reconnect is called.
+func (b *ScriptedBroker) Disconnect() (reconnect func()) {
+	b.isCutOff.Store(true)
+	b.server.CloseClientConnections()
+	return func() { b.isCutOff.Store(false) }
 }
 
 // Address is where the broker listens.

@@ -1,0 +1,54 @@
+package hosttest
+
+import (
+	"io"
+	"net/http"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/recording"
+)
+
+// servePiece takes a piece that the host on this connection has signed.
+func (b *ScriptedBroker) servePiece(w http.ResponseWriter, r *http.Request) {
+	data, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	piece, err := recording.ParsePiece(data)
+	if err != nil {
+		b.t.Errorf("put: %v", err)
+		return
+	}
+	header, signer, err := piece.Verify()
+	if host, _ := api.PeerKey(*r.TLS); err != nil || signer != host {
+		b.t.Errorf("%s put a piece of %s: %v", host, signer, err)
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.refusePiece != nil {
+		if kind := b.refusePiece(header); kind != "" {
+			w.WriteHeader(kind.HTTPStatus())
+			_, _ = w.Write(Encode(b.t, api.Problem{Kind: string(kind), Message: "no"}))
+			return
+		}
+	}
+	b.pieces = append(b.pieces, piece)
+	_, _ = w.Write([]byte("{}"))
+}
+
+// RefusePieces has the broker refuse each piece for which refuse returns a kind. With nil it takes all again.
+func (b *ScriptedBroker) RefusePieces(refuse func(recording.Header) broker.Kind) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refusePiece = refuse
+}
+
+// Pieces returns the pieces that it has taken, in the order in which they came, with repetitions.
+func (b *ScriptedBroker) Pieces() []recording.Piece {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.pieces)
+}

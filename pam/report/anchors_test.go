@@ -1,0 +1,51 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"pim-ssh/broker/statement"
+)
+
+func TestAnchorsTakeAQuarterOfThePlacesAndDisplaceNothing(t *testing.T) {
+	a := newReportingHost(t)
+	a.maxWaiting = 12
+	var anchors []statement.Report
+	for n := range 20 {
+		r := newReport(statement.SessionRecorded, n+1)
+		r.Anchor = &statement.Anchor{ID: statement.RecordingID(strings.Repeat("a", 26))}
+		anchors = append(anchors, r)
+	}
+	a.Put(newReport(statement.SessionOpened, 1))
+	for _, want := range []int{2, 0} {
+		if saved, err := a.SaveIfRoom(anchors); saved != want || err != nil {
+			t.Errorf("saved %d, want %d: %v", saved, want, err)
+		}
+	}
+	a.save(newReport(statement.SessionClosed, 1))
+	if diff := cmp.Diff([]string{"1 opened s-1", "2 recorded s-1", "3 recorded s-2", "4 closed s-1"}, waitingReports(t, a)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestTheLogsOfAnEntryAreNamedWhileItLastsAndAtItsEnd(t *testing.T) {
+	t.Parallel()
+	a := newReportingHost(t)
+	files := map[string]string{"spool/1": "at: 1000\nboot: boot-1\nservice: sshd\naccount: breakglass\nrecorded: 000001\n",
+		"cgroup/system.slice/pim-breakglass@1-7.service/cgroup.procs": "", "recordings/seq": "000003",
+		"recordings/00/00/01/log": "", "recordings/00/00/02/log": "", "recordings/00/00/03/log": ""}
+	for _, want := range []string{"1 [/00/00/02 /00/00/03] false", "1 [/00/00/02] true"} {
+		var got string
+		a.entries.Entries = entryFiles(t, files)
+		a.entries.Entries.Logs = func(entry uint64, dirs []string, isOver bool) {
+			got = strings.ReplaceAll(fmt.Sprint(entry, dirs, isOver), a.entries.Entries.Recordings, "")
+		}
+		if a.entries.reportEnd(1); got != want {
+			t.Errorf("told %q, want %q", got, want)
+		}
+		files["spool/1.left"] = "at: 2000\nrecorded: 000002\n"
+	}
+}

@@ -1,0 +1,53 @@
+package sealing
+
+import (
+	"fmt"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/watch"
+	"pim-ssh/pam/hosttest"
+)
+
+func endedBy(why error) string { return fmt.Sprintf("[gap 0: %v][end %[1]v]", why) }
+
+func TestThreatAKilledRecorderIsAGapAndEndsARequiredSession(t *testing.T) {
+	for _, mode := range []policy.Record{policy.RecordOn, policy.RecordRequired} {
+		t.Run(string(mode), func(t *testing.T) {
+			h, r := recordingHost(t, mode)
+			h.print(r.record("sh"), "kill -9")
+			r.killRecorder()
+			if mode == policy.RecordRequired {
+				h.waitFor("the session ends before any tick", r.sudo.IsDead)
+			}
+			if h.want("kill -9"+endedBy(errRecorderGone), 1); mode == policy.RecordOn && r.sudo.IsDead() {
+				t.Error("the session was ended")
+			}
+		})
+	}
+}
+
+func TestARevocationLeavesNoGap(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordRequired)
+	h.print(r.record("sh"), "working")
+	ended := watch.EndedFrame{Request: h.grants[0].Request.Hash(), How: broker.EndedByRevoke, At: brokertest.Now()}
+	h.grants = nil
+	h.send(watch.Frame{Index: hosttest.Index(8), Ended: &ended}, r.sudo.IsDead)
+	h.want("working[end its grant ended]", 0)
+}
+
+func TestThreatALoginPastTheRecorderShowsAndEndsIfRequired(t *testing.T) {
+	h, r := recordingHost(t, policy.RecordRequired)
+	h.sessions.with(r.Session, h.time.Boot(), func(e *session) { e.awaitedBy, e.isWatched = 0, true }) // as a login
+	h.step()
+	if h.recordings.used() > 0 {
+		t.Error("a program of a PAM module would have counted")
+	}
+	h.time.Pass(recorderWait)
+	if why := h.want("", 1).anchor().Why; why != bypassed {
+		t.Error(why)
+	}
+	h.waitFor("the session ends", r.sudo.IsDead)
+}
