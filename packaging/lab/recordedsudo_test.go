@@ -3,14 +3,10 @@
 package lab
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"filippo.io/age"
 
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -35,19 +31,9 @@ var sudoScripts = map[string]struct{ script, prints, recorded string }{
 func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 	labtest.InstallTrees(t)
 	t.Parallel()
-	key, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := strings.Replace(string(read(t, "policy.yaml")), "  root:\n", "  root:\n    record: required\n", 1)
-	file := filepath.Join(t.TempDir(), "policy.yaml")
-	if err := os.WriteFile(file, []byte(text+"recordings: {recipients: ["+key.Recipient().String()+"]}\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	s := fullLab{labtest.Up(t, "--policy", file, "--trixie", "web1")}
-	s.Put(t, "desk", "/tmp/recordings.key", 0o644, []byte(key.String()))
+	s := fullLab{labtest.Up(t, "--trixie", "web1")}
 	for _, host := range []string{"db1", "web1"} {
-		grant := s.grant(t, "alice", "root@"+host, "30m", "bob", "carol")
+		grant := s.grant(t, "alice", "recorded@"+host, "30m", "bob")
 		s.awaitSuccess(t, host, "alice", "sudo -n true")
 		words := []string{"typed42", "length 7"}
 		for name, c := range sudoScripts {
@@ -77,7 +63,7 @@ func TestRecordedSudoKeepsItsStreams(t *testing.T) {
 		var played labtest.Result
 		missing := func(word string) bool { return !strings.Contains(played.Out, word) }
 		if !labtest.Poll(time.Minute, func() bool {
-			played = s.pim(t, "frank", "play", grant, "--identity", "/tmp/recordings.key", "--text")
+			played = s.pim(t, "frank", "play", grant, "--identity", "recordings.key", "--text")
 			return played.Code == 0 && !slices.ContainsFunc(words, missing)
 		}) || !missing("hunter2") {
 			t.Errorf("%s: play exits with %d, lacks %q or shows the password:\n%.2000s", host, played.Code,
