@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -108,9 +109,13 @@ func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Du
 	}
 }
 
+// fingerprint also changes with each revision that has recordings: it may record more, and change no file.
 func (m *Monitor) fingerprint() string {
 	m.fingerprintMu.Lock()
 	defer m.fingerprintMu.Unlock()
+	if doc := m.c.Agent.Snapshot().Chain.Current(); doc.Recordings != nil {
+		return fmt.Sprint(m.c.Checks.Fingerprint(), " ", doc.Revision)
+	}
 	return m.c.Checks.Fingerprint()
 }
 
