@@ -18,7 +18,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	if !a.IsEnforcing() {
 		return verdict{allow: true} // an observing host moves nobody
 	}
-	if s.Caller != "" {
+	if s.Caller != "" && a.Policy().Recordings != nil {
 		s.Record = a.recordOfSudo(s.Caller, grants)
 	}
 	if err := a.checkRecording(&s); err != nil {

@@ -1,5 +1,8 @@
 package plan
 
+// RecorderProgram runs in recorded sessions. On every system pim-principals and the PAM module have this path built in.
+const RecorderProgram = "/usr/lib/pim-ssh/pim-record"
+
 // Debian returns the platform of Debian and Ubuntu.
 func Debian() Platform {
 	return Platform{

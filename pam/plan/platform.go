@@ -105,9 +105,6 @@ func (p Packages) Remove(name string) string { return p.RemoveCommand + " " + na
 // PrincipalsProgram is the helper by which sshd asks the agent for an account's principals.
 func (p Platform) PrincipalsProgram() string { return p.LibExecDir + "/pim-principals" }
 
-// RecorderProgram runs in recorded sessions. pim-principals and the PAM module have this path built in.
-const RecorderProgram = "/usr/lib/pim-ssh/pim-record"
-
 // EnterProgram saves and reports break-glass and console entries.
 func (p Platform) EnterProgram() string { return p.LibExecDir + "/enter" }
 
