@@ -314,6 +314,10 @@ func TestAnExplanationShowsNoSecret(t *testing.T) {
 		{byHeader, "Basic " + basic, basic + " is my pass", "*** is ***"},
 		{byURL, "https://feed:my%20pass@x/hook/T0PSECRET?key=KEY%2B12345", basic + " /hook/T0PSECRET KEY+12345",
 			"*** /hook/*** ***"},
+		{byHeader, "APIKEY01:", "bad key APIKEY01", "bad key ***"},
+		{byHeader, "APIKEY0123456789:X", "bad key APIKEY0123456789", "bad key ***"},
+		{byURL, "https://APIKEY01@x", "bad key APIKEY01", "bad key ***"},
+		{Endpoint{URL: "https://x/receiver/ZaVnC4dhaV39Tn37"}, "", "no /receiver/ZaVnC4dhaV39Tn37", "no /receiver/***"},
 		{byHeader, token, "\x1b[2J\u202e\xff" + strings.Repeat("x", 360) + token, "[2J xxx"},
 	} {
 		r, err := Feed{Endpoint: c.Endpoint}.route(credential(t, c.secret))

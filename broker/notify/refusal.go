@@ -39,7 +39,12 @@ func (p *poster) refusal(a answer, rejected bool) error {
 	return &refusal{text.Shorten(words, maxError), rejected, a.retryAfter}
 }
 
-// secretsOfURL returns the password and the query's values, and the path too if the URL is a secret as a whole.
+// likeToken is the length from which a user's name or a word in a path is taken for a secret: some receivers have their
+// key there.
+const likeToken = 16
+
+// secretsOfURL returns the password, the query's values and the path's long words. If the URL is a secret as a whole, it
+// returns short words too.
 func secretsOfURL(u *url.URL, whole bool) (secrets []string) {
 	if u.User != nil {
 		password, _ := u.User.Password()
@@ -48,8 +53,10 @@ func secretsOfURL(u *url.URL, whole bool) (secrets []string) {
 	for _, values := range u.Query() {
 		secrets = append(secrets, urlWord.FindAllString(strings.Join(values, "/"), -1)...)
 	}
-	if whole {
-		secrets = append(secrets, urlWord.FindAllString(u.Path+"/"+u.RawQuery, -1)...)
+	for _, word := range urlWord.FindAllString(u.Path+"/"+u.RawQuery, -1) {
+		if whole || len(word) >= likeToken {
+			secrets = append(secrets, word)
+		}
 	}
 	return secrets
 }
@@ -61,10 +68,15 @@ func secretsOfHeader(value string) []string {
 	if decoded, err := base64.StdEncoding.DecodeString(token); err == nil && slices.Contains(decoded, ':') {
 		pair = string(decoded)
 	}
-	if _, password, is := strings.Cut(pair, ":"); is {
-		return []string{password, base64.StdEncoding.EncodeToString([]byte(pair))}
+	user, password, is := strings.Cut(pair, ":")
+	if !is {
+		return []string{token}
 	}
-	return []string{token}
+	secrets := []string{password, base64.StdEncoding.EncodeToString([]byte(pair))}
+	if password == "" || len(user) >= likeToken {
+		secrets = append(secrets, user)
+	}
+	return secrets
 }
 
 // plainRun matches the parts of a secret that stay as they are when JSON, HTML or a URL escapes it.
