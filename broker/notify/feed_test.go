@@ -208,6 +208,31 @@ func TestAReceiverThatRefusesEverythingLosesNoRow(t *testing.T) {
 	})
 }
 
+func TestAReceiverThatRejectsOnlyAtTimesLosesNoRow(t *testing.T) {
+	for name, rejects := range map[string]func(request int) bool{
+		"once":                 func(request int) bool { return request == 1 },
+		"one server of two":    func(request int) bool { return request%2 == 1 },
+		"two servers of three": func(request int) bool { return request%3 != 2 },
+	} {
+		q := newTestFeed(t, Feed{}, 0)
+		q.batch = 1 // as when rows come one by one
+		q.ask("one", "two")
+		q.mock.intercept = func(w http.ResponseWriter, _ *http.Request, _ []byte) bool {
+			if rejects(q.mock.requests) {
+				w.WriteHeader(http.StatusBadRequest)
+			}
+			return rejects(q.mock.requests)
+		}
+		for range 10 {
+			q.drain()
+		}
+		q.mock.rows = slices.DeleteFunc(q.mock.rows, func(s stored) bool { return s.Kind == kindRejected })
+		if q.wantAll(); t.Failed() {
+			t.Fatal(name)
+		}
+	}
+}
+
 func TestSplunksWrongIndexIsNotTheFaultOfARow(t *testing.T) {
 	q := newTestFeed(t, Feed{Receiver: "splunk", Endpoint: Endpoint{URL: "?index=nope"}}, 0)
 	if d := q.drain(); d.Lost != 0 || q.mock.requests != 1 || !strings.Contains(d.Error, "Incorrect index") {

@@ -151,7 +151,7 @@ func (q *queue) attempt(ctx context.Context, to statement.Person) {
 		q.widen()
 	case ctx.Err() != nil:
 	case q.giveUp == 0 && rejected:
-		q.passRejected(ctx, rest, err)
+		q.passRejected(ctx, rest)
 	case q.giveUp != 0 && (rejected || q.Now().Sub(batch[len(batch)-1].At).Std() >= q.giveUp):
 		q.remove(rest, err)
 	default:
