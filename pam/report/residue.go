@@ -35,12 +35,13 @@ type residueWatcher struct {
 	escapes *escapeWatcher
 	wake    clock.Event
 
-	mu        sync.Mutex                // guards the five fields below; never held during a scan or a write
+	mu        sync.Mutex                // guards the six fields below; never held during a scan or a write
 	baselines map[broker.Stem]*baseline // by grant, from when it opens until its residue is reported
 	dirty     map[broker.Stem]bool      // baselines that changed since they were saved
 	ended     map[broker.Stem]bool
 	scanDue   bool        // for example because a grant opened since the last scan began
 	last      snapshotRef // the newest snapshot; its Hash is empty before the first
+	asRoot    []uint32    // of the accounts that had a way to root at that scan
 
 	// only run uses these
 	failures int // scans that failed since the last that succeeded
@@ -115,6 +116,7 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b.reach, b.others = b.newReach(len(g.Groups) == 0), map[broker.Stem]*reach{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	b.widenToRoot(w.asRoot)
 	delete(w.ended, g.Stem)
 	if w.baselines[g.Stem] != nil {
 		w.widen(g.Stem, b) // it was open already
@@ -284,6 +286,7 @@ func (w *residueWatcher) compare(ctx context.Context) {
 		w.mu.Lock()
 		w.last = now
 		w.mu.Unlock()
+		w.noteWaysToRoot(found)
 		w.reportStanding(found)
 	}
 	for _, stem := range ended {

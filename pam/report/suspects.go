@@ -25,6 +25,40 @@ func (b *baseline) newReach(idle bool) *reach {
 	return &reach{append(slices.Clone(b.Uids), b.Holder), idle}
 }
 
+// noteWaysToRoot counts as root each grant that gives an account with a group or sudo rule of its own, such as docker.
+// That lasts to the grant's end, because root can take the privilege away.
+func (w *residueWatcher) noteWaysToRoot(found privileges.Scan) {
+	if !found.Enforcing {
+		return // nobody is cleared
+	}
+	var asRoot []uint32
+	for _, p := range found.Standing {
+		if p.Void || p.Kind != inventory.KindGroup && p.Kind != inventory.KindSudoRule && p.Kind != inventory.KindExempt {
+			continue
+		}
+		if uid, err := w.Lookup(statement.Account(p.Subject)); err == nil {
+			asRoot = append(asRoot, uid)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.asRoot = asRoot
+	for stem, b := range w.baselines {
+		if b.widenToRoot(asRoot) {
+			w.dirty[stem] = true
+		}
+	}
+}
+
+// widenToRoot adds root to what a grant gives if it gives one of these accounts, and reports whether that is new.
+func (b *baseline) widenToRoot(asRoot []uint32) bool {
+	if slices.Contains(b.Uids, 0) || !slices.ContainsFunc(b.Uids, func(uid uint32) bool { return slices.Contains(asRoot, uid) }) {
+		return false
+	}
+	b.Uids, b.reach.uids = append(b.Uids, 0), append(b.reach.uids, 0)
+	return true
+}
+
 // markUsed notes that grants have a session.
 func (w *residueWatcher) markUsed(stems ...broker.Stem) {
 	w.mu.Lock()

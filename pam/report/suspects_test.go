@@ -41,6 +41,29 @@ func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
 	}
 }
 
+func TestAnAccountThatEqualsRootIsNotCleared(t *testing.T) {
+	h := newFileMachine(t)
+	h.plant("etc/group", "docker:x:9:postgres\n")
+	h.Enforce()
+	a := h.startAndLook()
+	postgres, err := a.residue.Lookup("postgres")
+	if err != nil || postgres == 0 {
+		t.Fatal(postgres, err)
+	}
+	stem := h.openGrant(a, "db-admin", 300)
+	b := a.residue.baselines[stem]
+	b.Uids, b.reach.uids = []uint32{postgres}, []uint32{postgres} // as without the role's one command as root
+	useGrant(a, stem)
+	a.residue.compare(t.Context())
+	h.plant("etc/group", "docker:x:9:\n") // the holder covers their tracks
+	h.plant("etc/ld.so.preload", "x")
+	h.revoke(a, stem)
+	a.residue.compare(t.Context())
+	if got := h.reportedItems(statement.ResidueFound)[string(stem.Grant())]; len(got) == 0 || got[0] != plantedPreload {
+		t.Errorf("%q", got)
+	}
+}
+
 func TestChangeBeforeAGrantsFirstUseIsNotItsHolders(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
