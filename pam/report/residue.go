@@ -68,6 +68,7 @@ type baseline struct {
 	Uids   []uint32      `json:"uids"` // of the accounts that it gives
 	Holder uint32        `json:"holder"`
 
+	grant       *broker.Grant // nil until this agent has opened it
 	reach       *reach
 	others      map[broker.Stem]*reach // of With
 	idleAtFirst bool                   // nothing had run under the grant when the scan First ended
@@ -111,6 +112,7 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 		return
 	}
 	b := &baseline{Opened: w.Clock.Wall().UTC(), Boot: w.BootID, Since: int64(w.Clock.Boot()), Person: string(g.Person)}
+	b.grant = &g
 	b.Uids, b.Holder = w.uidsOf(g)
 	// A job that cron starts gets a grant's groups without a session.
 	b.reach, b.others = b.newReach(len(g.Groups) == 0), map[broker.Stem]*reach{}
@@ -119,7 +121,8 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 	b.widenToRoot(w.asRoot)
 	delete(w.ended, g.Stem)
 	if w.baselines[g.Stem] != nil {
-		w.widen(g.Stem, b) // it was open already
+		w.baselines[g.Stem].grant = &g
+		w.widen(g.Stem, b.reach.uids) // it was open already
 		return
 	}
 	b.Before = w.last
@@ -137,11 +140,26 @@ func (w *residueWatcher) grantOpened(g broker.Grant) {
 
 // widen adds to a grant's baseline what the grant gives now, for example an account that did not exist at first. The
 // caller holds mu.
-func (w *residueWatcher) widen(stem broker.Stem, now *baseline) {
+func (w *residueWatcher) widen(stem broker.Stem, uids []uint32) {
 	b := w.baselines[stem]
-	for _, uid := range now.reach.uids {
+	for _, uid := range uids {
 		if !slices.Contains(b.reach.uids, uid) {
 			b.Uids, b.reach.uids, w.dirty[stem] = append(b.Uids, uid), append(b.reach.uids, uid), true
+		}
+	}
+}
+
+// lookUpAgain widens grants by accounts that were not found when they opened, as while a directory is down.
+func (w *residueWatcher) lookUpAgain(stems []broker.Stem) {
+	for _, stem := range stems {
+		w.mu.Lock()
+		g := w.baselines[stem].grant
+		w.mu.Unlock()
+		if g != nil {
+			given, _ := w.uidsOf(*g)
+			w.mu.Lock()
+			w.widen(stem, given)
+			w.mu.Unlock()
 		}
 	}
 }
@@ -263,6 +281,7 @@ func (w *residueWatcher) compare(ctx context.Context) {
 	opened := slices.Collect(maps.Keys(w.baselines))
 	w.scanDue = false
 	w.mu.Unlock()
+	w.lookUpAgain(opened)
 	w.saveBaselines()
 	found, err := w.Scan(ctx)
 	var now snapshotRef

@@ -1,12 +1,15 @@
 package report
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/privileges"
 	"pim-ssh/pam/system"
 )
 
@@ -18,12 +21,20 @@ func useGrant(a *reportingHost, stem broker.Stem) {
 	a.SessionOpened(system.Session{N: 1, Stem: stem, Service: "sshd", Account: "root", Opened: a.clock.Now()})
 }
 
+// giveOnly makes a grant give one account, as db-admin would without its one command as root.
+func giveOnly(a *reportingHost, stem broker.Stem, uid uint32) {
+	a.residue.mu.Lock()
+	defer a.residue.mu.Unlock()
+	b := a.residue.baselines[stem]
+	b.grant, b.Uids, b.reach.uids = nil, []uint32{uid}, []uint32{uid}
+}
+
 func TestResidueIsLaidOnlyOnWhoCouldHaveLeftIt(t *testing.T) {
 	h := newFileMachine(t)
 	h.Enforce()
 	a := h.startAndLook()
 	idle, weak, root := h.openGrant(a, "root", 300), h.openGrant(a, "db-admin", 300), h.openGrant(a, "root", 300)
-	a.residue.baselines[weak].reach.uids = []uint32{110} // as without the role's one command as root
+	giveOnly(a, weak, 110)
 	useGrant(a, weak)
 	useGrant(a, root)
 	a.residue.compare(t.Context())
@@ -51,8 +62,7 @@ func TestAnAccountThatEqualsRootIsNotCleared(t *testing.T) {
 		t.Fatal(postgres, err)
 	}
 	stem := h.openGrant(a, "db-admin", 300)
-	b := a.residue.baselines[stem]
-	b.Uids, b.reach.uids = []uint32{postgres}, []uint32{postgres} // as without the role's one command as root
+	giveOnly(a, stem, postgres)
 	useGrant(a, stem)
 	a.residue.compare(t.Context())
 	h.plant("etc/group", "docker:x:9:\n") // the holder covers their tracks
@@ -61,6 +71,30 @@ func TestAnAccountThatEqualsRootIsNotCleared(t *testing.T) {
 	a.residue.compare(t.Context())
 	if got := h.reportedItems(statement.ResidueFound)[string(stem.Grant())]; len(got) == 0 || got[0] != plantedPreload {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestAnAccountThatIsFoundLateIsNotCleared(t *testing.T) {
+	h := newFileMachine(t)
+	h.Enforce()
+	var directoryUp atomic.Bool
+	a := startReporter(h.Machine, Config{Scan: h.look, Accepted: func() []inventory.Privilege { return nil }})
+	a.residue.Lookup = func(statement.Account) (uint32, error) {
+		if !directoryUp.Load() {
+			return 0, system.ErrNoAccount
+		}
+		return 4711, nil
+	}
+	a.residue.compare(t.Context())
+	g := broker.Grant{Stem: "abcdefgh", Accounts: []statement.Account{"deploy"}}
+	a.residue.grantOpened(g)
+	useGrant(a, g.Stem)
+	directoryUp.Store(true)
+	a.residue.compare(t.Context())
+	key := privileges.Change{Subject: "/home/deploy/.ssh/authorized_keys",
+		After: privileges.State{Kind: "keys", Mark: "m", Detail: "mode 0600 of 4711:4711"}}
+	if !newResidueWatcher(a.residue.Config, a.outbox).baselines[g.Stem].reach.covers(key) {
+		t.Error("the holder is cleared of a key in their account")
 	}
 }
 
