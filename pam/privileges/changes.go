@@ -81,7 +81,11 @@ var givesRoot = []Kind{sudoRules, "keys", setuidFile, capabilityFile, "loader", 
 // sudo rules, nor another mode or owner: dpkg does not record those.
 func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bool) {
 	old, now := before.Origins[c.Subject], after.Origins[c.Subject]
-	if before.Packages == nil { // the snapshot is of a version that did not read packages
+	if before.Packages == nil {
+		// Nobody knows which packages are new. An agent of 0.2.0, whose snapshots have no homes, did not read them.
+		if before.Homes != nil || c.Before.Mark == "" && now.Package != after.Origins[hostProgram].Package {
+			return "", false
+		}
 		old = now
 	}
 	hasOtherVersion := func(pkg string) bool { return before.Packages[pkg].Version != after.Packages[pkg].Version }
@@ -103,7 +107,7 @@ func (c Change) packageThatMade(before, after Snapshot) (pkg string, explains bo
 // isOfWatchedHomes reports whether a start file only came into view or left it, because a revision changed the roles.
 func (c Change) isOfWatchedHomes(before, after Snapshot) bool {
 	if c.Before.Mark == "" {
-		return after.Origins[c.Subject].Preexisting
+		return after.Origins[c.Subject].Preexisting && isBelow(c.Subject, after.Homes...) && !isBelow(c.Subject, before.Homes...)
 	}
 	return c.Before.Kind == startFile && c.After.Mark == "" && isBelow(c.Subject, before.Homes...) &&
 		!isBelow(c.Subject, after.Homes...)

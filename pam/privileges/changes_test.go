@@ -150,6 +150,29 @@ func TestPackagesExplainOnlyTheirOwnFiles(t *testing.T) {
 	}
 }
 
+func TestPackagesExplainLittleAfterAScanThatKnewNone(t *testing.T) {
+	m := testMachine(t)
+	install(t, m, "ours", "1", map[string]os.FileMode{hostProgram: 0o755})
+	install(t, m, "tool", "1", map[string]os.FileMode{"/usr/bin/tool": 0o755, "/etc/cron.d/tool": 0o644})
+	unread := takeSnapshot(t, m) // the package database could not be read
+	released := unread           // by an agent of 0.2.0
+	released.Homes = nil
+	install(t, m, "ours", "2", map[string]os.FileMode{hostProgram: 0o755, "/usr/bin/pim-new": 0o755})
+	install(t, m, "tool", "2", map[string]os.FileMode{"/usr/bin/tool": 0o755, "/etc/cron.d/tool": 0o644})
+	install(t, m, "mine", "1", map[string]os.FileMode{"/etc/cron.d/mine": 0o644})
+	after := scanAfter(t, m, Snapshot{})
+	for want, before := range map[string]Snapshot{"/etc/cron.d/mine": released,
+		"/etc/cron.d/mine /etc/cron.d/tool /usr/bin/pim-new /usr/bin/tool " + hostProgram: unread} {
+		var got []string
+		for _, c := range after.Since(before) {
+			got = append(got, c.Subject)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
 func TestOwnWritesExplainOnlyWhatEnforceDid(t *testing.T) {
 	const deny, rule = "/etc/cron.deny", "/etc/doas.conf"
 	// Each letter is a step. e: enforce adds a line; E: so does it, while the holder plants a rule; h: the holder adds a
@@ -204,6 +227,23 @@ func TestStartFilesThatARevisionBringsIntoViewAreNoChange(t *testing.T) {
 	writeFile(t, m, "/home/alice/.bashrc", "mine", 0o644)
 	if got := scanAfter(t, m, third.Snapshot).Since(first); len(got) != 1 {
 		t.Errorf("after an edit: %q", lines(got))
+	}
+}
+
+func TestAHomeThatMovesAndComesBackHidesNoStartFile(t *testing.T) {
+	for home, planted := range map[string]string{"/home/away": "/home/alice/.zshenv", "/etc": "/etc/profile.d/mine.sh"} {
+		m := testMachine(t)
+		m.GrantOnly = []string{"alice"}
+		passwd, err := os.ReadFile(m.path("/etc/passwd"))
+		must(t, err)
+		before := scanAfter(t, m, Snapshot{}).Snapshot
+		writeFile(t, m, "/etc/passwd", strings.Replace(string(passwd), "/home/alice", home, 1), 0o644)
+		writeFile(t, m, planted, "mine", 0o644)
+		between := scanAfter(t, m, before).Snapshot
+		writeFile(t, m, "/etc/passwd", string(passwd), 0o644)
+		if got := scanAfter(t, m, between).Since(before); len(got) == 0 || got[len(got)-1].Subject != planted {
+			t.Errorf("%s: %q", home, lines(got))
+		}
 	}
 }
 
