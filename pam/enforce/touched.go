@@ -36,7 +36,9 @@ func (h Host) touchByTool(tool string, args []string) {
 	case tool == plan.Authselect && args[0] != "test":
 		touch("/etc/pam.d/*-auth", "/etc/pam.d/postlogin", "/etc/nsswitch.conf", "/etc/authselect/*")
 	case tool == h.Platform.PAM.Tool && tool != plan.Authselect:
-		touch("/etc/pam.d/common-*")
+		for _, pattern := range h.Platform.PAM.Generated {
+			touch("/etc/pam.d/" + pattern)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker/inventory"
+	"pim-ssh/pam/plan"
 )
 
 // Change is one difference between two snapshots. The state of what does not exist is the zero value.
@@ -125,7 +126,7 @@ func (c Change) isOurNewAccount(before, after Snapshot) bool {
 }
 
 // hostProgram is a file of our package under every package tool.
-const hostProgram = "/usr/sbin/pim-hostd"
+var hostProgram = plan.Debian().Programs.Hostd
 
 // ownership reads what describeMode wrote. A link and a line of a file have none.
 func (e State) ownership() (mode, uid, gid uint32) {
