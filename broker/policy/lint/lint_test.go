@@ -65,6 +65,9 @@ func TestWarnings(t *testing.T) {
 		"what recordings do not show": {changingRole("root", func(r *policy.Role) {
 			r.Record, r.Groups, r.Permit = policy.RecordOn, []policy.UnixGroup{"adm"}, []policy.Permission{policy.PortForwarding}
 		}), []string{"roles.root.record: does not cover groups", "roles.root.record: does not cover port-forwarding"}},
+		"an own account has other ways in": {changingRole("root", func(r *policy.Role) {
+			r.Record, r.OwnAccount = policy.RecordOn, policy.OwnAccountOpen
+		}), []string{"roles.root.record: covers only logins by the grant's certificate"}},
 		"the same without a recording": {func(d *policy.Document) {
 			d.Roles["recorded"] = d.Roles["root"]
 			changeRole(d, "recorded", func(r *policy.Role) { r.Record = policy.RecordOn })

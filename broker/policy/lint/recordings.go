@@ -16,6 +16,9 @@ func (l *linter) unrecorded(path []string, role policy.Role) {
 	if len(role.Groups) > 0 {
 		l.warn(below(path, "record"), "does not cover groups: they work in the holder's ordinary logins, which are not recorded")
 	}
+	if role.OwnAccount == policy.OwnAccountOpen {
+		l.warn(below(path, "record"), "covers only logins by the grant's certificate: a holder's own key opens their own account unrecorded")
+	}
 	if slices.Contains(role.Permit, policy.PortForwarding) {
 		l.warn(below(path, "record"), "does not cover port-forwarding: what passes through a forwarded port is not recorded")
 	}
