@@ -27,7 +27,7 @@ const (
 type copied map[statement.BrokerName]progress
 
 type progress struct {
-	Rechecked statement.Time `json:"rechecked"` // the last day whose share of the journals was begun anew
+	Rechecked statement.Time `json:"rechecked"` // the day on which it last looked for journals to read anew
 	Offsets   api.Journals   `json:"offsets"`
 }
 
@@ -54,7 +54,7 @@ func (c *Cluster) Repair(ctx context.Context) (failed error) {
 	return errors.Join(failed, writeJSON(path, is))
 }
 
-// Behind returns how many bytes of each other broker's journals the last Repair left; 0 if that did not answer.
+// Behind returns how many bytes of each other broker's journals the last Repair left; -1 if that did not answer.
 func (c *Cluster) Behind() map[statement.BrokerName]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +67,7 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 	defer cancel()
 	sizes, err := c.Peers.Journals(ctx, from)
 	if err != nil {
-		return was, 0, err
+		return was, -1, err
 	}
 	is = progress{dayOf(c.Store.config.Now()), api.Journals{}}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(sizes))) {
@@ -76,7 +76,7 @@ func (c *Cluster) follow(ctx context.Context, from policy.Broker, was progress) 
 			continue
 		}
 		offset := was.Offsets[name]
-		if is.Rechecked != was.Rechecked && (is.Rechecked-day)%(recheckDays*oneDay) == 0 {
+		if period := recheckDays * oneDay; (is.Rechecked-day)/period != (was.Rechecked-day)/period {
 			offset = 0
 		}
 		for offset < sizes[name] && ctx.Err() == nil {
@@ -122,6 +122,9 @@ func (c *Cluster) copyPieces(ctx context.Context, from policy.Broker, r api.Reco
 	for after := (api.PieceKey{}); err == nil && len(keys) > 0; {
 		if after.Number < keys[0].Number {
 			after = api.PieceKey{Number: keys[0].Number}
+		}
+		if err := c.Store.checkRoom(2*pageBytes, ""); err != nil {
+			return err // or a full broker would fetch the same pages at each Repair, and drop them
 		}
 		var page api.Pieces
 		if page, err = c.Peers.Pieces(ctx, from, r, after); err != nil || len(page.Pieces) == 0 {

@@ -191,11 +191,14 @@ func TestRepairGoesOnAfterAFullQuotaAndFindsRotWithin90Days(t *testing.T) {
 	if s.must(b2.Repair(t.Context())); b2.Store.Usage().Damaged != 0 {
 		t.Error("it read a recording of which no journal has news")
 	}
-	for range 90 {
-		now = now.Add(statement.Day)
-		s.must(b2.Repair(t.Context()))
+	now = now.Add(92 * statement.Day) // it was down on the ninetieth
+	if s.must(b2.Repair(t.Context())); b2.Store.Usage().Stored != 1 {
+		t.Errorf("after 90 days: %+v", b2.Store.Usage())
 	}
-	if usage := b2.Store.Usage(); usage.Stored != 1 {
-		t.Errorf("after 90 days: %+v", usage)
+
+	b2.Peers = s.peersWithKey(s.hosts["db1"]) // b1 refuses it
+	defer b2.Peers.Close()
+	if err := b2.Repair(t.Context()); err == nil || b2.Behind()["b1"] != -1 {
+		t.Errorf("without an answer: %v, behind %v", err, b2.Behind())
 	}
 }

@@ -37,7 +37,8 @@ func (m *member) scrapePieces(s metrics.Scrape, srv *server.Server, used map[str
 	s.Add("pim_broker_pieces_stored_total", "Pieces of recordings that were stored.", float64(usage.Stored))
 	s.Add("pim_broker_pieces_damaged_total", "Reads that met damage in a file of recordings.", float64(usage.Damaged))
 	for name, behind := range srv.PiecesBehind() {
-		s.Add("pim_broker_pieces_behind_bytes", "What is left to copy of another broker's journals of pieces.",
+		s.Add("pim_broker_pieces_behind_bytes",
+			"What is left to copy of another broker's journals of pieces; -1 if it does not answer.",
 			float64(behind), "broker", string(name))
 	}
 }
