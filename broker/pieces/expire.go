@@ -28,7 +28,7 @@ type keeping struct {
 // keepInForce returns how long pieces are kept now. It follows a longer time at once, and a shorter one when this
 // broker has known it for policy.ShorterKeepDelay: stewards can take a mistake back, and nobody wipes evidence
 // unannounced.
-func (s *Store) keepInForce(wanted statement.Seconds, now statement.Time) (statement.Seconds, error) {
+func (s *Store) keepInForce(wanted statement.Seconds, now, agreed statement.Time) (statement.Seconds, error) {
 	path := filepath.Join(s.config.Dir, "keep.json")
 	var was keeping
 	if err := readJSON(path, &was); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -40,7 +40,7 @@ func (s *Store) keepInForce(wanted statement.Seconds, now statement.Time) (state
 	case wanted >= was.Keep || wanted == was.Shorter && now >= was.From:
 		is = keeping{Keep: wanted}
 	case wanted != was.Shorter:
-		is = keeping{was.Keep, wanted, now.Add(policy.ShorterKeepDelay)}
+		is = keeping{was.Keep, wanted, agreed.Add(policy.ShorterKeepDelay)} // this broker's clock may be behind
 	}
 	if is == was {
 		return is.Keep, nil
@@ -57,7 +57,7 @@ func (s *Store) Expire(ctx context.Context, keep statement.Seconds, agreed state
 	s.forgetIdle()
 	s.forgetWholeShares()
 	now := min(agreed, s.config.Now())
-	keep, failed := s.keepInForce(keep, now) // a full disk must not stop what makes room
+	keep, failed := s.keepInForce(keep, now, agreed) // a full disk must not stop what makes room
 	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))
 	for name := range s.Journals() {
 		if day, _ := dayIn(name); s.expired(day) {

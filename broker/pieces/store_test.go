@@ -331,6 +331,29 @@ func TestAShorterKeepDeletesNothingForAWeek(t *testing.T) {
 	s.wantEmpty()
 }
 
+func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
+	s := newTestStore(t, Limits{})
+	h, agreed := s.header("db1", grantA, noon), noon+5*oneDay
+	s.put(h, 1)
+	s.expireAt(agreed, month)
+	s.now = oneDay // after a boot without a battery
+	s.must(s.Expire(t.Context(), statement.Day, agreed))
+	s.expireAt(agreed+1, statement.Day)
+	s.want("once the clock is set", h, 1)
+}
+
+func TestABrokerWithoutRoomFetchesNoPiece(t *testing.T) {
+	s := newTestStore(t, Limits{Quota: 1 << 20})
+	h := s.header("db1", grantA, noon)
+	s.put(h, 1)
+	c, has := &Cluster{Store: s.Store}, s.page(h)[0].Key // it has no way to call a broker
+	s.must(c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has}))
+	err := c.copyPieces(t.Context(), policy.Broker{}, api.RecordingOf(h), []api.PieceKey{has, {Number: 2}})
+	if !strings.Contains(fmt.Sprint(err), "no room") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // fill stores pieces of 100 KiB until one is refused, and returns how many were stored.
 func (s *testStore) fill(host statement.HostName, refusal string) (stored int) {
 	s.t.Helper()
