@@ -164,20 +164,32 @@ func (l eventLog) printAll(env *cli.Env) error {
 			}
 			continue
 		}
-		if row.Why != "" {
-			row.What += ": " + row.Why
-		}
 		mark := ""
 		if e.Index >= l.result.Failed {
 			mark = "!"
 		}
-		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, row.At.String(), row.When().String(),
-			cli.List(row.About()), string(row.Kind), row.Actor, cli.ShortID(row.Request), row.What})
+		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, row.At.String(), string(row.Kind),
+			row.Actor, cli.ShortID(row.Request), whatOf(row)})
 	}
 	if len(rows) > 0 {
-		env.Term.WholeTable([]string{"EVENT", "AT", "HAPPENED", "PERSON", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
+		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
 	}
 	return l.err
+}
+
+// whatOf returns the last cell of a row. Where no person acted it ends with whom the event is about, and for a report
+// with when it happened: scripts count on the columns before it.
+func whatOf(row summary.Event) string {
+	what, notes := row.What, cli.NonEmpty(cli.List(row.About()))
+	if row.Why != "" {
+		what += ": " + row.Why
+	}
+	if row.Kind == "HostReported" {
+		notes = append(notes, "at "+row.When().String())
+	} else if row.Actor != "" || len(notes) == 0 {
+		return what
+	}
+	return what + " [" + strings.Join(notes, " ") + "]"
 }
 
 // historyJSON is what `audit show -o json` prints of one request or entry.
