@@ -108,7 +108,7 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	if err != nil {
 		return err
 	}
-	if p.index == nil && !s.Late {
+	if p.index == nil && !s.Late && s.Host == "" { // a host may be enrolled after the period
 		p.stop = p.end
 	}
 	if p.index == nil && s.Host == "" && s.Since != 0 { // a host's labels may be of any age
