@@ -52,7 +52,7 @@ type Access struct {
 	SudoRuns   int       `json:"sudo_runs"`
 	Refusals   int       `json:"refusals"`
 	Recordings int       `json:"recordings"`            // that have a piece
-	Incomplete int       `json:"incomplete_recordings"` // that have a gap, or no piece
+	Incomplete int       `json:"incomplete_recordings"` // see recorded.count
 	Commands   []Command `json:"commands"`
 	Residue    []string  `json:"residue"`           // one line for each report, but for those in which the host clears the grant
 	Unchecked  int       `json:"residue_unchecked"` // reports in which the host only says what it could not check
@@ -61,13 +61,7 @@ type Access struct {
 
 	reach    policy.Selector
 	lastUsed statement.Time // by the clocks of hosts, which may learn late of an end
-	anchors  map[recordingKey]statement.Anchor
-}
-
-// recordingKey keeps one host from speaking for another's recording.
-type recordingKey struct {
-	host string
-	id   statement.RecordingID
+	recorded recorded
 }
 
 // Command is one run of sudo.
@@ -171,6 +165,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 		g := e.Grant
 		a.ID, a.Kind, a.Hosts, a.Labels, a.Accounts = string(g.ID), ByGrant, g.Hosts, g.Labels, g.Logins()
 		a.From, a.Until, a.Extends, a.reach = g.From, g.Until, g.Extends, g.Reach
+		a.recorded.expect(g)
 		for _, rule := range g.Sudo {
 			if !slices.Contains(a.SudoAs, rule.As) {
 				a.SudoAs = append(a.SudoAs, rule.As)
@@ -190,6 +185,7 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 }
 
 func (a *Access) addReport(row Event, r statement.Report) {
+	a.recorded.add(row.Hosts[0], r)
 	switch r.What {
 	case statement.SessionOpened:
 		if a.lastUsed = max(a.lastUsed, row.Happened); !strings.HasPrefix(r.Service, "sudo") {
@@ -208,8 +204,6 @@ func (a *Access) addReport(row Event, r statement.Report) {
 		} else if found.Cleared == "" {
 			a.Residue = append(a.Residue, row.Actor+": "+found.Summary())
 		}
-	case statement.SessionRecorded:
-		a.addAnchor(row.Actor, r.Anchor)
 	case statement.HostEntered:
 		a.Kind, a.From, a.State = EntryKind(r), row.Happened, EntryOpen
 		if a.Kind == ByGap {
@@ -223,34 +217,10 @@ func (a *Access) addReport(row Event, r statement.Report) {
 			if strings.HasPrefix(item, statement.ItemRecording) {
 				a.SudoRuns++
 			} else {
-				a.Incomplete++
+				a.recorded.missing++
 			}
 		}
 	}
-}
-
-// addAnchor counts a recording by its latest anchor.
-func (a *Access) addAnchor(host string, anchor *statement.Anchor) {
-	if anchor == nil {
-		return
-	}
-	if a.anchors == nil {
-		a.anchors = map[recordingKey]statement.Anchor{}
-	}
-	tally := func(of statement.Anchor, n int) {
-		if of.Pieces > 0 {
-			a.Recordings += n
-		}
-		if of.Pieces == 0 || of.Gaps > 0 {
-			a.Incomplete += n
-		}
-	}
-	key := recordingKey{host, anchor.ID}
-	if before, known := a.anchors[key]; known {
-		tally(before, -1)
-	}
-	tally(*anchor, 1)
-	a.anchors[key] = *anchor
 }
 
 // Answer returns the grants and entries that fit the question, by their beginning. f has read the same events.
@@ -267,6 +237,7 @@ func (s *Accesses) Answer(f *Follower, now statement.Time) []*Access {
 				a.EndedAt = a.Until
 			}
 		}
+		a.Recordings, a.Incomplete = a.recorded.count(a.EndedAt != 0)
 		found = append(found, a)
 	}
 	slices.SortStableFunc(found, func(a, b *Access) int { return cmp.Compare(a.From, b.From) })

@@ -241,3 +241,48 @@ func TestOneGrantIsFoundByItsID(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionsWithoutAWholeRecordingAreCounted(t *testing.T) {
+	d := brokertest.New(t, nil)
+	s := story{d.NewLog(firstDay)}
+	s.enrol("db1", "db", "")
+	proof := brokertest.Unsigned(statement.Request{Role: "root", Hosts: []statement.HostName{"db1"}})
+	stem := broker.StemOf(proof.Hash())
+	s.Add(&event.RequestFiled{Request: stem.Request(), Person: "alice", Role: "root", Proof: proof},
+		&event.GrantOpened{Grant: broker.Grant{ID: stem.Grant(), Stem: stem, Person: "alice", Role: "root",
+			Hosts: []statement.HostName{"db1"}, From: s.Now, Until: s.Now + hour, Record: policy.RecordOn}})
+	for session, anchor := range map[string]*statement.Anchor{
+		"s-1": {ID: "a", Pieces: 2, Last: true},
+		"s-2": {ID: "b", Pieces: 2}, // the host never came back
+		"s-3": nil,
+		"s-4": {ID: "c", Last: true},
+	} {
+		report := statement.Report{What: statement.SessionOpened, Grant: string(stem.Grant()), Service: "sshd", Session: session}
+		if s.Report("db1", report); anchor != nil {
+			report.What, report.Anchor = statement.SessionRecorded, anchor
+			s.Report("db1", report)
+		}
+	}
+	r := newMemoryRecord(t, d, s.Log)
+	for now, want := range map[statement.Time]string{
+		firstDay + hour - 1: "4 logins, 2 recordings, 1 session not wholly recorded",
+		firstDay + hour:     "4 logins, 2 recordings, 3 sessions not wholly recorded",
+	} {
+		selection := r.selection(summary.Question{})
+		selection.now = now
+		if found, err := selection.Grants(); err != nil || len(found) != 1 {
+			t.Errorf("%v, %v", found, err)
+		} else if got := found[0].Done(); got != want {
+			t.Errorf("at %s: %s", now, got)
+		}
+	}
+}
+
+func TestAHostThatWasEnrolledAfterThePeriodIsKnown(t *testing.T) {
+	s := newStory(t).selection(summary.Question{Host: "db3", Until: day(tuesday)})
+	s.index = nil
+	var exported strings.Builder
+	if err := export(s, "jsonl", &exported); err != nil || exported.Len() > 0 {
+		t.Errorf("%v\n%s", err, &exported)
+	}
+}
