@@ -56,6 +56,7 @@ func (s *Store) expired(received statement.Time) bool { return int64(received) <
 func (s *Store) Expire(ctx context.Context, keep statement.Seconds, agreed statement.Time) error {
 	s.forgetIdle()
 	s.forgetWholeShares()
+	s.agreed.Store(int64(agreed))
 	now := min(agreed, s.config.Now())
 	keep, failed := s.keepInForce(keep, now, agreed) // a full disk must not stop what makes room
 	s.keptFrom.Store(int64(dayOf(now.Add(-keep))))

@@ -38,6 +38,7 @@ type Store struct {
 	journals journals
 	folders  sync.RWMutex // held for reading from making a file's folders until it exists, and for writing to remove folders
 	keptFrom atomic.Int64 // the first day whose pieces have not expired
+	agreed   atomic.Int64 // the time of the last Expire that most brokers' clocks had reached
 
 	sharesMu sync.Mutex // guards shares
 	shares   map[statement.HostName]*rate.Limiter
@@ -90,7 +91,7 @@ func verify(piece recording.Piece) (Verified, error) {
 // Put returns once a piece that has just come from its host is on this disk. A piece that is there already changes
 // nothing, and takes nothing of the host's share.
 func (s *Store) Put(piece Verified) error {
-	piece.received = s.config.Now()
+	piece.received = s.arrival()
 	r := api.RecordingOf(piece.Header)
 	return s.withFile(r, func(f *file) error {
 		if _, has := f.find(piece.key); has {
@@ -107,6 +108,9 @@ func (s *Store) Put(piece Verified) error {
 	})
 }
 
+// arrival returns the time from which a new piece's keep counts. A clock that is behind must not make it look old.
+func (s *Store) arrival() statement.Time { return max(s.config.Now(), statement.Time(s.agreed.Load())) }
+
 // putCopies stores those of another broker's pieces that are missing here, with the time at which it received them.
 func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 	return s.withFile(r, func(f *file) error {
@@ -120,7 +124,7 @@ func (s *Store) putCopies(r api.Recording, copies []api.StoredPiece) error {
 				s.config.Log.Warn("another broker offered a false piece", "recording", r, "number", c.Key.Number, "error", err)
 				continue
 			}
-			piece.received, seen[c.Key] = min(c.Received, s.config.Now()), true
+			piece.received, seen[c.Key] = min(c.Received, s.arrival()), true
 			byDay[dayOf(piece.received)] = append(byDay[dayOf(piece.received)], piece)
 		}
 		for _, pieces := range byDay {

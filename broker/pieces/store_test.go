@@ -342,6 +342,18 @@ func TestAClockThatIsBehindDoesNotShortenTheWeek(t *testing.T) {
 	s.want("once the clock is set", h, 1)
 }
 
+func TestPiecesThatArriveWhileTheClockIsBehindAreKept(t *testing.T) {
+	from, s := newTestStore(t, Limits{}), newTestStore(t, Limits{})
+	h := from.header("db1", grantA, noon)
+	from.put(h, 1)
+	s.now = oneDay
+	s.must(s.Expire(t.Context(), month, noon))
+	s.must(s.putCopies(api.RecordingOf(h), from.page(h)))
+	s.put(h, 2)
+	s.expireAt(noon+1, month)
+	s.want("once the clock is set", h, 1, 2)
+}
+
 func TestABrokerWithoutRoomFetchesNoPiece(t *testing.T) {
 	s := newTestStore(t, Limits{Quota: 1 << 20})
 	h := s.header("db1", grantA, noon)
