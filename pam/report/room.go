@@ -62,7 +62,7 @@ func (o *outbox) checkRoom(what statement.ReportWhat) error {
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
 // SaveIfRoom saves reports whose source can hold them back, and returns how many are on disk. They use only the first
-// quarter of the places, so they displace no other report.
+// quarter of the places, so none is dropped to make room for them.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
 	if len(o.queue) > 0 { // what came earlier has a lower number
 		o.Flush()

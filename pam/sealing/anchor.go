@@ -22,8 +22,8 @@ func (c *chain) needsAnchor() bool {
 	return c.anchor() != c.Anchored && (c.Header.Number > 0 || c.Gaps > 0)
 }
 
-// dueAnchors returns the reports to save after the next sync. Until then a recording's state stands for its anchor, so
-// a host that is cut off piles up none. The caller holds mu.
+// dueAnchors returns the reports to save after the next sync. While the outbox has no room, a recording's state
+// stands for its anchor. The caller holds mu.
 func (s *Sealer) dueAnchors() (reports []statement.Report) {
 	host, now := s.c.Host.Snapshot(), s.c.Clock.Boot()
 	if host.Rules < anchorRules || host.Removed != nil || now < s.anchorsFrom {

@@ -127,7 +127,7 @@ func (s *Sealer) seal(c *chain, end *recording.Event) error {
 	if err != nil {
 		return fmt.Errorf("cannot write the spool: %w", err)
 	}
-	c.state = next
+	c.state, c.begin = next, nil
 	s.dropEvents(c, c.taken)
 	s.hold(c, p)
 	s.sealedCount.Add(1)
@@ -208,7 +208,7 @@ func (s *Sealer) finish(c *chain, end recording.Event) error {
 	}
 	s.leaveOut(c, err)
 	if s.seal(c, &end) != nil {
-		c.Over = true
+		c.Over, c.begin = true, nil
 		s.note(c)
 		s.wake.Set()
 	}

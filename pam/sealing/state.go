@@ -41,7 +41,7 @@ type state struct {
 type chain struct {
 	state
 
-	begin      *recording.Begin   // nil after a restart, until its source is back
+	begin      *recording.Begin   // for the first piece; it may be large, so it goes with that
 	recipients []policy.Recipient // the last that the policy named
 	events     []byte             // encoded, and in no piece yet
 	dataSize   uint64             // the bytes that were recorded in them
