@@ -26,10 +26,9 @@ type Step struct {
 
 // Result is what Read found.
 type Result struct {
-	Sound  uint64         `json:"sound"`           // how many pieces take got
-	Pieces uint64         `json:"pieces"`          // the highest number of a sound piece
-	Until  statement.Time `json:"until,omitzero"`  // when that was sealed
-	Locked uint64         `json:"locked,omitzero"` // how many pieces are sealed for other keys
+	Sound  uint64         // how many pieces take got
+	Pieces uint64         // the highest number of a sound piece
+	Until  statement.Time // when that was sealed
 }
 
 // reader is one run of Read.
@@ -179,9 +178,9 @@ func (r *reader) open(p piece, about Remark) {
 		r.step(step)
 		return
 	}
-	events, err := p.Events(r.identities...)
+	events, err := p.Piece.Events(r.identities...)
 	if _, isLocked := errors.AsType[*age.NoIdentityMatchError](err); isLocked {
-		if r.Locked++; r.locked.First == 0 {
+		if r.locked.First == 0 {
 			r.locked = about
 		}
 		r.locked.Last, r.locked.Until = p.Number, p.Until

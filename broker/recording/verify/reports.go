@@ -135,8 +135,8 @@ func (a *Access) checkSessions(m *machine) {
 			a.remark(a.withoutRecording(about, r, m.closing(r)))
 		case r.What == statement.CommandRan && opened.Grant != "" && opened.Grant != a.ID:
 			a.remark(about.saying(Elsewhere, "sudo run %s on %s at %s is recorded under %s", r.Session, m.Name, r.At, opened.Grant))
-		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy):
-			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s belongs to no session, so its recording is not known: %s",
+		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy) && !a.hasSudoAt(m, r.At):
+			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s has no session and no recording: %s",
 				m.Name, r.At, r.Command))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
 			a.checkEntry(about, m, r)
@@ -146,6 +146,14 @@ func (a *Access) checkSessions(m *machine) {
 
 func (a *Access) recordsUnder(ref statement.PolicyRef) bool {
 	return a.Grant != nil && a.chain.Until(ref.Revision).Current().Roles[a.Grant.Role].Record != policy.RecordNone
+}
+
+// hasSudoAt reports whether a recorded sudo run began at about a time. After a restart the agent reports a command
+// without its session.
+func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
+	return slices.ContainsFunc(a.Recordings, func(rec *Recording) bool {
+		return rec.Host == m.Name && rec.Service != serviceLogin && rec.Began >= at.Add(-reportDelay) && rec.Began <= at.Add(reportDelay)
+	})
 }
 
 // countRecordings counts those of the session that a report opens, or of an entry.

@@ -28,7 +28,7 @@ const (
 
 // piece is a piece that a machine of the recording signed for it.
 type piece struct {
-	recording.Piece
+	Piece recording.Piece
 	recording.Header
 	hash statement.Hash
 }
@@ -98,10 +98,10 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	if p.Piece, err = recording.ParsePiece(data); err != nil {
 		return p, Altered, err
 	}
-	if p.Header, err = p.Claimed(); err != nil {
+	if p.Header, err = p.Piece.Claimed(); err != nil {
 		return p, Altered, err
 	}
-	_, key, err := p.Verify()
+	_, key, err := p.Piece.Verify()
 	switch {
 	case errors.Is(err, recording.ErrAltered):
 		return p, Altered, fmt.Errorf("is altered: %w", err)
@@ -114,7 +114,7 @@ func (r *reader) check(data []byte) (p piece, kind Kind, err error) {
 	if !slices.ContainsFunc(r.rec.machines, func(m *machine) bool { return m.identity == key }) {
 		return p, Forged, fmt.Errorf("is forged: it is signed by %s, not by %s", key.Fingerprint(), r.rec.Host)
 	}
-	p.hash = p.Proof.Hash()
+	p.hash = p.Piece.Proof.Hash()
 	return p, "", nil
 }
 

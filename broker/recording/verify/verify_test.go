@@ -115,6 +115,10 @@ func TestWhatTheHostsOwnKeyReplacesIsNamed(t *testing.T) {
 
 func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 	listed := func(s *story) { s.in.Listed = []Listed{{firstID, "db1", "s-1", s.at(10)}} }
+	ran := func(s *story, session string, at statement.Seconds) {
+		s.report(statement.CommandRan, at, nil)
+		s.reports[5].Session, s.reports[5].Service, s.reports[5].Command = session, "sudo", "/bin/id"
+	}
 	noAnchors := func(s *story) {
 		s.reports = slices.Delete(s.reports, 1, 3)
 		s.reports[1].Sequence, s.reports[2].Sequence = 2, 3
@@ -145,6 +149,9 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 			s.reports[1].Anchor, s.reports[2].Anchor = &statement.Anchor{ID: firstID}, &statement.Anchor{ID: firstID, Last: true, Gaps: 1}
 			s.pieces = nil
 		}, "", "unrecorded"},
+		"a sudo run has no session":     {func(s *story) { ran(s, "", 1000) }, "12345", "unrecorded"},
+		"but the time of a recording":   {func(s *story) { ran(s, "", 12); s.reports[1].Service = "sudo" }, "12345", ""},
+		"a sudo run is another grant's": {func(s *story) { ran(s, "s-1", 12); s.reports[0].Grant = "g-" + string(firstID) }, "12345", "elsewhere"},
 		"the host declares a gap": {func(s *story) {
 			s.pieces[4] = s.seal(5, s.key, nil, output("a"), recording.NewEvent(time.Second, recording.Gap{Bytes: 7, Why: "full"}), output("b"))
 			s.reports[2].Anchor.Newest, s.reports[2].Anchor.Gaps = s.hash(5), 1

@@ -171,7 +171,8 @@ var (
 // addHost adds a host's enrolment, and all its reports from the last before the access to the first after it.
 func (s *Source) addHost(g *gathering, host statement.HostName) (err error) {
 	var first uint64
-	for _, since := range []statement.Time{g.From.Add(-3600), g.From.Add(-2 * statement.Day), 0} {
+	start := min(g.From, cmp.Or(g.EndedAt, g.From)) // a grant can end before it begins
+	for _, since := range []statement.Time{start.Add(-3600), start.Add(-2 * statement.Day), 0} {
 		if first, err = s.addReports(g, host, since); !errors.Is(err, errTooShort) {
 			break
 		}
@@ -209,7 +210,7 @@ func (s *Source) addReports(g *gathering, host statement.HostName, since stateme
 		switch {
 		case r.Host != host:
 			return nil
-		case g.Kind == summary.ByGrant && r.Created < g.From && len(kept) < 2:
+		case g.Kind == summary.ByGrant && r.Created < g.From && r.Grant != g.ID && len(kept) < 2:
 			kept, isRooted = kept[:0], true
 		case !isRooted && r.Sequence != 1:
 			return errTooShort
