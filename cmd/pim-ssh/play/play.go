@@ -29,7 +29,7 @@ func Command(env *cli.Env) *cobra.Command {
 			"signed by its host, anchored in the record, and within the grant that people signed. What is missing or\n" +
 			"altered is named, the rest is played, and the exit code is 1.\n\n" +
 			"Lines that begin with == are this program's. A recording's lines begin with | for output, ! for errors,\n" +
-			"< for piped input, * for a transfer, and in --text with ~ for what was overwritten or erased.",
+			"< for piped input, * for a note on a transfer, and in --text with ~ for what was overwritten or erased.",
 		Example: "  " + example + "\n  pim-ssh play g-k7q2 --list\n" +
 			"  pim-ssh play --search 'DROP TABLE' --since 7d --identity recordings.key",
 		Args: cli.AtMostOneArg("GRANT", example),

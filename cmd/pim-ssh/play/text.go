@@ -27,6 +27,10 @@ func newPrinter(out io.Writer, size func() (columns, rows int)) printer {
 
 // print breaks a line for a terminal itself, which would put the rest where the margin belongs.
 func (p printer) print(margin, text string) {
+	if p.size == nil && !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+		p.out.WriteString(margin + text + "\n") // most lines, and much faster
+		return
+	}
 	if p.size == nil {
 		p.term.Bytes([]byte(margin + strings.ReplaceAll(text, "\n", `\n`) + "\n"))
 		return
