@@ -147,6 +147,7 @@ func newDesk(t *testing.T) *desk {
 	listener, err := net.Listen("unix", d.socket)
 	check(t, err)
 	t.Cleanup(func() { listener.Close() })
+	check(t, os.Chmod(d.socket, 0o666))
 	go func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			go d.receive(conn)

@@ -218,3 +218,10 @@ func TestSudoGoesOnWithoutAnAgentUnlessRequired(t *testing.T) {
 		s.wantGone(t, "pid")
 	})
 }
+
+// The kernel clears a file's setuid bit when it is written, unless the writer has root's capabilities.
+func TestSudoUsesItsCallersFilesWithoutRootsRights(t *testing.T) {
+	s := newSudoer(t, "required", logSettings)
+	wantOutput(t, s.sh(t, `touch file; chmod 4755 file; sudo -u daemon echo text >>file; stat -c %a file; cat file`), "755\ntext\n")
+	s.ended(t).want(t, recording.KindOutput, "text\n")
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -20,8 +21,8 @@ const module = 3
 
 // run is one run of sudo. The recorder has sudo's own standard descriptors, and gives sudo pipes in their place.
 type run struct {
-	pid      int
-	terminal uint32 // sudo's controlling terminal; 0: none
+	sudo     *os.Process // by a pidfd, so that no signal reaches a later process of that number
+	terminal uint32      // sudo's controlling terminal; 0: none
 	sender   *record.Sender
 
 	swaps   map[int]int // for a descriptor of sudo, the one of ours that replaces it
@@ -43,15 +44,16 @@ func Sudo(o Options) error {
 	}
 	sudo, errProcess := readProcess(int(peer.Pid))
 	line, errLine := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", peer.Pid))
-	if err := errors.Join(errProcess, errLine); err != nil {
+	process, errFind := os.FindProcess(int(peer.Pid))
+	if err := errors.Join(errProcess, errLine, errFind); err != nil {
 		return err
 	}
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	r := &run{pid: int(peer.Pid), terminal: sudo.terminal, swaps: map[int]int{}, failures: make(chan error, 8)}
+	r := &run{sudo: process, terminal: sudo.terminal, swaps: map[int]int{}, failures: make(chan error, 8)}
 	if r.exited, err = newLatch(); err != nil {
 		return err
 	}
-	log := takeLog(r.pid)
+	log := takeLog(process.Pid)
 	begin := beginOf(args, log)
 	if r.sender, err = o.start(true, begin); err != nil {
 		return err
@@ -65,7 +67,7 @@ func Sudo(o Options) error {
 		r.sender.Gap("the terminal is not recorded: sudo keeps no log of it for pim-ssh")
 	}
 	tellSudo(args)
-	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != "")); err == nil {
+	if err = errors.Join(r.pipeLog(log), r.pipeStreams(begin.Transfer != ""), dropRights()); err == nil {
 		err = r.handOver()
 	}
 	if err != nil {
@@ -75,6 +77,19 @@ func Sudo(o Options) error {
 	}
 	r.relay()
 	return nil
+}
+
+// dropRights is called before the first byte passes. sudo's caller chose the descriptors, and some files check the rights
+// of whoever reads or writes: a write of root's keeps a setuid bit, and passes a quota. The real uid stays root's, so the
+// recorder can signal sudo, and no account can signal or trace the recorder.
+func dropRights() error {
+	const nobody = 65534
+	_ = syscall.Setgroups(nil) // a user namespace may forbid it
+	err := errors.Join(syscall.Setresgid(0, nobody, 0), syscall.Setresuid(0, nobody, 0))
+	if errors.Is(err, unix.EINVAL) { // a user namespace without that id
+		return nil
+	}
+	return err
 }
 
 // beginOf has the command as sudo resolved it, or without a log as it was typed.
@@ -102,7 +117,7 @@ func (r *run) pipeStreams(isTransfer bool) error {
 			return err
 		}
 	}
-	shared := recordsOut && recordsErrs && out.Dev == errs.Dev && out.Ino == errs.Ino
+	shared := recordsOut && recordsErrs && out.Ino != 0 && out.Dev == errs.Dev && out.Ino == errs.Ino
 	if recordsOut && !isTransfer {
 		if err := r.pipeOutput(stdout, stdout, r.recordAs(recording.KindOutput)); err != nil {
 			return err
@@ -121,13 +136,16 @@ func (r *run) pipeStreams(isTransfer bool) error {
 // setsid, but only for output: keystrokes are never recorded.
 func (r *run) inspect(fd int) (file unix.Stat_t, needsPipe bool) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
-	if err != nil || unix.Fstat(fd, &file) != nil {
+	if err != nil {
 		return file, false
 	}
-	if terminal, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV); err == nil {
-		return file, fd != stdin && terminal != r.terminal
-	}
+	_ = unix.Fstat(fd, &file) // an account's FUSE mount refuses that to root, and still reads and writes
 	fileType, wrongWay := file.Mode&unix.S_IFMT, unix.O_RDONLY
+	if fileType == unix.S_IFCHR {
+		if terminal, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV); err == nil {
+			return file, fd != stdin && terminal != r.terminal
+		}
+	}
 	if fd == stdin {
 		wrongWay = unix.O_WRONLY
 	}

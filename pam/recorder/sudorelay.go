@@ -124,11 +124,11 @@ func (r *run) answer(err error) {
 
 // endCommand tells sudo that its command's time is up. sudo then sends SIGHUP, SIGTERM and SIGKILL.
 func (r *run) endCommand(finishing <-chan struct{}) {
-	_ = unix.Kill(r.pid, unix.SIGALRM)
+	_ = r.sudo.Signal(unix.SIGALRM)
 	select {
 	case <-finishing:
 		r.answer(ended(r.sender.Err()))
 	case <-time.After(5 * grace):
-		_ = unix.Kill(r.pid, unix.SIGKILL)
+		_ = r.sudo.Kill()
 	}
 }
