@@ -225,3 +225,11 @@ func TestSudoUsesItsCallersFilesWithoutRootsRights(t *testing.T) {
 	wantOutput(t, s.sh(t, `touch file; chmod 4755 file; sudo -u daemon echo text >>file; stat -c %a file; cat file`), "755\ntext\n")
 	s.ended(t).want(t, recording.KindOutput, "text\n")
 }
+
+// The recorder waits for the command by a pipe that is full. With a larger one it would spin.
+func TestSudoKeepsItsInputPipeSmall(t *testing.T) {
+	s := newSudoer(t, "required", logSettings)
+	s.put(t, "enlarge.pl", fmt.Sprintf(`fcntl(STDIN, %d, 1<<20) or die; select(undef, undef, undef, 0.01) while fcntl(STDIN, %d, 0) == 1<<20;
+		print <STDIN>`, unix.F_SETPIPE_SZ, unix.F_GETPIPE_SZ))
+	wantOutput(t, s.sh(t, `echo text | sudo perl enlarge.pl`), "text\n")
+}

@@ -31,7 +31,7 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 		return nil, none, err
 	}
 	in := &input{to: p.write, record: record}
-	_, err = unix.FcntlInt(uintptr(p.write), unix.F_SETPIPE_SZ, os.Getpagesize())
+	err = in.shrink()
 	taken := make([]byte, os.Getpagesize())
 	_, errSeek := unix.Seek(stdin, 0, io.SeekCurrent)
 	switch {
@@ -62,6 +62,12 @@ func newInput(fileType uint32, record func([]byte)) (*input, int, error) {
 		in.peek, in.skip = func(b []byte) (int, error) { return unix.Read(stdin, b) }, func(int) {}
 	}
 	return in, p.read, err
+}
+
+// shrink makes the pipe hold one page.
+func (in *input) shrink() error {
+	_, err := unix.FcntlInt(uintptr(in.to), unix.F_SETPIPE_SZ, os.Getpagesize())
+	return err
 }
 
 // copy carries bytes until standard input ends (io.EOF) or nobody can read them (EPIPE).
@@ -95,12 +101,14 @@ func (in *input) offer(data []byte) error {
 	in.mu.Unlock()
 	for err == nil {
 		// A shell reads one line and runs it, so a part of a page is recorded after half a second too.
-		gone := poll(in.to, unix.POLLOUT, 500)&unix.POLLERR != 0
-		if in.settle() == 0 {
+		events := poll(in.to, unix.POLLOUT, 500)
+		switch {
+		case in.settle() == 0:
 			return nil
-		}
-		if gone {
+		case events&unix.POLLERR != 0:
 			err = unix.EPIPE
+		case events&unix.POLLOUT != 0: // the command has enlarged the pipe, so poll would never wait again
+			_ = in.shrink()
 		}
 	}
 	in.mu.Lock()
