@@ -255,3 +255,15 @@ func FuzzReceive(f *testing.F) {
 		}
 	})
 }
+
+func TestAFailedRecordingKeepsToItsBudget(t *testing.T) {
+	s, r, _ := listen(t, true).start(t)
+	check(t, r.Stop("the spool is full"))
+	<-s.Failed()
+	s.AddAll(recording.KindOutput, make([]byte, 2*Burst))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.queueSize > Burst {
+		t.Errorf("it keeps %d bytes", s.queueSize)
+	}
+}

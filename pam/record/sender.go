@@ -109,7 +109,11 @@ func (s *Sender) AddAll(kind recording.Kind, data []byte) {
 			time.Sleep(20 * time.Millisecond)
 			s.mu.Lock()
 		}
-		s.enqueue(recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk})
+		if e := (recording.Event{Kind: kind, At: time.Since(s.began), Data: chunk}); s.err == nil {
+			s.enqueue(e)
+		} else { // the command may print for some seconds more
+			s.add(e)
+		}
 	}
 }
 
