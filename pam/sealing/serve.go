@@ -233,7 +233,9 @@ func (s *Sealer) attach(st *stream) (have uint64, err error) {
 }
 
 func (c *chain) connect(st *stream) {
-	c.stream, c.begin, st.chain = st, &st.in.Hello.Begin, c
+	if c.stream, st.chain = st, c; c.Header.Number == 0 {
+		c.begin = new(st.in.Hello.Begin) // a pointer into the stream would keep its buffers
+	}
 }
 
 func (st *stream) source() string { return st.session.Name() + " " + string(st.in.Hello.ID) }

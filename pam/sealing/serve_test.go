@@ -119,3 +119,31 @@ func TestThreatAFloodIsReadSlowlyAndTakesLittleMemory(t *testing.T) {
 		return h.sessions.byNumber[hostile.N].bytes.TokensAt(h.bootTime()) == sessionBurst-streams*each*(recording.MaxData+eventCost)
 	})
 }
+
+// A host that is cut off remembers thousands of recordings, and each command can have 64 KiB.
+func TestThreatRecordingsThatWaitKeepNoCommandInMemory(t *testing.T) {
+	t.Parallel()
+	for name, spool := range map[string]int64{"sealed": defaultLimits.spool, "left out": 1} {
+		t.Run(name, func(t *testing.T) {
+			h := newHost(t, policy.RecordOn)
+			h.limits.spool = spool
+			h.start().cutOff()
+			h.grant("alice")
+			conn := h.sudo("alice").hello("a long command")
+			must(conn.Write(recording.NewEvent(0, recording.End{}).Append(nil)))
+			for err := error(nil); err == nil; {
+				_, err = recording.ReadEvent(conn)
+			}
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			if len(h.chains) != 1 {
+				t.Fatalf("%d recordings", len(h.chains))
+			}
+			for _, c := range h.chains {
+				if c.begin != nil {
+					t.Errorf("it keeps %+v", *c.begin)
+				}
+			}
+		})
+	}
+}
