@@ -16,6 +16,7 @@ import (
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
+	"pim-ssh/pam/system"
 )
 
 // recorded is what the roles of a host record.
@@ -78,6 +79,9 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	}
 	for _, s := range sshd.Find(ctx, p.Platform).Servers {
 		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
+	}
+	for _, account := range r.logins {
+		found = append(found, checkRecordedShell(readLogin(ctx, string(account)))...)
 	}
 	if enforce.SELinuxEnforces() {
 		found = append(found, checkConfinedLogins("/etc/selinux", r.logins)...)
@@ -143,6 +147,22 @@ func checkRecordedLogins(ctx context.Context, s sshd.Server, logins []statement.
 		}
 	}
 	return found
+}
+
+// restrictedShells refuse to run a program by its path. sshd starts pim-record through the account's shell.
+var restrictedShells = []string{"git-shell", "rbash", "rksh", "rzsh"}
+
+func checkRecordedShell(l login) []Finding {
+	passwd := system.ParsePasswd(l.passwd)
+	if len(passwd) == 0 || !slices.Contains(restrictedShells, path.Base(passwd[0].Shell)) {
+		return nil
+	}
+	account := statement.Account(l.name)
+	f := finding.New(finding.RecorderOverruled, l.name,
+		describeLogins(account)+" are not recorded: the shell "+passwd[0].Shell+" refuses to start pim-record",
+		"give the account another shell, or move it to a role without record")
+	f.Account = account
+	return []Finding{f}
 }
 
 // checkConfinedLogins finds the accounts that SELinux confines: their recorder may not connect to the agent.

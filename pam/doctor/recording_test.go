@@ -89,3 +89,13 @@ func TestConfinedLoginsAreNotRecorded(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 }
+
+func TestShellsThatRefuseTheRecorder(t *testing.T) {
+	for shell, want := range map[string]string{"/bin/bash": "", "": "", "/bin/rbash": "recorder_overruled git",
+		"/usr/bin/git-shell": "recorder_overruled git"} {
+		got := checkRecordedShell(login{name: "git", passwd: "git:x:900:900::/srv/git:" + shell})
+		if namesOf(got) != want || want != "" && !got[0].SpoilsRecording(finding.RecordedLogins, "git") {
+			t.Errorf("%q: %v, want %q", shell, got, want)
+		}
+	}
+}
