@@ -36,7 +36,7 @@ func (s *Sealer) recorderLeft(c *chain, grants []broker.Stem) {
 // endedEarly is false for a grant that has lapsed: that hangs up first, or is extended.
 func (s *Sealer) endedEarly(stem broker.Stem) bool {
 	g, _ := s.c.Host.Lookup(stem)
-	return g.Tombstone != nil && g.Tombstone.At < g.Until
+	return g.EndedEarly()
 }
 
 // checkRecorder ends a recording of the last agent, unless its recorder may still return.
