@@ -55,7 +55,7 @@ func (s *Sealer) isFull(c *chain, e recording.Event) bool {
 func (s *Sealer) add(c *chain, e recording.Event) {
 	if e.Kind == recording.KindGap {
 		gap, _ := recording.DetailOf[recording.Gap](e) // one that cannot be read counts too
-		c.countGap(describe(recording.Gap{Bytes: gap.Bytes, Why: recorderGap}))
+		c.countGap(describeRecorders(gap))
 		s.gapCount.Add(1)
 	}
 	before := len(c.events)
@@ -65,8 +65,13 @@ func (s *Sealer) add(c *chain, e recording.Event) {
 	s.wake.Set()
 }
 
-// recorderGap stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
-const recorderGap = "more than the recorder's budget, or than pim-hostd took in time"
+// describeRecorders stands in for a recorder's own words. They are sealed with the rest, and stay out of the record.
+func describeRecorders(gap recording.Gap) string {
+	if gap.Bytes == 0 {
+		return "its recorder could not record a part, such as sudo's terminal; play says which"
+	}
+	return describe(recording.Gap{Bytes: gap.Bytes, Why: "more than the recorder's budget, or than pim-hostd took in time"})
+}
 
 func describe(gap recording.Gap) string {
 	if gap.Bytes == 0 {

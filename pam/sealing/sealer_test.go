@@ -76,7 +76,7 @@ func TestTheSpoolHoldsNoPlainText(t *testing.T) {
 		t.Errorf("the spool holds %s", data)
 	}
 	h.broker.RefusePieces(nil)
-	if why := h.want("hunter2[gap 0: hunter2][end]", 1).anchor().Why; why != recorderGap {
+	if why := h.want("hunter2[gap 0: hunter2][end]", 1).anchor().Why; why != describeRecorders(recording.Gap{}) {
 		t.Errorf("the record says %q", why)
 	}
 }
