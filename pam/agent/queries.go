@@ -68,6 +68,10 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 			found = append(found, g)
 		}
 	}
+	// One that began later counts only if there is no other: the host's clock may be behind.
+	if hadBegun := slices.DeleteFunc(slices.Clone(found), func(g ledger.Grant) bool { return g.From > at }); len(hadBegun) > 0 {
+		found = hadBegun
+	}
 	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return !ledger.SameHolder(g.Grant, found[0].Grant) }) {
 		return "", false
 	}
