@@ -38,6 +38,7 @@ func TestRequestApproveUseReturn(t *testing.T) {
 		{"hosts are known, and an open window works, with the broker dead; it outlives a kill -9 of broker and agent",
 			fullLab.killDaemons},
 		{"every session and refusal reaches the broker's log", fullLab.reports},
+		{"an auditor plays what was done under a role that records", fullLab.recordedWork},
 		{"a command on a host can be requested there, without a key", fullLab.askOnTheHost},
 	} {
 		t.Run(step.sentence, func(t *testing.T) { step.run(s, t) })

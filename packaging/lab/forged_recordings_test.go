@@ -1,0 +1,363 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"filippo.io/age"
+	"filippo.io/age/agessh"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	events "pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/lab/forger"
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// stolenBroker is the keys and the disk of a deployment's only broker, after alice has worked under a recorded role.
+type stolenBroker struct {
+	fullLab
+	grant        string
+	login, other statement.RecordingID // a terminal with many pieces, and a command
+	disk         string
+	keys         map[string]ed25519.PrivateKey // by the file's name
+	recipient    policy.Recipient
+	front        *forger.Front
+}
+
+// TestForgedRecordings has the forger read what a real host recorded, and change it in each way that a broker can.
+// frank's pim-ssh talks to the forger, who has the broker's keys.
+func TestForgedRecordings(t *testing.T) {
+	t.Parallel()
+	s := &stolenBroker{fullLab: fullLab{labtest.Up(t, "--hosts", "1")}}
+	s.grant = s.grantRecorded(t, "db1", "10m")
+	shell := s.rootShell(t, "root@db1")
+	for _, word := range []string{"secret-one", "secret-two", "secret-three"} {
+		prints(t, shell, word)
+		s.awaitPlayed(t, s.grant, 0, word+"-42") // so the next one is in another piece
+	}
+	shell.Type(t, "exit")
+	shell.Wait(t, timeout).Want(t, 0)
+	s.ssh(t, "alice", "root@db1", "echo secret-command").Want(t, 0)
+	s.pim(t, "alice", "return", s.grant).Want(t, 0)
+	s.awaitPlayed(t, s.grant, 0, wholeAndSound+"2 recordings")
+	s.steal(t)
+
+	t.Run("it reads nothing", s.readsNothing)
+	t.Run("what it leaves alone is sound", func(t *testing.T) { s.wantNamed(t, 0, wholeAndSound, func(*forger.View) {}) })
+	t.Run("pieces", s.forgedPieces)
+	t.Run("anchors", s.forgedAnchors)
+}
+
+func (s *stolenBroker) steal(t *testing.T) {
+	s.disk, s.keys = filepath.Join(s.Tree(t, "b1"), "var/lib/pim-ssh/broker"), map[string]ed25519.PrivateKey{}
+	for _, name := range []string{"identity", "log", "ca"} {
+		key, err := ssh.ParseRawPrivateKey(read(t, filepath.Join(s.disk, name)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.keys[name] = *key.(*ed25519.PrivateKey)
+	}
+	s.recipient = policy.Recipient(regexp.MustCompile(`age1\w+`).Find(s.Get(t, "desk", "/home/dave/policy.yaml")))
+	s.front = &forger.Front{LogKey: s.signer(t, "log")}
+	for id, pieces := range s.pieces(t) {
+		if s.front.Deployment = headerOf(t, pieces[0]).Deployment; len(pieces) >= 4 {
+			s.login = id
+		} else {
+			s.other = id
+		}
+	}
+	if s.login == "" || s.other == "" {
+		t.Fatalf("the broker's disk has the recordings %q and %q", s.login, s.other)
+	}
+	s.front.Show(t, forger.View{Events: s.events(t)})
+	var l net.Listener
+	s.Inside(t, func() (err error) {
+		l, err = net.Listen("tcp4", labtest.Gateway+":7443")
+		return err
+	})
+	s.front.Serve(t, l, s.keys["identity"], func(ctx context.Context) (net.Conn, error) { return s.Dial(ctx, "tcp", "b1:7443") })
+}
+
+func (s *stolenBroker) signer(t *testing.T, name string) ssh.Signer {
+	t.Helper()
+	signer, err := ssh.NewSignerFromKey(s.keys[name])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return signer
+}
+
+func headerOf(t *testing.T, p recording.Piece) recording.Header {
+	t.Helper()
+	h, err := p.Claimed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// eachFile passes on the content of every file below a directory of the broker's.
+func (s *stolenBroker) eachFile(t *testing.T, dir string, take func(path string, data []byte)) {
+	t.Helper()
+	if err := filepath.WalkDir(filepath.Join(s.disk, dir), func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			var data []byte
+			data, err = os.ReadFile(path)
+			take(path, data)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the broker runs, and replaces tiles
+			return nil
+		}
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *stolenBroker) pieces(t *testing.T) map[statement.RecordingID][]recording.Piece {
+	t.Helper()
+	all := map[statement.RecordingID][]recording.Piece{}
+	s.eachFile(t, "pieces/days", func(_ string, data []byte) {
+		for _, line := range regexp.MustCompile(`\{.*`).FindAll(data, -1) {
+			piece, err := recording.ParsePiece(line)
+			if err != nil {
+				t.Fatal(err)
+			}
+			id := headerOf(t, piece).Recording
+			all[id] = append(all[id], piece)
+		}
+	})
+	for _, pieces := range all {
+		slices.SortFunc(pieces, func(a, b recording.Piece) int { return int(headerOf(t, a).Number) - int(headerOf(t, b).Number) })
+	}
+	return all
+}
+
+func (s *stolenBroker) events(t *testing.T) (all []events.Event) {
+	t.Helper()
+	record := tiles.FromFS(os.DirFS(filepath.Join(s.disk, "record")))
+	key, errKey := statement.KeyOf(s.front.LogKey.PublicKey())
+	text, errText := record(audit.PathCheckpoint)
+	signed, errOpen := audit.Open(text, s.front.Deployment, map[statement.BrokerName]statement.Key{"b1": key})
+	_, err := tiles.Read(record, signed.LogHead, func(_ uint64, leaf []byte) {
+		e, err := events.Decode(leaf)
+		if err != nil {
+			t.Error(err)
+		}
+		all = append(all, e)
+	})
+	if err := errors.Join(errKey, errText, errOpen, err); err != nil || t.Failed() {
+		t.Fatal(err)
+	}
+	return all
+}
+
+func (s *stolenBroker) readsNothing(t *testing.T) {
+	s.eachFile(t, ".", func(path string, data []byte) {
+		if bytes.Contains(data, []byte("secret-")) || bytes.Contains(data, []byte("AGE-SECRET-KEY")) {
+			t.Errorf("%s has a secret in plain text", path)
+		}
+	})
+	var stolen []age.Identity
+	for _, key := range s.keys {
+		identity, err := agessh.NewEd25519Identity(key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stolen = append(stolen, identity)
+	}
+	franks, err := age.ParseIdentities(bytes.NewReader(s.Get(t, "desk", "/home/frank/recordings.key")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id, pieces := range s.pieces(t) {
+		for i, piece := range pieces {
+			_, errStolen := piece.Events(stolen...)
+			_, errFrank := piece.Events(franks...)
+			if _, locked := errors.AsType[*age.NoIdentityMatchError](errStolen); !locked || errFrank != nil ||
+				bytes.Contains(piece.Sealed, []byte("secret-")) {
+				t.Errorf("piece %d of %s: with the broker's keys: %v; with frank's: %v", i+1, id, errStolen, errFrank)
+			}
+		}
+	}
+}
+
+// invention is what the forger wants frank to believe.
+const invention = "alice-did-nothing"
+
+// wantNamed shows frank what forge makes of the broker's disk. His play must end with the code and say what the pattern
+// matches, and show nothing that the forger wrote.
+func (s *stolenBroker) wantNamed(t *testing.T, code int, pattern string, forge func(*forger.View)) {
+	t.Helper()
+	view := forger.View{Events: s.events(t), Pieces: s.pieces(t)}
+	size := len(view.Events)
+	forge(&view)
+	// The broker behind the forger says how many events there are. Certificates that nobody used make up the number.
+	for _, e := range view.Events {
+		for issued, is := e.(*events.CertificateIssued); is && len(view.Events) < size; {
+			again := *issued
+			again.At = view.Events[len(view.Events)-1].Head().At
+			view.Events = append(view.Events, &again)
+		}
+	}
+	s.front.Show(t, view)
+	got := s.As(t, "frank", "env", "PIM_SSH_BROKER="+labtest.Gateway+":7443", "pim-ssh", "play", s.grant, "--identity", "recordings.key")
+	if got.Code != code || !regexp.MustCompile(pattern).MatchString(got.Err) || strings.Contains(got.Out, invention) {
+		t.Errorf("exit code %d; want %d and %q:\n%s%s", got.Code, code, pattern, got.Out, got.Err)
+	}
+}
+
+// invent makes a piece in the place of another. Anybody can seal for frank, but only the host has the host's key.
+func (s *stolenBroker) invent(t *testing.T, like recording.Piece) recording.Piece {
+	t.Helper()
+	output := recording.Event{Kind: recording.KindOutput, Data: []byte(invention + "\r\n")}.Append(nil)
+	piece, err := recording.Seal(headerOf(t, like), output, []policy.Recipient{s.recipient}, s.signer(t, "identity"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return piece
+}
+
+func (s *stolenBroker) forgedPieces(t *testing.T) {
+	all := s.pieces(t)
+	count := len(all[s.login])
+	for i := range count {
+		next := (i + 1) % count
+		for name, c := range map[string]struct {
+			says  string
+			forge func([]recording.Piece) []recording.Piece
+		}{
+			"dropped": {`\(.*\) is missing`, func(p []recording.Piece) []recording.Piece { return slices.Delete(p, i, i+1) }},
+			"a bit flipped": {"is altered", func(p []recording.Piece) []recording.Piece {
+				p[i].Sealed[len(p[i].Sealed)-1] ^= 1
+				return p
+			}},
+			"other content under its header": {"is altered", func(p []recording.Piece) []recording.Piece {
+				p[i].Sealed = s.invent(t, p[i]).Sealed
+				return p
+			}},
+			"its header changed": {"is altered", func(p []recording.Piece) []recording.Piece {
+				p[i].Proof = forger.WithPayload(t, p[i].Proof, `"root"`, `"bob"`)
+				return p
+			}},
+			"signed by the broker": {"is forged", func(p []recording.Piece) []recording.Piece {
+				p[i] = s.invent(t, p[i])
+				return p
+			}},
+			"swapped for one of another recording": {`\(.*\) is missing`, func(p []recording.Piece) []recording.Piece {
+				p[i] = all[s.other][0]
+				return p
+			}},
+			"its content swapped with the next": {"is altered", func(p []recording.Piece) []recording.Piece {
+				p[i].Sealed, p[next].Sealed = p[next].Sealed, p[i].Sealed
+				return p
+			}},
+			"swapped with the next": {"comes after piece", func(p []recording.Piece) []recording.Piece {
+				p[i], p[next] = p[next], p[i]
+				return p
+			}},
+		} {
+			t.Run(fmt.Sprintf("piece %d %s", i+1, name), func(t *testing.T) {
+				named := i + 1
+				if name == "swapped with the next" {
+					named = min(i, next) + 1
+				}
+				s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*piece %d %s", named, c.says),
+					func(v *forger.View) { v.Pieces[s.login] = c.forge(v.Pieces[s.login]) })
+			})
+		}
+	}
+	t.Run("all dropped", func(t *testing.T) {
+		s.wantNamed(t, 1, fmt.Sprintf("FAULT: .*pieces 1 to %d .* are missing", count), func(v *forger.View) { v.Pieces[s.login] = nil })
+	})
+}
+
+// reportIn returns the report of an event; the zero report if it has none.
+func reportIn(t *testing.T, e events.Event) (r statement.Report) {
+	t.Helper()
+	if reported, is := e.(*events.HostReported); is {
+		if err := statement.DecodeStrict(reported.Proof.Payload, &r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return r
+}
+
+// forgedAnchors changes the record too, so that it agrees with the pieces that are left.
+func (s *stolenBroker) forgedAnchors(t *testing.T) {
+	pieces := s.pieces(t)[s.login]
+	session, last := headerOf(t, pieces[0]).Session, len(pieces)-1
+	hide := func(v *forger.View, hidden func(statement.Report) bool) {
+		v.Events = slices.DeleteFunc(v.Events, func(e events.Event) bool { return hidden(reportIn(t, e)) })
+	}
+	isAnchor := func(r statement.Report) bool { return r.Anchor != nil && r.Anchor.ID == s.login }
+	// reanchor has the last anchor name another piece as the last one.
+	reanchor := func(v *forger.View, to recording.Piece, sign func(statement.Report, statement.Proof) statement.Proof) {
+		for _, e := range v.Events {
+			if r := reportIn(t, e); isAnchor(r) && r.Anchor.Last {
+				r.Anchor.Pieces, r.Anchor.Newest = headerOf(t, to).Number, to.Proof.Hash()
+				e.(*events.HostReported).Proof = sign(r, e.(*events.HostReported).Proof)
+			}
+		}
+	}
+	asBroker := func(r statement.Report, _ statement.Proof) statement.Proof {
+		proof, err := statement.Sign(r, s.signer(t, "identity"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return proof
+	}
+	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the record`, `FAULT: .*the report "recorded" of db1 in event \d+ is forged`
+	for name, c := range map[string]struct {
+		says  string
+		forge func(*forger.View)
+	}{
+		"left out": {hole, func(v *forger.View) { hide(v, isAnchor) }},
+		"left out with the last piece": {hole, func(v *forger.View) {
+			hide(v, isAnchor)
+			v.Pieces[s.login] = pieces[:last]
+		}},
+		"left out with the whole session": {hole, func(v *forger.View) {
+			hide(v, func(r statement.Report) bool { return r.Session == session })
+			v.Pieces[s.login] = nil
+		}},
+		"one piece earlier, under the host's signature": {forged, func(v *forger.View) {
+			v.Pieces[s.login] = pieces[:last]
+			reanchor(v, pieces[last-1], func(r statement.Report, old statement.Proof) statement.Proof {
+				return statement.Proof{Payload: asBroker(r, old).Payload, Signatures: old.Signatures}
+			})
+		}},
+		"for an invented piece, signed by the broker": {forged, func(v *forger.View) {
+			v.Pieces[s.login][last] = s.invent(t, pieces[last])
+			reanchor(v, v.Pieces[s.login][last], asBroker)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) { s.wantNamed(t, 1, c.says, c.forge) })
+	}
+	// That looks like a host that is cut off, and must not pass for a whole recording.
+	t.Run("left out with all that the host reported later", func(t *testing.T) {
+		s.wantNamed(t, 0, `the recording is not finished(?s:.*)sound so far, but not finished`, func(v *forger.View) {
+			first := reportIn(t, v.Events[slices.IndexFunc(v.Events, func(e events.Event) bool { return isAnchor(reportIn(t, e)) })])
+			hide(v, func(r statement.Report) bool { return r.Sequence >= first.Sequence })
+			v.Pieces[s.login] = pieces[:last]
+		})
+	})
+}

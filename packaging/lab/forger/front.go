@@ -1,0 +1,142 @@
+package forger
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+
+	"github.com/go-json-experiment/json"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+)
+
+// View is what a Front shows an auditor.
+type View struct {
+	Events []event.Event
+	Pieces map[statement.RecordingID][]recording.Piece // in the order in which they are served
+}
+
+// Front stands before a real broker, with that broker's keys. It serves a record and recordings of the test's choice,
+// and passes every other call on.
+type Front struct {
+	LogKey     ssh.Signer
+	Deployment statement.Hash
+
+	mu     sync.Mutex // guards the fields below
+	size   uint64
+	record audit.Source
+	pieces map[statement.RecordingID][]recording.Piece
+}
+
+// Serve runs the front on a listener until the test ends. Call Show first.
+func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey, dialBroker func(context.Context) (net.Conn, error)) {
+	t.Helper()
+	own, err := api.SelfSigned(rand.Reader, identity)
+	must(t, err)
+	pin, err := statement.KeyOfPublic(identity.Public())
+	must(t, err)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: "broker"})
+	proxy.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: api.ClientTLS(api.ProtocolHTTP, []statement.Key{pin}, nil),
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialBroker(ctx) }}
+	mux := http.NewServeMux()
+	mux.Handle("/", proxy)
+	mux.HandleFunc("GET /v1/checkpoint", f.file)
+	mux.HandleFunc("GET /v1/tile/", f.file)
+	mux.HandleFunc("GET /v1/events-for", f.index)
+	mux.HandleFunc("GET /v1/pieces/{recording...}", f.piecesOf)
+	server := &http.Server{Handler: mux, ErrorLog: log.New(io.Discard, "", 0)}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = server.Serve(tls.NewListener(l, api.ServerTLS(own, func() []statement.Key { return nil })))
+	}()
+	t.Cleanup(func() {
+		_ = server.Close()
+		<-done
+	})
+}
+
+// Show numbers the view's events anew, makes a record of them and signs it.
+func (f *Front) Show(t testing.TB, v View) {
+	t.Helper()
+	var leaves [][]byte
+	for i, e := range v.Events {
+		event.Stamp(e, uint64(i), e.Head().At)
+		leaf, err := event.Encode(e)
+		must(t, err)
+		leaves = append(leaves, leaf)
+	}
+	dir := fstest.MapFS{}
+	head, files, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(dir), leaves)
+	must(t, err)
+	checkpoint, err := audit.Sign(audit.Checkpoint{Deployment: f.Deployment, LogHead: head}, f.LogKey)
+	must(t, err)
+	for _, file := range append(files, tiles.File{Path: audit.PathCheckpoint, Data: checkpoint}) {
+		dir[file.Path] = &fstest.MapFile{Data: file.Data}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.size, f.record, f.pieces = head.Size, tiles.FromFS(dir), v.Pieces
+}
+
+func (f *Front) file(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	data, err := f.record(strings.TrimPrefix(r.URL.Path, "/v1/"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusNotFound)
+		return
+	}
+	_, _ = w.Write(data)
+}
+
+// index names every event: the reader decides which ones fit.
+func (f *Front) index(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var answer api.Indexes
+	for i, _ := strconv.ParseUint(r.FormValue("from"), 10, 64); i < f.size; i++ {
+		answer.Indexes = append(answer.Indexes, i)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.MarshalWrite(w, answer)
+}
+
+// piecesOf gives the pieces rising keys, whatever their headers say.
+func (f *Front) piecesOf(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	of, _ := api.ParseRecording(r.PathValue("recording")) // what is no recording has no pieces
+	var answer api.Pieces
+	for i, piece := range f.pieces[of.ID] {
+		answer.Pieces = append(answer.Pieces,
+			api.StoredPiece{Key: api.PieceKey{Number: uint64(i + 1), Sum: piece.Proof.Hash()}, Received: of.Began, Piece: piece})
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.MarshalWrite(w, answer)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

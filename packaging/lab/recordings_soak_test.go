@@ -1,0 +1,239 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// strictRole is erin's. It refuses and ends what cannot be recorded.
+const strictRole = `
+roles:
+  strict: {hosts: {names: [db1]}, accounts: [root], sudo: [{as: root, commands: [ALL]}], eligible: [erin],
+    approvals: {count: 1, from: [approvers]}, longest: 1h, record: required}
+`
+
+// TestRecordings has people work under roles that record, on Debian 12 (db1) and 13 (web1), and frank find it again.
+func TestRecordings(t *testing.T) {
+	labtest.InstallTrees(t)
+	t.Parallel()
+	s := fullLab{labtest.Up(t, "--trixie", "web1")}
+	s.revise(t, "\nroles:\n", strictRole)
+	t.Run("db1", func(t *testing.T) {
+		t.Parallel()
+		t.Run("each way to work is found again", s.waysToWork)
+		t.Run("a cut network locks nobody out", s.recordedWhileCutOff)
+		t.Run("a loss of power", s.recordedUntilPowerFails)
+		t.Run("a full disk", s.recordedOnAFullDisk)
+	})
+	t.Run("web1", func(t *testing.T) {
+		t.Parallel()
+		t.Run("transfers and ansible work", s.recordedTools)
+		t.Run("the end of the window", s.recordedUntilTheWindowEnds)
+		t.Run("break-glass", s.recordedBreakglass)
+	})
+}
+
+// typesPassword answers a prompt that does not echo. The shell shows that it got the answer.
+func typesPassword(t *testing.T, shell *labtest.Session, prompt string) {
+	t.Helper()
+	shell.Type(t, fmt.Sprintf(`read -rsp %s-$((6*7)): p; echo; echo %[1]s-has-${#p}`, prompt))
+	shell.Expect(t, prompt+"-42:", timeout)
+	shell.Type(t, "hunter2")
+	shell.Expect(t, prompt+"-has-7", timeout)
+}
+
+// waysToWork ends by a revocation, with both shells open.
+func (s fullLab) waysToWork(t *testing.T) {
+	id := s.grantRecorded(t, "db1", "10m")
+	login, sudo := s.rootShell(t, "root@db1"), s.rootShell(t, "alice@db1", "sudo", "-i")
+	typesPassword(t, login, "login")
+	typesPassword(t, sudo, "sudo")
+	s.As(t, "alice", "sh", "-c", `echo 'echo script-$((6*7)) >&2; exit 6' | ssh root@db1 bash`).Want(t, 6)
+	s.As(t, "alice", "sh", "-c", `echo 'echo piped-$((6*7))' | ssh alice@db1 sudo -n sh`).Want(t, 0)
+	prints(t, login, "last-of-login")
+	prints(t, sudo, "last-of-sudo")
+	s.pim(t, "dave", "revoke", id).Want(t, 0)
+	login.Wait(t, timeout).Refused(t)
+	sudo.Wait(t, timeout).Refused(t)
+
+	played := s.awaitPlayed(t, id, 0, "| login-has-7\n", "| sudo-has-7\n", "< echo script-$((6*7))", "! script-42\n",
+		"< echo piped-$((6*7))", "| piped-42\n", "| last-of-login-42\n", "| last-of-sudo-42\n", wholeAndSound+"4 recordings")
+	if strings.Contains(played, "hunter2") {
+		t.Errorf("the password is recorded:\n%s", played)
+	}
+	found := s.play(t, "--search", "sudo-has-7", "--since", "1h", "--host", "db1").Want(t, 0)
+	if !strings.Contains(found.Out, "alice on db1 as root") || !strings.Contains(found.Err, "found in 1 of 4 recordings") {
+		t.Errorf("the search says:\n%s%s", found.Out, found.Err)
+	}
+	var line string
+	listed := regexp.MustCompile(`alice +recorded +db1 .* bob .*revoked by dave .*2 logins, 2 sudo runs, 4 recordings`)
+	if !labtest.Poll(timeout, func() bool { // a host reports sudo's commands some seconds later
+		line = s.pim(t, "frank", "audit", "grants", "--host", "db1", "--since", "1h").Want(t, 0).Out
+		return listed.MatchString(line)
+	}) {
+		t.Errorf("audit grants says:\n%s", line)
+	}
+}
+
+func (s fullLab) recordedWhileCutOff(t *testing.T) {
+	id := s.grantRecorded(t, "db1", "10m")
+	s.CutTo(t, "db1", "b1")
+	defer s.Heal(t, "db1")
+	s.ssh(t, "alice", "root@db1", "echo login-$((6*7))").Want(t, 0)
+	s.ssh(t, "alice", "alice@db1", "sudo -n sh -c 'echo sudo-$((6*7))'").Want(t, 0)
+	if got := s.play(t, id, "--text"); got.Out != "" || strings.Contains(got.Err, wholeAndSound) {
+		t.Errorf("while the host is cut off, play says:\n%s%s", got.Out, got.Err)
+	}
+	s.Heal(t, "db1")
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", wholeAndSound+"2 recordings")
+}
+
+// The power fails as soon as brokers have the output. BenchmarkRecording measures how soon that is.
+func (s fullLab) recordedUntilPowerFails(t *testing.T) {
+	id := s.grantRecorded(t, "db1", "10m")
+	prints(t, s.rootShell(t, "root@db1"), "login")
+	prints(t, s.rootShell(t, "alice@db1", "sudo", "-i"), "sudo")
+	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n")
+	s.KillMachine(t, "db1")
+	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", "not finished")
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	later := s.grant(t, "alice", "recorded@db1", "10m", "bob")
+	defer s.pim(t, "alice", "return", later)
+	s.Start(t, "db1")
+	labtest.WaitFor(t, "the command of sudo -i under its own grant, and not the later one", timeout, func() bool {
+		return strings.Contains(s.pim(t, "frank", "audit", "show", id).Out, "sudo ran: /bin/bash")
+	})
+	labtest.WaitFor(t, "play to say where both recordings stop", timeout, func() bool {
+		return strings.Count(s.awaitPlayed(t, id, 1, "| login-42\n", "| sudo-42\n"), "== ended: the host stopped") == 2
+	})
+}
+
+// smallDisk moves the agent's directory to a disk of its own, /mnt.
+const smallDisk = `systemctl stop pim-hostd.socket pim-hostd.service
+mount -t tmpfs -o size=96m small /mnt; cp -a /var/lib/pim-ssh/host /mnt; mount --bind /mnt/host /var/lib/pim-ssh/host
+systemctl start pim-hostd.socket pim-hostd.service`
+
+func (s fullLab) recordedOnAFullDisk(t *testing.T) {
+	s.Exec(t, "db1", "sh", "-ec", smallDisk).Want(t, 0)
+	id := s.grantRecorded(t, "db1", "10m")
+	s.grant(t, "erin", "strict@db1", "10m", "bob")
+	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
+	const ticks = "'while echo tick; do sleep 0.2; done'"
+	ways := func(command string) []string {
+		return []string{"ssh root@db1 " + command, "ssh -tt root@db1 " + command,
+			fmt.Sprintf(`ssh db1 sudo -n sh -c "%s"`, command), fmt.Sprintf(`ssh -tt db1 sudo -n sh -c "%s"`, command)}
+	}
+	var required []*labtest.Session
+	for _, line := range ways(ticks) {
+		session := s.Begin(t, "erin", "sh", "-c", line)
+		session.Expect(t, "tick", timeout)
+		required = append(required, session)
+	}
+
+	s.Exec(t, "db1", "sh", "-c", "cat /dev/zero >/mnt/fill").Want(t, 1)
+	for _, session := range required {
+		if got := session.Wait(t, timeout).Refused(t); !strings.Contains(got.Out, "is full") {
+			t.Errorf("a required recording ended without the reason:\n%s", strings.ReplaceAll(got.Out, "tick\r\n", ""))
+		}
+	}
+	for _, line := range ways("'echo works'") {
+		if got := s.As(t, "erin", "sh", "-c", line).Refused(t); strings.Contains(got.Out, "works") {
+			t.Errorf("%s ran although its recording is required:\n%s", line, got.Out)
+		}
+		if got := s.As(t, "alice", "sh", "-c", line).Want(t, 0); !strings.Contains(got.Out, "works") {
+			t.Errorf("%s: %s%s", line, got.Out, got.Err)
+		}
+	}
+
+	s.Exec(t, "db1", "rm", "/mnt/fill").Want(t, 0)
+	s.awaitSuccess(t, "db1", "erin", "sudo -n true")
+	s.ssh(t, "alice", "root@db1", "echo room-$((6*7))").Want(t, 0)
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.awaitPlayed(t, id, 1, "| room-42\n", "is full")
+}
+
+// withAlicesSSH runs a shell line on this computer, which has git and Ansible. Their ssh is alice's on desk.
+func (s fullLab) withAlicesSSH(t *testing.T, dir, line string, code int) string {
+	t.Helper()
+	lab, ssh := s.Command(), filepath.Join(dir, "ssh")
+	if err := os.WriteFile(ssh, fmt.Appendf(nil, "#!/bin/sh\nexec '%s' as alice -- ssh \"$@\"\n", lab.Path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", line)
+	cmd.Dir, cmd.SysProcAttr = dir, lab.SysProcAttr
+	cmd.Env = append(lab.Env, "HOME="+dir, "LC_ALL=C.UTF-8", "GIT_SSH="+ssh, "ANSIBLE_SSH_EXECUTABLE="+ssh, "ANSIBLE_SSH_ARGS=-C",
+		"ANSIBLE_PIPELINING=1", "ANSIBLE_TIMEOUT=60", "ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3")
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code {
+		t.Fatalf("%s: %v, want exit code %d\n%s", line, err, code, out)
+	}
+	return string(out)
+}
+
+func (s fullLab) recordedTools(t *testing.T) {
+	s.Put(t, "web1", "/usr/bin/git", 0o755, read(t, "/usr/bin/git"))
+	s.Exec(t, "web1", "sh", "-ec", "git init -q --bare -b main /root/repo; cd /usr/bin; ln -s git git-upload-pack; ln -s git git-receive-pack").Want(t, 0)
+	s.As(t, "alice", "sh", "-c", "yes content-of-a-file | head -c 5000000 >file").Want(t, 0)
+	id := s.grantRecorded(t, "web1", "10m")
+	for line, code := range map[string]int{
+		"scp file root@web1:by-scp && scp -O root@web1:by-scp back && cmp file back":                     0,
+		`printf 'put file by-sftp\nget by-sftp back\n' | sftp -b - root@web1 && cmp file back`:           0,
+		"rsync file root@web1:by-rsync && rsync -I root@web1:by-rsync back && cmp file back":             0,
+		"rsync --rsync-path 'sudo rsync' file alice@web1:/root/by-sudo && ssh root@web1 test -s by-sudo": 0,
+
+		"scp root@web1:nothing .":                1,
+		"echo get nothing | sftp -b - root@web1": 1,
+		"rsync root@web1:nothing .":              23,
+	} {
+		s.As(t, "alice", "sh", "-c", line).Want(t, code)
+	}
+	dir := t.TempDir()
+	s.withAlicesSSH(t, dir, `git init -q -b main one; cd one; echo content-of-a-file >file; git add file
+		git -c user.name=alice -c user.email=alice@desk commit -qm first; git push -q root@web1:repo main
+		git clone -q root@web1:repo ../two; cmp file ../two/file`, 0)
+	s.withAlicesSSH(t, dir, "git clone root@web1:nothing", 128)
+	s.withAlicesSSH(t, dir, `ansible all -i web1, -u root -m shell -a 'echo ansible-$((6*7))'`, 0)
+	if out := s.withAlicesSSH(t, dir, `ansible all -i web1, -u alice -b -m shell -a 'echo become-$((6*7+$(id -u))); exit 7'`, 2); !strings.Contains(out, "rc=7") {
+		t.Errorf("ansible says:\n%s", out)
+	}
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	played := s.awaitPlayed(t, id, 0, "by-scp", "by-sftp", "rsync --server", "by-sudo", "git-receive-pack", "git-upload-pack",
+		"ansible-42", "become-42", wholeAndSound)
+	if strings.Contains(played, "content-of-a-file") {
+		t.Error("a transfer was copied into its recording")
+	}
+}
+
+func (s fullLab) recordedUntilTheWindowEnds(t *testing.T) {
+	// The window must last until the shell is there, however busy the machine is.
+	for length := 15 * time.Second; length <= 2*timeout; length *= 2 {
+		id := s.grant(t, "alice", "recorded@web1", length.String(), "bob")
+		shell := s.Begin(t, "alice", "ssh", "-t", "root@web1", "trap '' HUP TERM; echo stays-$((6*7)); sleep 7811")
+		got := shell.Wait(t, length+timeout).Refused(t)
+		if !strings.Contains(got.Out, "stays-42") {
+			continue
+		}
+		labtest.WaitFor(t, "the end of the command", timeout, func() bool { return len(s.running(t, "web1", "sleep 7811")) == 0 })
+		s.awaitPlayed(t, id, 0, "| stays-42\n", wholeAndSound+"1 recording")
+		return
+	}
+	t.Fatal("no login within any window")
+}
+
+func (s fullLab) recordedBreakglass(t *testing.T) {
+	s.Exec(t, "desk", slices.Concat(custodiansSSH, []string{"-tt", "-i", "/root/custodians/c1", "-i", "/root/custodians/c2",
+		"breakglass@web1", "sudo -n sh -c 'echo glass-$((6*7))'"})...).Want(t, 0)
+	s.awaitPlayed(t, "e-1@web1", 0, "| glass-42\n", wholeAndSound)
+}

@@ -1,0 +1,76 @@
+//go:build lab
+
+package lab
+
+import (
+	"strings"
+	"testing"
+
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// play has frank run pim-ssh play with the recipient's key.
+func (s fullLab) play(t testing.TB, args ...string) labtest.Result {
+	t.Helper()
+	return s.pim(t, "frank", append([]string{"play", "--identity", "recordings.key"}, args...)...)
+}
+
+// awaitPlayed waits until frank's play of a grant or entry ends with this code and says all these words, on either
+// stream. It returns all that was said.
+func (s fullLab) awaitPlayed(t testing.TB, id string, code int, words ...string) string {
+	t.Helper()
+	var got labtest.Result
+	var lacks []string
+	if !labtest.Poll(timeout, func() bool {
+		got, lacks = s.play(t, id, "--text"), nil
+		for _, want := range words {
+			if !strings.Contains(got.Out+got.Err, want) {
+				lacks = append(lacks, want)
+			}
+		}
+		return got.Code == code && lacks == nil
+	}) {
+		t.Fatalf("play %s: exit code %d, want %d; it lacks %q:\n%.8000s%s", id, got.Code, code, lacks, got.Out, got.Err)
+	}
+	return got.Out + got.Err
+}
+
+// wholeAndSound begins play's verdict on a grant that is over and of which nothing is missing.
+const wholeAndSound = "== sound: "
+
+// grantRecorded gives alice the role recorded on a host, and waits until the host knows.
+func (s fullLab) grantRecorded(t testing.TB, host, length string) string {
+	t.Helper()
+	id := s.grant(t, "alice", "recorded@"+host, length, "bob")
+	s.awaitSuccess(t, host, "root", "test -e /run/pim-ssh/sudoers.d/"+id)
+	return id
+}
+
+// rootShell is alice at root's prompt on a host, after ssh with these arguments.
+func (s fullLab) rootShell(t testing.TB, args ...string) *labtest.Session {
+	t.Helper()
+	shell := s.Begin(t, "alice", append([]string{"ssh", "-t", "-o", "BatchMode=yes"}, args...)...)
+	shell.Expect(t, ":~# ", timeout)
+	return shell
+}
+
+// prints has a shell print WORD-42, which differs from the echo of what was typed.
+func prints(t testing.TB, shell *labtest.Session, word string) {
+	t.Helper()
+	shell.Type(t, "echo "+word+"-$((6*7))")
+	shell.Expect(t, word+"-42", timeout)
+}
+
+// recordedWork is the short story of a recorded role. TestRecordings has the long one.
+func (s fullLab) recordedWork(t *testing.T) {
+	id := s.grantRecorded(t, "db1", "5m")
+	shell := s.rootShell(t, "root@db1")
+	prints(t, shell, "terminal")
+	shell.Type(t, "exit 3")
+	shell.Wait(t, timeout).Want(t, 3)
+	s.ssh(t, "alice", "root@db1", "echo command-$((6*7)); exit 4").Want(t, 4)
+	s.ExecAs(t, "db1", "alice", "sudo", "-n", "sh", "-c", "echo sudo-$((6*7)); exit 5").Want(t, 5)
+	s.pim(t, "alice", "return", id).Want(t, 0)
+	s.awaitPlayed(t, id, 0, "| terminal-42\n", "| command-42\n", "| sudo-42\n", wholeAndSound+"3 recordings")
+	s.pim(t, "alice", "play", id, "--list").Want(t, 3)
+}
