@@ -173,4 +173,5 @@ func (l *usedDeployment) restoreOldBackup(b build) {
 	l.approve(b, "after the restore", "bob")
 	l.awaitOpen("db1", "after the restore")
 	l.verifyRecords(b)
+	l.verifyEvidence(b)
 }
