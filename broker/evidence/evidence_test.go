@@ -72,7 +72,7 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 			s.Events[atReturn].(*event.GrantReturned).Proof = s.Sign(statement.End{Head: s.Head(statement.KindEnd, "alice"),
 				Grant: string(s.grant.ID), How: statement.Return}, "mallory")
 		}, false, `forged: the statement in event 12`},
-		"the stewards signed two policies": {func(s *story) { s.config.Disputed = true }, true, `Which revision 2 of the policy counts`},
+		"the stewards signed two policies": {func(s *story) { s.config.Disputed = true }, false, `unconfirmed: the policy is forked`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStory(t)
@@ -81,6 +81,23 @@ func TestAFolderSaysWhatHoldsAndWhatDoesNot(t *testing.T) {
 				t.Errorf("sound is %v; want %v and %s in\n%s", v.Sound, c.sound, c.want, textOf(v))
 			}
 		})
+	}
+}
+
+func TestAnAuditorFromADirectorySignsAFolder(t *testing.T) {
+	s, corp := newStory(t), brokertest.NewProvider(t, "corp")
+	s.revise(func(doc *policy.Document) {
+		corp.AddTo(doc)
+		doc.AuditorGroups = []policy.Name{"corp:audit"}
+		doc.V = doc.MinVersion()
+	})
+	v, err := s.writeTo(filepath.Join(t.TempDir(), "new"), s.signer(s.Join(corp, "zoe", "audit")))
+	if err != nil || !v.Sound || v.Auditor != "zoe@corp" {
+		t.Errorf("%v: %+v", err, v)
+	}
+	_, err = s.writeTo(filepath.Join(t.TempDir(), "new"), s.signer(s.Join(corp, "yan", "canteen")))
+	if err == nil || !strings.Contains(err.Error(), "yan@corp signed the folder, and is no auditor") {
+		t.Errorf("somebody of another group signed: %v", err)
 	}
 }
 

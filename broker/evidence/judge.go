@@ -36,7 +36,7 @@ func (a *Access) say(format string, args ...any) {
 	a.holds = append(a.holds, fmt.Sprintf(format, args...))
 }
 
-func (a *Access) fault(kind verify.Kind, format string, args ...any) {
+func (a *Access) remark(kind verify.Kind, format string, args ...any) {
 	a.Remarks = append(a.Remarks, verify.Remark{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
@@ -67,6 +67,10 @@ func (f *Folder) judge(listed listedAccess) *Access {
 			a.Remarks = append(a.Remarks, hole)
 		}
 	}
+	if f.contents.Disputed {
+		a.remark(verify.Unconfirmed, "the policy is forked: %s has seen two revisions %d that stewards signed", f.manifest.Person,
+			f.chain.Ref().Revision)
+	}
 	if a.From == 0 { // Remarks says why
 		return a
 	}
@@ -86,6 +90,7 @@ func (f *Folder) judge(listed listedAccess) *Access {
 func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	var d broker.Dossier
 	var opened *event.GrantOpened
+	isEnded := false
 	for _, e := range own {
 		switch e := e.(type) {
 		case *event.RequestFiled:
@@ -94,15 +99,17 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 			d.Decisions = append(d.Decisions, e.Proof)
 		case *event.GrantOpened:
 			opened = e
+		case *event.GrantReturned, *event.GrantRevoked, *event.GrantLapsed:
+			isEnded = true
 		}
 	}
 	if opened == nil {
-		a.fault(verify.Unapproved, "the folder lacks the event by which brokers opened %s", a.ID)
+		a.remark(verify.Unapproved, "the folder lacks the event by which brokers opened %s", a.ID)
 		return
 	}
 	then, err := f.policyOf(d, opened.Grant)
 	if err != nil {
-		a.fault(verify.Unapproved, "the signed statements do not prove %s as brokers opened it: %v", a.ID, err)
+		a.remark(verify.Unapproved, "the signed statements do not prove %s as brokers opened it: %v", a.ID, err)
 		return
 	}
 	checked, _ := broker.CheckDossier(then, d) // the first half of what has passed
@@ -122,6 +129,12 @@ func (f *Folder) tellGrant(a *Access, own []event.Event) {
 	a.say("The role gave: %s.", strings.Join(policyfile.Gives(checked.Role), "; "))
 	if _, err := broker.Prove(f.chain, d); err != nil {
 		a.say("The newest revision here, %d, would no longer give it: %v.", f.chain.Ref().Revision, err)
+	}
+	if !isEnded {
+		a.remark(verify.Running, "the folder has no end of %s: more may have happened", a.ID)
+	}
+	if len(g.Hosts) == 0 {
+		f.doubt("That it has every host of a grant by label. It has those whose reports or recordings brokers showed.")
 	}
 }
 
@@ -145,7 +158,9 @@ func (f *Folder) policyOf(d broker.Dossier, opened broker.Grant) (policy.Chain, 
 }
 
 func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, checked broker.CheckedDossier) {
-	if checked.NeedsNoApproval() {
+	if checked.Role.Emergency && checked.NeedsNoApproval() {
+		a.say("Nobody approved: the role is for emergencies, and is reviewed afterwards.")
+	} else if checked.NeedsNoApproval() {
 		a.say("The policy asked for no approval.")
 	}
 	var counted []broker.Approval
@@ -211,7 +226,7 @@ func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
 		return
 	}
 	if err := f.tellSigned(a, p, own); err != nil {
-		a.fault(verify.Forged, "the statement in event %d is forged: %v", e.Head().Index, err)
+		a.remark(verify.Forged, "the statement in event %d is forged: %v", e.Head().Index, err)
 	}
 }
 

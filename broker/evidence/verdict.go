@@ -84,9 +84,5 @@ func (f *Folder) limits() []string {
 			"is %s. Whoever keeps a key that a later revision removed can still sign under an earlier one.",
 			f.chain.Ref().Revision, f.chain.Ref().Hash),
 		"That hosts saw everything. Root on a host has its key, and can stop or falsify what it reports and records from then on.")
-	if f.contents.Disputed {
-		all = append(all, fmt.Sprintf("Which revision %d of the policy counts: %s has seen two that stewards signed.",
-			f.chain.Ref().Revision, auditor))
-	}
 	return append(all, f.doubts...)
 }

@@ -141,9 +141,16 @@ func tellSentences(env *cli.Env, v evidence.Verdict) {
 	if more := len(v.Unverified) - 10; more > 0 {
 		t.Result("  and %d more, which -o json lists", more)
 	}
-	if v.Sound {
+	switch {
+	case v.Sound && slices.ContainsFunc(v.Accesses, wasRunning):
+		t.Result("\nsound so far, but copied before the end: %s", counted(v))
+	case v.Sound:
 		t.Result("\nsound: %s", counted(v))
 	}
+}
+
+func wasRunning(a evidence.AccessVerdict) bool {
+	return slices.ContainsFunc(a.Findings, func(r verify.Remark) bool { return r.Kind == verify.Running })
 }
 
 func asked(q evidence.Question) string {
