@@ -22,7 +22,7 @@ func TestLostStewards(t *testing.T) {
 
 // lostStewards plays the story with so many more people in the policy.
 func lostStewards(t *testing.T, people int) {
-	s := upWithShortGrace(t)
+	s := upWithShortGrace(t, "--unrecorded") // so that the policy starts below version 5
 	var hired strings.Builder
 	for i := range people {
 		key, err := statement.KeyOf(newKey(t).PublicKey())
