@@ -249,8 +249,12 @@ func (r *reader) tellMissing(about Remark, more string) {
 		}
 	}
 	if keep := r.access.keep(r.rec); keep != 0 && sealed.Add(keep) <= r.access.now {
-		r.remark(about.saying(Expired, "%s (%s) %s deleted: the policy keeps recordings for %d days", pieces,
-			period(about.From, about.Until), are, keep/statement.Day))
+		today, doubt := r.access.chain.KeepRecordings(), ""
+		if sealed.Add(today) > r.access.now {
+			doubt = fmt.Sprintf(", and an earlier one for %d; nothing proves that brokers deleted under that one", keep/statement.Day)
+		}
+		r.remark(about.saying(Expired, "%s (%s) %s deleted: the policy keeps recordings for %d days%s", pieces,
+			period(about.From, about.Until), are, today/statement.Day, doubt))
 		return
 	}
 	r.remark(about.saying(Missing, "%s (%s) %s missing%s", pieces, period(about.From, about.Until), are, more))

@@ -49,21 +49,25 @@ func (a *Access) addReport(p statement.Proof) error {
 // judgeHost finds the recordings of one host, and says what else the host should have sent.
 func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
 	var covered []*machine
+	isAccountedFor := a.Grant == nil || !slices.Contains(a.Grant.Hosts, host)
 	for _, m := range a.machinesOf(host) {
 		hasReported := slices.ContainsFunc(m.reports, a.isAbout)
+		isAccountedFor = isAccountedFor || a.changedWhileWaiting(m)
 		switch err := a.checkCovers(m); {
 		case err == nil && (hasReported || a.entry == "" && m.enrolled <= a.Until):
-			covered = append(covered, m)
+			covered, isAccountedFor = append(covered, m), true
 		case err != nil && slices.ContainsFunc(m.reports, func(r statement.Report) bool { return a.isAbout(r) && r.Session != "" }):
 			a.remark(Remark{Host: host}.saying(OutsideGrant, "%s reports sessions of %s, which are not shown: %v", host, a.ID, err))
+			isAccountedFor = true
 		}
 	}
 	for _, m := range covered {
 		a.addAnchored(m)
 	}
 	a.addListed(host, covered, listed)
-	if len(a.machinesOf(host)) == 0 && a.Grant != nil && slices.Contains(a.Grant.Hosts, host) {
-		a.remark(Remark{Host: host}.saying(ReportsMissing, "the record has no sound enrolment of %s, so nothing is known of it", host))
+	if !isAccountedFor {
+		a.remark(Remark{Host: host}.saying(ReportsMissing,
+			"the record has no sound enrolment of %s for the time of %s, so nothing is known of it", host, a.ID))
 	}
 	for _, m := range covered {
 		if m.doubt != nil {
@@ -72,6 +76,12 @@ func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
 		a.checkNumbers(m)
 		a.checkSessions(m)
 	}
+}
+
+// changedWhileWaiting reports whether a machine went or came between the request and the grant's beginning. No machine
+// of its name had the access then: a grant names no host that was admitted after its request.
+func (a *Access) changedWhileWaiting(m *machine) bool {
+	return m.retired >= a.Grant.Asked && m.retired < a.From || m.Admitted > a.Grant.Asked && m.enrolled <= a.From
 }
 
 // checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first

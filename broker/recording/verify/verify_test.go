@@ -225,6 +225,48 @@ func TestOnlyTheGrantsOwnHostIsBelieved(t *testing.T) {
 	})
 }
 
+func TestAnotherMachineOfItsNameDoesNotStandInForAHost(t *testing.T) {
+	silent := func(change func(*story)) func(*story) {
+		return func(s *story) { s.reports = nil; change(s) }
+	}
+	enrolledAt := func(at statement.Seconds) func(*story) {
+		return func(s *story) {
+			token := s.HostTokenBy("dave", s.Keys["dave"], "db1", map[string]string{"tier": "db"}, func(t *statement.HostToken) {
+				t.Created, t.NotAfter, t.Expires = s.at(at), s.at(at+60), s.at(at+3600)
+			})
+			body, signers := s.DraftEnrolment(token, "db1", s.key)
+			body.Created, body.NotAfter = s.at(at), s.at(at+60)
+			s.enrolment = must(statement.Sign(body, signers...))
+		}
+	}
+	forLater := func(change func(*story)) func(*story) {
+		return silent(func(s *story) {
+			request := s.Ask("alice", "db-admin", "db1", 3600, s.key, func(r *statement.Request) { r.At = s.at(2000) })
+			dossier := broker.Dossier{Request: request, Decisions: []statement.Proof{s.Approve("bob", request, nil)}}
+			*s = *tell(s.Deployment, "db1", s.key, s.enrolment, dossier)
+			silent(change)(s)
+		})
+	}
+	removed := func(s *story) { s.remove("dave", -1000) }
+	runStories(t, map[string]storyCase{
+		"the record has only an earlier one":    {silent(removed), "", "reports-missing"},
+		"the record has only a later one":       {silent(enrolledAt(5000)), "", "reports-missing"},
+		"it was removed while the grant waited": {forLater(removed), "", ""},
+		"or enrolled anew":                      {forLater(enrolledAt(-1000)), "", ""},
+	})
+}
+
+func TestExpiryByAnEarlierKeepIsTheBrokersWord(t *testing.T) {
+	s := newStory(t)
+	s.AdoptPolicy(s.SignPolicy(s.NextPolicy(func(doc *policy.Document) {
+		doc.Recordings = &policy.Recordings{Recipients: []policy.Recipient{recipient}, Keep: 400 * statement.Day}
+	}), "dave"))
+	s.pieces, s.in.Now = nil, s.at(31*statement.Day)
+	if _, _, texts := s.read(); len(texts) != 1 || !strings.Contains(texts[0], "keeps recordings for 400 days, and an earlier one for 30") {
+		t.Error(texts)
+	}
+}
+
 func TestARecordingMustFitTheSignedGrant(t *testing.T) {
 	late := func(s *story) {
 		s.pieces[4] = s.seal(5, s.key, nil, recording.Event{Kind: recording.KindOutput, At: 90 * time.Minute, Data: []byte("5")})
