@@ -226,6 +226,10 @@ func (a *Access) IsRecorded() bool {
 	return false
 }
 
+// IsByLabel reports whether the grant names no hosts. Nothing signed says which hosts it had then, so brokers can hide
+// all of one without a remark.
+func (a *Access) IsByLabel() bool { return a.Grant != nil && len(a.Grant.Hosts) == 0 }
+
 // isAbout reports whether a report is of this grant or entry.
 func (a *Access) isAbout(r statement.Report) bool {
 	if a.entry != "" {

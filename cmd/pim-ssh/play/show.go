@@ -47,7 +47,7 @@ func (s state) with(r verify.Remark) state {
 	return s
 }
 
-// maxRepeated is how many remarks stand with the verdict.
+// maxRepeated is how many remarks stand with the verdict. So many faults do in any case.
 const maxRepeated = 200
 
 // verdictJSON is the last line of -o json.
@@ -70,6 +70,7 @@ type remarkJSON struct {
 // Show hands recordings to a view, and keeps the verdict.
 type Show struct {
 	verdictJSON
+	byLabel  int // grants
 	env      *cli.Env
 	options  Options
 	view     view
@@ -100,6 +101,9 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 	if !a.IsRecorded() && len(a.Recordings) == 0 {
 		s.NotRecorded++
 		return nil
+	}
+	if a.IsByLabel() {
+		s.byLabel++
 	}
 	for _, rec := range a.Recordings {
 		if !s.options.picks(rec) {
@@ -171,7 +175,7 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	if r.Recording != "" {
 		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
 	}
-	if len(s.repeated) < maxRepeated {
+	if len(s.repeated) < maxRepeated || r.Kind.IsFault() && s.Faults <= maxRepeated {
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, r.Text))
 	} else {
 		s.omitted++
@@ -224,6 +228,9 @@ func (s *Show) verdict() error {
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "piece"))
 	if s.NotRecorded > 0 && id == "" {
 		t.Warn("%snote: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants", ownLine, s.NotRecorded)
+	}
+	if s.byLabel > 0 {
+		t.Warn("%snote: %s by label: if brokers hide all of one host there, that does not show", ownLine, cli.Count(s.byLabel, "grant"))
 	}
 	switch {
 	case s.State == notSound:
