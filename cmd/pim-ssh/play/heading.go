@@ -3,6 +3,7 @@ package play
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"pim-ssh/broker/recording"
@@ -27,7 +28,8 @@ type heading struct {
 	Until           statement.Time        `json:"until,omitzero"` // of the last piece that was read
 	recording.Begin `json:",embed"`
 
-	isOpened bool // Begin was read
+	isOpened   bool   // Begin was read
+	asRecorded string // the command in Begin; the record quotes that of a sudo run in another way, and cuts it
 }
 
 func newHeading(a *verify.Access, rec *verify.Recording) *heading {
@@ -46,8 +48,15 @@ func (h *heading) complete(first verify.Step) {
 		return
 	}
 	if begin, err := recording.DetailOf[recording.Begin](first.Events[0]); err == nil {
-		begin.Command = cmp.Or(h.Command, begin.Command)
+		h.asRecorded, begin.Command = begin.Command, cmp.Or(h.Command, begin.Command)
 		h.Begin, h.isOpened = begin, true
+	}
+}
+
+// tellWhole passes on the recording's command if the record has only its beginning.
+func (h *heading) tellWhole(t *transcript) {
+	if strings.HasSuffix(h.Command, "…") && h.asRecorded != "" && h.asRecorded != h.Command {
+		t.event(recording.Event{Kind: recording.KindNote, Data: []byte("the whole command: " + h.asRecorded)})
 	}
 }
 

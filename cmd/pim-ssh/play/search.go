@@ -39,9 +39,10 @@ func newSearchView(env *cli.Env, text string) *searchView {
 func (v *searchView) begin(h *heading) error {
 	v.heading, v.transcript = h, newTranscript(h.Columns, v.search)
 	v.tails, v.matches, v.isShown, v.isBroken = map[stream]string{}, 0, false, false
-	if strings.Contains(strings.ToLower(h.Command), v.wanted) {
+	if strings.Contains(strings.ToLower(h.Command+"\n"+h.asRecorded), v.wanted) {
 		v.show()
 	}
+	h.tellWhole(v.transcript)
 	return nil
 }
 

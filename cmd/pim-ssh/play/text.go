@@ -90,7 +90,9 @@ func newTextView(env *cli.Env) *textView {
 
 func (v *textView) begin(h *heading) error {
 	v.heading, v.transcript = h, newTranscript(h.Columns, v.line)
-	return v.printHeading()
+	err := v.printHeading()
+	h.tellWhole(v.transcript)
+	return err
 }
 
 func (v *textView) printHeading() error {

@@ -1,0 +1,56 @@
+package play
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+)
+
+func TestNotesDoNotCrowdOutAFault(t *testing.T) {
+	env, written := newEnv(t)
+	a := &verify.Access{ID: "g-1"}
+	for range maxRepeated {
+		a.Remarks = append(a.Remarks, verify.Remark{Kind: verify.Expired})
+	}
+	a.Remarks = append(a.Remarks, verify.Remark{Kind: verify.Missing, Text: "piece 2 is missing"})
+	show := NewShow(env, Options{List: true})
+	if err := show.Finish(show.Access(t.Context(), a, noStores)); err == nil || !strings.Contains(written(), "piece 2 is missing") {
+		t.Errorf("%v:\n%s", err, written())
+	}
+}
+
+func noStores(context.Context, *verify.Recording) []verify.Store { return nil }
+
+func TestTheVerdictOnAGrantByLabelSaysWhatItCannotSee(t *testing.T) {
+	env, written := newEnv(t)
+	a := &verify.Access{ID: "g-1", Grant: &broker.Grant{Labels: map[string]string{"tier": "db"}}}
+	show := NewShow(env, Options{List: true})
+	if err := show.Finish(show.Access(t.Context(), a, noStores)); err != nil || !strings.Contains(written(), "hide all of one host") {
+		t.Errorf("%v:\n%s", err, written())
+	}
+}
+
+func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
+	for inRecord, whole := range map[string]string{
+		`psql -c "drop table \"t\""`: `psql -c 'drop table "t"'`,
+		`psql -c "select…`:           `psql -c 'select 1; drop table "t"'`,
+	} {
+		env, written := newEnv(t)
+		h := newHeading(&verify.Access{}, &verify.Recording{Command: inRecord})
+		h.complete(verify.Step{Events: []recording.Event{recording.NewEvent(0, recording.Begin{Command: whole})}})
+		search, text := newSearchView(env, `table "t"`), newTextView(env)
+		for _, v := range []view{search, text} {
+			must(0, v.begin(h))
+			must(0, v.end(sound))
+			must(0, v.close())
+		}
+		got := written()
+		if !strings.Contains(got, "found in 1 of 1") || strings.Contains(got, "* the whole command: "+whole) != strings.HasSuffix(inRecord, "…") {
+			t.Error(got)
+		}
+	}
+}
