@@ -268,6 +268,17 @@ func TestWhatMacOSAndWindowsAddIsMarkedUnverified(t *testing.T) {
 	}
 }
 
+func TestAFileWhoseNameIsNoTextIsNamedInJSON(t *testing.T) {
+	s := newStory(t)
+	files := s.folder()
+	files["._caf\xe9"] = &fstest.MapFile{}
+	if _, err := json.Marshal(must(Open(files, s.Chain.Deployment())).Verdict()); err != nil {
+		t.Error(err)
+	}
+	files["caf\xe9"] = &fstest.MapFile{}
+	wantNamed(t, files, s.Chain.Deployment(), "caf\ufffd", "added")
+}
+
 func TestAFolderLeadsNowhereElseAndIsBounded(t *testing.T) {
 	s := newStory(t)
 	dir, _ := s.write()

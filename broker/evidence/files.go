@@ -55,10 +55,13 @@ func (f *files) damage() error {
 	}
 	d := &Damage{}
 	for _, name := range slices.Sorted(maps.Keys(f.faults)) {
-		d.Faults = append(d.Faults, Fault{name, f.faults[name]})
+		d.Faults = append(d.Faults, Fault{asText(name), asText(f.faults[name])})
 	}
 	return d
 }
+
+// asText makes a file's name fit for JSON.
+func asText(name string) string { return strings.ToValidUTF8(name, "\ufffd") }
 
 // isLitter reports whether macOS or Windows may have added a file when somebody looked at the folder or copied it.
 func isLitter(entry fs.DirEntry) bool {
@@ -101,7 +104,7 @@ func (f *files) list(dir string) error {
 func (f *files) note(name string, entry fs.DirEntry) {
 	switch {
 	case isLitter(entry):
-		f.ignored = append(f.ignored, name)
+		f.ignored = append(f.ignored, asText(name))
 	case entry.Type().IsRegular():
 		f.present[name] = true
 	case !entry.IsDir():
