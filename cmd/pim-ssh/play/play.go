@@ -102,10 +102,10 @@ func (s *Source) show(ctx context.Context, show *Show, a *summary.Access) error 
 	return show.Access(ctx, verify.Open(in), s.Stores)
 }
 
-// accesses returns what was asked for. A period also has the earlier grants whose sessions went on into it.
+// accesses returns what was asked for, after the grants that it extends: their sessions went on into it.
 func (s *Source) accesses() ([]*summary.Access, error) {
 	all, err := s.record.Grants()
-	for i := 0; err == nil && s.record.ID == "" && i < len(all); {
+	for i := 0; err == nil && i < len(all); {
 		extends := string(all[i].Extends)
 		if extends == "" || slices.ContainsFunc(all, func(a *summary.Access) bool { return a.ID == extends }) {
 			i++

@@ -226,7 +226,7 @@ func (s *Show) Finish(failed error) error {
 func (s *Show) verdict() error {
 	id, t := s.options.question.ID, s.env.Term
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "piece"))
-	if s.NotRecorded > 0 && id == "" {
+	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
 		t.Warn("%snote: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants", ownLine, s.NotRecorded)
 	}
 	if s.byLabel > 0 {
@@ -234,10 +234,10 @@ func (s *Show) verdict() error {
 	}
 	switch {
 	case s.State == notSound:
-		return cli.Invalid("pim-ssh audit verify", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
+		return cli.Invalid("pim-ssh(1) says under Recordings what each fault means", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
 		return cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
-	case s.NotRecorded > 0 && id != "":
+	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
 		return cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy of its time did not ask for any", id)
 	case s.State == running:
 		t.Warn("%ssound so far, but not finished: %s", ownLine, counted)
