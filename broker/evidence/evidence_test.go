@@ -148,6 +148,13 @@ func TestEachFileThatIsAlteredMissingSwappedOrAddedIsNamed(t *testing.T) {
 		wantNamed(t, files, id, named, "added")
 	}
 	wantNamed(t, foreign, id, fileManifest, "another deployment")
+	mailed, changed := maps.Clone(whole), []string{fileSignature, fileSums, fileContents, "recordings/1.jsonl"}
+	for _, name := range changed {
+		mailed[name] = &fstest.MapFile{Data: bytes.ReplaceAll(whole[name].Data, []byte("\n"), []byte("\r\n"))}
+	}
+	for _, name := range changed {
+		wantNamed(t, mailed, id, name, "altered")
+	}
 }
 
 func TestAnAuditorsKeyForgesNothing(t *testing.T) {

@@ -22,7 +22,10 @@ type Fault struct {
 }
 
 // Damage is the error for a folder that is not what an auditor of the deployment wrote from its record.
-type Damage struct{ Faults []Fault }
+type Damage struct {
+	Faults    []Fault
+	IsForeign bool // its manifest names another deployment, so no other file was compared
+}
 
 func (d *Damage) Error() string {
 	text := d.Faults[0].File + ": " + d.Faults[0].Why
@@ -49,7 +52,7 @@ func (f *files) fault(name, format string, args ...any) {
 	}
 }
 
-func (f *files) damage() error {
+func (f *files) damage() *Damage {
 	if len(f.faults) == 0 {
 		return nil
 	}

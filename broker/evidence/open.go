@@ -57,8 +57,9 @@ func Open(dir fs.FS, deployment statement.Hash) (*Folder, error) {
 	if len(files.faults) == 0 {
 		f.checkRest()
 	}
-	if err := files.damage(); err != nil {
-		return nil, err
+	if damage := files.damage(); damage != nil {
+		damage.IsForeign = !f.manifest.Deployment.IsZero() && f.manifest.Deployment != deployment
+		return nil, damage
 	}
 	for _, listed := range f.contents.Accesses {
 		f.Accesses = append(f.Accesses, f.judge(listed))
@@ -80,6 +81,10 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	var version struct {
 		Format int `json:"format"`
 	}
+	if bytes.Contains(text, []byte("\r\n")) {
+		f.files.fault(fileSignature, "it was altered: its line endings were changed")
+		text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	}
 	signature, err := unarmour(text)
 	if err != nil {
 		f.files.fault(fileSignature, "it was altered: %v", err)
@@ -100,6 +105,7 @@ func (f *Folder) readManifest(deployment statement.Hash) bool {
 	if statement.HashOf(list) != f.manifest.Sums {
 		f.files.fault(fileSums, "it was altered: it is not the list that %s names", fileManifest)
 	}
+	list = bytes.ReplaceAll(list, []byte("\r\n"), []byte("\n")) // to name the other files whose line endings were changed
 	if f.files.sums, err = parseSums(list); err != nil {
 		f.files.fault(fileSums, "%v", err)
 		return false

@@ -90,6 +90,10 @@ func tellDamage(env *cli.Env, dir string, damage *evidence.Damage) error {
 			return err
 		}
 	}
+	if damage.IsForeign {
+		return cli.Invalid("compare the id with a steward's: it may be mistyped",
+			"NOT OF THIS DEPLOYMENT: %s proves nothing for the id that you gave", dir)
+	}
 	for _, fault := range damage.Faults {
 		env.Term.Warn("%s: %s", fault.File, fault.Why)
 	}
@@ -200,6 +204,7 @@ func playCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
+// choose returns what was asked for, after the grants that it extends: their sessions went on into it.
 func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) {
 	found := slices.DeleteFunc(slices.Clone(f.Accesses), func(a *evidence.Access) bool {
 		if stem, isGrant := strings.CutPrefix(a.ID, "g-"); isGrant {
@@ -213,6 +218,11 @@ func choose(f *evidence.Folder, q summary.Question) ([]*evidence.Access, error) 
 	case q.ID != "" && found[0].ID != found[len(found)-1].ID:
 		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", q.ID, found[0].ID,
 			found[len(found)-1].ID)
+	}
+	for _, a := range slices.Backward(f.Accesses) { // each stands before those that extend it
+		if q.ID != "" && found[0].Grant != nil && string(found[0].Grant.Extends) == a.ID {
+			found = slices.Insert(found, 0, a)
+		}
 	}
 	return found, nil
 }
