@@ -21,7 +21,7 @@ import (
 type verdict struct {
 	allow bool
 	left  time.Duration // of the window, on an allowance under a grant
-	grant broker.Stem   // the grant that allows it, if any
+	grant broker.Stem   // the grant that allows it, or that a refused caller is known to hold
 	// the session that the asking process was put into; its Stem is empty when it was put nowhere
 	placed      system.Session
 	runAs       string // beside placed, under account: what its grants run commands as
@@ -39,6 +39,12 @@ func deny(why error, hint string) verdict {
 		hint = "log in to the original machine, and tell an operator"
 	}
 	return verdict{why: why, hint: hint}
+}
+
+// under names the grant in a refusal, whose report then names the holder.
+func (r verdict) under(grant broker.Stem) verdict {
+	r.grant = grant
+	return r
 }
 
 // DoctorRemoteHost is the remote host in doctor's own account question. No host can have this name. The question is

@@ -46,7 +46,7 @@ func (a *Agent) openLogin(ctx context.Context, q *wire.Open, p *system.Peer) ver
 	}
 	g, err := a.awaitLogin(ctx, account, cert)
 	if err != nil {
-		return deny(err, a.suggestCommand("", account))
+		return deny(err, a.suggestCommand("", account)).under(g.Stem)
 	}
 	session.Record = g.Record
 	return a.moveIntoUnit([]ledger.Grant{g}, session, p)
@@ -63,7 +63,8 @@ func (a *Agent) awaitLogin(ctx context.Context, account statement.Account, cert 
 }
 
 // checkLogin is the whole rule for a login by certificate. The certificate only names a grant and a key: this host
-// has proved the grant itself, and checks everything in the certificate against it.
+// has proved the grant itself, and checks everything in the certificate against it. With an error it
+// returns the grant only if the certificate passed that check: a forged one must accuse nobody.
 func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (ledger.Grant, error) {
 	// The certificate names a grant that people's signatures prove, and that has not ended.
 	if len(cert.ValidPrincipals) != 1 {
@@ -82,12 +83,9 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 	if err := a.checkGivesLogin(g, account); err != nil {
 		return ledger.Grant{}, err
 	}
-	s := a.Snapshot()
-	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
-		return ledger.Grant{}, err
-	}
 
 	// The certificate is for a key that the holder named, and gives no more than the grant.
+	s := a.Snapshot()
 	want := certs.Want{Principal: g.Stem.Principal(), Keys: g.Keys, From: g.From, Until: g.Certified,
 		CAs: s.Chain.Current().CAKeys(), Extensions: g.Extensions()}
 	if err := certs.Check(cert, want, s.Now()); err != nil {
@@ -95,6 +93,9 @@ func (a *Agent) checkLogin(account statement.Account, cert *ssh.Certificate) (le
 	}
 
 	// The grant may start something here and now, and the timers that end it exist.
+	if err := s.Findings.WhyAccountWithheld(account, g.Grant); err != nil {
+		return g, err
+	}
 	_, err = a.timeLeft(s, g.Grant, finding.Logins)
 	return g, err
 }
@@ -122,12 +123,15 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	}
 	if err == nil {
 		s := system.Session{Account: statement.Account(q.Account), Record: g.Record}
-		_ = a.checkRecording(&s) // PAM refuses, and can tell the person why
+		if err := a.checkRecording(&s); err != nil && a.IsEnforcing() {
+			// PAM refuses, and can tell the person why. Its account phase does not learn whose login it is.
+			a.observer.Refused("sshd", s.Account, g.Stem, err.Error())
+		}
 		return wire.Answer{Allow: true, Principal: g.Stem.Principal(), Record: recorderOf(s)}
 	}
 	account, _ := statement.ParseAccount(q.Account)
 	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
-	a.observer.Refused("sshd", account, "", err.Error())
+	a.observer.Refused("sshd", account, g.Stem, err.Error())
 	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
 }
 

@@ -84,7 +84,7 @@ func (a *Agent) openOwnLogin(ctx context.Context, keys []string, session system.
 	}
 	g, err := a.awaitLogin(ctx, session.Account, cert)
 	if err != nil {
-		return deny(err, "pim-ssh status")
+		return deny(err, "pim-ssh status").under(g.Stem)
 	}
 	grants := []ledger.Grant{g}
 	session.Record = g.Record

@@ -22,7 +22,8 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 		s.Record = a.recordOfSudo(s.Caller, grants)
 	}
 	if err := a.checkRecording(&s); err != nil {
-		return deny(err, "")
+		demands := slices.IndexFunc(grants, func(g ledger.Grant) bool { return g.Record == s.Record })
+		return deny(err, "").under(grants[max(0, demands)].Stem)
 	}
 	var held []*window
 	for _, g := range grants {
@@ -35,7 +36,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	now := a.clock.Moment()
 	for _, w := range held {
 		if w.open == nil || now.Remaining(w.open.end) <= 0 {
-			return deny(fmt.Errorf("grant %s ended at this moment: try again", w.stem.Grant()), "")
+			return deny(fmt.Errorf("grant %s ended at this moment: try again", w.stem.Grant()), "").under(w.stem)
 		}
 	}
 	first := slices.MinFunc(held, func(x, y *window) int {
@@ -49,7 +50,7 @@ func (a *Agent) moveIntoUnit(grants []ledger.Grant, s system.Session, p *system.
 	}
 	if err != nil {
 		a.sessions.markDisconnected(s.N)
-		return deny(fmt.Errorf("cannot move the process into the unit of grant %s: %w", first.stem.Grant(), err), "")
+		return deny(fmt.Errorf("cannot move the process into the unit of grant %s: %w", first.stem.Grant(), err), "").under(first.stem)
 	}
 	return verdict{allow: true, left: now.Remaining(first.open.sessionsEnd), grant: first.stem, placed: s,
 		afterAnswer: func() { a.finishStart(first, s, p) }}

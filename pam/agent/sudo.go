@@ -47,7 +47,7 @@ func (a *Agent) startSudo(ctx context.Context, q *wire.Account, p *system.Peer) 
 	}
 	staysConnected := len(as) <= maxRunAs && a.sessions.connectionCount() < a.maxConnections
 	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
-		return deny(err, "")
+		return deny(err, "").under(r.grant)
 	}
 	r = a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service,
 		Connected: staysConnected, Caller: c.account, Cmdline: cmdline}, p)
@@ -74,16 +74,16 @@ func (a *Agent) openSudo(ctx context.Context, q *wire.Open, p *system.Peer) verd
 	as := statement.Account(q.User)
 	if !slices.Contains(strings.Fields(a.runAs(live)), string(as)) {
 		if err := a.Snapshot().Findings.WhyAccountWithheld(as, live[0].Grant); err != nil {
-			return deny(err, "")
+			return deny(err, "").under(r.grant)
 		}
-		return deny(fmt.Errorf("no live grant runs commands as %q", as), a.suggestCommand(c.account, ""))
+		return deny(fmt.Errorf("no live grant runs commands as %q", as), a.suggestCommand(c.account, "")).under(r.grant)
 	}
 	if run, known := sudoers.ParseCmdline(p.Cmdline()); known {
 		run.As = as
 		live = a.ownersOfRun(live, run, p)
 	}
 	if live, err = a.addGroupGrants(live, c.account, p); err != nil {
-		return deny(err, "")
+		return deny(err, "").under(r.grant)
 	}
 	return a.moveIntoUnit(live, system.Session{Process: system.Process{PID: p.PID}, Service: q.Service, Account: as,
 		Caller: c.account, Cmdline: p.Cmdline()}, p)
@@ -133,7 +133,7 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 		return nil, a.explainSudoCaller(r, c.account, p)
 	}
 	if err := a.checkRulesUsed(live, c, p); err != nil {
-		return nil, deny(err, "")
+		return nil, deny(err, "").under(r.grant)
 	}
 	return live, r
 }
@@ -141,12 +141,12 @@ func (a *Agent) sudoGrants(ctx context.Context, c caller, p *system.Peer) (live 
 func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Grant, verdict) {
 	s := a.Snapshot()
 	fits := func(g broker.Grant) bool { return len(g.Sudo) > 0 && ledger.CheckHost(g, s.Host) == nil }
-	live, left, why := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
+	live, left, refusal := a.liveSudo(s, a.ledger.FindAmong(a.openGrants.forSudo(name, uid), fits), name, uid)
 	if len(live) == 0 { // only grants that are not open can say why not
-		live, left, why = a.liveSudo(s, a.ledger.Find(fits), name, uid)
+		live, left, refusal = a.liveSudo(s, a.ledger.Find(fits), name, uid)
 	}
 	if len(live) == 0 {
-		return nil, deny(why, a.suggestCommand(name, ""))
+		return nil, deny(refusal.why, a.suggestCommand(name, "")).under(refusal.grant)
 	}
 	return live, verdict{allow: true, left: left, grant: live[0].Stem}
 }
@@ -154,7 +154,7 @@ func (a *Agent) sudoGrantsNow(uid uint32, name statement.Account) ([]ledger.Gran
 // liveSudo picks those of some grants under which the uid may start a sudo run now, and how long what starts now may
 // last.
 func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statement.Account,
-	uid uint32) (live []ledger.Grant, left time.Duration, why error) {
+	uid uint32) (live []ledger.Grant, left time.Duration, refusal verdict) {
 	for _, g := range grants {
 		if account := g.SudoCaller(); account != name { // the uid of name is known
 			if other, err := a.config.Lookup(account); err != nil || other != uid {
@@ -163,8 +163,11 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		}
 		remaining, err := a.timeLeft(s, g.Grant, finding.Sudo)
 		if err != nil {
-			if !errors.Is(why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
-				why = err
+			if !errors.Is(refusal.why, errNotOpen) { // retryWhenOpen waits for it, whatever other reasons there are
+				refusal = verdict{why: err}
+				if g.SudoFrom == "" { // in a shared account the caller may be somebody else
+					refusal.grant = g.Stem
+				}
 			}
 			continue
 		}
@@ -173,10 +176,10 @@ func (a *Agent) liveSudo(s ledger.Snapshot, grants []ledger.Grant, name statemen
 		}
 		live = append(live, g)
 	}
-	if len(live) == 0 && why == nil {
-		why = fmt.Errorf("%s holds no live grant with sudo on %s", name, s.Host.Name)
+	if len(live) == 0 && refusal.why == nil {
+		refusal.why = fmt.Errorf("%s holds no live grant with sudo on %s", name, s.Host.Name)
 	}
-	return live, left, why
+	return live, left, refusal
 }
 
 var errHeardTooLate = errors.New("this host has only just received your grant: run the command again")

@@ -17,7 +17,7 @@ const (
 
 // putRefusal reports a refusal, unless there were too many like it.
 func (o *outbox) putRefusal(service string, account statement.Account, grant broker.Stem, why string) {
-	if !o.refusals.allow(account, service+"\x00"+why) {
+	if !o.refusals.allow(account, grant, service+"\x00"+why) {
 		return
 	}
 	report := statement.Report{What: statement.SessionRefused, Service: service, Account: account, At: o.clock.Now(),
@@ -41,9 +41,15 @@ type refusalLimiter struct {
 	reported map[statement.Account][]time.Duration // boottimes of an account's last refusals
 }
 
-// allow reports whether a refusal may be reported now, and then counts it.
-func (l *refusalLimiter) allow(account statement.Account, why string) bool {
-	if l.same.Recently(string(account)+"\x00"+why, refusalPause) {
+// allow reports whether a refusal may be reported now, and then counts it. One under a grant also stands for the same
+// without a grant, because sshd asks several times for one login. It does not stand for that of another grant.
+func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why string) bool {
+	key := string(account) + "\x00" + why
+	isRepeat := l.same.Recently(key, refusalPause)
+	if grant != "" {
+		isRepeat = l.same.Recently(string(grant)+"\x00"+key, refusalPause)
+	}
+	if isRepeat {
 		return false
 	}
 	l.mu.Lock()

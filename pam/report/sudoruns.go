@@ -273,7 +273,7 @@ func (r *sudoRuns) reportUnmatched(l logLine) {
 func (r *sudoRuns) reportRefusal(l logLine) {
 	account, err := statement.ParseAccount(l.Caller)
 	why := text.Shorten("sudo: "+l.Reason+": "+l.Command+" as "+l.RunAs, statement.MaxReason)
-	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, why) {
+	if err != nil || isFromPAM(l.Reason) || !r.out.refusals.allow(account, "", why) {
 		return
 	}
 	stem, _ := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))

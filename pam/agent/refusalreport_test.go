@@ -1,0 +1,53 @@
+package agent
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/finding"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/wire"
+)
+
+// refusals returns the reports of refusals.
+func (x recordedHost) refusals() []statement.Report {
+	x.reporter.Flush()
+	return slices.DeleteFunc(x.m.Reports(), func(r statement.Report) bool { return r.What != statement.SessionRefused })
+}
+
+func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
+	t.Parallel()
+	x := newRecordedHost(t, policy.RecordRequired, false)
+	stem, _ := broker.ParsePrincipal(x.cert.ValidPrincipals[0])
+	forged := recordedHost{x.grantHost, x.deployment.Certificate(x.first, brokertest.Key(t), nil)}
+	forged.askPrincipals()
+	forged.logIn()
+
+	x.askPrincipals() // one login, as sshd asks about it
+	x.askPrincipals()
+	hosttest.NewCaller(t, 0, 0).Ask(x.pam, &wire.Account{Service: "sshd", User: "postgres"})
+	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount("alice"))
+
+	x.SetFindings([]finding.Finding{{ID: "x", Kind: finding.Widens, Withholds: "logins sudo", What: "somebody changed a file"}})
+	x.logIn()
+	hosttest.NewCaller(t, hosttest.AliceUID, 0).Ask(x.pam, sudoAccount("alice"))
+
+	grant := string(stem.Grant())
+	want := []statement.Report{
+		{Service: "sshd", Why: "holder did not name"},
+		{Service: "sshd", Grant: grant, Why: "requires a recording"},
+		{Service: "sudo", Grant: grant, Why: "requires a recording"},
+		{Service: "sshd", Grant: grant, Why: "changed a file"},
+		{Service: "sudo", Grant: grant, Why: "changed a file"},
+	}
+	if got := x.refusals(); !slices.EqualFunc(got, want, func(got, want statement.Report) bool {
+		return got.Service == want.Service && got.Grant == want.Grant && strings.Contains(got.Why, want.Why)
+	}) {
+		t.Errorf("%+v", got)
+	}
+}
