@@ -131,7 +131,11 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	}
 	account, _ := statement.ParseAccount(q.Account)
 	a.log.Warn("certificate refused", "account", q.Account, "pid", p.PID, "why", err)
-	a.observer.Refused("sshd", account, g.Stem, err.Error())
+	why := err.Error()
+	if errors.Is(err, ledger.ErrUnknownGrant) || errors.Is(err, errOtherAccount) {
+		why = "ssh offered a certificate that does not fit (it offers each that it has): " + why
+	}
+	a.observer.Refused("sshd", account, g.Stem, why)
 	return wire.Answer{Text: refusalText(deny(err, a.suggestCommand("", account)))}
 }
 

@@ -55,8 +55,10 @@ func (a *Agent) checkGivesLogin(g ledger.Grant, account statement.Account) error
 	case g.OwnAccount != policy.OwnAccountNone && g.Claim != nil && !g.IsClaimChecked:
 		return fmt.Errorf("grant %s: %w", g.ID, errNotOpen)
 	}
-	return fmt.Errorf("grant %s does not log in as %q", g.ID, account)
+	return fmt.Errorf("grant %s %w %q", g.ID, errOtherAccount, account)
 }
+
+var errOtherAccount = errors.New("does not log in as")
 
 // grantCertificates returns the keys in sshd's SSH_AUTH_INFO_0 that may name a grant. It must find all that
 // pim_used_grant_certificate finds, or the module would take the answer about another login for a yes to them.

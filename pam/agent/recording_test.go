@@ -59,10 +59,12 @@ func (x recordedHost) logIn() (*hosttest.Caller, wire.Answer) {
 		AuthInfo: "publickey " + strings.TrimSpace(string(ssh.MarshalAuthorizedKey(x.cert)))})
 }
 
-func (x recordedHost) askPrincipals() wire.Answer {
+func (x recordedHost) askPrincipals() wire.Answer { return x.askPrincipalsAs("postgres") }
+
+func (x recordedHost) askPrincipalsAs(account string) wire.Answer {
 	cert, ca := strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert))), strings.Fields(string(ssh.MarshalAuthorizedKey(x.cert.SignatureKey)))
 	return hosttest.NewCaller(x.t, hosttest.HelperUID, hosttest.HelperUID).Ask(x.principals,
-		&wire.Principals{Account: "postgres", KeyType: cert[0], Certificate: cert[1], CA: ca[1]})
+		&wire.Principals{Account: account, KeyType: cert[0], Certificate: cert[1], CA: ca[1]})
 }
 
 // refusesFor returns the parts for which the host's state says that db-admin is refused.

@@ -51,3 +51,24 @@ func TestRefusalNamesTheGrantOfACheckedCertificate(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
+	t.Parallel()
+	const offered = "ssh offered a certificate that does not fit (it offers each that it has): grant "
+	x := newRecordedHost(t, policy.RecordOn, true)
+	d, key := x.deployment, brokertest.Key(t)
+	recordedHost{x.grantHost, d.Certificate(d.Dossier("alice", "db-admin", "db2", 600, key, "bob"), key, nil)}.askPrincipals()
+	x.askPrincipalsAs("root")
+	recordedHost{x.grantHost, d.Certificate(x.first, key, nil)}.askPrincipals()
+
+	got := x.refusals()
+	if len(got) != 3 {
+		t.Fatalf("%+v", got)
+	}
+	for i, cause := range []string{"is not known here", `does not log in as "root"`, "holder did not name"} {
+		isForged := i == 2
+		if r := got[i]; r.Grant != "" || !strings.HasSuffix(r.Why, cause) || strings.HasPrefix(r.Why, offered) == isForged {
+			t.Errorf("%s: grant %q, %s", cause, r.Grant, r.Why)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -199,6 +200,9 @@ func (l *Ledger) extensions() map[broker.GrantID][]broker.Stem {
 	return found
 }
 
+// ErrUnknownGrant ends the error about a grant of which the ledger holds nothing.
+var ErrUnknownGrant = errors.New("is not known here")
+
 func unknownGrant(stem broker.Stem) error {
-	return fmt.Errorf("grant %s is not known here", stem.Grant())
+	return fmt.Errorf("grant %s %w", stem.Grant(), ErrUnknownGrant)
 }
