@@ -107,6 +107,9 @@ func (a *Access) Done() string {
 	add(a.Incomplete, "session not wholly recorded", "sessions not wholly recorded")
 	add(len(a.Residue), "report of residue", "reports of residue")
 	add(a.Unchecked, "incomplete check for residue", "incomplete checks for residue")
+	if a.Extends != "" { // hosts report a session under the grant in which it began
+		parts = append(parts, "extends "+string(a.Extends)+" (sessions that went on from it are counted there)")
+	}
 	return cmp.Or(strings.Join(parts, ", "), "nothing reported")
 }
 
