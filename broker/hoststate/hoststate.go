@@ -34,6 +34,9 @@ type Finding struct {
 	Roles    []statement.RoleName `json:"roles,omitempty"`    // under which roles, unless AllRoles
 	AllRoles bool                 `json:"all_roles,omitzero"` // under every role, or more than MaxFindingRoles
 
+	// Roles with `record: true` whose sessions start, and may lack their recording; at most MaxFindingRoles.
+	Unrecorded []statement.RoleName `json:"unrecorded,omitempty"`
+
 	WayPast bool `json:"way_past,omitzero"` // it says how to get privileges without a grant: not for everybody
 
 	// The host cannot get this provider's keys. Only grants by its sign-in may wait, so Refuses is empty.
@@ -128,11 +131,11 @@ func (s State) Check() error {
 }
 
 func (f Finding) check() error {
-	if len(f.Roles) > MaxFindingRoles || len(f.Refuses) > MaxFindingRoles {
+	if max(len(f.Roles), len(f.Refuses), len(f.Unrecorded)) > MaxFindingRoles {
 		return fmt.Errorf("finding %.40q names more than %d roles or parts", f.ID, MaxFindingRoles)
 	}
 	texts := append([]string{f.ID, f.Where, f.What, f.Next}, f.Refuses...)
-	for _, role := range f.Roles {
+	for _, role := range slices.Concat(f.Roles, f.Unrecorded) {
 		texts = append(texts, string(role))
 	}
 	for _, text := range texts {

@@ -11,6 +11,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/pam/finding"
@@ -123,6 +124,12 @@ func TestFindingsDecideHowASessionIsRecorded(t *testing.T) {
 			account := read(hosttest.NewCaller(t, 0, 0).Ask(x.pam, &wire.Account{Service: "sshd", User: "postgres"}))
 			if (account == refused) != (want.login == refused) {
 				t.Errorf("%q, %s: the account phase says %q", record, sentence, account)
+			}
+			unrecorded := slices.ContainsFunc(x.monitor().State().Findings, func(f hoststate.Finding) bool {
+				return slices.Contains(f.Unrecorded, "db-admin")
+			})
+			if unrecorded != (record == policy.RecordOn && c.required != required) {
+				t.Errorf("%q, %s: the host's state says that sessions can run unrecorded: %t", record, sentence, unrecorded)
 			}
 			shown := x.refusesFor()
 			if slices.Contains(shown, "logins") != (want.login == refused) || slices.Contains(shown, "sudo") != (want.sudo == refused) {

@@ -23,6 +23,8 @@ type effect struct {
 	Parts    []finding.Part       // sorted; of Logins, Sudo and Groups
 	Roles    []statement.RoleName // sorted
 	AllRoles bool                 // Roles are all that reach this host
+
+	Unrecorded []statement.RoleName // sorted; what starts under them may lack its recording
 }
 
 // maxHarmlessSkew is how many seconds the clocks of host and broker may differ without a finding.
@@ -46,6 +48,7 @@ func effectsOf(s ledger.Snapshot, found []finding.Finding) []effect {
 				all.add(findingOf(s, err, found), part, g.Role)
 			}
 			all.addFailures(found, part, g)
+			all.addUnrecorded(part, g)
 		}
 	}
 	for i := range all {
@@ -70,6 +73,15 @@ func (all *effects) addFailures(found []finding.Finding, part finding.Part, g br
 	for _, f := range found {
 		if fails(f, part, g) || lacksRecording(f, part, g) || ledger.WithholdsAccountOf(f, part, g) {
 			all.add(f, part, g.Role)
+		}
+	}
+}
+
+// addUnrecorded notes the role at each finding that spoils a recording which the role asks for and does not require.
+func (all effects) addUnrecorded(part finding.Part, g broker.Grant) {
+	for i, c := range all {
+		if g.Record == policy.RecordOn && c.SpoilsRecording(recordedParts[part], g.Logins()...) {
+			all[i].Unrecorded = withSorted(c.Unrecorded, g.Role)
 		}
 	}
 }

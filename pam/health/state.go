@@ -87,6 +87,7 @@ func (m *Monitor) stateOf(now assessment) hoststate.State {
 	for _, c := range now.findings[:len(now.findings)-state.More] {
 		sent := hoststate.Finding{ID: short(string(c.ID)), Where: short(c.Where), What: short(c.What), Next: short(c.Next),
 			AllRoles: c.AllRoles || len(c.Roles) > hoststate.MaxFindingRoles, WayPast: now.byDoctor(c) && c.IsWayPast()}
+		sent.Unrecorded = c.Unrecorded[:min(len(c.Unrecorded), hoststate.MaxFindingRoles)]
 		for _, part := range c.Parts {
 			sent.Refuses = append(sent.Refuses, string(part))
 		}

@@ -53,6 +53,7 @@ type Host struct {
 	cures    []string // of Findings, if it is live
 	// what its last signed report says, and its state does not
 	onlySigned []string
+	unrecorded []hoststate.Finding // under which sessions start without their recording
 	lacksKeys  []hoststate.Finding // about providers
 }
 
@@ -126,6 +127,9 @@ func list(ctx context.Context, c *cli.Connection) error {
 		c.Term.Table([]string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION",
 			"READY"}, rows)
 		warnOfRefusals(c, shown)
+		for _, line := range unrecordedLines(shown) {
+			c.Term.Warn("%s", line)
+		}
 		warnOfProviders(c, shown)
 	} else if !c.JSON() && !c.Oversees() {
 		c.Term.Info("brokers show you no host: the policy gives you no rights, or none is enrolled; see: pim-ssh roles")

@@ -63,6 +63,7 @@ func (h *Host) setState(state hoststate.State) {
 	h.Refusals = slices.DeleteFunc(slices.Clone(state.Findings),
 		func(c hoststate.Finding) bool { return len(c.Refuses) == 0 })
 	h.lacksKeys = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return c.Issuer == "" })
+	h.unrecorded = slices.DeleteFunc(slices.Clone(state.Findings), func(c hoststate.Finding) bool { return len(c.Unrecorded) == 0 })
 	h.Ready, h.Granting = new(h.Count == 0 && !state.Checking), new(state.Granting())
 }
 
@@ -222,6 +223,28 @@ func warnOfProviders(c *cli.Connection, all []Host) {
 	for _, issuer := range slices.Sorted(maps.Keys(names)) {
 		c.Term.Warn("%s: %s; try: %s", summary.Some(names[issuer], ", "), first[issuer].What, first[issuer].Next)
 	}
+}
+
+// unrecordedLines says where sessions of a role with `record: true` start although the host cannot record them. Hosts with
+// the same cause and roles share a line.
+func unrecordedLines(all []Host) (lines []string) {
+	type cause struct{ id, roles string }
+	var causes []cause
+	first, names := map[cause]hoststate.Finding{}, map[cause][]statement.HostName{}
+	for _, h := range all {
+		for _, f := range h.unrecorded {
+			c := cause{f.ID, cli.List(f.Unrecorded)}
+			if names[c] == nil {
+				causes, first[c] = append(causes, c), f
+			}
+			names[c] = append(names[c], h.Name)
+		}
+	}
+	for _, c := range causes {
+		lines = append(lines, fmt.Sprintf("sessions under %s can run unrecorded on %s: %s; try there: %s", c.roles,
+			summary.Some(slices.Compact(names[c]), ", "), first[c].What, first[c].Next))
+	}
+	return lines
 }
 
 // refusedText says what does not start because of a finding.

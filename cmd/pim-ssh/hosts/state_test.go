@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/statement"
 )
 
@@ -23,5 +24,20 @@ func TestWhichHostsMayLetABlockedKeyIn(t *testing.T) {
 		if why := host.WhyBlocksFail(); (why == "") != (c.why == "") || !strings.Contains(why, c.why) {
 			t.Errorf("%s: got %q, want %q", sentence, why, c.why)
 		}
+	}
+}
+
+func TestRolesThatRunUnrecordedAreNamed(t *testing.T) {
+	overruled := hoststate.Finding{ID: "recorder_overruled", What: "a ForceCommand", Next: "remove it",
+		Unrecorded: []statement.RoleName{"db-admin"}}
+	refusing := overruled
+	refusing.Refuses, refusing.Roles = []string{"logins"}, []statement.RoleName{"recorded"}
+	all := []Host{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}
+	for i, f := range []hoststate.Finding{refusing, overruled, {ID: "clock_skew"}} {
+		all[i].setState(hoststate.State{Findings: []hoststate.Finding{f}})
+	}
+	const want = "sessions under db-admin can run unrecorded on db1, db2: a ForceCommand; try there: remove it"
+	if got := strings.Join(unrecordedLines(all), "\n"); got != want {
+		t.Error(got)
 	}
 }
