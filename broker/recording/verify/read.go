@@ -29,6 +29,7 @@ type Result struct {
 	Sound  uint64         // how many pieces take got
 	Pieces uint64         // the highest number of a sound piece
 	Until  statement.Time // when that was sealed
+	Locked uint64         // how many pieces are sealed for other keys
 }
 
 // reader is one run of Read.
@@ -180,7 +181,7 @@ func (r *reader) open(p piece, about Remark) {
 	}
 	events, err := p.Piece.Events(r.identities...)
 	if _, isLocked := errors.AsType[*age.NoIdentityMatchError](err); isLocked {
-		if r.locked.First == 0 {
+		if r.Locked++; r.locked.First == 0 {
 			r.locked = about
 		}
 		r.locked.Last, r.locked.Until = p.Number, p.Until
@@ -234,9 +235,9 @@ func (r *reader) tellGap(about Remark, at statement.Time, e recording.Event) {
 func (r *reader) tellLocked() {
 	if l := r.locked; l.First != 0 {
 		pieces, are := numbered("piece", l.First, l.Last)
-		r.locked = Remark{}
+		r.locked, l.Recipients = Remark{}, r.access.recipients(r.rec)
 		r.remark(l.saying(Unreadable, "%s (%s) %s sealed for other keys: the recipients of that time are %s", pieces,
-			period(l.From, l.Until), are, strings.Join(r.access.recipients(r.rec), ", ")))
+			period(l.From, l.Until), are, strings.Join(l.Recipients, ", ")))
 	}
 }
 

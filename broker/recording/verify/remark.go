@@ -60,6 +60,8 @@ type Remark struct {
 	From      statement.Time        `json:"from,omitzero"`
 	Until     statement.Time        `json:"until,omitzero"`
 	Text      string                `json:"text"`
+
+	Recipients []string `json:"recipients,omitempty"` // of that time, for pieces that the identities do not open
 }
 
 func (r Remark) saying(kind Kind, format string, args ...any) Remark {

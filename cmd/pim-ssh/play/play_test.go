@@ -82,6 +82,18 @@ func TestAnIdentityIsReadAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
+func TestAPieceThatARecipientCannotOpenIsNoWrongKey(t *testing.T) {
+	listed, other := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
+	locked := verify.Remark{Kind: verify.Unreadable, Recipients: []string{listed.Recipient().String()}}
+	o := otherKeys{pieces: 2}
+	if o.add(locked, []age.Identity{other, listed}) || o.add(verify.Remark{Kind: verify.Unreadable}, []age.Identity{other}) {
+		t.Error("a host's fault counts as a wrong key")
+	}
+	if !o.add(locked, []age.Identity{other}) || !strings.HasPrefix(o.sentence(5), "your keys do not open 2 of 5 pieces") {
+		t.Error(o.sentence(5))
+	}
+}
+
 func FuzzIdentities(f *testing.F) {
 	f.Add([]byte("# a\r\n" + must(age.GenerateX25519Identity()).String()))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -76,6 +76,7 @@ type Show struct {
 	view     view
 	repeated []string
 	omitted  int
+	locked   otherKeys
 }
 
 // NewShow returns the show that the options ask for. Call Access for each grant or entry, then Finish.
@@ -160,6 +161,7 @@ func (s *Show) recording(ctx context.Context, a *verify.Access, rec *verify.Reco
 	if err == nil && !hasBegun {
 		err = begin()
 	}
+	s.locked.pieces += result.Locked
 	if s.Recordings, s.Pieces = s.Recordings+1, s.Pieces+result.Sound; err != nil {
 		return err
 	}
@@ -175,9 +177,11 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	if r.Recording != "" {
 		where = fmt.Sprintf("%s, %s on %s, recording %s", where, r.Session, r.Host, shortID(r.Recording))
 	}
-	if len(s.repeated) < maxRepeated || r.Kind.IsFault() && s.Faults <= maxRepeated {
+	switch isLocked := s.locked.add(r, s.options.Identities); {
+	case s.options.Search != "" && isLocked: // the verdict sums them up
+	case len(s.repeated) < maxRepeated || r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated:
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, r.Text))
-	} else {
+	default:
 		s.omitted++
 	}
 	if s.env.JSON() {
@@ -233,7 +237,12 @@ func (s *Show) verdict() error {
 		t.Warn("%snote: %s by label: if brokers hide all of one host there, that does not show", ownLine, cli.Count(s.byLabel, "grant"))
 	}
 	switch {
+	case s.State == notSound && s.Faults == s.locked.faults:
+		return cli.Invalid("--identity with the secret key of a recipient", "%s", s.locked.sentence(s.Pieces))
 	case s.State == notSound:
+		if s.locked.faults > 0 {
+			t.Warn("%s%s", ownLine, s.locked.sentence(s.Pieces))
+		}
 		return cli.Invalid("pim-ssh(1) says under Recordings what each fault means", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
 		return cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
