@@ -162,7 +162,7 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 	found := sum.Answer(f, s.now)
 	switch {
 	case s.ID != "" && len(found) == 0:
-		return nil, cli.Missing("pim-ssh audit grants", "the record has no grant or entry %s", s.ID)
+		return nil, s.explainMissing()
 	case s.ID != "" && found[0].ID != found[len(found)-1].ID:
 		return nil, broker.Refusef(broker.Conflict, "type more of the id", "%s could be %s or %s", s.ID, found[0].ID,
 			found[len(found)-1].ID)
@@ -170,6 +170,21 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, s.checkEmpty(f)
 	}
 	return found, nil
+}
+
+// explainMissing tells an ID that the record lacks from one that the rest of the question rules out.
+func (s *Selection) explainMissing() error {
+	alone := *s
+	if alone.Question = (summary.Question{ID: s.ID}); alone.Question == s.Question {
+		return cli.Missing("pim-ssh audit grants", "the record has no grant or entry %s", s.ID)
+	}
+	found, err := alone.Grants()
+	if err != nil {
+		return err
+	}
+	a := found[0]
+	return cli.Missing("leave out --host, --person, --role, --since and --until", "the options rule out %s, which is on %s from %s",
+		s.ID, summary.Some(a.Scope(), ","), a.From)
 }
 
 // checkEmpty finds the mistyped names that only the record can tell: no policy lists hosts, or people of a directory.
