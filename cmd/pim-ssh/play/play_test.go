@@ -154,6 +154,16 @@ func TestTextKeepsEachStreamBehindItsMargin(t *testing.T) {
 	}
 }
 
+func TestTextSqueezesOnlyATerminalsBlankLines(t *testing.T) {
+	for columns, want := range map[int]string{80: "| a\n| \n| b\n", 0: "| a\n| \n| \n| \n| b\n"} {
+		env, written := newEnv(t)
+		run(t, newTextView(env), recording.Begin{Columns: columns}, eventOf(recording.KindOutput, 0, "a\r\n\r\n\r\n\r\nb\r\n"))
+		if _, got, _ := strings.Cut(written(), "\n"); got != want {
+			t.Errorf("%d columns: got %q, want %q", columns, got, want)
+		}
+	}
+}
+
 func TestALongLineOnATerminalStaysBehindTheMargin(t *testing.T) {
 	var out strings.Builder
 	p := newPrinter(&out, func() (int, int) { return 10, 24 })

@@ -77,6 +77,7 @@ type Show struct {
 	repeated []string
 	omitted  int
 	locked   otherKeys
+	folded   int // notes that a search only counts
 }
 
 // NewShow returns the show that the options ask for. Call Access for each grant or entry, then Finish.
@@ -179,6 +180,8 @@ func (s *Show) note(a *verify.Access, r verify.Remark) error {
 	}
 	switch isLocked := s.locked.add(r, s.options.Identities); {
 	case s.options.Search != "" && isLocked: // the verdict sums them up
+	case s.options.Search != "" && (r.Kind == verify.Running || r.Kind == verify.Elsewhere):
+		s.folded++
 	case len(s.repeated) < maxRepeated || r.Kind.IsFault() && !isLocked && s.Faults-s.locked.faults <= maxRepeated:
 		s.repeated = append(s.repeated, fmt.Sprintf("%s: %s: %s", labelOf(r), where, r.Text))
 	default:
@@ -214,6 +217,10 @@ func (s *Show) Finish(failed error) error {
 	warn(s.env, s.repeated)
 	if s.omitted > 0 {
 		s.env.Term.Warn("%sand %d more, which -o json lists", ownLine, s.omitted)
+	}
+	if s.folded > 0 {
+		s.env.Term.Warn("%s%s on what is still running or was extended: --list in place of --search shows each", ownLine,
+			cli.Count(s.folded, "note"))
 	}
 	if failed != nil {
 		s.env.Term.Warn("%sno verdict: play stopped before it had verified everything", ownLine)

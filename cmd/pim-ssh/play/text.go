@@ -82,6 +82,7 @@ type textView struct {
 	isJSON     bool
 	heading    *heading
 	transcript *transcript
+	wasBlank   bool // the last line of the recording was
 }
 
 func newTextView(env *cli.Env) *textView {
@@ -89,7 +90,7 @@ func newTextView(env *cli.Env) *textView {
 }
 
 func (v *textView) begin(h *heading) error {
-	v.heading, v.transcript = h, newTranscript(h.Columns, v.line)
+	v.heading, v.transcript, v.wasBlank = h, newTranscript(h.Columns, v.line), false
 	err := v.printHeading()
 	h.tellWhole(v.transcript)
 	return err
@@ -105,7 +106,12 @@ func (v *textView) printHeading() error {
 
 func (v *textView) line(l line) {
 	if !v.isJSON {
-		v.print(l.margin(), l.Text)
+		// a program that draws a whole screen leaves dozens of blank lines
+		isBlank := v.heading.Columns > 0 && l.stream == output && strings.Trim(l.Text, " ") == ""
+		if !isBlank || !v.wasBlank {
+			v.print(l.margin(), l.Text)
+		}
+		v.wasBlank = isBlank
 		return
 	}
 	// valid text encodes, and the next Flush returns an error of writing
