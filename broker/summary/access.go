@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"pim-ssh/broker"
@@ -90,6 +91,18 @@ func (a *Access) CommandLines() []string {
 		}
 	}
 	return lines
+}
+
+// Ran returns the first commands in one line. Several are numbered: a sign between them would read as a shell's, and
+// text.CommandLine quotes a word that has a bracket.
+func (a *Access) Ran() string {
+	lines := a.CommandLines()
+	if len(lines) > 1 {
+		for i, line := range lines {
+			lines[i] = "(" + strconv.Itoa(i+1) + ") " + line
+		}
+	}
+	return Some(lines, " ")
 }
 
 // Done counts what hosts reported, in words.

@@ -61,7 +61,7 @@ func (a *Access) CSV() []string {
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
 		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
 		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
-		n(a.Recordings), n(a.Incomplete), Some(a.CommandLines(), " | "), Some(a.Residue, " | "), n(a.Unchecked)}
+		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.Residue, " | "), n(a.Unchecked)}
 	for i, cell := range cells {
 		cells[i] = text.Printable(cell)
 	}

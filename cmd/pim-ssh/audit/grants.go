@@ -74,8 +74,8 @@ func printGrants(t *term.Terminal, found []*summary.Access) {
 			id, until = cli.ShortID(a.ID), a.Until.String()
 		}
 		done := a.Done()
-		if lines := a.CommandLines(); len(lines) > 0 {
-			done += "; ran: " + summary.Some(lines, " | ")
+		if ran := a.Ran(); ran != "" {
+			done += "; ran: " + ran
 		}
 		as := cli.Strings(a.Accounts)
 		for _, account := range a.SudoAs {

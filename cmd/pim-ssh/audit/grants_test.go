@@ -286,3 +286,14 @@ func TestAHostThatWasEnrolledAfterThePeriodIsKnown(t *testing.T) {
 		t.Errorf("%v\n%s", err, &exported)
 	}
 }
+
+func TestSeveralCommandsDoNotReadAsOne(t *testing.T) {
+	a := &summary.Access{Commands: []summary.Command{{Line: "/bin/cat /etc/shadow"}, {Line: "/bin/cat /etc/shadow"}}}
+	if got := a.Ran(); got != "/bin/cat /etc/shadow" {
+		t.Error(got)
+	}
+	a.Commands = append(a.Commands, summary.Command{Line: "/bin/nc db1 80"})
+	if got := a.CSV()[slices.Index(summary.AccessCSVHeader(), "commands")]; got != "(1) /bin/cat /etc/shadow (2) /bin/nc db1 80" {
+		t.Error(got)
+	}
+}
