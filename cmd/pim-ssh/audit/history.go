@@ -169,7 +169,7 @@ func (l eventLog) printAll(env *cli.Env) error {
 			mark = "!"
 		}
 		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, row.At.String(), string(row.Kind),
-			row.Actor, cli.ShortID(row.Request), whatOf(row)})
+			row.Actor, cli.ShortID(row.Request), whatOf(e.Event, row)})
 	}
 	if len(rows) > 0 {
 		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
@@ -177,19 +177,32 @@ func (l eventLog) printAll(env *cli.Env) error {
 	return l.err
 }
 
-// whatOf returns the last cell of a row. Where no person acted it ends with whom the event is about, and for a report
-// with when it happened: scripts count on the columns before it.
-func whatOf(row summary.Event) string {
+// whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
+// with when it happened: scripts count on the columns and words before it.
+func whatOf(e event.Event, row summary.Event) string {
 	what, notes := row.What, cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
 	}
-	if row.Kind == "HostReported" {
+	if reported, is := e.(*event.HostReported); is {
+		what += sessionOf(summary.Body[statement.Report](reported.Proof))
 		notes = append(notes, "at "+row.When().String())
-	} else if row.Actor != "" || len(notes) == 0 {
+	} else if len(notes) == 0 || notes[0] == row.Actor {
 		return what
 	}
 	return what + " [" + strings.Join(notes, " ") + "]"
+}
+
+// sessionOf tells a login from a sudo run, and gives the name by which a recording refers to it.
+func sessionOf(r statement.Report) string {
+	names := slices.Concat(cli.NonEmpty(r.Session), cli.NonEmpty(r.Service))
+	switch r.What {
+	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused:
+		if len(names) > 0 {
+			return " (" + strings.Join(names, ", ") + ")"
+		}
+	}
+	return ""
 }
 
 // historyJSON is what `audit show -o json` prints of one request or entry.
