@@ -20,7 +20,7 @@ type SelectionFlags struct {
 
 // Add adds the flags to a command.
 func (f *SelectionFlags) Add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` on: 2026-12-01 (UTC) or 7d")
+	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` on: 2026-12-01, today (both UTC) or 7d")
 	cmd.Flags().StringVar(&f.until, "until", "", "only before this `TIME`")
 	cmd.Flags().StringVar(&f.person, "person", "", "only what concerns this `PERSON`")
 	cmd.Flags().StringVar(&f.host, "host", "", "only what concerns this `HOST`")
@@ -54,8 +54,13 @@ func (f SelectionFlags) open(ctx context.Context, env *cli.Env, dir string) (*Se
 }
 
 func parsePast(text string, now statement.Time) (statement.Time, error) {
-	if text == "" {
+	switch midnight := now - now%statement.Time(statement.Day); text {
+	case "":
 		return 0, nil
+	case "today":
+		return midnight, nil
+	case "yesterday":
+		return midnight.Add(-statement.Day), nil
 	}
 	for _, layout := range []string{time.RFC3339, time.DateOnly, "2006-01"} {
 		if t, err := time.Parse(layout, text); err == nil {
@@ -65,5 +70,5 @@ func parsePast(text string, now statement.Time) (statement.Time, error) {
 	if ago, err := cli.ParseDuration(text); err == nil {
 		return max(1, now.Add(-ago)), nil
 	}
-	return 0, cli.Usage("write it like 2026-12-01, 2026-12-01T08:00:00Z or 7d", "%q is not a time", text)
+	return 0, cli.Usage("write it like 2026-12-01, 2026-12-01T08:00:00Z, yesterday or 7d", "%q is not a time", text)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 	"pim-ssh/cmd/pim-ssh/cli"
@@ -16,7 +17,7 @@ import (
 
 func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	var flags SelectionFlags
-	var format string
+	var format, account string
 	cmd := &cobra.Command{
 		Use:   "grants",
 		Short: "list who had access, why, who approved it, how it ended and what was done",
@@ -29,11 +30,17 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 			if !slices.Contains([]string{"", "text", "csv", "json"}, format) {
 				return cli.Usage("--format text, csv or json", "%q is not a format", format)
 			}
+			if _, err := statement.ParseAccount(account); err != nil && cmd.Flags().Changed("account") {
+				return cli.Usage("--account root", "--account: %v", err)
+			}
 			s, err := flags.open(cmd.Context(), env, *dir)
 			if err != nil {
 				return err
 			}
 			found, err := s.Grants()
+			if account != "" {
+				found = keepAccount(env.Term, found, statement.Account(account))
+			}
 			switch {
 			case err != nil:
 				return err
@@ -47,8 +54,28 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 		},
 	}
 	flags.Add(cmd)
+	cmd.Flags().StringVar(&account, "account", "", "only the grants that give this `ACCOUNT`, by login or sudo; entries stay")
 	cmd.Flags().StringVar(&format, "format", "", "`text|csv|json` (default: text)")
 	return cmd
+}
+
+// keepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
+func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
+	var given []statement.Account
+	for _, a := range all {
+		if a.Kind != summary.ByGrant {
+			kept = append(kept, a)
+			continue
+		}
+		accounts := slices.Concat(a.Accounts, a.SudoAs)
+		if given = append(given, accounts...); slices.Contains(accounts, account) {
+			kept = append(kept, a)
+		}
+	}
+	if slices.Sort(given); len(given) > 0 && !slices.Contains(given, account) { // a mistyped name looks like a clean answer
+		t.Warn("none of these grants gives %s; they give %s", account, summary.Some(slices.Compact(given), ", "))
+	}
+	return kept
 }
 
 func writeGrantsCSV(to io.Writer, found []*summary.Access) error {

@@ -297,3 +297,11 @@ func TestSeveralCommandsDoNotReadAsOne(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestTodayAndYesterdayBeginAtMidnightUTC(t *testing.T) {
+	for text, want := range map[string]string{"today": "1970-01-11T00:00:00Z", "yesterday": "1970-01-10T00:00:00Z"} {
+		if got, err := parsePast(text, 10*24*hour+23*hour); err != nil || got.String() != want {
+			t.Errorf("%s: %s, %v", text, got, err)
+		}
+	}
+}
