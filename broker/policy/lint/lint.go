@@ -53,6 +53,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	}
 	l.weakerRoles()
 	l.unrecordedRoles()
+	l.recipients()
 	l.pools()
 	return l.warnings
 }

@@ -72,6 +72,12 @@ func TestWarnings(t *testing.T) {
 			d.Roles["recorded"] = d.Roles["root"]
 			changeRole(d, "recorded", func(r *policy.Role) { r.Record = policy.RecordOn })
 		}, []string{"roles.recorded.record: can be avoided: root gives ops"}},
+		"one key reads recordings": {func(d *policy.Document) {
+			d.Recordings = &policy.Recordings{Recipients: []policy.Recipient{"age1a"}}
+		}, []string{"recordings.recipients: has one key"}},
+		"two keys read recordings": {func(d *policy.Document) {
+			d.Recordings = &policy.Recordings{Recipients: []policy.Recipient{"age1a", "age1b"}}
+		}, nil},
 		"one steward is enough": {func(d *policy.Document) { d.Stewards.Threshold = 1 },
 			[]string{"stewards.threshold: is 1"}},
 		"every steward is needed": {func(d *policy.Document) { d.Stewards.Threshold = 3 },

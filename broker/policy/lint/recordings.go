@@ -8,6 +8,13 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// recipients warns if all recordings depend on one key.
+func (l *linter) recipients() {
+	if r := l.doc.Recordings; r != nil && len(r.Recipients) == 1 {
+		l.warn([]string{"recordings", "recipients"}, "has one key: if it is lost, nobody can read the recordings; add a second one from pim-ssh audit keygen")
+	}
+}
+
 // unrecorded warns of what a recorded role gives, and no recording shows.
 func (l *linter) unrecorded(path []string, role policy.Role) {
 	if role.Record == policy.RecordNone {
