@@ -34,6 +34,7 @@ type hostileBroker struct {
 	standing    []api.HostReport
 	states      []api.HostStateView
 	proposals   *api.Proposals // nil: no such route, as in release 0.2.0
+	revocations int            // the status with which they fail; 0: no such route
 	submit      func(statement.Proof) (any, int)
 	approvers   []statement.Person // approve every request
 	decided     map[statement.Hash]broker.Dossier
@@ -92,6 +93,13 @@ func (o *hostileBroker) routes() http.Handler {
 			return
 		}
 		answer(w, o.proposals, 200)
+	})
+	mux.HandleFunc("GET /v1/revocations/{id}", func(w http.ResponseWriter, r *http.Request) {
+		if o.revocations == 0 {
+			answer(w, api.Problem{Kind: string(broker.Missing), Message: "no such route"}, 404)
+			return
+		}
+		answer(w, api.Problem{Kind: string(broker.Unavailable), Message: "its history is damaged"}, o.revocations)
 	})
 	mux.HandleFunc("GET /v1/blocked-keys", func(w http.ResponseWriter, r *http.Request) { answer(w, struct{}{}, 200) })
 	mux.HandleFunc("POST /v1/statements", o.statements)

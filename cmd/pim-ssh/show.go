@@ -83,11 +83,14 @@ func whyRevoked(ctx context.Context, c *cli.Connection, r client.Request) string
 	if r.Grant == nil || r.Grant.Phase(c.Clock()) != broker.PhaseRevoked {
 		return ""
 	}
+	var revocation api.Revocation
 	brokers, err := c.API(ctx)
-	if err != nil {
-		return ""
+	if err == nil {
+		revocation, err = brokers.Revocation(ctx, r.GrantID())
 	}
-	revocation, _ := brokers.Revocation(ctx, r.GrantID())
+	if err != nil && broker.KindOf(err) != broker.Missing {
+		c.Term.Warn("cannot read why it was revoked (%s); auditors see it with: pim-ssh audit show %s", err, cli.ShortID(r.ID()))
+	}
 	return revocation.Why
 }
 

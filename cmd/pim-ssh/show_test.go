@@ -1,0 +1,27 @@
+package main
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// A broker without the route is no cause for a warning.
+func TestShowSaysWhenItCannotReadWhyAGrantWasRevoked(t *testing.T) {
+	for status, warns := range map[int]bool{0: false, http.StatusServiceUnavailable: true} {
+		o := startHostileBroker(t, listedIdentity)
+		request := o.request("alice", func(*statement.Request) {})
+		o.filed, o.revocations = []statement.Proof{request}, status
+		o.showRequest = func(d broker.Dossier) any {
+			d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: o.now()}
+			return o.view(d)
+		}
+		out, stderr, code := o.user("bob").run("show", string(broker.StemOf(request.Hash()).Request()))
+		if code != 0 || !strings.Contains(out, "revoked") || strings.Contains(stderr, "cannot read why it was revoked") != warns {
+			t.Errorf("status %d: exit %d\n%s%s", status, code, out, stderr)
+		}
+	}
+}
