@@ -164,7 +164,7 @@ func checkSignerFactor(kind policy.FactorKind, s statement.Signer, refusal func(
 	case policy.NoFactor, policy.TOTP, policy.SignInFactor: // only brokers can check codes; see checkSignInDemands
 		return nil
 	case policy.SecurityKey:
-		if s.Key.SecurityKey() && s.Presence && s.Verified {
+		if s.Key.SecurityKey() && s.Presence && s.Verified && !s.Synced {
 			return nil
 		}
 		return refusal(s.Key.Fingerprint())

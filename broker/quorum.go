@@ -31,6 +31,7 @@ type Approval struct {
 	Person         statement.Person
 	Created, Until statement.Time
 	SignIn         *policy.SignIn // what the decision's token says; nil without one
+	Passkey        bool
 }
 
 func (a Approval) countsAt(at statement.Time) bool { return a.Created <= at && at <= a.Until }
@@ -93,7 +94,7 @@ func (t Tally) approvesPart(at statement.Time) func(statement.Person, policy.Par
 func (t Tally) fewestMissing() (missing int, at statement.Time) {
 	missing = policy.Slots(t.parts)
 	for _, a := range t.approvals {
-		left := policy.Slots(t.parts) - policy.Filled(t.parts, t.approversAt(a.Created), t.approvesPart(a.Created))
+		left := policy.Slots(t.parts) - t.filled(a.Created)
 		if left < missing {
 			missing, at = left, a.Created
 		}
@@ -181,7 +182,7 @@ func (t *Tally) addDecision(c policy.Chain, a SignedRequest, p statement.Proof) 
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
-	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn})
+	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn, o.Signers[0].Origin != ""})
 	return nil
 }
 
@@ -199,6 +200,9 @@ func (t *Tally) checkApproval(a SignedRequest, d statement.Decision, o statement
 // CheckApproval checks an approval's reason, key and sign-in against what the role demands of its approvers.
 func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, o statement.Opened,
 	signIn *policy.SignIn) error {
+	if o.Signers[0].Origin != "" && role.Passkeys == 0 {
+		return Refuse(Denied, "passkey-not-taken", r.Role)
+	}
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {
 		return Refuse(Denied, "decision-without-reason", d.Person, r.Role)
 	}

@@ -12,13 +12,16 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Identify refuses a statement that the person in its head did not sign: with a key that the policy lists for them, or
-// with a key that their provider's token commits to. It returns what the token says, or nil if there is none. Judge the
+// Identify refuses a statement that the person in its head did not sign: with a key or passkey that the policy lists for
+// them, or with a key that their provider's token commits to. It returns what the token says, or nil if there is none. Judge the
 // statement by Document.As of that.
 //
 // It has no clock, and a signer chooses the time in the head. So whoever has a clock also compares it with Until.
 func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	h := o.Body.Header()
+	if o.Signers[0].Origin != "" {
+		return nil, checkPasskey(c.Current(), o)
+	}
 	if h.SignIn.IsZero() {
 		return nil, CheckSigner(c.Current(), o)
 	}

@@ -118,6 +118,7 @@ func (c *checker) checkRules() {
 	c.checkListedKeysOnly()
 	c.checkPools()
 	c.checkRecordings()
+	c.checkPage()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])
 	}
@@ -136,6 +137,7 @@ func (c *checker) checkPeople() {
 			c.report(path, "%v", err)
 		}
 		c.checkKeys(path, entry.Keys, string(person), owners)
+		c.checkPasskeys(path, entry.Passkeys, string(person), owners)
 		c.checkOwnAccount(path, entry.Account, grantOnly)
 		c.checkSubjects(path, person, entry)
 		if other, taken := accounts[entry.Account.Folded()]; taken {

@@ -45,6 +45,7 @@ type Document struct {
 
 	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
 	Recordings     *Recordings     `json:"recordings,omitzero"`       // from version 5 on
+	Page           Page            `json:"page,omitzero"`             // from version 5 on
 
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
@@ -65,6 +66,8 @@ type PersonEntry struct {
 	Account statement.Account `json:"account"` // the person's own login on every host
 	// from version 5 on: who the person is at each issuer; "": nobody
 	Subjects map[statement.IssuerName]string `json:"subjects,omitempty"`
+	// from version 5 on: they sign for the person on the Page, and only decisions, ends and sessions
+	Passkeys []statement.Key `json:"passkeys,omitempty"`
 }
 
 // Stewards may sign the next revision: Threshold distinct people of People, however many keys each has.
@@ -90,7 +93,7 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
-	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil:
+	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "":
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

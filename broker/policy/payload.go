@@ -109,7 +109,7 @@ func firstDifference(a, b []byte) int {
 func (d Document) Sorted() Document {
 	d.People, d.Groups, d.Roles, d.owners = maps.Clone(d.People), maps.Clone(d.Groups), maps.Clone(d.Roles), nil
 	for person, entry := range d.People {
-		entry.Keys = sorted(entry.Keys)
+		entry.Keys, entry.Passkeys = sorted(entry.Keys), sorted(entry.Passkeys)
 		d.People[person] = entry
 	}
 	for group, people := range d.Groups {

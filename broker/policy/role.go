@@ -57,6 +57,7 @@ type Role struct {
 
 	OwnAccount OwnAccount `json:"own_account,omitzero"` // an SSH login beside Accounts
 	Record     Record     `json:"record,omitzero"`
+	Passkeys   int        `json:"passkeys,omitzero"` // at most so many approvals of the quorum may be by passkey
 }
 
 // roleField says what a signed document may hold under one key of a role. Package policyfile has a row of the same key
@@ -126,6 +127,7 @@ var roleFields = []roleField{
 	{key: "own_account", since: 5, used: func(r Role) bool { return r.OwnAccount != OwnAccountNone },
 		check: (*checker).checkRoleOwnAccount},
 	{key: "record", since: 5, used: func(r Role) bool { return r.Record != RecordNone }, check: (*checker).checkRecord},
+	{key: "passkeys", since: 5, used: func(r Role) bool { return r.Passkeys != 0 }, check: (*checker).checkRolePasskeys},
 }
 
 // OnFinding says what happens to a role's grants on a host that has another way to get privileges.

@@ -24,7 +24,7 @@ func (b Block) check() error {
 	return firstError(
 		b.Head.check(KindBlock, byPerson),
 		checkParses("of", b.Of, ParsePerson),
-		checkSorted("keys", b.Keys, 1, maxBlockedKeys, ParseKey),
+		checkSorted("keys", b.Keys, 1, maxBlockedKeys, ParseKeyOrPasskey),
 		inField("why", CheckText(b.Why, MaxReason)),
 	)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Key is a public key in canonical authorized_keys form without comment, "ssh-ed25519 AAAA…". It is ed25519,
-// sk-ed25519, ecdsa-p256, sk-ecdsa-p256 or rsa of 3072 to 8192 bits, never a certificate. Two keys are the same if the
+// sk-ed25519, ecdsa-p256, sk-ecdsa-p256 or rsa of 3072 to 8192 bits, never a certificate; or a passkey. Two keys are the same if the
 // strings are equal.
 type Key string
 
@@ -58,7 +58,11 @@ func KeyOf(public ssh.PublicKey) (Key, error) {
 	if err := checkKeyType(public); err != nil {
 		return "", fmt.Errorf("key of type %.60q: %w", public.Type(), err)
 	}
-	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(public.Marshal())), nil
+	return textOf(public), nil
+}
+
+func textOf(public ssh.PublicKey) Key {
+	return Key(public.Type() + " " + base64.StdEncoding.EncodeToString(public.Marshal()))
 }
 
 // Public returns the parsed key, and nil for a Key that did not come from ParseKey, KeyOf or decoding.
@@ -100,8 +104,9 @@ func (k Key) IsEd25519() bool {
 	return k.Type() == ssh.KeyAlgoED25519 || k.Type() == ssh.KeyAlgoSKED25519
 }
 
-// UnmarshalText parses strictly, so that decoding is parsing.
-func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKey) }
+// UnmarshalText parses strictly, so that decoding is parsing. The checks of statements and policies refuse a passkey
+// where none belongs.
+func (k *Key) UnmarshalText(b []byte) error { return parseInto(k, b, ParseKeyOrPasskey) }
 
 // checkKeyType refuses every type and strength of key that is not accepted.
 func checkKeyType(public ssh.PublicKey) error {
@@ -199,7 +204,9 @@ func checkEd25519Point(point []byte) error {
 // Label returns the key's fingerprint and kind, as people are shown it.
 func (k Key) Label() string {
 	kind := strings.TrimPrefix(k.Type(), "ssh-")
-	if k.SecurityKey() {
+	if k.IsPasskey() {
+		kind = "passkey"
+	} else if k.SecurityKey() {
 		kind = "security key"
 	}
 	return fmt.Sprintf("%s (%s)", k.Fingerprint(), kind)

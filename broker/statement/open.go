@@ -82,7 +82,7 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 		return Signer{}, err
 	}
 	key, err := KeyOf(sig.PublicKey)
-	if err != nil {
+	if err != nil && sig.Signature.Format != PasskeyFormat {
 		return Signer{}, err
 	}
 	if !bytes.Equal(sig.Marshal(), blob) {
@@ -93,6 +93,9 @@ func verify(kind Kind, payload, blob []byte) (Signer, error) {
 	}
 	if sig.HashAlgorithm != sshsig.HashSHA512 {
 		return Signer{}, fmt.Errorf("hash %s: want sha512", sig.HashAlgorithm)
+	}
+	if sig.Signature.Format == PasskeyFormat {
+		return verifyPasskey(kind, payload, sig)
 	}
 	if !slices.Contains(formats(key), sig.Signature.Format) {
 		return Signer{}, fmt.Errorf("algorithm %.40q does not fit a key of type %s", sig.Signature.Format, key.Type())

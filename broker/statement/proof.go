@@ -26,6 +26,9 @@ type Signer struct {
 	Key      Key
 	Presence bool // sk: flag 0x01, always required to verify
 	Verified bool // sk: flag 0x04 (PIN or biometric)
+
+	Origin string // of a passkey: the page on which it signed
+	Synced bool   // of a passkey: flag 0x08, its maker may copy it to other devices
 }
 
 // Opened is a well-formed statement with valid signatures. Whether its signers may make it is decided in package

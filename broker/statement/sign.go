@@ -58,7 +58,7 @@ func signOne(kind Kind, payload []byte, signer ssh.Signer) ([]byte, error) {
 	if signer == nil {
 		return nil, errors.New("no signer")
 	}
-	if _, err := KeyOf(signer.PublicKey()); err != nil {
+	if _, err := KeyOf(signer.PublicKey()); err != nil && (signer.PublicKey() == nil || !textOf(signer.PublicKey()).IsPasskey()) {
 		return nil, err
 	}
 	sig, err := sshsig.Sign(bytes.NewReader(payload), signer, sshsig.HashSHA512, kind.Namespace())

@@ -42,8 +42,9 @@ func SecurityEd25519(name string) SecurityKey {
 }
 
 // SecurityECDSA returns the sk-ecdsa-sha2-nistp256 key for a name. It reports presence and verification.
-func SecurityECDSA(name string) SecurityKey {
-	private := ecdsaKey(name)
+func SecurityECDSA(name string) SecurityKey { return securityECDSA(ecdsaKey(name), application) }
+
+func securityECDSA(private *ecdsa.PrivateKey, application string) SecurityKey {
 	point, err := private.PublicKey.Bytes()
 	if err != nil {
 		panic(err)

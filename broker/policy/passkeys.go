@@ -1,0 +1,96 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pim-ssh/broker/statement"
+)
+
+// Page is the origin at which passkeys sign, exactly as browsers write it: https://approve.corp.example.
+type Page string
+
+// The last label begins with a letter, because browsers make no passkey for an address.
+var pageForm = regexp.MustCompile(`^https://((?:[a-z0-9-]{1,63}\.){0,9}[a-z][a-z0-9-]{0,62})(?::([1-9][0-9]{0,4}))?$`)
+
+// ParsePage reads a page's origin.
+func ParsePage(s string) (Page, error) {
+	parts := pageForm.FindStringSubmatch(s)
+	if parts != nil {
+		if port, _ := strconv.Atoi(parts[2]); port != 443 && port < 1<<16 {
+			return Page(s), nil
+		}
+	}
+	return "", fmt.Errorf("page %.80q: want https:// and a host name in lower case, with a port unless it is 443, and no path", s)
+}
+
+// Host returns the page's host name, which is the relying party of its passkeys; "" if there is no page.
+func (p Page) Host() string {
+	if parts := pageForm.FindStringSubmatch(string(p)); parts != nil {
+		return parts[1]
+	}
+	return ""
+}
+
+// MaxPasskeys is how many passkeys one person may have.
+const MaxPasskeys = 8
+
+// ListsPasskey reports whether the policy lists the passkey for the person.
+func (d *Document) ListsPasskey(person statement.Person, key statement.Key) bool {
+	return slices.Contains(d.People[person].Passkeys, key)
+}
+
+func (c *checker) checkPage() {
+	if c.doc.Page == "" {
+		return
+	}
+	c.checkVersion(at("page"), 5)
+	if _, err := ParsePage(string(c.doc.Page)); err != nil {
+		c.report(at("page"), "%v", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.doc.Brokers)) {
+		if strings.HasPrefix(strings.ToLower(c.doc.Brokers[name].Address), c.doc.Page.Host()+":") {
+			c.report(at("page"), "is on the broker %s, which could then choose what passkeys sign: give the page a machine of its own", name)
+		}
+	}
+}
+
+func (c *checker) checkPasskeys(path []string, keys []statement.Key, person string, owners map[statement.Key]string) {
+	path = below(path, "passkeys")
+	checkSet(c, path, keys)
+	if len(keys) > MaxPasskeys {
+		c.report(path, "has %d keys: at most %d", len(keys), MaxPasskeys)
+	}
+	for _, key := range keys {
+		_, err := statement.ParsePasskey(string(key))
+		switch other, taken := owners[key]; {
+		case err != nil:
+			c.report(path, "%v", err)
+		case c.doc.Page == "":
+			c.report(path, "sign only on a page: name it under page")
+		case key.RelyingParty() != c.doc.Page.Host():
+			c.report(path, "%s was made for %s, not for %s: enrol a new one", key.Fingerprint(), key.RelyingParty(), c.doc.Page.Host())
+		case taken && other != person:
+			c.report(path, "%s is already a passkey of %s: a key belongs to one person", key.Fingerprint(), other)
+		}
+		owners[key] = person
+	}
+}
+
+func (c *checker) checkRolePasskeys(path []string, role Role) {
+	switch slots := Slots(role.Quorum()); {
+	case role.Passkeys == 0:
+	case role.Passkeys < 0 || role.Passkeys > slots:
+		c.report(path, "must be between 0 and the %d approvals that the role needs", slots)
+	case c.doc.Page == "":
+		c.report(path, "sign only on a page: name it under page")
+	case len(role.Networks) > 0:
+		c.report(path, "cannot go with networks: brokers see the page's address, and not the phone's")
+	case role.SignIn != "" || role.Factors.Approve == SignInFactor:
+		c.report(path, "cannot go with a sign-in of approvers: the page could choose its key")
+	}
+}

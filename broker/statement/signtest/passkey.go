@@ -1,0 +1,61 @@
+package signtest
+
+import (
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"io"
+	"math/big"
+	"net/url"
+	"slices"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+)
+
+// Synced is the flag of a passkey that its maker may copy to other devices.
+const Synced byte = 0x08
+
+// Passkey is a browser with a WebAuthn authenticator, in software.
+type Passkey struct {
+	Origin string // where the browser is
+	Flags  byte
+	After  string // what the browser writes after the origin in its client data
+
+	private *ecdsa.PrivateKey
+	party   string
+}
+
+// NewPasskey returns the passkey for a name on a page. It reports presence and verification.
+func NewPasskey(name, origin string) Passkey {
+	page, err := url.Parse(origin)
+	if err != nil {
+		panic(err)
+	}
+	return Passkey{origin, Presence | Verification, `,"crossOrigin":false}`, ecdsaKey("passkey " + name), page.Hostname()}
+}
+
+// PublicKey returns the public half.
+func (k Passkey) PublicKey() ssh.PublicKey { return securityECDSA(k.private, k.party).public }
+
+// Key returns the public half as a policy lists it.
+func (k Passkey) Key() statement.Key {
+	return statement.Key(ssh.KeyAlgoSKECDSA256 + " " + base64.StdEncoding.EncodeToString(k.PublicKey().Marshal()))
+}
+
+// Sign signs a challenge as navigator.credentials.get does, in the encoding of OpenSSH.
+func (k Passkey) Sign(_ io.Reader, challenge []byte) (*ssh.Signature, error) {
+	client := `{"type":"webauthn.get","challenge":"` + base64.RawURLEncoding.EncodeToString(challenge) + `","origin":"` + k.Origin + `"` + k.After
+	state := binary.BigEndian.AppendUint32([]byte{k.Flags}, 7)
+	party, hash := sha256.Sum256([]byte(k.party)), sha256.Sum256([]byte(client))
+	signed := sha256.Sum256(slices.Concat(party[:], state, hash[:]))
+	r, s, err := ecdsa.Sign(rand.Reader, k.private, signed[:])
+	if err != nil {
+		return nil, err
+	}
+	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(struct{ R, S *big.Int }{r, s}),
+		Rest: append(state, ssh.Marshal(struct{ Origin, Client, Extensions string }{k.Origin, client, ""})...)}, nil
+}
