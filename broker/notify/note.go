@@ -1,0 +1,73 @@
+package notify
+
+import (
+	"fmt"
+	"strings"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// note is a message in words, for no service in particular. Each sender escapes and cuts it as its service needs.
+type note struct {
+	preview  string // who wants what, in one line. It has names, and no text that a person or a host wrote.
+	lines    []line
+	link     string // to our page, or ""
+	severity policy.Severity
+	id       string
+	at       statement.Time
+}
+
+// line is one line of a note.
+type line struct {
+	label string // such as "why: ", or ""
+	text  string // a line without it is left out
+	ours  bool   // no person or host wrote it, so it is not quoted
+}
+
+// markup says how a service must get each part of a note, so that it shows it and obeys none of it.
+type markup struct {
+	words func(string) string // our own, which hold names
+	quote func(string) string // of people and hosts
+	link  func(string) string
+}
+
+func same(s string) string { return s }
+
+// plain is for services that obey no markup.
+var plain = markup{same, func(s string) string { return "> " + s }, same}
+
+// What a line may have, in bytes.
+const (
+	longestLine   = 900 // a line of mail has at most 998
+	longestListed = 160 // of a quote in a digest
+)
+
+// write returns the title and the body of one note, or of a digest. It cuts each line to so many bytes before it is
+// escaped.
+func (k markup) write(notes []note, most int) (title, body string) {
+	cut := func(s string, most int) string { return text.Shorten(text.Printable(s), most) }
+	title, quoted := notes[0].preview, most
+	if len(notes) > 1 {
+		title, quoted = fmt.Sprintf("%d messages since %s", len(notes), notes[0].at), min(most, longestListed)
+	}
+	var lines []string
+	for _, n := range notes {
+		if len(notes) > 1 {
+			lines = append(lines, "", k.words(cut(n.preview, most)))
+		}
+		for _, l := range n.lines {
+			if l.text != "" && l.ours {
+				lines = append(lines, l.label+k.words(cut(l.text, most)))
+			} else if l.text != "" {
+				lines = append(lines, l.label+k.quote(cut(l.text, quoted)))
+			}
+		}
+		if n.link != "" {
+			lines = append(lines, k.link(n.link))
+		}
+		lines = append(lines, k.words(fmt.Sprintf("id %s, %s", n.id, n.at)))
+	}
+	return "pim-ssh: " + k.words(cut(title, most)), strings.Join(lines, "\n")
+}
