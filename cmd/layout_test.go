@@ -32,6 +32,8 @@ var dependencies = map[string]string{
 	"filippo.io/age": "backups that nobody reads without the key; its authors' format, stable " +
 		"since 2021, and age itself opens them",
 	"github.com/anishathalye/porcupine": "is there an order of what people were told that the rules allow; tests only",
+	"github.com/chromedp/cdproto":       "the DevTools protocol, for what chromedp has no action; tests only",
+	"github.com/chromedp/chromedp":      "drives Chromium over a pipe, without npm; tests only",
 	"github.com/coreos/go-oidc/v3":      "a provider's discovery, in the CLI alone; we bound the answer, which it reads whole",
 	"github.com/coreos/go-systemd/v22": "transient units, socket activation and sd_notify, as systemd's own " +
 		"authors speak them",
@@ -83,7 +85,7 @@ func TestNoProgramReachesThroughSeams(t *testing.T) {
 // Test support may be imported by tests and by other test support only.
 var testSupport = []string{"pam/hosttest", "pam/agent/agenttest", "broker/brokertest", "broker/oracle", "broker/statement/signtest", "cluster/clustertest",
 	"cluster/clustertest/network", "pam/killtest", "pam/pamtest", "pam/uplink/uplinktest", "packaging/lab",
-	"packaging/lab/labtest", "packaging/lab/forger", "broker/issuer/issuertest"}
+	"packaging/lab/labtest", "packaging/lab/forger", "broker/issuer/issuertest", "packaging/browser/browsertest"}
 
 var forbiddenNames = []string{"util", "utils", "common", "helper", "helpers", "types", "models", "manager", "base",
 	"misc"}

@@ -1,0 +1,69 @@
+//go:build browser
+
+// Package browsertest drives Debian's Chromium for tests: tabs that are typed in and pictured, and a virtual
+// authenticator. The browser resolves only loopback and the names that a test gives it. Read chromium.go first, then
+// tab.go. Every method fails the test on an error, and waits for a condition, never for a time.
+package browsertest
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+// Debian's /usr/bin/chromium is a script that adds flags, among them one that fetches extensions.
+const program = "/usr/lib/chromium/chromium"
+
+// patience bounds each step. Only a test that fails waits that long.
+const patience = 90 * time.Second
+
+// A Browser is one Chromium with a new profile. Its tabs share cookies.
+type Browser struct {
+	newTab func(...chromedp.ContextOption) (context.Context, context.CancelFunc)
+}
+
+// A Name resolves, in one browser, to an address with or without a port.
+type Name struct{ Host, Address string }
+
+// Start runs Chromium until the test ends. Names under .test and .localhost resolve to 127.0.0.1, those given to
+// their addresses, and all others to nothing. Any TLS certificate is accepted.
+func Start(t testing.TB, names ...Name) *Browser {
+	t.Helper()
+	if _, err := os.Stat(program); err != nil {
+		t.Fatalf("%v: install Debian's package chromium", err)
+	}
+	var rules []string
+	for _, n := range names {
+		rules = append(rules, "MAP "+n.Host+" "+n.Address)
+	}
+	rules = append(rules, "MAP *.test 127.0.0.1", "MAP *.localhost 127.0.0.1", "MAP * ~NOTFOUND",
+		"EXCLUDE localhost", "EXCLUDE 127.0.0.1", "EXCLUDE ::1")
+	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(
+		slices.Clone(chromedp.DefaultExecAllocatorOptions[:]),
+		chromedp.ExecPath(program), chromedp.StartTimeout(patience), chromedp.DisableGPU, chromedp.IgnoreCertErrors,
+		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium refuses root otherwise
+		chromedp.Flag("host-resolver-rules", strings.Join(rules, ",")),
+		chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("disable-background-networking", true),
+		chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("disable-domain-reliability", true),
+		chromedp.Flag("disable-quic", true),
+		chromedp.Flag("no-pings", true),
+		chromedp.Flag("disable-features", "Translate,MediaRouter,DialMediaRouteProvider,DnsOverHttps,AsyncDns,"+
+			"OptimizationHints,AutofillServerCommunication,NetworkTimeServiceQuerying"),
+	)...)
+	t.Cleanup(stop)
+	first, closeBrowser := chromedp.NewContext(allocator)
+	t.Cleanup(closeBrowser)
+	if err := chromedp.Do(first); err != nil {
+		t.Fatalf("starting Chromium: %v", err)
+	}
+	return &Browser{func(options ...chromedp.ContextOption) (context.Context, context.CancelFunc) {
+		return chromedp.NewContext(first, options...)
+	}}
+}
