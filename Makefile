@@ -81,7 +81,7 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
 	@.ci/suite "-short -vet=off ./packaging/released" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|Directory|ForgedRecordings|ForgedSignIn|HostsOfBothReleases|Pools|PrometheusAndTheJournal|Recordings|Runbooks|SequencesOfGrants)$$ ./packaging/lab"
+	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
