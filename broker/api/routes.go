@@ -95,6 +95,7 @@ const (
 	RouteEligibility      RouteName = "eligibility"
 	RouteEventsFor        RouteName = "events-for"
 	RouteRevocation       RouteName = "revocation"
+	RouteEarlier          RouteName = "earlier"
 	RouteEventsOf         RouteName = "events-of"
 	RouteDeliveries       RouteName = "deliveries"
 	RoutePeerDeliveries   RouteName = "peer deliveries"
@@ -202,6 +203,8 @@ func Routes() []Route {
 			[]string{"person", "host", "role", "id", "since", "until", "first", "end", "keys", "from"}, OperatorOrAuditor, 0,
 			"the indexes of the events that an auditor's question needs"},
 		{RouteRevocation, http.MethodGet, "/v1/revocations/{id}", nil, PersonConcerned, 0, "why a grant was revoked"},
+		{RouteEarlier, http.MethodGet, "/v1/earlier/{id}", nil, PersonConcerned, 0,
+			"the last grants of a request's person under its role; for who may decide it, operators and auditors"},
 		{RouteDeliveries, http.MethodGet, "/v1/deliveries", nil, OperatorOrAuditor, 0,
 			"how far the leader has served each address of broker.yaml"},
 		{RoutePutPiece, http.MethodPost, "/v1/pieces", nil, Host, recording.MaxPiece,

@@ -93,12 +93,7 @@ func (h *History) countsForEver(report *event.HostReported, id broker.RequestID,
 	if opened == nil || err != nil {
 		return false, err
 	}
-	var host summary.Enrolment
-	h.WithDetector(func(d *alert.Detector) {
-		if known := d.Hosts[report.Host]; known != nil {
-			host = summary.Enrolment{Index: known.Enrolled, Labels: known.Labels, Pool: known.Pool}.Under(d.Document())
-		}
-	})
+	host := h.enrolmentOf(report.Host)
 	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
 }
 

@@ -203,6 +203,7 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteAlerts:           s.alerts,
 		api.RouteEligibility:      s.eligibility,
 		api.RouteEventsFor:        s.eventsFor,
+		api.RouteEarlier:          s.earlier,
 		api.RouteRevocation:       s.revocation,
 		api.RouteEventsOf:         s.eventsOf,
 		api.RouteDeliveries:       s.leadersDeliveries,

@@ -1,0 +1,127 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// earlierTimeout is how long Earlier may hold up a decision.
+const earlierTimeout = 2 * time.Second
+
+// The most that Earlier takes from a broker.
+const (
+	maxEarlierGrants  = 10
+	maxEarlierReports = 30 // of one grant
+)
+
+// Earlier is the last grants that the person of a request had under its role. Brokers can leave out any of it.
+type Earlier struct {
+	Grants []EarlierGrant `json:"grants"` // the newest first
+	More   bool           `json:"more"`   // the period has others, or may have
+}
+
+// EarlierGrant is one such grant. Its end and its counts are the brokers' word.
+type EarlierGrant struct {
+	summary.Outline `json:",embed"`
+	// Why the signed statements do not prove it here. All of the outline is then the brokers' word.
+	Unverified string          `json:"unverified,omitzero"`
+	Reports    []EarlierReport `json:"reports"`
+}
+
+// EarlierReport is a sudo command, a refusal, or what was left behind.
+type EarlierReport struct {
+	At       statement.Time       `json:"at"`
+	Host     statement.HostName   `json:"host"`
+	What     statement.ReportWhat `json:"what"`
+	Account  statement.Account    `json:"account,omitzero"`
+	Text     string               `json:"text"`
+	Verified bool                 `json:"verified"` // a host of the grant signed it
+}
+
+// Earlier returns what the person of a request did under its role before. The error is of kind Missing if brokers are
+// too old, or do not show it to this person. It asks no provider for keys.
+func (c *Client) Earlier(ctx context.Context, r Request) (Earlier, error) {
+	reads, err := c.API(ctx)
+	if err != nil {
+		return Earlier{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, earlierTimeout)
+	defer cancel()
+	shown, err := reads.Earlier(ctx, r.ID())
+	if err != nil {
+		return Earlier{}, err
+	}
+	return c.verifyEarlier(shown, r), nil
+}
+
+func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
+	e := Earlier{More: shown.More || len(shown.Grants) > maxEarlierGrants}
+	for _, claimed := range shown.Grants[:min(len(shown.Grants), maxEarlierGrants)] {
+		g := EarlierGrant{Outline: claimed.Outline}
+		grant, err := c.proveOutline(&g.Outline, claimed.Dossier, of)
+		if err != nil {
+			g.Unverified = err.Error()
+		}
+		if slices.ContainsFunc(e.Grants, func(other EarlierGrant) bool { return other.ID == g.ID }) {
+			continue
+		}
+		for _, proof := range claimed.Reports[:min(len(claimed.Reports), maxEarlierReports)] {
+			r := summary.Body[statement.Report](proof)
+			if text := summary.NotableText(r); text != "" && r.Grant == string(g.ID) {
+				g.Reports = append(g.Reports, EarlierReport{r.At, r.Host, r.What, r.Account, text,
+					grant != nil && c.isSignedUnder(*grant, proof, r, shown.Enrolments[r.Host])})
+			}
+		}
+		e.Grants = append(e.Grants, g)
+	}
+	slices.SortStableFunc(e.Grants, func(a, b EarlierGrant) int { return cmp.Compare(b.From, a.From) })
+	return e
+}
+
+// proveOutline replaces what a dossier proves of an outline.
+func (c *Client) proveOutline(o *summary.Outline, d broker.Dossier, like Request) (*broker.Grant, error) {
+	r, err := c.VerifyDossier(d)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Person != like.Person || r.Role != like.Role || r.Person.FromDirectory() && !r.SignedIn.SameSubject(like.SignedIn):
+		return nil, fmt.Errorf("it is of another person or role: %s, %s", r.Person, r.Role)
+	case r.Grant == nil:
+		return nil, cmp.Or(r.unverified(), errors.New("its statements prove no grant"))
+	}
+	g := r.Grant
+	o.ID, o.Where, o.From, o.Until = g.ID, summary.Scope(g.Hosts, g.Labels), g.From, g.Until
+	o.Reason, o.Ticket, o.Approvers = r.Reason, r.Ticket, nil
+	for _, d := range r.Decisions {
+		if d.Counts && d.Verdict == statement.Approve && !slices.Contains(o.Approvers, d.Person) {
+			o.Approvers = append(o.Approvers, d.Person)
+		}
+	}
+	return g, nil
+}
+
+// isSignedUnder reports whether a host of a grant signed a report. A host that is not known here counts by the enrolment
+// that brokers show, unless a former operator signed for it.
+func (c *Client) isSignedUnder(g broker.Grant, proof statement.Proof, r statement.Report, enrolment statement.Proof) bool {
+	host, err := verifyHost(c.chain, enrolment)
+	if err != nil || !g.Names(r.Host, host.Token.Labels) {
+		return false
+	}
+	if _, err := host.Report(&proof, r.What); err != nil {
+		return false
+	}
+	if host.Token.Pool != "" || c.chain.Current().HoldsKey(host.Token.Person, host.operatorKey) &&
+		c.chain.Current().Operator(host.Token.Person) {
+		return true
+	}
+	known, _ := c.KnownHosts(string(r.Host)) // a file that cannot be read names no host
+	return known[r.Host].Enrolment.Identity == host.Enrolment.Identity
+}

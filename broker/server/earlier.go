@@ -1,0 +1,26 @@
+package server
+
+import (
+	"net/http"
+
+	"pim-ssh/broker"
+)
+
+// earlier answers GET /v1/earlier/{id}. Nobody can ask in another's name, so an approver cannot choose whose past to
+// read.
+func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
+	id := broker.RequestID(r.PathValue("id"))
+	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesEarlier(id) }); err != nil {
+		return nil, err
+	}
+	return s.history.Earlier(id, s.now())
+}
+
+func (a personRead) checkSeesEarlier(id broker.RequestID) error {
+	r, held := a.state.Request(id)
+	if held && (operatorOrAuditor(a) == nil ||
+		r.StateAt(a.now) == broker.StatePending && broker.MayDecide(a.doc, r.Body, a.person, a.now)) {
+		return nil
+	}
+	return broker.Refusef(broker.Missing, "pim-ssh inbox", "there is no request %.30s for you to decide", id)
+}

@@ -1,0 +1,131 @@
+package earlier
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+const (
+	label    = "earlier"
+	longest  = 200 // bytes of what a person, a host or a broker wrote
+	maxShort = 3   // grants
+)
+
+var reportLabels = map[statement.ReportWhat]string{statement.CommandRan: "sudo ran", statement.SessionRefused: "refused",
+	statement.ResidueFound: "left"}
+
+// Fields shows the results of client.Earlier in full; nothing if brokers do not show it to this person.
+func Fields(e client.Earlier, err error) []term.Field {
+	if err != nil {
+		return failure(err)
+	}
+	fields := []term.Field{{Label: label, Lines: []string{heading(len(e.Grants), e.More)}}}
+	for _, g := range e.Grants {
+		fields = append(fields, grantFields(g)...)
+	}
+	return fields
+}
+
+// Short shows the last of the grants in a line each; nothing if there is none.
+func Short(e client.Earlier, err error) []term.Field {
+	if err != nil || len(e.Grants) == 0 {
+		return failure(err)
+	}
+	lines := []string{"under this role, as brokers say (pim-ssh show has more):"}
+	for _, g := range e.Grants[:min(len(e.Grants), maxShort)] {
+		lines = append(lines, fmt.Sprintf("%s on %s: %s; %s", g.From.Std().UTC().Format("2006-01-02"), where(g), stateOf(g), done(g)))
+	}
+	return []term.Field{{Label: label, Lines: lines}}
+}
+
+func failure(err error) []term.Field {
+	if err == nil || broker.KindOf(err) == broker.Missing {
+		return nil
+	}
+	return []term.Field{{Label: label, Lines: []string{"not known: brokers did not tell what was done under this role before"}},
+		quoted(err.Error())}
+}
+
+func heading(grants int, more bool) string {
+	period := fmt.Sprintf("under this role in %d days", summary.EarlierPeriod/statement.Day)
+	switch {
+	case grants == 0 && more:
+		return "no grant among the last requests under this role, brokers say"
+	case grants == 0:
+		return "no grant " + period + ", brokers say"
+	case more:
+		return "the last grants " + period + "; brokers could leave any out"
+	}
+	return cli.Count(grants, "grant") + " " + period + "; brokers could leave any out"
+}
+
+func grantFields(g client.EarlierGrant) []term.Field {
+	what := fmt.Sprintf("%s for %s on %s, approved by %s", g.From, cli.Duration(max(0, g.Until.Sub(g.From))), where(g),
+		cmp.Or(word(summary.Some(g.Approvers, ", ")), "nobody"))
+	if g.Unverified != "" {
+		what = "brokers say: " + what
+	}
+	fields := []term.Field{{Label: "had", Lines: []string{word(cli.ShortID(string(g.ID))) + ", " + what}}, quoted(g.Reason)}
+	if g.Unverified != "" {
+		fields = append(fields, term.Field{Lines: []string{"that cannot be verified here:"}}, quoted(g.Unverified))
+	}
+	fields = append(fields, term.Field{Lines: []string{"brokers say: " + done(g) + "; " + ending(g)}}, quoted(g.EndedWhy))
+	var last string
+	for _, r := range g.Reports {
+		line := reportLabels[r.What] + " on " + word(string(r.Host))
+		if r.Account != "" {
+			line += " as " + word(string(r.Account))
+		}
+		if !r.Verified {
+			line = "brokers say: " + line
+		}
+		if line != last {
+			fields, last = append(fields, term.Field{Lines: []string{line + ":"}}), line
+		}
+		fields = append(fields, quoted(r.Text))
+	}
+	return fields
+}
+
+func quoted(s string) term.Field {
+	return term.Field{Lines: cli.NonEmpty(word(s)), Quoted: true}
+}
+
+// word keeps a text short and on its line.
+func word(s string) string { return strings.ReplaceAll(text.Shorten(s, longest), "\n", " ") }
+
+func where(g client.EarlierGrant) string { return word(summary.Some(g.Where, ", ")) }
+
+func stateOf(g client.EarlierGrant) string { return word(string(g.State)) }
+
+func ending(g client.EarlierGrant) string {
+	s := stateOf(g)
+	if g.State == broker.PhaseRevoked && g.EndedBy != "" {
+		s += " by " + word(string(g.EndedBy))
+	}
+	if g.EndedAt != 0 && g.EndedAt != g.Until {
+		s += " at " + g.EndedAt.String()
+	}
+	return s
+}
+
+func done(g client.EarlierGrant) string {
+	counted := summary.Access{Logins: g.Logins, SudoRuns: g.SudoRuns, Refusals: g.Refusals}
+	s := counted.Done()
+	if g.Residues > 0 {
+		s = strings.TrimPrefix(s+", residue left", "nothing reported, ")
+	}
+	if g.Partial {
+		s += " in the last reports alone"
+	}
+	return s
+}
