@@ -16,6 +16,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/login"
 	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/policy"
+	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/ssh"
 	"pim-ssh/cmd/pim-ssh/standing"
 	"pim-ssh/cmd/pim-ssh/sudo"
@@ -55,14 +56,14 @@ func commands(env *cli.Env) *cobra.Command {
 	}{
 		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), login.Command(env), login.LogoutCommand(env),
 			whoamiCommand(env), rolesCommand(env),
-			ssh.SetupCommand(env), explainCommand(env), totp.Command(env), versionCommand(env)}},
-		{"engineers", "For engineers:", []*cobra.Command{requestCommand(env), confirmCommand(env), sudo.Command(env),
-			statusCommand(env),
-			extendCommand(env), withdrawCommand(env), returnCommand(env), renewCommand(env), ssh.Command(env),
-			ssh.CertCommand(env), pipelineCommand(env)}},
-		{"approvers", "For approvers:", []*cobra.Command{inboxCommand(env), showCommand(env), approveCommand(env),
-			denyCommand(env),
-			revokeCommand(env), reviewCommand(env), eligibility.Command(env)}},
+			ssh.SetupCommand(env), requests.ExplainCommand(env), totp.Command(env), versionCommand(env)}},
+		{"engineers", "For engineers:", []*cobra.Command{requests.Command(env), requests.ConfirmCommand(env), sudo.Command(env),
+			requests.StatusCommand(env),
+			requests.ExtendCommand(env), requests.WithdrawCommand(env), requests.ReturnCommand(env), renewCommand(env), ssh.Command(env),
+			ssh.CertCommand(env), requests.PipelineCommand(env)}},
+		{"approvers", "For approvers:", []*cobra.Command{requests.InboxCommand(env, warnStewardsOfBlocks), requests.ShowCommand(env), requests.ApproveCommand(env),
+			requests.DenyCommand(env),
+			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
 			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
@@ -70,7 +71,7 @@ func commands(env *cli.Env) *cobra.Command {
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), evidence.Command(env),
 			standing.Command(env), audit.ReportCommand(env)}},
-		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requester(env))}},
+		{"ssh", "For ssh itself:", []*cobra.Command{ssh.KnownHostsCommand(env), ssh.MatchCommand(env, requests.Requester(env))}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.id, Title: group.title})
 		for _, cmd := range group.commands {

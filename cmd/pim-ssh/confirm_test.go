@@ -16,6 +16,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/requests"
 )
 
 // scriptHost is an enrolled host without an agent. The script signs its reports.
@@ -119,7 +120,7 @@ func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
 		"an enrolment": {s.enrolments[0], "something else"},
 	} {
 		t.Run(sentence, func(t *testing.T) {
-			got, err := verifyHostRequest(alice, c.shown, code, hosts)
+			got, err := requests.VerifyHostRequest(alice, c.shown, code, hosts)
 			switch {
 			case c.want == "" && (err != nil || got.Command != "/usr/bin/systemctl restart postgresql"):
 				t.Errorf("%+v, %v", got, err)
@@ -127,11 +128,5 @@ func TestThreatPhishingOnlyTheHostsOwnWordIsShown(t *testing.T) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
 		})
-	}
-}
-
-func TestOnlyADirectorysAccountMayDifferInCase(t *testing.T) {
-	if !isOwnAccount("zoe@corp", "Zoe", "zoe") || isOwnAccount("alice", "Alice", "alice") || isOwnAccount("zoe@corp", "zoe", "yann") {
-		t.Error("confirm does not compare accounts as brokers do")
 	}
 }

@@ -6,8 +6,7 @@
 // person joined with. It uses no certificate that says anything else than the grant. It writes no private key outside
 // the ssh-agent and the runtime directory.
 //
-// This package has the commands about requests and grants, in files such as request.go, decide.go (approve, deny) and
-// end.go (withdraw, return, revoke). Commands with a topic of their own are in packages below it. All share the package
-// cli, which has their environment, output, exit codes and the connection to the brokers; keys finds the person's ssh
-// keys. Read commands.go first, then cli/env.go; wire.go hands the commands their environment.
+// The commands about requests and grants are in the package requests, and others with a topic of their own are beside it.
+// All share the package cli, which has their environment, output, exit codes and the connection to the brokers; keys
+// finds the person's ssh keys. Read commands.go first, then cli/env.go; wire.go hands the commands their environment.
 package main

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 )
 
 // renewedJSON is what `renew -o json` prints.
@@ -30,7 +31,7 @@ func renewCommand(env *cli.Env) *cobra.Command {
 			"it in their inbox and answer with a new revision of the policy.",
 		Example:           "  pim-ssh renew db-admin --until 2027-06-30 --why \"the project goes on until summer\"",
 		Args:              cli.OneArg("ROLE", "pim-ssh whoami"),
-		ValidArgsFunction: completeRoles(env),
+		ValidArgsFunction: requests.CompleteRoles(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			hint := fmt.Sprintf("pim-ssh renew %s --until DATE --why \"…\"", args[0])
 			if until == "" {
@@ -60,10 +61,10 @@ func renew(ctx context.Context, env *cli.Env, name, typed, why string) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.CheckListedKey("pim-ssh renew"), checkEligible(c, role)); err != nil {
+	if err := cmp.Or(c.CheckListedKey("pim-ssh renew"), requests.CheckEligible(c, role)); err != nil {
 		return err
 	}
-	switch ends := eligibleUntil(c, role); {
+	switch ends := requests.EligibleUntil(c, role); {
 	case ends == 0:
 		return broker.Refusef(broker.Conflict, "pim-ssh request "+name, "your eligibility for %s has no end", role)
 	case until <= ends:

@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 )
 
 // roleJSON is one line of `roles -o json`: the role by the verified policy, and what is
@@ -104,7 +105,7 @@ func listRoles(ctx context.Context, c *cli.Connection, all bool) error {
 	}
 	c.Term.Table([]string{"ROLE", "HOSTS", "LONGEST", "APPROVALS", "ALSO", "GIVES"}, rows)
 	c.Term.Info("all about one of them: pim-ssh explain ROLE@HOST")
-	warnOfEligibilityEnd(c, whoamiOf(c).Eligible...)
+	requests.WarnOfEligibilityEnd(c, whoamiOf(c).Eligible...)
 	return nil
 }
 
@@ -133,7 +134,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 			out.Hosts = append(out.Hosts, host)
 		}
 	}
-	out.Until, out.Fallback, out.Factors, out.Reason = eligibleUntil(c, name), role.Fallback, role.Factors,
+	out.Until, out.Fallback, out.Factors, out.Reason = requests.EligibleUntil(c, name), role.Fallback, role.Factors,
 		role.ReasonLeast
 	out.Ticket, out.Emergency, out.Hours, out.Networks = role.Ticket, role.Emergency, role.Hours, role.Networks
 	return out
@@ -168,7 +169,7 @@ func shortApprovals(doc *policy.Document, name statement.RoleName, asker stateme
 	}
 	var parts []string
 	for _, part := range role.Quorum() {
-		from := othersOf(doc, part.From, asker)
+		from := requests.OthersOf(doc, part.From, asker)
 		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
 	}
 	return strings.Join(parts, " + ")

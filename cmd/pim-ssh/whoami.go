@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -11,6 +10,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
@@ -79,8 +79,8 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 	}
 	card := term.Card{Title: string(me.Person), Fields: []term.Field{{Label: "account", Lines: cli.NonEmpty(string(me.Account))}}}
 	if me.SignIn != nil {
-		known := term.Field{Label: "known by", Lines: []string{knownByText(c.Policy().SignInOf(me.Person))}}
-		card = card.With([]term.Field{known}).With(signInFields(me.SignIn, c.Clock()))
+		known := term.Field{Label: "known by", Lines: []string{requests.KnownByText(c.Policy().SignInOf(me.Person))}}
+		card = card.With([]term.Field{known}).With(requests.SignInFields(me.SignIn, c.Clock()))
 	}
 	c.Term.Card(card.With([]term.Field{
 		{Label: "may ask", Lines: me.mayAsk(c.Clock())},
@@ -92,7 +92,7 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 			cli.Time(me.Expires, c.Clock()))}},
 		{Label: "deployment", Lines: []string{me.Deployment.String()}},
 	}))
-	warnOfEligibilityEnd(c, me.Eligible...)
+	requests.WarnOfEligibilityEnd(c, me.Eligible...)
 	return nil
 }
 
@@ -113,10 +113,10 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 		if doc.Eligible(c.Person(), role) {
 			me.Eligible = append(me.Eligible, role)
 		}
-		if ends := eligibleUntil(c, role); ends != 0 {
+		if ends := requests.EligibleUntil(c, role); ends != 0 {
 			me.Ends = append(me.Ends, endingJSON{role, ends})
 		}
-		if approves(doc, c.Person(), role) {
+		if requests.Approves(doc, c.Person(), role) {
 			me.Approves = append(me.Approves, role)
 		}
 	}
@@ -135,11 +135,6 @@ func (w whoamiJSON) mayAsk(now statement.Time) []string {
 		}
 	}
 	return lines
-}
-
-// approves reports whether the person may decide requests for a role, at once or as a stand-in.
-func approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
-	return doc.Decides(person, role, math.MaxInt32)
 }
 
 func (w whoamiJSON) duties() []string {

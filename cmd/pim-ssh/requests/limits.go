@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -20,8 +20,8 @@ import (
 // eligibilityNotice is how long before a dated eligibility ends the commands that have to do with it warn its holder.
 const eligibilityNotice = 14 * statement.Day
 
-// checkEligible refuses a role that is not there, or that the person may not ask for.
-func checkEligible(c *cli.Connection, role statement.RoleName) error {
+// CheckEligible refuses a role that is not there, or that the person may not ask for.
+func CheckEligible(c *cli.Connection, role statement.RoleName) error {
 	doc := c.Policy()
 	if _, known := doc.Roles[role]; !known {
 		return cli.Missing("pim-ssh roles", "there is no role %s%s", role,
@@ -66,23 +66,23 @@ func checkEligibleOnHosts(c *cli.Connection, body statement.Request, hosts map[s
 				"you are not eligible for %s on %s at %s", body.Role, name, from)
 		}
 	}
-	if end := eligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
+	if end := EligibleUntil(c, body.Role); end != 0 && end < from.Add(body.Duration) {
 		c.Term.Warn("the window ends early, at %s, when your eligibility for %s ends", cli.Time(end, c.Clock()),
 			body.Role)
 	}
 	return nil
 }
 
-// eligibleUntil returns when the last of the person's eligibilities for a role ends; zero when one has no end.
-func eligibleUntil(c *cli.Connection, role statement.RoleName) statement.Time {
+// EligibleUntil returns when the last of the person's eligibilities for a role ends; zero when one has no end.
+func EligibleUntil(c *cli.Connection, role statement.RoleName) statement.Time {
 	return fsm.EligibleUntil(c.Policy(), c.Person(), role)
 }
 
-// warnOfEligibilityEnd warns where the person's eligibility for a role ends soon.
-func warnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
+// WarnOfEligibilityEnd warns where the person's eligibility for a role ends soon.
+func WarnOfEligibilityEnd(c *cli.Connection, roles ...statement.RoleName) {
 	now := c.Clock()
 	for _, role := range roles {
-		if end := eligibleUntil(c, role); end > now && end.Sub(now) <= eligibilityNotice {
+		if end := EligibleUntil(c, role); end > now && end.Sub(now) <= eligibilityNotice {
 			next := fmt.Sprintf("pim-ssh renew %s --until DATE --why …", role)
 			if !c.SignsByListedKey() {
 				next = "ask a steward for more"

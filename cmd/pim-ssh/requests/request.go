@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -33,7 +33,8 @@ type requestFlags struct {
 	timeout                      string
 }
 
-func requestCommand(env *cli.Env) *cobra.Command {
+// Command is pim-ssh request.
+func Command(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	cmd := &cobra.Command{
 		Use:   "request ROLE[@SCOPE]",
@@ -48,7 +49,7 @@ func requestCommand(env *cli.Env) *cobra.Command {
 		Example: "  pim-ssh request db-admin@db1 --for 1h --why \"INC-42 replica lag\"\n" +
 			"  pim-ssh request web-deploy@tier=web --at 22:00 --why \"release 7\" --ticket REL-7",
 		Args:              roleAndScope,
-		ValidArgsFunction: completeRoles(env),
+		ValidArgsFunction: CompleteRoles(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runRequest(cmd.Context(), env, args[0], flags)
 		},
@@ -81,7 +82,8 @@ func roleAndScope(cmd *cobra.Command, args []string) error {
 	return cli.OneArg("ROLE[@SCOPE]", hint)(cmd, args)
 }
 
-func requester(env *cli.Env) ssh.Requester {
+// Requester asks for a role on behalf of ssh.
+func Requester(env *cli.Env) ssh.Requester {
 	return func(ctx context.Context, subject, reason, ticket string) error {
 		return runRequest(ctx, env, subject, requestFlags{reason: reason, ticket: ticket})
 	}
@@ -103,7 +105,7 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
 		return err
 	}
-	if err := checkEligible(c, role); err != nil {
+	if err := CheckEligible(c, role); err != nil {
 		return err
 	}
 	enrolled, err := c.Hosts(ctx)
@@ -157,7 +159,7 @@ func submitOrResume(ctx context.Context, c *cli.Connection, body statement.Reque
 	if err != nil {
 		return err
 	}
-	warnOfEligibilityEnd(c, body.Role)
+	WarnOfEligibilityEnd(c, body.Role)
 	err = submitRequest(ctx, c, body, flags)
 	if broker.KindOf(err) != broker.Conflict {
 		return err
@@ -330,7 +332,7 @@ func printApprovals(c *cli.Connection, r client.Request, printed int) int {
 // printMissing says which approvals are missing, and who may give them later on.
 func printMissing(c *cli.Connection, r client.Request) {
 	if len(r.Needs) > 0 {
-		c.Term.Info("waiting for %s …", needsText(r.Needs))
+		c.Term.Info("waiting for %s …", NeedsText(r.Needs))
 	}
 	for _, more := range fallbackText(c, r) {
 		c.Term.Info("  from %s", more)

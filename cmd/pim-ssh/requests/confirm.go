@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"cmp"
@@ -15,7 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func confirmCommand(env *cli.Env) *cobra.Command {
+// ConfirmCommand is pim-ssh confirm.
+func ConfirmCommand(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	var yes bool
 	cmd := &cobra.Command{
@@ -61,7 +62,7 @@ func confirmRequest(ctx context.Context, env *cli.Env, typed string, flags reque
 	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
 		return err
 	}
-	if err := checkEligible(c, role); err != nil {
+	if err := CheckEligible(c, role); err != nil {
 		return err
 	}
 	if flags, err = asked.defaults(flags); err != nil {
@@ -105,11 +106,11 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	if err != nil {
 		return hostRequest{}, nil, err
 	}
-	asked, err := verifyHostRequest(c, proof, code, hosts)
+	asked, err := VerifyHostRequest(c, proof, code, hosts)
 	return asked, hosts, err
 }
 
-func verifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.AskCode,
+func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.AskCode,
 	hosts map[statement.HostName]client.Host) (hostRequest, error) {
 	const hint = "do not confirm it; tell an operator"
 	opened, err := statement.Open(proof)

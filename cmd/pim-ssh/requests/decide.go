@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -36,7 +36,8 @@ type decisionJSON struct {
 	Needs   []broker.Need     `json:"needs"` // the approvals that are missing
 }
 
-func approveCommand(env *cli.Env) *cobra.Command {
+// ApproveCommand is pim-ssh approve.
+func ApproveCommand(env *cli.Env) *cobra.Command {
 	flags := decisionFlags{verdict: statement.Approve}
 	cmd := decisionCommand(env, &flags, "approve ID", "approve a request, with your own key")
 	cmd.Long += " Approving may leave out hosts or\ntime, never add any."
@@ -50,7 +51,8 @@ func approveCommand(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-func denyCommand(env *cli.Env) *cobra.Command {
+// DenyCommand is pim-ssh deny.
+func DenyCommand(env *cli.Env) *cobra.Command {
 	return decisionCommand(env, &decisionFlags{verdict: statement.Deny}, "deny ID", "deny a request; that ends it")
 }
 
@@ -81,7 +83,7 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err := c.WithSignIn(ctx, c.CheckCanSign); err != nil {
 		return err
 	}
-	warnOfEndedSignIn(c)
+	WarnOfEndedSignIn(c)
 	r, err := c.Find(ctx, id)
 	if broker.KindOf(err) == broker.Missing {
 		// brokers name pim-ssh status, which lists one's own
@@ -90,7 +92,7 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err != nil {
 		return err
 	}
-	if err := checkMayDecide(c, r); err != nil {
+	if err := CheckMayDecide(c, r); err != nil {
 		return err
 	}
 	decision, err := newDecision(ctx, c, r, flags)
@@ -147,7 +149,7 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 	if len(flags.hosts) == 0 {
 		return decision, nil
 	}
-	requested, err := requestedHosts(ctx, c, r)
+	requested, err := RequestedHosts(ctx, c, r)
 	if err == nil {
 		decision.Hosts, err = chooseHosts(requested, flags.hosts)
 	}
@@ -179,7 +181,7 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 // confirmDecision shows the request, and asks unless --yes was typed. No is an error.
 func confirmDecision(ctx context.Context, c *cli.Connection, r client.Request, decision statement.Decision,
 	yes bool) error {
-	card := requestCard(ctx, c, r)
+	card := Card(ctx, c, r)
 	if yes {
 		c.Term.StderrCard(card)
 		return nil

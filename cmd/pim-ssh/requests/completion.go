@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -29,17 +29,17 @@ func anyRequests(ctx context.Context, c *cli.Connection) ([]client.Request, erro
 func ownRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	found, err := anyRequests(ctx, c)
 	return slices.DeleteFunc(found, func(r client.Request) bool {
-		return !c.Owns(r) || !isOpen(r, c.Clock())
+		return !c.Owns(r) || !IsOpen(r, c.Clock())
 	}), err
 }
 
 func inboxRequests(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
 	found, err := anyRequests(ctx, c)
-	return slices.DeleteFunc(found, func(r client.Request) bool { return checkMayDecide(c, r) != nil }), err
+	return slices.DeleteFunc(found, func(r client.Request) bool { return CheckMayDecide(c, r) != nil }), err
 }
 
-// completeRoles completes the roles that the person may ask for, from the pinned policy alone.
-func completeRoles(env *cli.Env) cobra.CompletionFunc {
+// CompleteRoles completes the roles that the person may ask for, from the pinned policy alone.
+func CompleteRoles(env *cli.Env) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		c, err := env.Offline()
 		if err != nil {

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -28,17 +28,20 @@ type endJSON struct {
 	Unanswered []statement.HostName `json:"unanswered,omitempty"`
 }
 
-func withdrawCommand(env *cli.Env) *cobra.Command {
+// WithdrawCommand is pim-ssh withdraw.
+func WithdrawCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Withdraw, "withdraw ID", "take back your own pending request",
 		cli.CompleteIDs(env, ownRequests))
 }
 
-func returnCommand(env *cli.Env) *cobra.Command {
+// ReturnCommand is pim-ssh return.
+func ReturnCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Return, "return ID", "give back your own grant before its window ends",
 		cli.CompleteIDs(env, ssh.OwnGrants))
 }
 
-func revokeCommand(env *cli.Env) *cobra.Command {
+// RevokeCommand is pim-ssh revoke.
+func RevokeCommand(env *cli.Env) *cobra.Command {
 	return endCommand(env, statement.Revoke, "revoke ID", "end somebody's grant at once",
 		cli.CompleteIDs(env, ssh.AllGrants))
 }
@@ -110,7 +113,7 @@ func end(ctx context.Context, c *cli.Connection, how statement.How, id, reason s
 // suggestReturn gives the refusal of a withdrawal the hint to return the grant, when the request has one that lasts.
 func suggestReturn(ctx context.Context, c *cli.Connection, stem broker.Stem, refusal error) error {
 	r, err := c.Find(ctx, string(stem.Request()))
-	if err != nil || r.Grant == nil || !isOpen(r, c.Clock()) {
+	if err != nil || r.Grant == nil || !IsOpen(r, c.Clock()) {
 		return refusal
 	}
 	return broker.Refusef(broker.Conflict, "pim-ssh return "+cli.ShortID(r.GrantID()), "%v", refusal)

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -10,7 +10,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/login"
 )
 
-func pipelineCommand(env *cli.Env) *cobra.Command {
+// PipelineCommand is pim-ssh pipeline.
+func PipelineCommand(env *cli.Env) *cobra.Command {
 	var job login.Job
 	var request requestFlags
 	cmd := &cobra.Command{

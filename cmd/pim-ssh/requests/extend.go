@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-func extendCommand(env *cli.Env) *cobra.Command {
+// ExtendCommand is pim-ssh extend.
+func ExtendCommand(env *cli.Env) *cobra.Command {
 	var flags requestFlags
 	var hosts []string
 	cmd := &cobra.Command{
@@ -66,7 +67,7 @@ func runExtend(ctx context.Context, env *cli.Env, id string, only []string, flag
 	if err := signInToBeEligible(ctx, c, r.Role, flags); err != nil {
 		return err
 	}
-	if err := checkEligible(c, r.Role); err != nil {
+	if err := CheckEligible(c, r.Role); err != nil {
 		return err
 	}
 	body, err := newRequest(c, flags, r.Role, names)
@@ -115,6 +116,6 @@ func printStartsAndEnds(c *cli.Connection, own []client.Request) {
 // hasOpenExtension reports whether one of the requests extends a grant, or may still do so.
 func hasOpenExtension(r client.Request, all []client.Request, now statement.Time) bool {
 	return slices.ContainsFunc(all, func(other client.Request) bool {
-		return other.Extends == string(r.GrantID()) && isOpen(other, now)
+		return other.Extends == string(r.GrantID()) && IsOpen(other, now)
 	})
 }

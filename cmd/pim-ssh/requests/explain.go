@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"cmp"
@@ -48,7 +48,8 @@ type asker struct {
 	groups   []policy.Name // of a supposed sign-in
 }
 
-func explainCommand(env *cli.Env) *cobra.Command {
+// ExplainCommand is pim-ssh explain.
+func ExplainCommand(env *cli.Env) *cobra.Command {
 	var person string
 	var groups []string
 	cmd := &cobra.Command{
@@ -71,7 +72,7 @@ func explainCommand(env *cli.Env) *cobra.Command {
 			}
 			return explain(cmd.Context(), c, strings.Join(args, ""), who)
 		},
-		ValidArgsFunction: completeRoles(env),
+		ValidArgsFunction: CompleteRoles(env),
 	}
 	cmd.Flags().StringVar(&person, "person", "", "for this `PERSON` or machine and not for you")
 	cmd.Flags().StringArrayVar(&groups, "group", nil, "as if signed in as a member of this directory `GROUP`, such as corp:dba")
@@ -197,7 +198,11 @@ func (e *explanation) addBlock(ctx context.Context, c *cli.Connection, q policyf
 		listed && byName.Eligible(q.Person, q.Name) && role.SignIn == "" && role.Factors.Ask != policy.SignInFactor {
 		return false
 	}
-	blocks, _ := blockedSubjects(ctx, c) // the rules hold without them
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return false
+	}
+	blocks, _ := brokers.BlockedSubjects(ctx) // the rules hold without them
 	for _, b := range blocks {
 		if b.Of == q.Person && (!isMachine || b.Subject == "") {
 			e.Problems = append(e.Problems, fmt.Sprintf("brokers say that %s blocked %s", b.By, summary.SubjectText(b.Of, b.Issuer, b.Subject)))
@@ -275,7 +280,7 @@ func explainRequest(ctx context.Context, c *cli.Connection, id string,
 		e.Lines, e.Problems = []string{"pending, and nothing can come of it"}, append(e.Problems, r.Invalid.Error())
 		e.Next = []string{"pim-ssh withdraw " + cli.ShortID(r.ID())}
 	case state == api.Pending:
-		e.Lines = append([]string{"pending until " + cli.Time(r.Expires, now), "waiting for " + needsText(r.Needs)},
+		e.Lines = append([]string{"pending until " + cli.Time(r.Expires, now), "waiting for " + NeedsText(r.Needs)},
 			fallbackText(c, r)...)
 		e.Next = nextForPending(c, r, now)
 	default:
@@ -317,7 +322,7 @@ func nextForPending(c *cli.Connection, r client.Request, now statement.Time) []s
 	switch {
 	case c.Owns(r):
 		return []string{"pim-ssh status " + cli.ShortID(r.ID()), "pim-ssh withdraw " + cli.ShortID(r.ID())}
-	case checkMayDecide(c, r) == nil:
+	case CheckMayDecide(c, r) == nil:
 		return []string{"pim-ssh approve " + cli.ShortID(r.ID()), "pim-ssh deny " + cli.ShortID(r.ID()) +
 			" --why \"…\""}
 	}

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -20,7 +20,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/hosts"
 )
 
-func inboxCommand(env *cli.Env) *cobra.Command {
+// InboxCommand is pim-ssh inbox.
+func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connection)) *cobra.Command {
 	var watch bool
 	cmd := &cobra.Command{
 		Use:   "inbox",
@@ -34,8 +35,8 @@ func inboxCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnStewardsOfBlocks(cmd.Context(), c)
-			warnOfEndedSignIn(c)
+			warnOfBlocks(cmd.Context(), c)
+			WarnOfEndedSignIn(c)
 			reminded := eligibility.RemindOfReviews(cmd.Context(), c)
 			if watch {
 				return watchInbox(cmd.Context(), c)
@@ -167,9 +168,9 @@ func inboxItems(ctx context.Context, c *cli.Connection) (items []inboxItem, whol
 	if err != nil {
 		return nil, false, err
 	}
-	verified := verifiedRequests(ctx, c, views)
+	verified := VerifiedRequests(ctx, c, views)
 	for _, r := range verified {
-		if checkMayDecide(c, r) == nil {
+		if CheckMayDecide(c, r) == nil {
 			items = append(items, requestItem(r, c.Clock()))
 		}
 	}
@@ -193,21 +194,21 @@ func requestItem(r client.Request, now statement.Time) inboxItem {
 	if r.At > now {
 		start = "starts in " + cli.RoughDuration(r.At.Sub(now)) + ": "
 	}
-	if word := providersWordText(r.SignedIn); word != "" {
+	if word := ProvidersWordText(r.SignedIn); word != "" {
 		start = word + ": " + start
 	}
 	return inboxItem{
 		key: string(r.ID()), json: newRequestJSON(r, now),
 		row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), asked,
-			start + riskNotes(r.View) + r.Reason},
+			start + RiskNotes(r.View) + r.Reason},
 		next: "decide with: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
 }
 
-// riskNotes is what an approver should see at a glance; `show` has the rest. It stands before the reason, because a
+// RiskNotes is what an approver should see at a glance; `show` has the rest. It stands before the reason, because a
 // table cuts what is behind a long one.
-func riskNotes(view api.RequestView) string {
+func RiskNotes(view api.RequestView) string {
 	var notes []string
 	if view.First {
 		notes = append(notes, "first request for this role")

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-// requestCard shows a request in full: what was verified, and then, marked as such, what brokers alone say.
-func requestCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
-	card := signedCard(ctx, c, r)
+// Card shows a request in full: what was verified, and then, marked as such, what brokers alone say.
+func Card(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	card := SignedCard(ctx, c, r)
 	if lines := newUnverifiedJSON(c, r).lines(); len(lines) > 0 {
 		card.Fields = append(card.Fields, term.Field{Label: "brokers",
 			Lines: append([]string{"alone say, and nobody else can check:"}, lines...)})
@@ -25,11 +25,11 @@ func requestCard(ctx context.Context, c *cli.Connection, r client.Request) term.
 	return card
 }
 
-// signedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
-func signedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+// SignedCard shows what was verified of a request: who asks, what that gives, where, for how long, and why.
+func SignedCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
 	role, now := r.Under.Roles[r.Role], c.Clock()
 	fields := []term.Field{
-		{Label: "state", Lines: []string{stateText(r, now)}},
+		{Label: "state", Lines: []string{StateText(r, now)}},
 		{Label: "who", Lines: []string{whoText(r)}},
 	}
 	fields = slices.Concat(fields, askerFields(r, now), []term.Field{
@@ -59,8 +59,8 @@ func signedCard(ctx context.Context, c *cli.Connection, r client.Request) term.C
 	return term.Card{Title: "request " + string(r.ID()), Fields: append(fields, outcomeFields(c, r)...)}
 }
 
-// stateText is the state of a request, and that of its grant when it cannot be used now.
-func stateText(r client.Request, now statement.Time) string {
+// StateText is the state of a request, and that of its grant when it cannot be used now.
+func StateText(r client.Request, now statement.Time) string {
 	switch state := string(r.State(now)); {
 	case r.Grant == nil || r.Grant.Phase(now) == broker.PhaseActive:
 		return state
@@ -120,7 +120,7 @@ func decisionFields(d client.Decision, pending bool, now statement.Time) []term.
 	}
 	verb := map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}[d.Verdict]
 	text := append([]string{fmt.Sprintf("%s, %s", d.Person, cli.Time(d.Created, now))}, touchText(d.Signer)...)
-	text = append(text, cli.NonEmpty(providersWordText(d.SignedIn))...)
+	text = append(text, cli.NonEmpty(ProvidersWordText(d.SignedIn))...)
 	if d.Duration > 0 {
 		text = append(text, "for no longer than "+cli.Duration(d.Duration))
 	}

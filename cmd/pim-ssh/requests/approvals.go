@@ -1,7 +1,8 @@
-package main
+package requests
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -13,8 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/cli"
 )
 
-// checkMayDecide reports why the person cannot decide a request now.
-func checkMayDecide(c *cli.Connection, r client.Request) error {
+// CheckMayDecide reports why the person cannot decide a request now.
+func CheckMayDecide(c *cli.Connection, r client.Request) error {
 	now := c.Clock()
 	state := r.State(now)
 	switch s := c.SignedIn(); {
@@ -23,7 +24,7 @@ func checkMayDecide(c *cli.Connection, r client.Request) error {
 	case r.Person == c.Person() || c.Owns(r):
 		return cli.Denied("ask one of "+peopleText(r.Needs)+" to run pim-ssh inbox",
 			"you cannot approve or deny your own request")
-	case !approves(c.Policy(), c.Person(), r.Role):
+	case !Approves(c.Policy(), c.Person(), r.Role):
 		return cli.Denied(groupsHint(c, "pim-ssh inbox", c.Policy().Roles[r.Role].ApproverNames()), "you are not an approver of %s", r.Role)
 	case state == api.Pending && !c.Policy().Decides(c.Person(), r.Role, now.Sub(r.Created)):
 		return cli.Denied("pim-ssh inbox", "you may decide for the approvers of %s from %s on", r.Role,
@@ -87,8 +88,8 @@ func peopleText(needs []broker.Need) string {
 	return strings.Join(names, ", ")
 }
 
-// needsText names the approvals that are missing: "1 of [bob, carol] and 1 of [frank]".
-func needsText(needs []broker.Need) string {
+// NeedsText names the approvals that are missing: "1 of [bob, carol] and 1 of [frank]".
+func NeedsText(needs []broker.Need) string {
 	parts := make([]string, len(needs))
 	for i, need := range needs {
 		parts[i] = fmt.Sprintf("%d of [%s]", need.Count, peopleText([]broker.Need{need}))
@@ -105,7 +106,7 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 	var lines []string
 	for _, f := range doc.Roles[r.Role].Fallback {
 		from := r.Created.Add(f.After)
-		people := othersOf(doc, f.From, r.Person)
+		people := OthersOf(doc, f.From, r.Person)
 		if from > now && from < r.Expires && len(people) > 0 {
 			lines = append(lines, fmt.Sprintf("%s: also %s", cli.Time(from, now),
 				strings.Join(people, ", ")))
@@ -125,8 +126,13 @@ func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	return 0
 }
 
-// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
-func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
+// OthersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
+func OthersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
 	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
 	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
+}
+
+// Approves reports whether the person may decide requests for a role, at once or as a stand-in.
+func Approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
+	return doc.Decides(person, role, math.MaxInt32)
 }

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -24,7 +24,8 @@ type reviewedJSON struct {
 	Index uint64         `json:"index"`
 }
 
-func reviewCommand(env *cli.Env) *cobra.Command {
+// ReviewCommand is pim-ssh review.
+func ReviewCommand(env *cli.Env) *cobra.Command {
 	var why, key string
 	cmd := &cobra.Command{
 		Use:   "review ID...",
@@ -74,7 +75,7 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		c.Term.StderrCard(requestCard(ctx, c, r).With(
+		c.Term.StderrCard(Card(ctx, c, r).With(
 			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",

@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request)
 	if body.At != 0 {
 		body.At = max(body.At, body.Created)
 	}
-	return body, checkEligible(c, body.Role)
+	return body, CheckEligible(c, body.Role)
 }
 
 // signInToDecide is signInToAsk for a decision.
@@ -123,8 +123,8 @@ func groupsHint(c *cli.Connection, hint string, names []policy.Name) string {
 	return fmt.Sprintf("%s; if you are in %s by now: %s", hint, which, c.LoginCommand(again))
 }
 
-// warnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
-func warnOfEndedSignIn(c *cli.Connection) {
+// WarnOfEndedSignIn tells a listed person that their inbox lacks what waits for their groups.
+func WarnOfEndedSignIn(c *cli.Connection) {
 	s := c.SignedIn()
 	if s == nil || c.Clock() < s.Until || !c.SignsByListedKey() {
 		return

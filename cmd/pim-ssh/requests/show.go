@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -15,7 +15,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func showCommand(env *cli.Env) *cobra.Command {
+// ShowCommand is pim-ssh show.
+func ShowCommand(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show ID",
 		Short: "show a request or an entry by break-glass in full, as its signed bytes say",
@@ -62,7 +63,7 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	why := whyRevoked(ctx, c, r)
 	switch {
 	case !c.JSON():
-		card := requestCard(ctx, c, r)
+		card := Card(ctx, c, r)
 		if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
 			card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
 		}

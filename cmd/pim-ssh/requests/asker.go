@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"fmt"
@@ -91,9 +91,9 @@ func askerFields(r client.Request, now statement.Time) []term.Field {
 	if asker == nil {
 		return nil
 	}
-	fields := []term.Field{{Label: "known by", Lines: []string{knownByText(r.SignedIn)}}}
+	fields := []term.Field{{Label: "known by", Lines: []string{KnownByText(r.SignedIn)}}}
 	if s := asker.SignIn; s != nil {
-		fields = append(fields, signInFields(s, now)...)
+		fields = append(fields, SignInFields(s, now)...)
 	}
 	for _, known := range jobClaims {
 		fields = append(fields, term.Field{Label: known.label, Lines: cli.NonEmpty(asker.Claims[known.claim]), Quoted: true})
@@ -112,15 +112,15 @@ func claimLines(m policy.Machine) []string {
 	return lines
 }
 
-func knownByText(s *policy.SignIn) string {
+func KnownByText(s *policy.SignIn) string {
 	if s.ProvidersWord() {
 		return fmt.Sprintf("the word of %s alone: the policy does not list this key", s.Issuer)
 	}
 	return "a key that the policy lists"
 }
 
-// signInFields describes a sign-in, with the groups that it has.
-func signInFields(s *policy.SignIn, now statement.Time) []term.Field {
+// SignInFields describes a sign-in, with the groups that it has.
+func SignInFields(s *policy.SignIn, now statement.Time) []term.Field {
 	when := fmt.Sprintf("at %s, %s", s.Issuer, cli.Time(s.At, now))
 	if s.SecondFactor {
 		when += ", with a second factor"
@@ -136,8 +136,8 @@ func signInFields(s *policy.SignIn, now statement.Time) []term.Field {
 	}
 }
 
-// providersWordText marks, in a table or beside a decision, somebody whose key the policy does not list.
-func providersWordText(s *policy.SignIn) string {
+// ProvidersWordText marks, in a table or beside a decision, somebody whose key the policy does not list.
+func ProvidersWordText(s *policy.SignIn) string {
 	if !s.ProvidersWord() {
 		return ""
 	}
@@ -149,7 +149,7 @@ func cutShortText(r client.Request, now statement.Time) []string {
 	if s := r.CutShortBy(); s != nil {
 		return []string{fmt.Sprintf("cut short: the sign-in of %s ends then", s.Person)}
 	}
-	if s := r.FirstSignInToEnd(); r.Grant == nil && s != nil && isOpen(r, now) && s.Until < max(now, r.At).Add(r.Duration) {
+	if s := r.FirstSignInToEnd(); r.Grant == nil && s != nil && IsOpen(r, now) && s.Until < max(now, r.At).Add(r.Duration) {
 		return []string{fmt.Sprintf("cut short at %s, when the sign-in of %s ends", s.Until, s.Person)}
 	}
 	return nil

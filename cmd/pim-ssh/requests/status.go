@@ -1,4 +1,4 @@
-package main
+package requests
 
 import (
 	"context"
@@ -16,7 +16,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
 
-func statusCommand(env *cli.Env) *cobra.Command {
+// StatusCommand is pim-ssh status.
+func StatusCommand(env *cli.Env) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "status [ID]",
@@ -58,16 +59,16 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	now := c.Clock()
 	var own []client.Request
 	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
-	verified := verifiedRequests(ctx, c, views)
+	verified := VerifiedRequests(ctx, c, views)
 	for _, r := range verified {
 		if !c.Owns(r) {
 			continue
 		}
-		collectIfReady(ctx, c, r)
-		if all || isOpen(r, now) {
+		CollectIfReady(ctx, c, r)
+		if all || IsOpen(r, now) {
 			own = append(own, r)
 		}
-		if unknownHosts == nil && r.Grant != nil && isOpen(r, now) {
+		if unknownHosts == nil && r.Grant != nil && IsOpen(r, now) {
 			ssh.WarnOfVoidHosts(c, *r.Grant, enrolled)
 		}
 	}
@@ -94,8 +95,8 @@ func listStatus(ctx context.Context, c *cli.Connection, all bool) error {
 	return nil
 }
 
-// verifiedRequests returns the requests of a list that verify, and warns of the others.
-func verifiedRequests(ctx context.Context, c *cli.Connection, views []api.RequestView) []client.Request {
+// VerifiedRequests returns the requests of a list that verify, and warns of the others.
+func VerifiedRequests(ctx context.Context, c *cli.Connection, views []api.RequestView) []client.Request {
 	var all []client.Request
 	for _, view := range views {
 		r, err := c.VerifyViewContext(ctx, view)
@@ -108,8 +109,8 @@ func verifiedRequests(ctx context.Context, c *cli.Connection, views []api.Reques
 	return all
 }
 
-// isOpen reports whether a request may still become a grant, or is one that is waiting or active.
-func isOpen(r client.Request, now statement.Time) bool {
+// IsOpen reports whether a request may still become a grant, or is one that is waiting or active.
+func IsOpen(r client.Request, now statement.Time) bool {
 	switch r.State(now) {
 	case api.Pending:
 		return r.Invalid == nil
@@ -150,10 +151,10 @@ func printStatusJSON(ctx context.Context, c *cli.Connection, own []client.Reques
 	return nil
 }
 
-// collectIfReady collects the certificate of a grant for which an earlier `request` did not wait: its key is still in
+// CollectIfReady collects the certificate of a grant for which an earlier `request` did not wait: its key is still in
 // the runtime directory. It removes the key of a request or grant that is over.
-func collectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
-	if !isOpen(r, c.Clock()) {
+func CollectIfReady(ctx context.Context, c *cli.Connection, r client.Request) {
+	if !IsOpen(r, c.Clock()) {
 		if !c.Grants.HasFiles(r.Dossier.Stem()) {
 			return
 		}
@@ -186,7 +187,7 @@ func showStatus(ctx context.Context, c *cli.Connection, id string) error {
 		return err
 	}
 	if c.Owns(r) {
-		collectIfReady(ctx, c, r)
+		CollectIfReady(ctx, c, r)
 	}
 	return printInFull(ctx, c, r, id)
 }
