@@ -21,6 +21,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/standing"
 	"pim-ssh/cmd/pim-ssh/sudo"
 	"pim-ssh/cmd/pim-ssh/totp"
+	"pim-ssh/cmd/pim-ssh/web"
 )
 
 // commands returns every command, grouped by the people who type it.
@@ -56,7 +57,7 @@ func commands(env *cli.Env) *cobra.Command {
 	}{
 		{"everybody", "For everybody:", []*cobra.Command{joinCommand(env), login.Command(env), login.LogoutCommand(env),
 			whoamiCommand(env), rolesCommand(env),
-			ssh.SetupCommand(env), requests.ExplainCommand(env), totp.Command(env), versionCommand(env)}},
+			ssh.SetupCommand(env), requests.ExplainCommand(env), totp.Command(env), web.Command(env), versionCommand(env)}},
 		{"engineers", "For engineers:", []*cobra.Command{requests.Command(env), requests.ConfirmCommand(env), sudo.Command(env),
 			requests.StatusCommand(env),
 			requests.ExtendCommand(env), requests.WithdrawCommand(env), requests.ReturnCommand(env), renewCommand(env), ssh.Command(env),

@@ -53,6 +53,13 @@ func (e *Env) OpenTerminal() {
 		Colour: term.Colour(term.IsTerminal(e.Stderr), e.Getenv)})
 }
 
+// With returns the same environment with another terminal, and text as its format. Another goroutine may use it.
+func (e *Env) With(t *term.Terminal) *Env {
+	return &Env{Stdout: e.Stdout, Stderr: e.Stderr, Getenv: e.Getenv, Now: e.Now, Random: e.Random, UID: e.UID,
+		Windows: e.Windows, OtherHome: e.OtherHome, HostAgent: e.HostAgent, LookupHost: e.LookupHost, SignIn: e.SignIn,
+		NoInput: e.NoInput, Term: t, Command: e.Command}
+}
+
 // JSON reports whether results are printed as JSON.
 func (e *Env) JSON() bool { return e.Format == JSON }
 

@@ -6,10 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
 	"pim-ssh/broker/text"
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // browserCommand returns the command that opens an address, or nil where no browser would appear before the person.
@@ -81,4 +83,14 @@ func complaint(stderr *os.File) string {
 		return ": " + text.Shorten(strings.Join(words, " "), maxComplaint)
 	}
 	return ""
+}
+
+// OpenBrowser opens an address in the person's browser, and reports whether there is one. It warns if that fails.
+func OpenBrowser(env *cli.Env, address string) bool {
+	command := browserCommand(env.Getenv, runtime.GOOS, address)
+	if command == nil {
+		return false
+	}
+	go func() { env.Term.Warn("%s", <-startBrowser(command)) }() // ends with the process at the latest
+	return true
 }

@@ -1,0 +1,99 @@
+package web
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"html"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/login"
+)
+
+// Command is pim-ssh web.
+func Command(env *cli.Env) *cobra.Command {
+	var noBrowser bool
+	cmd := &cobra.Command{
+		Use:   "web",
+		Short: "open your inbox, access, hosts and alerts in a browser",
+		Long: "Serves pages on 127.0.0.1 until Ctrl-C, prints their address and opens it in your browser. The address\n" +
+			"is a secret. The pages verify what they show as the commands do. Before anything is signed, this\n" +
+			"terminal shows it, and waits for your yes or for a touch of your security key.",
+		Args: cli.NoArgs("pim-ssh web"),
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, noBrowser) },
+	}
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the address")
+	return cmd
+}
+
+func run(ctx context.Context, env *cli.Env, noBrowser bool) error {
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	if err != nil {
+		return fmt.Errorf("listening on 127.0.0.1: %w", err)
+	}
+	defer listener.Close()
+	s, err := newServer(ctx, env, listener.Addr().(*net.TCPAddr).AddrPort(), rand.Text())
+	if err != nil {
+		return err
+	}
+	if env.JSON() {
+		if err := env.Term.JSON(map[string]string{"address": s.address()}); err != nil {
+			return err
+		}
+	} else {
+		env.Term.Result("%s", s.address())
+	}
+	env.Term.Info("keep this address to yourself, and this terminal open: it asks before anything is signed. Ctrl-C stops")
+	if !noBrowser {
+		remove, err := openBrowser(env, s.address())
+		if err != nil {
+			env.Term.Warn("%s; open the address yourself", err)
+		} else {
+			defer remove()
+		}
+	}
+	return s.serve(ctx, listener)
+}
+
+// openBrowser hands the browser a private file that leads to the address. Every account can read a program's arguments.
+func openBrowser(env *cli.Env, address string) (remove func(), err error) {
+	dir, err := env.RuntimeDir()
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(dir, fmt.Sprintf("web-%d.html", os.Getpid()))
+	page := fmt.Sprintf(`<!doctype html><title>pim-ssh</title><meta http-equiv="refresh" content="0;url=%s">`,
+		html.EscapeString(address))
+	if err := cli.WriteFile(path, []byte(page), 0o600); err != nil {
+		return nil, err
+	}
+	remove = func() { os.Remove(path) }
+	file := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/")}
+	if !login.OpenBrowser(env, file.String()) {
+		remove()
+		return nil, errors.New("there is no browser here")
+	}
+	return remove, nil
+}
+
+// serve answers until the context ends.
+func (s *server) serve(ctx context.Context, listener net.Listener) error {
+	web := &http.Server{Handler: s.guard(s.routes(ctx)), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute,
+		IdleTimeout: time.Minute, MaxHeaderBytes: 2 * maxForm}
+	defer context.AfterFunc(ctx, func() { web.Close() })()
+	err := web.Serve(ownConnections{listener, s.env.UID})
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,48 @@
+package web
+
+import (
+	"crypto/subtle"
+	"net"
+	"net/http"
+	"strings"
+
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+// maxForm is the most bytes that a form may have.
+const maxForm = 128 << 10
+
+// guard lets a request through only if it names this server's own address, has the secret, and, unless it only reads,
+// comes from one of these pages. The secret is the first part of the path and no cookie, because a browser sends a
+// cookie to every port of a host.
+func (s *server) guard(next http.Handler) http.Handler {
+	next = http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(http.StripPrefix("/"+s.secret, next), maxForm))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ui.Headers(w.Header())
+		secret, _, under := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+		switch {
+		case r.Host != s.at.String(): // a foreign name that resolves to 127.0.0.1
+			http.Error(w, "Open the address that pim-ssh web printed, with 127.0.0.1.", http.StatusMisdirectedRequest)
+		case subtle.ConstantTimeCompare([]byte(secret), []byte(s.secret)) != 1 || !under:
+			http.Error(w, "Open the whole address that pim-ssh web printed. It is new at each start.", http.StatusForbidden)
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// ownConnections closes the connections of other accounts before it reads from them.
+type ownConnections struct {
+	net.Listener
+	uid int
+}
+
+func (l ownConnections) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil || !fromOtherAccount(conn, l.uid) {
+			return conn, err
+		}
+		conn.Close()
+	}
+}

@@ -1,0 +1,49 @@
+package web
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// fromOtherAccount reports whether the kernel lists the other end of a connection under another uid. It lists none for a
+// browser outside a virtual machine, as with WSL; the secret alone then keeps others out.
+func fromOtherAccount(conn net.Conn, uid int) bool {
+	from, to := conn.RemoteAddr().(*net.TCPAddr), conn.LocalAddr().(*net.TCPAddr)
+	owner := socketOwner("/proc/net/tcp", procAddress(from.IP.To4(), from.Port), procAddress(to.IP.To4(), to.Port))
+	if owner == "" {
+		owner = socketOwner("/proc/net/tcp6", procAddress(from.IP.To16(), from.Port), procAddress(to.IP.To16(), to.Port))
+	}
+	return owner != "" && owner != strconv.Itoa(uid)
+}
+
+// socketOwner returns the uid of a socket in one of the kernel's tables, or "".
+func socketOwner(table, local, remote string) string {
+	file, err := os.Open(table)
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	ends := " " + local + " " + remote + " "
+	for lines := bufio.NewScanner(file); lines.Scan(); {
+		if _, rest, found := strings.Cut(lines.Text(), ends); found {
+			if fields := strings.Fields(rest); len(fields) > 4 { // state, queues, timer, retransmits, uid
+				return fields[4]
+			}
+		}
+	}
+	return ""
+}
+
+// procAddress writes an address as those tables do.
+func procAddress(ip net.IP, port int) string {
+	var words strings.Builder
+	for ; len(ip) > 0; ip = ip[4:] {
+		fmt.Fprintf(&words, "%08X", binary.NativeEndian.Uint32(ip))
+	}
+	return fmt.Sprintf("%s:%04X", &words, port)
+}

@@ -1,0 +1,63 @@
+package web
+
+import (
+	"context"
+	"embed"
+	"net/http"
+	"net/netip"
+	"sync/atomic"
+
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+//go:embed templates static
+var files embed.FS
+
+var templates = ui.Parse(files, "templates/*.html")
+
+// server is one run of pim-ssh web.
+type server struct {
+	env    *cli.Env
+	at     netip.AddrPort
+	secret string
+
+	reader *connection
+	frame  atomic.Pointer[frame]
+	audit  *auditViews
+}
+
+// newServer reads once, so that a touch or a passphrase for reads is asked for before the browser opens.
+func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret string) (*server, error) {
+	s := &server{env: env, at: at, secret: secret, reader: newConnection(env), audit: newAuditViews(env)}
+	_, err := s.reader.use(ctx, func(c *cli.Connection) error {
+		s.setFrame(c)
+		return nil
+	})
+	return s, err
+}
+
+func (s *server) address() string { return "http://" + s.at.String() + "/" + s.secret + "/" }
+
+// routes returns the pages. What forms start ends with ctx.
+func (s *server) routes(ctx context.Context) http.Handler {
+	mux := http.NewServeMux()
+	ui.Assets(mux, "/")
+	static, _ := files.ReadDir("static") // it is embedded
+	for _, file := range static {
+		mux.HandleFunc("GET /"+file.Name(), func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFileFS(w, r, files, "static/"+file.Name())
+		})
+	}
+	for _, v := range s.views() {
+		mux.HandleFunc("GET /"+v.path, func(w http.ResponseWriter, r *http.Request) { s.show(w, r, v) })
+	}
+	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, s.frame.Load().tabs[0].Link) })
+	return mux
+}
+
+// redirect leads to a page beside this one. http.Redirect would resolve it against a path without the secret.
+func redirect(w http.ResponseWriter, link string) {
+	w.Header().Set("Location", link)
+	w.WriteHeader(http.StatusSeeOther)
+}

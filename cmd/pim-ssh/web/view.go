@@ -1,0 +1,142 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"html/template"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+// readTimeout is how long a view may take.
+const readTimeout = 30 * time.Second
+
+// view is one kind of page.
+type view struct {
+	path  string // one word
+	tab   string // its name in the navigation; "": it has none
+	under string // without a tab: the path of the one that it belongs to
+
+	// refusal returns the sentence for a person whose rights do not give this view, and "" for the others. nil: it is
+	// for everybody.
+	refusal func(*cli.Connection) string
+
+	// read has the connection to itself, with the policy updated. What it warns of stands above the body.
+	read func(ctx context.Context, c *cli.Connection, query url.Values) (content, error)
+
+	reader          *connection // for a slow view, so that it holds up no other; nil: the server's
+	still           bool        // it does not update by itself
+	styles, scripts []string    // files in static
+}
+
+// content is what a view shows. Rows that come and go need an id, by which live.js follows them.
+type content struct {
+	title    string
+	template string
+	data     any
+}
+
+// frame is what stands around every page, by the policy that was seen last.
+type frame struct {
+	person string
+	tabs   []ui.Tab
+}
+
+func (s *server) setFrame(c *cli.Connection) {
+	f := frame{person: string(c.Person())}
+	for _, v := range s.views() {
+		if v.tab != "" && v.refuses(c) == "" {
+			f.tabs = append(f.tabs, ui.Tab{Name: v.tab, Link: v.path})
+		}
+	}
+	s.frame.Store(&f)
+}
+
+func (v view) refuses(c *cli.Connection) string {
+	if v.refusal == nil {
+		return ""
+	}
+	return v.refusal(c)
+}
+
+// page returns an empty page under a tab.
+func (s *server) page(title, tab string) ui.Page {
+	f := s.frame.Load()
+	p := ui.Page{Title: title, Person: f.person, Tabs: slices.Clone(f.tabs)}
+	for i := range p.Tabs {
+		p.Tabs[i].Current = p.Tabs[i].Link == tab
+	}
+	return p
+}
+
+// show reads a view from the brokers and sends it.
+func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(r.Context()), readTimeout,
+		broker.Refusef(broker.Unavailable, "", "no answer within %s", readTimeout))
+	defer cancel()
+	var shown content
+	var body template.HTML
+	status := http.StatusOK
+	notes, err := cmp.Or(v.reader, s.reader).use(ctx, func(c *cli.Connection) error {
+		err := c.Update(ctx)
+		if err != nil {
+			return err
+		}
+		s.setFrame(c)
+		if sentence := v.refuses(c); sentence != "" {
+			shown, status = content{cmp.Or(v.tab, "Not for you"), "sentence", sentence}, http.StatusForbidden
+		} else if shown, err = v.read(ctx, c, r.URL.Query()); err != nil {
+			return err
+		}
+		body, err = ui.Render(templates, shown.template, shown.data)
+		return err
+	})
+	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this"), cmp.Or(v.under, v.path))
+	p.Body, p.Notes, p.Styles, p.Scripts = body, someOf(notes), v.styles, v.scripts
+	p.Status = "Read at " + s.env.Now().UTC().Format("15:04:05") + " UTC."
+	if err != nil {
+		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Nothing could be read."
+	}
+	if !v.still {
+		p.Scripts = append(slices.Clip(p.Scripts), "live.js")
+	}
+	ui.Write(w, status, p)
+}
+
+// maxNotes is how many warnings a page shows.
+const maxNotes = 10
+
+func someOf(notes []string) []string {
+	if notes = slices.Compact(notes); len(notes) <= maxNotes {
+		return notes
+	}
+	return append(notes[:maxNotes], "and "+cli.Count(len(notes)-maxNotes, "more warning"))
+}
+
+func problemOf(err error) *ui.Problem {
+	p := &ui.Problem{Text: err.Error()}
+	if refused, is := errors.AsType[*broker.Error](err); is {
+		p.Hint = refused.Hint
+	}
+	return p
+}
+
+func statusOf(err error) int {
+	switch kind := broker.KindOf(err); {
+	case errors.Is(err, client.ErrArgument):
+		return http.StatusBadRequest
+	case kind == broker.Missing:
+		return http.StatusNotFound
+	case kind == broker.Denied:
+		return http.StatusForbidden
+	}
+	return http.StatusServiceUnavailable
+}
