@@ -10,7 +10,10 @@ import (
 
 // The alert for an entry of a drill differs only in its text: it has the same rule and severity, and the entry waits
 // for a review. Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
-const drillText = "drill, announced by %s: custodians entered %s by break-glass: %s"
+const drillText = DrillPrefix + "%s: custodians entered %s by break-glass: %s"
+
+// DrillPrefix begins the text of a drill's alert, and of no other alert for an entry.
+const DrillPrefix = "drill, announced by "
 
 const (
 	drillEntries                   = 2       // logins of one drill

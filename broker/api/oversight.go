@@ -75,6 +75,25 @@ type Delivery struct {
 	Invalid  bool           `json:"invalid,omitzero"`   // broker.yaml has a mistake
 	Lost     uint64         `json:"lost"`               // how many messages were given up
 	GivenUp  []GivenUp      `json:"given_up,omitempty"` // the last of them
+
+	Ahead    *Ahead         `json:"ahead,omitzero"`
+	Reminded statement.Time `json:"reminded,omitzero"` // fallback approvers whose time came before this were told
+}
+
+// Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 drop it,
+// and send that again.
+type Ahead struct {
+	Critical Position            `json:"critical"`       // before the first critical alert that waits
+	Read     Position            `json:"read"`           // other messages before it were sent, unless they are held
+	Held     map[string]Position `json:"held,omitempty"` // before the first message that waits for a recipient
+
+	Recipients string `json:"recipients"` // what the keys of Held stand for; if broker.yaml changes that, Ahead is void
+}
+
+// Position is a place among events and alerts.
+type Position struct {
+	Events uint64 `json:"events"`
+	Alerts int    `json:"alerts"`
 }
 
 // GivenUp is a message that was never delivered.

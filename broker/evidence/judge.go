@@ -215,7 +215,7 @@ func (f *Folder) tellEnd(a *Access, e event.Event, own []event.Event) {
 		return
 	case *event.GrantRevoked:
 		if !isSigned {
-			a.say("Brokers say that it was revoked at %s%s", e.At, because(e.Why.String()))
+			a.say("Brokers say that it was revoked at %s%s", e.At, because(summary.Reason(e)))
 			return
 		}
 	case *event.GrantReturned, *event.GrantReviewed, *event.EntryReviewed, *event.CertificateIssued:

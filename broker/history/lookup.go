@@ -24,8 +24,17 @@ func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
 	return eventIn[*event.GrantRevoked](h, id.Stem().Request())
 }
 
-// eventIn returns a request's event of one type, which is not a report; nil if it has none.
+// eventIn returns a request's first event of one type; nil if it has none.
 func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error) {
+	all, err := EventsIn[E](h, id)
+	if len(all) == 0 {
+		return none, err
+	}
+	return all[0], err
+}
+
+// EventsIn returns a request's events of one type, which is not a report.
+func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
 	if n, known := h.derived.Index.numbers[string(id)]; known {
@@ -38,11 +47,14 @@ func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error)
 	h.mu.RUnlock()
 	for _, index := range candidates {
 		e, err := h.Event(index)
-		if found, is := e.(E); is || err != nil {
-			return found, err
+		if err != nil {
+			return nil, err
+		}
+		if found, is := e.(E); is {
+			all = append(all, found)
 		}
 	}
-	return none, nil
+	return all, nil
 }
 
 func (x *index) find(l summary.Lookup, size uint64) bits {

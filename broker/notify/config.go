@@ -34,6 +34,7 @@ type Address struct {
 	Digest   string   `yaml:"digest"`
 	Quiet    string   `yaml:"quiet"`
 	GiveUp   string   `yaml:"give_up"`
+	Issuer   string   `yaml:"issuer"` // of a directory: {person} then stands for its people
 }
 
 // sender delivers messages for one recipient.

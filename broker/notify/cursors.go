@@ -28,6 +28,20 @@ func positionOf(d api.Delivery) history.Position {
 	return history.Position{Events: d.Events, Alerts: d.Alerts}
 }
 
+func earlier(a, b history.Position) history.Position {
+	if b.Compare(a) < 0 {
+		return b
+	}
+	return a
+}
+
+func later(a, b history.Position) history.Position {
+	if b.Compare(a) > 0 {
+		return b
+	}
+	return a
+}
+
 // load reads the cursors of these addresses. A new one begins now.
 func (c *cursors) load(path string, names []string, now statement.Time) error {
 	var stored api.Deliveries
@@ -83,6 +97,10 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 		}
 		if positionOf(theirs).Compare(end) > 0 {
 			theirs.Events, theirs.Alerts = end.Events, end.Alerts
+		}
+		if a := theirs.Ahead; a != nil {
+			within := func(p api.Position) api.Position { return api.Position(earlier(history.Position(p), end)) }
+			theirs.Ahead = &api.Ahead{Critical: within(a.Critical), Read: within(a.Read), Held: a.Held, Recipients: a.Recipients}
 		}
 		since := min(own.Since, theirs.Since)
 		if cmp.Or(cmp.Compare(theirs.Epoch, own.Epoch), positionOf(theirs).Compare(positionOf(own)),

@@ -58,7 +58,7 @@ func newTestFeed(t *testing.T, f Feed, ago time.Duration) *testFeed {
 	if err := n.invalid["a"]; err != nil {
 		t.Fatal(err)
 	}
-	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[statement.Person]retry{}}
+	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[recipient]retry{}}
 	return q
 }
 

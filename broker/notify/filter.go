@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/history"
@@ -30,8 +31,8 @@ const (
 )
 
 var topics = map[broker.EventKind]string{
-	"RequestFiled": requests,
-	"GrantOpened":  outcomes, "RequestDenied": outcomes, "RequestWithdrawn": outcomes, "RequestExpired": outcomes,
+	"RequestFiled": requests, kindFallback: requests,
+	"GrantOpened": outcomes, "RequestDenied": outcomes, "RequestWithdrawn": outcomes, "RequestExpired": outcomes,
 	"GrantRevoked": ends, "GrantReturned": ends, "GrantLapsed": ends,
 	kindProposed: requests, kindDeclined: outcomes,
 	summary.KindAlert: alerts,
@@ -43,10 +44,11 @@ type filter struct {
 	severity  policy.Severity
 	roles     []string // none: no row is left out for its role
 	perPerson bool
+	issuer    string // with perPerson: the address is for the people of this directory, and not for listed ones
 }
 
 func newFilter(a Address) (f filter, err error) {
-	f = filter{topics: a.Events, roles: a.Roles}
+	f = filter{topics: a.Events, roles: a.Roles, issuer: a.Issuer}
 	if a.Events == nil {
 		f.topics = []string{requests, outcomes, alerts}
 	}
@@ -64,45 +66,82 @@ func newFilter(a Address) (f filter, err error) {
 // message is a row on its way to one recipient.
 type message struct {
 	summary.Event
-	to         statement.Person // "": the address is shared
+	to         statement.Person // as it stands in the URL; "": the address is shared
+	mailbox    int              // which of the recipients in a URL of mail, from 0
 	before     history.Position
 	deployment string // the start of its id: deployments may share a receiver
+
+	circumstances
+	toAsker bool
+	link    string
 }
 
 // messages returns what an address gets of a row.
-func (f filter) messages(doc *policy.Document, row summary.Event, before history.Position) []message {
-	approvers, inDirectory := approversOf(doc, row)
+func (f filter) messages(doc *policy.Document, m message) []message {
+	approvers, inDirectory := approversOf(doc, m)
 	needsApproval := len(approvers) > 0 || inDirectory
-	if !f.wants(row, needsApproval) {
+	wanted := f.wants(m, needsApproval)
+	if !wanted && !f.wantsPasskeyUse(m) {
 		return nil
 	}
-	if row.Kind == kindProposed {
-		row.Next = "pim-ssh policy approve"
-	} else if topics[row.Kind] == requests && needsApproval {
-		row.Next = "pim-ssh approve " + string(row.Request)
-	} else if topics[row.Kind] == outcomes && row.Request != "" {
-		row.Next = "pim-ssh show " + string(row.Request)
+	if m.Kind == kindProposed {
+		m.Next = "pim-ssh policy approve"
+	} else if topics[m.Kind] == requests && needsApproval {
+		if m.Next = "pim-ssh approve " + string(m.Request); doc.Page != "" {
+			m.link = string(doc.Page) + "/r/" + string(m.Request)
+		}
+	} else if topics[m.Kind] == outcomes && m.Request != "" {
+		m.Next = "pim-ssh show " + string(m.Request)
 	}
 	if !f.perPerson {
-		return []message{{Event: row, before: before}}
+		return []message{m}
+	}
+	var people []statement.Person
+	if wanted {
+		people = concerned(doc, m.Event, mayDecide(doc, m, approvers))
+	}
+	if m.passkey != "" {
+		people = append(people, statement.Person(m.Actor))
 	}
 	var all []message
-	for _, person := range slices.Compact(slices.Sorted(slices.Values(concerned(doc, row, approvers)))) {
-		if _, known := doc.People[person]; known {
-			all = append(all, message{Event: row, to: person, before: before})
+	for _, person := range slices.Compact(slices.Sorted(slices.Values(people))) {
+		one, serves := m, false
+		if one.toAsker = person == m.Person; string(person) != m.Actor {
+			one.passkey = ""
+		}
+		if one.to, serves = f.nameOf(doc, person); serves {
+			all = append(all, one)
 		}
 	}
 	return all
 }
 
-func (f filter) wants(row summary.Event, needsApproval bool) bool {
-	switch topic := topics[row.Kind]; {
-	case row.Kind == kindTest:
+// nameOf returns what stands for a person in the URL, and whether the address is for them.
+func (f filter) nameOf(doc *policy.Document, person statement.Person) (statement.Person, bool) {
+	if f.issuer == "" {
+		_, listed := doc.People[person]
+		return person, listed
+	}
+	name, is := strings.CutSuffix(string(person), "@"+f.issuer)
+	return statement.Person(name), is
+}
+
+func (f filter) hasRole(role statement.RoleName) bool {
+	return len(f.roles) == 0 || slices.Contains(f.roles, string(role))
+}
+
+// wantsPasskeyUse reports whether the address tells the owner of a passkey that it signed the row's statement.
+func (f filter) wantsPasskeyUse(m message) bool {
+	return m.passkey != "" && f.hasRole(m.Role) && (f.perPerson || slices.Contains(f.topics, outcomes))
+}
+
+func (f filter) wants(m message, needsApproval bool) bool {
+	switch topic := topics[m.Kind]; {
+	case m.Kind == kindTest:
 		return true
-	case len(f.roles) > 0 && !slices.Contains(f.roles, string(row.Role)),
-		topic == alerts && !row.Severity.AtLeast(f.severity):
+	case !f.hasRole(m.Role), topic == alerts && !m.Severity.AtLeast(f.severity):
 		return false
-	case slices.Contains(f.topics, everything), row.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
+	case slices.Contains(f.topics, everything), m.Kind == "GrantRevoked" && slices.Contains(f.topics, outcomes):
 		return true
 	case (topic == requests || topic == outcomes) && !needsApproval:
 		return false // nobody waits
@@ -111,19 +150,30 @@ func (f filter) wants(row summary.Event, needsApproval bool) bool {
 	}
 }
 
-// approversOf returns the listed people who decide the request of a row, and whether a directory group does; nobody if
-// it opens by itself.
-func approversOf(doc *policy.Document, row summary.Event) (listed []statement.Person, inDirectory bool) {
-	if row.Kind == kindProposed || row.Kind == kindDeclined {
-		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == row.Actor }), false
+// approversOf returns the listed people who decide the request of a row, now or later, and whether a directory group
+// does; nobody if it opens by itself.
+func approversOf(doc *policy.Document, m message) (listed []statement.Person, inDirectory bool) {
+	if m.Kind == kindProposed || m.Kind == kindDeclined {
+		return slices.DeleteFunc(slices.Clone(doc.Stewards.People), func(p statement.Person) bool { return string(p) == m.Actor }), false
 	}
-	role, asked := doc.Roles[row.Role], doc.As(row.Asker())
-	if row.Role == "" || role.NeedsNoApproval() ||
-		asked.ActiveFor(row.Person, row.Role, row.Hosts, row.At) || asked.ActiveEverywhere(row.Person, row.Role, row.At) {
+	role, asked := doc.Roles[m.Role], doc.As(m.Asker())
+	if m.Role == "" || role.NeedsNoApproval() || m.Kind != kindFallback &&
+		(asked.ActiveFor(m.Person, m.Role, m.Hosts, m.At) || asked.ActiveEverywhere(m.Person, m.Role, m.At)) {
 		return nil, false
 	}
-	return slices.DeleteFunc(doc.Approvers(row.Role), func(p statement.Person) bool { return p == row.Person }),
+	return slices.DeleteFunc(doc.Approvers(m.Role), func(p statement.Person) bool { return p == m.Person }),
 		len(policy.DirectoryGroups(role.ApproverNames())) > 0
+}
+
+// mayDecide leaves out the fallback approvers whose time had not come. A fallback's message goes only to those whom
+// it names.
+func mayDecide(doc *policy.Document, m message, approvers []statement.Person) []statement.Person {
+	return slices.DeleteFunc(approvers, func(p statement.Person) bool {
+		if m.Kind == kindFallback {
+			return !slices.Contains(m.standIns, policy.Name(p))
+		}
+		return m.Request != "" && !doc.Decides(p, m.Role, m.At.Sub(m.created))
+	})
 }
 
 func concerned(doc *policy.Document, row summary.Event, approvers []statement.Person) []statement.Person {

@@ -85,6 +85,11 @@ func (n *Notifier) Deliveries() api.Deliveries {
 	invalid := maps.Clone(n.invalid)
 	n.History.WithDetector(func(d *alert.Detector) {
 		for name, r := range n.routes {
+			if _, known := d.Document().Issuers[statement.IssuerName(r.issuer)]; r.issuer != "" && !r.perPerson {
+				invalid[name] = errors.New("issuer needs {person} in the URL")
+			} else if r.issuer != "" && !known && d.Events > 0 {
+				invalid[name] = fmt.Errorf("issuer: the policy has no issuer %q", r.issuer)
+			}
 			for _, role := range r.roles {
 				if _, known := d.Document().Roles[statement.RoleName(role)]; !known && d.Events > 0 {
 					invalid[name] = fmt.Errorf("roles: the policy has no role %q", role)
@@ -124,7 +129,10 @@ func (n *Notifier) serve(ctx context.Context, epoch fsm.Epoch) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	for name, r := range n.routes {
-		q := &queue{Notifier: n, route: r, name: name, epoch: epoch, retries: map[statement.Person]retry{}}
+		q := &queue{Notifier: n, route: r, name: name, epoch: epoch, retries: map[recipient]retry{}}
+		if !r.isFeed() {
+			q.patience = readEvery
+		}
 		queues.Go(func() { q.run(ctx) })
 	}
 	for ctx.Err() == nil && n.Cluster.Leads() {

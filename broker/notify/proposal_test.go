@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -23,7 +22,7 @@ func TestTheOtherStewardsHearOfAProposedRevision(t *testing.T) {
 	f := filter{topics: []string{requests, outcomes}, perPerson: true}
 	for _, row := range []summary.Event{{Kind: kindProposed, Actor: "dave"}, {Kind: kindDeclined, Actor: "dave"}} {
 		var told []statement.Person
-		for _, m := range f.messages(doc, row, history.Position{}) {
+		for _, m := range f.messages(doc, message{Event: row}) {
 			told = append(told, m.to)
 		}
 		if !slices.Equal(told, []statement.Person{"carol", "gwen"}) {

@@ -45,7 +45,7 @@ func newTestQueueOf(t *testing.T, a Address, d *brokertest.Deployment) *testQueu
 	q.log = d.NewLog(statement.TimeOf(time.Date(2026, 12, 1, 20, 0, 0, 0, time.UTC)))
 	n := New(Config{Addresses: []Address{a}, History: history.New(&q.leaves, func(summary.Event) {}),
 		Now: func() statement.Time { return q.log.Now }, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
-	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[statement.Person]retry{}}
+	q.queue = queue{Notifier: n, route: n.routes["a"], name: "a", retries: map[recipient]retry{}}
 	return q
 }
 
@@ -61,9 +61,17 @@ func (q *testQueue) after(t *testing.T, d time.Duration, pattern string) {
 	}
 	q.fill()
 	for to, r := range q.retries {
-		q.retries[to] = retry{r.pause, time.Now().Add(time.Hour)}
+		q.retries[to] = retry{pause: r.pause, at: time.Now().Add(time.Hour)}
 		if d > 0 {
 			q.retries[to] = retry{pause: r.pause}
+		}
+	}
+	for _, c := range q.critical {
+		if c.hasFailed() {
+			c.retry.at = time.Now().Add(time.Hour)
+		}
+		if d > 0 {
+			c.retry.at = time.Time{}
 		}
 	}
 	q.sendIfDue(t.Context())
@@ -87,7 +95,8 @@ func TestDigestAndQuietHours(t *testing.T) {
 	q.ask("at night")
 	q.after(t, 45*time.Minute, nothing)
 	q.log.Report("db1", statement.Report{What: statement.HostEntered, Service: "sshd"})
-	q.after(t, 0, "at night.*critical: breakglass, db1")
+	q.after(t, 0, "critical: breakglass, db1")
+	q.after(t, 0, "at night")
 	q.ask("later")
 	q.after(t, 9*time.Hour-time.Second, nothing)
 	if d := q.Deliveries()["a"]; d.Events != uint64(len(q.log.Events))-1 {
@@ -119,7 +128,7 @@ func TestRolesAndSeverityLeaveRowsOut(t *testing.T) {
 	q.ask("another role")
 	q.log.Open(q.log.Ask("alice", "root", "db1", "", "x"), "bob") // fast_approval is info
 	q.after(t, 0, "asks for root")
-	q.after(t, 0, "already handled")
+	q.after(t, 0, "already handled by bob: root on db1 for alice is granted")
 	q.after(t, 0, nothing)
 }
 
@@ -129,7 +138,7 @@ func TestARestoreMovesTheCursorBackAndChangesTheIDs(t *testing.T) {
 	q.ask("after")
 	q.cursors.update("a", func(d *api.Delivery) { d.Events = 500 })
 	q.epoch = fsm.Epoch{Number: 1, Index: 2}
-	q.read = q.start()
+	q.resume()
 	q.after(t, 0, "after.*id 2@1,")
 }
 

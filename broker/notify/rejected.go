@@ -29,7 +29,7 @@ func (q *queue) passRejected(ctx context.Context, batch []message) {
 		}
 	}
 	if ctx.Err() == nil {
-		q.retryLater(batch[0].to, err)
+		q.retryLater(batch[0].recipient(), err)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
 
@@ -47,14 +46,12 @@ func (s schedule) quietLength() time.Duration { return (s.until - s.from + day) 
 
 func (s schedule) longestHold() time.Duration { return s.digest + s.quietLength() }
 
-// releases reports whether waiting messages go now. A critical one takes all before it along, to keep the order.
+// releases reports whether waiting messages go now. A test takes all before it along.
 func (s schedule) releases(waiting []message, now statement.Time) bool {
 	if len(waiting) == 0 {
 		return false
 	}
 	quiet := s.zone != nil && (sinceMidnight(now.Std().In(s.zone))-s.from+day)%day < s.quietLength()
 	return !quiet && max(0, now.Sub(waiting[0].At)).Std() >= s.digest || len(waiting) >= maxWaiting ||
-		slices.ContainsFunc(waiting, func(m message) bool {
-			return m.Severity == policy.Critical || m.Kind == kindTest
-		})
+		slices.ContainsFunc(waiting, func(m message) bool { return m.Kind == kindTest })
 }

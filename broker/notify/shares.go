@@ -33,7 +33,7 @@ func (q *queue) countWaiting() map[string]int {
 // add queues the messages of one row, or gives them up. It keeps counts up to date.
 func (q *queue) add(row summary.Event, messages []message, counts map[string]int) {
 	subject := subjectOf(row)
-	if q.giveUp != 0 && subject != "" && len(messages) > 0 && counts[subject] >= maxWaitingOfOne {
+	if !q.isFeed() && subject != "" && len(messages) > 0 && counts[subject] >= maxWaitingOfOne {
 		q.finish(messages, errShareUsed)
 		return
 	}

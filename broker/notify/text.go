@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 )
@@ -69,23 +71,89 @@ var results = map[broker.EventKind]string{"GrantOpened": "granted", "RequestDeni
 	"RequestWithdrawn": "withdrawn", "RequestExpired": "expired", "GrantRevoked": "revoked",
 	"GrantReturned": "returned", "GrantLapsed": "over"}
 
+func notesOf(batch []message) []note {
+	notes := make([]note, len(batch))
+	for i, m := range batch {
+		notes[i] = m.note()
+	}
+	return notes
+}
+
+func (m message) note() note {
+	n := note{preview: m.title(), link: m.link, severity: m.Severity, id: m.ID, at: m.At}
+	if m.Kind != "RequestFiled" && m.Kind != kindFallback {
+		n.lines = append(n.lines, line{text: m.Sentence()})
+	}
+	if m.link == "" {
+		n.lines = append(n.lines, line{label: "why: ", text: cmp.Or(m.Why, m.denial)}, line{label: "ticket: ", text: m.Ticket})
+	} else { // the asker must not be able to put a link that works beside ours
+		inert := strings.NewReplacer("://", "[:]//")
+		n.lines = append(n.lines, line{label: "why, by the asker: ", text: inert.Replace(m.Why)},
+			line{label: "ticket, by the asker: ", text: inert.Replace(m.Ticket)})
+	}
+	n.lines = append(n.lines, line{"extends: ", m.extends, true}, line{"next: ", m.Next, true})
+	if m.passkey != "" {
+		n.lines = append(n.lines, line{"passkey: ", m.passkey, true},
+			line{"if it was somebody else: ", "pim-ssh key block " + m.Actor, true})
+	}
+	if m.link != "" {
+		n.lines = append(n.lines, line{text: "or decide on our page, whose link alone is ours:", ours: true})
+	}
+	return n
+}
+
+// title says who wants what, or what became of it. It has names, and no text that a person or a host wrote.
 func (m message) title() string {
 	hosts := summary.Some(m.Scope(), ", ")
+	access := fmt.Sprintf("%s on %s", m.Role, hosts)
+	if m.extends != "" {
+		access = "an extension of " + access
+	}
 	switch topic := topics[m.Kind]; {
 	case m.Kind == kindTest:
 		return "test by " + m.Actor
 	case m.Kind == kindProposed || m.Kind == kindDeclined:
 		return m.Sentence()
 	case topic == alerts:
-		about := cmp.Or(string(m.Person), hosts, string(m.Role))
-		return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
+		return m.alertTitle(cmp.Or(string(m.Person), hosts, string(m.Role)))
+	case m.Kind == kindFallback:
+		return fmt.Sprintf("%s still waits for %s for %s; %s may decide now", m.Person, access, text.Duration(m.Duration),
+			summary.Some(m.standIns, ", "))
 	case topic == requests:
-		return fmt.Sprintf("%s on %s for %s", m.Sentence(), hosts, text.Duration(m.Duration))
-	case topic == outcomes && m.to != m.Person:
-		return fmt.Sprintf("already handled: %s on %s for %s is %s", m.Role, hosts, m.Person, results[m.Kind])
+		return fmt.Sprintf("%s asks for %s for %s", m.Actor, access, text.Duration(m.Duration))
+	case m.passkey != "" && m.Kind == "StatementRefused":
+		return fmt.Sprintf("a passkey of %s signed something that brokers refused", m.Actor)
+	case m.passkey != "":
+		return fmt.Sprintf("a passkey of %s %s %s for %s", m.Actor,
+			cmp.Or(results[m.Kind], strings.TrimPrefix(m.Sentence(), m.Actor+" ")), access, m.Person)
 	case topic != "":
-		return fmt.Sprintf("%s on %s for %s is %s", m.Role, hosts, m.Person, results[m.Kind])
+		return m.outcomeTitle(fmt.Sprintf("%s for %s is %s", access, m.Person, results[m.Kind]))
 	default:
 		return string(m.Kind)
+	}
+}
+
+func (m message) alertTitle(about string) string {
+	if m.Detail == string(policy.BreakglassEntry) && strings.HasPrefix(m.What, alert.DrillPrefix) {
+		return fmt.Sprintf("%s: drill of break-glass, which began on %s", m.Severity, about)
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s, %s", m.Severity, m.Detail, about), ", ")
+}
+
+// outcomeTitle adds who decided.
+func (m message) outcomeTitle(outcome string) string {
+	by := ""
+	if m.Kind == "GrantOpened" && len(m.approvedBy) > 0 {
+		by = " by " + summary.Some(m.approvedBy, ", ")
+	} else if m.Kind != "GrantOpened" && m.Actor != "" {
+		by = " by " + m.Actor
+	}
+	switch {
+	case topics[m.Kind] != outcomes || m.toAsker:
+		return outcome + by
+	case by == "":
+		return "no longer waits: " + outcome
+	default:
+		return "already handled" + by + ": " + outcome
 	}
 }

@@ -45,5 +45,5 @@ func (s *Server) revocation(_ http.ResponseWriter, r *http.Request) (any, error)
 	if revoked == nil || err != nil {
 		return api.Revocation{}, err
 	}
-	return api.Revocation{Why: revoked.Why.String()}, nil
+	return api.Revocation{Why: summary.Reason(revoked)}, nil
 }

@@ -1,6 +1,9 @@
 package summary
 
 import (
+	"regexp"
+
+	"pim-ssh/broker"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -23,11 +26,23 @@ func Reason(ev event.Event) string {
 	case *event.EligibilityReviewed:
 		return Body[statement.Attestation](e.Proof).Reason
 	case *event.GrantRevoked:
-		return e.Why.String()
+		if e.Proof != nil {
+			return e.Why.String()
+		}
+		return endReason(e.Why)
 	case *event.RequestExpired:
-		return e.Why.String()
+		return endReason(e.Why)
 	}
 	return ""
+}
+
+// foreignKey matches the refusal key-foreign by its words, because rules 4 recorded no codes.
+var foreignKey = regexp.MustCompile(`the \w+ statement names (\S+) but key (\S+) is not theirs`)
+
+// endReason words why the rules ended a request or a grant. They accepted its statements before, so a key that is
+// foreign now was removed, and not forged.
+func endReason(why broker.Reason) string {
+	return foreignKey.ReplaceAllString(why.String(), "a policy change removed $1, or their key $2")
 }
 
 // listedReason is Reason, with the events whose why is empty in the JSON of release 0.1.0.
