@@ -1,0 +1,106 @@
+package notify
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"mime"
+	"mime/quotedprintable"
+	"net/mail"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"pim-ssh/broker/text"
+)
+
+// The lengths of lines in RFC 5322.
+const (
+	foldAt          = 76
+	longestMailLine = 998
+)
+
+// letter is one mail to one mailbox. Its bytes depend on nothing else, so a mail that is sent again, even by another
+// broker, has the same Message-ID.
+type letter struct {
+	from, fromName, to string
+	subject, body      string
+	date               time.Time
+	deployment         string
+}
+
+// bytes returns the mail. eightBit says that the server takes more than ASCII.
+func (l letter) bytes(eightBit bool) []byte {
+	body := l.subject + "\n" + l.body + "\n"
+	tooLong := func(line string) bool { return len(line) > longestMailLine }
+	encoding := "8bit"
+	switch {
+	case !eightBit && !isASCII(body), slices.ContainsFunc(strings.Split(body, "\n"), tooLong):
+		encoding = "quoted-printable"
+	case isASCII(body):
+		encoding = "7bit"
+	}
+	from := l.from
+	if l.fromName != "" {
+		name := (&mail.Address{Name: text.Printable(l.fromName), Address: "a@b"}).String()
+		from = strings.TrimSuffix(name, "<a@b>") + "<" + l.from + ">" // String would spoil an address without a domain
+	}
+	// A reader decodes what looks like an encoded word, and would show a subject that we did not write.
+	subject := strings.ReplaceAll(text.Printable(l.subject), "=?", "= ?")
+	var b bytes.Buffer
+	for _, header := range []string{
+		"Date: " + l.date.UTC().Format(time.RFC1123Z),
+		"From: " + from,
+		"To: " + l.to,
+		"Subject: " + mime.QEncoding.Encode("utf-8", subject),
+		"Message-ID: " + l.id(),
+		"Auto-Submitted: auto-generated",
+		"X-Auto-Response-Suppress: OOF, AutoReply", // Exchange's form of the same
+		"MIME-Version: 1.0",
+		"Content-Type: text/plain; charset=utf-8",
+		"Content-Transfer-Encoding: " + encoding,
+	} {
+		b.WriteString(fold(header) + "\r\n")
+	}
+	b.WriteString("\r\n")
+	if encoding == "quoted-printable" {
+		w := quotedprintable.NewWriter(&b)
+		w.Write([]byte(body)) // a buffer takes all
+		w.Close()
+	} else {
+		b.WriteString(strings.ReplaceAll(body, "\n", "\r\n"))
+	}
+	return b.Bytes()
+}
+
+func (l letter) id() string {
+	domain := l.from[strings.LastIndex(l.from, "@")+1:]
+	if !isASCII(domain) || domain == "" {
+		domain = "pim-ssh.invalid"
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{l.deployment, l.to, l.subject, l.body}))
+	return fmt.Sprintf("<%x@%s>", sum[:16], domain)
+}
+
+// fold breaks a header before spaces, but not before the first word of its value.
+func fold(header string) string {
+	var b strings.Builder
+	width := 0
+	for i, word := range strings.Split(strings.TrimRight(header, " "), " ") {
+		if i > 1 && word != "" && width+1+len(word) > foldAt {
+			b.WriteString("\r\n")
+			width = 0
+		}
+		if i > 0 {
+			word = " " + word
+		}
+		b.WriteString(word)
+		width += len(word)
+	}
+	return b.String()
+}
+
+func isASCII(s string) bool {
+	return !strings.ContainsFunc(s, func(c rune) bool { return c > unicode.MaxASCII })
+}

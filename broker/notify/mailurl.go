@@ -1,0 +1,134 @@
+package notify
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// mailURL is what an smtp:// or smtps:// URL says.
+type mailURL struct {
+	host, port     string
+	user, password string
+	auth           string // none, plain, login, crammd5 or oauth2; "" leaves the choice to the server's offer
+	from, fromName string
+	to             []string
+	clientHost     string
+	dialTimeout    time.Duration
+
+	implicitTLS, startTLS, requireTLS, skipVerify bool
+}
+
+var (
+	// mailAddress matches what is safe in a command and in a header. It needs no domain: a relay may add its own.
+	mailAddress = regexp.MustCompile(`^[^\pC\pZ<>(),;:"\\]{1,254}$`)
+	helloName   = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
+	placeholder = regexp.MustCompile(`\{\w{1,10}\}`)
+)
+
+const maxFromName = 200 // bytes
+
+// parseMailURL quotes no part of the URL in its errors: a password with a special character may end up in any.
+func parseMailURL(address string) (mailURL, error) {
+	parsed, err := url.Parse(address)
+	if err != nil || strings.Contains(parsed.Path+parsed.Fragment, "@") {
+		return mailURL{}, errors.New("the URL is malformed: write special characters of a password as %XX")
+	}
+	if placeholder.MatchString(address) {
+		return mailURL{}, errors.New("unknown placeholder in the URL: want " + personMark)
+	}
+	u := mailURL{host: parsed.Hostname(), port: cmp.Or(parsed.Port(), "25"), user: parsed.User.Username(),
+		startTLS: true, dialTimeout: 10 * time.Second}
+	u.password, _ = parsed.User.Password()
+	if parsed.Scheme == "smtps" {
+		u.port = cmp.Or(parsed.Port(), "465")
+	}
+	u.implicitTLS = u.port == "465"
+	for key, values := range parsed.Query() {
+		if err := u.set(strings.ToLower(key), values[0]); err != nil {
+			return mailURL{}, err
+		}
+	}
+	u.implicitTLS = u.implicitTLS || parsed.Scheme == "smtps"
+	if u.auth == "" && u.user == "" {
+		u.auth = "none"
+	}
+	return u, u.check()
+}
+
+func (u *mailURL) set(key, value string) (err error) {
+	word := strings.ToLower(value)
+	yes := slices.Contains([]string{"yes", "y", "true", "1"}, word)
+	setFlag := func(flag *bool) {
+		if *flag = yes; !yes && !slices.Contains([]string{"no", "n", "false", "0"}, word) {
+			err = fmt.Errorf("%s in the URL: want yes or no", key)
+		}
+	}
+	switch key {
+	case "from", "fromaddress":
+		u.from = strings.ReplaceAll(value, " ", "+") // a query's + was decoded as a space
+	case "to", "toaddresses":
+		u.to = strings.Split(strings.ReplaceAll(value, " ", "+"), ",")
+	case "fromname":
+		u.fromName = value
+	case "clienthost":
+		u.clientHost = value
+	case "subject", "title": // each message has its own
+	case "starttls", "usestarttls":
+		setFlag(&u.startTLS)
+	case "requirestarttls":
+		setFlag(&u.requireTLS)
+	case "skiptlsverify":
+		setFlag(&u.skipVerify)
+	case "auth":
+		if !slices.Contains([]string{"none", "plain", "login", "crammd5", "oauth2", "unknown"}, word) {
+			return errors.New("auth in the URL: want none, plain, login, crammd5 or oauth2")
+		} else if word != "unknown" {
+			u.auth = word
+		}
+	case "encryption":
+		if !slices.Contains([]string{"auto", "none", "explicittls", "implicittls"}, word) {
+			return errors.New("encryption in the URL: want auto, none, explicittls or implicittls")
+		} else if word != "auto" {
+			u.implicitTLS = word == "implicittls"
+		}
+	case "timeout":
+		if u.dialTimeout, err = time.ParseDuration(value); err != nil || u.dialTimeout <= 0 {
+			return errors.New("timeout in the URL: want a duration, such as 10s")
+		}
+	case "usehtml":
+		return errors.New("usehtml would turn people's text into markup: remove it")
+	default:
+		return errors.New("unknown option in the URL: want from, fromname, to, auth, encryption, starttls, " +
+			"requirestarttls, skiptlsverify, clienthost or timeout")
+	}
+	return err
+}
+
+func (u mailURL) check() error {
+	_, portErr := strconv.ParseUint(u.port, 10, 16)
+	switch {
+	case u.host == "" || u.from == "" || len(u.to) == 0:
+		return errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS")
+	case portErr != nil:
+		return errors.New("the port in the URL is above 65535: mail has 25, 465 or 587")
+	case !mailAddress.MatchString(u.from):
+		return errors.New("from in the URL: want one address, such as pim@corp.example; a name goes in fromname")
+	case slices.ContainsFunc(u.to, func(to string) bool { return !mailAddress.MatchString(to) }):
+		return errors.New("to in the URL: want addresses without names, with commas between them")
+	case len(u.fromName) > maxFromName:
+		return fmt.Errorf("fromname in the URL: want at most %d bytes", maxFromName)
+	case u.clientHost != "" && !helloName.MatchString(u.clientHost):
+		return errors.New("clienthost in the URL: want this machine's name")
+	}
+	return nil
+}
+
+func (u mailURL) server() string { return net.JoinHostPort(u.host, u.port) }

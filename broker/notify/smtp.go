@@ -1,0 +1,224 @@
+package notify
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"net/smtp"
+	"net/textproto"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	maxSMTPRead = 1 << 20 // bytes from a server in one session
+	quitTimeout = time.Second
+)
+
+// The steps whose replies say something about one mailbox or one mail.
+const (
+	stepMail    = "MAIL"
+	stepRcpt    = "RCPT"
+	stepContent = "the mail's text"
+)
+
+// smtpSession is a connection that is ready for mail.
+type smtpSession struct {
+	conn   net.Conn
+	client *smtp.Client
+}
+
+// boundedConn ends after maxSMTPRead: net/smtp would keep a reply of any length.
+type boundedConn struct {
+	net.Conn
+	bounded io.Reader
+}
+
+func (c boundedConn) Read(p []byte) (int, error) { return c.bounded.Read(p) }
+
+// openSMTP greets the server, starts TLS and logs in. The caller closes conn.
+func openSMTP(conn net.Conn, u mailURL, config *tls.Config, hostname string) (*smtpSession, error) {
+	config = config.Clone()
+	config.ServerName, config.InsecureSkipVerify = u.host, u.skipVerify
+	conn = boundedConn{conn, io.LimitReader(conn, maxSMTPRead)}
+	if u.implicitTLS {
+		conn = tls.Client(conn, config)
+	}
+	client, err := smtp.NewClient(conn, u.host)
+	if errors.As(err, new(tls.RecordHeaderError)) {
+		return nil, errors.New("this port does not begin with TLS: write smtp:// without encryption, for STARTTLS")
+	} else if err != nil {
+		return nil, inStep("the connection", err)
+	}
+	if err := client.Hello(u.helloName(hostname, conn.LocalAddr())); err != nil {
+		return nil, inStep("EHLO", err)
+	}
+	if !u.implicitTLS && u.startTLS {
+		if offered, _ := client.Extension("STARTTLS"); offered {
+			if err := client.StartTLS(config); err != nil {
+				return nil, inStep("STARTTLS", err)
+			}
+		} else if u.requireTLS {
+			return nil, errors.New("the server offers no STARTTLS, which this address requires: try port 587 or 465")
+		}
+	}
+	s := &smtpSession{conn, client}
+	return s, s.logIn(u)
+}
+
+func ipOf(a net.Addr) netip.Addr {
+	parsed, _ := netip.ParseAddrPort(a.String())
+	return parsed.Addr().Unmap().WithZone("")
+}
+
+// helloName returns this machine's full name, or else its address, as RFC 5321 asks. Strict servers refuse others.
+func (u mailURL) helloName(hostname string, local net.Addr) string {
+	isFull := strings.Contains(hostname, ".") && !strings.HasPrefix(hostname, "localhost.")
+	switch ip := ipOf(local); {
+	case u.clientHost != "" && u.clientHost != "auto":
+		return u.clientHost
+	case helloName.MatchString(hostname) && (isFull || u.clientHost == "auto"):
+		return hostname
+	case ip.Is6():
+		return "[IPv6:" + ip.String() + "]"
+	default:
+		return "[" + ip.String() + "]"
+	}
+}
+
+func (s *smtpSession) logIn(u mailURL) error {
+	_, encrypted := s.client.TLSConnectionState()
+	_, offer := s.client.Extension("AUTH")
+	offered := strings.Fields(strings.ToUpper(offer))
+	var auth smtp.Auth
+	switch {
+	case u.auth == "none":
+		return nil
+	case u.auth == "crammd5": // sends no password
+		auth = smtp.CRAMMD5Auth(u.user, u.password)
+	case !encrypted && !ipOf(s.conn.RemoteAddr()).IsLoopback():
+		return errors.New("the connection has no TLS, so the password was not sent: use a port with STARTTLS, or smtps://")
+	case u.auth == "oauth2":
+		auth = &mechanism{"XOAUTH2", []byte(u.oauthResponse()), []string{""}} // a challenge is an error, and wants no data
+	case u.auth == "login", u.auth == "" && slices.Contains(offered, "LOGIN") && !slices.Contains(offered, "PLAIN"):
+		auth = &mechanism{"LOGIN", nil, []string{u.user, u.password}}
+	default:
+		auth = &mechanism{"PLAIN", []byte(u.plainResponse()), nil}
+	}
+	return inStep("AUTH", s.client.Auth(auth))
+}
+
+func (u mailURL) plainResponse() string { return "\x00" + u.user + "\x00" + u.password }
+func (u mailURL) oauthResponse() string {
+	return "user=" + u.user + "\x01auth=Bearer " + u.password + "\x01\x01"
+}
+
+// mechanism is a way to log in whose answers do not depend on the server's challenges.
+type mechanism struct {
+	name    string
+	initial []byte
+	answers []string
+}
+
+func (m *mechanism) Start(*smtp.ServerInfo) (string, []byte, error) { return m.name, m.initial, nil }
+
+func (m *mechanism) Next(_ []byte, more bool) ([]byte, error) {
+	if !more {
+		return nil, nil
+	} else if len(m.answers) == 0 {
+		return nil, fmt.Errorf("the server asks for more than %s has: set auth in the URL", m.name)
+	}
+	answer := m.answers[0]
+	m.answers = m.answers[1:]
+	return []byte(answer), nil
+}
+
+func (s *smtpSession) send(l letter) error {
+	eightBit, _ := s.client.Extension("8BITMIME")
+	content := l.bytes(eightBit)
+	// Client.Mail declares no size, and asks for SMTPUTF8 without need, which a later server may lack.
+	command := "MAIL FROM:<" + l.from + ">"
+	if offered, value := s.client.Extension("SIZE"); offered {
+		if limit, _ := strconv.Atoi(value); limit > 0 && len(content) > limit {
+			return &smtpReply{stepMail, 552, fmt.Sprintf("5.3.4 its SIZE is %d bytes, and the mail has %d", limit, len(content))}
+		}
+		command += " SIZE=" + strconv.Itoa(len(content))
+	}
+	if eightBit && !isASCII(string(content)) {
+		command += " BODY=8BITMIME"
+	}
+	if offered, _ := s.client.Extension("SMTPUTF8"); offered && !isASCII(l.from+l.to) {
+		command += " SMTPUTF8"
+	}
+	if err := s.client.Text.PrintfLine("%s", command); err != nil {
+		return inStep(stepMail, err)
+	}
+	if _, _, err := s.client.Text.ReadResponse(250); err != nil {
+		return inStep(stepMail, err)
+	}
+	if err := s.client.Rcpt(l.to); err != nil {
+		return inStep(stepRcpt, err)
+	}
+	w, err := s.client.Data()
+	if err != nil {
+		return inStep("DATA", err)
+	}
+	if _, err := w.Write(content); err != nil {
+		return inStep(stepContent, err)
+	}
+	return inStep(stepContent, w.Close())
+}
+
+// quit reports no error: a mail that the server took is delivered, however the session ends.
+func (s *smtpSession) quit() {
+	s.conn.SetDeadline(time.Now().Add(quitTimeout))
+	s.client.Quit()
+}
+
+// smtpReply is a server's no.
+type smtpReply struct {
+	step string
+	code int
+	text string // may begin with a status of RFC 3463
+}
+
+func inStep(step string, err error) error {
+	if reply, is := errors.AsType[*textproto.Error](err); is {
+		return &smtpReply{step, reply.Code, reply.Msg}
+	} else if errors.Is(err, io.EOF) {
+		return fmt.Errorf("the server hung up in answer to %s", step)
+	} else if err != nil {
+		return fmt.Errorf("%s: %w", step, err)
+	}
+	return nil
+}
+
+func (r *smtpReply) Error() string {
+	return fmt.Sprintf("the server answered %s with %d %s", r.step, r.code, r.text)
+}
+
+func (r *smtpReply) hasStatus(prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(r.text, prefix) })
+}
+
+func (r *smtpReply) mailboxFull() bool { return r.hasStatus("5.2.2") }
+
+func (r *smtpReply) tooLarge() bool {
+	return r.code/100 == 5 && r.hasStatus("5.3.4", "5.2.3") || r.code == 552 && r.step != stepRcpt && !r.mailboxFull()
+}
+
+func (r *smtpReply) refusesContent() bool {
+	return r.step == stepContent && r.code/100 == 5 && !r.mailboxFull()
+}
+
+// refusesMailbox reports that the recipient does not exist. Servers also answer RCPT with what they have against the
+// sender, its login or relaying: an operator can mend that, so the mail waits.
+func (r *smtpReply) refusesMailbox() bool {
+	return r.step == stepRcpt && slices.Contains([]int{501, 550, 551, 553, 556}, r.code) && !r.mailboxFull() &&
+		!r.hasStatus("5.7.", "5.1.7", "5.1.8")
+}
