@@ -2,7 +2,10 @@
 
 package browsertest
 
-import "github.com/chromedp/cdproto/webauthn"
+import (
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/webauthn"
+)
 
 // An Authenticator is a phone's own, in one tab. Its owner agrees to every prompt.
 type Authenticator struct {
@@ -25,7 +28,19 @@ func (tab *Tab) Authenticator() *Authenticator {
 // Add stores a passkey for a host name. The key is P-256, in PKCS #8.
 func (a *Authenticator) Add(host, user string, key []byte) {
 	a.tab.t.Helper()
-	call(a.tab, webauthn.AddCredential, webauthn.AddCredentialParams{AuthenticatorID: a.id,
-		Credential: &webauthn.Credential{CredentialID: []byte(user + "@" + host), IsResidentCredential: true,
-			RpID: host, PrivateKey: key, UserHandle: []byte(user)}})
+	// cdproto's own Credential always has a member that Debian's Chromium refuses.
+	type credential struct {
+		ID        []byte `json:"credentialId"`
+		Resident  bool   `json:"isResidentCredential"`
+		Host      string `json:"rpId"`
+		Key       []byte `json:"privateKey"`
+		User      []byte `json:"userHandle"`
+		SignCount int    `json:"signCount"`
+	}
+	type params struct {
+		Authenticator webauthn.AuthenticatorID `json:"authenticatorId"`
+		Credential    credential               `json:"credential"`
+	}
+	call(a.tab, cdp.Command[params, cdp.Empty]{Method: webauthn.CommandAddCredential},
+		params{a.id, credential{[]byte(user + "@" + host), true, host, key, []byte(user), 0}})
 }

@@ -8,7 +8,9 @@ package browsertest
 import (
 	"context"
 	"os"
+	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +36,29 @@ type Name struct{ Host, Address string }
 // their addresses, and all others to nothing. Any TLS certificate is accepted.
 func Start(t testing.TB, names ...Name) *Browser {
 	t.Helper()
+	return start(t, names)
+}
+
+// StartAs is Start under another uid, on the network of a process, such as one of a lab's machine. It needs root.
+func StartAs(t testing.TB, uid, pid int, names ...Name) *Browser {
+	t.Helper()
+	home, err := os.MkdirTemp("", "chromium-") // others cannot enter t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(home) })
+	if err := os.Chown(home, uid, uid); err != nil {
+		t.Fatal(err)
+	}
+	id := strconv.Itoa(uid)
+	return start(t, names, chromedp.UserDataDir(home), chromedp.Env("HOME="+home), chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
+		cmd.Path = "/usr/bin/nsenter"
+		cmd.Args = append([]string{"nsenter", "--net", "--target", strconv.Itoa(pid), "-S", id, "-G", id}, cmd.Args...)
+	}))
+}
+
+func start(t testing.TB, names []Name, more ...chromedp.ExecAllocatorOption) *Browser {
+	t.Helper()
 	if _, err := os.Stat(program); err != nil {
 		t.Fatalf("%v: install Debian's package chromium", err)
 	}
@@ -44,7 +69,7 @@ func Start(t testing.TB, names ...Name) *Browser {
 	rules = append(rules, "MAP *.test 127.0.0.1", "MAP *.localhost 127.0.0.1", "MAP * ~NOTFOUND",
 		"EXCLUDE localhost", "EXCLUDE 127.0.0.1", "EXCLUDE ::1")
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), append(
-		slices.Clone(chromedp.DefaultExecAllocatorOptions[:]),
+		slices.Concat(chromedp.DefaultExecAllocatorOptions[:], more),
 		chromedp.ExecPath(program), chromedp.StartTimeout(patience), chromedp.DisableGPU, chromedp.IgnoreCertErrors,
 		chromedp.Flag("no-sandbox", os.Geteuid() == 0), // Chromium refuses root otherwise
 		chromedp.Flag("host-resolver-rules", strings.Join(rules, ",")),

@@ -18,8 +18,7 @@ func TestTheBrowserReportsWhatAPageDoesWrong(t *testing.T) {
 		io.WriteString(w, `<!doctype html><p>hello</p><script>1</script><img src="https://elsewhere.invalid/a">`)
 	}))
 	defer site.Close()
-	tab := Start(t).Tab(t, Phone)
-	tab.Authenticator()
+	tab := Start(t).Phone(t, NewPasskey(t, "page.test"))
 	tab.Open(strings.Replace(site.URL, "127.0.0.1", "page.test", 1))
 	tab.WaitText("hello")
 	tab.Picture(filepath.Join(t.TempDir(), "page.png"))
@@ -32,9 +31,8 @@ func TestTheBrowserReportsWhatAPageDoesWrong(t *testing.T) {
 	if fetched := strings.Join(tab.Fetched(), " "); !strings.Contains(fetched, "elsewhere.invalid") {
 		t.Errorf("fetched only %s", fetched)
 	}
-	if kind := Eval[string](tab, `navigator.credentials.create({publicKey: {rp: {name: "a"}, challenge: new Uint8Array(16),
-		user: {id: new Uint8Array(1), name: "a", displayName: "a"}, pubKeyCredParams: [{type: "public-key", alg: -7}]}})
-		.then(c => c.type)`); kind != "public-key" {
-		t.Errorf("the authenticator made a %q", kind)
+	const sign = `navigator.credentials.get({publicKey: {challenge: new Uint8Array(16)}}).then(c => c.type)`
+	if kind := Eval[string](tab, sign); kind != "public-key" {
+		t.Errorf("the authenticator answered with a %q", kind)
 	}
 }

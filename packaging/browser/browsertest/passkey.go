@@ -1,0 +1,43 @@
+//go:build browser
+
+package browsertest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/base64"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker/statement"
+)
+
+// A Passkey is made outside the browser, so that a policy can list it before any page runs.
+type Passkey struct {
+	Key     statement.Key
+	private []byte
+}
+
+// NewPasskey makes a passkey for a host name.
+func NewPasskey(t testing.TB, host string) Passkey {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	point, _ := key.PublicKey.Bytes() // neither fails for a key of P-256
+	private, _ := x509.MarshalPKCS8PrivateKey(key)
+	wire := ssh.Marshal(struct{ Name, Curve, Point, Application string }{ssh.KeyAlgoSKECDSA256, "nistp256", string(point), host})
+	return Passkey{statement.Key(ssh.KeyAlgoSKECDSA256 + " " + base64.StdEncoding.EncodeToString(wire)), private}
+}
+
+// Phone opens a tab of a phone's width whose authenticator holds the passkey.
+func (b *Browser) Phone(t testing.TB, key Passkey) *Tab {
+	t.Helper()
+	tab := b.Tab(t, Phone)
+	tab.Authenticator().Add(key.Key.RelyingParty(), "owner", key.private)
+	return tab
+}
