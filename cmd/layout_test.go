@@ -47,7 +47,7 @@ var dependencies = map[string]string{
 	"github.com/hiddeco/sshsig":           "SSHSIG format; ssh-keygen -Y is its oracle here",
 	"github.com/msteinert/pam/v2":         "drives real libpam in tests and doctor",
 	"github.com/boombuler/barcode":        "the QR code of a new secret; otp brings it along anyway",
-	"github.com/nicholas-fedor/shoutrrr":  "mail, chats and pagers by one URL each; the newest for Go 1.26",
+	"github.com/nicholas-fedor/shoutrrr":  "the rarer chats and pagers of released settings; the newest for Go 1.26",
 	"github.com/prometheus/client_golang": "the formats of Prometheus, by its own authors",
 	"github.com/pquerna/otp":              "RFC 6238's codes, and the URI that apps read; oathtool is its oracle",
 	"github.com/rogpeppe/go-internal":     "file locks on every system, and testscript for the CLI's tests",

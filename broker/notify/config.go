@@ -100,22 +100,24 @@ func (a Address) route(dir credentials) (r route, err error) {
 		return r, fmt.Errorf("give_up %q: want hours or minutes, such as 48h", a.GiveUp)
 	}
 	r.giveUp += r.longestHold()
-	r.batch = 1
+	address, r.batch = withService(address, a.SigningKey != ""), 1
 	switch {
 	case isHTTP(address) && a.SigningKey == "":
-		return r, errors.New("a webhook needs signing_key; for Slack, Teams and others see broker.yaml(5)")
+		return r, errors.New("a webhook needs signing_key; for a chat, write its name before the URL, as in mattermost+https://")
 	case isHTTP(address):
 		client, err := newPoster(a.Endpoint, address, dir)
 		r.sender = webhook{client, "application/json", rowJSON,
 			[]int{http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity}}
 		return r, err
-	case a.Endpoint != Endpoint{Name: a.Name, URL: a.URL, URLCredential: a.URLCredential}:
-		return r, errors.New("signing_key, authorization, client_cert and ca are for https addresses: remove them")
 	case r.longestHold() > 0:
 		r.batch = digestLines
 	}
 	r.perPerson = strings.Contains(address, personMark)
-	r.sender, err = newService(address)
+	if strings.HasPrefix(address, "smtp://") || strings.HasPrefix(address, "smtps://") {
+		r.sender, err = newMail(a, address, dir)
+	} else {
+		r.sender, err = newChat(a.Endpoint, address, dir)
+	}
 	return r, err
 }
 

@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
-	"pim-ssh/broker/summary"
 )
 
 func TestARequestThatOnlyADirectoryGroupApprovesIsSent(t *testing.T) {
@@ -36,15 +34,4 @@ func TestARequestThatOnlyADirectoryGroupApprovesIsSent(t *testing.T) {
 	q.after(t, 0, "zoe＠corp asks for db-admin.*next: pim-ssh approve "+string(id))
 	q.log.Add(&event.RequestExpired{Request: id})
 	q.after(t, time.Hour, "for zoe＠corp is expired")
-}
-
-func TestNamesInTitlesMentionNobody(t *testing.T) {
-	m := message{Event: summary.Event{Kind: "RequestFiled", Actor: "x@channel@corp", What: "asks for db-admin"}}
-	for _, batch := range [][]message{{m}, {m, m}} {
-		for scheme, want := range map[string]bool{"slack": false, "smtp": true} {
-			if title, body := compose(batch, scheme); strings.Contains(title+body, "@") != want {
-				t.Errorf("%s gets %q, %q", scheme, title, body)
-			}
-		}
-	}
 }

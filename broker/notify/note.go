@@ -44,10 +44,11 @@ const (
 	longestListed = 160 // of a quote in a digest
 )
 
+func printable(s string, most int) string { return text.Shorten(text.Printable(s), most) }
+
 // write returns the title and the body of one note, or of a digest. It cuts each line to so many bytes before it is
 // escaped.
 func (k markup) write(notes []note, most int) (title, body string) {
-	cut := func(s string, most int) string { return text.Shorten(text.Printable(s), most) }
 	title, quoted := notes[0].preview, most
 	if len(notes) > 1 {
 		title, quoted = fmt.Sprintf("%d messages since %s", len(notes), notes[0].at), min(most, longestListed)
@@ -55,19 +56,19 @@ func (k markup) write(notes []note, most int) (title, body string) {
 	var lines []string
 	for _, n := range notes {
 		if len(notes) > 1 {
-			lines = append(lines, "", k.words(cut(n.preview, most)))
+			lines = append(lines, "", k.words(printable(n.preview, most)))
 		}
 		for _, l := range n.lines {
 			if l.text != "" && l.ours {
-				lines = append(lines, l.label+k.words(cut(l.text, most)))
+				lines = append(lines, l.label+k.words(printable(l.text, most)))
 			} else if l.text != "" {
-				lines = append(lines, l.label+k.quote(cut(l.text, quoted)))
+				lines = append(lines, l.label+k.quote(printable(l.text, quoted)))
 			}
 		}
 		if n.link != "" {
 			lines = append(lines, k.link(n.link))
 		}
-		lines = append(lines, k.words(fmt.Sprintf("id %s, %s", n.id, n.at)))
+		lines = append(lines, fmt.Sprintf("id %s, %s", n.id, n.at))
 	}
-	return "pim-ssh: " + k.words(cut(title, most)), strings.Join(lines, "\n")
+	return "pim-ssh: " + k.words(printable(title, most)), strings.Join(lines, "\n")
 }

@@ -26,6 +26,8 @@ type poster struct {
 	key     []byte
 	secrets *strings.Replacer
 	client  *http.Client
+	// The key does not begin with whsec_, and is used as it is. The standard libraries would decode it as base64.
+	isPlainKey bool
 }
 
 const (
@@ -38,8 +40,8 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 	if err != nil || parsed.Host == "" {
 		return nil, errors.New("the URL is malformed: want https://HOST/PATH")
 	}
-	if host := parsed.Hostname(); parsed.Scheme == "http" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		return nil, errors.New("http is for loopback only: use https")
+	if err := checkLoopback(parsed); err != nil {
+		return nil, err
 	}
 	config, errTLS := e.tls(dir)
 	key, errKey := dir.read("signing_key", e.SigningKey)
@@ -52,7 +54,7 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 		&http.Client{
 			Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		}}
+		}, key != "" && !strings.HasPrefix(key, "whsec_")}
 	if authorization != "" {
 		p.header.Set("Authorization", authorization)
 	}
@@ -63,6 +65,13 @@ func newPoster(e Endpoint, address string, dir credentials) (*poster, error) {
 		return nil, fmt.Errorf("signing_key: want %d bytes or more, plain or as whsec_BASE64", minKey)
 	}
 	return p, nil
+}
+
+func checkLoopback(u *url.URL) error {
+	if host := u.Hostname(); u.Scheme == "http" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return errors.New("http is for loopback only: use https")
+	}
+	return nil
 }
 
 // defaultPath gives a path to a URL that has none.
@@ -101,7 +110,11 @@ func (p *poster) post(ctx context.Context, batch []message, contentType string, 
 	request.Header = p.header.Clone()
 	request.Header.Set("Content-Type", contentType)
 	p.sign(request.Header, batch, body)
-	response, err := p.client.Do(request)
+	return exchange(p.client, request)
+}
+
+func exchange(client *http.Client, request *http.Request) (answer, error) {
+	response, err := client.Do(request)
 	if err != nil {
 		return answer{}, errors.Unwrap(err)
 	}

@@ -26,18 +26,37 @@ func (r *refusal) Is(target error) bool { return r.rejected && target == errReje
 
 // refusal returns the error for an answer, with the receiver's explanation. rejected makes it errRejected.
 func (p *poster) refusal(a answer, rejected bool) error {
-	words := fmt.Sprintf("the receiver answered %d %s", a.status, http.StatusText(a.status))
-	if rejected {
-		words = fmt.Sprintf("%v with status %d", errRejected, a.status)
-	} else if a.status/100 == 2 {
-		words += ", which does not confirm the rows (check url and receiver)"
+	switch words := a.String(); {
+	case rejected:
+	case a.status/100 == 2:
+		return explain(words+", which does not confirm the rows (check url and receiver)", a, false, p.secrets)
+	case p.isPlainKey && slices.Contains([]int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden}, a.status):
+		return explain(words+" (a Standard Webhooks library wants this signing_key as whsec_ and its base64)", a, false, p.secrets)
 	}
+	return refuse(a, rejected, p.secrets)
+}
+
+func (a answer) String() string {
+	return fmt.Sprintf("the receiver answered %d %s", a.status, http.StatusText(a.status))
+}
+
+func refuse(a answer, rejected bool, secrets *strings.Replacer) error {
+	if rejected {
+		return explain(fmt.Sprintf("%v with status %d", errRejected, a.status), a, true, secrets)
+	}
+	return explain(a.String(), a, false, secrets)
+}
+
+// explain adds what the receiver said to our words.
+func explain(words string, a answer, rejected bool, secrets *strings.Replacer) error {
 	// Secrets go first: a receiver may repeat the request, and a secret that was cut is not found.
-	if said := strings.Fields(text.Printable(p.secrets.Replace(string(a.body)))); len(said) > 0 {
+	if said := strings.Fields(text.Printable(secrets.Replace(string(a.body)))); len(said) > 0 {
 		words += ": " + strings.Join(said, " ")
 	}
 	return &refusal{text.Shorten(words, maxError), rejected, a.retryAfter}
 }
+
+var urlWord = regexp.MustCompile(`[^/:@?&=,]{6,}`)
 
 // likeToken is the length from which a user's name or a word in a path is taken for a secret: some receivers have their
 // key there.

@@ -1,0 +1,64 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// options are the query of a service's URL, with names in lower case. The forms of the URLs are shoutrrr's, because
+// released settings have them.
+type options map[string]string
+
+func optionsOf(u *url.URL) options {
+	o := options{}
+	for name, values := range u.Query() {
+		o[strings.ToLower(name)] = values[0]
+	}
+	return o
+}
+
+// check refuses a name that is not among the words of known. It does not show the name, which may be a secret.
+func (o options) check(known string) error {
+	for name := range o {
+		if known != "" && !slices.Contains(strings.Fields(known), name) {
+			return fmt.Errorf("the URL has an unknown option: want %s", strings.ReplaceAll(known, " ", ", "))
+		}
+	}
+	return nil
+}
+
+func (o options) has(name string) bool {
+	_, has := o[name]
+	return has
+}
+
+// get returns an option that has several names.
+func (o options) get(names ...string) (value string) {
+	for _, name := range names {
+		value = cmp.Or(value, o[name])
+	}
+	return value
+}
+
+func (o options) list(names ...string) []string {
+	return strings.FieldsFunc(o.get(names...), func(c rune) bool { return c == ',' || c == ' ' })
+}
+
+func (o options) yes(name string) bool {
+	return slices.Contains([]string{"true", "1", "yes", "y"}, strings.ToLower(o[name]))
+}
+
+func (o options) no(name string) bool {
+	return slices.Contains([]string{"false", "0", "no", "n"}, strings.ToLower(o[name]))
+}
+
+// origin returns the scheme and host of a server that people run themselves.
+func (o options) origin(u *url.URL) string {
+	if o.yes("disabletls") || o["scheme"] == "http" {
+		return "http://" + u.Host
+	}
+	return "https://" + u.Host
+}

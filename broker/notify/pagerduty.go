@@ -1,0 +1,67 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/text"
+)
+
+// routingKey matches the key of a service, and that of an orchestration, which begins with R.
+var routingKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
+
+const longestSummary = 1024
+
+// pagerEvent is a trigger of the Events API v2.
+type pagerEvent struct {
+	RoutingKey string `json:"routing_key"`
+	Action     string `json:"event_action"`
+	DedupKey   string `json:"dedup_key"`
+	Payload    struct {
+		Summary  string            `json:"summary"`
+		Source   string            `json:"source"`
+		Severity string            `json:"severity"`
+		Details  map[string]string `json:"custom_details"`
+	} `json:"payload"`
+	Links     []pagerLink `json:"links,omitempty"`
+	Client    string      `json:"client,omitempty"`
+	ClientURL string      `json:"client_url,omitempty"`
+}
+
+type pagerLink struct {
+	Href string `json:"href"`
+}
+
+// openPagerDuty reads pagerduty://HOST/KEY, and an integration's URL, which has the key in its path.
+func openPagerDuty(c *caller, u *url.URL, o options) (channel, error) {
+	path := strings.Split(u.Path, "/")
+	key := slices.IndexFunc(path, routingKey.MatchString)
+	severity := cmp.Or(o["severity"], "error")
+	switch {
+	case key < 0:
+		return channel{}, errors.New("want PagerDuty's integration key of 32 characters, alone or as pagerduty://HOST/KEY")
+	case cmp.Or(o["action"], "trigger") != "trigger":
+		return channel{}, errors.New("PagerDuty drops every action but trigger for a new alert: remove action")
+	case !slices.Contains([]string{"info", "warning", "error", "critical"}, severity):
+		return channel{}, errors.New("the URL's severity is unknown: want info, warning, error or critical")
+	}
+	address := "https://" + cmp.Or(u.Host, "events.pagerduty.com") + "/v2/enqueue"
+	return channel{markup: unlinked, post: func(ctx context.Context, _ string, p post) error {
+		e := pagerEvent{RoutingKey: path[key], Action: "trigger", DedupKey: p.key, Client: o["client"], ClientURL: o["client_url"]}
+		e.Payload.Summary, e.Payload.Source = text.Shorten(p.title, longestSummary), cmp.Or(o["source"], "pim-ssh")
+		e.Payload.Severity, e.Payload.Details = cmp.Or(string(p.severity()), severity), map[string]string{"message": p.body}
+		for _, n := range p.notes {
+			if n.link != "" {
+				e.Links = append(e.Links, pagerLink{n.link})
+			}
+		}
+		r, err := c.callJSON(ctx, http.MethodPost, address, nil, e)
+		return c.verdict(r, err, r.Status == "success", aboutMessage...)
+	}}, nil
+}

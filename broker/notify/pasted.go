@@ -1,0 +1,43 @@
+package notify
+
+import (
+	"errors"
+	"net/url"
+	"regexp"
+	"strings"
+)
+
+// ownHosts are the hosts of the URLs that services give out.
+var ownHosts = map[string]*regexp.Regexp{
+	"slack":     regexp.MustCompile(`^hooks\.slack(-gov)?\.com$`),
+	"teams":     regexp.MustCompile(`\.(logic\.azure\.(com|us)|api\.powerplatform\.com|webhook\.office\.com)$`),
+	"pagerduty": regexp.MustCompile(`^events(\.eu)?\.pagerduty\.com$`),
+	"discord":   regexp.MustCompile(`^((canary|ptb)\.)?discord(app)?\.com$`),
+}
+
+// withService puts the service's name before a URL or key as that service gives it out. A URL with a signing key is
+// a webhook wherever it leads, as in a Logic App; but Slack takes none.
+func withService(address string, signed bool) string {
+	if routingKey.MatchString(address) {
+		return "pagerduty:///" + address
+	}
+	if u, err := url.Parse(address); err == nil && u.Scheme == "https" {
+		for name, hosts := range ownHosts {
+			if hosts.MatchString(strings.ToLower(u.Hostname())) &&
+				(!signed || name == "slack" && strings.HasPrefix(u.Path, "/services/")) {
+				return name + "+" + address
+			}
+		}
+	}
+	return address
+}
+
+// ownURL returns the URL in one of the form SERVICE+URL.
+func ownURL(u *url.URL) (*url.URL, error) {
+	own := *u
+	_, own.Scheme, _ = strings.Cut(u.Scheme, "+")
+	if own.Host == "" {
+		return nil, errors.New("the URL has no host: want SERVICE+https://HOST/PATH")
+	}
+	return &own, checkLoopback(&own)
+}

@@ -1,0 +1,92 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// A TextRun obeys no Markdown, but it does obey {{DATE(…)}}, and Teams obeys <at>.
+var teamsInert = strings.NewReplacer("{{", "{ { ", "<", "‹").Replace
+
+var teamsMarkup = markup{teamsInert, func(s string) string { return teamsInert(unlinked.quote(s)) }, same}
+
+type teamsMessage struct {
+	Type        string            `json:"type"`
+	Summary     string            `json:"summary"`
+	Attachments []teamsAttachment `json:"attachments"`
+}
+
+type teamsAttachment struct {
+	ContentType string    `json:"contentType"`
+	Content     teamsCard `json:"content"`
+}
+
+// teamsCard is an Adaptive Card. Teams has no documented field for the preview, so the title is in each that it may use.
+type teamsCard struct {
+	Schema   string         `json:"$schema"`
+	Type     string         `json:"type"`
+	Version  string         `json:"version"`
+	Fallback string         `json:"fallbackText"`
+	Speak    string         `json:"speak"`
+	Body     []teamsElement `json:"body"`
+}
+
+type teamsElement struct {
+	Type    string         `json:"type"`
+	Spacing string         `json:"spacing,omitempty"`
+	Inlines []teamsElement `json:"inlines,omitempty"`
+	Actions []teamsElement `json:"actions,omitempty"`
+	Text    string         `json:"text,omitempty"`
+	Weight  string         `json:"weight,omitempty"`
+	Title   string         `json:"title,omitempty"`
+	URL     string         `json:"url,omitempty"`
+}
+
+var errConnector = errors.New("this is the URL of an Office 365 connector, which Microsoft has retired: " +
+	"add a webhook in the channel's Workflows, and paste its URL")
+
+func openConnector(*caller, *url.URL, options) (channel, error) { return channel{}, errConnector }
+
+func openTeams(c *caller, u *url.URL, o options) (channel, error) {
+	own, err := ownURL(u)
+	switch {
+	case err != nil:
+		return channel{}, err
+	case strings.HasSuffix(u.Hostname(), ".office.com"):
+		return channel{}, errConnector
+	case !o.has("sig") && c.authorization == "":
+		return channel{}, errors.New("the workflow's URL has no sig=: copy all of it, and let Anyone trigger the workflow")
+	}
+	return channel{markup: teamsMarkup, post: func(ctx context.Context, _ string, p post) error {
+		r, err := c.callJSON(ctx, http.MethodPost, own.String(), nil, teamsMessage{"message", p.title,
+			[]teamsAttachment{{"application/vnd.microsoft.card.adaptive", newTeamsCard(p)}}})
+		// 400 is also the answer of a workflow that is turned off, so it is tried again.
+		return c.verdict(r, err, true, http.StatusRequestEntityTooLarge)
+	}}, nil
+}
+
+func newTeamsCard(p post) teamsCard {
+	run := func(text, weight, spacing string) teamsElement {
+		return teamsElement{Type: "RichTextBlock", Spacing: spacing,
+			Inlines: []teamsElement{{Type: "TextRun", Text: text, Weight: weight}}}
+	}
+	body, spacing := []teamsElement{run(p.title, "bolder", "")}, ""
+	for line := range strings.SplitSeq(p.body, "\n") {
+		switch {
+		case line == "":
+			spacing = "medium"
+			continue
+		case slices.ContainsFunc(p.notes, func(n note) bool { return n.link == line }):
+			body = append(body, teamsElement{Type: "ActionSet",
+				Actions: []teamsElement{{Type: "Action.OpenUrl", Title: "Open", URL: line}}})
+		default:
+			body = append(body, run(line, "", spacing))
+		}
+		spacing = "none"
+	}
+	return teamsCard{"http://adaptivecards.io/schemas/adaptive-card.json", "AdaptiveCard", "1.2", p.title, p.title, body}
+}
