@@ -247,10 +247,10 @@ func (c Chain) Next(doc Document, expires statement.Time) Document {
 	return doc
 }
 
-// LastOwner returns who holds a key in the newest revision that lists it, and that revision; 0 if none does.
+// LastOwner returns who holds a key or passkey in the newest revision that lists it, and that revision; 0 if none does.
 func (c Chain) LastOwner(key statement.Key) (statement.Person, uint64) {
 	for _, link := range slices.Backward(c.links) {
-		if owner, listed := link.doc.KeyOwner(key); listed {
+		if owner, listed := link.doc.KeyOrPasskeyOwner(key); listed {
 			return owner, link.doc.Revision
 		}
 	}

@@ -27,8 +27,7 @@ func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Ex
 		asks := role.Factors.Ask != SecurityKey && slices.ContainsFunc(role.RequesterNames(), speaksFor)
 		parts, filled := role.Quorum(), 0
 		for _, part := range parts {
-			standsIn := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, speaksFor) })
-			if role.Factors.Approve != SecurityKey && (standsIn || slices.ContainsFunc(part.From, speaksFor)) {
+			if d.providerFills(issuer, role, part) {
 				filled++
 			}
 		}
@@ -36,6 +35,13 @@ func (d *Document) Exposure(name statement.RoleName) map[statement.IssuerName]Ex
 		all[issuer] = Exposure{Asks: asks || active, Approves: filled > 0, Opens: active || asks && filled == len(parts)}
 	}
 	return all
+}
+
+// providerFills reports whether a compromised provider could give all approvals of one part of a role's quorum.
+func (d *Document) providerFills(issuer statement.IssuerName, role Role, part Part) bool {
+	speaksFor := func(n Name) bool { return d.IssuerOf(n) == issuer }
+	standsIn := slices.ContainsFunc(role.Fallback, func(f Fallback) bool { return slices.ContainsFunc(f.From, speaksFor) })
+	return role.Factors.Approve != SecurityKey && (standsIn || slices.ContainsFunc(part.From, speaksFor))
 }
 
 // IssuerOf returns the issuer that speaks for a directory's group or a machine, and "" for any other name.

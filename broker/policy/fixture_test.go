@@ -142,6 +142,11 @@ func withEveryField() Document {
 		Pending: hour, Offline: Offline{Mode: OfflineStrict},
 		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true, Record: RecordRequired}
 	d.Recordings = &Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day}
+	d.Page, d.Roles["phoned"] = page, d.Roles["reports"]
+	changeRole(&d, "phoned", func(r *Role) {
+		r.Eligible, r.Approvals, r.PlainKey, r.Trusts, r.SignIn = []Name{"alice"}, Approvals{Count: 1, From: []Name{"bob"}}, false, nil, ""
+		r.Passkeys = 1
+	})
 	return d
 }
 

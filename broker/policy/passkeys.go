@@ -44,6 +44,29 @@ func (d *Document) ListsPasskey(person statement.Person, key statement.Key) bool
 	return slices.Contains(d.People[person].Passkeys, key)
 }
 
+// SignsOnPage reports whether a signature is by a passkey of the person, and was made on exactly the policy's page.
+func (d *Document) SignsOnPage(person statement.Person, s statement.Signer) bool {
+	return d.ListsPasskey(person, s.Key) && Page(s.Origin) == d.Page
+}
+
+// HoldsKeyOrPasskey is HoldsKey for a key that may be a passkey. It does not say that a signature counts.
+func (d *Document) HoldsKeyOrPasskey(person statement.Person, key statement.Key) bool {
+	return d.HoldsKey(person, key) || d.ListsPasskey(person, key)
+}
+
+// KeyOrPasskeyOwner is KeyOwner for a key that may be a passkey.
+func (d *Document) KeyOrPasskeyOwner(key statement.Key) (statement.Person, bool) {
+	if !key.IsPasskey() {
+		return d.KeyOwner(key)
+	}
+	for person, entry := range d.People {
+		if slices.Contains(entry.Passkeys, key) {
+			return person, true
+		}
+	}
+	return "", false
+}
+
 func (c *checker) checkPage() {
 	if c.doc.Page == "" {
 		return

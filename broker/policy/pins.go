@@ -63,6 +63,9 @@ func (c *checker) checkPins() {
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.doc.Pins)) {
 		path := at("pins", string(key))
+		if _, err := statement.ParseKey(string(key)); err != nil {
+			c.report(path, "%v", err)
+		}
 		if c.doc.OperatorKey(key) {
 			c.report(path, "is still an operator's key")
 		}

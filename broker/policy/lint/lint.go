@@ -45,6 +45,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 		l.fewApprovers(path, role)
 		l.securityKeys(path, role)
 		l.signIns(path, name)
+		l.passkeys(path, name)
 		l.ended(path, role, now)
 		l.sudoFrom(below(path, "sudo_from"), role)
 		for _, rule := range role.Sudo {

@@ -48,6 +48,7 @@ func Difference(old, new *policy.Document) []string {
 	c.alerts()
 	c.listedKeysOnly()
 	c.recordings()
+	c.page()
 	c.pools()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {
 		c.role(role)
@@ -87,6 +88,7 @@ func (c *changes) people() {
 		for _, key := range removed {
 			c.add("%s no longer signs with the key %s", person, describeKey(key))
 		}
+		c.passkeys(person)
 		c.subjects(person)
 	}
 }

@@ -43,6 +43,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
 		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
 		field{"recordings", false, func(n ast.Node) { d.Recordings = r.recordings(n) }},
+		field{"page", false, func(n ast.Node) { parseInto(r, n, "page", &d.Page, policy.ParsePage) }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()
@@ -79,6 +80,7 @@ func (r *reader) people(n ast.Node) map[statement.Person]policy.PersonEntry {
 				parseInto(r, n, "account", &one.Account, statement.ParseAccount)
 			}},
 			field{"subjects", false, func(n ast.Node) { one.Subjects = r.subjects(n) }},
+			field{"passkeys", false, func(n ast.Node) { one.Passkeys = r.passkeys(n) }},
 		)
 		people[person] = one
 	})
@@ -106,7 +108,11 @@ func parseKey(written string) (statement.Key, error) {
 		return "", fmt.Errorf("key %.40q: remove the options before the key's type: pim-ssh does not enforce them",
 			written)
 	}
-	return statement.ParseKey(strings.Join(strings.Fields(written)[:2], " "))
+	key, _ := splitKey(written)
+	if key.IsPasskey() {
+		return "", fmt.Errorf("%s is a passkey: it belongs under a person's passkeys", key.Fingerprint())
+	}
+	return statement.ParseKey(string(key))
 }
 
 func (r *reader) groups(n ast.Node) map[policy.GroupName][]statement.Person {

@@ -295,6 +295,7 @@ var roleFields = []roleField{
 	},
 	ownAccountField,
 	recordField,
+	passkeysField,
 }
 
 // The orders in which released commands print fields. A field that is not listed follows, in the order of roleFields.

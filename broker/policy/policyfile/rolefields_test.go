@@ -102,7 +102,8 @@ func TestWrittenPolicyCompilesToItself(t *testing.T) {
 		byHand := Write(&policy.Document{People: want.People, Groups: want.Groups, Stewards: want.Stewards,
 			Operators: want.Operators, Auditors: want.Auditors, Brokers: want.Brokers, Console: want.Console,
 			Breakglass: want.Breakglass, Alerts: want.Alerts, Issuers: want.Issuers, Machines: want.Machines,
-			AuditorGroups: want.AuditorGroups, ListedKeysOnly: want.ListedKeysOnly, Recordings: want.Recordings}) +
+			AuditorGroups: want.AuditorGroups, ListedKeysOnly: want.ListedKeysOnly, Recordings: want.Recordings,
+			Page: want.Page}) +
 			when(len(want.Roles) > 0, "roles:\n")
 		for name, role := range want.Roles {
 			byHand += fmt.Sprintf("  %s:\n    %s\n", name, strings.Join(RoleLines(role), "\n    "))

@@ -18,7 +18,7 @@ func Write(doc *policy.Document) string {
 	for _, name := range slices.Sorted(maps.Keys(doc.People)) {
 		entry := doc.People[name]
 		y.line(1, "%s: {keys: %s, account: %s%s}", scalar(signed, name), flowList(signed, entry.Keys),
-			scalar(signed, entry.Account), subjectsText(entry.Subjects))
+			scalar(signed, entry.Account), subjectsText(entry.Subjects)+passkeysText(entry.Passkeys))
 	}
 	if len(doc.Groups) > 0 {
 		y.line(0, "groups:")
@@ -40,6 +40,7 @@ func Write(doc *policy.Document) string {
 	y.alerts(doc)
 	y.listedKeysOnly(doc)
 	y.recordings(doc)
+	y.page(doc)
 	y.pools(doc)
 	if len(doc.Roles) > 0 {
 		y.line(0, "roles:")

@@ -6,6 +6,8 @@ people:
   zoe:
     account: zoe_ops
     subjects: {corp: 108234567890123456789, partner: none}
+    passkeys:
+      - sk-ecdsa-sha2-nistp256@openssh.com AAAAInNrLWVjZHNhLXNoYTItbmlzdHAyNTZAb3BlbnNzaC5jb20AAAAIbmlzdHAyNTYAAABBBJvRq+OsIro9mUi2Nh1ozKSxGYKAZ7R2ucWy2EAUjUkL/pgZBIXNIex3JYpYyLgaU8rK/IECJZclycCob1SB/ygAAAAPYXBwcm92ZS5leGFtcGxl zoe's phone
     keys:
       - ssh-rsa AAAAB3NzaC1yc2EAAAADAQABAAABgQCmCqkJLh/9FWi6D1ViVi2xO7UcMsDiCrMPd60HtRlqCsWsEp5I8VlAxpltgN5xmOWeolfjA8CSUX577tFbqiPZT8KjPEa6QKupIrO9+L9nEUWesAmYkW4guiFXr5Txe5JGHcXg8lmoKAdQJSGXJf5LJ4xKB9nl7V9HTJNA9Hd+DJzMcCwZo75UhxGUFtoNBY1tZ+34PuYeEWF7Y9h808n8pPn9Z61lMY3B4zQ6rKkuEg9S+fmW5ll8/k0l9SG8PanaTHyZyS0WdWQ2FMtWTjZerdNW3EWSHaXj2NrhAWJpuuhd8tTf/xch1HiGceTmxfWN1mNDzSzWCuwTY/X2LQqJz2TAp0Cf7hyHSbHrDQJ1HAe56/rxyFb/hDwTHN9JahWrIOCqyUrW2XOJlJG683COHEMovso+7HpV6MzGfY1t4fN7a46GFkuCgWKmGypV2gQ5tSbPP4XsEeiutzJZG3yZoDNtPoIPvDYtPcrfGCDMRkvb4amDnho/ElrkgGT/hL0= old laptop
       - sk-ssh-ed25519@openssh.com AAAAGnNrLXNzaC1lZDI1NTE5QG9wZW5zc2guY29tAAAAIADZr+H6Gwd41OGWVAvpeanD9f+5wA5fodueLDgG85vGAAAABHNzaDo= zoe's security key
@@ -167,6 +169,7 @@ roles:
     eligible: [on]
     approvals: {count: 1, from: [zoe]}
     second_factor: totp
+    passkeys: 1
     longest: 1h
   directory:
     hosts: any
@@ -190,6 +193,7 @@ roles:
     longest: 30m
 listed_keys_only: {hosts: {labels: {tier: db}}, except: [svc-backup, ansible]}
 recordings: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], keep: 400d}
+page: https://approve.example
 alerts:
   same_pair: {severity: off}
   denials: {threshold: 2}

@@ -1,0 +1,28 @@
+package lint
+
+import (
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// passkeys warns where a role depends on the page more than it seems to, and of passkeys that nobody has.
+func (l *linter) passkeys(path []string, name statement.RoleName) {
+	role := l.doc.Roles[name]
+	if role.Passkeys == 0 {
+		return
+	}
+	path = below(path, "passkeys")
+	hasPasskey := func(p statement.Person) bool { return len(l.doc.People[p].Passkeys) > 0 }
+	if len(l.doc.FindMembers(role.ApproverNames(), 1, hasPasskey)) == 0 {
+		l.warn(path, "has no effect yet: no approver of this role has a passkey")
+	}
+	for _, issuer := range l.doc.OpenersWithPage(name) {
+		l.warn(path, "lets %s and the page open this role together, without anybody's SSH key: lower it, or keep the two under different administrators", issuer)
+	}
+	if slots := policy.Slots(role.Quorum()); slots > 1 && role.Passkeys == slots {
+		l.warn(path, "is all %d approvals: one compromised page could turn taps into all of them; set it to %d", slots, slots-1)
+	}
+	if role.Factors.Approve == policy.SecurityKey {
+		l.warn(path, "weakens second_factor: a passkey that is not synced counts as a security key, and the page chooses what it signs")
+	}
+}

@@ -1,0 +1,111 @@
+package policy
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+const page Page = "https://approve.example"
+
+func passkey(name string) statement.Key { return signtest.NewPasskey(name, string(page)).Key() }
+
+func setPasskeys(d *Document, person statement.Person, keys ...statement.Key) {
+	entry := d.People[person]
+	entry.Passkeys = keys
+	d.People[person] = entry
+}
+
+func TestPageIsAnOriginAsBrowsersWriteIt(t *testing.T) {
+	for written, host := range map[string]string{
+		"https://approve.corp.example": "approve.corp.example", "https://localhost:8443": "localhost",
+		"": "", "approve.example": "", "http://approve.example": "", "https://Approve.example": "",
+		"https://approve.example/": "", "https://approve.example:443": "", "https://approve.example:65536": "",
+		"https://approve.example:08443": "", "https://192.0.2.1": "", "https://[::1]": "", "https://approve.example.": "",
+		"https://bob@approve.example": "", "https://approve.example\n": "", "https://*.example": "",
+	} {
+		if got, err := ParsePage(written); got.Host() != host || (err == nil) != (host != "") {
+			t.Errorf("%q: host %q, %v", written, got.Host(), err)
+		}
+	}
+}
+
+func TestCheckOfPasskeys(t *testing.T) {
+	role := func(change func(*Role)) func(*Document) {
+		return func(d *Document) { changeRole(d, "phoned", change) }
+	}
+	bobHas := func(keys ...statement.Key) func(*Document) {
+		return func(d *Document) { setPasskeys(d, "bob", keys...) }
+	}
+	var many []statement.Key
+	for i := range MaxPasskeys + 1 {
+		many = append(many, passkey(fmt.Sprint(i)))
+	}
+	for _, c := range []struct {
+		change func(*Document)
+		want   string
+	}{
+		{bobHas(many[:MaxPasskeys]...), "<nil>"},
+		{bobHas(many...), "people.bob.passkeys: has 9 keys: at most 8"},
+		{bobHas(key("another")), "want a key of type sk-ecdsa"},
+		{bobHas(signtest.Public(signtest.SecurityECDSA("bob"))), "for a page's host name"},
+		{bobHas(signtest.NewPasskey("bob", "https://example").Key()), "was made for example, not for approve.example"},
+		{func(d *Document) { setPasskeys(d, "carol", passkey("bob")) }, "is already a passkey of bob"},
+		{func(d *Document) { d.Page = "" }, "people.bob.passkeys: sign only on a page"},
+		{func(d *Document) { d.Page = "" }, "roles.phoned.passkeys: sign only on a page"},
+		{func(d *Document) { d.Page += "/" }, "no path"},
+		{func(d *Document) { d.V = 4 }, "page: "},
+		{func(d *Document) {
+			for name, b := range d.Brokers {
+				b.Address = "Approve.example:7443"
+				d.Brokers[name] = b
+			}
+		}, "give the page a machine of its own"},
+		{func(d *Document) { d.Pins = map[statement.Key][]Pin{passkey("carol"): {}} }, "pins."},
+		{role(func(r *Role) { r.Passkeys = 2 }), "between 0 and the 1 approvals"},
+		{role(func(r *Role) { r.Passkeys = -1 }), "between 0 and the 1 approvals"},
+		{role(func(r *Role) { r.Emergency = true }), "between 0 and the 0 approvals"},
+		{role(func(r *Role) { r.Networks = []string{"10.0.0.0/8"} }), "cannot go with networks"},
+		{role(func(r *Role) { r.SignIn = "corp" }), "cannot go with a sign-in"},
+		{role(func(r *Role) { r.Factors.Approve = SignInFactor }), "cannot go with a sign-in"},
+	} {
+		d := withEveryField()
+		setPasskeys(&d, "bob", passkey("bob"))
+		c.change(&d)
+		d = d.Sorted()
+		if err := d.Check(); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("got %v, want %q", err, c.want)
+		}
+	}
+}
+
+func TestOpenersWithPageAskAndLeaveNoApprovalToAnSSHKey(t *testing.T) {
+	two := Approvals{Count: 2, From: []Name{"bob", "carol"}}
+	for what, c := range map[string]struct {
+		change func(*Role)
+		opens  bool
+	}{
+		"the provider asks, a tap approves": {func(*Role) {}, true},
+		"no passkeys":                       {func(r *Role) { r.Passkeys = 0 }, false},
+		"only a listed key asks":            {func(r *Role) { r.Eligible = []Name{"alice"} }, false},
+		"fewer passkeys than approvals":     {func(r *Role) { r.Approvals = two }, false},
+		"as many":                           {func(r *Role) { r.Approvals, r.Passkeys = two, 2 }, true},
+		"the provider gives the rest":       {func(r *Role) { r.And = []Part{{2, []Name{"corp:leads"}}} }, true},
+		"the approver has no passkey":       {func(r *Role) { r.Approvals.From = []Name{"dave"} }, false},
+		"the provider needs no page":        {func(r *Role) { r.Approvals.From = []Name{"corp:leads"} }, false},
+	} {
+		d := withEveryField()
+		setPasskeys(&d, "bob", passkey("bob"))
+		setPasskeys(&d, "carol", passkey("carol"))
+		changeRole(&d, "phoned", func(r *Role) {
+			r.Eligible = []Name{"corp:analysts"}
+			c.change(r)
+		})
+		if got := d.OpenersWithPage("phoned"); (len(got) == 1) != c.opens {
+			t.Errorf("%s: %v", what, got)
+		}
+	}
+}

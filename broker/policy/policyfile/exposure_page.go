@@ -1,0 +1,43 @@
+package policyfile
+
+import (
+	"fmt"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// PageExposure is what a compromised page could do to one role. `policy check` prints it with -o json.
+type PageExposure struct {
+	Role      statement.RoleName     `json:"role"`
+	Approvals int                    `json:"approvals"`  // that the role needs
+	Passkeys  int                    `json:"passkeys"`   // how many of them the page could get
+	OpensWith []statement.IssuerName `json:"opens_with"` // providers that could open the role with the page, but not alone
+	Lines     []string               `json:"says"`
+}
+
+// PageDenies is what a compromised page could do to every role.
+const PageDenies = "a compromised page could turn a tap into a denial or a revocation, and read the requests and grants of whoever taps"
+
+// PageExposureOf returns what a compromised page could do to a role, beside PageDenies.
+func PageExposureOf(doc *policy.Document, name statement.RoleName) PageExposure {
+	role := doc.Roles[name]
+	e := PageExposure{Role: name, Approvals: policy.Slots(role.Quorum()), Passkeys: role.Passkeys,
+		OpensWith: doc.OpenersWithPage(name), Lines: []string{pageExposureText(role)}}
+	for _, issuer := range e.OpensWith {
+		e.Lines = append(e.Lines, fmt.Sprintf("a compromised %s and a compromised page could open this role together", issuer))
+	}
+	return e
+}
+
+func pageExposureText(role policy.Role) string {
+	const could = "a compromised page could "
+	switch slots := policy.Slots(role.Quorum()); {
+	case role.Passkeys == 0:
+		return could + "approve nothing"
+	case role.Passkeys < slots:
+		return fmt.Sprintf(could+"turn taps into %d of the %d approvals; somebody else must ask, and give the rest",
+			role.Passkeys, slots)
+	}
+	return could + "turn taps into every approval of a request of its choice; somebody eligible must still ask"
+}

@@ -1,0 +1,121 @@
+package policyfile
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// passkeysField is the row of passkeys in roleFields.
+var passkeysField = roleField{
+	key:   "passkeys",
+	read:  func(r *reader, n ast.Node, role *policy.Role) { role.Passkeys = r.number(n, "passkeys") },
+	write: func(_ style, r policy.Role) string { return when(r.Passkeys != 0, strconv.Itoa(r.Passkeys)) },
+	diff: func(c roleChange) {
+		switch after := Passkeys(c.after); {
+		case c.before.Passkeys == c.after.Passkeys && Passkeys(c.before) == after:
+		case after == "":
+			c.add("%s no longer takes approvals by passkey; grants that need one end", c.name)
+		case c.after.Passkeys < c.before.Passkeys:
+			c.add("%s takes %s; grants that need more end", c.name, after)
+		default:
+			c.add("%s takes %s: %s", c.name, after, pageExposureText(c.after))
+		}
+	},
+	explain: func(q Query, r policy.Role) Rule {
+		if r.Passkeys == 0 {
+			return Rule{}
+		}
+		return says(fmt.Sprintf("takes %s, on %s", Passkeys(r), q.Policy.Page), pageExposureText(r))
+	},
+}
+
+// Passkeys says how many approvals of a role may be by passkey: "1 of its 2 approvals by passkey"; "" if none may.
+func Passkeys(role policy.Role) string {
+	switch slots := policy.Slots(role.Quorum()); {
+	case role.Passkeys == 0:
+		return ""
+	case role.Passkeys < slots:
+		return fmt.Sprintf("%d of its %d approvals by passkey", role.Passkeys, slots)
+	}
+	return "every approval by passkey"
+}
+
+// ParsePasskey reads a passkey as the page shows it, and drops the comment at its end.
+func ParsePasskey(written string) (PublicKey, error) {
+	key, comment := splitKey(written)
+	if _, err := statement.ParsePasskey(string(key)); err != nil {
+		return PublicKey{}, fmt.Errorf("%.40q is not a passkey: copy the whole line that the page shows after enrolment", written)
+	}
+	return PublicKey{Key: key, Comment: comment}, nil
+}
+
+// splitKey returns the first two words of a key's line, and the rest.
+func splitKey(written string) (key statement.Key, comment string) {
+	words := strings.Fields(written)
+	n := min(2, len(words))
+	return statement.Key(strings.Join(words[:n], " ")), strings.Join(words[n:], " ")
+}
+
+func (r *reader) passkeys(n ast.Node) []statement.Key {
+	return textList(r, n, "passkeys", func(written string) (statement.Key, error) {
+		public, err := ParsePasskey(written)
+		return public.Key, err
+	})
+}
+
+// passkeysText writes the end of a person's mapping.
+func passkeysText(keys []statement.Key) string {
+	return when(len(keys) > 0, ", passkeys: "+flowList(signed, keys))
+}
+
+func (y *yamlText) page(doc *policy.Document) {
+	if doc.Page != "" {
+		y.line(0, "page: %s", scalar(signed, doc.Page))
+	}
+}
+
+func (c *changes) page() {
+	switch before, after := c.old.Page, c.new.Page; {
+	case before == after:
+	case after == "":
+		c.add("the page %s is gone: passkeys sign nothing, and grants that need one end", before)
+	case before == "":
+		c.add("passkeys sign on the page %s: whoever serves it chooses what a tap signs", after)
+	default:
+		c.add("passkeys sign on the page %s%s: grants that need a tap on the old page end", after, was(string(before)))
+	}
+}
+
+func (c *changes) passkeys(person statement.Person) {
+	removed, added := removedAndAdded(c.old.People[person].Passkeys, c.new.People[person].Passkeys)
+	for _, key := range added {
+		c.add("%s approves, denies and revokes with the passkey %s", person, key.Fingerprint())
+	}
+	for _, key := range removed {
+		c.add("%s no longer signs with the passkey %s", person, key.Fingerprint())
+	}
+}
+
+// AddPasskey gives a person of the file another passkey.
+func (e *Editor) AddPasskey(person statement.Person, key PublicKey) {
+	written := Word(strings.TrimSpace(string(key.Key) + " " + key.Comment))
+	if list := e.find("people", string(person), "passkeys"); list != nil {
+		e.add(list, written)
+		return
+	}
+	e.add(e.find("people", string(person)), "passkeys: ["+written+"]")
+}
+
+// RemovePasskey removes a passkey of a person.
+func (e *Editor) RemovePasskey(person statement.Person, key statement.Key) {
+	e.removeFirst(e.find("people", string(person), "passkeys"), func(item ast.Node) bool {
+		written, _ := splitKey(item.GetToken().Value)
+		return written == key
+	})
+}
