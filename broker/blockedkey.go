@@ -89,7 +89,7 @@ func checkHeldOnce(c policy.Chain, of statement.Person, key statement.Key) error
 		return Refuse(Denied, "block-custodian", key.Fingerprint())
 	}
 	for revision := c.Ref().Revision; revision > 0; revision-- {
-		if c.Until(revision).Current().HoldsKey(of, key) {
+		if c.Until(revision).Current().HoldsKeyOrPasskey(of, key) {
 			return nil
 		}
 	}

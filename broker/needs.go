@@ -46,6 +46,7 @@ func Needs(c policy.Chain, d Dossier, now statement.Time) []Need {
 
 // Needs returns the parts of the quorum that are still open.
 func (t Tally) Needs(now statement.Time) []Need {
+	t = t.withinCap(now)
 	people, age := t.approversAt(now), now.Sub(t.asked)
 	filled := policy.Fill(t.parts, people, t.approvesPart(now))
 	var needs []Need
@@ -61,9 +62,27 @@ func (t Tally) Needs(now statement.Time) []Need {
 	return needs
 }
 
+// withinCap leaves out the approvals by passkey that are more than the role takes: the latest that the quorum can spare.
+func (t Tally) withinCap(now statement.Time) Tally {
+	var taps []Approval
+	for _, a := range t.approvals {
+		if a.Passkey && a.countsAt(now) {
+			taps = append(taps, a)
+		}
+	}
+	over := len(taps) - t.doc.Roles[t.role].Passkeys
+	for i := len(taps) - 1; i >= 0 && over > 0; i-- {
+		fewer := t
+		if fewer.DropApprovals(func(a Approval) bool { return a == taps[i] }); fewer.filled(now) == t.filled(now) {
+			t, over = fewer, over-1
+		}
+	}
+	return t
+}
+
 // ExtraNeeds returns the approvals that a hook demands beside the quorum and that are still missing.
 func (t Tally) ExtraNeeds(more int, now statement.Time) []Need {
-	people := t.approversAt(now)
+	people := t.withinCap(now).approversAt(now)
 	left := more - max(0, len(people)-policy.Slots(t.parts))
 	if left <= 0 {
 		return nil
@@ -93,7 +112,7 @@ func (t Tally) directoryGroups(age statement.Seconds, parts ...policy.Part) []po
 
 // HasExtra reports whether so many people more than the role's quorum approved.
 func (t Tally) HasExtra(extra int, now statement.Time) bool {
-	return extra == 0 || len(t.approversAt(now)) >= policy.Slots(t.parts)+extra
+	return extra == 0 || len(t.withinCap(now).approversAt(now)) >= policy.Slots(t.parts)+extra
 }
 
 // DropApprovals drops approvals for a reason that only brokers know. By their bytes they would count.

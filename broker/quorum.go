@@ -182,7 +182,7 @@ func (t *Tally) addDecision(c policy.Chain, a SignedRequest, p statement.Proof) 
 	if slices.ContainsFunc(t.approvals, func(x Approval) bool { return x.Person == d.Person }) {
 		t.ignored = Refuse(Denied, "decision-repeated", d.Person)
 	}
-	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn, o.Signers[0].Origin != ""})
+	t.approvals = append(t.approvals, Approval{o.Hash, d.Person, d.Created, d.NotAfter, signIn, o.Signers[0].ByPasskey()})
 	return nil
 }
 
@@ -200,7 +200,7 @@ func (t *Tally) checkApproval(a SignedRequest, d statement.Decision, o statement
 // CheckApproval checks an approval's reason, key and sign-in against what the role demands of its approvers.
 func CheckApproval(role policy.Role, r statement.Request, d statement.Decision, o statement.Opened,
 	signIn *policy.SignIn) error {
-	if o.Signers[0].Origin != "" && role.Passkeys == 0 {
+	if o.Signers[0].ByPasskey() && role.Passkeys == 0 {
 		return Refuse(Denied, "passkey-not-taken", r.Role)
 	}
 	if role.ApproverReason && strings.TrimSpace(d.Reason) == "" {

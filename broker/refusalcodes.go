@@ -190,6 +190,8 @@ var codes = map[Code]struct {
 	"passkey-not-taken": {6, "role", "role {role} takes no approval by passkey", "approve with your SSH key: pim-ssh inbox"},
 	"passkey-other-page": {6, "origin page", "the passkey signed on {origin}, but the policy's page is {page}",
 		"open the policy's page; if a link led you elsewhere, tell an operator"},
+	"passkeys-used-up": {6, "request role most", "{request} has all the approvals by passkey that role {role} takes, which is {most}",
+		"approve with your SSH key: pim-ssh approve {request}"},
 	"policy-announced": {5, "revision from", "custodians signed another policy revision {revision}, which comes into force at {from}",
 		"wait for it and sign the revision after it, or have the stewards sign this one: pim-ssh policy sign"},
 	"policy-behind": {4, "statement revision newest", "the {statement} statement was made under policy revision {revision}, but the newest known here is {newest}",

@@ -19,7 +19,7 @@ import (
 // It has no clock, and a signer chooses the time in the head. So whoever has a clock also compares it with Until.
 func Identify(c policy.Chain, o statement.Opened) (*policy.SignIn, error) {
 	h := o.Body.Header()
-	if o.Signers[0].Origin != "" {
+	if o.Signers[0].ByPasskey() {
 		return nil, checkPasskey(c.Current(), o)
 	}
 	if h.SignIn.IsZero() {

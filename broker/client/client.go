@@ -48,6 +48,7 @@ type shared struct {
 	readsUntil    statement.Time      // when the sign-in's session ends that signedReads rests on
 	signer        ssh.Signer          // the person's listed key, once it was chosen
 	signIn        *ownSignIn          // nil: none
+	passkey       *passkeySession     // nil: none
 	keySources    map[policy.KeySource]*keySource
 }
 
@@ -164,7 +165,9 @@ func (c *Client) API(ctx context.Context) (*api.Client, error) {
 		if c.Clock().Add(sessionMargin) < c.readsUntil {
 			return c.signedReads, nil
 		}
-		c.loadSignIn() // the person may have signed in again while this program ran
+		if c.passkey == nil {
+			c.loadSignIn() // the person may have signed in again while this program ran
+		}
 	}
 	brokers, err := c.brokers()
 	if err != nil {

@@ -106,7 +106,8 @@ func (r Request) decidesUnder(chain policy.Chain, d Decision) bool {
 		signIn, err = broker.Identify(chain, d.opened)
 	}
 	doc := chain.Current().As(signIn)
-	return err == nil && doc.HoldsKey(d.Person, d.Signer.Key) && d.Person != r.Person &&
+	takesTap := !d.Signer.ByPasskey() || d.Verdict == statement.Deny || doc.Roles[r.Role].Passkeys > 0
+	return err == nil && signsFor(doc, d.Person, d.Signer) && takesTap && d.Person != r.Person &&
 		!signIn.SameSubject(r.SignedIn) && doc.Decides(d.Person, r.Role, d.Created.Sub(r.Created))
 }
 
@@ -200,7 +201,7 @@ func openStatement[B statement.Body](chain policy.Chain, proof statement.Proof) 
 	}
 	signer := opened.Signers[0]
 	then, _ := chain.At(head.Policy.Revision)
-	if !then.HoldsKey(head.Person, signer.Key) && !chain.Current().HoldsKey(head.Person, signer.Key) {
+	if !signsFor(then, head.Person, signer) && !signsFor(chain.Current(), head.Person, signer) {
 		return none, author{}, fmt.Errorf("key %s is not %s's", signer.Key.Fingerprint(), head.Person)
 	}
 	return body, author{signer: signer}, nil

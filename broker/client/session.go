@@ -45,6 +45,9 @@ func (c *Client) Reader(ctx context.Context) (*api.Reader, error) {
 
 // reader also returns when the reader has to be replaced, because its sign-in's session ends.
 func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error) {
+	if c.passkey != nil {
+		return c.passkeyReader()
+	}
 	own := c.SignWith("")
 	head, err := c.Head(statement.KindSession, sessionLife)
 	if err != nil {
@@ -54,10 +57,7 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 	if err != nil {
 		return nil, 0, err
 	}
-	reader := &api.Reader{
-		Person: c.Person(), Deployment: c.chain.Deployment(), Signer: signer, Now: c.Clock, Random: c.config.Random,
-		Policy: func() statement.PolicyRef { return c.undisputed() },
-	}
+	reader := c.readerWith(signer)
 	key, err := statement.KeyOf(signer.PublicKey())
 	if err != nil {
 		return nil, 0, err
@@ -80,6 +80,13 @@ func (c *Client) reader(ctx context.Context) (*api.Reader, statement.Time, error
 		return c.reader(ctx)
 	}
 	return reader, session.until, err
+}
+
+func (c *Client) readerWith(signer ssh.Signer) *api.Reader {
+	return &api.Reader{
+		Person: c.Person(), Deployment: c.chain.Deployment(), Signer: signer, Now: c.Clock, Random: c.config.Random,
+		Policy: func() statement.PolicyRef { return c.undisputed() },
+	}
 }
 
 // brokersAccept tries the sign-in of somebody who can read without it. Nothing that happens at the provider may lock

@@ -55,15 +55,9 @@ func (c *Client) Request(ctx context.Context, body statement.Request) (Request, 
 // duration, fewer hosts, or with NotAfter how long an approval waits for those of others: it does so until the request
 // expires.
 func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decision) (api.Answer, error) {
-	life, touch := FilingLife, NoTouch
-	if decision.Verdict == statement.Approve {
-		life = max(life, r.Expires.Sub(c.Clock()))
-		if decision.NotAfter != 0 {
-			life = min(life, decision.NotAfter.Sub(c.Clock()))
-		}
-		if c.Policy().Roles[r.Role].Factors.Approve == policy.SecurityKey {
-			touch = Verified
-		}
+	life, touch := c.lifeOf(r, decision), NoTouch
+	if decision.Verdict == statement.Approve && c.Policy().Roles[r.Role].Factors.Approve == policy.SecurityKey {
+		touch = Verified
 	}
 	signIn, err := c.SignInToDecide(r, decision.Verdict)
 	if err != nil {
@@ -75,6 +69,18 @@ func (c *Client) Decide(ctx context.Context, r Request, decision statement.Decis
 	decision.Request, decision.SignIn = r.Hash, c.tokenOf(signIn)
 	answer, _, err := c.submit(ctx, decision, touch)
 	return answer, err
+}
+
+// lifeOf returns for how long a decision counts.
+func (c *Client) lifeOf(r Request, decision statement.Decision) statement.Seconds {
+	if decision.Verdict != statement.Approve {
+		return FilingLife
+	}
+	life := max(FilingLife, r.Expires.Sub(c.Clock()))
+	if decision.NotAfter != 0 {
+		life = min(life, decision.NotAfter.Sub(c.Clock()))
+	}
+	return life
 }
 
 // End signs and files the end of a request (statement.Withdraw) or of a grant (statement.Return for the person's own,
@@ -205,16 +211,21 @@ func (c *Client) submit(ctx context.Context, body statement.Body, touch Touch) (
 	if err != nil {
 		return api.Answer{}, statement.Proof{}, err
 	}
+	answer, err := c.file(ctx, proof)
+	return answer, proof, err
+}
+
+func (c *Client) file(ctx context.Context, proof statement.Proof) (api.Answer, error) {
 	brokers, err := c.brokers()
 	if err != nil {
-		return api.Answer{}, proof, err
+		return api.Answer{}, err
 	}
 	answer, err := brokers.Submit(ctx, proof)
 	// the answer may be lost; filing twice is filing once
 	if broker.KindOf(err) == broker.Unavailable && ctx.Err() == nil {
 		answer, err = brokers.Submit(ctx, proof)
 	}
-	return answer, proof, err
+	return answer, err
 }
 
 // Sign makes a statement's proof with the person's key. It looks for no key before the statement is well formed.
@@ -223,13 +234,8 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 	if err := c.checkMaySign(head); err != nil {
 		return statement.Proof{}, err
 	}
-	payload, err := statement.Encode(body)
+	payload, err := c.encode(body)
 	if err != nil {
-		return statement.Proof{}, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and type the command again",
-			Msg: err.Error(),
-			Err: ErrArgument}
-	}
-	if err := c.checkNotDisputed(body); err != nil {
 		return statement.Proof{}, err
 	}
 	signer, err := c.signerOf(ctx, head, touch)
@@ -244,6 +250,16 @@ func (c *Client) Sign(ctx context.Context, body statement.Body, touch Touch) (st
 		return statement.Proof{}, err
 	}
 	return proof, touch.shownBy(proof)
+}
+
+// encode returns the payload of a statement that is well formed, and safe to sign.
+func (c *Client) encode(body statement.Body) ([]byte, error) {
+	payload, err := statement.Encode(body)
+	if err != nil {
+		return nil, &broker.Error{Kind: broker.Invalid, Hint: "correct that, and type the command again",
+			Msg: err.Error(), Err: ErrArgument}
+	}
+	return payload, c.checkNotDisputed(body)
 }
 
 // SignPayload signs bytes as they are, and verifies the signature.
@@ -269,6 +285,9 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 
 // checkMaySign reports why no key of the client's would count under this head.
 func (c *Client) checkMaySign(head statement.Head) error {
+	if c.passkey != nil {
+		return broker.Refusef(broker.Denied, "use pim-ssh with your SSH key", "the session of a passkey only reads")
+	}
 	if head.SignIn.IsZero() || !head.Kind.TakesSignIn() {
 		return c.CheckListedKey("a statement of the kind " + string(head.Kind))
 	}

@@ -14,19 +14,23 @@ import (
 type approval struct {
 	broker.Approval
 	signedIn bool
+	passkey  statement.Signer // zero unless a passkey signed
 }
 
 func approvalIn(p statement.Proof) approval {
-	d := bodyOf[statement.Decision](p)
-	return approval{broker.Approval{Decision: p.Hash(), Person: d.Person, Created: d.Created, Until: d.NotAfter},
-		!d.SignIn.IsZero()}
+	d, passkey := bodyOf[statement.Decision](p), passkeyOf(p)
+	return approval{broker.Approval{Decision: p.Hash(), Person: d.Person, Created: d.Created, Until: d.NotAfter,
+		Passkey: passkey.ByPasskey()}, !d.SignIn.IsZero(), passkey}
 }
 
 // approvalsOf returns a request's approvals with what their sign-ins say under the current policy. It leaves out those
-// whose sign-in no longer counts.
+// whose sign-in or passkey no longer counts.
 func (s *State) approvalsOf(r *Request) []broker.Approval {
 	all := make([]broker.Approval, 0, len(r.approvals))
 	for i, a := range r.approvals {
+		if a.Passkey && !a.tapCounts(s.chain.Current(), r.Body.Role) {
+			continue
+		}
 		if a.signedIn {
 			signer, counts := SignerOf(s.chain.Current(), r.Dossier.Decisions[i])
 			if a.SignIn = signer.SignIn; !counts {
@@ -79,11 +83,12 @@ func (t *transition) dropWithoutCode(r *Request, checked *broker.CheckedDossier,
 	})
 }
 
-// hasDecided reports whether a decision of the approver still counts.
+// hasDecided reports whether a decision of the approver still counts. Where a request has more taps than its role takes
+// by now, each of their people may approve again with an SSH key.
 func (s *State) hasDecided(r *Request, approver Signer, now statement.Time) bool {
 	lacksCode := s.lacksCode(s.chain.Current(), r)
 	return slices.ContainsFunc(s.decisionsOf(r, approver), func(d broker.Approval) bool {
-		return now <= d.Until && !lacksCode(d.Decision)
+		return now <= d.Until && !lacksCode(d.Decision) && (!d.Passkey || s.passkeysLeft(r, now) >= 0)
 	})
 }
 
@@ -153,6 +158,9 @@ func (t *transition) checkApproval(r *Request, d statement.Decision, o statement
 	}
 	if err := broker.CheckApproval(role, r.Body, d, o, t.signer.SignIn); err != nil {
 		return err
+	}
+	if o.Signers[0].ByPasskey() && t.state.passkeysLeft(r, t.now) <= 0 {
+		return broker.Refuse(broker.Denied, "passkeys-used-up", r.ID, r.Body.Role, role.Passkeys)
 	}
 	if err := t.checkConditions(r.Body.Role, role); err != nil {
 		return err

@@ -203,7 +203,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 	case statement.Request:
 		return t.fileRequest(body, o, p)
 	case statement.Decision:
-		if t.declineProposal(body, p) {
+		// The page must not be able to decline the revision that removes it.
+		if !o.Signers[0].ByPasskey() && t.declineProposal(body, p) {
 			return nil
 		}
 		return t.fileDecision(body, o, p)

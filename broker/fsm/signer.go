@@ -132,6 +132,10 @@ func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
 	case statement.Drill, statement.SubjectBlock:
 		return true
+	case statement.Block:
+		if blocksPasskey(b) {
+			return true
+		}
 	case statement.Report:
 		if b.What == statement.SessionRecorded {
 			return true

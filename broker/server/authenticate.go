@@ -49,7 +49,11 @@ func (s *Server) openRead(r *http.Request) (signedRead, error) {
 			read.Method, read.PathAndQuery)
 	}
 	session, err := s.proofIn(r, api.HeaderSession, api.MaxHeaderSession)
-	return signedRead{read: *opened, body: read, session: session}, err
+	shown := signedRead{read: *opened, body: read, session: session}
+	if err == nil && shown.byPasskey() {
+		err = checkPasskeyRoute(r)
+	}
+	return shown, err
 }
 
 // proofIn opens the proof in a header, or returns nil when the header is absent.
@@ -92,7 +96,7 @@ func (s *Server) readAs(ctx context.Context, shown *signedRead, ask func(personR
 				return err
 			}
 			return ask(personRead{state: state, doc: state.Chain().Current().As(reader.SignIn), now: now,
-				person: reader.Person, signer: reader})
+				person: reader.Person, signer: reader, byPasskey: shown.byPasskey()})
 		})
 	})
 }
@@ -139,6 +143,9 @@ func (e *signedRead) checkSession(state *fsm.State, now statement.Time) (fsm.Sig
 }
 
 func (e *signedRead) sessionSigner(state *fsm.State, session statement.Session, now statement.Time) (fsm.Signer, error) {
+	if e.byPasskey() {
+		return state.Identify(*e.session, now)
+	}
 	if session.SignIn.IsZero() {
 		if !state.Chain().Current().ListsKey(session.Person, e.session.Signers[0].Key) {
 			return fsm.Signer{}, broker.Refusef(broker.Denied, hintSign, "the session was not signed by a key that %s holds",

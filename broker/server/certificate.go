@@ -22,7 +22,7 @@ func (s *Server) grant(w http.ResponseWriter, r *http.Request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.signer.Owns(found.Asker()) && live(*found.Grant, a.now) {
+		if a.signer.Owns(found.Asker()) && live(*found.Grant, a.now) && !a.byPasskey {
 			issue = certificateSpecs(found)
 			err = s.checkCA(a)
 		}

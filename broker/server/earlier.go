@@ -18,7 +18,7 @@ func (s *Server) earlier(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 func (a personRead) checkSeesEarlier(id broker.RequestID) error {
 	r, held := a.state.Request(id)
-	if held && (operatorOrAuditor(a) == nil ||
+	if held && (operatorOrAuditor(a) == nil && !a.byPasskey ||
 		r.StateAt(a.now) == broker.StatePending && broker.MayDecide(a.doc, r.Body, a.person, a.now)) {
 		return nil
 	}

@@ -16,7 +16,7 @@ const hostReportsPage = 50
 
 // seesAllHosts reports whether the caller may see the reports of all hosts, which show how each can be entered.
 func (a personRead) seesAllHosts() bool {
-	return a.doc.Operator(a.person) || a.doc.Auditor(a.person) || a.doc.Steward(a.person)
+	return !a.byPasskey && (a.doc.Operator(a.person) || a.doc.Auditor(a.person) || a.doc.Steward(a.person))
 }
 
 // refuseAllHosts is the answer to a caller for whom seesAllHosts is false.

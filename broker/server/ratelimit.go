@@ -46,7 +46,7 @@ func keyFiler(key statement.Key) filer { return filer("the key " + key.Fingerpri
 func (s *Server) allowanceOf(state *fsm.State, command fsm.Command, key statement.Key,
 	signer fsm.Signer) (*rateLimiter, filer) {
 	doc, ends := state.Chain().Current(), command.DiskRoom() == fsm.RoomLeast
-	_, isPerson := doc.KeyOwner(key)
+	_, isPerson := doc.KeyOrPasskeyOwner(key)
 	_, isHost := state.HostOf(key)
 	switch {
 	case !signer.Listed() && !signer.HasRights(doc) && !state.HasOpenRequests(signer):

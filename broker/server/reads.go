@@ -23,6 +23,8 @@ type personRead struct {
 	person  statement.Person // for questions to doc; what is theirs, signer says
 	signer  fsm.Signer
 	request *http.Request
+
+	byPasskey bool // the page reads for the person: see passkeyRoutes
 }
 
 // read makes a handler of a function that answers an authenticated person from the state.

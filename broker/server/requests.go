@@ -13,7 +13,12 @@ import (
 )
 
 // concerns reports whether a request and its grant concern the caller.
-func (a personRead) concerns(r fsm.Request) bool { return fsm.MaySee(a.doc, &r, a.signer) }
+func (a personRead) concerns(r fsm.Request) bool {
+	if a.byPasskey {
+		return fsm.MaySeeByPasskey(a.doc, &r, a.person)
+	}
+	return fsm.MaySee(a.doc, &r, a.signer)
+}
 
 // concerning returns the requests that concern the caller and for which keep is true, newest first.
 func (a personRead) concerning(keep func(fsm.Request) bool) []fsm.Request {

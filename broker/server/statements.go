@@ -108,7 +108,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		signsPolicies = large && slices.Contains(policyKeys(state.Chain()), key)
 		limiter, who = s.allowanceOf(state, command, key, signer)
 		refusalsOf = refusalFiler(state, signer)
-		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKey(signer.Person, key) {
+		if checks, refused = nil, nil; state.Chain().Current().As(signer.SignIn).HoldsKeyOrPasskey(signer.Person, key) {
 			checks, refused = s.checksFor(state, proof, body, signer), checkReviewable(state, body, signer, s.now())
 		}
 	}

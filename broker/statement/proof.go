@@ -31,6 +31,9 @@ type Signer struct {
 	Synced bool   // of a passkey: flag 0x08, its maker may copy it to other devices
 }
 
+// ByPasskey reports whether a passkey signed.
+func (s Signer) ByPasskey() bool { return s.Origin != "" }
+
 // Opened is a well-formed statement with valid signatures. Whether its signers may make it is decided in package
 // broker.
 type Opened struct {

@@ -150,13 +150,14 @@ func (l *blockList) checkCaller(chain policy.Chain, account statement.Account, u
 }
 
 // newestMoment returns the last moment at which a key of the account's owner, which is still blocked, could log in.
+// A passkey never could.
 func (l *blockList) newestMoment(chain policy.Chain, account statement.Account) (moment, statement.Key, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range slices.Backward(l.logins.Moments) {
 		for _, key := range m.Keys {
 			b, isBlocked := l.blocked[key]
-			if isBlocked && (chain.Current().People[b.of].Account == account ||
+			if isBlocked && !key.IsPasskey() && (chain.Current().People[b.of].Account == account ||
 				chain.Until(b.order.Revision).Current().People[b.of].Account == account) {
 				return m, key, true
 			}

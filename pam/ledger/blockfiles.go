@@ -81,7 +81,7 @@ func parseLine(line string) (key statement.Key, b block, err error) {
 		return "", block{}, errors.New("want five words")
 	}
 	var errs [4]error
-	key, errs[0] = statement.ParseKey(words[0] + " " + words[1])
+	key, errs[0] = statement.ParseKeyOrPasskey(words[0] + " " + words[1])
 	b.of, errs[1] = statement.ParsePerson(words[2])
 	b.order.Revision, errs[2] = strconv.ParseUint(words[3], 10, 64)
 	b.order.Created, errs[3] = statement.ParseTime(words[4])

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/asn1"
 	"encoding/base64"
 	"encoding/binary"
 	"io"
@@ -46,16 +47,26 @@ func (k Passkey) Key() statement.Key {
 	return statement.Key(ssh.KeyAlgoSKECDSA256 + " " + base64.StdEncoding.EncodeToString(k.PublicKey().Marshal()))
 }
 
-// Sign signs a challenge as navigator.credentials.get does, in the encoding of OpenSSH.
-func (k Passkey) Sign(_ io.Reader, challenge []byte) (*ssh.Signature, error) {
-	client := `{"type":"webauthn.get","challenge":"` + base64.RawURLEncoding.EncodeToString(challenge) + `","origin":"` + k.Origin + `"` + k.After
-	state := binary.BigEndian.AppendUint32([]byte{k.Flags}, 7)
-	party, hash := sha256.Sum256([]byte(k.party)), sha256.Sum256([]byte(client))
-	signed := sha256.Sum256(slices.Concat(party[:], state, hash[:]))
-	r, s, err := ecdsa.Sign(rand.Reader, k.private, signed[:])
+// Get answers a challenge as navigator.credentials.get does. The signature is in DER.
+func (k Passkey) Get(challenge []byte) (authenticatorData, clientData, signature []byte) {
+	clientData = []byte(`{"type":"webauthn.get","challenge":"` + base64.RawURLEncoding.EncodeToString(challenge) + `","origin":"` + k.Origin + `"` + k.After)
+	party, hash := sha256.Sum256([]byte(k.party)), sha256.Sum256(clientData)
+	authenticatorData = binary.BigEndian.AppendUint32(append(party[:], k.Flags), 7)
+	signed := sha256.Sum256(slices.Concat(authenticatorData, hash[:]))
+	signature, err := ecdsa.SignASN1(rand.Reader, k.private, signed[:])
 	if err != nil {
+		panic(err)
+	}
+	return authenticatorData, clientData, signature
+}
+
+// Sign is Get in the encoding of OpenSSH.
+func (k Passkey) Sign(_ io.Reader, challenge []byte) (*ssh.Signature, error) {
+	data, client, signature := k.Get(challenge)
+	var numbers struct{ R, S *big.Int }
+	if _, err := asn1.Unmarshal(signature, &numbers); err != nil {
 		return nil, err
 	}
-	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(struct{ R, S *big.Int }{r, s}),
-		Rest: append(state, ssh.Marshal(struct{ Origin, Client, Extensions string }{k.Origin, client, ""})...)}, nil
+	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
+		Rest: append(data[sha256.Size:], ssh.Marshal(struct{ Origin, Client, Extensions string }{k.Origin, string(client), ""})...)}, nil
 }

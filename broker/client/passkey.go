@@ -1,0 +1,170 @@
+package client
+
+import (
+	"context"
+	"crypto/ed25519"
+	"fmt"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// A passkey is in a browser, so a statement is signed in two steps: the client makes a Draft, and gets a Tap back.
+
+// Draft is a statement that waits for a passkey. Brokers take a decision or an end for 60 seconds after it was drafted.
+type Draft struct {
+	Kind    statement.Kind
+	Payload []byte
+	Seed    []byte // of a session's key for reads, which is a secret
+}
+
+// Challenge returns the challenge for navigator.credentials.get.
+func (d Draft) Challenge() []byte { return statement.Challenge(d.Kind, d.Payload) }
+
+// passkeySession lets the client read as a person whose key it does not have.
+type passkeySession struct {
+	proof statement.Proof
+	key   statement.Key
+	reads ssh.Signer
+	until statement.Time
+}
+
+// For returns a client for a person who signs by passkey. It begins with this client's policy and shares its
+// connections, but another goroutine may use it. It reads after StartSession.
+func (c *Client) For(person statement.Person) *Client {
+	config := c.config
+	config.Person, config.Signer, config.Keys, config.SessionFile = person, nil, nil, nil
+	other := newClient(config, c.chain)
+	other.signIn = nil
+	other.unsignedReads, _ = c.brokers() // the error comes again when it is used
+	return other
+}
+
+// DraftSession drafts the statement that lets this client read as the person for some seconds.
+func (c *Client) DraftSession(life statement.Seconds) (Draft, error) {
+	head, err := c.Head(statement.KindSession, life)
+	if err != nil {
+		return Draft{}, err
+	}
+	private, key, err := NewKey(c.config.Random)
+	if err != nil {
+		return Draft{}, err
+	}
+	d, err := c.draft(statement.Session{Head: head, Key: key, Until: head.NotAfter})
+	d.Seed = private.Seed()
+	return d, err
+}
+
+// DraftDecision drafts what Decide would sign. It refuses an approval that a passkey cannot give.
+func (c *Client) DraftDecision(r Request, decision statement.Decision) (Draft, error) {
+	if decision.Verdict == statement.Approve {
+		if err := r.CheckPasskeyApproval(c.Clock()); err != nil {
+			return Draft{}, err
+		}
+	}
+	var err error
+	if decision.Head, err = c.Head(statement.KindDecision, c.lifeOf(r, decision)); err != nil {
+		return Draft{}, err
+	}
+	decision.Request = r.Hash
+	return c.draft(decision)
+}
+
+// DraftEnd drafts what End would sign.
+func (c *Client) DraftEnd(end statement.End) (Draft, error) {
+	var err error
+	if end.Head, err = c.Head(statement.KindEnd, FilingLife); err != nil {
+		return Draft{}, err
+	}
+	return c.draft(end)
+}
+
+func (c *Client) draft(body statement.Body) (Draft, error) {
+	payload, err := c.encode(body)
+	return Draft{Kind: body.Header().Kind, Payload: payload}, err
+}
+
+// StartSession verifies the tap on a draft of DraftSession. From then on the client reads with that session: the
+// person's inbox, their requests and grants, and hosts. The same draft and tap serve until the session ends.
+func (c *Client) StartSession(d Draft, tap Tap) error {
+	proof, opened, err := c.signed(d, tap)
+	if err != nil {
+		return err
+	}
+	session, isSession := opened.Body.(statement.Session)
+	if !isSession || len(d.Seed) != ed25519.SeedSize {
+		return fmt.Errorf("%w: the draft is not one of DraftSession", ErrArgument)
+	}
+	reads, err := ssh.NewSignerFromKey(ed25519.NewKeyFromSeed(d.Seed))
+	if err != nil {
+		return err
+	}
+	c.passkey, c.signedReads = &passkeySession{proof, opened.Signers[0].Key, reads, session.Until}, nil
+	return nil
+}
+
+// Passkey returns the passkey that signed the client's session, and when that ends; "" without one.
+func (c *Client) Passkey() (statement.Key, statement.Time) {
+	if c.passkey == nil {
+		return "", 0
+	}
+	return c.passkey.key, c.passkey.until
+}
+
+// File verifies the tap on a draft of DraftDecision or DraftEnd, and files the statement.
+func (c *Client) File(ctx context.Context, d Draft, tap Tap) (api.Answer, error) {
+	proof, _, err := c.signed(d, tap)
+	if err != nil {
+		return api.Answer{}, err
+	}
+	return c.file(ctx, proof)
+}
+
+// signed makes the proof of a draft, and checks it as brokers and hosts will.
+func (c *Client) signed(d Draft, tap Tap) (statement.Proof, statement.Opened, error) {
+	proof, _, err := tap.proof(d, c.Person(), c.chain.Current())
+	if err != nil {
+		return statement.Proof{}, statement.Opened{}, err
+	}
+	opened, err := statement.Open(proof)
+	if err == nil {
+		_, err = broker.Identify(c.chain, opened)
+	}
+	return proof, opened, err
+}
+
+// passkeyReader returns what signs reads under the session of a passkey.
+func (c *Client) passkeyReader() (*api.Reader, statement.Time, error) {
+	if c.Clock() >= c.passkey.until {
+		return nil, 0, broker.Refusef(broker.Expired, "use your passkey again", "the session ended at %s", c.passkey.until)
+	}
+	reader := c.readerWith(c.passkey.reads)
+	reader.Session = &c.passkey.proof
+	return reader, c.passkey.until, nil
+}
+
+// CheckPasskeyApproval reports why the request takes no further approval by passkey. A passkey can always deny.
+func (r Request) CheckPasskeyApproval(now statement.Time) error {
+	most, taken := r.Under.Roles[r.Role].Passkeys, 0
+	for _, d := range r.Decisions {
+		if d.Counts && d.Signer.ByPasskey() && d.Verdict == statement.Approve && now <= d.NotAfter {
+			taken++
+		}
+	}
+	switch {
+	case most == 0:
+		return broker.Refuse(broker.Denied, "passkey-not-taken", r.Role)
+	case taken >= most:
+		return broker.Refuse(broker.Denied, "passkeys-used-up", r.ID(), r.Role, most)
+	}
+	return nil
+}
+
+// signsFor reports whether a policy takes a signer for the person's.
+func signsFor(doc *policy.Document, person statement.Person, s statement.Signer) bool {
+	return doc.HoldsKey(person, s.Key) || doc.SignsOnPage(person, s)
+}

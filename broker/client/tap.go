@@ -1,0 +1,85 @@
+package client
+
+import (
+	"encoding/asn1"
+	"encoding/binary"
+	"errors"
+	"math/big"
+
+	"github.com/go-json-experiment/json"
+	"github.com/hiddeco/sshsig"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Tap is the response of navigator.credentials.get, as the browser gives it.
+type Tap struct {
+	AuthenticatorData []byte
+	ClientData        []byte // clientDataJSON
+	Signature         []byte // in DER
+}
+
+// Where the fields of authenticator data begin. The hash of the relying party is first.
+const (
+	flagsAt      = 32
+	counterAt    = 33
+	extensionsAt = 37
+)
+
+// sshSignature writes the tap as OpenSSH does. It verifies nothing.
+func (t Tap) sshSignature() (*ssh.Signature, error) {
+	var numbers struct{ R, S *big.Int }
+	var client struct {
+		Origin string `json:"origin"`
+	}
+	data := t.AuthenticatorData
+	if len(data) < extensionsAt {
+		return nil, errors.New("its authenticator data are cut short")
+	}
+	if rest, err := asn1.Unmarshal(t.Signature, &numbers); err != nil || len(rest) > 0 {
+		return nil, errors.New("its signature is not one of ECDSA")
+	}
+	if json.Unmarshal(t.ClientData, &client) != nil {
+		return nil, errors.New("its client data are not JSON")
+	}
+	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
+		Rest: ssh.Marshal(statement.Assertion{Flags: data[flagsAt], Counter: binary.BigEndian.Uint32(data[counterAt:]),
+			Origin: client.Origin, ClientData: t.ClientData, Extensions: data[extensionsAt:]})}, nil
+}
+
+// proof returns the draft, signed by whichever passkey of the person made the tap. A browser does not say which.
+func (t Tap) proof(d Draft, person statement.Person, doc *policy.Document) (statement.Proof, statement.Signer, error) {
+	signature, err := t.sshSignature()
+	if err != nil {
+		return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Invalid, "try again", "cannot read the browser's answer: %w", err)
+	}
+	err = errors.New("the policy lists none")
+	for _, key := range doc.People[person].Passkeys {
+		blob := sshsig.Signature{Version: 1, PublicKey: key.Public(), Namespace: d.Kind.Namespace(),
+			HashAlgorithm: sshsig.HashSHA512, Signature: signature}
+		proof := statement.Proof{Payload: d.Payload, Signatures: [][]byte{blob.Marshal()}}
+		var signers []statement.Signer
+		if signers, err = statement.OpenPayload(d.Kind, proof); err == nil {
+			return proof, signers[0], nil
+		}
+	}
+	return statement.Proof{}, statement.Signer{}, broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh whoami",
+		"no passkey of %s signed this: %w", person, err)
+}
+
+// WhoTapped returns the person whose passkey signed a draft on the policy's page. The payload may be any bytes. It costs
+// one verification for each passkey of the policy.
+func WhoTapped(doc *policy.Document, d Draft, tap Tap) (statement.Person, error) {
+	for person, entry := range doc.People {
+		if len(entry.Passkeys) == 0 {
+			continue
+		}
+		if _, signer, err := tap.proof(d, person, doc); err == nil && doc.SignsOnPage(person, signer) {
+			return person, nil
+		}
+	}
+	return "", broker.Refusef(broker.Denied, "see your passkeys with: pim-ssh whoami", "the policy does not list this passkey")
+}

@@ -1,0 +1,28 @@
+package server
+
+import (
+	"net/http"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+)
+
+// passkeyRoutes are all that a session may read if a passkey signed it. The page holds that session's key, and must not
+// get an auditor's or operator's view with it.
+var passkeyRoutes = []api.RouteName{api.RouteWhoami, api.RouteInbox, api.RouteRequests, api.RouteRequest,
+	api.RouteGrants, api.RouteGrant, api.RouteUnready, api.RouteHosts, api.RouteEarlier}
+
+// byPasskey reports whether a passkey signed the read's session.
+func (e *signedRead) byPasskey() bool { return e.session != nil && e.session.Signers[0].ByPasskey() }
+
+// checkPasskeyRoute refuses a request for any other route than passkeyRoutes.
+func checkPasskeyRoute(r *http.Request) error {
+	for _, route := range api.Routes() {
+		if r.Pattern == route.Method+" "+route.Path && slices.Contains(passkeyRoutes, route.Name) {
+			return nil
+		}
+	}
+	return broker.Refusef(broker.Denied, "read it with pim-ssh and your SSH key",
+		"a passkey reads only requests, grants and hosts")
+}

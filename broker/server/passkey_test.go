@@ -1,0 +1,127 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func tapOf(person statement.Person, d client.Draft) (tap client.Tap) {
+	tap.AuthenticatorData, tap.ClientData, tap.Signature = brokertest.Passkey(person).Get(d.Challenge())
+	return tap
+}
+
+// joined is the client of somebody who has their SSH key.
+func (s *testBroker) joined(person statement.Person) *client.Client {
+	s.t.Helper()
+	file, err := client.FormatChainFile(s.deployment.Chain.Proofs())
+	s.must(err)
+	c, err := client.Join(client.Config{Dir: s.t.TempDir(), Person: person, Signer: s.deployment.Keys[person]}, file)
+	s.must(err)
+	s.t.Cleanup(c.Close)
+	return c
+}
+
+// phoneOf is the client that the page has after a person's tap.
+func (s *testBroker) phoneOf(person statement.Person) *client.Client {
+	s.t.Helper()
+	c := s.joined("").For(person)
+	d, err := c.DraftSession(600)
+	s.must(err)
+	s.must(c.StartSession(d, tapOf(person, d)))
+	return c
+}
+
+// takePasskeys lets a tap open db-admin. erin audits, and approves nothing.
+func takePasskeys(doc *policy.Document) {
+	brokertest.AddPasskeys(doc, "alice", "bob", "erin")
+	doc.Auditors = []statement.Person{"erin"}
+	role := doc.Roles["db-admin"]
+	role.Passkeys = 1
+	doc.Roles["db-admin"] = role
+}
+
+func TestPhoneApprovesAndRevokesUntilItIsBlocked(t *testing.T) {
+	s := newTestBroker(t, func(doc *policy.Document) {
+		takePasskeys(doc)
+		role := doc.Roles["db-admin"] // only a leader that knows the passkey checks the hours
+		role.Hours = &policy.Hours{Zone: "UTC", Weekly: []policy.Span{{From: 0, Until: 7 * 24 * 60}}}
+		doc.Roles["db-admin"] = role
+	}, nil)
+	ctx, dep, alice, phone := t.Context(), s.deployment, s.joined("alice"), s.phoneOf("bob")
+	id := s.mustSubmit(dep.Ask("alice", "db-admin", "db1", 600, dep.Keys["alice"], nil)).Request
+	r, err := phone.Find(ctx, string(id))
+	s.must(err)
+	d, err := phone.DraftDecision(r, statement.Decision{Verdict: statement.Approve})
+	s.must(err)
+	if _, err := phone.File(ctx, d, tapOf("erin", d)); !strings.Contains(fmt.Sprint(err), "no passkey of bob") {
+		t.Errorf("another's tap: %v", err)
+	}
+	_, err = phone.File(ctx, d, tapOf("bob", d))
+	s.must(err)
+	r, err = alice.Grant(ctx, string(id))
+	if s.must(err); !r.Decisions[0].Counts || !r.Decisions[0].Signer.ByPasskey() || len(r.GrantView.Certificates) != 1 {
+		t.Errorf("the asker sees %+v", r)
+	}
+	if own, err := s.phoneOf("alice").Grant(ctx, string(id)); err != nil || len(own.GrantView.Certificates) > 0 {
+		t.Errorf("the asker's phone gets the certificates %v, %v", own.GrantView.Certificates, err)
+	}
+
+	d, err = phone.DraftEnd(statement.End{How: statement.Revoke, Grant: string(r.GrantID()), Reason: "done"})
+	s.must(err)
+	_, err = phone.File(ctx, d, tapOf("bob", d))
+	s.must(err)
+	if r, err = phone.Grant(ctx, string(id)); err != nil || r.GrantView.Phase != broker.PhaseRevoked {
+		t.Errorf("after the revocation: %s, %v", r.GrantView.Phase, err)
+	}
+
+	s.mustSubmit(dep.Sign(statement.Block{Head: dep.Head(statement.KindBlock, "bob"), Of: "bob", Why: "lost",
+		Keys: []statement.Key{brokertest.Passkey("bob").Key()}}, "bob"))
+	if _, err := phone.Find(ctx, string(id)); !strings.Contains(fmt.Sprint(err), "blocked") {
+		t.Errorf("a blocked passkey reads: %v", err)
+	}
+}
+
+func TestThreatPageReadsNoRecordWithAnAuditorsPasskey(t *testing.T) {
+	s := newTestBroker(t, takePasskeys, nil)
+	ctx, dep, phone := t.Context(), s.deployment, s.phoneOf("erin")
+	id := s.mustSubmit(dep.Ask("alice", "db-admin", "db1", 600, dep.Keys["alice"], nil)).Request
+	if _, err := s.joined("erin").Find(ctx, string(id)); err != nil {
+		t.Errorf("the auditor's key: %v", err)
+	}
+	if _, err := phone.Find(ctx, string(id)); broker.KindOf(err) != broker.Missing {
+		t.Errorf("the auditor's passkey: %v", err)
+	}
+	if _, err := phone.SignAsReader(ctx, "evidence", nil); broker.KindOf(err) != broker.Denied {
+		t.Errorf("the session signs evidence: %v", err)
+	}
+	reader, err := phone.Reader(ctx)
+	s.must(err)
+	unsigned := []api.Who{api.Anyone, api.Broker, api.Host, api.KeyHolder}
+	for _, route := range api.Routes() {
+		if slices.Contains(unsigned, route.Who) {
+			continue
+		}
+		path := regexp.MustCompile(`\{.*\}`).ReplaceAllString(strings.Replace(route.Path, "{path...}", "0/000", 1), string(id))
+		request, answer := httptest.NewRequestWithContext(ctx, route.Method, path, nil), httptest.NewRecorder()
+		request.Header, err = reader.Sign(route.Method, path)
+		s.must(err)
+		s.server.mux.ServeHTTP(answer, request)
+		status, body := answer.Code, answer.Body.String()
+		refused := status == http.StatusForbidden && strings.Contains(body, "a passkey reads only")
+		if refused == slices.Contains(passkeyRoutes, route.Name) || strings.Contains(body, string(id)) && status == http.StatusOK {
+			t.Errorf("%s: %d %s", route.Path, status, body)
+		}
+	}
+}
