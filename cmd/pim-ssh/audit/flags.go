@@ -18,6 +18,11 @@ type SelectionFlags struct {
 	noIndex                          bool
 }
 
+// Filters returns the flags that have these values.
+func Filters(since, until, person, host, role string) SelectionFlags {
+	return SelectionFlags{since: since, until: until, person: person, host: host, role: role}
+}
+
 // Add adds the flags to a command.
 func (f *SelectionFlags) Add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.since, "since", "", "only from this `TIME` on: 2026-12-01, today (both UTC) or 7d")

@@ -39,13 +39,13 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 			}
 			found, err := s.Grants()
 			if account != "" {
-				found = keepAccount(env.Term, found, statement.Account(account))
+				found = KeepAccount(env.Term, found, statement.Account(account))
 			}
 			switch {
 			case err != nil:
 				return err
 			case format == "csv":
-				return writeGrantsCSV(&env.Results, found)
+				return WriteGrantsCSV(&env.Results, found)
 			case format == "json" || format == "" && env.JSON():
 				return term.JSONLines(env.Term, found)
 			}
@@ -59,8 +59,8 @@ func grantsCommand(env *cli.Env, dir *string) *cobra.Command {
 	return cmd
 }
 
-// keepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
-func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
+// KeepAccount drops the grants that do not name an account. Entries stay: no grant says what they could become.
+func KeepAccount(t *term.Terminal, all []*summary.Access, account statement.Account) (kept []*summary.Access) {
 	var given []statement.Account
 	for _, a := range all {
 		if a.Kind != summary.ByGrant {
@@ -78,12 +78,22 @@ func keepAccount(t *term.Terminal, all []*summary.Access, account statement.Acco
 	return kept
 }
 
-func writeGrantsCSV(to io.Writer, found []*summary.Access) error {
+// WriteGrantsCSV writes a header, and a line for each grant or entry.
+func WriteGrantsCSV(to io.Writer, found []*summary.Access) error {
 	rows := [][]string{summary.AccessCSVHeader()}
 	for _, a := range found {
 		rows = append(rows, a.CSV())
 	}
 	return csv.NewWriter(to).WriteAll(rows)
+}
+
+// AccountsOf returns the accounts for logins, and then those for sudo as sudo:ACCOUNT.
+func AccountsOf(a *summary.Access) []string {
+	as := cli.Strings(a.Accounts)
+	for _, account := range a.SudoAs {
+		as = append(as, "sudo:"+string(account))
+	}
+	return as
 }
 
 // widestCell is where the table cuts what people wrote: one long text would widen every line.
@@ -104,12 +114,8 @@ func printGrants(t *term.Terminal, found []*summary.Access) {
 		if ran := a.Ran(); ran != "" {
 			done += "; ran: " + ran
 		}
-		as := cli.Strings(a.Accounts)
-		for _, account := range a.SudoAs {
-			as = append(as, "sudo:"+string(account))
-		}
 		row := []string{id, cli.List(a.People()), cmp.Or(string(a.Role), "("+a.Kind+")"), summary.Some(a.Scope(), ","),
-			cli.List(as), a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
+			cli.List(AccountsOf(a)), a.From.String(), until, cmp.Or(cli.List(a.Approvers), "nobody"), text.Shorten(a.Ticket, widestCell),
 			text.Shorten(a.Reason, widestCell), text.Shorten(a.Ending(), 2*widestCell), done}
 		for i := range row {
 			row[i] = cmp.Or(row[i], "-")

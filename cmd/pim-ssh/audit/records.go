@@ -65,12 +65,15 @@ func openRecords(ctx context.Context, env *cli.Env, dir string) (*cli.Connection
 	if err != nil {
 		return nil, nil, err
 	}
-	if !c.Policy().Auditor(c.Person()) {
-		return nil, nil, cli.Denied("ask one of the auditors that pim-ssh policy show names", "%s is not an auditor",
-			c.Person())
-	}
-	all, err := BrokerRecords(ctx, c)
+	all, err := auditorsRecords(ctx, c)
 	return c, all, err
+}
+
+func auditorsRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
+	if !c.Policy().Auditor(c.Person()) {
+		return nil, cli.Denied("ask one of the auditors that pim-ssh policy show names", "%s is not an auditor", c.Person())
+	}
+	return BrokerRecords(ctx, c)
 }
 
 func openCopy(env *cli.Env, dir string) (*cli.Connection, []Record, error) {
@@ -108,6 +111,7 @@ func BrokerRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 		if err != nil {
 			return nil, err
 		}
+		context.AfterFunc(ctx, one.Close)
 		r := Record{Name: string(name), Source: one.Record(ctx)}
 		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
 		err = r.awaitCheckpoint(ctx, c.Chain(), name)

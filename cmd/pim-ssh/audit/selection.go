@@ -52,19 +52,34 @@ func (s *Selection) Open(ctx context.Context, env *cli.Env, dir string) (*cli.Co
 	if err != nil {
 		return nil, err
 	}
-	r := longest(all)
+	return c, s.use(c, longest(all))
+}
+
+// OpenWith is Open for a caller that is connected already.
+func (s *Selection) OpenWith(ctx context.Context, c *cli.Connection) error {
+	if err := checkID(s.ID); err != nil {
+		return err
+	}
+	all, err := auditorsRecords(ctx, c)
+	if err == nil {
+		err = AwaitNewest(ctx, c, all)
+	}
+	if err != nil {
+		return err
+	}
+	return s.use(c, longest(all))
+}
+
+func (s *Selection) use(c *cli.Connection, r Record) error {
 	if r.Err != nil {
-		return nil, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
+		return cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
 	s.Record, s.Signed = tiles.Reader{Source: r.Source, Head: r.Signed.LogHead}, r.Signed
 	s.chain, s.now = c.Chain(), c.Clock()
-	if err := s.checkNames(); err != nil {
-		return nil, err
-	}
-	if dir == "" && !s.NoIndex {
+	if !s.NoIndex {
 		s.index = r.index
 	}
-	return c, nil
+	return s.checkNames()
 }
 
 func checkID(id string) error {

@@ -52,6 +52,7 @@ func (s *Source) connect(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		context.AfterFunc(ctx, client.Close)
 		s.brokers = append(s.brokers, &brokerStore{name: name, client: client})
 	}
 	return nil

@@ -52,8 +52,8 @@ func (o *Options) Prepare(cmd *cobra.Command, env *cli.Env, q summary.Question) 
 		return cli.Usage(cmd.CommandPath()+" --help", "give only one of --list, --text, --cast and --search")
 	case o.Cast && env.JSON():
 		return cli.Usage("leave out -o json", "--cast has a format of its own")
-	case searches && (strings.TrimSpace(o.Search) == "" || len(o.Search) > maxSearch || strings.ContainsAny(o.Search, "\r\n")):
-		return cli.Usage("--search 'DROP TABLE'", "--search wants a text of one line, and of at most %d bytes", maxSearch)
+	case searches && checkSearch(o.Search) != nil:
+		return checkSearch(o.Search)
 	case len(o.identityFiles) == 0 && !o.List:
 		return cli.Usage(cmd.CommandPath()+" --help", "recordings are sealed: name a recipient's key with --identity, or use --list")
 	case !(o.Speed >= 0.01) || math.IsInf(o.Speed, 0):

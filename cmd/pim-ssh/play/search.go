@@ -20,11 +20,10 @@ const (
 // searchView prints the lines that have a text, under the headings of their recordings.
 type searchView struct {
 	*textView
-	env    *cli.Env
-	wanted string // in lower case
+	matcher
+	env *cli.Env
 
-	tails    map[stream]string // the ends of lines that are broken
-	matches  int               // in this recording
+	matches  int // in this recording
 	isShown  bool
 	isBroken bool
 
@@ -33,7 +32,34 @@ type searchView struct {
 }
 
 func newSearchView(env *cli.Env, text string) *searchView {
-	return &searchView{textView: newTextView(env), env: env, wanted: strings.ToLower(text)}
+	return &searchView{textView: newTextView(env), env: env, matcher: newMatcher(text)}
+}
+
+func checkSearch(text string) error {
+	if strings.TrimSpace(text) == "" || len(text) > maxSearch || strings.ContainsAny(text, "\r\n") {
+		return cli.Usage("--search 'DROP TABLE'", "--search wants a text of one line, and of at most %d bytes", maxSearch)
+	}
+	return nil
+}
+
+// matcher finds a text in upper or lower case, also across the parts of a long line.
+type matcher struct {
+	wanted string            // in lower case
+	tails  map[stream]string // the ends of lines that are broken
+}
+
+func newMatcher(text string) matcher { return matcher{strings.ToLower(text), map[stream]string{}} }
+
+// find returns where a line in lower case has the text, or -1. It puts the end of the part before in front of the line.
+func (m matcher) find(l *line) int {
+	if !l.Gone {
+		l.Text, m.tails[l.stream] = m.tails[l.stream]+l.Text, ""
+	}
+	at := strings.Index(strings.ToLower(l.Text), m.wanted)
+	if at < 0 && l.Broken {
+		m.tails[l.stream] = l.Text[max(0, len(l.Text)-2*maxSearch):]
+	}
+	return at
 }
 
 func (v *searchView) begin(h *heading) error {
@@ -54,14 +80,7 @@ func (v *searchView) show() {
 }
 
 func (v *searchView) search(l line) {
-	if !l.Gone {
-		l.Text, v.tails[l.stream] = v.tails[l.stream]+l.Text, ""
-	}
-	lower := strings.ToLower(l.Text)
-	at := strings.Index(lower, v.wanted)
-	if at < 0 && l.Broken {
-		v.tails[l.stream] = l.Text[max(0, len(l.Text)-2*maxSearch):]
-	}
+	at := v.find(&l)
 	if at < 0 {
 		return
 	}
@@ -70,7 +89,7 @@ func (v *searchView) search(l line) {
 	case v.isJSON:
 		v.line(l)
 	case v.matches <= maxMatches:
-		if len(lower) != len(l.Text) {
+		if lower := strings.ToLower(l.Text); len(lower) != len(l.Text) {
 			l.Text = lower // the position is of this one
 		}
 		around := l.Text[max(0, at-excerpt):min(len(l.Text), at+len(v.wanted)+excerpt)]

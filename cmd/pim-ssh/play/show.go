@@ -231,38 +231,65 @@ func (s *Show) Finish(failed error) error {
 			return err
 		}
 	}
-	return s.verdict()
+	v := s.judge()
+	for _, note := range v.Notes {
+		s.env.Term.Warn("%s%s", ownLine, note)
+	}
+	switch {
+	case v.Err != nil:
+	case v.IsSound:
+		s.env.Term.Info("%s%s%s", ownLine, term.Strong(soundWord), strings.TrimPrefix(v.Text, soundWord))
+	case s.State == sound:
+		s.env.Term.Info("%s%s", ownLine, v.Text)
+	default:
+		s.env.Term.Warn("%s%s", ownLine, v.Text)
+	}
+	return v.Err
 }
 
-func (s *Show) verdict() error {
-	id, t := s.options.question.ID, s.env.Term
+// Verdict is what play says at its end.
+type Verdict struct {
+	IsSound bool   // there are recordings, and all are whole, kept and without a fault
+	Text    string // "" with an Err
+	Err     error  // there is a fault, or nothing to show
+	Notes   []string
+	Remarks []string // the faults, and other remarks while there is room; they may quote hosts and brokers
+	Omitted int      // remarks
+}
+
+const soundWord = "sound:"
+
+func (s *Show) judge() Verdict {
+	id, v := s.options.question.ID, Verdict{Remarks: s.repeated, Omitted: s.omitted}
 	counted := fmt.Sprintf("%s, %s", cli.Count(s.Recordings, "recording"), cli.Count(int(s.Pieces), "piece"))
 	if s.NotRecorded > 0 && (id == "" || s.Recordings > 0) {
-		t.Warn("%snote: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants", ownLine, s.NotRecorded)
+		v.Notes = append(v.Notes, fmt.Sprintf("note: the policy recorded nothing of %d of the grants and entries: pim-ssh audit grants",
+			s.NotRecorded))
 	}
 	if s.byLabel > 0 {
-		t.Warn("%snote: %s by label: if brokers hide all of one host there, that does not show", ownLine, cli.Count(s.byLabel, "grant"))
+		v.Notes = append(v.Notes, fmt.Sprintf("note: %s by label: if brokers hide all of one host there, that does not show",
+			cli.Count(s.byLabel, "grant")))
 	}
 	switch {
 	case s.State == notSound && s.Faults == s.locked.faults:
-		return cli.Invalid("--identity with the secret key of a recipient", "%s", s.locked.sentence(s.Pieces))
+		v.Err = cli.Invalid("--identity with the secret key of a recipient", "%s", s.locked.sentence(s.Pieces))
 	case s.State == notSound:
 		if s.locked.faults > 0 {
-			t.Warn("%s%s", ownLine, s.locked.sentence(s.Pieces))
+			v.Notes = append(v.Notes, s.locked.sentence(s.Pieces))
 		}
-		return cli.Invalid("pim-ssh(1) says under Recordings what each fault means", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
+		v.Err = cli.Invalid("pim-ssh(1) says under Recordings what each fault means", "NOT SOUND: %s in %s", cli.Count(s.Faults, "fault"), counted)
 	case s.Recordings == 0 && s.options.Recording != "":
-		return cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
+		v.Err = cli.Missing("--list in place of --recording", "there is no recording %s", s.options.Recording)
 	case s.NotRecorded > 0 && s.Recordings == 0 && id != "":
-		return cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy of its time did not ask for any", id)
+		v.Err = cli.Missing("pim-ssh audit show "+id, "%s has no recordings: the policy of its time did not ask for any", id)
 	case s.State == running:
-		t.Warn("%ssound so far, but not finished: %s", ownLine, counted)
+		v.Text = "sound so far, but not finished: " + counted
 	case s.State == expired:
-		t.Warn("%ssound as far as it is kept: %s", ownLine, counted)
+		v.Text = "sound as far as it is kept: " + counted
 	case s.Recordings == 0:
-		t.Info("%sno recordings", ownLine)
+		v.Text = "no recordings"
 	default:
-		t.Info("%s%s %s, signed by their hosts and anchored in the record", ownLine, term.Strong("sound:"), counted)
+		v.IsSound, v.Text = true, soundWord+" "+counted+", signed by their hosts and anchored in the record"
 	}
-	return nil
+	return v
 }

@@ -1,0 +1,259 @@
+package play
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/recording/verify"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/play/screen"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Limits of a Page. They bound the memory of this program and of the browser, whatever the recording's size.
+const (
+	maxFrameBytes = 4 << 20
+	maxLines      = 1000
+	maxLineBytes  = 512 << 10
+	maxRecordings = 1000
+	frameStep     = 50 * time.Millisecond // the shortest time between two frames
+)
+
+// Excerpt says what to keep of a grant's recordings.
+type Excerpt struct {
+	Identities []age.Identity
+	Recording  statement.RecordingID // "": list them all, and open none
+	From       time.Duration         // of the first frame
+	Search     string                // keep only the lines that have this text
+	SkipLines  int
+}
+
+// Page is an excerpt, with the verdict on the very bytes that it was made from. Its texts may be hostile; those of
+// frames and lines have only visible runes.
+type Page struct {
+	Verdict    Verdict
+	Recordings []Listed // the first maxRecordings
+	Unlisted   int
+
+	Frames   []Frame       // none for a recording without a terminal
+	NextFrom time.Duration // Excerpt.From for the frames that had no room; 0 if all had
+	Length   time.Duration
+
+	Lines    []Line
+	AllLines int // that fit the search
+}
+
+// Listed is one recording.
+type Listed struct {
+	ID           statement.RecordingID
+	Host         statement.HostName
+	Person       string
+	Session      string
+	Account      statement.Account
+	Began, Until statement.Time
+	What, State  string
+}
+
+// Frame is how the terminal differs from the frame before it.
+type Frame struct {
+	At      int64                 `json:"at"` // milliseconds
+	Rows    int                   `json:"rows"`
+	Changed map[int][]screen.Span `json:"changed"`
+	Remark  string                `json:"remark,omitzero"`
+}
+
+// Line is a line of the text.
+type Line struct {
+	At     time.Duration
+	Margin string // as in --text, without the space
+	Text   string
+}
+
+// Read verifies the recordings of the grant or entry that an opened selection names, and keeps an excerpt.
+func Read(ctx context.Context, c *cli.Connection, s *audit.Selection, e Excerpt) (*Page, error) {
+	if e.Search != "" {
+		if err := checkSearch(e.Search); err != nil {
+			return nil, err
+		}
+	}
+	source, err := NewSource(ctx, c, s)
+	if err != nil {
+		return nil, err
+	}
+	accesses, err := source.accesses()
+	if err != nil {
+		return nil, err
+	}
+	show, v := newPageShow(c.Env, e)
+	show.options.question.ID = s.ID
+	if err := source.showAll(ctx, show, accesses); err != nil {
+		return nil, err
+	}
+	v.Verdict = show.judge()
+	return &v.Page, nil
+}
+
+func newPageShow(env *cli.Env, e Excerpt) (*Show, *pageView) {
+	v, text := &pageView{want: e}, *env
+	text.Format = cli.Text // or Show prints remarks
+	show := NewShow(&text, Options{List: true, Recording: string(e.Recording)})
+	if show.view = v; e.Recording != "" {
+		show.options.Identities = e.Identities
+	}
+	return show, v
+}
+
+// pageView fills a Page.
+type pageView struct {
+	Page
+	want Excerpt
+
+	heading    *heading
+	transcript *transcript
+	matcher    matcher
+	wasBlank   bool
+	lineBytes  int
+
+	buffer     *screen.Buffer // nil without a terminal, and once frames have no room
+	shown      [][]screen.Span
+	changedAt  time.Duration // the first change that no frame has
+	isChanged  bool
+	frameBytes int
+}
+
+var errTwoRecordings = errors.New("more than one recording has this id: pim-ssh play shows them all")
+
+func (v *pageView) begin(h *heading) error {
+	if v.want.Recording != "" && v.heading != nil {
+		return errTwoRecordings
+	}
+	v.heading, v.transcript, v.matcher = h, newTranscript(h.Columns, v.line), newMatcher(v.want.Search)
+	if h.Columns > 0 {
+		v.buffer = screen.NewBuffer(h.Columns, cmp.Or(h.Rows, 24))
+	}
+	h.tellWhole(v.transcript)
+	return nil
+}
+
+func (v *pageView) event(_ context.Context, e recording.Event) error {
+	at := max(v.Length, e.At)
+	if v.isChanged && at-v.changedAt >= frameStep && at > v.want.From {
+		v.addFrame("")
+	}
+	v.Length = at
+	if v.transcript.event(e); e.Kind == recording.KindEnd {
+		v.transcript.flush()
+		v.say(endingOf(e))
+	}
+	if v.buffer == nil {
+		return nil
+	}
+	if e.Kind == recording.KindOutput {
+		v.buffer.Take(e.Data)
+	} else if e.Kind != recording.KindResize {
+		return nil
+	} else if columns, rows, isSize := sizeOf(e); isSize {
+		v.buffer.Resize(columns, rows)
+	}
+	if !v.isChanged {
+		v.isChanged, v.changedAt = true, at
+	}
+	return nil
+}
+
+func (v *pageView) addFrame(remark string) {
+	if v.isChanged = false; v.buffer == nil {
+		return
+	}
+	at := max(v.Length, v.want.From)
+	if v.frameBytes > maxFrameBytes && at > v.want.From {
+		v.NextFrom, v.buffer = at, nil
+		return
+	}
+	rows := v.buffer.Rows()
+	f := Frame{At: at.Milliseconds(), Rows: len(rows), Changed: map[int][]screen.Span{}, Remark: remark}
+	for y, spans := range rows {
+		if y < len(v.shown) && slices.Equal(spans, v.shown[y]) {
+			continue
+		}
+		f.Changed[y], v.frameBytes = spans, v.frameBytes+spanBytes
+		for _, s := range spans {
+			v.frameBytes += spanBytes + len(s.Text) + len(s.Classes)
+		}
+	}
+	if len(f.Changed) > 0 || len(rows) != len(v.shown) || remark != "" {
+		v.Frames, v.shown, v.frameBytes = append(v.Frames, f), rows, v.frameBytes+frameBytes+len(remark)
+	}
+}
+
+// About what a span or a row, and a frame, take beside their texts.
+const (
+	spanBytes  = 32
+	frameBytes = 128
+)
+
+func (v *pageView) remark(r verify.Remark) error {
+	if breaks(r) || r.Kind == verify.Running || r.Kind == verify.Cut {
+		v.transcript.flush()
+	}
+	text := labelOf(r) + ": " + r.Text
+	if v.say(text); v.Length >= v.want.From && v.frameBytes <= 2*maxFrameBytes {
+		v.addFrame(visible(text))
+	}
+	if breaks(r) && v.buffer != nil {
+		v.buffer.Clear()
+	}
+	return nil
+}
+
+func (v *pageView) line(l line) {
+	isBlank := v.heading.Columns > 0 && l.stream == output && strings.Trim(l.Text, " ") == ""
+	isSkipped := isBlank && v.wasBlank
+	if v.wasBlank = isBlank; !isSkipped && (v.want.Search == "" || v.matcher.find(&l) >= 0) {
+		v.addLine(l.at, l.margin(), l.Text)
+	}
+}
+
+// say adds a line of play's own. A search keeps none: the verdict has the remarks.
+func (v *pageView) say(text string) {
+	if v.want.Search == "" {
+		v.addLine(v.Length, ownLine, text)
+	}
+}
+
+func (v *pageView) addLine(at time.Duration, margin, text string) {
+	if v.AllLines++; v.AllLines > v.want.SkipLines && len(v.Lines) < maxLines && v.lineBytes < maxLineBytes {
+		text = visible(text)
+		v.Lines, v.lineBytes = append(v.Lines, Line{max(at, 0), strings.TrimSpace(margin), text}), v.lineBytes+len(text)
+	}
+}
+
+// visible escapes as a terminal gets it from play: tabs and backslashes stay.
+func visible(text string) string {
+	return strings.ReplaceAll(term.Escape(strings.ReplaceAll(text, "\t", "    ")), `\\`, `\`)
+}
+
+func (v *pageView) end(s state) error {
+	if v.transcript.flush(); v.isChanged || len(v.Frames) == 0 {
+		v.want.From = min(v.want.From, v.Length)
+		v.addFrame("")
+	}
+	if h := v.heading; len(v.Recordings) < maxRecordings {
+		v.Recordings = append(v.Recordings, Listed{h.Recording, h.Host, h.Person, h.Session, h.Account, h.Began, h.Until,
+			h.what(), string(s)})
+	} else {
+		v.Unlisted++
+	}
+	return nil
+}
+
+func (v *pageView) close() error { return nil }
