@@ -92,7 +92,7 @@ func TestScripts(t *testing.T) {
 			"reply": withScript((*script).reply), "replyafter": withScript((*script).replyAfter), "gpgagent": withScript((*script).gpgAgent),
 			"session": withScript((*script).session), "losepiece": withScript((*script).losePiece),
 			"custodiansshd": withScript((*script).custodianSSHD), "provider": withScript((*script).provider),
-			"usegrant": withScript((*script).useGrant),
+			"usegrant": withScript((*script).useGrant), "browse": browse, "follow": follow,
 		},
 	})
 }

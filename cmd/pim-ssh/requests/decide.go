@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/earlier"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
@@ -186,7 +187,7 @@ func confirmDecision(ctx context.Context, c *cli.Connection, r client.Request, d
 		c.Term.StderrCard(card)
 		return nil
 	}
-	agreed, err := c.Term.Confirm(ctx, card, decisionQuestion(r, decision))
+	agreed, err := c.Term.Confirm(ctx, card.With(earlier.Short(earlierOf(ctx, c, r))), decisionQuestion(r, decision))
 	if err == nil && !agreed {
 		c.Term.Info("nothing was signed")
 		return cli.Invalid("", "not %s", map[statement.Verdict]string{statement.Approve: "approved",

@@ -31,6 +31,8 @@ type requestJSON struct {
 	Factor  secondFactorJSON  `json:"factor,omitzero"`      // what its signature shows beside the key
 	Brokers *unverifiedJSON   `json:"brokers_say,omitzero"` // with show: what only they know, and nobody else can check
 
+	Earlier *client.Earlier `json:"earlier,omitzero"` // with show, for those who may decide it
+
 	Asker *askerJSON `json:"asker,omitzero"` // where the policy has issuers
 	// the names in decisions whose tokens cannot be verified here; those are not among Decisions
 	Unverified []statement.Person `json:"unverified_decisions,omitempty"`

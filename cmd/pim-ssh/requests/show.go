@@ -11,6 +11,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/earlier"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -61,13 +62,14 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
 	}
 	why := whyRevoked(ctx, c, r)
+	before, unknown := earlierOf(ctx, c, r)
 	switch {
 	case !c.JSON():
 		card := Card(ctx, c, r)
 		if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
 			card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
 		}
-		c.Term.Card(card.With(hosts.ActivityFields(activity)))
+		c.Term.Card(card.With(hosts.ActivityFields(activity)).With(earlier.Fields(before, unknown)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(r, now)
@@ -76,6 +78,9 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 	}
 	out, unverified := newRequestJSON(r, now), newUnverifiedJSON(c, r)
 	out.Brokers, out.Activity, out.EndedWhy = &unverified, activity, why
+	if unknown == nil {
+		out.Earlier = &before
+	}
 	return c.Term.JSON(out)
 }
 

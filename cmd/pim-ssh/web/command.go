@@ -18,11 +18,13 @@ import (
 
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/login"
+	"pim-ssh/cmd/pim-ssh/play"
 )
 
 // Command is pim-ssh web.
 func Command(env *cli.Env) *cobra.Command {
 	var noBrowser bool
+	var identityFiles []string
 	cmd := &cobra.Command{
 		Use:   "web",
 		Short: "open your inbox, access, hosts and alerts in a browser",
@@ -30,13 +32,19 @@ func Command(env *cli.Env) *cobra.Command {
 			"is a secret. The pages verify what they show as the commands do. Before anything is signed, this\n" +
 			"terminal shows it, and waits for your yes or for a touch of your security key.",
 		Args: cli.NoArgs("pim-ssh web"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, noBrowser) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, noBrowser, identityFiles) },
 	}
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the address")
+	cmd.Flags().StringArrayVarP(&identityFiles, "identity", "i", nil,
+		"a `FILE` with a recipient's secret key of age, to play recordings; may be repeated")
 	return cmd
 }
 
-func run(ctx context.Context, env *cli.Env, noBrowser bool) error {
+func run(ctx context.Context, env *cli.Env, noBrowser bool, identityFiles []string) error {
+	identities, err := play.ReadIdentities(ctx, env, identityFiles)
+	if err != nil {
+		return err
+	}
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return fmt.Errorf("listening on 127.0.0.1: %w", err)
@@ -46,6 +54,7 @@ func run(ctx context.Context, env *cli.Env, noBrowser bool) error {
 	if err != nil {
 		return err
 	}
+	s.audit.identities = identities
 	if env.JSON() {
 		if err := env.Term.JSON(map[string]string{"address": s.address()}); err != nil {
 			return err

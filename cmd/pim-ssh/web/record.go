@@ -1,12 +1,203 @@
 package web
 
 import (
+	"bytes"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+const (
+	// recordTimeout is how long years of the record, or a huge recording, may take.
+	recordTimeout = 15 * time.Minute
+	grantsPerPage = 200
+	defaultPeriod = "30d"
 )
 
 // auditViews are the views that read the record.
-type auditViews struct{}
+type auditViews struct {
+	reader, player *connection // so that a long recording holds up no list
+	identities     []age.Identity
+}
 
-func newAuditViews(*cli.Env) *auditViews { return &auditViews{} }
+func newAuditViews(env *cli.Env) *auditViews {
+	return &auditViews{reader: newConnection(env), player: newConnection(env)}
+}
 
-func (*auditViews) views() []view { return nil }
+func (a *auditViews) views() []view {
+	all := []view{
+		{path: "record", tab: "Record", read: readRecord, reader: a.reader},
+		{path: "record-grant", under: "record", read: readRecordedGrant, reader: a.reader},
+		{path: "recordings", under: "record", read: a.readRecordings, reader: a.player, scripts: []string{"playback.js"}},
+	}
+	for i := range all {
+		all[i].refusal, all[i].still, all[i].timeout, all[i].styles = unlessAuditor, true, recordTimeout, []string{"record.css"}
+	}
+	return all
+}
+
+func unlessAuditor(c *cli.Connection) string {
+	if c.Policy().Auditor(c.Person()) {
+		return ""
+	}
+	return "Only auditors read the record. pim-ssh policy show names them."
+}
+
+func (a *auditViews) routes(mux *http.ServeMux) { mux.HandleFunc("GET /record.csv", a.saveGrants) }
+
+// grantFilter is the options of pim-ssh audit grants, as they were typed.
+type grantFilter struct{ Since, Until, Person, Host, Role, Account string }
+
+func grantFilterOf(query url.Values) grantFilter {
+	get := func(name string) string { return strings.TrimSpace(query.Get(name)) }
+	f := grantFilter{get("since"), get("until"), get("person"), get("host"), get("role"), get("account")}
+	if !query.Has("since") {
+		f.Since = defaultPeriod
+	}
+	return f
+}
+
+func (f grantFilter) query() url.Values {
+	return url.Values{"since": {f.Since}, "until": {f.Until}, "person": {f.Person}, "host": {f.Host}, "role": {f.Role},
+		"account": {f.Account}}
+}
+
+// find returns the grants and entries that fit, oldest first.
+func (f grantFilter) find(ctx context.Context, c *cli.Connection) (*audit.Selection, []*summary.Access, error) {
+	s, err := audit.Filters(f.Since, f.Until, f.Person, f.Host, f.Role).Selection(c.Env)
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, err := statement.ParseAccount(f.Account); err != nil && f.Account != "" {
+		return nil, nil, cli.Usage("root", "account: %v", err)
+	}
+	if err := s.OpenWith(ctx, c); err != nil {
+		return nil, nil, err
+	}
+	found, err := s.Grants()
+	if f.Account != "" {
+		found = audit.KeepAccount(c.Term, found, statement.Account(f.Account))
+	}
+	return s, found, err
+}
+
+// pager leads through a list that is longer than a page.
+type pager struct {
+	First, Last, All int // counted from 1
+	Start, Previous  string
+	Next             string
+}
+
+// skipOf returns how many items come before a page.
+func skipOf(query url.Values) int {
+	skip, _ := strconv.ParseUint(query.Get("skip"), 10, 30) // what is no number is the first page
+	return int(skip)
+}
+
+// newPager describes the page that has so many items after those that it skips. size is 0 if pages differ in size.
+func newPager(path string, query url.Values, skip, shown, size, all int) pager {
+	link := func(skip int) string {
+		query.Set("skip", strconv.Itoa(max(skip, 0)))
+		return path + "?" + query.Encode()
+	}
+	p := pager{First: skip + 1, Last: skip + shown, All: all}
+	if skip > 0 {
+		p.Start = link(0)
+	}
+	if skip > 0 && size > 0 {
+		p.Previous = link(skip - size)
+	}
+	if p.Last < all {
+		p.Next = link(p.Last)
+	}
+	return p
+}
+
+type recordPage struct {
+	Filter  grantFilter
+	Problem *ui.Problem // the form stays, to be corrected
+	Rows    []recordRow
+	Pager   pager
+	CSV     string
+	Broker  statement.BrokerName
+	Events  uint64
+}
+
+// recordRow is a grant or entry in words.
+type recordRow struct {
+	*summary.Access
+	Short, Who, Where, As, ApprovedBy string
+}
+
+func newRecordRow(a *summary.Access) recordRow {
+	row := recordRow{Access: a, Short: a.ID, Who: cli.List(a.People()), Where: summary.Some(a.Scope(), ", "),
+		ApprovedBy: cli.List(a.Approvers)}
+	if a.Kind == summary.ByGrant {
+		row.Short = cli.ShortID(a.ID)
+	}
+	row.As = cli.List(audit.AccountsOf(a))
+	return row
+}
+
+// NeedsALook reports whether a host refused something, found residue or recorded less than it should.
+func (r recordRow) NeedsALook() bool { return r.Refusals+r.Incomplete+len(r.Residue) > 0 }
+
+func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	p := recordPage{Filter: grantFilterOf(query)}
+	s, found, err := p.Filter.find(ctx, c)
+	if kind := broker.KindOf(err); kind == broker.Invalid || kind == broker.Missing {
+		p.Problem = problemOf(err)
+		return content{"Record", "record", p}, nil
+	}
+	if err != nil {
+		return content{}, err
+	}
+	slices.Reverse(found)
+	skip := min(skipOf(query), max(len(found)-1, 0))
+	for _, a := range found[skip:min(skip+grantsPerPage, len(found))] {
+		p.Rows = append(p.Rows, newRecordRow(a))
+	}
+	p.Pager = newPager("record", p.Filter.query(), skip, len(p.Rows), grantsPerPage, len(found))
+	p.CSV, p.Broker, p.Events = "record.csv?"+p.Filter.query().Encode(), s.Signed.Broker, s.Signed.Size
+	return content{"Record", "record", p}, nil
+}
+
+// saveGrants sends what pim-ssh audit grants --format csv prints.
+func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), recordTimeout)
+	defer cancel()
+	var file bytes.Buffer
+	warnings, err := a.reader.use(ctx, func(c *cli.Connection) error {
+		if err := c.Update(ctx); err != nil {
+			return err
+		}
+		_, found, err := grantFilterOf(r.URL.Query()).find(ctx, c)
+		if err != nil {
+			return err
+		}
+		return audit.WriteGrantsCSV(&file, found)
+	})
+	for _, warning := range warnings { // a file has no place for them
+		a.reader.terminal.Warn("grants.csv: %s", warning)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	w.Header().Set("Content-Disposition", `attachment; filename="grants.csv"`)
+	_, _ = w.Write(file.Bytes()) // it fails only when the browser has gone
+}

@@ -52,6 +52,7 @@ func (s *server) routes(ctx context.Context) http.Handler {
 	for _, v := range s.views() {
 		mux.HandleFunc("GET /"+v.path, func(w http.ResponseWriter, r *http.Request) { s.show(w, r, v) })
 	}
+	s.audit.routes(mux)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, s.frame.Load().tabs[0].Link) })
 	return mux
 }

@@ -32,9 +32,10 @@ type view struct {
 	// read has the connection to itself, with the policy updated. What it warns of stands above the body.
 	read func(ctx context.Context, c *cli.Connection, query url.Values) (content, error)
 
-	reader          *connection // for a slow view, so that it holds up no other; nil: the server's
-	still           bool        // it does not update by itself
-	styles, scripts []string    // files in static
+	reader          *connection   // for a slow view, so that it holds up no other; nil: the server's
+	still           bool          // it does not update by itself
+	timeout         time.Duration // in place of readTimeout; such a view also ends when the browser leaves
+	styles, scripts []string      // files in static
 }
 
 // content is what a view shows. Rows that come and go need an id, by which live.js follows them.
@@ -79,8 +80,11 @@ func (s *server) page(title, tab string) ui.Page {
 
 // show reads a view from the brokers and sends it.
 func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(r.Context()), readTimeout,
-		broker.Refusef(broker.Unavailable, "", "no answer within %s", readTimeout))
+	ctx, timeout := r.Context(), v.timeout
+	if timeout == 0 {
+		ctx, timeout = context.WithoutCancel(ctx), readTimeout
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, broker.Refusef(broker.Unavailable, "", "no answer within %s", timeout))
 	defer cancel()
 	var shown content
 	var body template.HTML

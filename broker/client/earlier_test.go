@@ -1,0 +1,55 @@
+package client
+
+import (
+	"slices"
+	"testing"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+func TestEarlierGrantsAreVerifiedAsFarAsSignaturesGo(t *testing.T) {
+	d := brokertest.New(t, nil)
+	c, db1, web1 := join(t, d, "bob"), brokertest.Key(t), brokertest.Key(t)
+	claim := func(person statement.Person, approvers ...statement.Person) summary.EarlierGrant {
+		ask := d.Ask(person, "db-admin", "db1", 3600, brokertest.Key(t), nil)
+		g := summary.EarlierGrant{Dossier: broker.Dossier{Request: ask}, Outline: summary.Outline{
+			ID: broker.StemOf(ask.Hash()).Grant(), Reason: "made up", Approvers: []statement.Person{"gwen"}}}
+		for _, approver := range approvers {
+			g.Dossier.Decisions = append(g.Dossier.Decisions, d.Approve(approver, ask, nil))
+		}
+		return g
+	}
+	ran := func(host statement.HostName, grant broker.GrantID, key ssh.Signer) statement.Proof {
+		head := d.Head(statement.KindReport, "")
+		head.Host = host
+		proof, err := statement.Sign(statement.Report{Head: head, Sequence: 1, What: statement.CommandRan, Grant: string(grant),
+			Service: "sudo", Session: "s-1", Account: "root", At: brokertest.Now(), Command: "id"}, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return proof
+	}
+	sound, unapproved, erins := claim("alice", "bob"), claim("alice"), claim("erin", "bob")
+	sound.Reports = []statement.Proof{ran("db1", sound.ID, db1), ran("db1", sound.ID, web1), ran("web1", sound.ID, web1),
+		ran("db1", erins.ID, db1)}
+	e := c.verifyEarlier(summary.Earlier{Grants: []summary.EarlierGrant{sound, sound, unapproved, erins},
+		Enrolments: map[statement.HostName]statement.Proof{"db1": d.Enrolment("db1", "db", db1), "web1": d.Enrolment("web1", "web", web1)}},
+		Request{Request: summary.Body[statement.Request](sound.Dossier.Request)})
+	if len(e.Grants) != 3 || e.Grants[1].Unverified == "" || e.Grants[2].Unverified == "" {
+		t.Fatalf("want one grant that is verified and two that are not: %+v", e)
+	}
+	g := e.Grants[0]
+	var verified []bool
+	for _, r := range g.Reports {
+		verified = append(verified, r.Verified)
+	}
+	if g.Unverified != "" || g.Reason == "made up" || !slices.Equal(g.Approvers, []statement.Person{"bob"}) ||
+		!slices.Equal(verified, []bool{true, false, false}) {
+		t.Errorf("%+v", g)
+	}
+}

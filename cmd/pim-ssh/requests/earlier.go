@@ -1,0 +1,19 @@
+package requests
+
+import (
+	"context"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// earlierOf returns what the person of a pending request did under its role before. Like brokers, it answers Missing
+// for the person's own request, and for one that no longer waits.
+func earlierOf(ctx context.Context, c *cli.Connection, r client.Request) (client.Earlier, error) {
+	if c.Owns(r) || r.State(c.Clock()) != api.Pending {
+		return client.Earlier{}, broker.Refusef(broker.Missing, "", "%s is not yours to decide", r.ID())
+	}
+	return c.Earlier(ctx, r)
+}

@@ -1,0 +1,59 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/play"
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+type playbackPage struct {
+	*play.Page
+	ID, Search string
+	Recording  statement.RecordingID
+	HasKey     bool
+	From       time.Duration
+	Problem    *ui.Problem
+	Pager      pager
+}
+
+// Clock writes a time in a recording as playback.js does.
+func (playbackPage) Clock(d time.Duration) string {
+	return fmt.Sprintf("%d:%02d:%02d", int(d.Hours()), int(d.Minutes())%60, int(d.Seconds())%60)
+}
+
+// IsFault reports whether a line of the verdict is one.
+func (playbackPage) IsFault(remark string) bool { return strings.HasPrefix(remark, "FAULT") }
+
+// readRecordings verifies a grant's recordings and lists them, or verifies one and shows it. Nothing is kept between two
+// pages, so each has the verdict on what it shows.
+func (a *auditViews) readRecordings(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	s, err := openAccess(ctx, c, query)
+	if err != nil {
+		return content{}, err
+	}
+	from, _ := strconv.ParseUint(query.Get("at"), 10, 40) // milliseconds; what is no number is the beginning
+	p := playbackPage{ID: s.ID, Search: strings.TrimSpace(query.Get("search")), HasKey: len(a.identities) > 0,
+		Recording: statement.RecordingID(query.Get("recording")), From: time.Duration(from) * time.Millisecond}
+	p.Page, err = play.Read(ctx, c, s, play.Excerpt{Identities: a.identities, Recording: p.Recording, From: p.From,
+		Search: p.Search, SkipLines: skipOf(query)})
+	if err != nil {
+		return content{}, err
+	}
+	if p.Verdict.Err != nil {
+		p.Problem = problemOf(p.Verdict.Err)
+	}
+	if p.Recording == "" {
+		return content{"Recordings", "recordings", p}, nil
+	}
+	p.Pager = newPager("recordings", url.Values{"id": {p.ID}, "recording": {string(p.Recording)}, "search": {p.Search}},
+		skipOf(query), len(p.Lines), 0, p.AllLines)
+	return content{"Recording", "playback", p}, nil
+}

@@ -1,0 +1,151 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/audit"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+const (
+	eventsPerPage = 500
+	maxAnchored   = 20 // recordings that the page of a grant links to
+)
+
+type recordedGrantPage struct {
+	recordRow
+	Card       term.Card
+	Unverified string // why the request and its approvals prove no grant here
+	Anchored   []anchored
+	Timeline   []summary.Event
+	Pager      pager
+}
+
+// anchored is a recording as a host's report names it.
+type anchored struct {
+	ID      statement.RecordingID
+	At      statement.Time
+	Host    statement.HostName
+	Account statement.Account
+	Service string
+}
+
+// openAccess opens the record for the grant or entry that a query names.
+func openAccess(ctx context.Context, c *cli.Connection, query url.Values) (*audit.Selection, error) {
+	s := &audit.Selection{Question: summary.Question{ID: query.Get("id")}}
+	if s.ID == "" {
+		return nil, cli.Missing("", "this address names no grant")
+	}
+	return s, s.OpenWith(ctx, c)
+}
+
+func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	s, err := openAccess(ctx, c, query)
+	if err != nil {
+		return content{}, err
+	}
+	found, err := s.Grants()
+	if err != nil {
+		return content{}, err
+	}
+	p := recordedGrantPage{recordRow: newRecordRow(found[len(found)-1])}
+	var dossier broker.Dossier
+	skip, all := skipOf(query), 0
+	err = s.Each(func(e event.Event, row summary.Event) error {
+		if _, isOwn := slices.BinarySearch(p.Events, row.Index); !isOwn {
+			return nil
+		}
+		switch e := e.(type) {
+		case *event.RequestFiled:
+			dossier.Request = e.Proof
+		case *event.DecisionFiled:
+			dossier.Decisions = append(dossier.Decisions, e.Proof)
+		case *event.HostReported:
+			if r := summary.Body[statement.Report](e.Proof); r.Anchor != nil {
+				p.addAnchor(r)
+				return nil
+			}
+		}
+		if all++; all > skip && len(p.Timeline) < eventsPerPage {
+			p.Timeline = append(p.Timeline, row)
+		}
+		return nil
+	})
+	p.Pager = newPager("record-grant", url.Values{"id": {p.ID}}, skip, len(p.Timeline), eventsPerPage, all)
+	p.Card = p.card(p.approvals(ctx, c, dossier))
+	title := "Grant "
+	if p.Kind != summary.ByGrant {
+		title = "Entry "
+	}
+	return content{title + p.Short, "record-grant", p}, err
+}
+
+func (p *recordedGrantPage) addAnchor(r statement.Report) {
+	if len(p.Anchored) < maxAnchored && !slices.ContainsFunc(p.Anchored, func(a anchored) bool { return a.ID == r.Anchor.ID }) {
+		p.Anchored = append(p.Anchored, anchored{r.Anchor.ID, r.At, r.Host, r.Account, r.Service})
+	}
+}
+
+// approvals verifies the signatures of a grant's request and decisions.
+func (p *recordedGrantPage) approvals(ctx context.Context, c *cli.Connection, d broker.Dossier) (fields []term.Field) {
+	if p.Kind != summary.ByGrant {
+		return nil
+	}
+	if p.State == string(broker.PhaseReturned) || p.State == string(broker.PhaseRevoked) {
+		d.Ended = &broker.Ended{How: broker.EndedByRevoke, At: p.EndedAt} // so that the policy of its time counts
+	}
+	r, err := c.VerifyDossierContext(ctx, d)
+	switch {
+	case err != nil:
+		p.Unverified = err.Error()
+	case r.Grant == nil:
+		p.Unverified = "they prove no grant"
+	case string(r.Grant.ID) != p.ID || r.Grant.Person != p.Person || r.Grant.Role != p.Role:
+		p.Unverified = "they prove another grant"
+	}
+	if p.Unverified != "" {
+		return []term.Field{{Label: "brokers", Lines: []string{"say that it was approved by " + cmp.Or(p.ApprovedBy, "nobody")}}}
+	}
+	for _, d := range r.Decisions {
+		if d.Counts && d.Verdict == statement.Approve {
+			fields = append(fields, term.Field{Label: "approved", Lines: []string{string(d.Person) + ", " + d.Created.String(),
+				"signature holds: " + cli.Fingerprint(d.Signer.Key)}}, term.Field{Lines: cli.NonEmpty(d.Reason), Quoted: true})
+		}
+	}
+	if len(fields) == 0 {
+		return []term.Field{{Label: "approved", Lines: []string{"by nobody: the policy asked for no approval"}}}
+	}
+	return fields
+}
+
+func (p *recordedGrantPage) card(approvals []term.Field) term.Card {
+	window := p.From.String()
+	if p.Until != 0 {
+		window += " to " + p.Until.String()
+	}
+	ended := *p.Access
+	ended.EndedWhy = "" // it stands behind a bar
+	return term.Card{Title: p.ID, Fields: slices.Concat([]term.Field{
+		{Label: "who", Lines: cli.NonEmpty(p.Who)},
+		{Label: "role", Lines: []string{cmp.Or(string(p.Role), "none: "+p.Kind)}},
+		{Label: "hosts", Lines: cli.NonEmpty(cli.List(p.Scope()))},
+		{Label: "as", Lines: cli.NonEmpty(p.As)},
+		{Label: "window", Lines: []string{window}},
+		{Label: "why", Lines: cli.NonEmpty(p.Reason), Quoted: true},
+		{Label: "ticket", Lines: cli.NonEmpty(p.Ticket), Quoted: true},
+	}, approvals, []term.Field{
+		{Label: "state", Lines: []string{ended.Ending()}},
+		{Lines: cli.NonEmpty(p.EndedWhy), Quoted: true},
+		{Label: "done", Lines: []string{p.Done()}},
+		{Label: "reviewed", Lines: cli.NonEmpty(string(p.ReviewedBy))},
+		{Lines: cli.NonEmpty(p.Review), Quoted: true},
+	})}
+}
