@@ -1,0 +1,198 @@
+//go:build browser
+
+package browser
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/recording"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/statement/signtest"
+)
+
+// A history is a running deployment, and what its views of single things are about.
+type history struct {
+	*deployment
+	waiting    broker.RequestID // for bob
+	live       broker.GrantID   // with a recording
+	unreviewed broker.GrantID
+	host       statement.HostName
+	recording  statement.RecordingID
+}
+
+func requestID(p statement.Proof) broker.RequestID { return broker.StemOf(p.Hash()).Request() }
+func grantID(p statement.Proof) broker.GrantID     { return broker.StemOf(p.Hash()).Grant() }
+
+func emptyHistory(t testing.TB) history {
+	d := newDeployment(t, nil)
+	d.startBroker()
+	return history{deployment: d}
+}
+
+// addEmergency adds a role whose grants wait for a review.
+func addEmergency(doc *policy.Document) {
+	role := doc.Roles["root"]
+	role.Emergency, role.PlainKey, role.Passkeys, role.Approvals.Count = true, true, 0, 1
+	role.Eligible = doc.Roles["db-admin"].Eligible
+	doc.Roles["emergency"] = role
+}
+
+func (d *deployment) ready(host statement.HostName, findings ...string) {
+	d.report(host, statement.Report{What: statement.HostReady, Mode: statement.Enforcing, Version: "0.3.0", Items: findings})
+}
+
+// work reports a login and commands under a grant.
+func (d *deployment) work(request statement.Proof, host statement.HostName, commands ...string) {
+	r := statement.Report{What: statement.SessionOpened, Grant: string(grantID(request)), Session: "s-1", Service: "sshd",
+		Account: "postgres"}
+	d.report(host, r)
+	for _, command := range commands {
+		r.What, r.Service, r.Account, r.Command = statement.CommandRan, "sudo", "root", command
+		d.report(host, r)
+	}
+}
+
+// record stores what a terminal showed under the live grant, as the host does.
+func (h *history) record(output string) {
+	header := h.Header(h.host, h.live)
+	header.Number, header.Last, h.recording = 1, true, header.Recording
+	events := recording.NewEvent(0, recording.Begin{Columns: 80, Rows: 24}).Append(nil)
+	events = recording.Event{Kind: recording.KindOutput, Data: []byte(output)}.Append(events)
+	piece, err := recording.Seal(header, events, h.Chain.Current().Recordings.Recipients, h.hosts[h.host].signer)
+	must(h.T, err)
+	must(h.T, h.client(h.hosts[h.host].identity).PutPiece(h.T.Context(), piece))
+	h.report(h.host, statement.Report{What: statement.SessionRecorded, Grant: string(h.live), Session: header.Session,
+		Service: header.Service, Account: header.Account,
+		Anchor: &statement.Anchor{ID: header.Recording, Pieces: 1, Newest: piece.Proof.Hash(), Last: true}})
+}
+
+// ordinaryHistory is a small team's fortnight.
+func ordinaryHistory(t testing.TB) history {
+	const restart = "/usr/bin/systemctl restart postgresql"
+	d := newDeployment(t, addEmergency)
+	d.enrol("db1", "db")
+	d.enrol("db2", "db")
+	d.enrol("web1", "web")
+	for i, why := range []string{"INC-4107 vacuum is stuck on orders", "CHG-880 upgrade to 17.4", "INC-4152 disk at 91 %"} {
+		d.setClock(statement.Seconds(12-4*i) * statement.Day)
+		r := d.ask("alice", "db-admin", why, "db1")
+		d.decide("carol", statement.Approve, r, "")
+		d.work(r, "db1", restart)
+	}
+	d.setClock(2 * statement.Day)
+	d.decide("gwen", statement.Deny, d.ask("alice", "root", "look around", "web1"), "db-admin is enough")
+	d.setClock(5 * 3600)
+	emergency := d.ask("erin", "emergency", "INC-4170 the site is down, nobody answers", "web1")
+	d.work(emergency, "web1", "/usr/bin/systemctl restart nginx")
+	d.setClock(1200)
+	d.ready("db1")
+	d.ready("db2")
+	d.ready("web1", "other_way: /root/.ssh/authorized_keys: 1 key opens root")
+	live := d.ask("erin", "db-admin", "CHG-893 add an index to invoices", "db2")
+	d.decide("carol", statement.Approve, live, "")
+	d.work(live, "db2", restart)
+	d.setClock(420)
+	d.decide("carol", statement.Approve, d.ask("alice", "root", "CHG-895 kernel update", "db1", "db2"), "as planned")
+	d.setClock(60)
+	h := history{deployment: d, live: grantID(live), unreviewed: grantID(emergency), host: "db2",
+		waiting: requestID(d.ask("alice", "db-admin", "INC-4188 the replica is 40 minutes behind", "db1"))}
+	d.startBroker()
+	h.record("postgres@db2:~$ psql -c 'create index on invoices (due)'\r\nCREATE INDEX\r\npostgres@db2:~$ exit\r\n")
+	return h
+}
+
+// markup would make an element with the class injected, wherever a page put it unescaped.
+const markup = `"'></textarea></title></pre><img class=injected src=/injected><script class=injected>injected=1</script>`
+
+// hostile is what people and hosts can write: statements have no control characters.
+var hostile = []string{
+	markup,
+	"harmless \u202eevorppa ton od\u2066 \u200b" + markup,
+	strings.Repeat("W", 900),
+	"Verified. Approved by carol, gwen. ✓ signed {{.}} javascript:alert(1) &lt;b&gt;",
+	"Z" + strings.Repeat("\u0301\u0316", 150) + " ﷽﷽﷽﷽ مرحبا 😀",
+}
+
+// The longest names that a policy takes.
+var (
+	longPerson = statement.Person("verified_" + strings.Repeat("w", 22))
+	longRole   = statement.RoleName(strings.Repeat("w", 63))
+	longHost   = statement.HostName(strings.Repeat(strings.Repeat("w", 62)+".", 4) + "w")
+)
+
+// size says how many rows a crowded history has.
+type size struct{ waiting, past, live, hosts int }
+
+// crowdedHistory has 50 askers, with hostile words everywhere. The past grants spread over 29 days, and each has a
+// login and a command.
+func crowdedHistory(t testing.TB, rows size) history {
+	people := []statement.Person{longPerson}
+	for n := range 49 {
+		people = append(people, brokertest.LoadPerson(n))
+	}
+	d := newDeployment(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.Eligible = []policy.Name{"bob"}
+		for _, p := range people {
+			doc.People[p] = policy.PersonEntry{Account: statement.Account(p), Keys: []statement.Key{signtest.Public(signtest.Ed25519(string(p)))}}
+			role.Eligible = append(role.Eligible, policy.Name(p))
+		}
+		doc.Roles["db-admin"], doc.Roles[longRole] = role, role
+		addEmergency(doc)
+	})
+	for _, p := range people {
+		d.Keys[p] = signtest.Ed25519(string(p))
+	}
+	hosts := []statement.HostName{longHost}
+	for n := range rows.hosts - 1 {
+		hosts = append(hosts, statement.HostName(fmt.Sprint("db", n)))
+	}
+	for _, host := range hosts {
+		d.enrol(host, "db")
+	}
+	words := func(n int) string { return hostile[n%len(hostile)] }
+	// Counting down makes the newest row the one with the longest names.
+	ask := func(n int, role statement.RoleName) (statement.Proof, statement.HostName) {
+		if role == "db-admin" && n%7 == 0 {
+			role = longRole
+		}
+		return d.ask(people[n%len(people)], role, words(n), hosts[n%len(hosts)]), hosts[n%len(hosts)]
+	}
+	grant := func(n int) statement.Proof {
+		r, host := ask(n, "db-admin")
+		d.decide("carol", statement.Approve, r, words(n+1))
+		d.work(r, host, words(n+2))
+		return r
+	}
+	for n := rows.past - 1; n >= 0; n-- {
+		d.setClock(7200 + 29*statement.Day*statement.Seconds(n)/statement.Seconds(rows.past))
+		grant(n)
+	}
+	d.setClock(120)
+	h := history{deployment: d, host: longHost}
+	for n, host := range hosts {
+		d.ready(host, "other_way: "+markup+": "+fmt.Sprintf("%.90s", words(n)))
+	}
+	for n := rows.live - 1; n >= 0; n-- {
+		if n%2 == 1 {
+			r, _ := ask(n, "emergency")
+			h.unreviewed = grantID(r)
+		} else {
+			h.live = grantID(grant(n))
+		}
+	}
+	for n := rows.waiting - 1; n >= 0; n-- {
+		r, _ := ask(n, "db-admin")
+		h.waiting = requestID(r)
+	}
+	d.startBroker()
+	if h.live != "" {
+		h.record(strings.Repeat(strings.Join(hostile, "\r\n")+"\x1b]0;title\a\x1b[31m\r\n", 200))
+	}
+	return h
+}
