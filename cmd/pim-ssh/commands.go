@@ -14,6 +14,7 @@ import (
 	"pim-ssh/cmd/pim-ssh/evidence"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/login"
+	"pim-ssh/cmd/pim-ssh/page"
 	"pim-ssh/cmd/pim-ssh/play"
 	"pim-ssh/cmd/pim-ssh/policy"
 	"pim-ssh/cmd/pim-ssh/requests"
@@ -64,11 +65,11 @@ func commands(env *cli.Env) *cobra.Command {
 			ssh.CertCommand(env), requests.PipelineCommand(env)}},
 		{"approvers", "For approvers:", []*cobra.Command{requests.InboxCommand(env, warnStewardsOfBlocks), requests.ShowCommand(env), requests.ApproveCommand(env),
 			requests.DenyCommand(env),
-			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env)}},
+			requests.RevokeCommand(env), requests.ReviewCommand(env), eligibility.Command(env), page.PasskeyCommand(env)}},
 		{"operators", "For operators:", []*cobra.Command{breakglass.WithKitWarning(env, hosts.Command(env)),
 			cluster.Command(env),
 			breakglass.Command(env), keyCommand(env), subjectCommand(env), alerts.Command(env),
-			alerts.NotifyCommand(env)}},
+			alerts.NotifyCommand(env), page.Command(env)}},
 		{"stewards", "For stewards:", []*cobra.Command{policy.Command(env)}},
 		{"auditors", "For auditors:", []*cobra.Command{audit.Command(env), play.Command(env), evidence.Command(env),
 			standing.Command(env), audit.ReportCommand(env)}},

@@ -1,0 +1,106 @@
+// A form with data-tap is signed by a passkey. The server drafts what is signed at ACTION/draft, and takes the
+// signature at ACTION. Nothing here reads the phone's clock for more than how long ago something was.
+"use strict";
+
+const decode = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
+const encode = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
+const shownAt = Date.now();
+let busy = false;
+
+async function post(address, fields) {
+  let response;
+  try {
+    response = await fetch(address, { method: "POST", body: new URLSearchParams(fields) });
+  } catch {
+    throw new Error("The page did not answer. Reload it to see where things stand.");
+  }
+  const answer = await response.json().catch(() => ({ message: `The page answered ${response.status}. Reload it.` }));
+  if (answer.location) {
+    location.replace(answer.location);
+  } else if (answer.reload) {
+    location.reload();
+  } else if (answer.message) {
+    throw new Error(answer.message);
+  }
+  return answer;
+}
+
+async function sign(draft) {
+  const { response } = await navigator.credentials.get({
+    publicKey: { challenge: decode(draft.challenge), userVerification: "required", timeout: 50000 },
+  });
+  return {
+    authenticator: encode(response.authenticatorData),
+    client: encode(response.clientDataJSON),
+    signature: encode(response.signature),
+  };
+}
+
+async function create(draft) {
+  const { response } = await navigator.credentials.create({
+    publicKey: {
+      challenge: decode(draft.challenge),
+      rp: { name: "pim-ssh" },
+      // A new id each time: under an old one the phone would replace a passkey that the policy still lists.
+      user: { id: crypto.getRandomValues(new Uint8Array(16)), name: draft.person, displayName: draft.person },
+      pubKeyCredParams: [{ type: "public-key", alg: -7 }],
+      authenticatorSelection: { residentKey: "required", requireResidentKey: true, userVerification: "required" },
+    },
+  });
+  return {
+    authenticator: encode(response.getAuthenticatorData()),
+    client: encode(response.clientDataJSON),
+    key: encode(response.getPublicKey()),
+  };
+}
+
+for (const form of document.querySelectorAll("form[data-tap]")) {
+  const message = document.getElementById("message");
+  const action = form.getAttribute("action");
+  // Safari may refuse to ask for a passkey once a tap has waited for the network. So a draft that was not signed is
+  // kept for some seconds, and the next tap asks at once.
+  let kept = null;
+
+  form.addEventListener("submit", async (event) => {
+    event.preventDefault();
+    if (busy) return;
+    const fields = new URLSearchParams(new FormData(form));
+    if (event.submitter?.name) fields.set(event.submitter.name, event.submitter.value);
+    busy = true;
+    form.setAttribute("aria-busy", "true");
+    message.textContent = "";
+    try {
+      if (!window.PublicKeyCredential) throw new Error("This browser has no passkeys. Open the link in Safari or Chrome.");
+      if (kept?.fields !== String(fields) || Date.now() - kept.at > 20000) {
+        kept = { fields: String(fields), at: Date.now(), draft: await post(action + "/draft", fields) };
+      }
+      const { draft } = kept;
+      if (!draft.challenge) return;
+      const made = await (form.dataset.tap === "create" ? create(draft) : sign(draft));
+      kept = null;
+      const answer = await post(action, { ticket: draft.ticket ?? "", ...made });
+      if (answer.fingerprint) {
+        document.getElementById("fingerprint").textContent = answer.fingerprint;
+        document.getElementById("made").hidden = false;
+        document.getElementById("made").focus();
+        form.hidden = true;
+      }
+    } catch (error) {
+      message.textContent = error.name === "NotAllowedError" ? "The passkey did not answer, and nothing was signed. Tap again." : error.message;
+    } finally {
+      busy = false;
+      form.removeAttribute("aria-busy");
+    }
+  });
+}
+
+// After half a minute a view says that it is old. Somebody who comes back to it gets a new one, unless they have typed.
+const stale = document.getElementById("stale");
+if (stale) {
+  const isOld = () => Date.now() - shownAt > 30000;
+  setInterval(() => (stale.hidden = !isOld()), 1000);
+  document.addEventListener("visibilitychange", () => {
+    const typed = [...document.querySelectorAll("textarea, input")].some((field) => field.value);
+    if (!document.hidden && isOld() && !busy && !typed) location.reload();
+  });
+}
