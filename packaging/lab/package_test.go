@@ -122,6 +122,8 @@ var others = map[string][]string{
 	"pim-ssh": {"/usr/share/bash-completion/completions/pim-ssh", "/usr/share/zsh/vendor-completions/_pim-ssh",
 		"/usr/share/fish/vendor_completions.d/pim-ssh.fish", "/usr/share/man/man5/policy.yaml.5.gz",
 		"/usr/share/doc/pim-ssh/examples/policy.yaml",
+		"/usr/lib/systemd/system/pim-ssh-page.service", "/usr/share/man/man8/pim-ssh-page.8.gz",
+		"/usr/share/doc/pim-ssh/examples/page.yaml",
 		"/usr/share/doc/pim-ssh/examples/scenarios.yaml"},
 	"pim-ssh-broker": {"/usr/lib/systemd/system/pim-brokerd.service", "/usr/share/man/man5/broker.yaml.5.gz",
 		"/usr/share/doc/pim-ssh-broker/examples/broker.yaml"},
