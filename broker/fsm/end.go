@@ -17,7 +17,7 @@ func MaySee(doc *policy.Document, r *Request, who Signer) bool {
 		doc.Operator(person) || doc.Auditor(person) || doc.Steward(person)
 }
 
-// endAccess decides who may take access away: the requester a pending request, the holder a grant, others by mayRevoke.
+// endAccess decides who may take access away: the requester a pending request, the holder a grant, others by MayRevoke.
 // It checks the person before the state, so that a refusal tells a stranger nothing.
 func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 	if e.How == statement.Withdraw {
@@ -41,7 +41,7 @@ func (t *transition) endAccess(e statement.End, p statement.Proof) error {
 		t.endExtensions(r.Grant.ID, e.Person, endedWith)
 		return nil
 	}
-	if !mayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
+	if !MayRevoke(t.chain.Current(), e.Person, r.Body.Role) {
 		return broker.Refuse(broker.Denied, "revoke-not-allowed", e.Person, e.Grant, r.Body.Role)
 	}
 	if err := t.checkLive(r); err != nil {
@@ -90,8 +90,8 @@ func (t *transition) withdraw(e statement.End, p statement.Proof) error {
 	return nil
 }
 
-// mayRevoke reports whether a person may revoke a grant: operators, stewards, and the role's approvers of today.
-func mayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
+// MayRevoke reports whether a person may revoke a grant: operators, stewards, and the role's approvers of today.
+func MayRevoke(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.Operator(person) || doc.Steward(person) || doc.Decides(person, role, policy.MaxWindow)
 }
 

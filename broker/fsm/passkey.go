@@ -50,5 +50,5 @@ func blocksPasskey(b statement.Block) bool {
 // the person asked for, decides or may revoke.
 func MaySeeByPasskey(doc *policy.Document, r *Request, person statement.Person) bool {
 	return Signer{Person: person}.Owns(r.Asker()) || doc.Decides(person, r.Body.Role, policy.MaxWindow) ||
-		r.Grant != nil && mayRevoke(doc, person, r.Body.Role)
+		r.Grant != nil && MayRevoke(doc, person, r.Body.Role)
 }

@@ -153,26 +153,9 @@ func roleRow(c *cli.Connection, r roleJSON) []string {
 	doc := c.Policy()
 	also := strings.Join(r.extras(c.Clock()), "; ")
 	return []string{
-		string(r.Role), cli.List(r.Hosts), cli.Duration(r.Longest), shortApprovals(doc, r.Role, c.Person()), also,
+		string(r.Role), cli.List(r.Hosts), cli.Duration(r.Longest), requests.ShortApprovals(doc, r.Role, c.Person()), also,
 		strings.Join(cli.RoleGives(doc.Roles[r.Role]), "; "),
 	}
-}
-
-// shortApprovals describes the approvals that a role needs, short enough for a table: "1 of bob,carol + 1 of frank".
-func shortApprovals(doc *policy.Document, name statement.RoleName, asker statement.Person) string {
-	role := doc.Roles[name]
-	if role.Emergency {
-		return "none, reviewed after"
-	}
-	if role.Approvals.None {
-		return "none"
-	}
-	var parts []string
-	for _, part := range role.Quorum() {
-		from := requests.OthersOf(doc, part.From, asker)
-		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
-	}
-	return strings.Join(parts, " + ")
 }
 
 // extras names what the role wants beside approvals.

@@ -62,7 +62,7 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 		if a.AcknowledgedBy != "" {
 			c.Term.Result("  acknowledged by %s", a.AcknowledgedBy)
 		} else {
-			c.Term.Result("  next: %s", c.nextStep(a))
+			c.Term.Result("  next: %s", NextStep(c.Connection, a))
 		}
 	}
 	if len(alerts) > 0 && !all {
@@ -76,8 +76,8 @@ func (c connection) listAlerts(ctx context.Context, all bool, least string) erro
 	return nil
 }
 
-// nextStep sends auditors to the record for an old request: brokers show one until an hour after its end.
-func (c connection) nextStep(a alert.Alert) string {
+// NextStep is the command to type about an alert. It sends auditors to the record for an old request: brokers show one until an hour after its end.
+func NextStep(c *cli.Connection, a alert.Alert) string {
 	if c.Policy().Auditor(c.Person()) && c.Clock().Sub(a.At).Std() > time.Hour {
 		return strings.Replace(a.Next, "pim-ssh show ", "pim-ssh audit show ", 1)
 	}
@@ -96,13 +96,8 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 	if len(ids) == 0 {
 		return cli.Denied("ask another operator or auditor", "%s", aboutYou(own))
 	}
-	slices.SortFunc(ids, statement.AlertID.Compare)
-	for some := range slices.Chunk(ids, statement.MaxListed) {
-		if _, err := c.submit(ctx, statement.KindAcknowledgement, func(head statement.Head) statement.Body {
-			return statement.Acknowledgement{Head: head, Alerts: some, Reason: why}
-		}); err != nil {
-			return err
-		}
+	if err := Acknowledge(ctx, c.Connection, ids, why); err != nil {
+		return err
 	}
 	if len(own) > 0 {
 		c.Term.Warn("not acknowledged: %s; ask another operator or auditor", aboutYou(own))
@@ -111,6 +106,19 @@ func (c connection) acknowledge(ctx context.Context, names []string, why string)
 		return c.Term.JSON(map[string]any{"acknowledged": ids})
 	}
 	c.Term.Info("acknowledged %s", cli.Count(len(ids), "alert"))
+	return nil
+}
+
+// Acknowledge signs that the person has looked into alerts. It sorts the ids.
+func Acknowledge(ctx context.Context, c *cli.Connection, ids []statement.AlertID, why string) error {
+	slices.SortFunc(ids, statement.AlertID.Compare)
+	for some := range slices.Chunk(ids, statement.MaxListed) {
+		if _, err := (connection{Connection: c}).submit(ctx, statement.KindAcknowledgement, func(head statement.Head) statement.Body {
+			return statement.Acknowledgement{Head: head, Alerts: some, Reason: why}
+		}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -76,6 +76,9 @@ func (e *Env) Confirm(ctx context.Context, card term.Card) error {
 	return err
 }
 
+// Consent shows the person what is about to be signed, with a question. It returns nil if they agree.
+type Consent func(ctx context.Context, card term.Card, question string) error
+
 // Format is how results are printed.
 type Format string
 

@@ -14,7 +14,8 @@ import (
 	"pim-ssh/cmd/pim-ssh/term"
 )
 
-func (e Entry) card(now statement.Time) term.Card {
+// Card shows the entry in full.
+func (e Entry) Card(now statement.Time) term.Card {
 	over := []string{"not yet, as far as the host reported"}
 	switch {
 	case e.left.At != 0:
@@ -94,7 +95,7 @@ func ShowEntry(ctx context.Context, c *cli.Connection, id string) error {
 	if c.JSON() {
 		return c.Term.JSON(e.JSON())
 	}
-	c.Term.Card(e.card(c.Clock()))
+	c.Term.Card(e.Card(c.Clock()))
 	return nil
 }
 
@@ -111,7 +112,12 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason, key string)
 	if err != nil {
 		return err
 	}
-	c.Term.StderrCard(e.card(c.Clock()))
+	c.Term.StderrCard(e.Card(c.Clock()))
+	return e.Review(ctx, c, reason, key)
+}
+
+// Review is ReviewEntry for an entry that the person has seen.
+func (e Entry) Review(ctx context.Context, c *cli.Connection, reason, key string) error {
 	head, err := c.Head(statement.KindReview, client.FilingLife)
 	if err != nil {
 		return err

@@ -121,16 +121,12 @@ func list(ctx context.Context, c *cli.Connection) error {
 		rows = append(rows, append([]string{
 			string(host.Name), cli.Labels(host.Labels), strings.Join(host.Addresses, ","), host.enrolled.SignedBy(),
 			host.EnrolledAt.String(),
-		}, host.readiness(c.Clock())...))
+		}, host.Readiness(c.Clock())...))
 	}
 	if len(rows) > 0 {
 		c.Term.Table([]string{"HOST", "LABELS", "ADDRESSES", "OPERATOR", "ENROLLED", "SEEN", "MODE", "VERSION",
 			"READY"}, rows)
-		warnOfRefusals(c, shown)
-		for _, line := range unrecordedLines(shown) {
-			c.Term.Warn("%s", line)
-		}
-		warnOfProviders(c, shown)
+		WarnOfTrouble(c, shown)
 	} else if !c.JSON() && !c.Oversees() {
 		c.Term.Info("brokers show you no host: the policy gives you no rights, or none is enrolled; see: pim-ssh roles")
 	} else if !c.JSON() {
@@ -139,35 +135,63 @@ func list(ctx context.Context, c *cli.Connection) error {
 	return nil
 }
 
-func show(ctx context.Context, c *cli.Connection, name statement.HostName) error {
+// WarnOfTrouble names the hosts that refuse grants, cannot record, or lack a provider's keys.
+func WarnOfTrouble(c *cli.Connection, shown []Host) {
+	warnOfRefusals(c, shown)
+	for _, line := range unrecordedLines(shown) {
+		c.Term.Warn("%s", line)
+	}
+	warnOfProviders(c, shown)
+}
+
+// Named returns one host as Seen does, and with its findings for those who oversee.
+func Named(ctx context.Context, c *cli.Connection, name statement.HostName) (Host, error) {
 	shown, err := Seen(ctx, c)
 	if err != nil {
-		return err
+		return Host{}, err
 	}
 	i := slices.IndexFunc(shown, func(h Host) bool { return h.Name == name })
 	if i < 0 {
-		return cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
+		return Host{}, cli.Missing("pim-ssh host list", "no host %s is enrolled", name)
 	}
-	host := shown[i]
+	if c.Oversees() {
+		err = ReadReadiness(ctx, c, &shown[i])
+	}
+	return shown[i], err
+}
+
+// Facts returns what is known of a host, as labels and texts.
+func (h Host) Facts(now statement.Time) [][2]string {
+	readiness := h.Readiness(now)
+	return [][2]string{
+		{"host", string(h.Name)}, {"labels", cli.Labels(h.Labels)},
+		{"addresses", strings.Join(h.Addresses, ", ")},
+		{"enrolled", h.EnrolledAt.String() + ", by a token of " + h.enrolled.SignedBy()},
+		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
+		{"keys", summary.KeysText(h.HostKeys)},
+	}
+}
+
+// Cure returns what to try about one of Findings, or "".
+func (h Host) Cure(finding int) string {
+	if finding < len(h.cures) {
+		return h.cures[finding]
+	}
+	return ""
+}
+
+func show(ctx context.Context, c *cli.Connection, name statement.HostName) error {
+	host, err := Named(ctx, c, name)
+	if err != nil {
+		return err
+	}
 	entered := EntriesOrWarn(ctx, c)
 	host.Entries = entriesAt(entered, name)
-	if c.Oversees() {
-		if err := ReadReadiness(ctx, c, &host); err != nil {
-			return err
-		}
-		defer warnOfSignedOnly(c, host)
-	}
+	defer WarnOfSignedOnly(c, host)
 	if c.JSON() {
 		return c.Term.JSON(host)
 	}
-	readiness := host.readiness(c.Clock())
-	for _, line := range [][2]string{
-		{"host", string(host.Name)}, {"labels", cli.Labels(host.Labels)},
-		{"addresses", strings.Join(host.Addresses, ", ")},
-		{"enrolled", host.EnrolledAt.String() + ", by a token of " + host.enrolled.SignedBy()},
-		{"seen", readiness[0]}, {"mode", readiness[1]}, {"version", readiness[2]}, {"ready", readiness[3]},
-		{"keys", summary.KeysText(host.HostKeys)},
-	} {
+	for _, line := range host.Facts(c.Clock()) {
 		c.Term.Result("%-10s %s", line[0], cmp.Or(line[1], "-"))
 	}
 	for _, e := range entered {
@@ -177,8 +201,8 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	}
 	for i, finding := range host.Findings {
 		c.Term.Result("  %s", finding)
-		if i < len(host.cures) && host.cures[i] != "" {
-			c.Term.Result("    try: %s", host.cures[i])
+		if cure := host.Cure(i); cure != "" {
+			c.Term.Result("    try: %s", cure)
 		}
 	}
 	if len(host.Findings) > 0 {
@@ -187,8 +211,8 @@ func show(ctx context.Context, c *cli.Connection, name statement.HostName) error
 	return nil
 }
 
-// readiness returns the columns SEEN, MODE, VERSION and READY.
-func (h Host) readiness(now statement.Time) []string {
+// Readiness returns the columns SEEN, MODE, VERSION and READY.
+func (h Host) Readiness(now statement.Time) []string {
 	seen := "fresh"
 	switch {
 	case h.LastSeen == 0:

@@ -131,8 +131,8 @@ func (h *Host) setFindings(state hoststate.State, report statement.Report) {
 	}
 }
 
-// warnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
-func warnOfSignedOnly(c *cli.Connection, h Host) {
+// WarnOfSignedOnly says where a host's state, which brokers could forge, differs from the last report that it signed.
+func WarnOfSignedOnly(c *cli.Connection, h Host) {
 	if len(h.onlySigned) > 0 {
 		c.Term.Warn("brokers no longer show these lines of the last report that %s signed; if this persists, run on the host: pim-hostd doctor", h.Name)
 		c.Term.WarnSome(h.onlySigned, "pim-ssh audit list")

@@ -106,7 +106,7 @@ func fallbackText(c *cli.Connection, r client.Request) []string {
 	var lines []string
 	for _, f := range doc.Roles[r.Role].Fallback {
 		from := r.Created.Add(f.After)
-		people := OthersOf(doc, f.From, r.Person)
+		people := othersOf(doc, f.From, r.Person)
 		if from > now && from < r.Expires && len(people) > 0 {
 			lines = append(lines, fmt.Sprintf("%s: also %s", cli.Time(from, now),
 				strings.Join(people, ", ")))
@@ -126,8 +126,8 @@ func fallbackFrom(c *cli.Connection, r client.Request) statement.Time {
 	return 0
 }
 
-// OthersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
-func OthersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
+// othersOf returns the listed people that the names stand for, without one, and then the directory groups among them.
+func othersOf(doc *policy.Document, names []policy.Name, but statement.Person) []string {
 	people := slices.DeleteFunc(doc.Members(names), func(one statement.Person) bool { return one == but })
 	return append(cli.Strings(people), cli.Strings(policy.DirectoryGroups(names))...)
 }
@@ -135,4 +135,21 @@ func OthersOf(doc *policy.Document, names []policy.Name, but statement.Person) [
 // Approves reports whether the person may decide requests for a role, at once or as a stand-in.
 func Approves(doc *policy.Document, person statement.Person, role statement.RoleName) bool {
 	return doc.Decides(person, role, math.MaxInt32)
+}
+
+// ShortApprovals describes the approvals that a role needs, short enough for a table: "1 of bob,carol + 1 of frank".
+func ShortApprovals(doc *policy.Document, name statement.RoleName, asker statement.Person) string {
+	role := doc.Roles[name]
+	if role.Emergency {
+		return "none, reviewed after"
+	}
+	if role.Approvals.None {
+		return "none"
+	}
+	var parts []string
+	for _, part := range role.Quorum() {
+		from := othersOf(doc, part.From, asker)
+		parts = append(parts, fmt.Sprintf("%d of %s", part.Count, cli.List(from)))
+	}
+	return strings.Join(parts, " + ")
 }

@@ -29,7 +29,7 @@ func hostsLines(ctx context.Context, c *cli.Connection, r client.Request) []stri
 	}
 	lines := []string{"EVERY host of the role with " + cli.Scope(nil, r.Labels) + ",",
 		"however many, also those that enrol during the window"}
-	switch now, err := RequestedHosts(ctx, c, r); {
+	switch now, err := requestedHosts(ctx, c, r); {
 	case err != nil:
 		return append(lines, "cannot list those that have them now: "+err.Error())
 	case len(now) == 0:
@@ -47,8 +47,8 @@ func warnOfUnmatchedLabels(c *cli.Connection, r statement.Request, hosts map[sta
 	}
 }
 
-// RequestedHosts returns the hosts to which an approver can narrow a request.
-func RequestedHosts(ctx context.Context, c *cli.Connection, r client.Request) ([]statement.HostName, error) {
+// requestedHosts returns the hosts to which an approver can narrow a request.
+func requestedHosts(ctx context.Context, c *cli.Connection, r client.Request) ([]statement.HostName, error) {
 	if len(r.Labels) == 0 {
 		return r.Hosts, nil
 	}

@@ -13,18 +13,20 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/earlier"
+	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/totp"
 )
 
-// decisionFlags are those of approve and deny.
-type decisionFlags struct {
-	verdict     statement.Verdict
-	reason, key string
-	yes         bool
+// Choice is a decision as it was typed: the flags of approve and deny.
+type Choice struct {
+	Verdict statement.Verdict
+	Reason  string
+	key     string
+	yes     bool
 
-	code     string // with approve, as the others below
-	duration string
-	hosts    []string
+	Code     string // with approve, as the others below
+	Duration string
+	Hosts    []string
 	valid    string // how long the approval waits for those of others
 }
 
@@ -39,25 +41,25 @@ type decisionJSON struct {
 
 // ApproveCommand is pim-ssh approve.
 func ApproveCommand(env *cli.Env) *cobra.Command {
-	flags := decisionFlags{verdict: statement.Approve}
+	flags := Choice{Verdict: statement.Approve}
 	cmd := decisionCommand(env, &flags, "approve ID", "approve a request, with your own key")
 	cmd.Long += " Approving may leave out hosts or\ntime, never add any."
-	cmd.Flags().StringVar(&flags.duration, "for", "", "approve a window of no more than `DURATION`")
-	cmd.Flags().StringSliceVar(&flags.hosts, "hosts", nil,
+	cmd.Flags().StringVar(&flags.Duration, "for", "", "approve a window of no more than `DURATION`")
+	cmd.Flags().StringSliceVar(&flags.Hosts, "hosts", nil,
 		"approve only for these `HOSTS` of the request, with commas between them")
 	cmd.Flags().StringVar(&flags.valid, "valid", "",
 		"let the approval wait `DURATION` for those of others (default: until the request expires)")
-	cmd.Flags().StringVar(&flags.code, "totp", "",
+	cmd.Flags().StringVar(&flags.Code, "totp", "",
 		"a `CODE` of your authenticator app, or a recovery code, where the role wants one")
 	return cmd
 }
 
 // DenyCommand is pim-ssh deny.
 func DenyCommand(env *cli.Env) *cobra.Command {
-	return decisionCommand(env, &decisionFlags{verdict: statement.Deny}, "deny ID", "deny a request; that ends it")
+	return decisionCommand(env, &Choice{Verdict: statement.Deny}, "deny ID", "deny a request; that ends it")
 }
 
-func decisionCommand(env *cli.Env, flags *decisionFlags, use, short string) *cobra.Command {
+func decisionCommand(env *cli.Env, flags *Choice, use, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -69,14 +71,14 @@ func decisionCommand(env *cli.Env, flags *decisionFlags, use, short string) *cob
 			return decide(cmd.Context(), env, args[0], *flags)
 		},
 	}
-	cmd.Flags().StringVar(&flags.reason, "why", "", "a reason, in a `TEXT` that the person who asked reads")
+	cmd.Flags().StringVar(&flags.Reason, "why", "", "a reason, in a `TEXT` that the person who asked reads")
 	cmd.Flags().StringVar(&flags.key, "key", "",
 		"sign with this key of yours: a `FILE`, or the SHA256:… of one in the ssh-agent")
 	cmd.Flags().BoolVarP(&flags.yes, "yes", "y", false, "do not ask")
 	return cmd
 }
 
-func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) error {
+func decide(ctx context.Context, env *cli.Env, id string, flags Choice) error {
 	c, err := env.Connect(ctx)
 	if err != nil {
 		return err
@@ -93,6 +95,13 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err != nil {
 		return err
 	}
+	return Decide(ctx, c, r, flags, func(ctx context.Context, card term.Card, question string) error {
+		return confirmDecision(ctx, c, card, question, flags)
+	})
+}
+
+// Decide checks a choice, gets the person's consent, signs it, files it, and prints what came of it.
+func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choice, consent cli.Consent) error {
 	if err := CheckMayDecide(c, r); err != nil {
 		return err
 	}
@@ -103,11 +112,15 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err := signInToDecide(ctx, c, r, decision, flags.yes); err != nil {
 		return err
 	}
-	if err := confirmDecision(ctx, c, r, decision, flags.yes); err != nil {
+	card := Card(ctx, c, r)
+	if !flags.yes {
+		card = card.With(earlier.Short(earlierOf(ctx, c, r)))
+	}
+	if err := consent(ctx, card, decisionQuestion(r, decision)); err != nil {
 		return err
 	}
-	if flags.verdict == statement.Approve {
-		if decision.Code, err = totp.ForApproval(ctx, c, flags.code, r.Role); err != nil {
+	if flags.Verdict == statement.Approve {
+		if decision.Code, err = totp.ForApproval(ctx, c, flags.Code, r.Role); err != nil {
 			return err
 		}
 	}
@@ -125,21 +138,21 @@ func decide(ctx context.Context, env *cli.Env, id string, flags decisionFlags) e
 	if err != nil {
 		return err
 	}
-	return printDecision(ctx, c, r, flags.verdict, answer)
+	return printDecision(ctx, c, r, flags.Verdict, answer)
 }
 
 // newDecision makes the decision that was typed, on the request that was verified.
 func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
-	flags decisionFlags) (statement.Decision, error) {
-	decision := statement.Decision{Verdict: flags.verdict, Reason: flags.reason}
-	approves := flags.verdict == statement.Approve
-	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.reason) == "" {
+	flags Choice) (statement.Decision, error) {
+	decision := statement.Decision{Verdict: flags.Verdict, Reason: flags.Reason}
+	approves := flags.Verdict == statement.Approve
+	if approves && c.Policy().Roles[r.Role].ApproverReason && strings.TrimSpace(flags.Reason) == "" {
 		return decision, cli.Usage(fmt.Sprintf("pim-ssh approve %s --why \"…\"", cli.ShortID(r.ID())),
 			"%s needs a reason from its approvers too", r.Role)
 	}
 	var err error
-	if flags.duration != "" {
-		if decision.Duration, err = cli.ParseDuration(flags.duration); err != nil {
+	if flags.Duration != "" {
+		if decision.Duration, err = cli.ParseDuration(flags.Duration); err != nil {
 			return decision, err
 		}
 		if decision.Duration > r.Duration {
@@ -147,12 +160,12 @@ func newDecision(ctx context.Context, c *cli.Connection, r client.Request,
 			return decision, cli.Usage("--for "+asked, "the request is for %s: approve that long or shorter", asked)
 		}
 	}
-	if len(flags.hosts) == 0 {
+	if len(flags.Hosts) == 0 {
 		return decision, nil
 	}
-	requested, err := RequestedHosts(ctx, c, r)
+	requested, err := requestedHosts(ctx, c, r)
 	if err == nil {
-		decision.Hosts, err = chooseHosts(requested, flags.hosts)
+		decision.Hosts, err = chooseHosts(requested, flags.Hosts)
 	}
 	return decision, err
 }
@@ -180,18 +193,16 @@ func chooseHosts(requested []statement.HostName, named []string) ([]statement.Ho
 }
 
 // confirmDecision shows the request, and asks unless --yes was typed. No is an error.
-func confirmDecision(ctx context.Context, c *cli.Connection, r client.Request, decision statement.Decision,
-	yes bool) error {
-	card := Card(ctx, c, r)
-	if yes {
+func confirmDecision(ctx context.Context, c *cli.Connection, card term.Card, question string, flags Choice) error {
+	if flags.yes {
 		c.Term.StderrCard(card)
 		return nil
 	}
-	agreed, err := c.Term.Confirm(ctx, card.With(earlier.Short(earlierOf(ctx, c, r))), decisionQuestion(r, decision))
+	agreed, err := c.Term.Confirm(ctx, card, question)
 	if err == nil && !agreed {
 		c.Term.Info("nothing was signed")
 		return cli.Invalid("", "not %s", map[statement.Verdict]string{statement.Approve: "approved",
-			statement.Deny: "denied"}[decision.Verdict])
+			statement.Deny: "denied"}[flags.Verdict])
 	}
 	return err
 }

@@ -11,7 +11,9 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/client"
+	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/ssh"
 )
@@ -244,4 +246,28 @@ func printReports(ctx context.Context, c *cli.Connection, stem broker.Stem, repo
 	}
 	c.Term.Info("a host that is cut off starts nothing once the role's offline bound is over. It ends what runs when the window ends, or when it is back")
 	c.Term.Info("later: pim-ssh show %s -o json", stem.Grant())
+}
+
+// End ends a request or a grant as withdraw, return and revoke do, after the person's consent.
+func End(ctx context.Context, c *cli.Connection, r client.Request, how statement.How, reason string,
+	consent cli.Consent) error {
+	question := fmt.Sprintf("%s %s of %s, on %s?", how, r.Role, r.Person, summary.Some(summary.Scope(r.Hosts, r.Labels), ", "))
+	if err := consent(ctx, Card(ctx, c, r), question); err != nil {
+		return err
+	}
+	return end(ctx, c, how, string(r.ID()), reason, how == statement.Withdraw)
+}
+
+// HowToEnd returns how the person can end a request or its grant now, and "" if they cannot.
+func HowToEnd(c *cli.Connection, r client.Request) statement.How {
+	switch {
+	case !IsOpen(r, c.Clock()):
+	case c.Owns(r) && r.Grant == nil:
+		return statement.Withdraw
+	case c.Owns(r):
+		return statement.Return
+	case r.Grant != nil && fsm.MayRevoke(c.Policy(), c.Person(), r.Role):
+		return statement.Revoke
+	}
+	return ""
 }

@@ -48,12 +48,12 @@ func InboxCommand(env *cli.Env, warnOfBlocks func(context.Context, *cli.Connecti
 	return cmd
 }
 
-// inboxItem is one thing that waits for the person.
-type inboxItem struct {
-	key  string // tells it from the others
-	row  []string
+// Item is one thing that waits for the person.
+type Item struct {
+	Key  string   // tells it from the others; of a review, it is "review GRANT" or "entry HASH"
+	Row  []string // as inboxHeader
 	json any
-	next string // what to type about it
+	Next string // what to type about it
 }
 
 const reviewHint = "see what was done, then: pim-ssh review ID --why …"
@@ -91,7 +91,7 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 			}
 			continue
 		}
-		rows = append(rows, item.row)
+		rows = append(rows, item.Row)
 	}
 	if c.JSON() {
 		return nil
@@ -105,10 +105,10 @@ func listInbox(ctx context.Context, c *cli.Connection, reminded bool) error {
 	c.Term.Table(inboxHeader, rows)
 	printed := map[string]bool{}
 	for _, item := range items {
-		if !printed[item.next] {
-			c.Term.Info("%s", item.next)
+		if !printed[item.Next] {
+			c.Term.Info("%s", item.Next)
 		}
-		printed[item.next] = true
+		printed[item.Next] = true
 	}
 	return nil
 }
@@ -143,23 +143,39 @@ func printNewItems(ctx context.Context, c *cli.Connection, printed map[string]bo
 		return err
 	}
 	for _, item := range items {
-		if printed[item.key] {
+		if printed[item.Key] {
 			continue
 		}
-		printed[item.key] = true
+		printed[item.Key] = true
 		if c.JSON() {
 			if err := c.Term.JSON(item.json); err != nil {
 				return err
 			}
 			continue
 		}
-		c.Term.Table(item.row, nil)
+		c.Term.Table(item.Row, nil)
 	}
 	return nil
 }
 
 // inboxItems returns everything that waits for the person, the requests first, and whether all of those verify.
-func inboxItems(ctx context.Context, c *cli.Connection) (items []inboxItem, whole bool, err error) {
+func inboxItems(ctx context.Context, c *cli.Connection) (items []Item, whole bool, err error) {
+	waiting, whole, err := Decidable(ctx, c)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, r := range waiting {
+		items = append(items, requestItem(r, c.Clock()))
+	}
+	reviews, err := ReviewItems(ctx, c)
+	if err != nil && ctx.Err() == nil {
+		c.Term.Warn("cannot list reviews: %s", err)
+	}
+	return slices.Concat(items, reviews, StewardItems(ctx, c)), whole, nil
+}
+
+// Decidable returns the requests that the person can decide now, and whether all that brokers list verify.
+func Decidable(ctx context.Context, c *cli.Connection) (waiting []client.Request, whole bool, err error) {
 	brokers, err := c.API(ctx)
 	if err != nil {
 		return nil, false, err
@@ -168,28 +184,24 @@ func inboxItems(ctx context.Context, c *cli.Connection) (items []inboxItem, whol
 	if err != nil {
 		return nil, false, err
 	}
-	verified := VerifiedRequests(ctx, c, views)
-	for _, r := range verified {
-		if CheckMayDecide(c, r) == nil {
-			items = append(items, requestItem(r, c.Clock()))
-		}
-	}
-	more, err := reviewItems(ctx, c, brokers)
-	if err == nil && c.Policy().Steward(c.Person()) {
-		var renewals []inboxItem
-		renewals, err = renewalItems(ctx, c, brokers)
-		more = append(more, renewals...)
-	}
-	if err != nil && ctx.Err() == nil {
-		c.Term.Warn("cannot list reviews and renewals: %s", err)
-	}
-	if c.Policy().Steward(c.Person()) {
-		more = append(more, proposalItems(ctx, c)...)
-	}
-	return append(items, more...), len(verified) == len(views), nil
+	waiting = VerifiedRequests(ctx, c, views)
+	whole = len(waiting) == len(views)
+	return slices.DeleteFunc(waiting, func(r client.Request) bool { return CheckMayDecide(c, r) != nil }), whole, nil
 }
 
-func requestItem(r client.Request, now statement.Time) inboxItem {
+// StewardItems returns the renewals and the revision that wait for a steward.
+func StewardItems(ctx context.Context, c *cli.Connection) []Item {
+	if !c.Policy().Steward(c.Person()) {
+		return nil
+	}
+	renewals, err := renewalItems(ctx, c)
+	if err != nil && ctx.Err() == nil {
+		c.Term.Warn("cannot list renewals: %s", err)
+	}
+	return append(renewals, proposalItems(ctx, c)...)
+}
+
+func requestItem(r client.Request, now statement.Time) Item {
 	asked, start := cli.RoughDuration(now.Sub(r.Created))+" ago", ""
 	if r.At > now {
 		start = "starts in " + cli.RoughDuration(r.At.Sub(now)) + ": "
@@ -197,12 +209,12 @@ func requestItem(r client.Request, now statement.Time) inboxItem {
 	if word := ProvidersWordText(r.SignedIn); word != "" {
 		start = word + ": " + start
 	}
-	return inboxItem{
-		key: string(r.ID()), json: newRequestJSON(r, now),
-		row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
+	return Item{
+		Key: string(r.ID()), json: newRequestJSON(r, now),
+		Row: []string{cli.ShortID(r.ID()), string(r.Person), string(r.Role), cli.Scope(r.Hosts, r.Labels),
 			cli.Duration(r.Duration), asked,
 			start + RiskNotes(r.View) + r.Reason},
-		next: "decide with: pim-ssh approve ID, or pim-ssh deny ID --why …",
+		Next: "decide with: pim-ssh approve ID, or pim-ssh deny ID --why …",
 	}
 }
 
@@ -222,14 +234,18 @@ func RiskNotes(view api.RequestView) string {
 	return strings.Join(notes, ", ") + cli.Unverified + ": "
 }
 
-// reviewItems returns the emergency grants, and the entries to hosts, that wait for the person's review.
-func reviewItems(ctx context.Context, c *cli.Connection, brokers *api.Client) ([]inboxItem, error) {
+// ReviewItems returns the emergency grants, and the entries to hosts, that wait for the person's review.
+func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
 	reviews, err := brokers.Reviews(ctx)
 	if err != nil {
 		return nil, err
 	}
 	now, doc := c.Clock(), c.Policy()
-	var items []inboxItem
+	var items []Item
 	for _, review := range reviews {
 		if fsm.MayReview(doc, review, c.Person()) {
 			items = append(items, reviewItem(ctx, c, review))
@@ -238,15 +254,15 @@ func reviewItems(ctx context.Context, c *cli.Connection, brokers *api.Client) ([
 	entries, err := hosts.Entries(ctx, c)
 	for _, entry := range entries {
 		if entry.MayReview(doc, c.Person()) {
-			items = append(items, inboxItem{key: "entry " + entry.Key(), json: entry.JSON(), row: entry.InboxRow(now),
-				next: reviewHint})
+			items = append(items, Item{Key: "entry " + entry.Key(), json: entry.JSON(), Row: entry.InboxRow(now),
+				Next: reviewHint})
 		}
 	}
 	return items, err
 }
 
 // reviewItem describes an emergency grant by its signed bytes, as long as brokers hold them.
-func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) inboxItem {
+func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) Item {
 	hosts, reason := "", review.Reason+cli.Unverified
 	if r, err := c.Find(ctx, string(review.Grant)); err == nil {
 		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
@@ -255,26 +271,30 @@ func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) in
 	if review.Alert != "" {
 		reason = "alert " + string(review.Alert) + "; " + reason
 	}
-	return inboxItem{
-		key: "review " + string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
+	return Item{
+		Key: "review " + string(review.Grant), json: reviewJSON{review.Grant, review.Person, review.Role, review.At,
 			review.Reason},
-		row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
+		Row: []string{cli.ShortID(review.Grant), string(review.Person), string(review.Role), hosts, "review",
 			cli.RoughDuration(c.Clock().Sub(review.At)) + " ago", reason},
-		next: reviewHint,
+		Next: reviewHint,
 	}
 }
 
 // renewalItems returns the later ends that people ask of the stewards.
-func renewalItems(ctx context.Context, c *cli.Connection, brokers *api.Client) ([]inboxItem, error) {
+func renewalItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
 	renewals, err := brokers.Renewals(ctx)
-	var items []inboxItem
+	var items []Item
 	for _, r := range renewals {
-		items = append(items, inboxItem{
-			key:  fmt.Sprintf("renewal %s %s %d", r.Person, r.Role, r.Until),
+		items = append(items, Item{
+			Key:  fmt.Sprintf("renewal %s %s %d", r.Person, r.Role, r.Until),
 			json: renewalJSON{r.Role, r.Person, r.Until, r.At, r.Reason},
-			row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
+			Row: []string{"renewal", string(r.Person), string(r.Role), "", "until " + r.Until.String(),
 				cli.RoughDuration(c.Clock().Sub(r.At)) + " ago", r.Reason + cli.Unverified},
-			next: "answer a renewal with a revision of the policy: pim-ssh policy show >policy.yaml, edit it, then pim-ssh policy propose",
+			Next: "answer a renewal with a revision of the policy: pim-ssh policy show >policy.yaml, edit it, then pim-ssh policy propose",
 		})
 	}
 	return items, err
@@ -293,7 +313,7 @@ type proposalJSON struct {
 }
 
 // proposalItems returns the policy revision that waits, unless the steward has signed it.
-func proposalItems(ctx context.Context, c *cli.Connection) []inboxItem {
+func proposalItems(ctx context.Context, c *cli.Connection) []Item {
 	p, err := c.Proposal(ctx)
 	if err != nil && !errors.Is(err, client.ErrNoProposals) && ctx.Err() == nil {
 		c.Term.Warn("cannot list proposed revisions: %s", err)
@@ -302,12 +322,12 @@ func proposalItems(ctx context.Context, c *cli.Connection) []inboxItem {
 		return nil
 	}
 	hash, changes := p.Proof.Hash(), policyfile.Difference(c.Policy(), p.Next)
-	return []inboxItem{{
-		key:  "revision " + hash.String(),
+	return []Item{{
+		Key:  "revision " + hash.String(),
 		json: proposalJSON{p.Next.Revision, hash, p.By, p.Signed.Stewards, p.Signed.Threshold, p.At, p.Until, changes},
-		row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
+		Row: []string{fmt.Sprintf("revision %d", p.Next.Revision), string(p.By), "", "", "signature",
 			cli.RoughDuration(c.Clock().Sub(p.At)) + " ago",
 			fmt.Sprintf("%s; %d of %d stewards have signed", cli.Count(len(changes), "change"), len(p.Signed.Stewards), p.Signed.Threshold)},
-		next: "read and sign the revision with: pim-ssh policy approve; or: pim-ssh policy decline --why …",
+		Next: "read and sign the revision with: pim-ssh policy approve; or: pim-ssh policy decline --why …",
 	}}
 }

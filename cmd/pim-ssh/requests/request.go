@@ -31,6 +31,8 @@ type requestFlags struct {
 	code, key                    string
 	noWait                       bool
 	timeout                      string
+
+	filed func(client.Request) // called in place of waiting, by a caller that collects the certificate itself
 }
 
 // Command is pim-ssh request.
@@ -102,30 +104,40 @@ func runRequest(ctx context.Context, env *cli.Env, subject string, flags request
 	if err != nil {
 		return err
 	}
-	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
+	body, err := draftRequest(ctx, c, role, where, flags)
+	if err != nil {
 		return err
 	}
+	return submitOrResume(ctx, c, body, flags)
+}
+
+// draftRequest makes the statement that was typed, and checks it against the role.
+func draftRequest(ctx context.Context, c *cli.Connection, role statement.RoleName, where roleScope,
+	flags requestFlags) (statement.Request, error) {
+	if err := signInToBeEligible(ctx, c, role, flags); err != nil {
+		return statement.Request{}, err
+	}
 	if err := CheckEligible(c, role); err != nil {
-		return err
+		return statement.Request{}, err
 	}
 	enrolled, err := c.Hosts(ctx)
 	if err != nil {
-		return err
+		return statement.Request{}, err
 	}
 	body, err := newRequest(c, flags, role, nil)
 	if err != nil {
-		return err
+		return statement.Request{}, err
 	}
 	if c.Policy().Roles[role].ByLabel && len(where.Labels) > 0 {
 		body.Labels = where.Labels
 	} else if body.Hosts, err = where.Expand(role, c.Policy().Roles[role], enrolled); err != nil {
-		return err
+		return statement.Request{}, err
 	}
 	if err := checkLimits(c, body, enrolled); err != nil {
-		return err
+		return statement.Request{}, err
 	}
 	warnOfUnmatchedLabels(c, body, enrolled)
-	return submitOrResume(ctx, c, body, flags)
+	return body, nil
 }
 
 // newRequest drafts the statement. It has no key yet.
@@ -191,7 +203,7 @@ func submitRequest(ctx context.Context, c *cli.Connection, body statement.Reques
 		return err
 	}
 	hosts.PrintUnready(ctx, c, r.ID())
-	return awaitGrant(ctx, c, r, private, flags.noWait, timeout)
+	return awaitGrant(ctx, c, r, private, flags, timeout)
 }
 
 func (f requestFlags) longestWait(most statement.Seconds) (time.Duration, error) {
@@ -243,7 +255,7 @@ func resume(ctx context.Context, c *cli.Connection, r client.Request, flags requ
 	if err != nil {
 		return err
 	}
-	return awaitGrant(ctx, c, r, private, flags.noWait, timeout)
+	return awaitGrant(ctx, c, r, private, flags, timeout)
 }
 
 // printRequest prints the id first, then who may approve.
@@ -268,9 +280,13 @@ func printRequest(c *cli.Connection, r client.Request) error {
 
 // awaitGrant waits for the decision, unless told not to, and puts the certificate where ssh finds it. The private key
 // is that of the request; nil: it is not on this machine.
-func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, noWait bool,
+func awaitGrant(ctx context.Context, c *cli.Connection, r client.Request, private crypto.Signer, flags requestFlags,
 	timeout time.Duration) error {
-	if noWait {
+	if flags.filed != nil {
+		flags.filed(r)
+		return saveKey(c, r, private)
+	}
+	if flags.noWait {
 		c.Term.Info("collect it with: pim-ssh cert %s", cli.ShortID(r.ID()))
 		return saveKey(c, r, private)
 	}

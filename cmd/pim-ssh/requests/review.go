@@ -70,21 +70,37 @@ func reviewGrant(ctx context.Context, c *cli.Connection, id, why, key string) er
 	if err != nil {
 		return err
 	}
+	card, err := ReviewCard(ctx, c, stem)
+	if err != nil {
+		return err
+	}
+	if len(card.Fields) > 0 {
+		c.Term.StderrCard(card)
+	}
+	return SignReview(ctx, c, stem, why, key)
+}
+
+// ReviewCard shows a grant with what was done under it. Where it cannot, it warns, and the card has only a title.
+func ReviewCard(ctx context.Context, c *cli.Connection, stem broker.Stem) (term.Card, error) {
 	if r, err := c.Find(ctx, string(stem.Grant())); err == nil {
 		granted := r.Hosts
 		if r.Grant != nil {
 			granted = c.HostsUnder(ctx, *r.Grant)
 		}
-		c.Term.StderrCard(Card(ctx, c, r).With(
-			hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))))
+		return Card(ctx, c, r).With(hosts.ActivityFields(hosts.ActivityOf(ctx, c, r.GrantID(), granted))), nil
 	} else if broker.KindOf(err) == broker.Missing {
 		c.Term.Warn("brokers no longer hold what was signed for %s; it is in the record: pim-ssh audit show %s",
 			stem.Grant(), stem.Grant())
 	} else if errors.Is(err, idtoken.ErrNoKey) && broker.KindOf(err) == broker.Denied { // no later try would differ
 		c.Term.Warn("%s; it is in the record: pim-ssh audit show %s", err, stem.Grant())
 	} else {
-		return err
+		return term.Card{}, err
 	}
+	return term.Card{Title: "grant " + string(stem.Grant())}, nil
+}
+
+// SignReview signs what the person found about a grant, with the key of that name or, for "", their usual one.
+func SignReview(ctx context.Context, c *cli.Connection, stem broker.Stem, why, key string) error {
 	head, err := c.Head(statement.KindReview, client.FilingLife)
 	if err != nil {
 		return err

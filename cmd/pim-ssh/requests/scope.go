@@ -67,12 +67,7 @@ func parseHosts(text string) (roleScope, error) {
 // exactly one host, so that leaving it out never means all.
 func (s roleScope) Expand(name statement.RoleName, role policy.Role,
 	hosts map[statement.HostName]client.Host) ([]statement.HostName, error) {
-	reached := []statement.HostName{}
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
-		if role.Hosts.Selects(host, hosts[host].Token.Labels) {
-			reached = append(reached, host)
-		}
-	}
+	reached := Reached(role, hosts)
 	switch {
 	case len(s.Names) > 0:
 		return s.byName(name, hosts, reached)
@@ -113,4 +108,11 @@ func (s roleScope) byLabel(role statement.RoleName, hosts map[statement.HostName
 		return nil, cli.Missing("pim-ssh roles", "role %s reaches no host with these labels", role)
 	}
 	return chosen, nil
+}
+
+// Reached returns the names of the hosts that a role reaches, sorted.
+func Reached(role policy.Role, hosts map[statement.HostName]client.Host) []statement.HostName {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(hosts)), func(name statement.HostName) bool {
+		return !role.Hosts.Selects(name, hosts[name].Token.Labels)
+	})
 }

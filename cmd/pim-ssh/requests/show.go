@@ -48,28 +48,12 @@ func ShowCommand(env *cli.Env) *cobra.Command {
 // printInFull prints a request with all that belongs to it. JSON is that of the grant when the id was a grant's.
 func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id string) error {
 	now := c.Clock()
-	state := r.State(now)
-	if r.AwaitsBroker {
-		state = api.Approved
-	}
-	if r.View.State != state {
-		c.Term.Warn("the broker says that %s is %s; the signed statements it shows say %s", cli.ShortID(r.ID()),
-			r.View.State, state)
-	}
-	var activity []hosts.Activity
-	if r.Grant != nil {
-		r = withEnd(ctx, c, r)
-		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
-	}
+	r, activity := withActivity(ctx, c, r)
 	why := whyRevoked(ctx, c, r)
 	before, unknown := earlierOf(ctx, c, r)
 	switch {
 	case !c.JSON():
-		card := Card(ctx, c, r)
-		if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
-			card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
-		}
-		c.Term.Card(card.With(hosts.ActivityFields(activity)).With(earlier.Fields(before, unknown)))
+		c.Term.Card(fullCard(ctx, c, r, why, activity).With(earlier.Fields(before, unknown)))
 		return nil
 	case r.Grant != nil && strings.HasPrefix(id, "g-"):
 		out := newGrantJSON(r, now)
@@ -82,6 +66,38 @@ func printInFull(ctx context.Context, c *cli.Connection, r client.Request, id st
 		out.Earlier = &before
 	}
 	return c.Term.JSON(out)
+}
+
+// FullCard is the card of show: with what was done under the grant, and how it ended.
+func FullCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	r, activity := withActivity(ctx, c, r)
+	return fullCard(ctx, c, r, whyRevoked(ctx, c, r), activity)
+}
+
+func fullCard(ctx context.Context, c *cli.Connection, r client.Request, why string, activity []hosts.Activity) term.Card {
+	card := Card(ctx, c, r)
+	if ended := slices.IndexFunc(card.Fields, func(f term.Field) bool { return f.Label == "ended" }); ended >= 0 {
+		card.Fields = slices.Insert(card.Fields, ended+1, term.Field{Lines: cli.NonEmpty(why), Quoted: true})
+	}
+	return card.With(hosts.ActivityFields(activity))
+}
+
+// withActivity adds a grant's end and what hosts reported. It warns where brokers contradict the signed statements.
+func withActivity(ctx context.Context, c *cli.Connection, r client.Request) (client.Request, []hosts.Activity) {
+	state := r.State(c.Clock())
+	if r.AwaitsBroker {
+		state = api.Approved
+	}
+	if r.View.State != state {
+		c.Term.Warn("the broker says that %s is %s; the signed statements it shows say %s", cli.ShortID(r.ID()),
+			r.View.State, state)
+	}
+	var activity []hosts.Activity
+	if r.Grant != nil {
+		r = withEnd(ctx, c, r)
+		activity = hosts.ActivityOf(ctx, c, r.GrantID(), c.HostsUnder(ctx, *r.Grant))
+	}
+	return r, activity
 }
 
 // whyRevoked returns why a grant was revoked, as brokers say; "" if it was not, or if they are too old to tell.

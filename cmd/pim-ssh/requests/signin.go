@@ -46,7 +46,15 @@ func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request)
 	if after, _ := c.LastSignIn(); err != nil || after == before {
 		return body, err
 	}
-	asked := body.Created // brokers refuse a statement that is as old as a sign-in may take
+	if body, err = dateAnew(c, body); err != nil {
+		return body, err
+	}
+	return body, CheckEligible(c, body.Role)
+}
+
+// dateAnew gives a draft the present time. Brokers refuse a statement that is as old as a person may take to answer.
+func dateAnew(c *cli.Connection, body statement.Request) (_ statement.Request, err error) {
+	asked := body.Created
 	if body.Head, err = c.Head(statement.KindRequest, client.FilingLife); err != nil {
 		return body, err
 	}
@@ -56,7 +64,7 @@ func signInToAsk(ctx context.Context, c *cli.Connection, body statement.Request)
 	if body.At != 0 {
 		body.At = max(body.At, body.Created)
 	}
-	return body, CheckEligible(c, body.Role)
+	return body, nil
 }
 
 // signInToDecide is signInToAsk for a decision.

@@ -1,0 +1,81 @@
+package requests
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// Wish is a request as it was typed: ROLE[@SCOPE], and the flags of request.
+type Wish struct{ Subject, Duration, Reason, Ticket, At, Code string }
+
+// Ask is request --no-wait, after the person's consent. CollectIfReady collects the certificate later.
+func Ask(ctx context.Context, c *cli.Connection, wish Wish, consent cli.Consent) (filed client.Request, err error) {
+	role, where, err := parseScope(wish.Subject)
+	if err != nil {
+		return filed, err
+	}
+	if strings.TrimSpace(wish.Reason) == "" {
+		return filed, cli.Usage("", "say why: approvers decide on the reason")
+	}
+	flags := requestFlags{duration: wish.Duration, reason: wish.Reason, ticket: wish.Ticket, at: wish.At, code: wish.Code,
+		filed: func(r client.Request) { filed = r }}
+	body, err := draftRequest(ctx, c, role, where, flags)
+	if err != nil {
+		return filed, err
+	}
+	question := fmt.Sprintf("ask for %s on %s for %s?", role, summary.Some(summary.Scope(body.Hosts, body.Labels), ", "),
+		cli.Duration(body.Duration))
+	if err := consent(ctx, draftCard(ctx, c, client.Request{Request: body, Under: c.Policy()}), question); err != nil {
+		return filed, err
+	}
+	if body, err = dateAnew(c, body); err == nil {
+		err = submitOrResume(ctx, c, body, flags)
+	}
+	return filed, err
+}
+
+func draftCard(ctx context.Context, c *cli.Connection, r client.Request) term.Card {
+	role := r.Under.Roles[r.Role]
+	return term.Card{Title: "new request of " + string(r.Person), Fields: []term.Field{
+		{Label: "role", Lines: []string{string(r.Role)}},
+		{Label: "hosts", Lines: hostsLines(ctx, c, r)},
+		{Label: "gives", Lines: cli.RoleGives(role)},
+		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(role.Record))},
+		{Label: "approvals", Lines: []string{ShortApprovals(r.Under, r.Role, r.Person)}},
+		{Label: "for", Lines: []string{cli.Duration(r.Duration)}},
+		{Label: "from", Lines: startText(r)},
+		{Label: "why", Lines: []string{r.Reason}, Quoted: true},
+		{Label: "ticket", Lines: cli.NonEmpty(r.Ticket), Quoted: true},
+	}}
+}
+
+// Own returns the person's requests that brokers still hold.
+func Own(ctx context.Context, c *cli.Connection) ([]client.Request, error) {
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return nil, err
+	}
+	views, err := brokers.AllRequests(ctx)
+	views = slices.DeleteFunc(views, func(view api.RequestView) bool { return !c.MayOwn(view.Person) })
+	return slices.DeleteFunc(VerifiedRequests(ctx, c, views), func(r client.Request) bool { return !c.Owns(r) }), err
+}
+
+// Logins returns the ssh commands of a grant that is open and has its certificate on this machine.
+func Logins(ctx context.Context, c *cli.Connection, r client.Request) []string {
+	if r.Grant == nil || !IsOpen(r, c.Clock()) {
+		return nil
+	}
+	if certificate, _ := c.Grants.Certificate(*r.Grant); certificate == nil {
+		return nil
+	}
+	return loginCommands(*r.Grant, c.HostsUnder(ctx, *r.Grant))
+}
