@@ -100,6 +100,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	web := &http.Server{Handler: s.guard(s.routes(ctx)), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute,
 		IdleTimeout: time.Minute, MaxHeaderBytes: 2 * maxForm}
 	defer context.AfterFunc(ctx, func() { web.Close() })()
+	go s.collect(ctx)
 	err := web.Serve(ownConnections{listener, s.env.UID})
 	if ctx.Err() != nil {
 		return nil

@@ -89,8 +89,15 @@ func (t *transcript) Write(p []byte) (int, error) {
 
 // take returns the lines so far, and forgets them.
 func (t *transcript) take() []string {
+	lines := t.lines()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	defer t.text.Reset()
+	t.text.Reset()
+	return lines
+}
+
+func (t *transcript) lines() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	return strings.FieldsFunc(t.text.String(), func(r rune) bool { return r == '\n' })
 }

@@ -2,16 +2,89 @@ package web
 
 import (
 	"context"
+	"fmt"
 	"net/url"
+	"strings"
 
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
 )
 
+// approves reports whether the person decides about any role.
+func approves(c *cli.Connection) bool {
+	for role := range c.Policy().Roles {
+		if requests.Approves(c.Policy(), c.Person(), role) {
+			return true
+		}
+	}
+	return false
+}
+
+func notApprover(c *cli.Connection) string {
+	if approves(c) || c.Policy().Steward(c.Person()) {
+		return ""
+	}
+	return "You approve no role, so nothing waits for you. Your own requests are under Access."
+}
+
+// requestRow is a request or a grant in a list.
+type requestRow struct {
+	ID, Short             string
+	Who, Role, Hosts, Why string
+	For, When             string
+	Notes                 []string // ours, so they stand apart from Why
+	End                   statement.How
+}
+
+func newRequestRow(r client.Request) requestRow {
+	id, hosts := string(r.ID()), r.Hosts
+	if r.Grant != nil {
+		id, hosts = string(r.GrantID()), r.Grant.Hosts
+	}
+	return requestRow{ID: id, Short: cli.ShortID(id), Who: string(r.Person), Role: string(r.Role), Why: r.Reason,
+		Hosts: summary.Some(summary.Scope(hosts, r.Labels), ", "), For: cli.Duration(r.Duration),
+		Notes: cli.NonEmpty(requests.ProvidersWordText(r.SignedIn))}
+}
+
+// span writes a time span by the minute, so that a list does not change each second.
+func span(d statement.Seconds) string {
+	if d < 60 {
+		return "<1m"
+	}
+	return cli.RoughDuration(d - d%60)
+}
+
+// counted is a title with the number of things under it.
+func counted(title string, n int) string {
+	if n == 0 {
+		return title
+	}
+	return fmt.Sprintf("%s (%d)", title, n)
+}
+
 func readInbox(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
-	brokers, err := c.API(ctx)
+	requests.WarnOfEndedSignIn(c)
+	waiting, whole, err := requests.Decidable(ctx, c)
 	if err != nil {
 		return content{}, err
 	}
-	views, err := brokers.Inbox(ctx)
-	return content{"Inbox", "sentence", cli.Count(len(views), "request") + cli.Unverified}, err
+	inbox := struct {
+		Requests []requestRow
+		Stewards []requests.Item
+		Whole    bool
+	}{Stewards: requests.StewardItems(ctx, c), Whole: whole}
+	now := c.Clock()
+	for _, r := range waiting {
+		row := newRequestRow(r)
+		row.When = span(now.Sub(r.Created)) + " ago"
+		if r.At > now {
+			row.Notes = append(row.Notes, "starts in "+span(r.At.Sub(now)))
+		}
+		row.Notes = append(row.Notes, cli.NonEmpty(strings.TrimSuffix(requests.RiskNotes(r.View), ": "))...)
+		inbox.Requests = append(inbox.Requests, row)
+	}
+	return content{counted("Inbox", len(waiting)+len(inbox.Stewards)), "inbox", inbox}, nil
 }

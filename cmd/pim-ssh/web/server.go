@@ -22,14 +22,17 @@ type server struct {
 	at     netip.AddrPort
 	secret string
 
-	reader *connection
-	frame  atomic.Pointer[frame]
-	audit  *auditViews
+	reader  *connection
+	actions actions
+	asked   chan struct{} // wakes collect
+	frame   atomic.Pointer[frame]
+	audit   *auditViews
 }
 
 // newServer reads once, so that a touch or a passphrase for reads is asked for before the browser opens.
 func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret string) (*server, error) {
 	s := &server{env: env, at: at, secret: secret, reader: newConnection(env), audit: newAuditViews(env)}
+	s.actions.byID, s.asked = map[int]action{}, make(chan struct{}, 1)
 	_, err := s.reader.use(ctx, func(c *cli.Connection) error {
 		s.setFrame(c)
 		return nil
@@ -53,6 +56,10 @@ func (s *server) routes(ctx context.Context) http.Handler {
 		mux.HandleFunc("GET /"+v.path, func(w http.ResponseWriter, r *http.Request) { s.show(w, r, v) })
 	}
 	s.audit.routes(mux)
+	for _, f := range s.forms() {
+		mux.HandleFunc("POST /"+f.path, func(w http.ResponseWriter, r *http.Request) { s.post(ctx, w, r, f) })
+	}
+	mux.HandleFunc("GET /action", s.showAction)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, s.frame.Load().tabs[0].Link) })
 	return mux
 }

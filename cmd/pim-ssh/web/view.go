@@ -106,7 +106,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	p := s.page(cmp.Or(shown.title, v.tab, "Cannot show this"), cmp.Or(v.under, v.path))
 	p.Body, p.Notes, p.Styles, p.Scripts = body, someOf(notes), v.styles, v.scripts
 	p.Status = "Read at " + s.env.Now().UTC().Format("15:04:05") + " UTC."
-	if err != nil {
+	if p.Problem = s.formProblem(r.URL.Query()); err != nil {
 		status, p.Problem, p.Status = statusOf(err), problemOf(err), "Nothing could be read."
 	}
 	if !v.still {

@@ -1,0 +1,74 @@
+package web
+
+import (
+	"context"
+	"net/url"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requests"
+)
+
+// accessPage is who has access right now, as far as the person may see.
+type accessPage struct {
+	Own, Others []requestRow
+	SeesAll     bool
+	SeesOthers  bool
+	Whole       bool // everything that brokers list verifies
+}
+
+func readAccess(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
+	own, err := requests.Own(ctx, c)
+	if err != nil {
+		return content{}, err
+	}
+	brokers, err := c.API(ctx)
+	if err != nil {
+		return content{}, err
+	}
+	grants, err := brokers.Grants(ctx)
+	if err != nil {
+		return content{}, err
+	}
+	p, now := accessPage{SeesAll: c.Oversees(), SeesOthers: c.Oversees() || approves(c), Whole: true}, c.Clock()
+	for _, r := range own {
+		if r.State(now) == api.Pending && r.Invalid == nil {
+			p.Own = append(p.Own, accessRow(c, r))
+		}
+	}
+	for _, view := range grants {
+		switch r, err := c.VerifyGrantView(ctx, view); {
+		case err != nil:
+			c.Term.Warn("left out: %s", err)
+			p.Whole = false
+		case !requests.IsOpen(r, now):
+		case c.Owns(r):
+			p.Own = append(p.Own, accessRow(c, r))
+		default:
+			p.Others = append(p.Others, accessRow(c, r))
+		}
+	}
+	hosts.WarnOfEntries(c, hosts.EntriesOrWarn(ctx, c))
+	return content{"Access right now", "access", p}, nil
+}
+
+func accessRow(c *cli.Connection, r client.Request) requestRow {
+	row, now := newRequestRow(r), c.Clock()
+	row.End = requests.HowToEnd(c, r)
+	switch {
+	case r.Grant == nil:
+		row.When = "waits for " + requests.NeedsText(r.Needs)
+		return row
+	case r.Grant.Phase(now) == broker.PhaseWaiting:
+		row.When = "starts in " + span(r.Grant.From.Sub(now))
+	default:
+		row.When = span(r.Grant.Until.Sub(now)) + " left"
+	}
+	if r.Grant.RaisesAlarm(r.Under) {
+		row.Notes = append(row.Notes, "nobody approved it")
+	}
+	return row
+}

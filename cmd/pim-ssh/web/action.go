@@ -1,0 +1,243 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+	"pim-ssh/cmd/pim-ssh/ui"
+)
+
+// form is what one kind of form asks for.
+type form struct {
+	path string // it is posted there
+	view string // the view that has it
+	key  string // the field that names the view's subject in its address; may be ""
+
+	// do signs nothing before consent has returned nil. It returns where the person goes on.
+	do func(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (next link, err error)
+}
+
+type link struct{ Text, To string }
+
+// action is one posted form, on its way to a signature.
+type action struct {
+	Card     term.Card
+	Question string // "": it has not come so far
+	Touch    bool   // a touch answers it
+	Agreed   bool
+	Done     bool
+	Said     []string // what the command would have printed
+	Problem  *ui.Problem
+	Next     link
+	Back     string // the form, with what was typed
+}
+
+// maxActions is how many actions are remembered.
+const maxActions = 100
+
+// actions holds the latest actions. One runs at a time, so the terminal's last card is the one that gets signed.
+type actions struct {
+	mu   sync.Mutex // held only to copy or change an action
+	last int
+	byID map[int]action
+}
+
+// begin adds an action. While another runs, it adds none, and returns that one's id.
+func (all *actions) begin(a action) (id int, begun bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if last, known := all.byID[all.last]; known && !last.Done {
+		return all.last, false
+	}
+	all.last++
+	all.byID[all.last] = a
+	delete(all.byID, all.last-maxActions)
+	return all.last, true
+}
+
+func (all *actions) change(id int, f func(*action)) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	a := all.byID[id]
+	f(&a)
+	all.byID[id] = a
+}
+
+// get returns the action with an id as it stands in an address.
+func (all *actions) get(id string) (action, bool) {
+	n, _ := strconv.Atoi(id)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	a, known := all.byID[n]
+	return a, known
+}
+
+// post starts an action, which goes on until ctx ends. It leads back to the form if that has a mistake, and otherwise
+// to the action's page.
+func (s *server) post(ctx context.Context, w http.ResponseWriter, r *http.Request, f form) {
+	if err := r.ParseForm(); err != nil {
+		s.refuse(w, http.StatusBadRequest, fmt.Sprintf("cannot read the form, which may have %d bytes: %v", maxForm, err))
+		return
+	}
+	fields, back := r.PostForm, backTo(f, r.PostForm)
+	id, begun := s.actions.begin(action{Back: back})
+	page := "action?n=" + strconv.Itoa(id)
+	if !begun {
+		redirect(w, back+"&busy="+strconv.Itoa(id))
+		return
+	}
+	settled := make(chan struct{})
+	go s.act(ctx, id, f, fields, sync.OnceFunc(func() { close(settled) })) // a question on a terminal cannot be taken back
+	select {
+	case <-settled:
+	case <-time.After(2 * time.Second):
+	}
+	if a, _ := s.actions.get(strconv.Itoa(id)); a.Problem != nil && a.Question == "" {
+		page = back + "&failed=" + strconv.Itoa(id)
+	}
+	redirect(w, page)
+}
+
+// backTo returns the address of a form with what was typed into it, except a code.
+func backTo(f form, fields url.Values) string {
+	kept := url.Values{}
+	for _, name := range []string{f.key, "why", "for", "hosts", "ticket", "at", "alert"} {
+		if len(fields[name]) > 0 {
+			kept[name] = fields[name]
+		}
+	}
+	return f.view + "?" + kept.Encode()
+}
+
+// act runs an action on a connection of its own, as a command would. It calls settled when it asks, and when it ends.
+func (s *server) act(ctx context.Context, id int, f form, fields url.Values, settled func()) {
+	defer settled()
+	var said transcript
+	env := s.env.With(term.New(io.Discard, io.MultiWriter(&said, s.env.Stderr), term.Options{NoInput: s.env.NoInput}))
+	next, err := func() (link, error) {
+		if err := statement.CheckText(fields.Get("why"), statement.MaxReason); err != nil {
+			return link{}, cli.Usage("", "the reason: %v", err)
+		}
+		c, err := env.Connect(ctx)
+		if err != nil {
+			return link{}, err
+		}
+		defer c.Close()
+		return f.do(ctx, c, fields, func(ctx context.Context, card term.Card, question string) error {
+			touch := onlySecurityKeys(c)
+			s.actions.change(id, func(a *action) { a.Card, a.Question, a.Touch, a.Said = card, question, touch, said.lines() })
+			settled()
+			err := s.consent(ctx, card, question, touch)
+			s.actions.change(id, func(a *action) { a.Agreed = err == nil })
+			return err
+		})
+	}()
+	lines := said.take()
+	if err = cli.Cause(err); err != nil {
+		s.env.Term.Warn("%s %s", term.Bad("pim-ssh:"), err)
+	}
+	s.actions.change(id, func(a *action) {
+		if a.Done, a.Said, a.Next = true, lines, next; err != nil {
+			a.Problem = problemOf(err)
+		}
+	})
+}
+
+// answerWithin is how long after the question a yes counts.
+const answerWithin = 10 * time.Minute
+
+// consent shows the card in the terminal, where no page can change it, and waits for a yes unless a touch will be one.
+func (s *server) consent(ctx context.Context, card term.Card, question string, touch bool) error {
+	if touch {
+		s.env.Term.StderrCard(card)
+		s.env.Term.Warn("%s If so, touch your security key.", question)
+		return nil
+	}
+	asked := s.env.Clock()
+	term.DropTypeahead()
+	agreed, err := s.env.Term.Confirm(ctx, card, question)
+	switch {
+	case errors.Is(err, term.ErrNoInput):
+		return cli.Denied("start pim-ssh web in a terminal, without --no-input", "nothing was signed: %v", err)
+	case err != nil:
+		return err
+	case !agreed:
+		return cli.Denied("", "nothing was signed: the answer in the terminal was no")
+	case s.env.Clock().Sub(asked).Std() > answerWithin:
+		return broker.Refusef(broker.Expired, "", "nothing was signed: the yes came more than %s after the question",
+			cli.Duration(statement.Seconds(answerWithin.Seconds())))
+	}
+	return nil
+}
+
+// showAction shows how far an action has come. It asks no broker.
+func (s *server) showAction(w http.ResponseWriter, r *http.Request) {
+	a, known := s.actions.get(r.URL.Query().Get("n"))
+	if !known {
+		s.refuse(w, http.StatusNotFound, "this step is too old to show")
+		return
+	}
+	p := s.page("Waiting for you", "")
+	switch {
+	case a.Problem != nil:
+		p.Title = "Not done"
+	case a.Done:
+		p.Title = "Done"
+	}
+	body, err := ui.Render(templates, "action", a)
+	if err != nil {
+		p.Problem = problemOf(err)
+	}
+	p.Body, p.Scripts, p.Status = body, []string{"live.js"}, "The terminal of pim-ssh web shows the same."
+	ui.Write(w, http.StatusOK, p)
+}
+
+// formProblem returns why the form that led back to a view was not taken, or nil.
+func (s *server) formProblem(query url.Values) *ui.Problem {
+	if a, known := s.actions.get(query.Get("busy")); known && !a.Done {
+		return &ui.Problem{Text: "Nothing was sent: first answer the question that waits in the terminal. " + a.Question}
+	}
+	a, _ := s.actions.get(query.Get("failed"))
+	if a.Problem == nil {
+		return nil
+	}
+	return &ui.Problem{Text: a.Problem.Text} // a hint would name flags
+}
+
+func (s *server) refuse(w http.ResponseWriter, status int, text string) {
+	p := s.page("Not done", "")
+	p.Problem = &ui.Problem{Text: text}
+	ui.Write(w, status, p)
+}
+
+// withReason adds to every card the reason that is signed with it.
+func withReason(consent cli.Consent, reason string) cli.Consent {
+	return func(ctx context.Context, card term.Card, question string) error {
+		return consent(ctx, card.With([]term.Field{{Label: "you say", Lines: cli.NonEmpty(reason), Quoted: true}}), question)
+	}
+}
+
+// onlySecurityKeys reports whether every key that could sign for the person here needs a touch.
+func onlySecurityKeys(c *cli.Connection) bool {
+	if s := c.SignedIn(); s != nil && !(s.Listed && s.Key.SecurityKey()) {
+		return false
+	}
+	listed := c.Policy().People[c.Person()].Keys
+	chosen := slices.DeleteFunc(slices.Clone(listed), func(k statement.Key) bool { return k.Fingerprint() != c.Settings.Key })
+	if len(chosen) == 0 { // a file, or whichever the ssh-agent holds
+		chosen = listed
+	}
+	return len(chosen) > 0 && !slices.ContainsFunc(chosen, func(k statement.Key) bool { return !k.SecurityKey() })
+}

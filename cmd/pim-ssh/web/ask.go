@@ -1,0 +1,166 @@
+package web
+
+import (
+	"context"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/client"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/ssh"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func eligibleRoles(c *cli.Connection) []statement.RoleName {
+	doc := c.Policy()
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Roles)), func(name statement.RoleName) bool {
+		return !doc.Eligible(c.Person(), name)
+	})
+}
+
+func notAsker(c *cli.Connection) string {
+	if len(eligibleRoles(c)) > 0 {
+		return ""
+	}
+	return "The policy lets you ask for no role. A steward can change that."
+}
+
+// roleOffer is a role that the person may ask for.
+type roleOffer struct {
+	Name                      statement.RoleName
+	Role                      policy.Role
+	Reached                   []statement.HostName
+	Hosts, Longest, Approvals string
+	Gives                     []string
+}
+
+func newRoleOffer(c *cli.Connection, name statement.RoleName, enrolled map[statement.HostName]client.Host) roleOffer {
+	role := c.Policy().Roles[name]
+	offer := roleOffer{Name: name, Role: role, Reached: requests.Reached(role, enrolled), Hosts: "none is enrolled",
+		Longest: cli.Duration(role.Longest), Approvals: requests.ShortApprovals(c.Policy(), name, c.Person()),
+		Gives: cli.RoleGives(role)}
+	if len(offer.Reached) > 0 {
+		offer.Hosts = summary.Some(offer.Reached, ", ")
+	}
+	return offer
+}
+
+// maxTicked is for how many hosts the form has a box each. More are typed.
+const maxTicked = 24
+
+// askPage is the form for one role.
+type askPage struct {
+	roleOffer
+	Card    term.Card
+	Ticks   map[statement.HostName]bool // nil: hosts are typed
+	Default string
+	Code    codeField
+	Typed   url.Values
+}
+
+func readAsk(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	enrolled, err := c.Hosts(ctx)
+	if err != nil {
+		return content{}, err
+	}
+	name := statement.RoleName(query.Get("role"))
+	if name == "" {
+		var offers []roleOffer
+		for _, name := range eligibleRoles(c) {
+			offers = append(offers, newRoleOffer(c, name, enrolled))
+		}
+		return content{"Ask for a role", "roles", offers}, nil
+	}
+	if err := requests.CheckEligible(c, name); err != nil {
+		return content{}, err
+	}
+	requests.WarnOfEligibilityEnd(c, name)
+	p := askPage{roleOffer: newRoleOffer(c, name, enrolled), Typed: query}
+	p.Default, p.Code = cli.Duration(p.Role.Default), newCodeField(p.Role, p.Role.Factors.Ask)
+	p.Card = term.Card{Title: "role " + string(name), Fields: []term.Field{
+		{Label: "gives", Lines: p.Gives},
+		{Label: "hosts", Lines: []string{p.Hosts}},
+		{Label: "approvals", Lines: []string{p.Approvals}},
+		{Label: "recorded", Lines: cli.NonEmpty(policyfile.Recorded(p.Role.Record))},
+	}}
+	if !p.Role.ByLabel && len(p.Reached) <= maxTicked {
+		p.Ticks = map[statement.HostName]bool{}
+		for _, host := range p.Reached {
+			p.Ticks[host] = len(p.Reached) == 1 || slices.Contains(query["hosts"], string(host))
+		}
+	}
+	return content{"Ask for " + string(name), "ask", p}, nil
+}
+
+func (s *server) ask(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
+	hosts := hostWords(fields)
+	if len(hosts) == 0 {
+		return link{}, cli.Usage("", "say on which hosts you need the role")
+	}
+	if err := statement.CheckText(fields.Get("ticket"), statement.MaxTicket); err != nil {
+		return link{}, cli.Usage("", "the ticket: %v", err)
+	}
+	typed := func(name string) string { return strings.TrimSpace(fields.Get(name)) }
+	r, err := requests.Ask(ctx, c, requests.Wish{Subject: typed("role") + "@" + strings.Join(hosts, ","),
+		Duration: typed("for"), Reason: typed("why"), Ticket: typed("ticket"), At: typed("at"), Code: typed("totp")}, consent)
+	if err != nil {
+		return link{}, err
+	}
+	select {
+	case s.asked <- struct{}{}:
+	default:
+	}
+	return link{"Follow the request", "request?id=" + string(r.ID())}, nil
+}
+
+// collectEvery is how often brokers are asked while a request of the person's waits.
+const collectEvery = 2 * time.Second
+
+// collect puts the certificates of the person's requests where ssh finds them, whether a page is open or not.
+func (s *server) collect(ctx context.Context) {
+	for {
+		var again <-chan time.Time
+		if s.collectOnce(ctx) {
+			again = time.After(collectEvery)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.asked:
+		case <-again:
+		}
+	}
+}
+
+// collectOnce reports whether there may be more to collect.
+func (s *server) collectOnce(ctx context.Context) (waits bool) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	said, err := s.reader.use(ctx, func(c *cli.Connection) error {
+		if err := c.Update(ctx); err != nil {
+			return err
+		}
+		own, err := requests.Own(ctx, c)
+		for _, r := range own {
+			requests.CollectIfReady(ctx, c, r)
+			waits = waits || r.State(c.Clock()) == api.Pending && c.Grants.HasFiles(r.Dossier.Stem())
+		}
+		ssh.UpdateHostList(c.Env)
+		return err
+	})
+	if !waits { // else the same lines would come again
+		for _, line := range said {
+			s.env.Term.Warn("%s", line)
+		}
+	}
+	return waits || err != nil
+}

@@ -1,0 +1,79 @@
+package web
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/client"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/hosts"
+	"pim-ssh/cmd/pim-ssh/requests"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+func notReviewer(c *cli.Connection) string {
+	if doc := c.Policy(); approves(c) || doc.Auditor(c.Person()) || doc.Operator(c.Person()) {
+		return ""
+	}
+	return "Reviews are for approvers, operators and auditors, and you are none of them."
+}
+
+func readReviews(ctx context.Context, c *cli.Connection, _ url.Values) (content, error) {
+	items, err := requests.ReviewItems(ctx, c)
+	var rows []requestRow
+	for _, item := range items {
+		_, id, _ := strings.Cut(item.Key, " ")
+		rows = append(rows, requestRow{ID: id, Short: item.Row[0], Who: item.Row[1], Role: item.Row[2], Hosts: item.Row[3],
+			When: item.Row[5], Why: item.Row[6]})
+	}
+	return content{counted("Reviews", len(rows)), "reviews", rows}, err
+}
+
+// reviewed is a grant or an entry to a host that waits for a review.
+type reviewed struct {
+	card term.Card
+	sign func(why string) error
+}
+
+// findReviewed takes a grant's whole id, or the hash of an entry's report. Either names signed bytes.
+func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, error) {
+	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
+		card, err := requests.ReviewCard(ctx, c, stem)
+		return reviewed{card, func(why string) error { return requests.SignReview(ctx, c, stem, why, "") }}, err
+	}
+	entries, err := hosts.Entries(ctx, c)
+	if err != nil {
+		return reviewed{}, err
+	}
+	for _, e := range entries {
+		if e.Key() == id {
+			return reviewed{e.Card(c.Clock()), func(why string) error { return e.Review(ctx, c, why, "") }}, nil
+		}
+	}
+	return reviewed{}, cli.Missing("", "this waits for no review of yours; somebody may have closed it")
+}
+
+func readReview(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
+	found, err := findReviewed(ctx, c, query.Get("id"))
+	return content{"Review", "review", struct {
+		Card  term.Card
+		Typed url.Values
+	}{found.card, query}}, err
+}
+
+func review(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
+	why := strings.TrimSpace(fields.Get("why"))
+	if why == "" {
+		return link{}, cli.Usage("", "say what you found: it stays in the record")
+	}
+	found, err := findReviewed(ctx, c, fields.Get("id"))
+	if err != nil {
+		return link{}, err
+	}
+	if err := withReason(consent, why)(ctx, found.card, "close this review?"); err != nil {
+		return link{}, err
+	}
+	return link{"Back to the reviews", "reviews"}, found.sign(why)
+}
