@@ -143,12 +143,11 @@ type recordRow struct {
 }
 
 func newRecordRow(a *summary.Access) recordRow {
-	row := recordRow{Access: a, Short: a.ID, Who: cli.List(a.People()), Where: summary.Some(a.Scope(), ", "),
-		ApprovedBy: cli.List(a.Approvers)}
+	row := recordRow{Access: a, Short: a.ID, Who: summary.Join(a.People(), ", "), Where: summary.Some(a.Scope(), ", "),
+		As: strings.Join(audit.AccountsOf(a), ", "), ApprovedBy: summary.Join(a.Approvers, ", ")}
 	if a.Kind == summary.ByGrant {
 		row.Short = cli.ShortID(a.ID)
 	}
-	row.As = cli.List(audit.AccountsOf(a))
 	return row
 }
 

@@ -136,7 +136,7 @@ func (p *recordedGrantPage) card(approvals []term.Field) term.Card {
 	return term.Card{Title: p.ID, Fields: slices.Concat([]term.Field{
 		{Label: "who", Lines: cli.NonEmpty(p.Who)},
 		{Label: "role", Lines: []string{cmp.Or(string(p.Role), "none: "+p.Kind)}},
-		{Label: "hosts", Lines: cli.NonEmpty(cli.List(p.Scope()))},
+		{Label: "hosts", Lines: cli.NonEmpty(summary.Join(p.Scope(), ", "))},
 		{Label: "as", Lines: cli.NonEmpty(p.As)},
 		{Label: "window", Lines: []string{window}},
 		{Label: "why", Lines: cli.NonEmpty(p.Reason), Quoted: true},
