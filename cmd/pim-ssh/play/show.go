@@ -107,16 +107,18 @@ func (s *Show) Access(ctx context.Context, a *verify.Access, stores Stores) erro
 	if a.IsByLabel() {
 		s.byLabel++
 	}
+	sessions := map[string]bool{"": true, s.options.Recording: true} // whose remarks count with --recording
 	for _, rec := range a.Recordings {
 		if !s.options.picks(rec) {
 			continue
 		}
+		sessions[rec.Session] = true
 		if err := s.recording(ctx, a, rec, stores(ctx, rec)); err != nil {
 			return err
 		}
 	}
 	for _, r := range a.Remarks {
-		if s.options.Recording != "" && r.Session != "" && r.Session != s.options.Recording {
+		if s.options.Recording != "" && !sessions[r.Session] {
 			continue
 		}
 		if err := s.note(a, r); err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/recording/verify"
 )
@@ -52,5 +53,18 @@ func TestASudoCommandIsSearchedAsTheRecordingHasIt(t *testing.T) {
 		if !strings.Contains(got, "found in 1 of 1") || strings.Contains(got, "* the whole command: "+whole) != strings.HasSuffix(inRecord, "…") {
 			t.Error(got)
 		}
+	}
+}
+
+func TestARecordingPickedByItsIDKeepsTheFaultsOfItsSession(t *testing.T) {
+	env, written := newEnv(t)
+	a := verify.Open(verify.Input{ID: "g-1", Chain: brokertest.New(t, nil).Chain})
+	a.Recordings = []*verify.Recording{{Listed: verify.Listed{ID: "abcd", Session: "s-1"}}}
+	a.Remarks = []verify.Remark{{Kind: verify.Forged, Session: "s-1", Text: "of this one"},
+		{Kind: verify.Forged, Session: "s-2", Text: "of another"}}
+	show := NewShow(env, Options{List: true, Recording: "abcd"})
+	err := show.Finish(show.Access(t.Context(), a, noStores))
+	if got := written(); err == nil || !strings.Contains(got, "of this one") || strings.Contains(got, "of another") {
+		t.Errorf("%v:\n%s", err, got)
 	}
 }
