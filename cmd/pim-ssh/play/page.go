@@ -93,7 +93,7 @@ func Read(ctx context.Context, c *cli.Connection, s *audit.Selection, e Excerpt)
 	if err != nil {
 		return nil, err
 	}
-	show, v := newPageShow(c.Env, e)
+	show, v := newPageShow(e)
 	show.options.question.ID = s.ID
 	if err := source.showAll(ctx, show, accesses); err != nil {
 		return nil, err
@@ -102,10 +102,10 @@ func Read(ctx context.Context, c *cli.Connection, s *audit.Selection, e Excerpt)
 	return &v.Page, nil
 }
 
-func newPageShow(env *cli.Env, e Excerpt) (*Show, *pageView) {
-	v, text := &pageView{want: e}, *env
-	text.Format = cli.Text // or Show prints remarks
-	show := NewShow(&text, Options{List: true, Recording: string(e.Recording)})
+// newPageShow returns a show that prints nothing, so it needs no terminal.
+func newPageShow(e Excerpt) (*Show, *pageView) {
+	v := &pageView{want: e}
+	show := NewShow(&cli.Env{}, Options{List: true, Recording: string(e.Recording)})
 	if show.view = v; e.Recording != "" {
 		show.options.Identities = e.Identities
 	}
