@@ -64,7 +64,7 @@ func (d datadog) encode(m message) ([]byte, error) {
 	log := datadogLog{Source: "pim-ssh", Tags: "deployment:" + m.deployment, Service: "pim-ssh", Hostname: m.host(),
 		Status: m.Severity, Timestamp: at.UnixMilli(), Message: m.Sentence()}
 	if d.ocsf {
-		log.OCSF = m.OCSF()
+		log.OCSF = m.AsOCSF()
 	} else {
 		log.Row = m.Event
 	}

@@ -84,7 +84,7 @@ var aboutRows = []int{http.StatusBadRequest, http.StatusRequestEntityTooLarge, h
 type format func(summary.Event) any
 
 func rowJSON(row summary.Event) any  { return row }
-func ocsfJSON(row summary.Event) any { return row.OCSF() }
+func ocsfJSON(row summary.Event) any { return row.AsOCSF() }
 
 // marshal gives the same bytes each time: Loki knows a repeated row by them.
 func marshal(value any, options ...json.Options) ([]byte, error) {

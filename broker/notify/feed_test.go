@@ -429,7 +429,7 @@ func TestAFeedNamesCustodiansAndThePersonOfAnOldGrant(t *testing.T) {
 		Anchor: &statement.Anchor{Pieces: 3, Last: true}})
 	q.drain()
 	for i, want := range []statement.Person{"carol", "carol", "alice"} {
-		if row := q.find(fmt.Sprint(first + i)); row.Person != want || row.OCSF().User.Name != string(want) {
+		if row := q.find(fmt.Sprint(first + i)); row.Person != want || row.AsOCSF().User.Name != string(want) {
 			t.Errorf("want %s in %+v", want, row)
 		}
 	}

@@ -92,8 +92,8 @@ const (
 
 var ocsfSeverities = map[policy.Severity]int{policy.Info: 1, policy.Warning: 3, policy.Critical: 5}
 
-// OCSF returns the row as an OCSF event. The whole row is in "unmapped".
-func (e Event) OCSF() OCSF {
+// AsOCSF returns the row as an OCSF event. The whole row is in "unmapped".
+func (e Event) AsOCSF() OCSF {
 	kind := e.ocsfType()
 	o := OCSF{TypeUID: int(kind), ClassUID: kind.class(), CategoryUID: kind.class() / 1000, ActivityID: int(kind % 100),
 		Time: int64(e.When()) * 1000, SeverityID: ocsfSeverities[e.Severity], StatusID: ocsfSuccess,

@@ -102,7 +102,7 @@ func (s schema) faultsOfMembers(path, typ string, members map[string]any) (all [
 }
 
 func decoded(t *testing.T, row summary.Event) (members map[string]any) {
-	data, err := json.Marshal(row.OCSF())
+	data, err := json.Marshal(row.AsOCSF())
 	if err == nil {
 		err = json.Unmarshal(data, &members)
 	}
@@ -114,7 +114,7 @@ func decoded(t *testing.T, row summary.Event) (members map[string]any) {
 
 func (s schema) check(t *testing.T, row summary.Event) {
 	t.Helper()
-	o := row.OCSF()
+	o := row.AsOCSF()
 	if o.TypeUID != 100*o.ClassUID+o.ActivityID || o.CategoryUID != o.ClassUID/1000 {
 		t.Errorf("%s: type %d, class %d, activity %d, category %d", row.Kind, o.TypeUID, o.ClassUID, o.ActivityID,
 			o.CategoryUID)
@@ -235,7 +235,7 @@ func TestOCSFSaysWhoDidWhatAndWhen(t *testing.T) {
 		"dave blocks a key":   {rowOf(&event.KeysBlocked{Person: "dave", Of: "alice"}), "Lock", nil},
 		"dave removes a host": {rowOf(&event.HostRemoved{Person: "dave", Host: "db1"}), "Unenroll", nil},
 	} {
-		o := c.row.OCSF()
+		o := c.row.AsOCSF()
 		data, _ := json.Marshal(o)
 		if got := s[fmt.Sprint(o.ClassUID)].Enums["activity_id"][fmt.Sprint(o.ActivityID)]; got != c.activity {
 			t.Errorf("%s: the activity is %q, want %q", sentence, got, c.activity)

@@ -56,7 +56,7 @@ func export(s *Selection, format string, to io.Writer) error {
 				text.Printable(row.Ticket)
 			return cells.Write(row.CSV())
 		case "ocsf":
-			return lines.JSON(row.OCSF())
+			return lines.JSON(row.AsOCSF())
 		default:
 			return lines.JSON(row)
 		}
