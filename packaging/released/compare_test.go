@@ -22,7 +22,7 @@ var changingFields = []string{"version", "fresh", "last_seen", "reported_at", "l
 var countFields = []string{"events", "statements", "grants"}
 
 // textFields have sentences. A later build may word them differently, but must not leave them empty.
-var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen"}
+var textFields = []string{"what", "verdict", "says", "stops", "changes", "gives", "next", "unseen", "text"}
 
 // readEverything has everybody read what concerns them, with the programs of a build.
 func (l *usedDeployment) readEverything(b build) answers {
