@@ -79,7 +79,10 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
-	@.ci/suite "-short -vet=off ./packaging/released" \
+	@.ci/deps libsasl2-modules
+	.ci/unpack postfix postfix sasl2-bin
+	.ci/suite "-short -vet=off ./packaging/released" \
+	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release

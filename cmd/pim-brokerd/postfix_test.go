@@ -55,7 +55,7 @@ daemon_directory = TREE/usr/lib/postfix/sbin
 meta_directory = DIR
 queue_directory = DIR/queue
 data_directory = DIR/data
-import_environment = MAIL_CONFIG LD_LIBRARY_PATH SASL_CONF_PATH
+import_environment = MAIL_CONFIG LD_LIBRARY_PATH
 maillog_file = /dev/stdout
 mail_owner = daemon
 setgid_group = mail
@@ -78,7 +78,7 @@ smtpd_tls_security_level = may
 smtpd_tls_chain_files = DIR/tls.key, DIR/tls.crt
 smtpd_tls_received_header = yes
 smtpd_sasl_local_domain = corp.test
-cyrus_sasl_config_path = DIR
+cyrus_sasl_config_path = DIR/sasl
 virtual_mailbox_domains = corp.test
 virtual_mailbox_base = DIR/boxes
 virtual_mailbox_maps = texthash:DIR/mailboxes
@@ -102,9 +102,10 @@ func (r *testCluster) newPostfix(mailboxes ...string) *postfix {
 	for _, name := range mailboxes {
 		fmt.Fprintf(&boxes, "%s@corp.test %[1]s/\n", name)
 	}
+	r.must(os.Mkdir(dir+"/sasl", 0o755))
 	const sasl = "pwcheck_method: auxprop\nauxprop_plugin: sasldb\nsasldb_path: DIR/sasldb\nmech_list: "
 	for name, content := range map[string]string{"master.cf": postfixServices, "main.cf": postfixSettings,
-		"mailboxes": boxes.String(), "dynamicmaps.cf": "", "smtpd.conf": sasl + "PLAIN\n", "login.conf": sasl + "LOGIN\n"} {
+		"mailboxes": boxes.String(), "dynamicmaps.cf": "", "sasl/smtpd.conf": sasl + "PLAIN\n", "sasl/login.conf": sasl + "LOGIN\n"} {
 		write(r.t, dir, name, fill(content))
 	}
 	setUp := exec.Command("sh", "-ec", fill(`
@@ -127,7 +128,7 @@ func (p *postfix) start(access string) {
 	p.must(os.WriteFile(p.dir+"/access", []byte(access), 0o644))
 	var log *processOutput
 	log, p.stop = p.startDaemon(p.host+":2525", "env", "LD_LIBRARY_PATH="+p.tree+"/usr/lib/postfix",
-		"SASL_CONF_PATH="+p.dir, p.tree+"/usr/lib/postfix/sbin/master", "-s", "-c", p.dir)
+		p.tree+"/usr/lib/postfix/sbin/master", "-s", "-c", p.dir)
 	p.t.Cleanup(func() {
 		if p.t.Failed() {
 			p.t.Log(log.String())
@@ -177,7 +178,10 @@ func TestPostfix(t *testing.T) {
 	ask := func() {
 		asked := r.deployment.Ask("alice", "root", "web1", 600, r.deployment.Keys["alice"],
 			func(q *statement.Request) { q.Reason = reason })
-		_, err := r.submit(r.as("alice"), asked)
+		filed, err := r.submit(r.as("alice"), asked)
+		r.must(err)
+		_, err = r.submit(r.as("alice"), r.deployment.Sign(statement.End{Head: r.deployment.Head(statement.KindEnd, "alice"),
+			Request: string(filed.Request), How: statement.Withdraw}, "alice")) // so that she can ask again
 		r.must(err)
 	}
 	frank := r.person("frank")
