@@ -30,7 +30,6 @@ var (
 	// mailAddress matches what is safe in a command and in a header. It needs no domain: a relay may add its own.
 	mailAddress = regexp.MustCompile(`^[^\pC\pZ<>(),;:"\\]{1,254}$`)
 	helloName   = regexp.MustCompile(`^[\w.:\[\]-]{1,255}$`)
-	placeholder = regexp.MustCompile(`\{\w{1,10}\}`)
 )
 
 const maxFromName = 200 // bytes
@@ -41,7 +40,7 @@ func parseMailURL(address string) (mailURL, error) {
 	if err != nil || strings.Contains(parsed.Path+parsed.Fragment, "@") {
 		return mailURL{}, errors.New("the URL is malformed: write special characters of a password as %XX")
 	}
-	if placeholder.MatchString(address) {
+	if otherMark.MatchString(address) {
 		return mailURL{}, errors.New("unknown placeholder in the URL: want " + personMark)
 	}
 	u := mailURL{host: parsed.Hostname(), port: cmp.Or(parsed.Port(), "25"), user: parsed.User.Username(),
