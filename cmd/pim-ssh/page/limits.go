@@ -15,11 +15,11 @@ import (
 
 // The limits that pim-ssh-page(8) states.
 const (
-	maxHeader = 16 << 10 // bytes
+	maxHeader = 8 << 10 // bytes; net/http reads 4 KiB more
 	maxBody   = 16 << 10
 
-	maxConnections       = 1024
-	maxSourceConnections = 64
+	maxConnections       = 512
+	maxSourceConnections = 32
 
 	sourceBurst  = 200 // requests
 	sourceRefill = 10  // a second

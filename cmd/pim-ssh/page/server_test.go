@@ -1,6 +1,7 @@
 package page
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +113,35 @@ func TestSourceIsHeldToItsConnections(t *testing.T) {
 		t.Error("one connection more than the limit was served")
 	}
 	s.must(tls.Client(last, config).Handshake())
+}
+
+// Many short headers cost most. The server asks for the body once it holds them all.
+func TestAllConnectionsFitIntoMemory(t *testing.T) {
+	s := newSiteAlone(t, nil)
+	request := fmt.Sprintf("POST /sign-in HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-www-form-urlencoded\r\n"+
+		"Content-Length: %d\r\nExpect: 100-continue\r\n", brokertest.Page.Host(), maxBody)
+	for n := int64(0); len(request) < maxHeader+4000; n++ {
+		request += strconv.FormatInt(n, 36) + ":\n"
+	}
+	used := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc + m.StackInuse)
+	}
+	const sample = 8
+	before := used()
+	for range sample {
+		conn := must(tls.Dial("tcp", s.address, s.transport().TLSClientConfig))
+		defer conn.Close()
+		fmt.Fprint(conn, request, "\r\n")
+		wantText(t, must(bufio.NewReader(conn).ReadString('\n')), "100 Continue")
+	}
+	all := ((used()-before)/sample + maxBody) * maxConnections
+	t.Logf("%d connections hold %d MiB", maxConnections, all>>20)
+	if all > 256<<20 {
+		t.Error("that is more than half of the unit's MemoryMax")
+	}
 }
 
 // from is a connection that has only an address.

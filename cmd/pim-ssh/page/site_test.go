@@ -82,6 +82,11 @@ func (s *site) must(err error) {
 
 func newSite(t *testing.T, edit func(*policy.Document)) *site {
 	t.Parallel()
+	return newSiteAlone(t, edit)
+}
+
+// newSiteAlone is for a test beside which no other may run.
+func newSiteAlone(t *testing.T, edit func(*policy.Document)) *site {
 	s, dir := &site{t: t, roots: x509.NewCertPool()}, t.TempDir()
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	s.Deployment = brokertest.New(t, func(doc *policy.Document) {
