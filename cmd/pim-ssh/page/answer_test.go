@@ -26,6 +26,8 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	wantText(t, bob.get("/access"), link, "alice")
 	wantText(t, bob.press(link, "revoke", "reason", "wrong\r\nhost"), "Revoked by you", "!"+revokeButton)
 	wantText(t, bob.get("/access"), "!"+link)
+	_, again := s.ask("db-admin", "INC-43 replica lag")
+	wantText(t, bob.get(again), "<dt>earlier</dt>")
 }
 
 func TestRoleWithoutPasskeysSaysSoAndTakesDenialsAndRevocations(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/earlier"
 	"pim-ssh/cmd/pim-ssh/requests"
 	"pim-ssh/cmd/pim-ssh/term"
 	"pim-ssh/cmd/pim-ssh/ui"
@@ -52,10 +53,12 @@ func showRequest(r *http.Request, c *cli.Connection) (ui.Page, error) {
 			request.GrantView = grant.GrantView
 		}
 	}
-	role := c.Policy().Roles[request.Role]
+	role, offer, card := c.Policy().Roles[request.Role], offerFor(c, request), requests.Card(r.Context(), c, request)
+	if offer.Deny {
+		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
+	}
 	body, err := ui.Render(views, "request", requestView{
-		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), offer: offerFor(c, request),
-		Card:        requests.Card(r.Context(), c, request),
+		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card, offer: offer,
 		NeedsReason: role.ApproverReason, NeedsCode: role.Factors.Approve == policy.TOTP,
 	})
 	return ui.Page{Title: fmt.Sprintf("%s for %s", request.Role, request.Person), Body: body}, err
@@ -64,7 +67,7 @@ func showRequest(r *http.Request, c *cli.Connection) (ui.Page, error) {
 func offerFor(c *cli.Connection, r client.Request) offer {
 	now := c.Clock()
 	if r.State(now) != api.Pending {
-		return offer{Revoke: r.Grant != nil && requests.IsOpen(r, now) && mayRevoke(c, r)}
+		return offer{Revoke: requests.HowToEnd(c, r) == statement.Revoke}
 	}
 	if err := requests.CheckMayDecide(c, r); err != nil {
 		return offer{WhyNot: err.Error()}
@@ -135,10 +138,4 @@ func grantOutcome(c *cli.Connection, r client.Request, approvers []string) outco
 		return outcome{fmt.Sprintf("%s It starts at %s.", approved, cli.Time(g.From, now)), "good"}
 	}
 	return outcome{approved + " The grant is over.", "warn"}
-}
-
-// mayRevoke only chooses whether there is a button: brokers decide.
-func mayRevoke(c *cli.Connection, r client.Request) bool {
-	doc, me := c.Policy(), c.Person()
-	return doc.Operator(me) || doc.Steward(me) || requests.Approves(doc, me, r.Role)
 }
