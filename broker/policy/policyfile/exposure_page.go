@@ -19,6 +19,9 @@ type PageExposure struct {
 // PageDenies is what a compromised page could do to every role.
 const PageDenies = "a compromised page could turn a tap into a denial or a revocation, and read the requests and grants of whoever taps"
 
+// PageApprovesNothing is what to say of a role that takes no passkeys.
+const PageApprovesNothing = "a compromised page could approve nothing"
+
 // PageExposureOf returns what a compromised page could do to a role, beside PageDenies.
 func PageExposureOf(doc *policy.Document, name statement.RoleName) PageExposure {
 	role := doc.Roles[name]
@@ -34,7 +37,7 @@ func pageExposureText(role policy.Role) string {
 	const could = "a compromised page could "
 	switch slots := policy.Slots(role.Quorum()); {
 	case role.Passkeys == 0:
-		return could + "approve nothing"
+		return PageApprovesNothing
 	case role.Passkeys < slots:
 		return fmt.Sprintf(could+"turn taps into %d of the %d approvals; somebody else must ask, and give the rest",
 			role.Passkeys, slots)
