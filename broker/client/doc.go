@@ -17,6 +17,8 @@
 // Somebody whom the policy does not list, and a machine, leave Config.Person empty and pass a provider's token to
 // UseSignIn. The client verifies tokens by keys that it fetches from the provider itself.
 //
+// A program that serves passkeys begins at Client.For: a browser signs, so each statement is a Draft and then a Tap.
+//
 // The module's path is pim-ssh, which no proxy serves. So a program's go.mod names a copy of this repository:
 //
 //	require pim-ssh v0.0.0

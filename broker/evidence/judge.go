@@ -181,6 +181,9 @@ func (f *Folder) tellApprovals(a *Access, then policy.Chain, d broker.Dossier, c
 }
 
 func signedWith(key statement.Key, s *policy.SignIn) string {
+	if key.IsPasskey() {
+		return "the passkey " + key.Fingerprint()
+	}
 	if s == nil {
 		return key.Fingerprint()
 	}

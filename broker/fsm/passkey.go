@@ -1,26 +1,12 @@
 package fsm
 
 import (
-	"bytes"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
-
-// passkeyOf returns the passkey that signed a proof, and the zero Signer if another key did. It verifies no other
-// signature, because a snapshot has very many.
-func passkeyOf(p statement.Proof) statement.Signer {
-	if len(p.Signatures) == 0 || !bytes.Contains(p.Signatures[0], []byte(statement.PasskeyFormat)) {
-		return statement.Signer{}
-	}
-	o, err := statement.Open(p)
-	if err != nil || !o.Signers[0].ByPasskey() {
-		return statement.Signer{}
-	}
-	return o.Signers[0]
-}
 
 // tapCounts reports whether the policy still takes an approval by passkey: its key, its page, and any for the role.
 func (a approval) tapCounts(doc *policy.Document, role statement.RoleName) bool {

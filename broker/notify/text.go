@@ -72,7 +72,7 @@ func (m message) title() string {
 		return fmt.Sprintf("a passkey of %s signed something that brokers refused", m.Actor)
 	case m.passkey != "":
 		return fmt.Sprintf("a passkey of %s %s %s for %s", m.Actor,
-			cmp.Or(results[m.Kind], strings.TrimPrefix(m.Sentence(), m.Actor+" ")), access, m.Person)
+			cmp.Or(results[m.Kind], strings.TrimSuffix(strings.TrimPrefix(m.Sentence(), m.Actor+" "), m.ByPasskey())), access, m.Person)
 	case topic != "":
 		return m.outcomeTitle(fmt.Sprintf("%s for %s is %s", access, m.Person, results[m.Kind]))
 	default:

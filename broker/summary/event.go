@@ -44,6 +44,7 @@ type Event struct {
 	Entry      string             `json:"entry,omitzero"`       // e-N@HOST: by break-glass or at the console
 	Account    statement.Account  `json:"account,omitzero"`     // of a report
 	Command    string             `json:"command,omitzero"`     // of a report
+	Passkey    string             `json:"passkey,omitzero"`     // its fingerprint, if a passkey of Actor signed
 
 	asker  *policy.SignIn
 	report *statement.Report // nil unless a host reported
@@ -56,6 +57,11 @@ func Of(ev event.Event) Event {
 		Severity: policy.Info, Actor: text.Who, Source: event.ChecksOf(ev).Source, What: text.What, Happened: head.At}
 	if text.Stem != "" {
 		row.Request = text.Stem.Request()
+	}
+	if proof, signed := event.ProofOf(ev); signed {
+		if signer := event.PasskeyOf(proof); signer.ByPasskey() {
+			row.Passkey = signer.Key.Fingerprint()
+		}
 	}
 	switch e := ev.(type) {
 	case *event.RequestFiled:
@@ -200,7 +206,18 @@ func (e Event) Sentence() string {
 	case e.Kind == "DecisionFiled" && what == string(statement.Deny):
 		what = "denied"
 	}
-	return strings.TrimSpace(e.Actor + " " + what)
+	return strings.TrimSpace(e.Actor + " " + what + e.ByPasskey())
+}
+
+// ByPasskey returns the words that follow What if a passkey signed, and else "".
+func (e Event) ByPasskey() string {
+	switch {
+	case e.Passkey == "":
+		return ""
+	case e.Kind == "StatementRefused": // What ends with the cause
+		return " (signed by passkey)"
+	}
+	return " by passkey"
 }
 
 // Body decodes the statement of an event. Brokers have verified it, so there is no error to return.

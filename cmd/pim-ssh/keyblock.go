@@ -24,7 +24,8 @@ func keyCommand(env *cli.Env) *cobra.Command {
 		Short: "make brokers and hosts refuse a key, or all keys of a person, and end what they signed",
 		Long: "Ends every grant and request that the key asked for or approved, and makes all brokers refuse it.\n" +
 			"On hosts that enforce it opens no account any more. A key that has left the policy can be blocked too.\n" +
-			"KEY is SHA256:… or a public key's file. Operators and stewards block anybody's, everybody their own.",
+			"KEY is SHA256:… or a public key's file; whoami shows the SHA256:… of a passkey. PERSON means keys and passkeys.\n" +
+			"Operators and stewards block anybody's, everybody their own.",
 		Example: "  pim-ssh key block alice --why \"INC-51 laptop stolen\"",
 	}), changeCommand(env, true, &cobra.Command{
 		Use:   "unblock KEY|PERSON",
@@ -84,7 +85,7 @@ func change(ctx context.Context, env *cli.Env, name string, body statement.Block
 	}
 	printEnded(ctx, c, open, body.Of, body.Lift)
 	printChange(c, body)
-	if !body.Lift {
+	if body.Keys = slices.DeleteFunc(body.Keys, statement.Key.IsPasskey); !body.Lift && len(body.Keys) > 0 {
 		printStillOpen(ctx, c, body)
 	}
 	return nil
@@ -100,6 +101,14 @@ func printChange(c *cli.Connection, body statement.Block) {
 		return
 	}
 	c.Term.Info("blocked %s of %s; no grant or request that depends on it is open any more", keys, body.Of)
+	for _, key := range body.Keys {
+		if c.Policy().ListsPasskey(body.Of, key) {
+			c.Term.Info("a steward removes the passkey with: %s", replaceCommand(body.Of, key))
+		}
+	}
+	if !slices.ContainsFunc(body.Keys, func(key statement.Key) bool { return !key.IsPasskey() }) {
+		return // a passkey opens no account, and signs no revision
+	}
 	c.Term.Info("hosts that enforce refuse it as soon as they hear of it; logins from before go on, without sudo")
 	if _, err := listedSubjects(c, body.Of, ""); err == nil {
 		c.Term.Warn("%s can still sign in with another key; to stop that: pim-ssh subject block %[1]s", body.Of)
@@ -129,6 +138,9 @@ func printStillOpen(ctx context.Context, c *cli.Connection, body statement.Block
 
 // replaceCommand returns the command that prepares a revision without a key.
 func replaceCommand(of statement.Person, key statement.Key) string {
+	if key.IsPasskey() {
+		return "pim-ssh policy person passkey " + string(of) + " --remove " + key.Fingerprint()
+	}
 	return "pim-ssh policy person key " + string(of) + " --remove " + key.Fingerprint() + " --add NEW.pub"
 }
 
@@ -140,10 +152,10 @@ func findKeys(ctx context.Context, c *cli.Connection, name string,
 	if err != nil {
 		return "", nil, err
 	}
-	entry, isListed := c.Policy().People[statement.Person(name)]
+	_, isListed := c.Policy().People[statement.Person(name)]
 	_, isMachine := c.Policy().Machines[statement.Person(name)]
 	matches := func(key statement.Key) bool {
-		return string(owners[key]) == name && (blocked || !isListed || slices.Contains(entry.Keys, key))
+		return string(owners[key]) == name && (blocked || !isListed || c.Policy().HoldsKeyOrPasskey(owners[key], key))
 	}
 	if !slices.Contains(slices.Collect(maps.Values(owners)), statement.Person(name)) {
 		matches = cli.KeyNamed(name)
@@ -177,7 +189,7 @@ func keyOwners(ctx context.Context, c *cli.Connection, blocked bool) (map[statem
 	}
 	for revision := range c.Chain().Ref().Revision {
 		for person, entry := range c.Chain().Until(revision + 1).Current().People {
-			for _, key := range entry.Keys {
+			for _, key := range slices.Concat(entry.Keys, entry.Passkeys) {
 				owners[key] = person
 			}
 		}
@@ -228,7 +240,7 @@ func warnStewardsOfBlocks(ctx context.Context, c *cli.Connection) {
 	}
 	blocked, _ := blockedKeys(ctx, c) // brokers of 0.1.0 have no such route
 	for _, b := range blocked {
-		if c.Policy().HoldsKey(b.Of, b.Key) {
+		if c.Policy().HoldsKeyOrPasskey(b.Of, b.Key) {
 			c.Term.Warn("%s blocked a key of %s: %s%s", b.By, b.Of, b.Why, cli.Unverified)
 			c.Term.Warn("  replace it: %s", replaceCommand(b.Of, b.Key))
 		}

@@ -48,6 +48,7 @@ type roleJSON struct {
 	SignIn         statement.IssuerName  `json:"sign_in,omitzero"`          // where people must have signed in
 	Exposure       []policyfile.Exposure `json:"exposure,omitempty"`
 	Record         policy.Record         `json:"record,omitzero"`
+	Passkeys       int                   `json:"passkeys,omitzero"` // how many of Approvals may be by passkey
 }
 
 func rolesCommand(env *cli.Env) *cobra.Command {
@@ -114,7 +115,7 @@ func newRoleJSON(c *cli.Connection, name statement.RoleName, hosts map[statement
 	role := doc.Roles[name]
 	out := roleJSON{
 		Role: name, Accounts: role.Accounts, Sudo: role.Sudo, Groups: role.Groups, Longest: role.Longest,
-		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record,
+		Default: role.Default, SudoFrom: role.SudoFrom, Record: role.Record, Passkeys: role.Passkeys,
 		Eligible: doc.Eligible(c.Person(), name), ApproverGroups: policy.DirectoryGroups(role.ApproverNames()),
 		SignIn: role.SignIn, Exposure: policyfile.Exposures(doc, name),
 	}
@@ -190,6 +191,9 @@ func (r roleJSON) extras(now statement.Time) []string {
 	}
 	if r.Record != policy.RecordNone {
 		parts = append(parts, "recorded")
+	}
+	if r.Passkeys > 0 {
+		parts = append(parts, fmt.Sprintf("%d by passkey", r.Passkeys))
 	}
 	if len(parts) == 0 {
 		return []string{"-"}

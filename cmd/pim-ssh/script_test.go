@@ -83,7 +83,7 @@ func TestScripts(t *testing.T) {
 			"phone":        withScript((*script).phone),
 			"securitykey":  withScript((*script).securityKey),
 			"approvefirst": withScript((*script).approveFirst), "newhostkey": withScript((*script).newHostKey),
-			"refusing":  withScript((*script).refusing),
+			"refusing": withScript((*script).refusing), "passkey": withScript((*script).passkey),
 			"readdress": withScript((*script).readdress),
 			"code":      withScript((*script).code),
 			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),

@@ -28,6 +28,7 @@ type whoamiJSON struct {
 	Operator   bool                 `json:"operator"`
 	Auditor    bool                 `json:"auditor"`
 	Keys       []statement.Key      `json:"keys"`
+	Passkeys   []statement.Key      `json:"passkeys,omitempty"`
 	Ends       []endingJSON         `json:"ends,omitempty"` // the dated ones of Eligible
 	Codes      *totp.StatusJSON     `json:"codes,omitzero"` // unverified
 
@@ -87,6 +88,7 @@ func showWhoami(ctx context.Context, c *cli.Connection) error {
 		{Label: "approves", Lines: cli.Strings(me.Approves)},
 		{Label: "also", Lines: me.duties()},
 		{Label: "keys", Lines: cli.Fingerprints(me.Keys)},
+		{Label: "passkeys", Lines: cli.Fingerprints(me.Passkeys)},
 		{Label: "codes", Lines: codes},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d, expires %s", me.Policy.Revision,
 			cli.Time(me.Expires, c.Clock()))}},
@@ -105,7 +107,7 @@ func whoamiOf(c *cli.Connection) whoamiJSON {
 		Person: c.Person(), Account: entry.Account, Deployment: c.Chain().Deployment(), Policy: c.Chain().Ref(),
 		Expires: doc.Expires,
 		Steward: doc.Steward(c.Person()), Operator: doc.Operator(c.Person()), Auditor: doc.Auditor(c.Person()),
-		Keys: entry.Keys,
+		Keys: entry.Keys, Passkeys: doc.People[c.Person()].Passkeys,
 	}
 	for _, name := range cli.RoleNames(doc) {
 		role := statement.RoleName(name)

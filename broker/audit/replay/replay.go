@@ -30,9 +30,10 @@ type futureEvent struct {
 // Counts is how much was decided again.
 type Counts struct {
 	Events     uint64 `json:"events"`
-	Statements uint64 `json:"statements"` // signatures verified, refused statements included
-	Grants     uint64 `json:"grants"`     // proven under the policy in force when they were opened
-	Refused    uint64 `json:"refused"`    // statements that were refused, and rightly
+	Statements uint64 `json:"statements"`          // signatures verified, refused statements included
+	Grants     uint64 `json:"grants"`              // proven under the policy in force when they were opened
+	Refused    uint64 `json:"refused"`             // statements that were refused, and rightly
+	ByPasskey  uint64 `json:"by_passkey,omitzero"` // of Statements
 }
 
 // NewReplay returns a Replay before the first event.
@@ -217,8 +218,11 @@ func checkSame(want, have event.Event, leaf []byte) error {
 
 func (r *Replay) count(e event.Event) {
 	r.counts.Events++
-	if _, carries := event.ProofOf(e); carries {
+	if proof, carries := event.ProofOf(e); carries {
 		r.counts.Statements++
+		if event.PasskeyOf(proof).ByPasskey() {
+			r.counts.ByPasskey++
+		}
 	}
 	switch e.(type) {
 	case *event.GrantOpened:

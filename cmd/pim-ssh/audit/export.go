@@ -49,7 +49,7 @@ func export(s *Selection, format string, to io.Writer) error {
 	err := s.Each(func(_ event.Event, row summary.Event) error {
 		switch format {
 		case "csv":
-			if row.SignIn != nil { // the columns are released
+			if row.What += row.ByPasskey(); row.SignIn != nil { // the columns are released
 				row.What += " (" + row.SignIn.Text() + ")"
 			}
 			row.What, row.Why, row.Ticket = text.Printable(row.What), text.Printable(row.Why),

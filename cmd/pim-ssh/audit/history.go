@@ -144,7 +144,8 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event) error {
 		Happened   statement.Time     `json:"happened"`
 		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
 		Custodians []statement.Person `json:"custodians,omitempty"`
-	}{row.When(), row.Person, row.Custodians})
+		Passkey    string             `json:"passkey,omitzero"`
+	}{row.When(), row.Person, row.Custodians, row.Passkey})
 	if err != nil {
 		return err
 	}
@@ -180,7 +181,7 @@ func (l eventLog) printAll(env *cli.Env) error {
 // whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
 // with when it happened: scripts count on the columns and words before it.
 func whatOf(e event.Event, row summary.Event) string {
-	what, notes := row.What, cli.NonEmpty(cli.List(row.About()))
+	what, notes := row.What+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
 	}
@@ -225,6 +226,7 @@ type eventJSON struct {
 
 	Happened statement.Time   `json:"happened"`
 	Person   statement.Person `json:"person,omitzero"` // whom it is about
+	Passkey  string           `json:"passkey,omitzero"`
 }
 
 // printRequest prints the events of one request and its grant. It returns why the record is not sound.
@@ -269,7 +271,7 @@ func (l eventLog) newEventJSON(e replay.Event, row summary.Event) eventJSON {
 	// else the tree itself is wrong, and no event is known to be in it
 	holds = holds && (l.err == nil || l.result.Failed != tiles.NoIndex)
 	return eventJSON{e.Index, row.At, row.Kind, row.Actor, row.What, summary.Reason(e.Event), holds, verdict,
-		row.SignIn, row.When(), row.Person}
+		row.SignIn, row.When(), row.Person, row.Passkey}
 }
 
 func (l eventLog) print(env *cli.Env, history historyJSON) error {
@@ -295,7 +297,7 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 }
 
 func (e eventJSON) sentence() string {
-	return summary.Event{Kind: e.Kind, Actor: e.Who, What: e.What}.Sentence()
+	return summary.Event{Kind: e.Kind, Actor: e.Who, What: e.What, Passkey: e.Passkey}.Sentence()
 }
 
 // refusesFor reports whether an event refuses a statement about a request.

@@ -27,7 +27,7 @@ func signatures(e replay.Event, failed uint64) (text string, holds bool) {
 	}
 	for _, signer := range signers {
 		name := signer.Key.Fingerprint()
-		if person, held := e.Chain.Current().KeyOwner(signer.Key); held {
+		if person, held := e.Chain.Current().KeyOrPasskeyOwner(signer.Key); held {
 			name = string(person) + " " + name
 		}
 		keys = append(keys, name)

@@ -38,8 +38,9 @@ type verdictJSON struct {
 	Statements uint64               `json:"statements"`
 	Grants     uint64               `json:"grants"`
 	Refused    uint64               `json:"refused"`
-	Complaints []replay.Complaint   `json:"told"`  // hosts that reported a wrong record
-	Epoch      uint64               `json:"epoch"` // the newest; 0: never restored
+	ByPasskey  uint64               `json:"by_passkey,omitzero"` // of Statements
+	Complaints []replay.Complaint   `json:"told"`                // hosts that reported a wrong record
+	Epoch      uint64               `json:"epoch"`               // the newest; 0: never restored
 	Epochs     []replay.Restored    `json:"epochs"`
 	Where      string               `json:"where"` // of the first thing wrong: a file of the record, or ""
 	Event      *uint64              `json:"event"` // of the first thing wrong; null when it is about no one event
@@ -112,7 +113,7 @@ func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []re
 			Pinned: c.Chain(), Now: c.Clock(), Earlier: *found}, nil)
 		v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused,
 			found.Complaints
-		v.Epoch, v.Epochs = found.Epoch, found.Epochs
+		v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
 	}
 	v.Sound = err == nil
 	if err == nil {
@@ -146,6 +147,9 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 		refused := "none refused"
 		if v.Refused > 0 {
 			refused = fmt.Sprintf("%d refused", v.Refused)
+		}
+		if v.ByPasskey > 0 {
+			refused += fmt.Sprintf(", %d by passkey", v.ByPasskey)
 		}
 		env.Term.Info("%s", fmt.Sprintf("  %s verified, %s; %s computed again", cli.Count(int(v.Statements), "statement"),
 			refused, cli.Count(int(v.Grants), "grant")))

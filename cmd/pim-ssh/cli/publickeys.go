@@ -25,9 +25,12 @@ func PublicKeys(argument string) ([]policyfile.PublicKey, error) {
 	return keys, nil
 }
 
-// KeyNamed matches the keys that an argument names: by a fingerprint, or as for PublicKeys.
+// KeyNamed matches the keys that an argument names: by a fingerprint, a passkey's line, or as for PublicKeys.
 func KeyNamed(argument string) func(statement.Key) bool {
 	keys, _ := PublicKeys(argument) // none for a fingerprint
+	if passkey, err := policyfile.ParsePasskey(argument); err == nil {
+		keys = append(keys, passkey)
+	}
 	return func(key statement.Key) bool {
 		return key.Fingerprint() == argument ||
 			slices.ContainsFunc(keys, func(k policyfile.PublicKey) bool { return k.Key == key })

@@ -20,6 +20,8 @@ type checkJSON struct {
 	Breakglass []hostFindingsJSON    `json:"break_glass,omitempty"` // hosts on which it does not work
 	Exposure   []policyfile.Exposure `json:"exposure,omitempty"`
 	Recording  []hostFindingsJSON    `json:"cannot_record,omitempty"`
+
+	Page []policyfile.PageExposure `json:"page_exposure,omitempty"`
 }
 
 type warningJSON struct {
@@ -36,8 +38,8 @@ func checkCommand(env *cli.Env) *cobra.Command {
 		Long: "Says the mistakes in FILE with their lines and columns: first unknown keys and values of a wrong\n" +
 			"form; once there are none, names that are not defined and rules that contradict each other. It also\n" +
 			"warns of rules that are valid but may surprise: commands that give a shell, roles that undercut each\n" +
-			"other, quorums and stewards that hang on one person. With issuers, it says for each role what a\n" +
-			"compromised provider could do to it.",
+			"other, quorums and stewards that hang on one person. With issuers or a page, it says for each\n" +
+			"role what a compromised provider or page could do to it.",
 		Args: cli.OneArg("FILE", "pim-ssh policy check policy.yaml"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return check(cmd.Context(), env, args[0], strict)
@@ -59,11 +61,13 @@ func check(ctx context.Context, env *cli.Env, path string, strict bool) error {
 		for _, w := range warnings {
 			all = append(all, warningJSON{w.Line, w.Column, w.Msg})
 		}
-		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(&file.Document), unrecorded}); err != nil {
+		if err := env.Term.JSON(checkJSON{path, people, roles, all, findings, exposures(&file.Document), unrecorded,
+			pageExposures(&file.Document)}); err != nil {
 			return err
 		}
 	} else {
 		printExposures(env, &file.Document)
+		printPageExposures(env, &file.Document)
 		printWarnings(env, warnings)
 		env.Term.Info("%s is sound: %d people, %d roles%s; go on with: pim-ssh policy propose %s; for a new deployment: pim-ssh policy sign FILE --first", path, people, roles,
 			warningCount(warnings), path)

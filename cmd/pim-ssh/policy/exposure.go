@@ -38,3 +38,33 @@ func printExposures(env *cli.Env, doc *policy.Document) {
 		env.Term.Result("auditors: a compromised %s could do all that an auditor may, as anybody in %s", doc.IssuerOf(group), group)
 	}
 }
+
+// pageExposures returns what a compromised page could do to each role, if the policy has one.
+func pageExposures(doc *policy.Document) (all []policyfile.PageExposure) {
+	if doc.Page == "" {
+		return nil
+	}
+	for _, role := range slices.Sorted(maps.Keys(doc.Roles)) {
+		all = append(all, policyfile.PageExposureOf(doc, role))
+	}
+	return all
+}
+
+func printPageExposures(env *cli.Env, doc *policy.Document) {
+	var untouched []statement.RoleName
+	for _, e := range pageExposures(doc) {
+		if e.Passkeys == 0 {
+			untouched = append(untouched, e.Role)
+			continue
+		}
+		for _, line := range e.Lines {
+			env.Term.Result("%s: %s", e.Role, line)
+		}
+	}
+	if len(untouched) > 0 {
+		env.Term.Result("%s: %s", someOf(cli.Strings(untouched)), policyfile.PageApprovesNothing)
+	}
+	if doc.Page != "" {
+		env.Term.Result("all roles: %s", policyfile.PageDenies)
+	}
+}

@@ -51,7 +51,7 @@ func personCommand(env *cli.Env) *cobra.Command {
 	key.Flags().StringArrayVar(&c.addKeys, "add", nil, "a `FILE` with public keys, or the line of one")
 	key.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "a `KEY`: SHA256:…, a file, or all")
 	cmd := &cobra.Command{Use: "person", Short: "prepare the revision for somebody who joins, leaves or has a new key"}
-	cmd.AddCommand(add, remove, key)
+	cmd.AddCommand(add, remove, key, c.passkeyCommand(env))
 	return cli.Group(cmd)
 }
 
@@ -188,16 +188,23 @@ func (c *personChange) changeKeys() error {
 	if err := c.addNamedKeys(); err != nil {
 		return err
 	}
-	held := c.before.People[c.person].Keys
+	return c.removeNamed(c.before.People[c.person].Keys, "key", func(key statement.Key) { c.editor.RemoveKey(c.person, key) })
+}
+
+// removeNamed removes those of the person's keys, or passkeys, that --remove names.
+func (c *personChange) removeNamed(held []statement.Key, what string, remove func(statement.Key)) error {
+	if len(held) == 0 && len(c.removeKeys) > 0 {
+		return cli.Missing("pim-ssh policy show", "%s has no %s", c.person, what)
+	}
 	for _, name := range c.removeKeys {
 		matches := cli.KeyNamed(name)
 		gone := slices.DeleteFunc(slices.Clone(held),
 			func(key statement.Key) bool { return name != "all" && !matches(key) })
 		if len(gone) == 0 {
-			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is not a key of %s", name, c.person)
+			return cli.Missing("one of: "+cli.List(cli.Fingerprints(held)), "%s is not a %s of %s", name, what, c.person)
 		}
 		for _, key := range gone {
-			c.editor.RemoveKey(c.person, key)
+			remove(key)
 		}
 	}
 	return nil

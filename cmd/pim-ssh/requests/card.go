@@ -102,9 +102,13 @@ func extendsText(r client.Request) []string {
 	return []string{"the sessions of " + r.Extends}
 }
 
-// touchText says what the signature of a security key shows beside the key.
+// touchText says what the signature of a security key or a passkey shows beside the key.
 func touchText(s statement.Signer) []string {
 	switch {
+	case s.Synced:
+		return []string{"by passkey, synced, on " + s.Origin}
+	case s.ByPasskey():
+		return []string{"by passkey, on " + s.Origin}
 	case !s.Key.SecurityKey():
 		return nil
 	case s.Verified:
@@ -129,6 +133,8 @@ func decisionFields(d client.Decision, pending bool, now statement.Time) []term.
 	}
 	if !d.Counts && d.SignedIn != nil {
 		text = append(text, "does not count: by today's policy, that sign-in is no approver's")
+	} else if !d.Counts && d.Signer.ByPasskey() {
+		text = append(text, "does not count: today's policy does not take that passkey for this role")
 	} else if !d.Counts {
 		text = append(text, "does not count: no approver of this role today")
 	} else if waits := d.NotAfter.Sub(d.Created); pending && d.Verdict == statement.Approve &&

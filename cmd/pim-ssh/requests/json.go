@@ -22,7 +22,7 @@ type requestJSON struct {
 	FiledAt   statement.Time       `json:"filed_at"`
 	ExpiresAt statement.Time       `json:"expires_at"`
 	Needs     []broker.Need        `json:"needs"`
-	Decisions []api.DecisionView   `json:"decisions"`
+	Decisions []signedDecisionJSON `json:"decisions"`
 	Grant     *broker.GrantID      `json:"grant"` // null until approved
 
 	Labels  map[string]string `json:"labels,omitempty"`     // in place of a scope
@@ -39,6 +39,12 @@ type requestJSON struct {
 
 	Activity []hosts.Activity `json:"activity,omitempty"` // with show
 	EndedWhy string           `json:"ended_why,omitzero"` // with show: why its grant was revoked, as brokers say
+}
+
+// signedDecisionJSON is a verified decision.
+type signedDecisionJSON struct {
+	api.DecisionView `json:",embed"`
+	Passkey          string `json:"passkey,omitzero"` // its fingerprint, if one signed
 }
 
 // secondFactorJSON is a second factor that a signature shows.
@@ -80,8 +86,11 @@ func newRequestJSON(r client.Request, now statement.Time) requestJSON {
 			out.Unverified = append(out.Unverified, d.Person)
 			continue
 		}
-		out.Decisions = append(out.Decisions, api.DecisionView{Person: d.Person, Verdict: d.Verdict, Reason: d.Reason,
-			At: d.Created})
+		one := signedDecisionJSON{DecisionView: api.DecisionView{Person: d.Person, Verdict: d.Verdict, Reason: d.Reason, At: d.Created}}
+		if d.Signer.ByPasskey() {
+			one.Passkey = d.Signer.Key.Fingerprint()
+		}
+		out.Decisions = append(out.Decisions, one)
 	}
 	if r.Grant != nil {
 		out.Grant = &r.Grant.ID

@@ -1,0 +1,20 @@
+package event
+
+import (
+	"bytes"
+
+	"pim-ssh/broker/statement"
+)
+
+// PasskeyOf returns the passkey that signed a proof, and the zero Signer if another key did. It verifies no other
+// signature, because a record has very many.
+func PasskeyOf(p statement.Proof) statement.Signer {
+	if len(p.Signatures) == 0 || !bytes.Contains(p.Signatures[0], []byte(statement.PasskeyFormat)) {
+		return statement.Signer{}
+	}
+	o, err := statement.Open(p)
+	if err != nil || !o.Signers[0].ByPasskey() {
+		return statement.Signer{}
+	}
+	return o.Signers[0]
+}

@@ -1,0 +1,38 @@
+package policy
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+func (c *personChange) passkeyCommand(env *cli.Env) *cobra.Command {
+	cmd := c.command(env, c.changePasskeys, "passkey NAME", "add or remove passkeys of a person in policy.yaml",
+		"  pim-ssh policy person passkey bob --add \"sk-ecdsa-sha2-nistp256@openssh.com AAAA…\" --propose\n"+
+			"  pim-ssh policy person passkey bob --remove all")
+	cmd.Flags().StringArrayVar(&c.addKeys, "add", nil, "the `LINE` of a passkey, as its owner got it at enrolment")
+	cmd.Flags().StringArrayVar(&c.removeKeys, "remove", nil, "a `PASSKEY`: SHA256:…, or all")
+	return cmd
+}
+
+func (c *personChange) changePasskeys() error {
+	if err := c.checkKnown(); err != nil {
+		return err
+	}
+	held := c.before.People[c.person].Passkeys
+	for _, line := range c.addKeys {
+		key, err := policyfile.ParsePasskey(line)
+		switch {
+		case err != nil:
+			return cli.Invalid("for an SSH key: pim-ssh policy person key "+string(c.person)+" --add FILE", "%v", err)
+		case slices.Contains(held, key.Key):
+			return cli.Usage("pim-ssh policy show", "%s has the passkey %s already", c.person, key.Key.Fingerprint())
+		}
+		c.editor.AddPasskey(c.person, key)
+	}
+	return c.removeNamed(held, "passkey", func(key statement.Key) { c.editor.RemovePasskey(c.person, key) })
+}
