@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
-// The alert for an entry of a drill differs only in its text: it has the same rule and severity, and the entry waits
-// for a review. Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
-const drillText = DrillPrefix + "%s: custodians entered %s by break-glass: %s"
+// A drill rings once, at its first entry, with the rule and severity of a real one. Its entries wait for a review.
+// Neither the host nor the custodians can call an entry a drill, because a thief has the same keys.
+const drillText = DrillPrefix + "%s: custodians entered %s by break-glass: %s; its other entries raise no alert, and are reviewed together as %s"
 
 // DrillPrefix begins the text of a drill's alert, and of no other alert for an entry.
 const DrillPrefix = "drill, announced by "
@@ -22,17 +23,125 @@ const (
 
 // drill is the newest drill that was announced for a host. The zero value covers no entry.
 type drill struct {
-	By         statement.Person
+	Series     uint64
 	At         statement.Time
 	Custodians []statement.Person
 	Left       int // how many entries may still come
 }
 
+// series is the announcements of one person for the same custodians, each for another host and within drillLife of the
+// one before. People call that one drill. It is known by the index of its first announcement.
+type series struct {
+	By         statement.Person
+	Custodians []statement.Person
+	Last       statement.Time // of an announcement
+	Rang       bool
+	Hosts      int
+	Silent     []statement.HostName // that have reported no result
+}
+
 func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	body := summary.Body[statement.Drill](e.Proof)
-	if h := d.Hosts[body.On]; h != nil {
-		h.Drill = drill{By: e.Person, At: e.At, Custodians: body.Custodians, Left: drillEntries}
+	h := d.Hosts[body.On]
+	if h == nil {
+		return
 	}
+	first := e.Index
+	for _, index := range sortedKeys(d.Drills) {
+		// A host that is announced again rings again: else announcements could keep it open in silence.
+		if s := d.Drills[index]; s.By == e.Person && slices.Equal(s.Custodians, body.Custodians) && h.Drill.Series < index {
+			first = index
+		}
+	}
+	s := getOrAdd(d.Drills, first)
+	s.By, s.Custodians, s.Last, s.Hosts, s.Silent = e.Person, body.Custodians, e.At, s.Hosts+1, append(s.Silent, body.On)
+	h.Drill = drill{Series: first, At: e.At, Custodians: body.Custodians, Left: drillEntries}
+}
+
+// observeEntry raises the alert for an entry, unless it belongs to a drill that has rung.
+func (d *Detector) observeEntry(h *host, about Alert, index uint64, report statement.Report) {
+	id, items := summary.EntryID(report.Session, about.Host), summary.Some(report.Items, "; ")
+	about.Next = "pim-ssh show " + id
+	for _, custodian := range report.Custodians() {
+		about.Actors = append(about.Actors, statement.Person(custodian.Name))
+	}
+	d.awaitReview(id, about)
+	s := d.Drills[h.Drill.Series]
+	if s == nil || !h.Drill.take(report, d.Now) {
+		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], about.Host, items)
+		return
+	}
+	if u := d.Unreviewed[id]; u != nil {
+		u.Drill, u.Index = h.Drill.Series, index
+	}
+	if !s.Rang {
+		s.Rang, about.Next = true, "pim-ssh inbox"
+		d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
+	}
+}
+
+// observeDrilled notes a host's result.
+func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
+	h.Drill.Left = 0
+	for _, s := range d.Drills {
+		s.Silent = slices.DeleteFunc(s.Silent, func(name statement.HostName) bool { return name == about.Host })
+	}
+	if len(failures) > 0 {
+		d.setApart(h.Drill.Series, about.Host)
+		d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", about.Host,
+			summary.Some(failures, "; "))
+	}
+}
+
+// endDrills names the hosts that reported no result of a drill that is over. A host that lets no custodian in cannot
+// know that it was tried.
+func (d *Detector) endDrills() {
+	for _, index := range sortedKeys(d.Drills) {
+		s := d.Drills[index]
+		if d.Now <= s.Last.Add(drillLife) {
+			continue
+		}
+		delete(d.Drills, index)
+		if len(s.Silent) == 0 {
+			continue
+		}
+		about := Alert{Next: "pim-ssh breakglass drill " + string(s.Silent[0])}
+		if len(s.Silent) == 1 {
+			about.Host = s.Silent[0]
+		}
+		d.setApart(index, s.Silent...)
+		d.occurred(policy.DrillFailed, about, "%d of %d hosts reported no result of the drill by %s, so break-glass may not work there: %s",
+			len(s.Silent), s.Hosts, s.By, summary.Join(s.Silent, ", "))
+	}
+}
+
+// setApart takes the entries of hosts out of a drill, so that each is reviewed by itself.
+func (d *Detector) setApart(series uint64, hosts ...statement.HostName) {
+	for _, u := range d.Unreviewed {
+		if u.Drill == series && slices.Contains(hosts, u.Host) {
+			u.Drill = 0
+		}
+	}
+}
+
+// DrillOf returns the id of the drill of an entry that waits for its review; "" if it has none. index is of the entry's
+// report: two machines that had one name can have entries with one id.
+func (d *Detector) DrillOf(entry string, index uint64) string {
+	if u := d.Unreviewed[entry]; u != nil && u.Drill != 0 && u.Index == index {
+		return summary.DrillID(u.Drill)
+	}
+	return ""
+}
+
+// remindOfDrill raises one alert for all entries of a drill.
+func (d *Detector) remindOfDrill(one *unreviewed) {
+	for _, u := range d.Unreviewed {
+		if u.Drill == one.Drill {
+			u.Reminded = d.Now
+		}
+	}
+	d.raise(policy.ReviewOverdue, Alert{Next: "pim-ssh inbox"}, "nobody has reviewed the drill %s for %d hours",
+		summary.DrillID(one.Drill), d.Now.Sub(one.Since)/hour)
 }
 
 // take reports whether an entry is one of the drill, and counts it. An entry from before the announcement is not: a

@@ -12,22 +12,33 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// Every entry rings as critical and waits for a review. Only those that the announcement describes say "drill".
+// Every entry waits for a review. Those that an announcement describes ring once, and say "drill"; all others ring.
 func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
+	entered := 0
 	enter := func(r *record, host statement.HostName, ago statement.Seconds, items ...string) {
+		entered++
 		r.Report(host, statement.Report{What: statement.HostEntered, Service: "sshd", Account: "breakglass",
 			Session: fmt.Sprint("e-", len(r.Events)), At: r.Now.Add(-ago), Items: items})
+	}
+	announce := func(r *record) {
+		r.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
+			statement.Drill{On: "db1", Custodians: []statement.Person{"c1", "c2"}})})
 	}
 	const c1, c2, c3 = "custodian: c1: x", "custodian: c2: x", "custodian: c3: x"
 	for name, c := range map[string]struct {
 		happens func(*record)
-		want    []bool
+		want    []bool // of each alert: it says drill
 	}{
 		"two logins, and a third": {func(r *record) {
 			enter(r, "db1", 0, c1, c2)
 			enter(r, "db1", 0, c2, c1)
 			enter(r, "db1", 0, c1, c2)
-		}, []bool{true, true, false}},
+		}, []bool{true, false}},
+		"the host is announced again": {func(r *record) {
+			enter(r, "db1", 0, c1, c2)
+			announce(r)
+			enter(r, "db1", 0, c1, c2)
+		}, []bool{true, true}},
 		"other custodians":  {func(r *record) { enter(r, "db1", 0, c1, c3) }, []bool{false}},
 		"another host":      {func(r *record) { enter(r, "web1", 0, c1, c2) }, []bool{false}},
 		"the console":       {func(r *record) { enter(r, "db1", 0, "tty: tty1") }, []bool{false}},
@@ -40,9 +51,9 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRecord(t, nil)
+			entered = 0
 			r.report(statement.HostReady, statement.Enforcing)
-			r.Add(&event.DrillAnnounced{Person: "dave", Proof: brokertest.Unsigned(
-				statement.Drill{On: "db1", Custodians: []statement.Person{"c1", "c2"}})})
+			announce(r)
 			c.happens(r)
 			var got []bool
 			for _, a := range r.alerts(policy.BreakglassEntry) {
@@ -51,7 +62,7 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 					t.Errorf("%s: %s", a.Severity, a.Text)
 				}
 			}
-			if !slices.Equal(got, c.want) || len(r.detector.Unreviewed) != len(c.want) {
+			if !slices.Equal(got, c.want) || len(r.detector.Unreviewed) != entered {
 				t.Errorf("say drill: %v, want %v; %d wait for a review", got, c.want, len(r.detector.Unreviewed))
 			}
 		})

@@ -64,23 +64,9 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 	case statement.ResidueFound:
 		d.observeResidue(about, row, report)
 	case statement.HostEntered:
-		id := summary.EntryID(report.Session, e.Host)
-		about.Next = "pim-ssh show " + id
-		for _, custodian := range report.Custodians() {
-			about.Actors = append(about.Actors, statement.Person(custodian.Name))
-		}
-		d.awaitReview(id, about)
-		if h.Drill.take(report, d.Now) {
-			d.occurred(policy.BreakglassEntry, about, drillText, h.Drill.By, e.Host, items)
-			return
-		}
-		d.occurred(policy.BreakglassEntry, about, entryTexts[summary.EntryKind(report)], e.Host, items)
+		d.observeEntry(h, about, e.Index, report)
 	case statement.HostDrilled:
-		h.Drill = drill{}
-		if len(report.Items) > 0 {
-			d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", e.Host,
-				items)
-		}
+		d.observeDrilled(h, about, report.Items)
 	case statement.SessionRecorded:
 		d.observeAnchor(report, about, row)
 	case statement.LogRefused:

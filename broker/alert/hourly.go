@@ -26,6 +26,7 @@ func (d *Detector) Advance(to statement.Time) {
 	for d.Events > 0 && d.Checked+hour <= to {
 		d.Checked += hour
 		d.Now = d.Checked
+		d.endDrills()
 		d.findSilentHosts()
 		d.findOverdueReviews()
 		d.announceRounds()
@@ -78,6 +79,7 @@ type unreviewed struct {
 	Role            statement.RoleName `json:",omitzero"`
 	Host            statement.HostName `json:",omitzero"`
 	Since, Reminded statement.Time
+	Drill, Index    uint64 `json:",omitzero"` // of a drill's entry: its series, and its report
 }
 
 func (d *Detector) awaitReview(id string, about Alert) {
@@ -88,13 +90,17 @@ func (d *Detector) awaitReview(id string, about Alert) {
 		}
 	}
 	if entries < maxEntriesOfHost {
-		d.Unreviewed[id] = &unreviewed{about.Person, about.Role, about.Host, d.Now, d.Now}
+		d.Unreviewed[id] = &unreviewed{Person: about.Person, Role: about.Role, Host: about.Host, Since: d.Now, Reminded: d.Now}
 	}
 }
 
 func (d *Detector) findOverdueReviews() {
 	for _, id := range sortedKeys(d.Unreviewed) {
-		if u := d.Unreviewed[id]; d.Now.Sub(u.Reminded) >= d.duration(policy.ReviewOverdue) {
+		switch u := d.Unreviewed[id]; {
+		case d.Now.Sub(u.Reminded) < d.duration(policy.ReviewOverdue):
+		case u.Drill != 0:
+			d.remindOfDrill(u)
+		default:
 			u.Reminded = d.Now
 			about := Alert{Person: u.Person, Role: u.Role, Host: u.Host, Next: "pim-ssh review " + id}
 			d.raise(policy.ReviewOverdue, about, "nobody has reviewed %s for %d hours", id, d.Now.Sub(u.Since)/hour)

@@ -168,8 +168,9 @@ type EntryView struct {
 	Host   statement.HostName `json:"host"`
 	At     statement.Time     `json:"at"`
 	Report statement.Proof    `json:"report"`
-	Left   *statement.Proof   `json:"left"`          // null until the host reports the end
-	More   int                `json:"more,omitzero"` // how many later ones only the record has
+	Left   *statement.Proof   `json:"left"`           // null until the host reports the end
+	More   int                `json:"more,omitzero"`  // how many later ones only the record has
+	Drill  string             `json:"drill,omitzero"` // d-N, if it belongs to an announced drill
 }
 
 // BlockedKeys answers GET /v1/blocked-keys.

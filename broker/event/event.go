@@ -237,8 +237,9 @@ type GrantReviewed struct {
 type EntryReviewed struct {
 	Header  `json:",embed"`
 	Host    statement.HostName `json:"host"`
-	Session string             `json:"session"` // the host's name for it
-	Person  statement.Person   `json:"person"`  // the reviewer
+	Session string             `json:"session"`         // the host's name for it
+	Report  statement.Hash     `json:"report,omitzero"` // of the entry, if the review has a span
+	Person  statement.Person   `json:"person"`          // the reviewer
 	Proof   statement.Proof    `json:"proof"`
 }
 

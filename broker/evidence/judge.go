@@ -260,6 +260,12 @@ func (f *Folder) tellSigned(a *Access, p statement.Proof, own []event.Event) err
 		a.say("%s signed its revocation at %s%s", head.Person, head.Created, because(end.Reason))
 	case isReview && (review.Grant == a.ID || isOwn(review.Entry)):
 		a.say("%s signed a review at %s%s", head.Person, head.Created, because(review.Reason))
+	case review.Span != nil && slices.ContainsFunc(own, func(e event.Event) bool {
+		row := summary.Of(e)
+		return row.Entry != "" && row.BeginsThread() && review.Span.Has(row.Index)
+	}):
+		a.say("%s signed one review of the entries in the events %d to %d at %s%s", head.Person, review.Span.First,
+			review.Span.Last, head.Created, because(review.Reason))
 	case certificate.Grant == a.ID && isHolder:
 		a.say("%s added the key %s at %s.", head.Person, certificate.Key.Fingerprint(), head.Created)
 	default:

@@ -53,20 +53,54 @@ func needsRules5(b statement.Body) bool {
 	}
 }
 
-// reviewEntry decides whether a person may review an entry.
+// reviewEntry decides whether a person may review an entry, or all of a span.
 func (t *transition) reviewEntry(b statement.Review, p statement.Proof) error {
-	e, open := t.state.entries[b.Entry]
-	doc := t.chain.Current()
-	switch {
-	case !open || !doc.Auditor(b.Person) && !doc.Operator(b.Person):
+	doc, entries := t.chain.Current(), t.state.entriesNamed(b)
+	if len(entries) == 0 || !doc.Auditor(b.Person) && !doc.Operator(b.Person) {
 		return broker.Refuse(broker.Missing, "entry-missing")
-	case !MayReviewEntry(doc, e.Entry, b.Person):
-		return broker.Refuse(broker.Denied, "review-own")
-	case e.Left == 0 && t.now < e.At.Add(longestEntry(doc)):
-		return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
 	}
-	t.addEvent(&event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Proof: p})
+	for _, e := range entries {
+		switch {
+		case !MayReviewEntry(doc, e, b.Person):
+			return broker.Refuse(broker.Denied, "review-own")
+		case e.Left == 0 && t.now < e.At.Add(longestEntry(doc)):
+			return broker.Refuse(broker.Conflict, "entry-open", e.Session, e.Host)
+		}
+	}
+	for _, e := range entries {
+		reviewed := &event.EntryReviewed{Host: e.Host, Session: e.Session, Person: b.Person, Proof: p}
+		if b.Span != nil {
+			reviewed.Report = e.Report
+		}
+		t.addEvent(reviewed)
+	}
 	return nil
+}
+
+// entriesNamed returns the entries of a review; none unless exactly those wait that the reviewer saw.
+func (s *State) entriesNamed(b statement.Review) []Entry {
+	if b.Span == nil {
+		if e, open := s.entries[b.Entry]; open {
+			return []Entry{e.Entry}
+		}
+		return nil
+	}
+	entries := slices.DeleteFunc(s.Entries(), func(e Entry) bool { return !b.Span.Has(e.Index) })
+	var reports []statement.Hash
+	for _, e := range entries {
+		reports = append(reports, e.Report)
+	}
+	if len(entries) > statement.MaxSpanned || statement.SumOfEntries(reports) != b.Entry {
+		return nil
+	}
+	return entries
+}
+
+func reviewedReport(e *event.EntryReviewed) statement.Hash {
+	if !e.Report.IsZero() {
+		return e.Report
+	}
+	return bodyOf[statement.Review](e.Proof).Entry
 }
 
 // addEntry keeps an entry until somebody has reviewed it. A report of a gap in the host's files counts as an entry that

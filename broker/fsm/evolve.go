@@ -135,7 +135,7 @@ func (s *State) applyGrant(e event.Event) {
 	case *event.GrantReviewed:
 		delete(s.reviews, e.Grant)
 	case *event.EntryReviewed:
-		delete(s.entries, bodyOf[statement.Review](e.Proof).Entry)
+		delete(s.entries, reviewedReport(e))
 	case *event.RenewalAsked:
 		s.renewals[personRole{e.Person, e.Role}] = broker.Renewal{
 			Person: e.Person, Role: e.Role, Until: e.Until, At: e.At, Reason: bodyOf[statement.Renewal](e.Proof).Reason,

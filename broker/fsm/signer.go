@@ -140,6 +140,10 @@ func needsRules6(b statement.Body) bool {
 		if b.What == statement.SessionRecorded {
 			return true
 		}
+	case statement.Review:
+		if b.Span != nil {
+			return true
+		}
 	case statement.Request:
 		if len(b.Labels) > 0 {
 			return true

@@ -56,7 +56,7 @@ func (q *queue) passkeyOf(row summary.Event) string {
 	}
 	proof, _ := event.ProofOf(e)
 	o, err := statement.Open(proof)
-	if err != nil || o.Signers[0].Origin == "" {
+	if err != nil || !o.Signers[0].ByPasskey() {
 		return ""
 	}
 	return o.Signers[0].Key.Fingerprint()

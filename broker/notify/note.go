@@ -2,6 +2,7 @@ package notify
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"pim-ssh/broker/policy"
@@ -46,12 +47,15 @@ const (
 
 func printable(s string, most int) string { return text.Shorten(text.Printable(s), most) }
 
+// entryInCommand finds the id of an entry whose @ was replaced. It mentions nobody, and must work when it is pasted.
+var entryInCommand = regexp.MustCompile(`^(pim-ssh \w+ e-\d+)＠`)
+
 // write returns the title and the body of one note, or of a digest. It cuts each line to so many bytes before it is
 // escaped.
 func (k markup) write(notes []note, most int) (title, body string) {
 	title, quoted := notes[0].preview, most
 	if len(notes) > 1 {
-		title, quoted = fmt.Sprintf("%d messages since %s", len(notes), notes[0].at), min(most, longestListed)
+		title, quoted = fmt.Sprintf("%d messages, the first: %s", len(notes), notes[0].preview), min(most, longestListed)
 	}
 	var lines []string
 	for _, n := range notes {
@@ -60,7 +64,7 @@ func (k markup) write(notes []note, most int) (title, body string) {
 		}
 		for _, l := range n.lines {
 			if l.text != "" && l.ours {
-				lines = append(lines, l.label+k.words(printable(l.text, most)))
+				lines = append(lines, l.label+entryInCommand.ReplaceAllString(k.words(printable(l.text, most)), "$1@"))
 			} else if l.text != "" {
 				lines = append(lines, l.label+k.quote(printable(l.text, quoted)))
 			}

@@ -8,6 +8,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
 	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/broker/text"
 )
@@ -17,6 +18,8 @@ const digestLines = 10 // in one message
 var results = map[broker.EventKind]string{"GrantOpened": "granted", "RequestDenied": "denied",
 	"RequestWithdrawn": "withdrawn", "RequestExpired": "expired", "GrantRevoked": "revoked",
 	"GrantReturned": "returned", "GrantLapsed": "over"}
+
+var verdicts = map[statement.Verdict]string{statement.Approve: "approved", statement.Deny: "denied"}
 
 func notesOf(batch []message) []note {
 	notes := make([]note, len(batch))
@@ -72,7 +75,7 @@ func (m message) title() string {
 		return fmt.Sprintf("a passkey of %s signed something that brokers refused", m.Actor)
 	case m.passkey != "":
 		return fmt.Sprintf("a passkey of %s %s %s for %s", m.Actor,
-			cmp.Or(results[m.Kind], strings.TrimSuffix(strings.TrimPrefix(m.Sentence(), m.Actor+" "), m.ByPasskey())), access, m.Person)
+			cmp.Or(results[m.Kind], verdicts[statement.Verdict(m.Detail)]), access, m.Person)
 	case topic != "":
 		return m.outcomeTitle(fmt.Sprintf("%s for %s is %s", access, m.Person, results[m.Kind]))
 	default:

@@ -6,8 +6,10 @@ import (
 	"strconv"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/summary"
 )
 
 // entriesOnPage is how many entries one answer holds: each has two reports of at most statement.MaxPayload.
@@ -33,9 +35,11 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request) (any, error) {
 	})(w, r); err != nil {
 		return nil, err
 	}
+	_ = s.updateHistory(r.Context()) // an entry that is not read yet belongs to no drill
 	answer := api.Entries{More: len(open) > entriesOnPage}
 	for _, e := range open[:min(len(open), entriesOnPage)] {
 		view := api.EntryView{Index: e.Index, Host: e.Host, At: e.At, More: e.More}
+		s.history.WithDetector(func(d *alert.Detector) { view.Drill = d.DrillOf(summary.EntryID(e.Session, e.Host), e.Index) })
 		report, err := s.report(e.Index)
 		if err != nil {
 			return nil, err

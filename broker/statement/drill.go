@@ -1,7 +1,12 @@
 package statement
 
+import (
+	"fmt"
+	"slices"
+)
+
 // Drill says that these custodians are about to test break-glass on a host. Brokers accept it under rules 6 and later.
-// It gives no access: it only changes the text of the alerts that the drill raises.
+// It gives no access: it only changes the alerts that the drill raises.
 type Drill struct {
 	Head       `json:",embed"`
 	On         HostName `json:"on"`
@@ -11,4 +16,44 @@ type Drill struct {
 func (d Drill) check() error {
 	return firstError(d.Head.check(KindDrill, byPerson), checkParses("on", d.On, ParseHostName),
 		checkSorted("custodians", d.Custodians, 1, maxEntered, ParsePerson))
+}
+
+// MaxSpanned is how many entries one review can close.
+const MaxSpanned = 2000
+
+// EntrySpan names the entries that wait for a review and whose reports are among these events. It is no list, because
+// the record repeats the review for each entry.
+type EntrySpan struct {
+	First  uint64   `json:"first"`
+	Last   uint64   `json:"last"`
+	Except []uint64 `json:"except,omitempty"` // sorted, unique
+}
+
+// Has reports whether the span has the event with this index.
+func (s EntrySpan) Has(index uint64) bool {
+	_, excepted := slices.BinarySearch(s.Except, index)
+	return s.First <= index && index <= s.Last && !excepted
+}
+
+func (s EntrySpan) check() error {
+	if s.Last < s.First || len(s.Except) > MaxListed {
+		return fmt.Errorf("review: span: want first <= last, and at most %d exceptions", MaxListed)
+	}
+	before := s.First
+	for _, index := range s.Except {
+		if index <= before || index >= s.Last {
+			return fmt.Errorf("review: span: except %d: want rising indexes between first and last", index)
+		}
+		before = index
+	}
+	return nil
+}
+
+// SumOfEntries binds a review to exactly the reports that the reviewer saw, in the order of the record.
+func SumOfEntries(reports []Hash) Hash {
+	all := []byte("entries\n")
+	for _, report := range reports {
+		all = append(all, report[:]...)
+	}
+	return HashOf(all)
 }

@@ -71,9 +71,10 @@ func RecoveryCode(code string) bool {
 // of Grant and Entry.
 type Review struct {
 	Head   `json:",embed"`
-	Grant  string `json:"grant,omitzero"` // g-<stem>
-	Entry  Hash   `json:"entry,omitzero"` // the host's report of the entry
-	Reason string `json:"reason"`
+	Grant  string     `json:"grant,omitzero"` // g-<stem>
+	Entry  Hash       `json:"entry,omitzero"` // the host's report of the entry; with Span, the SumOfEntries
+	Span   *EntrySpan `json:"span,omitzero"`  // from rules 6 on: several entries at once
+	Reason string     `json:"reason"`
 }
 
 func (r Review) check() error {
@@ -81,6 +82,10 @@ func (r Review) check() error {
 		return err
 	}
 	switch {
+	case r.Span != nil && (r.Entry.IsZero() || r.Grant != ""):
+		return errors.New("review: span: want entry, and no grant")
+	case r.Span != nil:
+		return r.Span.check()
 	case r.Entry.IsZero():
 		return checkID("grant", r.Grant, "g-")
 	case r.Grant != "":

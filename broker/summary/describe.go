@@ -261,6 +261,9 @@ const (
 // EntryID is the id of an entry: e-N@HOST.
 func EntryID(session string, host statement.HostName) string { return session + "@" + string(host) }
 
+// DrillID is the id of a drill: d- and the index of its first announcement.
+func DrillID(first uint64) string { return fmt.Sprint("d-", first) }
+
 // EntryKind names the way in: break-glass, console, or gap where the host does not know.
 func EntryKind(r statement.Report) string {
 	switch r.Service {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,7 +10,9 @@ import (
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/statement"
 )
 
@@ -19,6 +22,29 @@ func (s *script) report(ts *testscript.TestScript, _ bool, args []string) {
 		What: statement.ReportWhat(args[1]), Session: args[2], Service: args[3],
 		Account: statement.Account(args[4]), Items: args[5:],
 	}))
+}
+
+// drilled HOST FAILURE... is what brokers get of a drill: dave's announcement, two entries of c1 and c2, and the result.
+func (s *script) drilled(ts *testscript.TestScript, _ bool, args []string) {
+	name := statement.HostName(args[0])
+	h := s.hosts[name]
+	dave, err := ssh.ParsePrivateKey([]byte(ts.ReadFile(filepath.Join(s.keys, "dave"))))
+	ts.Check(err)
+	head := h.head
+	head.Kind, head.Person, head.Host = statement.KindDrill, "dave", ""
+	proof, err := statement.Sign(statement.Drill{Head: head, On: name, Custodians: []statement.Person{"c1", "c2"}}, dave)
+	ts.Check(err)
+	brokers, err := api.NewClient(api.Config{Policy: h.chain.Current()})
+	ts.Check(err)
+	defer brokers.Close()
+	_, err = brokers.Submit(context.Background(), proof)
+	ts.Check(err)
+	key := ": SHA256:" + strings.Repeat("A", 43)
+	for _, session := range []string{"e-1", "e-2"} {
+		s.report(ts, false, []string{args[0], "entered", session, "sshd", "breakglass", "custodian: c1" + key, "custodian: c2" + key})
+		s.report(ts, false, []string{args[0], "left", session, "sshd", "breakglass"})
+	}
+	s.report(ts, false, append([]string{args[0], "drilled", "", "pim-hostd", ""}, args[1:]...))
 }
 
 // reportobserving HOST [VERSION] reports that the host refuses nothing.

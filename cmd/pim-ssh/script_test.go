@@ -88,6 +88,7 @@ func TestScripts(t *testing.T) {
 			"code":      withScript((*script).code),
 			"hook":      withScript((*script).hook), "sudorequest": withScript((*script).sudoRequest),
 			"confirmcode": withScript((*script).confirmCode),
+			"drilled":     withScript((*script).drilled),
 			"report":      withScript((*script).report), "reportobserving": withScript((*script).reportObserving),
 			"reply": withScript((*script).reply), "replyafter": withScript((*script).replyAfter), "gpgagent": withScript((*script).gpgAgent),
 			"session": withScript((*script).session), "losepiece": withScript((*script).losePiece),

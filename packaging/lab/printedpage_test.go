@@ -30,7 +30,7 @@ func TestBreakglassByThePrintedPage(t *testing.T) {
 		l.Exec(t, host, "systemctl", "is-active", "pim-hostd").Want(t, 0)
 		l.Exec(t, host, "sh", "-c", "! systemctl is-active pim-breakglass-drill.timer").Want(t, 0)
 	}
-	wantDrillAlerts(t, l, 4)
+	wantOneDrill(t, l)
 	l.Exec(t, "web1", "sh", "-c", // one key is enough here, because of an earlier line in sshd's configuration
 		"printf 'Match User breakglass\n\tAuthenticationMethods publickey\n' >/etc/ssh/sshd_config.d/00-mine.conf && "+
 			"systemctl reload ssh").Want(t, 0)

@@ -10,18 +10,15 @@ import (
 	"pim-ssh/packaging/lab/labtest"
 )
 
-// wantDrillAlerts waits for so many critical alerts, which all have to say that they are a drill.
-func wantDrillAlerts(t *testing.T, l *labtest.Lab, number int) {
+// wantOneDrill waits for the four entries of a drill of two hosts, which ring once and take one review.
+func wantOneDrill(t *testing.T, l *labtest.Lab) {
 	t.Helper()
-	var alerts string
-	labtest.WaitFor(t, "the alerts of the drill", timeout, func() bool {
-		alerts = l.As(t, "frank", "pim-ssh", "alerts", "-o", "json").Out
-		return strings.Count(alerts, `"severity":"critical"`) >= number
+	labtest.WaitFor(t, "the entries of the drill", timeout, func() bool {
+		return strings.Contains(l.As(t, "frank", "pim-ssh", "inbox").Out, "4 logins by break-glass")
 	})
-	for alert := range strings.Lines(alerts) {
-		if strings.Contains(alert, `"severity":"critical"`) && !strings.Contains(alert, "drill, announced by dave") {
-			t.Errorf("the drill rang %s", alert)
-		}
+	alerts := l.As(t, "frank", "pim-ssh", "alerts", "-o", "json").Out
+	if strings.Count(alerts, `"severity":"critical"`) != 1 || !strings.Contains(alerts, "drill, announced by dave") {
+		t.Errorf("the drill rang %s", alerts)
 	}
 }
 

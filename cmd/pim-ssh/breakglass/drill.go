@@ -78,7 +78,8 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		return err
 	}
 	defer a.close()
-	failed, announcing := 0, true
+	var failed []string
+	announcing := true
 	for _, host := range k.hosts {
 		if announcing {
 			if err := announce(ctx, c, host.name, a.chosen()); err != nil {
@@ -88,7 +89,7 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 		}
 		failures := a.drill(ctx, host.name)
 		if len(failures) > 0 {
-			failed++
+			failed = append(failed, string(host.name))
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -107,14 +108,15 @@ func drill(ctx context.Context, env *cli.Env, names []string, flags entryFlags) 
 			env.Term.Result("%s: %s", host.name, failure)
 		}
 	}
-	if failed > 0 {
-		return fmt.Errorf("break-glass does not work on %s of %d", cli.Count(failed, "host"), len(k.hosts))
+	if len(failed) > 0 {
+		return fmt.Errorf("break-glass does not work on %s of %d: %s", cli.Count(len(failed), "host"), len(k.hosts),
+			strings.Join(failed, " "))
 	}
-	env.Term.Info("each entry waits for a review, as a real one does: pim-ssh inbox")
+	env.Term.Info("the drill waits for a review: pim-ssh inbox")
 	return nil
 }
 
-// announce tells the brokers of a drill, so that the alerts for its entries say what they are.
+// announce tells the brokers of a drill, so that its entries ring once and are reviewed together.
 func announce(ctx context.Context, c *cli.Connection, host statement.HostName,
 	custodians []policy.CustodianName) error {
 	if doc := c.Policy(); !doc.Operator(c.Person()) && !doc.Auditor(c.Person()) {

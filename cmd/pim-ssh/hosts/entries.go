@@ -24,6 +24,7 @@ type Entry struct {
 	entered    statement.Report
 	left       statement.Report // the zero report while somebody is in
 	unverified error            // why it is not known to be this host's report; nil: the enrolled host signed it
+	drill      *drill           // not nil: this stands for all entries of a drill, and has the fields of the first
 }
 
 // entryJSON is an entry as `inbox`, `status` and `show` print it.
@@ -34,17 +35,23 @@ type entryJSON struct {
 	At         statement.Time        `json:"at"`
 	Custodians []statement.Custodian `json:"custodians,omitempty"`
 	Over       statement.Time        `json:"over,omitzero"`
-	Items      []string              `json:"told"`          // as the host signed it
-	Recordings []string              `json:"recordings"`    // of sudo: PATH: SHA-256
-	More       int                   `json:"more,omitzero"` // later ones that brokers do not keep apart
-	Signed     bool                  `json:"signed"`        // by the machine that is enrolled as that host
+	Items      []string              `json:"told"`              // as the host signed it
+	Recordings []string              `json:"recordings"`        // of sudo: PATH: SHA-256
+	More       int                   `json:"more,omitzero"`     // later ones that brokers do not keep apart
+	Signed     bool                  `json:"signed"`            // by the machine that is enrolled as that host
+	Entries    []string              `json:"entries,omitempty"` // of a drill; Entry is then d-N, and the other fields are of the first
 }
 
-// IsEntry reports whether an id is that of an entry, not of a request or grant.
-func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") }
+// IsEntry reports whether an id is that of an entry or a drill, not of a request or grant.
+func IsEntry(id string) bool { return strings.HasPrefix(id, "e-") || strings.HasPrefix(id, "d-") }
 
 // ID returns the id of the entry.
-func (e Entry) ID() string { return summary.EntryID(e.entered.Session, e.entered.Host) }
+func (e Entry) ID() string {
+	if e.drill != nil {
+		return e.view.Drill
+	}
+	return summary.EntryID(e.entered.Session, e.entered.Host)
+}
 
 // enteredBy names the custodians, root at a console, or what is missing.
 func enteredBy(r statement.Report) string {
@@ -77,6 +84,9 @@ func (e Entry) JSON() any {
 		Custodians: e.entered.Custodians(), Items: e.entered.Items, Recordings: []string{}, More: e.view.More,
 		Signed: e.unverified == nil,
 	}
+	if e.drill != nil {
+		out.Entries = e.drill.ids()
+	}
 	for _, item := range e.left.Items {
 		if recording, is := strings.CutPrefix(item, statement.ItemRecording); is {
 			out.Recordings = append(out.Recordings, recording)
@@ -85,9 +95,15 @@ func (e Entry) JSON() any {
 	return out
 }
 
-// Entries returns the entries that nobody has reviewed yet. Brokers show them only to people who oversee hosts; brokers
-// of 0.1.0 know none.
+// Entries returns the entries that nobody has reviewed yet, with one for each drill.
 func Entries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
+	all, err := singleEntries(ctx, c)
+	return foldDrills(all, c.Clock()), err
+}
+
+// singleEntries returns the entries that nobody has reviewed yet. Brokers show them only to people who oversee hosts;
+// brokers of 0.1.0 know none.
+func singleEntries(ctx context.Context, c *cli.Connection) ([]Entry, error) {
 	if !c.Oversees() {
 		return nil, nil
 	}
@@ -159,6 +175,10 @@ func verifyEntry(c *cli.Connection, view api.EntryView, hosts map[statement.Host
 // text describes the entry in one line.
 func (e Entry) text(now statement.Time) string {
 	when := cli.RoughDuration(now.Sub(e.view.At)) + " ago"
+	if e.drill != nil {
+		return fmt.Sprintf("%s entered %s in a drill%s %s", enteredBy(e.entered), cli.Count(len(e.drill.hosts()), "host"),
+			cli.Unverified, when)
+	}
 	switch summary.EntryKind(e.entered) {
 	case summary.ByBreakglass:
 		return fmt.Sprintf("%s entered %s by break-glass %s", enteredBy(e.entered), e.entered.Host, when)
@@ -197,10 +217,19 @@ func WarnOfEntries(c *cli.Connection, all []Entry) {
 }
 
 // Key tells the entry from all others. Two machines that had one name may both have an entry with the same id.
-func (e Entry) Key() string { return e.view.Report.Hash().String() }
+func (e Entry) Key() string {
+	if e.drill != nil {
+		return e.ID()
+	}
+	return e.view.Report.Hash().String()
+}
 
 // InboxRow returns the entry's line in an inbox.
 func (e Entry) InboxRow(now statement.Time) []string {
+	if e.drill != nil {
+		return []string{e.ID(), enteredBy(e.entered), "drill" + cli.Unverified, cli.Count(len(e.drill.hosts()), "host"), "review",
+			cli.RoughDuration(now.Sub(e.view.At)) + " ago", cli.Count(len(e.drill.entries), "login") + " by break-glass"}
+	}
 	credentials := strings.Join(e.credentials(), "; ")
 	if e.unverified != nil {
 		credentials += cli.Unverified
@@ -211,18 +240,26 @@ func (e Entry) InboxRow(now statement.Time) []string {
 
 // MayReview reports whether a person may review the entry: whoever entered may not.
 func (e Entry) MayReview(doc *policy.Document, person statement.Person) bool {
+	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: e.custodians()}, person)
+}
+
+// custodians returns the names of those who entered, sorted.
+func (e Entry) custodians() []string {
 	var names []string
 	for _, custodian := range e.entered.Custodians() {
 		names = append(names, custodian.Name)
 	}
-	return fsm.MayReviewEntry(doc, fsm.Entry{Custodians: names}, person)
+	slices.Sort(names)
+	return names
 }
 
 // entriesAt returns the ids of the entries to one host.
 func entriesAt(all []Entry, host statement.HostName) []string {
 	var ids []string
 	for _, e := range all {
-		if e.entered.Host == host {
+		if e.drill != nil {
+			ids = append(ids, entriesAt(e.drill.entries, host)...)
+		} else if e.entered.Host == host {
 			ids = append(ids, e.ID())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -16,6 +17,9 @@ import (
 
 // Card shows the entry in full.
 func (e Entry) Card(now statement.Time) term.Card {
+	if e.drill != nil {
+		return e.drillCard(now)
+	}
 	over := []string{"not yet, as far as the host reported"}
 	switch {
 	case e.left.At != 0:
@@ -59,16 +63,19 @@ func (e Entry) replays() []string {
 	return lines
 }
 
-// findEntry finds an entry by e-N@HOST, or by e-N where only one host has such an entry. Where two machines that had
+// findEntry finds a drill by d-N, and an entry by e-N@HOST, or by e-N where only one host has such an entry. Where two machines that had
 // one name both have it, it returns the older one.
 func findEntry(ctx context.Context, c *cli.Connection, id string) (Entry, error) {
 	if !c.Oversees() {
 		return Entry{}, cli.Missing("pim-ssh inbox", "cannot show %s: only operators, auditors and stewards see entries",
 			id)
 	}
-	all, err := Entries(ctx, c)
+	all, err := singleEntries(ctx, c)
 	if err != nil {
 		return Entry{}, err
+	}
+	if strings.HasPrefix(id, "d-") {
+		all = foldDrills(all, c.Clock())
 	}
 	var found []Entry
 	for _, e := range all {
@@ -117,15 +124,16 @@ func ReviewEntry(ctx context.Context, c *cli.Connection, id, reason, key string)
 }
 
 // Review is ReviewEntry for an entry that the person has seen.
-func (e Entry) Review(ctx context.Context, c *cli.Connection, reason, key string) error {
-	head, err := c.Head(statement.KindReview, client.FilingLife)
-	if err != nil {
-		return err
-	}
-	answer, err := c.SignWith(key).Submit(ctx, statement.Review{Head: head, Entry: e.view.Report.Hash(),
-		Reason: reason})
-	if err != nil {
-		return err
+func (e Entry) Review(ctx context.Context, c *cli.Connection, reason, key string) (err error) {
+	var answer api.Answer
+	for _, review := range e.reviews() {
+		if review.Head, err = c.Head(statement.KindReview, client.FilingLife); err != nil {
+			return err
+		}
+		review.Reason = reason
+		if answer, err = c.SignWith(key).Submit(ctx, review); err != nil {
+			return err
+		}
 	}
 	if c.JSON() {
 		return c.Term.JSON(entryReviewedJSON{Entry: e.ID(), Index: answer.Index})

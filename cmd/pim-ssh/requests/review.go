@@ -35,7 +35,7 @@ func ReviewCommand(env *cli.Env) *cobra.Command {
 			"by break-glass or at its console stays there for operators and auditors, until one who did not\n" +
 			"enter signs the same.",
 		Example: "  pim-ssh review g-7k2mq --why \"read the session's log: only postgresql was restarted\"\n" +
-			"  pim-ssh review e-3@db1 e-4@db1 --why \"the drill of this month\"",
+			"  pim-ssh review d-4711 --why \"the drill of this month\"",
 		Args:              cli.SomeArgs("ID", "pim-ssh inbox"),
 		ValidArgsFunction: cli.CompleteIDs(env, openReviews),
 		RunE: func(cmd *cobra.Command, args []string) error {

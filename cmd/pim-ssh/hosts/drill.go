@@ -1,0 +1,115 @@
+package hosts
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+	"pim-ssh/cmd/pim-ssh/term"
+)
+
+// drill is the entries that are reviewed as one. That they were announced is the brokers' word; who entered, and for
+// how long, is signed by each host.
+type drill struct {
+	entries []Entry  // in the order of the record
+	others  []uint64 // the indexes of all other entries that wait
+}
+
+// longestDrillLogin is more than pim-ssh breakglass drill stays on a host.
+const longestDrillLogin statement.Seconds = 5 * 60
+
+// lasted returns how long somebody was in, or has been so far.
+func (e Entry) lasted(now statement.Time) statement.Seconds {
+	if e.left.At != 0 {
+		now = e.left.At
+	}
+	return now.Sub(e.entered.At)
+}
+
+// foldDrills replaces the entries of each drill by one. An entry that does not look like a drill's stays by itself.
+func foldDrills(all []Entry, now statement.Time) (folded []Entry) {
+	drills := map[string]*drill{}
+	for _, e := range all {
+		d := drills[e.view.Drill]
+		switch {
+		case e.view.Drill == "" || e.unverified != nil || e.view.More > 0 || e.lasted(now) > longestDrillLogin ||
+			summary.EntryKind(e.entered) != summary.ByBreakglass,
+			d != nil && !slices.Equal(e.custodians(), d.entries[0].custodians()):
+			folded = append(folded, e)
+		case d != nil:
+			d.entries = append(d.entries, e)
+		default:
+			d = &drill{entries: []Entry{e}}
+			drills[e.view.Drill], e.drill = d, d
+			folded = append(folded, e)
+		}
+	}
+	for _, d := range drills {
+		for _, e := range all {
+			if !slices.ContainsFunc(d.entries, func(own Entry) bool { return own.view.Index == e.view.Index }) {
+				d.others = append(d.others, e.view.Index)
+			}
+		}
+	}
+	return folded
+}
+
+func (d *drill) ids() (ids []string) {
+	for _, e := range d.entries {
+		ids = append(ids, e.ID())
+	}
+	return ids
+}
+
+func (d *drill) hosts() (names []statement.HostName) {
+	for _, e := range d.entries {
+		names = append(names, e.entered.Host)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (e Entry) drillCard(now statement.Time) term.Card {
+	entries, longest := e.drill.entries, e
+	for _, one := range entries {
+		if one.lasted(now) >= longest.lasted(now) {
+			longest = one
+		}
+	}
+	return term.Card{Title: "drill " + e.ID(), Fields: []term.Field{
+		{Label: "how", Lines: []string{"break-glass, announced as a drill" + cli.Unverified}},
+		{Label: "who", Lines: e.credentials()},
+		{Label: "hosts", Lines: []string{summary.Some(e.drill.hosts(), ", ")}},
+		{Label: "logins", Lines: []string{fmt.Sprintf("%d, each signed by its host; all ids: pim-ssh show %s -o json", len(entries), e.ID())}},
+		{Label: "first", Lines: []string{cli.Time(e.view.At, now)}},
+		{Label: "last", Lines: []string{cli.Time(entries[len(entries)-1].view.At, now)}},
+		{Label: "longest", Lines: []string{fmt.Sprintf("%d s, in %s", longest.lasted(now), longest.ID())}},
+		{Label: "left out", Lines: []string{"failed hosts and other entries wait by themselves: pim-ssh inbox"}},
+	}}
+}
+
+// reviews returns the statements that close an entry or a drill, without head and reason. A drill needs more than one
+// only beyond the limits of a span.
+func (e Entry) reviews() []statement.Review {
+	if e.drill == nil {
+		return []statement.Review{{Entry: e.view.Report.Hash()}}
+	}
+	var all []statement.Review
+	for rest := e.drill.entries; len(rest) > 0; {
+		span := &statement.EntrySpan{First: rest[0].view.Index, Last: rest[0].view.Index}
+		var reports []statement.Hash
+		for ; len(rest) > 0 && len(reports) < statement.MaxSpanned; rest = rest[1:] {
+			from, _ := slices.BinarySearch(e.drill.others, span.First)
+			until, _ := slices.BinarySearch(e.drill.others, rest[0].view.Index)
+			if until-from > statement.MaxListed {
+				break
+			}
+			span.Last, span.Except = rest[0].view.Index, e.drill.others[from:until]
+			reports = append(reports, rest[0].view.Report.Hash())
+		}
+		all = append(all, statement.Review{Entry: statement.SumOfEntries(reports), Span: span})
+	}
+	return all
+}
