@@ -17,7 +17,7 @@ func TestPhoneApprovesAndRevokes(t *testing.T) {
 	bob := s.signedIn("bob")
 	wantText(t, bob.get("/"), link, "alice", "INC-42")
 	view := bob.get(link)
-	wantText(t, view, "db1", "postgres", "INC-42", approveButton, denyButton, "!"+revokeButton)
+	wantText(t, view, "db1", "postgres", "<dt>signed by</dt>", "INC-42", approveButton, denyButton, "!"+revokeButton)
 	if strings.Contains(view, "<script>alert") {
 		t.Error("the reason is markup")
 	}

@@ -24,6 +24,7 @@ type requestView struct {
 	Late    bool
 	Outcome outcome
 	Card    term.Card
+	Folded  term.Card
 	offer
 
 	NeedsReason, NeedsCode bool // of an approval
@@ -57,11 +58,26 @@ func showRequest(r *http.Request, c *cli.Connection) (ui.Page, error) {
 	if offer.Deny {
 		card = card.With(earlier.Short(c.Earlier(r.Context(), request)))
 	}
+	card, folded := fold(card)
 	body, err := ui.Render(views, "request", requestView{
-		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card, offer: offer,
+		ID: request.ID(), Late: r.URL.Query().Has("late"), Outcome: outcomeOf(c, request), Card: card,
+		Folded: folded, offer: offer,
 		NeedsReason: role.ApproverReason, NeedsCode: role.Factors.Approve == policy.TOTP,
 	})
 	return ui.Page{Title: fmt.Sprintf("%s for %s", request.Role, request.Person), Body: body}, err
+}
+
+// fold takes out of a card the fields that would push the buttons off a phone's screen.
+func fold(card term.Card) (shown, folded term.Card) {
+	shown.Title, folded.Title = card.Title, "from the signed statements"
+	for _, f := range card.Fields {
+		if slices.Contains([]string{"expires", "signed by", "for key", "grant"}, f.Label) {
+			folded.Fields = append(folded.Fields, f)
+		} else {
+			shown.Fields = append(shown.Fields, f)
+		}
+	}
+	return shown, folded
 }
 
 func offerFor(c *cli.Connection, r client.Request) offer {
