@@ -20,8 +20,10 @@ func FuzzTap(f *testing.F) {
 	elsewhere.Origin += ":8443"
 	f.Add(data, client, signature)
 	f.Add(data[:36], client, signature)
-	f.Add(elsewhere.Get(d.Challenge()))
-	f.Add(brokertest.Passkey("carol").Get([]byte("other bytes")))
+	data, client, signature = elsewhere.Get(d.Challenge())
+	f.Add(data, client, signature)
+	data, client, signature = brokertest.Passkey("carol").Get([]byte("other bytes"))
+	f.Add(data, client, signature)
 	f.Fuzz(func(t *testing.T, data, client, signature []byte) {
 		if who, err := WhoTapped(doc, d, Tap{data, client, signature}); err == nil && who != "bob" {
 			t.Errorf("%s did not sign this on the page", who)
