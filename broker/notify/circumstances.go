@@ -17,17 +17,15 @@ type circumstances struct {
 	approvedBy       []statement.Person
 	denial           string        // the reason of who denied
 	standIns         []policy.Name // who may decide by this fallback
-	passkey          string        // the fingerprint of the actor's passkey, if that signed
+	passkey          string        // the row's Passkey, for a recipient who is told of its use
 }
 
 // withCircumstances reads a message's circumstances from the record. A log that cannot be read stops the broker.
-func (q *queue) withCircumstances(doc *policy.Document, m message) message {
+func (q *queue) withCircumstances(m message) message {
 	if m.Kind == summary.KindAlert || m.ByHost() {
 		return m
 	}
-	if doc.Page != "" && m.Actor != "" {
-		m.passkey = q.passkeyOf(m.Event)
-	}
+	m.passkey = m.Passkey
 	if m.Request == "" || topics[m.Kind] == "" && m.passkey == "" {
 		return m
 	}
@@ -46,18 +44,4 @@ func (q *queue) withCircumstances(doc *policy.Document, m message) message {
 		}
 	}
 	return m
-}
-
-// passkeyOf returns the fingerprint of the passkey that signed a row's statement; "" if none did.
-func (q *queue) passkeyOf(row summary.Event) string {
-	e, err := q.History.Event(row.Index)
-	if err != nil {
-		return ""
-	}
-	proof, _ := event.ProofOf(e)
-	o, err := statement.Open(proof)
-	if err != nil || !o.Signers[0].ByPasskey() {
-		return ""
-	}
-	return o.Signers[0].Key.Fingerprint()
 }

@@ -67,7 +67,7 @@ func (q *queue) pendingWithFallback(doc *policy.Document) map[broker.RequestID]m
 		if m, known := q.fallbacks.pending[id]; known {
 			pending[id] = m
 		} else if e, err := q.History.Event(index); err == nil {
-			pending[id] = q.withCircumstances(doc, message{Event: summary.Of(e)})
+			pending[id] = q.withCircumstances(message{Event: summary.Of(e)})
 		}
 	}
 	q.fallbacks.pending = pending

@@ -163,7 +163,7 @@ func (q *queue) fill() {
 			case q.isFeed():
 				q.add(row.Event, q.messages(doc, m), counts)
 			case !isCritical(row.Event):
-				all := q.forEachMailbox(q.messages(doc, q.withCircumstances(doc, m)))
+				all := q.forEachMailbox(q.messages(doc, q.withCircumstances(m)))
 				q.add(row.Event, slices.DeleteFunc(all, q.wasSent), counts)
 			case q.wants(m, false):
 				q.released = len(q.waiting) // who is woken sees what led to it
