@@ -112,6 +112,7 @@ func claimLines(m policy.Machine) []string {
 	return lines
 }
 
+// KnownByText says who vouches for a key: the policy, or a provider alone.
 func KnownByText(s *policy.SignIn) string {
 	if s.ProvidersWord() {
 		return fmt.Sprintf("the word of %s alone: the policy does not list this key", s.Issuer)

@@ -110,6 +110,7 @@ func readHostRequest(ctx context.Context, c *cli.Connection,
 	return asked, hosts, err
 }
 
+// VerifyHostRequest checks that an enrolled host signed, lately, what the person's account typed under a code.
 func VerifyHostRequest(c *cli.Connection, proof statement.Proof, code statement.AskCode,
 	hosts map[statement.HostName]client.Host) (hostRequest, error) {
 	const hint = "do not confirm it; tell an operator"

@@ -1,9 +1,11 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"pim-ssh/broker/client"
@@ -77,6 +79,7 @@ func readInbox(ctx context.Context, c *cli.Connection, _ url.Values) (content, e
 		Whole    bool
 	}{Stewards: requests.StewardItems(ctx, c), Whole: whole}
 	now := c.Clock()
+	slices.SortStableFunc(waiting, func(a, b client.Request) int { return cmp.Compare(a.Created, b.Created) }) // new ones move no other
 	for _, r := range waiting {
 		row := newRequestRow(r)
 		row.When = span(now.Sub(r.Created)) + " ago"
