@@ -94,6 +94,7 @@ func TestScripts(t *testing.T) {
 			"session": withScript((*script).session), "losepiece": withScript((*script).losePiece),
 			"custodiansshd": withScript((*script).custodianSSHD), "provider": withScript((*script).provider),
 			"usegrant": withScript((*script).useGrant), "browse": browse, "follow": follow,
+			"web": withScript((*script).web), "submit": submit, "answer": withScript((*script).answerWeb),
 		},
 	})
 }
@@ -112,6 +113,9 @@ type script struct {
 	t     *testing.T
 
 	providers providers
+
+	keyboard *os.File // of pim-ssh web
+	answered int      // how many of its questions
 }
 
 type scriptUser struct{ socket string }
