@@ -124,6 +124,8 @@ func backTo(f form, fields url.Values) string {
 // act runs an action on a connection of its own, as a command would. It calls settled when it asks, and when it ends.
 func (s *server) act(ctx context.Context, id int, f form, fields url.Values, settled func()) {
 	defer settled()
+	s.keyboard.Lock()
+	defer s.keyboard.Unlock()
 	var said transcript
 	env := s.env.With(term.New(io.Discard, io.MultiWriter(&said, s.env.Stderr), term.Options{NoInput: s.env.NoInput}))
 	next, err := func() (link, error) {

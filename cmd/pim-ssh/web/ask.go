@@ -146,9 +146,6 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	said, err := s.reader.use(ctx, func(c *cli.Connection) error {
-		if err := c.Update(ctx); err != nil {
-			return err
-		}
 		own, err := requests.Own(ctx, c)
 		for _, r := range own {
 			requests.CollectIfReady(ctx, c, r)

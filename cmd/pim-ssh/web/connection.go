@@ -15,27 +15,51 @@ import (
 // reopenAfter is how long a connection is kept although it fails.
 const reopenAfter = 10 * time.Second
 
+// keyboard is the person at the terminal. They are asked for one thing at a time, so that a yes, a passphrase or a touch
+// goes to what the terminal showed last.
+type keyboard struct {
+	sync.Mutex
+	makeSession func() error // for reads; it may ask for a passphrase or a touch
+}
+
+// newKeyboard returns one whose questions stand until ctx ends. One that was given up earlier would still take the next
+// line that is typed.
+func newKeyboard(ctx context.Context, env *cli.Env) *keyboard {
+	return &keyboard{makeSession: func() error {
+		c, err := env.With(env.Term).Offline()
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		_, err = c.API(ctx)
+		return cli.Cause(err)
+	}}
+}
+
 // connection lends a cli.Connection, which is not safe for concurrent use, to one caller at a time.
 type connection struct {
-	env      *cli.Env // prints into said
+	env      *cli.Env // prints into said, and asks nothing
 	terminal *term.Terminal
+	keyboard *keyboard
 	said     transcript
 
 	turn     chan struct{} // whoever has put something in may use the fields below
 	c        *cli.Connection
-	openedAt time.Time
 	failed   bool
+	renewing chan error // nil unless the result of makeSession is awaited
+	renewed  time.Time
 }
 
 // newConnection returns one whose warnings are for the page alone.
-func newConnection(env *cli.Env) *connection {
-	l := &connection{terminal: env.Term, turn: make(chan struct{}, 1)}
-	l.env = env.With(term.New(io.Discard, &l.said, term.Options{Quiet: true, NoInput: env.NoInput}))
+func newConnection(env *cli.Env, k *keyboard) *connection {
+	l := &connection{terminal: env.Term, keyboard: k, turn: make(chan struct{}, 1)}
+	l.env = env.With(term.New(io.Discard, &l.said, term.Options{Quiet: true, NoInput: true}))
+	l.env.NoInput = true
 	return l
 }
 
-// use calls f, and returns the lines that were printed meanwhile. After a failure it opens the connection anew, as the
-// next command would: a session for reads may have ended, or the ssh-agent may be another.
+// use calls f with the policy updated, and returns the lines that were printed meanwhile. After a failure it opens the
+// connection anew, as the next command would: a session for reads may have ended, or the ssh-agent may be another.
 func (l *connection) use(ctx context.Context, f func(*cli.Connection) error) (said []string, err error) {
 	select {
 	case l.turn <- struct{}{}:
@@ -43,36 +67,50 @@ func (l *connection) use(ctx context.Context, f func(*cli.Connection) error) (sa
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if l.c == nil || l.failed && l.env.Now().Sub(l.openedAt) >= reopenAfter {
-		if err := l.open(ctx); err != nil {
-			return l.said.take(), cli.Cause(err)
+	if err := l.renew(ctx); err != nil {
+		return nil, err
+	}
+	if l.c == nil {
+		if l.c, err = l.env.Offline(); err != nil {
+			return l.said.take(), err
 		}
 	}
-	err = cli.Cause(f(l.c))
+	if err = l.c.Update(ctx); err == nil {
+		_, err = l.c.API(ctx)
+	}
+	if err == nil {
+		err = f(l.c)
+	}
+	err = cli.Cause(err)
 	l.failed = err != nil && broker.KindOf(err) != broker.Missing && broker.KindOf(err) != broker.Unavailable
 	return l.said.take(), err
 }
 
-// open first makes the session for reads with the real terminal, which says when that needs a touch.
-func (l *connection) open(ctx context.Context) error {
-	l.openedAt = l.env.Now()
-	first, err := l.env.With(l.terminal).Offline()
-	if err != nil {
+// renew makes a session for reads and drops a connection that failed, unless the terminal has another question.
+func (l *connection) renew(ctx context.Context) error {
+	if l.renewing == nil {
+		if !l.failed || l.env.Now().Sub(l.renewed) < reopenAfter || !l.keyboard.TryLock() {
+			return nil
+		}
+		result := make(chan error, 1)
+		l.renewing = result
+		go func() {
+			err := l.keyboard.makeSession()
+			l.keyboard.Unlock()
+			result <- err
+		}()
+	}
+	select {
+	case <-ctx.Done():
+		return broker.Refusef(broker.Unavailable, "", "the terminal of pim-ssh web may wait for your passphrase or a touch")
+	case err := <-l.renewing:
+		l.renewing, l.renewed = nil, l.env.Now()
+		if err == nil && l.c != nil {
+			l.c.Close()
+			l.c = nil
+		}
 		return err
 	}
-	defer first.Close()
-	if _, err := first.API(ctx); err != nil {
-		return err
-	}
-	fresh, err := l.env.Offline()
-	if err != nil {
-		return err
-	}
-	if l.c != nil {
-		l.c.Close()
-	}
-	l.c = fresh
-	return nil
 }
 
 // transcript keeps what a terminal printed.
@@ -89,15 +127,18 @@ func (t *transcript) Write(p []byte) (int, error) {
 
 // take returns the lines so far, and forgets them.
 func (t *transcript) take() []string {
-	lines := t.lines()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.text.Reset()
-	return lines
+	defer t.text.Reset()
+	return linesOf(t.text.String())
 }
 
 func (t *transcript) lines() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return strings.FieldsFunc(t.text.String(), func(r rune) bool { return r == '\n' })
+	return linesOf(t.text.String())
+}
+
+func linesOf(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }

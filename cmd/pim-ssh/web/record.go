@@ -33,8 +33,8 @@ type auditViews struct {
 	identities     []age.Identity
 }
 
-func newAuditViews(env *cli.Env) *auditViews {
-	return &auditViews{reader: newConnection(env), player: newConnection(env)}
+func newAuditViews(env *cli.Env, k *keyboard) *auditViews {
+	return &auditViews{reader: newConnection(env, k), player: newConnection(env, k)}
 }
 
 func (a *auditViews) views() []view {
@@ -180,9 +180,6 @@ func (a *auditViews) saveGrants(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	var file bytes.Buffer
 	warnings, err := a.reader.use(ctx, func(c *cli.Connection) error {
-		if err := c.Update(ctx); err != nil {
-			return err
-		}
 		_, found, err := grantFilterOf(r.URL.Query()).find(ctx, c)
 		if err != nil {
 			return err

@@ -22,22 +22,29 @@ type server struct {
 	at     netip.AddrPort
 	secret string
 
-	reader  *connection
-	actions actions
-	asked   chan struct{} // wakes collect
-	frame   atomic.Pointer[frame]
-	audit   *auditViews
+	keyboard *keyboard
+	reader   *connection
+	actions  actions
+	asked    chan struct{} // wakes collect
+	frame    atomic.Pointer[frame]
+	audit    *auditViews
 }
 
-// newServer reads once, so that a touch or a passphrase for reads is asked for before the browser opens.
+// newServer asks for a touch or a passphrase for reads before the browser opens.
 func newServer(ctx context.Context, env *cli.Env, at netip.AddrPort, secret string) (*server, error) {
-	s := &server{env: env, at: at, secret: secret, reader: newConnection(env), audit: newAuditViews(env)}
+	k := newKeyboard(ctx, env)
+	if err := k.makeSession(); err != nil {
+		return nil, err
+	}
+	c, err := env.Offline()
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	s := &server{env: env, at: at, secret: secret, keyboard: k, reader: newConnection(env, k), audit: newAuditViews(env, k)}
 	s.actions.byID, s.asked = map[int]action{}, make(chan struct{}, 1)
-	_, err := s.reader.use(ctx, func(c *cli.Connection) error {
-		s.setFrame(c)
-		return nil
-	})
-	return s, err
+	s.setFrame(c)
+	return s, nil
 }
 
 func (s *server) address() string { return "http://" + s.at.String() + "/" + s.secret + "/" }

@@ -89,11 +89,7 @@ func (s *server) show(w http.ResponseWriter, r *http.Request, v view) {
 	var shown content
 	var body template.HTML
 	status := http.StatusOK
-	notes, err := cmp.Or(v.reader, s.reader).use(ctx, func(c *cli.Connection) error {
-		err := c.Update(ctx)
-		if err != nil {
-			return err
-		}
+	notes, err := cmp.Or(v.reader, s.reader).use(ctx, func(c *cli.Connection) (err error) {
 		s.setFrame(c)
 		if sentence := v.refuses(c); sentence != "" {
 			shown, status = content{cmp.Or(v.tab, "Not for you"), "sentence", sentence}, http.StatusForbidden
