@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/policy/policyfile"
@@ -148,16 +147,41 @@ func (s *server) collectOnce(ctx context.Context) (waits bool) {
 	said, err := s.reader.use(ctx, func(c *cli.Connection) error {
 		own, err := requests.Own(ctx, c)
 		for _, r := range own {
-			requests.CollectIfReady(ctx, c, r)
-			waits = waits || r.State(c.Clock()) == api.Pending && c.Grants.HasFiles(r.Dossier.Stem())
+			waits = collectCertificate(ctx, c, r) || waits
 		}
 		ssh.UpdateHostList(c.Env)
 		return err
 	})
-	if !waits { // else the same lines would come again
+	if !waits && err == nil { // else the same lines would come again
 		for _, line := range said {
 			s.env.Term.Warn("%s", line)
 		}
 	}
 	return waits || err != nil
+}
+
+// collectCertificate is requests.CollectIfReady where that signs nothing. It reports whether a certificate is still to come.
+func collectCertificate(ctx context.Context, c *cli.Connection, r client.Request) (waits bool) {
+	private, _ := c.Grants.SavedKey(r.Dossier.Stem())
+	if private == nil || !requests.IsOpen(r, c.Clock()) {
+		requests.CollectIfReady(ctx, c, r) // it removes what has ended
+		return false
+	}
+	if r.Grant == nil {
+		return true
+	}
+	hasCertificate := func() bool {
+		certificate, _ := c.Grants.Certificate(*r.Grant)
+		return certificate != nil
+	}
+	if hasCertificate() {
+		return false
+	}
+	key, _ := statement.KeyOfPublic(private.Public())
+	if key.Type() != c.Policy().GrantKeyType().Algorithm() || !slices.Contains(r.Grant.Keys, key) {
+		c.Term.Warn("a certificate needs another key, and that takes your signature: pim-ssh cert %s", cli.ShortID(r.GrantID()))
+		return false
+	}
+	requests.CollectIfReady(ctx, c, r)
+	return !hasCertificate()
 }

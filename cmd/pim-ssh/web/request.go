@@ -65,7 +65,7 @@ func readRequest(ctx context.Context, c *cli.Connection, query url.Values) (cont
 		Code: newCodeField(role, role.Factors.Approve), End: requests.HowToEnd(c, r)}
 	switch {
 	case c.Owns(r):
-		requests.CollectIfReady(ctx, c, r)
+		collectCertificate(ctx, c, r)
 		p.Logins = requests.Logins(ctx, c, r)
 	case r.State(c.Clock()) == api.Pending:
 		p.Earlier = term.Card{Title: "Under this role before", Fields: earlier.Fields(c.Earlier(ctx, r))}
