@@ -116,6 +116,9 @@ func Decide(ctx context.Context, c *cli.Connection, r client.Request, flags Choi
 	if !flags.yes {
 		card = card.With(earlier.Short(earlierOf(ctx, c, r)))
 	}
+	if len(decision.Hosts) > maxAskedAbout {
+		card = card.With([]term.Field{{Label: "only on", Lines: cli.Strings(decision.Hosts)}})
+	}
 	if err := consent(ctx, card, decisionQuestion(r, decision)); err != nil {
 		return err
 	}
@@ -207,6 +210,9 @@ func confirmDecision(ctx context.Context, c *cli.Connection, card term.Card, que
 	return err
 }
 
+// maxAskedAbout is how many hosts a question names. It counts more.
+const maxAskedAbout = 3
+
 func decisionQuestion(r client.Request, decision statement.Decision) string {
 	if decision.Verdict == statement.Deny {
 		return fmt.Sprintf("deny %s to %s?", r.Role, r.Person)
@@ -219,7 +225,7 @@ func decisionQuestion(r client.Request, decision statement.Decision) string {
 		hosts = decision.Hosts
 	}
 	where := cli.List(hosts)
-	if len(hosts) > 3 {
+	if len(hosts) > maxAskedAbout {
 		where = fmt.Sprintf("%d hosts", len(hosts))
 	} else if len(hosts) == 0 {
 		where = "every present and future host with " + cli.Scope(nil, r.Labels)
