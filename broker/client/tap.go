@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/big"
+	"strings"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/hiddeco/sshsig"
 	"golang.org/x/crypto/ssh"
 
@@ -33,7 +35,7 @@ const (
 func (t Tap) sshSignature() (*ssh.Signature, error) {
 	var numbers struct{ R, S *big.Int }
 	var client struct {
-		Origin string `json:"origin"`
+		Origin jsontext.Value `json:"origin"` // with its escapes: ssh-keygen compares bytes
 	}
 	data := t.AuthenticatorData
 	if len(data) < extensionsAt {
@@ -47,7 +49,7 @@ func (t Tap) sshSignature() (*ssh.Signature, error) {
 	}
 	return &ssh.Signature{Format: statement.PasskeyFormat, Blob: ssh.Marshal(numbers),
 		Rest: ssh.Marshal(statement.Assertion{Flags: data[flagsAt], Counter: binary.BigEndian.Uint32(data[counterAt:]),
-			Origin: client.Origin, ClientData: t.ClientData, Extensions: data[extensionsAt:]})}, nil
+			Origin: strings.Trim(string(client.Origin), `"`), ClientData: t.ClientData, Extensions: data[extensionsAt:]})}, nil
 }
 
 // proof returns the draft, signed by whichever passkey of the person made the tap. A browser does not say which.

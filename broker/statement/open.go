@@ -52,6 +52,9 @@ func open(p Proof) (Opened, error) {
 			return Opened{}, fmt.Errorf("%s: %w", kind, err)
 		}
 	}
+	if e, ok := b.(End); ok && e.How != Revoke && signers[0].ByPasskey() {
+		return Opened{}, fmt.Errorf("%s: %w", kind, errNotByPasskey)
+	}
 	return Opened{Hash: p.Hash(), Body: b, Signers: signers}, nil
 }
 

@@ -27,6 +27,8 @@ const PasskeyFormat = "webauthn-" + ssh.KeyAlgoSKECDSA256
 
 var passkeyKinds = []Kind{KindDecision, KindEnd, KindSession}
 
+var errNotByPasskey = errors.New("a passkey only approves, denies, revokes and reads")
+
 // Flags that only WebAuthn has.
 const (
 	flagBackupEligible = 0x08
@@ -83,10 +85,13 @@ func Challenge(kind Kind, payload []byte) []byte {
 type Assertion struct {
 	Flags      byte
 	Counter    uint32
-	Origin     string
+	Origin     string // as ClientData spells it
 	ClientData []byte
 	Extensions []byte
 }
+
+// page returns the origin. Android writes its slashes with the backslashes that JSON allows.
+func (a Assertion) page() string { return strings.Replace(a.Origin, `https:\/\/`, "https://", 1) }
 
 // verifyPasskey demands all that ssh-keygen does, and also a verified user and a page that no other site framed. The
 // caller must compare the signer's Origin with the policy.
@@ -101,7 +106,7 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 		return Signer{}, err
 	}
 	if !slices.Contains(passkeyKinds, kind) {
-		return Signer{}, errors.New("a passkey only approves, denies, revokes and reads")
+		return Signer{}, errNotByPasskey
 	}
 	if err := a.check(Challenge(kind, payload)); err != nil {
 		return Signer{}, err
@@ -113,7 +118,7 @@ func verifyPasskey(kind Kind, payload []byte, sig *sshsig.Signature) (Signer, er
 	if !is || !ecdsa.Verify(public, signed[:], numbers.R, numbers.S) {
 		return Signer{}, errors.New("the passkey's signature does not verify")
 	}
-	return Signer{Key: key, Presence: true, Verified: true, Origin: a.Origin, Synced: a.Flags&flagBackupEligible != 0}, nil
+	return Signer{Key: key, Presence: true, Verified: true, Origin: a.page(), Synced: a.Flags&flagBackupEligible != 0}, nil
 }
 
 func (a Assertion) check(challenge []byte) error {
@@ -127,7 +132,7 @@ func (a Assertion) check(challenge []byte) error {
 		return errors.New("the passkey did not verify its user, by PIN, face or finger")
 	case a.Flags&flagCredentialData != 0 || (a.Flags&flagExtensions != 0) != (len(a.Extensions) > 0):
 		return errors.New("the passkey's flags do not fit its data")
-	case !strings.HasPrefix(a.Origin, "https://") || !only(a.Origin, lower+digits+".-:/"):
+	case !strings.HasPrefix(a.page(), "https://") || !only(a.page(), lower+digits+".-:/"):
 		return fmt.Errorf("the passkey signed on %.80q, which is no https origin", a.Origin)
 	case !bytes.HasPrefix(a.ClientData, []byte(begin)) || json.Unmarshal(a.ClientData, &rest) != nil:
 		return errors.New("the passkey signed other bytes")

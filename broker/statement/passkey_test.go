@@ -1,13 +1,7 @@
 package statement_test
 
 import (
-	"bytes"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
-
-	"github.com/hiddeco/sshsig"
 
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -15,7 +9,7 @@ import (
 
 var phone = signtest.NewPasskey("bob", "https://approve.example")
 
-func tap(t testing.TB, payload string) []byte {
+func tap(t testing.TB, phone signtest.Passkey, payload string) []byte {
 	p, err := statement.SignPayload(statement.KindDecision, []byte(payload), phone)
 	if err != nil {
 		t.Fatal(err)
@@ -24,30 +18,23 @@ func tap(t testing.TB, payload string) []byte {
 }
 
 func TestSSHKeygenVerifiesAPasskeysSignature(t *testing.T) {
-	signature, err := sshsig.ParseSignature(tap(t, "yes"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	for name, content := range map[string][]byte{"signers": []byte("bob " + phone.Key() + "\n"), "sig": sshsig.Armor(signature)} {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for payload, want := range map[string]bool{"yes": true, "no": false} {
-		cmd := exec.Command("ssh-keygen", "-Y", "verify", "-f", "signers", "-I", "bob", "-n", "decision@pim-ssh", "-s", "sig")
-		cmd.Dir, cmd.Stdin = dir, bytes.NewReader([]byte(payload))
-		out, theirs := cmd.CombinedOutput()
-		_, ours := statement.OpenPayload(statement.KindDecision, statement.Proof{Payload: []byte(payload), Signatures: [][]byte{signature.Marshal()}})
-		if (theirs == nil) != want || (ours == nil) != want {
-			t.Errorf("%s: ssh-keygen says %s, we say %v", payload, out, ours)
+	android := phone
+	android.Origin, android.After = `https:\/\/approve.example`, `,"androidPackageName":"com.android.chrome"}`
+	for _, browser := range []signtest.Passkey{phone, android} {
+		signature := tap(t, browser, "yes")
+		verifyWithSSHKeygen(t, statement.KindDecision, []byte("yes"), signature, phone.Key())
+		for payload, want := range map[string]bool{"yes": true, "no": false} {
+			signers, err := statement.OpenPayload(statement.KindDecision, statement.Proof{Payload: []byte(payload), Signatures: [][]byte{signature}})
+			if (err == nil) != want || want && signers[0].Origin != phone.Origin {
+				t.Errorf("%s on %s: %+v, %v", payload, browser.Origin, signers, err)
+			}
 		}
 	}
 }
 
 func FuzzPasskeySignature(f *testing.F) {
-	f.Add(tap(f, "yes"))
-	f.Add(tap(f, "no"))
+	f.Add(tap(f, phone, "yes"))
+	f.Add(tap(f, phone, "no"))
 	f.Fuzz(func(t *testing.T, signature []byte) {
 		signers, err := statement.OpenPayload(statement.KindDecision, statement.Proof{Payload: []byte("yes"), Signatures: [][]byte{signature}})
 		if err == nil && (signers[0].Key != phone.Key() || signers[0].Origin != phone.Origin) {
