@@ -39,7 +39,10 @@ func (c *Client) For(person statement.Person) *Client {
 	config := c.config
 	config.Person, config.Signer, config.Keys, config.SessionFile = person, nil, nil, nil
 	other := newClient(config, c.chain)
-	other.signIn = nil
+	other.signIn, other.warnedOf = nil, c.warnedOf
+	if c.announced != nil {
+		other.announced = new(*c.announced)
+	}
 	other.unsignedReads, _ = c.brokers() // the error comes again when it is used
 	return other
 }
