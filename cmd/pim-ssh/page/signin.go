@@ -84,7 +84,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	person, err := s.whoTapped(r, t.Draft, tap)
+	person, err := s.whoTapped(r, t, tap)
 	if err != nil {
 		return reply{}, err
 	}
@@ -100,15 +100,19 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request) (reply, error) {
 	return reply{Reload: true}, errors.Join(s.remember(w, person), writeCookie(s, w, sessionCookie, signed, statement.MaxSession))
 }
 
-// whoTapped gives the same refusal for every tap that is no listed passkey's.
-func (s *server) whoTapped(r *http.Request, d client.Draft, tap client.Tap) (statement.Person, error) {
+// whoTapped gives the same refusal for every tap that is no listed passkey's. The person whom the browser remembers does
+// not wait behind strangers.
+func (s *server) whoTapped(r *http.Request, t ticket, tap client.Tap) (statement.Person, error) {
+	_ = s.chain.update(r.Context()) // if no broker answers, a listed person learns that next
+	if t.Person != "" && s.chain.client(t.Person).StartSession(t.Draft, tap) == nil {
+		return t.Person, nil
+	}
 	release, err := s.admitStranger(r)
 	if err != nil {
 		return "", err
 	}
 	defer release()
-	_ = s.chain.update(r.Context()) // if no broker answers, a listed person learns that next
-	person, err := client.WhoTapped(s.chain.policy(), d, tap)
+	person, err := client.WhoTapped(s.chain.policy(), t.Draft, tap)
 	if err != nil {
 		return "", errUnlisted
 	}
