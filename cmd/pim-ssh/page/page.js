@@ -5,6 +5,7 @@
 const decode = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
 const encode = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
 const shownAt = Date.now();
+const notAllowed = "The passkey did not answer, and nothing was signed. Tap again. Inside a chat app, open the link in Safari or Chrome.";
 let busy = false;
 
 async function post(address, fields) {
@@ -86,7 +87,7 @@ for (const form of document.querySelectorAll("form[data-tap]")) {
         form.hidden = true;
       }
     } catch (error) {
-      message.textContent = error.name === "NotAllowedError" ? "The passkey did not answer, and nothing was signed. Tap again." : error.message;
+      message.textContent = error.name === "NotAllowedError" ? notAllowed : error.message;
     } finally {
       busy = false;
       form.removeAttribute("aria-busy");
