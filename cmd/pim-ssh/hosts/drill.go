@@ -113,3 +113,12 @@ func (e Entry) reviews() []statement.Review {
 	}
 	return all
 }
+
+// Sum names the reports that a review would close now. Those of a drill can become more.
+func (e Entry) Sum() statement.Hash {
+	var sums []statement.Hash
+	for _, review := range e.reviews() {
+		sums = append(sums, review.Entry)
+	}
+	return statement.SumOfEntries(sums)
+}

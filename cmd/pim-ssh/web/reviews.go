@@ -33,15 +33,16 @@ func readReviews(ctx context.Context, c *cli.Connection, _ url.Values) (content,
 
 // reviewed is a grant or an entry to a host that waits for a review.
 type reviewed struct {
-	card term.Card
-	sign func(why string) error
+	card  term.Card
+	shown string // names the reports behind the card; "" for a grant
+	sign  func(why string) error
 }
 
-// findReviewed takes a grant's whole id, or the hash of an entry's report. Either names signed bytes.
+// findReviewed takes a grant's whole id, or an entry's Key.
 func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, error) {
 	if stem, err := broker.ParseStem(client.BareID(id)); err == nil {
 		card, err := requests.ReviewCard(ctx, c, stem)
-		return reviewed{card, func(why string) error { return requests.SignReview(ctx, c, stem, why, "") }}, err
+		return reviewed{card, "", func(why string) error { return requests.SignReview(ctx, c, stem, why, "") }}, err
 	}
 	entries, err := hosts.Entries(ctx, c)
 	if err != nil {
@@ -49,7 +50,7 @@ func findReviewed(ctx context.Context, c *cli.Connection, id string) (reviewed, 
 	}
 	for _, e := range entries {
 		if e.Key() == id {
-			return reviewed{e.Card(c.Clock()), func(why string) error { return e.Review(ctx, c, why, "") }}, nil
+			return reviewed{e.Card(c.Clock()), e.Sum().String(), func(why string) error { return e.Review(ctx, c, why, "") }}, nil
 		}
 	}
 	return reviewed{}, cli.Missing("", "this waits for no review of yours; somebody may have closed it")
@@ -59,8 +60,9 @@ func readReview(ctx context.Context, c *cli.Connection, query url.Values) (conte
 	found, err := findReviewed(ctx, c, query.Get("id"))
 	return content{"Review", "review", struct {
 		Card  term.Card
+		Shown string
 		Typed url.Values
-	}{found.card, query}}, err
+	}{found.card, found.shown, query}}, err
 }
 
 func review(ctx context.Context, c *cli.Connection, fields url.Values, consent cli.Consent) (link, error) {
@@ -71,6 +73,9 @@ func review(ctx context.Context, c *cli.Connection, fields url.Values, consent c
 	found, err := findReviewed(ctx, c, fields.Get("id"))
 	if err != nil {
 		return link{}, err
+	}
+	if fields.Get("shown") != found.shown {
+		return link{}, broker.Refusef(broker.Conflict, "", "nothing was signed: these are not the entries that the page showed; read it again")
 	}
 	if err := withReason(consent, why)(ctx, found.card, "close this review?"); err != nil {
 		return link{}, err
