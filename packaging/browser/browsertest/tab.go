@@ -16,7 +16,6 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 )
@@ -125,8 +124,14 @@ func (tab *Tab) fail(what string, err error) {
 func (tab *Tab) Resize(width int) {
 	tab.t.Helper()
 	tab.width = width
-	run(tab, "resizing", chromedp.EmulateViewport(int64(width), 780))
-	call(tab, emulation.SetScrollbarsHidden, emulation.SetScrollbarsHiddenParams{Hidden: true})
+	tab.setWindow(windowHeight)
+}
+
+const windowHeight = 780
+
+func (tab *Tab) setWindow(height int64) {
+	tab.t.Helper()
+	run(tab, "resizing", chromedp.EmulateViewport(int64(tab.width), height))
 }
 
 // Dark sets prefers-color-scheme.
@@ -199,9 +204,11 @@ func (tab *Tab) WaitText(text string) {
 // Picture writes the top of the page, at most 1600 pixels of it, to a PNG file.
 func (tab *Tab) Picture(file string) {
 	tab.t.Helper()
-	height := min(1600, Eval[float64](tab, "document.documentElement.scrollHeight"))
-	png := call(tab, page.CaptureScreenshot, page.CaptureScreenshotParams{CaptureBeyondViewport: new(true),
-		Clip: &page.Viewport{Width: float64(tab.width), Height: height, Scale: 1}}).Data
+	// The window grows, because a page may draw only what is in it, and keeps its foot at the window's end.
+	tab.setWindow(min(1600, Eval[int64](tab, "document.documentElement.scrollHeight")))
+	defer tab.setWindow(windowHeight)
+	Eval[bool](tab, "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))")
+	png := run(tab, "drawing", chromedp.CaptureScreenshot())
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		tab.t.Fatal(err)
 	}

@@ -1,0 +1,159 @@
+//go:build lab && soak && browser
+
+package lab
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/hiddeco/sshsig"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/browser/browsertest"
+	"pim-ssh/packaging/lab/labtest"
+)
+
+// pageMachine serves the page. Nobody asks for access to it.
+const pageMachine = "web1"
+
+// TestApproversAnswerInABrowser has bob answer on his own page at the desk, and then from a phone.
+func TestApproversAnswerInABrowser(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t)}
+	s.pim(t, "alice", "setup").Want(t, 0)
+	terminal := s.Begin(t, "bob", "pim-ssh", "web", "--no-browser")
+	terminal.Expect(t, "Ctrl-C", timeout)
+	address := regexp.MustCompile(`http://\S+/\w+/`).FindString(terminal.Output())
+	desk := s.running(t, "desk", "pim-ssh web --no-browser")[0]
+	pageAddress := strings.Fields(s.Exec(t, "desk", "getent", "hosts", pageMachine).Want(t, 0).Out)[0]
+	browser := browsertest.StartAs(t, s.uidOf(t, "bob"), desk, browsertest.Name{Host: pageHost, Address: pageAddress})
+
+	t.Run("on the local page", func(t *testing.T) {
+		id := s.ask(t, "alice", "db-admin@db1", "10m")
+		tab := browser.Tab(t, browsertest.Desktop)
+		tab.Open(address)
+		tab.Click("tr#" + id + " a")
+		tab.Click("#decide [value=approve]")
+		terminal.Expect(t, "[y/N]", timeout)
+		s.wantNoAccess(t, "alice", "db1", "postgres")
+		terminal.Type(t, "y")
+		tab.Wait(`document.querySelector("#done")`)
+		s.pim(t, "alice", "cert", grantOf(id)).Want(t, 0)
+		s.awaitPostgres(t, "alice")
+	})
+
+	t.Run("another account with the whole address gets no answer", func(t *testing.T) {
+		port, path, _ := strings.Cut(strings.TrimPrefix(address, "http://127.0.0.1:"), "/")
+		get := "exec 3<>/dev/tcp/127.0.0.1/" + port + " && echo connected && " +
+			`printf 'GET /` + path + `inbox HTTP/1.0\r\nHost: 127.0.0.1:` + port + `\r\n\r\n' >&3; cat <&3`
+		if got := s.As(t, "bob", "bash", "-c", get).Out; !strings.Contains(got, "200 OK") {
+			t.Errorf("bob got %q", got)
+		}
+		if got := s.As(t, "mallory", "bash", "-c", get).Out; got != "connected\n" {
+			t.Errorf("mallory got %q", got)
+		}
+		tab := browsertest.StartAs(t, s.uidOf(t, "mallory"), desk).Tab(t, browsertest.Desktop)
+		browsertest.Eval[string](tab, "location.href = "+strconv.Quote(address))
+		tab.Wait(`/ERR_(EMPTY_RESPONSE|CONNECTION_RESET|SOCKET_NOT_CONNECTED)/.test(document.body.innerText)`)
+	})
+
+	t.Run("from a phone", func(t *testing.T) {
+		s.revise(t, "\nroles:\n", "\npage: "+pageOrigin+"\nroles:\n")
+		s.startPage(t, pageAddress)
+		phone := browser.Tab(t, browsertest.Phone)
+		passkey := s.enrolPasskey(t, "bob", phone)
+		s.revise(t, "  bob: {", `  bob: {passkeys: ["`+passkey+`"], `, "    longest: 4h\n", "    longest: 4h\n    passkeys: 1\n")
+
+		id := s.ask(t, "erin", "db-admin@db1", "10m")
+		phone.Open(pageOrigin + "/r/" + id)
+		if text := phone.Text(); strings.Contains(text, "erin") {
+			t.Errorf("before a sign-in the page shows:\n%s", text)
+		}
+		phone.Click("#sign-in")
+		phone.WaitText(t.Name())
+		s.wantNoAccess(t, "erin", "db1", "postgres")
+		phone.Click("[value=approve]")
+		phone.WaitText("erin has access until")
+		s.pim(t, "erin", "setup").Want(t, 0)
+		s.pim(t, "erin", "cert", grantOf(id)).Want(t, 0)
+		s.awaitPostgres(t, "erin")
+		s.wantOpenSSHAccepts(t, id, passkey)
+
+		session := s.Begin(t, "erin", sshLine("postgres@db1", "sleep 2828")...)
+		s.awaitRunning(t, "db1", "sleep 2828")
+		phone.Click("[value=revoke]")
+		phone.WaitText("Revoked by")
+		session.Wait(t, timeout).Refused(t)
+		s.wantNoAccess(t, "erin", "db1", "postgres")
+		if problems := phone.Problems(); problems != nil {
+			t.Errorf("the phone's console: %q", problems)
+		}
+	})
+}
+
+func (s fullLab) uidOf(t *testing.T, person string) int {
+	uid, err := strconv.Atoi(strings.TrimSpace(s.Exec(t, "desk", "id", "-u", person).Want(t, 0).Out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return uid
+}
+
+func (s fullLab) awaitPostgres(t *testing.T, person string) {
+	t.Helper()
+	labtest.WaitFor(t, person+"'s login", timeout, func() bool { return s.ssh(t, person, "postgres@db1", "id -un").Out == "postgres\n" })
+}
+
+// startPage runs the package's unit, with a certificate that desk can be told to trust.
+func (s fullLab) startPage(t *testing.T, address string) {
+	certificate, key := browsertest.Certificate(t, pageHost)
+	s.Put(t, "desk", "/srv/page.crt", 0o644, certificate)
+	s.Exec(t, "desk", "sh", "-c", "echo "+address+" "+pageHost+" >>/etc/hosts").Want(t, 0)
+	s.Put(t, pageMachine, "/etc/pim-ssh/page.crt", 0o644, certificate)
+	s.Put(t, pageMachine, "/etc/pim-ssh/page.key", 0o640, key)
+	s.Put(t, pageMachine, "/etc/pim-ssh/page.chain", 0o644, s.Get(t, "desk", "/srv/chain"))
+	s.Put(t, pageMachine, "/etc/pim-ssh/page.yaml", 0o644,
+		[]byte("certificate: /etc/pim-ssh/page.crt\nkey: /etc/pim-ssh/page.key\nchain: /etc/pim-ssh/page.chain\n"))
+	s.Exec(t, pageMachine, "sh", "-ec", `useradd --system --user-group pim-ssh-page
+		chgrp pim-ssh-page /etc/pim-ssh/page.key
+		systemctl enable --now pim-ssh-page`).Want(t, 0)
+	s.awaitJournal(t, pageMachine, "pim-ssh-page", "msg=serving")
+}
+
+// enrolPasskey has the phone open the link that pim-ssh passkey add shows, and returns the key that it prints.
+func (s fullLab) enrolPasskey(t *testing.T, person string, phone *browsertest.Tab) string {
+	phone.Authenticator()
+	add := s.Begin(t, person, "env", "SSL_CERT_FILE=/srv/page.crt", "pim-ssh", "passkey", "add")
+	var link []string
+	if !labtest.Poll(timeout, func() bool {
+		link = regexp.MustCompile(`(https://\S+/enrol/[\w-]+)\s`).FindStringSubmatch(add.Output())
+		return link != nil || add.Ended()
+	}) || link == nil {
+		t.Fatalf("no link:\n%s", add.Output())
+	}
+	phone.Open(link[1])
+	phone.Click("#enrol")
+	key := regexp.MustCompile(`sk-ecdsa\S+ [\w+/=]+`).FindString(add.Wait(t, timeout).Want(t, 0).Out)
+	phone.WaitText(statement.Key(key).Fingerprint())
+	return key
+}
+
+// wantOpenSSHAccepts has ssh-keygen verify a request's approval in the broker's record, and refuse it for other bytes.
+func (s fullLab) wantOpenSSHAccepts(t *testing.T, id, passkey string) {
+	for _, proof := range s.proofs(t, id) {
+		signature, err := sshsig.ParseSignature(proof.Signatures[0])
+		if err != nil || signature.Namespace != statement.KindDecision.Namespace() {
+			continue
+		}
+		s.Put(t, "desk", "/srv/signers", 0o644, []byte("bob "+passkey+"\n"))
+		s.Put(t, "desk", "/srv/approval", 0o644, proof.Payload)
+		s.Put(t, "desk", "/srv/approval.sig", 0o644, sshsig.Armor(signature))
+		verify := " | ssh-keygen -Y verify -f /srv/signers -I bob -s /srv/approval.sig -n " + signature.Namespace
+		t.Log(s.As(t, "frank", "sh", "-c", "cat /srv/approval"+verify).Want(t, 0).Out)
+		s.As(t, "frank", "sh", "-c", "sed s/approve/deny/ /srv/approval"+verify).Refused(t)
+		return
+	}
+	t.Errorf("the record has no decision on %s", id)
+}
