@@ -4,6 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 PACKAGES := mmdebstrap wget systemd-container iproute2 util-linux gcc libc6-dev libpam0g-dev binutils sudo openssh-server openssh-client shellcheck git oathtool rsync zip unzip \
   ansible-core python3-paramiko gpg-agent prometheus rsyslog rsyslog-openssl python3-aiosmtpd openssl
+BROWSER_PACKAGES := chromium fonts-dejavu-core
 RELEASE_PACKAGES := gcc gcc-aarch64-linux-gnu wget rpm zip apt-utils createrepo-c
 PLATFORM_PACKAGES := $(RELEASE_PACKAGES) qemu-user gpg gpg-agent cpio unzip qemu-system-x86 e2fsprogs
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -33,7 +34,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -79,12 +80,13 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
-	@.ci/deps libsasl2-modules
+	@.ci/deps libsasl2-modules $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/suite "-short -vet=off ./packaging/released" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
+	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
+	  "-tags lab,soak,browser $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
@@ -106,10 +108,15 @@ playground: deps ## the demo's machines, left running to type in
 	@packaging/lab/playground
 playground-down: ## end them
 	@packaging/lab/lab down
+pictures: ## each view of both pages, drawn by Chromium into build/pictures; KEEP=1 keeps README's
+	@.ci/deps $(BROWSER_PACKAGES)
+	rm -rf build/pictures
+	.ci/suite "-tags browser -vet=off -count=1 -run ^TestEachViewFits ./packaging/browser -pictures $(CURDIR)/build/pictures"
+	$(if $(KEEP),cp build/pictures/ordinary-1280/web-request.png packaging/doc/request.png)
 fuzz: deps ## every fuzz target for FUZZTIME (30s)
 	@.ci/fuzz $(FUZZTIME)
 bench: deps ## every figure beside its goal and its floor, compared with the kept ones; RUN=Activation picks, KEEP=1 keeps
-	@.ci/deps linux-perf
+	@.ci/deps linux-perf $(BROWSER_PACKAGES)
 	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
 chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUTES at most; a bad one's history is kept in build/
 	@mkdir -p build

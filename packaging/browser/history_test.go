@@ -4,11 +4,14 @@ package browser
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/recording"
 	"pim-ssh/broker/statement"
@@ -46,6 +49,26 @@ func (d *deployment) ready(host statement.HostName, findings ...string) {
 	d.report(host, statement.Report{What: statement.HostReady, Mode: statement.Enforcing, Version: "0.3.0", Items: findings})
 }
 
+// approveLater has carol approve after a minute of the past. An approval at once raises an alert.
+func (d *deployment) approveLater(request statement.Proof, why string) {
+	d.clock.Add(60)
+	d.decide("carol", statement.Approve, request, why)
+}
+
+// connect opens a host's stream until the test ends, so that the broker does not call it silent.
+func (d *deployment) connect(name statement.HostName) {
+	states := new(hoststate.Feed)
+	states.Publish(hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: policy.Version})
+	stream, err := d.client(d.hosts[name].identity).WatchAsHost(d.T.Context(), nil, states)
+	must(d.T, err)
+	go func() {
+		defer stream.Close()
+		for err == nil {
+			_, err = stream.Next()
+		}
+	}()
+}
+
 // work reports a login and commands under a grant.
 func (d *deployment) work(request statement.Proof, host statement.HostName, commands ...string) {
 	r := statement.Report{What: statement.SessionOpened, Grant: string(grantID(request)), Session: "s-1", Service: "sshd",
@@ -57,12 +80,14 @@ func (d *deployment) work(request statement.Proof, host statement.HostName, comm
 	}
 }
 
-// record stores what a terminal showed under the live grant, as the host does.
-func (h *history) record(output string) {
+// record stores outputs that are ten seconds apart under the live grant, as the host does.
+func (h *history) record(outputs ...string) {
 	header := h.Header(h.host, h.live)
-	header.Number, header.Last, h.recording = 1, true, header.Recording
+	header.Number, header.Last, header.Account, h.recording = 1, true, "postgres", header.Recording
 	events := recording.NewEvent(0, recording.Begin{Columns: 80, Rows: 24}).Append(nil)
-	events = recording.Event{Kind: recording.KindOutput, Data: []byte(output)}.Append(events)
+	for i, output := range outputs {
+		events = recording.Event{Kind: recording.KindOutput, At: time.Duration(i) * 10 * time.Second, Data: []byte(output)}.Append(events)
+	}
 	piece, err := recording.Seal(header, events, h.Chain.Current().Recordings.Recipients, h.hosts[h.host].signer)
 	must(h.T, err)
 	must(h.T, h.client(h.hosts[h.host].identity).PutPiece(h.T.Context(), piece))
@@ -81,7 +106,7 @@ func ordinaryHistory(t testing.TB) history {
 	for i, why := range []string{"INC-4107 vacuum is stuck on orders", "CHG-880 upgrade to 17.4", "INC-4152 disk at 91 %"} {
 		d.setClock(statement.Seconds(12-4*i) * statement.Day)
 		r := d.ask("alice", "db-admin", why, "db1")
-		d.decide("carol", statement.Approve, r, "")
+		d.approveLater(r, "")
 		d.work(r, "db1", restart)
 	}
 	d.setClock(2 * statement.Day)
@@ -94,14 +119,17 @@ func ordinaryHistory(t testing.TB) history {
 	d.ready("db2")
 	d.ready("web1", "other_way: /root/.ssh/authorized_keys: 1 key opens root")
 	live := d.ask("erin", "db-admin", "CHG-893 add an index to invoices", "db2")
-	d.decide("carol", statement.Approve, live, "")
+	d.approveLater(live, "")
 	d.work(live, "db2", restart)
 	d.setClock(420)
-	d.decide("carol", statement.Approve, d.ask("alice", "root", "CHG-895 kernel update", "db1", "db2"), "as planned")
+	d.approveLater(d.ask("alice", "root", "CHG-895 kernel update", "db1", "db2"), "as planned")
 	d.setClock(60)
 	h := history{deployment: d, live: grantID(live), unreviewed: grantID(emergency), host: "db2",
 		waiting: requestID(d.ask("alice", "db-admin", "INC-4188 the replica is 40 minutes behind", "db1"))}
 	d.startBroker()
+	for name := range d.hosts {
+		d.connect(name)
+	}
 	h.record("postgres@db2:~$ psql -c 'create index on invoices (due)'\r\nCREATE INDEX\r\npostgres@db2:~$ exit\r\n")
 	return h
 }
@@ -125,7 +153,7 @@ var (
 	longHost   = statement.HostName(strings.Repeat(strings.Repeat("w", 62)+".", 4) + "w")
 )
 
-// size says how many rows a crowded history has.
+// size says how many rows a crowded history has. Askers and hosts take turns, and no pair may wait twice.
 type size struct{ waiting, past, live, hosts int }
 
 // crowdedHistory has 50 askers, with hostile words everywhere. The past grants spread over 29 days, and each has a
@@ -192,7 +220,7 @@ func crowdedHistory(t testing.TB, rows size) history {
 	}
 	d.startBroker()
 	if h.live != "" {
-		h.record(strings.Repeat(strings.Join(hostile, "\r\n")+"\x1b]0;title\a\x1b[31m\r\n", 200))
+		h.record(slices.Repeat([]string{strings.Join(hostile, "\r\n") + "\x1b]0;title\a\x1b[31m\r\n"}, 200)...)
 	}
 	return h
 }
