@@ -31,6 +31,7 @@ type Detector struct {
 	Hosts      map[statement.HostName]*host
 	Unreviewed map[string]*unreviewed // by the id of the grant or entry
 	Drills     map[uint64]*series     // that go on
+	Logins     map[string]drillLogin  // by the id of the entry
 	Today      map[string]int         // see occurred and observeAnchor
 
 	doc        *policy.Document
@@ -44,9 +45,8 @@ type DifferenceFunc func(old, new *policy.Document) []string
 func New(difference DifferenceFunc) *Detector {
 	return &Detector{Requests: map[broker.RequestID]*Request{}, People: map[statement.Person]*baseline{},
 		Roles: map[statement.RoleName]*roleUse{}, Hosts: map[statement.HostName]*host{},
-		Unreviewed: map[string]*unreviewed{}, Drills: map[uint64]*series{}, Today: map[string]int{},
-		doc:        &policy.Document{},
-		difference: difference}
+		Unreviewed: map[string]*unreviewed{}, Drills: map[uint64]*series{}, Logins: map[string]drillLogin{},
+		Today: map[string]int{}, doc: &policy.Document{}, difference: difference}
 }
 
 // Resume makes a Detector ready that was read from JSON.
@@ -72,6 +72,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	}
 	d.Advance(row.At)
 	d.Events, d.Raised, d.Now = row.Index+1, 0, row.At
+	d.findLongLogins()
 	d.endDrills()
 	if reported, is := e.(*event.HostReported); is && d.Requests[row.Request] != nil &&
 		!d.CountsFor(reported, row.Request) {

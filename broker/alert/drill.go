@@ -40,6 +40,14 @@ type series struct {
 	Silent     []statement.HostName // that have reported no result
 }
 
+// drillLogin is an entry that was taken for a drill's, and whose end its host has not reported.
+type drillLogin struct {
+	Host   statement.HostName
+	Actors []statement.Person
+	Items  string
+	Since  statement.Time
+}
+
 func (d *Detector) expectDrill(e *event.DrillAnnounced) {
 	body := summary.Body[statement.Drill](e.Proof)
 	h := d.Hosts[body.On]
@@ -74,6 +82,7 @@ func (d *Detector) observeEntry(h *host, about Alert, index uint64, report state
 	if u := d.Unreviewed[id]; u != nil {
 		u.Drill, u.Index = h.Drill.Series, index
 	}
+	d.Logins[id] = drillLogin{about.Host, about.Actors, items, d.Now}
 	if !s.Rang {
 		s.Rang, about.Next = true, "pim-ssh inbox"
 		d.occurred(policy.BreakglassEntry, about, drillText, s.By, about.Host, items, summary.DrillID(h.Drill.Series))
@@ -90,6 +99,24 @@ func (d *Detector) observeDrilled(h *host, about Alert, failures []string) {
 		d.setApart(h.Drill.Series, about.Host)
 		d.occurred(policy.DrillFailed, about, "custodians tried break-glass on %s, and it failed: %s", about.Host,
 			summary.Some(failures, "; "))
+	}
+}
+
+// findLongLogins makes a real entry of each that stays longer than a drill does. Else custodians could work on a host
+// under a drill that rang for another.
+func (d *Detector) findLongLogins() {
+	for _, id := range sortedKeys(d.Logins) {
+		l := d.Logins[id]
+		if d.Now <= l.Since.Add(drillLife) {
+			continue
+		}
+		delete(d.Logins, id)
+		if u := d.Unreviewed[id]; u != nil {
+			u.Drill = 0
+		}
+		d.occurred(policy.BreakglassEntry, Alert{Host: l.Host, Actors: l.Actors, Next: "pim-ssh show " + id},
+			"somebody entered %s by break-glass during a drill, and the host reported no end within %d minutes: %s",
+			l.Host, drillLife/60, l.Items)
 	}
 }
 

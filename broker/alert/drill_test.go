@@ -44,6 +44,21 @@ func TestOnlyTheEntriesOfAnAnnouncedDrillSayDrill(t *testing.T) {
 		"the console":       {func(r *record) { enter(r, "db1", 0, "tty: tty1") }, []bool{false}},
 		"an earlier entry":  {func(r *record) { enter(r, "db1", 60, c1, c2) }, []bool{false}},
 		"ten minutes later": {func(r *record) { r.Now += 601; enter(r, "db1", 0, c1, c2) }, []bool{false}},
+		"a login that ends": {func(r *record) {
+			session := fmt.Sprint("e-", len(r.Events))
+			enter(r, "db1", 0, c1, c2)
+			r.Report("db1", statement.Report{What: statement.HostLeft, Service: "sshd", Account: "breakglass", Session: session})
+			r.Now += 601
+			r.report(statement.HostReady, statement.Enforcing)
+		}, []bool{true}},
+		"logins that stay": {func(r *record) {
+			enter(r, "db1", 0, c1, c2)
+			enter(r, "db1", 0, c1, c2)
+			r.report(statement.HostDrilled, "")
+			r.Now += 601
+			r.report(statement.HostReady, statement.Enforcing)
+			r.report(statement.HostReady, statement.Enforcing)
+		}, []bool{true, false, false}},
 		"after the drill's end": {func(r *record) {
 			r.report(statement.HostDrilled, "")
 			enter(r, "db1", 0, c1, c2)

@@ -65,6 +65,8 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		d.observeResidue(about, row, report)
 	case statement.HostEntered:
 		d.observeEntry(h, about, e.Index, report)
+	case statement.HostLeft:
+		delete(d.Logins, summary.EntryID(report.Session, e.Host))
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
 	case statement.SessionRecorded:

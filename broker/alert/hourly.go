@@ -26,6 +26,7 @@ func (d *Detector) Advance(to statement.Time) {
 	for d.Events > 0 && d.Checked+hour <= to {
 		d.Checked += hour
 		d.Now = d.Checked
+		d.findLongLogins()
 		d.endDrills()
 		d.findSilentHosts()
 		d.findOverdueReviews()

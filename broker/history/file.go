@@ -14,7 +14,7 @@ import (
 
 // fileVersion changes with the fields or the rules of the index or of package alert: a file of another version is made
 // again.
-const fileVersion = 4
+const fileVersion = 5
 
 // saved is the file's content. The SHA-256 of its JSON stands before it.
 type saved struct {

@@ -384,8 +384,10 @@ func TestADrillOf600HostsIsOneMessage(t *testing.T) {
 		if s.log.Now += 5; n == 77 || n == 78 {
 			continue // they let nobody in
 		}
-		s.enter(host, "e-1", c1, c2)
-		s.enter(host, "e-2", c1, c2)
+		for _, session := range []string{"e-1", "e-2"} {
+			s.enter(host, session, c1, c2)
+			s.log.Report(host, statement.Report{What: statement.HostLeft, Service: "sshd", Account: "breakglass", Session: session})
+		}
 		result := statement.Report{What: statement.HostDrilled}
 		if n == 400 {
 			result.Items = []string{"second login: no sudo"}
