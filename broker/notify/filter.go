@@ -68,6 +68,7 @@ type message struct {
 	summary.Event
 	to         statement.Person // as it stands in the URL; "": the address is shared
 	mailbox    int              // which of the recipients in a URL of mail, from 0
+	alone      bool             // it goes in no digest
 	before     history.Position
 	deployment string // the start of its id: deployments may share a receiver
 

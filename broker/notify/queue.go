@@ -104,7 +104,7 @@ func (q *queue) nextOrdinary() *call {
 	}
 	var batch []message
 	now := time.Now()
-	for i := 0; i < q.released && len(batch) < cmp.Or(q.narrowed, q.batch); i++ {
+	for i := 0; i < q.released && len(batch) < cmp.Or(q.narrowed, q.batch) && (batch == nil || !batch[0].alone); i++ {
 		to := q.waiting[i].recipient()
 		if batch == nil && !now.Before(q.retries[to].at) && !slices.Contains(busy, to) || batch != nil && to == batch[0].recipient() {
 			batch = append(batch, q.waiting[i])
@@ -241,12 +241,23 @@ func (q *queue) settle(ctx context.Context, c *call) {
 	case ctx.Err() != nil || len(rest) == 0:
 	case rejected && q.isFeed():
 		q.passRejected(ctx, rest)
+	case rejected && len(rest) > 1:
+		q.takeApart(rest)
 	case rejected:
 		q.remove(rest[:1], c.err)
 	case !q.isFeed() && q.isTooOld(rest[len(rest)-1]):
 		q.remove(rest, c.err)
 	default:
 		q.retryLater(rest[0].recipient(), c.err)
+	}
+}
+
+// takeApart lets each message of a rejected digest go alone: the receiver does not say which one it will not take.
+func (q *queue) takeApart(digest []message) {
+	for i, left := 0, len(digest); left > 0; i++ {
+		if m := &q.waiting[i]; m.recipient() == digest[0].recipient() {
+			m.alone, left = true, left-1
+		}
 	}
 }
 
