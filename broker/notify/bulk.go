@@ -86,7 +86,8 @@ func (b bulk) taken(a answer, sent int) (int, error) {
 	}
 	for i, item := range said.Items {
 		if status := item.Create.Status; status/100 != 2 && status != http.StatusConflict { // it has the row already
-			return i, b.refusal(answer{status, item.Create.Error, a.retryAfter}, slices.Contains(aboutRows, status))
+			a.status, a.body = status, item.Create.Error
+			return i, b.refusal(a, slices.Contains(aboutRows, status))
 		}
 	}
 	return sent, nil

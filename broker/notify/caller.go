@@ -53,6 +53,7 @@ func keepsTheMessage(next *http.Request, via []*http.Request) error {
 	if len(via) > 3 || next.Method != via[0].Method || next.URL.Scheme != "https" && via[len(via)-1].URL.Scheme == "https" {
 		return http.ErrUseLastResponse
 	}
+	next.Header.Del("Referer") // the URL has the key
 	return nil
 }
 

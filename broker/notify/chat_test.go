@@ -221,6 +221,27 @@ func TestALoginPageIsNoDelivery(t *testing.T) {
 	}
 }
 
+// Teams and generic confirm by status alone, and a redirect by 307 keeps the method.
+func TestAPageAfterARedirectIsNoDelivery(t *testing.T) {
+	for _, name := range []string{"teams", "generic"} {
+		chat := newTestChat(t, chatCases[name], chatCases[name].urls[0])
+		for said, delivered := range map[string]bool{"<!DOCTYPE html><title>Sign in</title>": false, "": true} {
+			chat.with(func() {
+				chat.intercept = func(w http.ResponseWriter, r *http.Request) {
+					if r.URL.Path != "/next" {
+						http.Redirect(w, r, "https://other.corp.example/next", http.StatusTemporaryRedirect)
+					} else if io.WriteString(w, said); strings.Contains(r.Referer(), "secret") {
+						t.Errorf("%s tells the next host its URL: %s", name, r.Referer())
+					}
+				}
+			})
+			if _, err := chat.sender.send(t.Context(), []message{asking(1, "")}); delivered != (err == nil) {
+				t.Errorf("%s, after %q: %v", name, said, err)
+			}
+		}
+	}
+}
+
 func TestARefusalIsGivenUpOnlyIfItIsFinal(t *testing.T) {
 	eachChat(t, func(t *testing.T, c chatCase, chat testChat) {
 		chat.with(func() { chat.refuses = true })

@@ -399,7 +399,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(400, `{"text":"`+token+`","code":6}`, "Sat, 26 Dec 2026 09:00:00 GMT")
 	p := &poster{secrets: mask([]string{token})}
 	f.Fuzz(func(t *testing.T, status int, body, header string) {
-		a := answer{status, []byte(body), retryAfter(header, time.Now())}
+		a := answer{status: status, body: []byte(body), retryAfter: retryAfter(header, time.Now())}
 		for _, read := range []func(answer, int) (int, error){splunk{poster: p}.taken, bulk{poster: p}.taken} {
 			taken, err := read(a, 2)
 			if (taken == 2) != (err == nil) || taken > 0 && status != 200 || a.retryAfter < 0 {

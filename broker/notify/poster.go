@@ -99,7 +99,11 @@ type answer struct {
 	status     int
 	body       []byte
 	retryAfter time.Duration
+	redirected bool
 }
+
+// isPage reports whether the answer is HTML, as that of a proxy or a login is.
+func (a answer) isPage() bool { return strings.HasPrefix(http.DetectContentType(a.body), "text/html") }
 
 // post sends a body that holds these messages.
 func (p *poster) post(ctx context.Context, batch []message, contentType string, body []byte) (answer, error) {
@@ -120,7 +124,8 @@ func exchange(client *http.Client, request *http.Request) (answer, error) {
 	}
 	defer response.Body.Close()
 	said, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswer)) // the status counts, also if the rest is cut
-	return answer{response.StatusCode, said, retryAfter(response.Header.Get("Retry-After"), time.Now())}, nil
+	return answer{response.StatusCode, said, retryAfter(response.Header.Get("Retry-After"), time.Now()),
+		response.Request.Response != nil}, nil
 }
 
 func (p *poster) sign(header http.Header, batch []message, body []byte) {
