@@ -86,7 +86,7 @@ test-more: deps ## what CI runs beside make test: what was released, the race de
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
-	  "-tags lab,soak,browser $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
+	  "-tags lab,soak,browser $(LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine
