@@ -107,7 +107,7 @@ func urlFor(address string, to statement.Person) (*url.URL, error) {
 	}
 	u, err := url.Parse(strings.ReplaceAll(address, personMark, string(to)))
 	if err != nil {
-		return nil, errors.New("the URL is malformed: write special characters of a password as %XX")
+		return nil, errors.New("the URL is malformed: paste it without quotes or <>, and write special characters of a password as %XX")
 	}
 	return u, nil
 }
@@ -132,6 +132,8 @@ func newChat(e Endpoint, address string, dir credentials) (sender, error) {
 		return newService(e, address, u)
 	case name == "logger":
 		return nil, errors.New("logger:// sends to nobody: the journal has every event already")
+	case u.Scheme == "mailto" || u.Scheme == "" && strings.Contains(address, "@"):
+		return nil, errors.New("mail needs a server: want smtp://HOST/?from=ADDRESS&to=ADDRESS")
 	case !known:
 		names := slices.AppendSeq([]string{"https", "smtp"}, maps.Keys(libraryLimits))
 		names = slices.DeleteFunc(slices.AppendSeq(names, maps.Keys(protocols)),

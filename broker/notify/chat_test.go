@@ -370,6 +370,8 @@ func TestAnAddressThatCannotWorkSaysWhy(t *testing.T) {
 		"gotify://corp.example/secret?priority=high": "a number",
 		"generic://corp.example/secret?template=x":   "template=json",
 		"pushover://secret":                          "shoutrrr's manual",
+		"secret@corp.example":                        "mail needs a server",
+		"mailto:secret@corp.example":                 "mail needs a server",
 		"logger://":                                  "sends to nobody",
 		"secret":                                     "want a URL of",
 	} {

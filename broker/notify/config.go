@@ -103,7 +103,8 @@ func (a Address) route(dir credentials) (r route, err error) {
 	address, r.batch = withService(address, a.SigningKey != ""), 1
 	switch {
 	case isHTTP(address) && a.SigningKey == "":
-		return r, errors.New("a webhook needs signing_key; for a chat, write its name before the URL, as in mattermost+https://")
+		return r, errors.New("this is no known service's webhook: check https:// and the host, or write the service first, " +
+			"as in mattermost+https://; a webhook of your own needs signing_key")
 	case isHTTP(address):
 		client, err := newPoster(a.Endpoint, address, dir)
 		r.sender = webhook{client, "application/json", rowJSON,

@@ -115,7 +115,7 @@ func (u mailURL) check() error {
 	_, portErr := strconv.ParseUint(u.port, 10, 16)
 	switch {
 	case u.host == "" || u.from == "" || len(u.to) == 0:
-		return errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS")
+		return errors.New("want smtp://HOST/?from=ADDRESS&to=ADDRESS, with commas between several addresses")
 	case portErr != nil:
 		return errors.New("the port in the URL is above 65535: mail has 25, 465 or 587")
 	case !mailAddress.MatchString(u.from):

@@ -47,7 +47,7 @@ func (m message) note() note {
 			line{"if it was somebody else: ", "pim-ssh key block " + m.Actor, true})
 	}
 	if m.link != "" {
-		n.lines = append(n.lines, line{text: "or decide on our page, whose link alone is ours:", ours: true})
+		n.lines = append(n.lines, line{text: "or decide on our page, and trust no other link here:", ours: true})
 	}
 	return n
 }
