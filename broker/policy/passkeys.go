@@ -25,7 +25,8 @@ func ParsePage(s string) (Page, error) {
 			return Page(s), nil
 		}
 	}
-	return "", fmt.Errorf("page %.80q: want https:// and a host name in lower case, with a port unless it is 443, and no path", s)
+	return "", fmt.Errorf("page %.80q: want https:// and a host name in lower case, with a port unless it is 443, and no path: "+
+		"no IP address, and no / at the end", s)
 }
 
 // Host returns the page's host name, which is the relying party of its passkeys; "" if there is no page.

@@ -67,7 +67,7 @@ func (e *TimedOut) Error() string {
 // ErrNo makes a command exit with 1 and print nothing: the program that ran it asked a question.
 var ErrNo = errors.New("no")
 
-// ErrProviderDown is wrapped where an identity provider is unavailable, and brokers may be well.
+// ErrProviderDown is wrapped where an identity provider or the page for phones is unavailable, and brokers may be well.
 var ErrProviderDown = errors.New("is down or cannot be reached")
 
 // ErrInterrupted is the cause of a context that Ctrl-C ended.

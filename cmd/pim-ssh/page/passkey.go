@@ -3,6 +3,7 @@ package page
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"io"
@@ -107,7 +108,11 @@ func openInvitation(ctx context.Context, c *cli.Connection, transport http.Round
 	request.Header.Set(api.HeaderProof, base64.StdEncoding.EncodeToString(encoded))
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		return nil, broker.Refusef(broker.Unavailable, "ask an operator whether the page runs", "cannot reach %s: %w", page, err)
+		hint := "ask an operator whether the page runs"
+		if errors.As(err, new(*tls.CertificateVerificationError)) {
+			hint = "tell an operator: this computer must trust the page's certificate too"
+		}
+		return nil, broker.Refusef(broker.Unavailable, hint, "%s %w: %v", page, cli.ErrProviderDown, err)
 	}
 	if response.StatusCode == http.StatusOK {
 		return response.Body, nil
