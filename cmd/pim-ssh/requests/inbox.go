@@ -246,10 +246,16 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 	}
 	now, doc := c.Clock(), c.Policy()
 	var items []Item
-	for _, review := range reviews {
-		if fsm.MayReview(doc, review, c.Person()) {
-			items = append(items, reviewItem(ctx, c, review))
+	reviews = slices.DeleteFunc(reviews, func(r broker.Review) bool { return !fsm.MayReview(doc, r, c.Person()) })
+	held := map[broker.GrantID]api.RequestView{}
+	if len(reviews) > 0 {
+		views, _ := brokers.AllRequests(ctx) // a review without its request is marked as unverified
+		for _, view := range views {
+			held[view.Dossier.Stem().Grant()] = view
 		}
+	}
+	for _, review := range reviews {
+		items = append(items, reviewItem(ctx, c, review, held[review.Grant]))
 	}
 	entries, err := hosts.Entries(ctx, c)
 	for _, entry := range entries {
@@ -262,9 +268,9 @@ func ReviewItems(ctx context.Context, c *cli.Connection) ([]Item, error) {
 }
 
 // reviewItem describes an emergency grant by its signed bytes, as long as brokers hold them.
-func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review) Item {
+func reviewItem(ctx context.Context, c *cli.Connection, review broker.Review, held api.RequestView) Item {
 	hosts, reason := "", review.Reason+cli.Unverified
-	if r, err := c.Find(ctx, string(review.Grant)); err == nil {
+	if r, err := c.VerifyViewContext(ctx, held); err == nil {
 		review.Person, review.Role, review.Reason = r.Person, r.Role, r.Reason
 		hosts, reason = cli.Scope(r.Hosts, r.Labels), r.Reason
 	}
