@@ -58,13 +58,15 @@ func (d *deployment) approveLater(request statement.Proof, why string) {
 // connect opens a host's stream until the test ends, so that the broker does not call it silent.
 func (d *deployment) connect(name statement.HostName) {
 	states := new(hoststate.Feed)
-	states.Publish(hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: policy.Version})
+	well := hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: policy.Version}
+	states.Publish(well)
 	stream, err := d.client(d.hosts[name].identity).WatchAsHost(d.T.Context(), nil, states)
 	must(d.T, err)
 	go func() {
 		defer stream.Close()
 		for err == nil {
 			_, err = stream.Next()
+			states.Publish(well) // at each heartbeat
 		}
 	}()
 }
