@@ -109,7 +109,7 @@ func (c *checker) checkRolePasskeys(path []string, role Role) {
 	switch slots := Slots(role.Quorum()); {
 	case role.Passkeys == 0:
 	case role.Passkeys < 0 || role.Passkeys > slots:
-		c.report(path, "must be between 0 and the %d approvals that the role needs", slots)
+		c.report(path, "must be between 0 and the number of approvals that the role needs, which is %d", slots)
 	case c.doc.Page == "":
 		c.report(path, "sign only on a page: name it under page")
 	case len(role.Networks) > 0:

@@ -65,9 +65,9 @@ func TestCheckOfPasskeys(t *testing.T) {
 			}
 		}, "give the page a machine of its own"},
 		{func(d *Document) { d.Pins = map[statement.Key][]Pin{passkey("carol"): {}} }, "pins."},
-		{role(func(r *Role) { r.Passkeys = 2 }), "between 0 and the 1 approvals"},
-		{role(func(r *Role) { r.Passkeys = -1 }), "between 0 and the 1 approvals"},
-		{role(func(r *Role) { r.Emergency = true }), "between 0 and the 0 approvals"},
+		{role(func(r *Role) { r.Passkeys = 2 }), "needs, which is 1"},
+		{role(func(r *Role) { r.Passkeys = -1 }), "needs, which is 1"},
+		{role(func(r *Role) { r.Emergency = true }), "needs, which is 0"},
 		{role(func(r *Role) { r.Networks = []string{"10.0.0.0/8"} }), "cannot go with networks"},
 		{role(func(r *Role) { r.SignIn = "corp" }), "cannot go with a sign-in"},
 		{role(func(r *Role) { r.Factors.Approve = SignInFactor }), "cannot go with a sign-in"},

@@ -48,6 +48,9 @@ func showInbox(r *http.Request, c *cli.Connection) (ui.Page, error) {
 			unverified++
 		} else if requests.CheckMayDecide(c, request) == nil {
 			when := "for " + cli.Duration(request.Duration) + ", asked " + cli.RoughDuration(c.Clock().Sub(request.Created)) + " ago"
+			if request.Extends != "" {
+				when = "an extension " + when
+			}
 			inbox.Rows = append(inbox.Rows, rowOf(request, cli.Scope(request.Hosts, request.Labels), when))
 		}
 	}

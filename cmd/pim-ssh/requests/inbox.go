@@ -206,6 +206,9 @@ func requestItem(r client.Request, now statement.Time) Item {
 	if r.At > now {
 		start = "starts in " + cli.RoughDuration(r.At.Sub(now)) + ": "
 	}
+	if r.Extends != "" {
+		start = "extension: " + start
+	}
 	if word := ProvidersWordText(r.SignedIn); word != "" {
 		start = word + ": " + start
 	}

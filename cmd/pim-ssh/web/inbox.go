@@ -83,6 +83,9 @@ func readInbox(ctx context.Context, c *cli.Connection, _ url.Values) (content, e
 	for _, r := range waiting {
 		row := newRequestRow(r)
 		row.When = span(now.Sub(r.Created)) + " ago"
+		if r.Extends != "" {
+			row.Notes = append(row.Notes, "extension")
+		}
 		if r.At > now {
 			row.Notes = append(row.Notes, "starts in "+span(r.At.Sub(now)))
 		}
