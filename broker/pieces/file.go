@@ -80,11 +80,13 @@ func (s *Store) current(r api.Recording, known *file) (*file, error) {
 	return f, err
 }
 
+// idleAfter is the time without use after which an index is dropped.
+const idleAfter statement.Seconds = 120
+
 // Limits of indexes. A recording without one is read whole for each piece.
 const (
-	idleAfter  statement.Seconds = 120       // without use, after which one is dropped
-	maxIndexed                   = 4_000_000 // pieces in all that are kept, of 64 bytes each
-	maxPieces                    = 1_000_000 // of one recording: one every 2 s for 23 days
+	maxIndexed = 4_000_000 // pieces in all that are kept, of 64 bytes each
+	maxPieces  = 1_000_000 // of one recording: one every 2 s for 23 days
 )
 
 // forget drops an index. The caller holds the shard's lock.
