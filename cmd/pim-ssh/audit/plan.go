@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -52,7 +53,34 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 }
 
 // read calls take for the events of a plan, in order.
-func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
+func (s *Selection) read(p plan, take func(event.Event) error) error {
+	return s.readLeaves(p, func(leaf []byte) error {
+		e, err := event.DecodeUnchecked(leaf)
+		if err != nil {
+			return err
+		}
+		return take(e)
+	})
+}
+
+// readAhead is read for a take that does not use the selection. It fetches the next leaves while it decodes.
+func (s *Selection) readAhead(p plan, take func(event.Event)) error {
+	leaves := make(chan []byte, 2*audit.Width)
+	var errRead, errDecode error
+	go func() {
+		defer close(leaves)
+		errRead = s.readLeaves(p, func(leaf []byte) error { leaves <- leaf; return nil })
+	}()
+	for leaf := range leaves {
+		e, err := event.DecodeUnchecked(leaf)
+		if errDecode = cmp.Or(errDecode, err); errDecode == nil {
+			take(e)
+		}
+	}
+	return cmp.Or(errDecode, errRead)
+}
+
+func (s *Selection) readLeaves(p plan, take func([]byte) error) (err error) {
 	page, more := p.page, len(p.page) > 0
 	for next := p.start; next < p.stop; next++ {
 		if inWhole := p.whole && next >= p.First && next < p.End; p.index != nil && !inWhole {
@@ -76,9 +104,9 @@ func (s *Selection) read(p plan, take func(event.Event) error) (err error) {
 				break
 			}
 		}
-		e, err := s.Event(next)
+		leaf, err := s.leaf(next)
 		if err == nil {
-			err = take(e)
+			err = take(leaf)
 		}
 		if err != nil {
 			return err
@@ -102,12 +130,17 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 
 // Event returns one event of the record. The index must be below the checkpoint's size.
 func (s *Selection) Event(index uint64) (event.Event, error) {
-	leaf, err := s.Record.Leaf(index)
-	if err != nil && broker.KindOf(err) == "" {
-		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
-	}
+	leaf, err := s.leaf(index)
 	if err != nil {
 		return nil, err
 	}
 	return event.DecodeUnchecked(leaf)
+}
+
+func (s *Selection) leaf(index uint64) ([]byte, error) {
+	leaf, err := s.Record.Leaf(index)
+	if err != nil && broker.KindOf(err) == "" {
+		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)
+	}
+	return leaf, err
 }

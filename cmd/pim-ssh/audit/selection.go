@@ -167,10 +167,9 @@ func (s *Selection) Grants() ([]*summary.Access, error) {
 		return nil, err
 	}
 	f, sum := summary.NewFollower(s.chain), summary.NewAccesses(s.Question)
-	if err := s.read(p, func(e event.Event) error {
+	if err := s.readAhead(p, func(e event.Event) {
 		row, _ := f.Row(e)
 		sum.Add(e, row)
-		return nil
 	}); err != nil {
 		return nil, err
 	}
