@@ -17,11 +17,12 @@ func HashOf(b []byte) Hash { return sha256.Sum256(b) }
 // ParseHash reads 64 lower-case hex digits.
 func ParseHash(s string) (Hash, error) {
 	var h Hash
-	if len(s) != 2*len(h) || !only(s, hexDigits) {
-		return Hash{}, fmt.Errorf("hash %.80q: want %d lower-case hex digits", s, 2*len(h))
+	if len(s) == 2*len(h) {
+		if _, err := hex.Decode(h[:], []byte(s)); err == nil && h.String() == s {
+			return h, nil
+		}
 	}
-	_, err := hex.Decode(h[:], []byte(s))
-	return h, err
+	return Hash{}, fmt.Errorf("hash %.80q: want %d lower-case hex digits", s, 2*len(h))
 }
 
 // String returns 64 lower-case hex digits.

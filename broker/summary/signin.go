@@ -1,6 +1,7 @@
 package summary
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/go-json-experiment/json"
@@ -24,9 +25,10 @@ type SignIn struct {
 // gets the revision that the statement names, and returns the policy by which to read the token.
 func SignInOf(ev event.Event, policyFor func(revision uint64) *policy.Document) *SignIn {
 	proof, signed := event.ProofOf(ev)
-	_, byHost := ev.(*event.HostReported) // most events, and none has a sign-in
+	// Most statements have none, and need no decoding for that. JSON can spell a name otherwise only with \u.
+	mayHave := bytes.Contains(proof.Payload, []byte(`"sign_in"`)) || bytes.Contains(proof.Payload, []byte(`\u`))
 	var head statement.Head
-	if !signed || byHost || json.Unmarshal(proof.Payload, &head) != nil || head.SignIn.IsZero() {
+	if !signed || !mayHave || json.Unmarshal(proof.Payload, &head) != nil || head.SignIn.IsZero() {
 		return nil
 	}
 	s := &SignIn{Issuer: head.SignIn.Issuer, ProvidersWord: true}

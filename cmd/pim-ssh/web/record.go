@@ -23,7 +23,7 @@ import (
 const (
 	// recordTimeout is how long years of the record, or a huge recording, may take.
 	recordTimeout = 15 * time.Minute
-	grantsPerPage = 200
+	grantsPerPage = 100
 	defaultPeriod = "30d"
 )
 
