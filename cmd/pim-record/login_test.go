@@ -243,7 +243,8 @@ func TestSFTPStillLogsToSyslog(t *testing.T) {
 	log, err := net.ListenPacket("unixgram", d.path("log"))
 	check(t, err)
 	defer log.Close()
-	cmd := d.command(t, "unshare", "--mount", "sh", "-ec", `mkdir dev; for f in null log; do touch dev/$f; done
+	cmd := d.command(t, "unshare", "--mount", "sh", "-ec", `mkdir -p dev/shm; for f in null log; do touch dev/$f; done
+		mount --bind /dev/shm dev/shm # the test's programs may be there
 		mount --bind /dev/null dev/null; mount --bind log dev/log; mount --rbind dev /dev; ../pim-record login --socket record.sock`)
 	cmd.Env = []string{"PATH=/usr/bin:/bin", "SSH_ORIGINAL_COMMAND=internal-sftp -f LOCAL3 -l INFO"}
 	wantOutput(t, cmd, "")
