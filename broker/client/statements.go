@@ -286,7 +286,7 @@ func SignPayload(ctx context.Context, kind statement.Kind, payload []byte, signe
 // checkMaySign reports why no key of the client's would count under this head.
 func (c *Client) checkMaySign(head statement.Head) error {
 	if c.passkey != nil {
-		return broker.Refusef(broker.Denied, "use pim-ssh with your SSH key", "the session of a passkey only reads")
+		return broker.Refusef(broker.Denied, "use the command line with your SSH key", "the session of a passkey only reads")
 	}
 	if head.SignIn.IsZero() || !head.Kind.TakesSignIn() {
 		return c.CheckListedKey("a statement of the kind " + string(head.Kind))

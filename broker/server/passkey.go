@@ -23,6 +23,6 @@ func checkPasskeyRoute(r *http.Request) error {
 			return nil
 		}
 	}
-	return broker.Refusef(broker.Denied, "read it with pim-ssh and your SSH key",
+	return broker.Refusef(broker.Denied, "read it with the command line and your SSH key",
 		"a passkey reads only requests, grants and hosts")
 }
