@@ -355,9 +355,10 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	// That looks like a host that is cut off, and must not pass for a whole recording.
 	t.Run("left out with all that the host reported later", func(t *testing.T) {
 		s.wantNamed(t, 0, `the recording is not finished(?s:.*)sound so far, but not finished`, func(v *forger.View) {
-			first := reportIn(t, v.Events[slices.IndexFunc(v.Events, func(e events.Event) bool { return isAnchor(reportIn(t, e)) })])
-			hide(v, func(r statement.Report) bool { return r.Sequence >= first.Sequence })
+			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, func(e events.Event) bool { return reportIn(t, e).Session == session })])
+			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Pieces[s.login] = pieces[:last]
+			delete(v.Pieces, s.other)
 		})
 	})
 }
