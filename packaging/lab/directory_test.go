@@ -381,7 +381,7 @@ func (s directoryLab) leaver(t *testing.T) {
 	runs := s.keepSession(t, "zoe", "7933")
 	lasts := (time.Since(last.At) + 45*time.Second).Truncate(time.Second)
 	end := last.At.Add(lasts)
-	s.revise(t, "lasts: 8h", fmt.Sprint("lasts: ", lasts))
+	s.revise(t, "lasts: 8h", fmt.Sprintf("lasts: %ds", lasts/time.Second))
 	s.awaitSuccess(t, "db1", "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | grep -q '%s'",
 		id, end.UTC().Format(time.DateTime)))
 	s.pim(t, "zoe", "cert", id).Want(t, 0) // hosts refuse the one that is valid for longer than the window
