@@ -51,7 +51,7 @@ func StartAs(t testing.TB, uid, pid int, names ...Name) *Browser {
 		t.Fatal(err)
 	}
 	id := strconv.Itoa(uid)
-	return start(t, names, chromedp.UserDataDir(home), chromedp.Env("HOME="+home), chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
+	return start(t, names, chromedp.UserDataDir(home), chromedp.Env("HOME="+home, "TMPDIR="+home), chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) {
 		cmd.Path = "/usr/bin/nsenter"
 		cmd.Args = append([]string{"nsenter", "--net", "--target", strconv.Itoa(pid), "-S", id, "-G", id}, cmd.Args...)
 	}))
