@@ -137,6 +137,18 @@ func TestSudoNeedsALiveGrant(t *testing.T) {
 	}
 }
 
+func TestALoggedRunBelongsToAGrantThatHadBegun(t *testing.T) {
+	d := brokertest.New(t, hosttest.AddRoles)
+	m := newMachine(t, d)
+	m.StoreDossier(laterDossier(d)) // it ends first
+	want := m.StoreDossier(d.Dossier("alice", "db-admin", "db1", 4*3600, d.Keys["alice"], "bob"))
+	s := m.serve()
+	s.settle()
+	if got, _ := s.SudoGrantOf("alice", s.Snapshot().Now()); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func webDeployDossier(d *brokertest.Deployment) broker.Dossier {
 	return d.Dossier("alice", "web-deploy", "db1", 600, d.Keys["alice"])
 }
