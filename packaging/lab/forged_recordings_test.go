@@ -21,6 +21,7 @@ import (
 	"filippo.io/age/agessh"
 	"golang.org/x/crypto/ssh"
 
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
 	events "pim-ssh/broker/event"
@@ -358,7 +359,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, func(e events.Event) bool { return reportIn(t, e).Session == session })])
 			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Pieces[s.login] = pieces[:last]
-			delete(v.Pieces, s.other)
+			v.Listed = []api.Recording{api.RecordingOf(headerOf(t, pieces[0]))}
 		})
 	})
 }

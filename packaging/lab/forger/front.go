@@ -32,6 +32,7 @@ import (
 type View struct {
 	Events []event.Event
 	Pieces map[statement.RecordingID][]recording.Piece // in the order in which they are served
+	Listed []api.Recording                             // nil: the broker lists its own
 }
 
 // Front stands before a real broker, with that broker's keys. It serves a record and recordings of the test's choice,
@@ -44,6 +45,7 @@ type Front struct {
 	size   uint64
 	record audit.Source
 	pieces map[statement.RecordingID][]recording.Piece
+	listed []api.Recording
 }
 
 // Serve runs the front on a listener until the test ends. Call Show first.
@@ -61,6 +63,7 @@ func (f *Front) Serve(t testing.TB, l net.Listener, identity ed25519.PrivateKey,
 	mux.HandleFunc("GET /v1/checkpoint", f.file)
 	mux.HandleFunc("GET /v1/tile/", f.file)
 	mux.HandleFunc("GET /v1/events-for", f.index)
+	mux.Handle("GET /v1/recordings", f.list(proxy))
 	mux.HandleFunc("GET /v1/pieces/{recording...}", f.piecesOf)
 	server := &http.Server{Handler: mux, ErrorLog: log.New(io.Discard, "", 0)}
 	done := make(chan struct{})
@@ -94,7 +97,7 @@ func (f *Front) Show(t testing.TB, v View) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.size, f.record, f.pieces = head.Size, tiles.FromFS(dir), v.Pieces
+	f.size, f.record, f.pieces, f.listed = head.Size, tiles.FromFS(dir), v.Pieces, v.Listed
 }
 
 func (f *Front) file(w http.ResponseWriter, r *http.Request) {
@@ -118,6 +121,20 @@ func (f *Front) index(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.MarshalWrite(w, answer)
+}
+
+func (f *Front) list(broker http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		f.mu.Lock()
+		listed := f.listed
+		f.mu.Unlock()
+		if listed == nil {
+			broker.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.MarshalWrite(w, api.Recordings{Recordings: listed})
+	}
 }
 
 // piecesOf gives the pieces rising keys, whatever their headers say.
