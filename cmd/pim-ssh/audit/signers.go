@@ -39,8 +39,11 @@ func (s *Selection) Enrolment(host statement.HostName, before uint64) (*event.Ho
 	return nil, cli.Missing("pim-ssh audit verify", "the record has no enrolment of %s before event %d", host, before)
 }
 
-// ProviderKeys returns every change of a provider's keys, in order.
+// ProviderKeys returns every change of a provider's keys, in order. It reads nothing if no policy ever had an issuer.
 func (s *Selection) ProviderKeys() (found []*event.ProviderKeysChanged, err error) {
+	if !s.hadIssuer() {
+		return nil, nil
+	}
 	p, err := s.planFor(summary.Lookup{Question: summary.Question{Until: never}, Keys: true})
 	if err != nil {
 		return nil, err
@@ -52,6 +55,15 @@ func (s *Selection) ProviderKeys() (found []*event.ProviderKeysChanged, err erro
 		return nil
 	})
 	return found, err
+}
+
+func (s *Selection) hadIssuer() bool {
+	for revision := s.chain.Ref().Revision; revision > 0; revision-- {
+		if doc, _ := s.chain.At(revision); len(doc.Issuers) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // never ends a period that has no event.

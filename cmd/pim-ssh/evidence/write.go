@@ -118,13 +118,8 @@ func (x *export) create(dir string, allReports bool) (*evidence.Writer, error) {
 	config := evidence.Config{Chain: chain, Record: evidence.Record{Signed: s.Signed, Source: s.Record.Source},
 		Question: evidence.Question{ID: s.ID, Since: s.Since, Until: s.Until, Person: s.Person, Host: s.Host, Role: s.Role},
 		Now:      head.Created, AllReports: allReports, Disputed: head.Policy != chain.Ref()}
-	for revision := chain.Ref().Revision; revision > 0; revision-- {
-		if doc, _ := chain.At(revision); len(doc.Issuers) > 0 {
-			if config.ProviderKeys, err = s.ProviderKeys(); err != nil {
-				return nil, err
-			}
-			break
-		}
+	if config.ProviderKeys, err = s.ProviderKeys(); err != nil {
+		return nil, err
 	}
 	return evidence.Create(dir, config)
 }

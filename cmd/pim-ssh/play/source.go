@@ -34,16 +34,11 @@ func NewSource(ctx context.Context, c *cli.Connection, record *audit.Selection) 
 		c.Term.Warn("cannot list the hosts of today, which would confirm their keys: %s", err)
 	}
 	s.shared.Chain = c.Chain()
-	for revision := c.Chain().Ref().Revision; revision > 0; revision-- {
-		if doc, _ := c.Chain().At(revision); len(doc.Issuers) > 0 {
-			changes, err := record.ProviderKeys()
-			for _, e := range changes {
-				s.shared.Events = append(s.shared.Events, e)
-			}
-			return s, err
-		}
+	changes, err := record.ProviderKeys()
+	for _, e := range changes {
+		s.shared.Events = append(s.shared.Events, e)
 	}
-	return s, nil
+	return s, err
 }
 
 func (s *Source) learnHosts(ctx context.Context) error {
