@@ -17,6 +17,10 @@ type Clock struct {
 // Now is the wall clock in whole seconds, the unit of statements.
 func (c Clock) Now() statement.Time { return statement.TimeOf(c.Wall()) }
 
+// Tick is a timer for a loop that polls: it fires at the next multiple of period on the boottime clock. So such loops
+// wake together, and waking costs more than most of them do.
+func (c Clock) Tick(period time.Duration) <-chan time.Time { return c.After(period - c.Boot()%period) }
+
 // Moment is one reading of both clocks. All checks of one decision use the same moment.
 type Moment struct {
 	Wall time.Time

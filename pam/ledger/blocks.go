@@ -35,7 +35,7 @@ func (l *Ledger) RepairBlockFiles(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.clock.After(blockRepairPause):
+		case <-l.clock.Tick(blockRepairPause):
 			l.blocks.sync(l.Chain().Current())
 		}
 	}
