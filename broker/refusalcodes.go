@@ -16,6 +16,12 @@ var codes = map[Code]struct {
 }{
 	"alert-ends-grant": {5, "role rule", "{role} ends a grant on the alert {rule}",
 		"ask an operator to look: pim-ssh alerts"},
+	"archive-beyond-record": {6, "size events", "the statement names {size} events, and the record has {events}",
+		"pim-ssh audit verify"},
+	"archive-not-in-policy": {6, "", "the policy names no archive, so brokers drop nothing",
+		"ask a steward to add archive to policy.yaml"},
+	"archive-too-young": {6, "until from", "by the policy brokers keep the events of {until} until {from}",
+		"archive a period that ends earlier"},
 	"alerts-not-allowed": {5, "person", "{person} is neither an operator nor an auditor",
 		"ask an operator or auditor"},
 	"approval-foreign-host": {4, "person host", "{person} approved host {host}, which the request does not name",

@@ -108,8 +108,8 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 	for _, from := range n.sources(leader) {
 		events, err := n.fetchFrom(from, index, to)
 		if sum := before; err == nil {
-			for _, event := range events {
-				sum = storage.NextSum(sum, event)
+			for _, leaf := range events {
+				sum = event.NextSum(sum, leaf)
 			}
 			if sum == want {
 				return events, nil

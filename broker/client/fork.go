@@ -50,7 +50,8 @@ func (c *Client) undisputed() statement.PolicyRef {
 func (c *Client) checkNotDisputed(body statement.Body) error {
 	switch body := body.(type) {
 	case statement.End, statement.Review, statement.Removal, statement.Block, statement.Session,
-		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock:
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock,
+		statement.Archive:
 		return nil
 	case statement.Decision:
 		if body.Verdict == statement.Deny {

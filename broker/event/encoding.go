@@ -124,6 +124,7 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"AlertsAcknowledged":  newEvent[AlertsAcknowledged],
 	"EligibilityReviewed": newEvent[EligibilityReviewed],
 	"DrillAnnounced":      newEvent[DrillAnnounced],
+	"RecordArchived":      newEvent[RecordArchived],
 	"NotifyTested":        newEvent[NotifyTested],
 }
 
@@ -249,6 +250,8 @@ func ProofOf(e Event) (statement.Proof, bool) {
 		return e.Proof, true
 	case *EligibilityReviewed:
 		return e.Proof, true
+	case *RecordArchived:
+		return e.Proof, true
 	case *DrillAnnounced:
 		return e.Proof, true
 	case *NotifyTested:
@@ -303,6 +306,8 @@ func statementKind(e Event) statement.Kind {
 		return statement.KindAcknowledgement
 	case *EligibilityReviewed:
 		return statement.KindAttestation
+	case *RecordArchived:
+		return statement.KindArchive
 	case *DrillAnnounced:
 		return statement.KindDrill
 	case *NotifyTested:

@@ -303,6 +303,9 @@ type NotifyTested AlertsAcknowledged
 // DrillAnnounced: an operator or an auditor said that custodians are about to test break-glass on a host.
 type DrillAnnounced AlertsAcknowledged
 
+// RecordArchived: an operator said that the first events are in the archive, and that brokers may drop them.
+type RecordArchived AlertsAcknowledged
+
 // GrantAlerted: the leader found an alert on which the grant's role acts. For an end, GrantRevoked follows.
 type GrantAlerted struct {
 	Header     `json:",embed"`
@@ -346,6 +349,7 @@ func (FactorReset) kind() broker.EventKind         { return "FactorReset" }
 func (HostRemoved) kind() broker.EventKind         { return "HostRemoved" }
 func (KeysBlocked) kind() broker.EventKind         { return "KeysBlocked" }
 func (KeysUnblocked) kind() broker.EventKind       { return "KeysUnblocked" }
+func (RecordArchived) kind() broker.EventKind      { return "RecordArchived" }
 func (DrillAnnounced) kind() broker.EventKind      { return "DrillAnnounced" }
 func (NotifyTested) kind() broker.EventKind        { return "NotifyTested" }
 func (EligibilityReviewed) kind() broker.EventKind { return "EligibilityReviewed" }

@@ -17,11 +17,12 @@ import (
 // cluster is what operators decided about the brokers that replicate the record, and the rules in force. The zero value
 // is a deployment that has not begun. Its lists are replaced, never changed in place.
 type cluster struct {
-	Rules    int           `json:"rules,omitzero"`    // in force
-	Founding uint64        `json:"founding,omitzero"` // the revision whose brokers founded the cluster or the epoch
-	Members  []Member      `json:"members,omitempty"` // the added ones, sorted by name
-	Removed  []RemovedDisk `json:"removed,omitempty"` // sorted by name and disk; kept for ever
-	Epoch    *Epoch        `json:"epoch,omitempty"`   // the newest; nil: no restore ever
+	Rules    int           `json:"rules,omitzero"`     // in force
+	Founding uint64        `json:"founding,omitzero"`  // the revision whose brokers founded the cluster or the epoch
+	Members  []Member      `json:"members,omitempty"`  // the added ones, sorted by name
+	Removed  []RemovedDisk `json:"removed,omitempty"`  // sorted by name and disk; kept for ever
+	Epoch    *Epoch        `json:"epoch,omitempty"`    // the newest; nil: no restore ever
+	Archived []Archived    `json:"archived,omitempty"` // the newest last
 }
 
 // Member is a broker that an operator added.

@@ -42,6 +42,7 @@ const (
 	ReviewEligibility CommandKind = "ReviewEligibility"
 	SendTestMessage   CommandKind = "SendTestMessage"
 	AnnounceDrill     CommandKind = "AnnounceDrill"
+	ArchiveRecord     CommandKind = "ArchiveRecord"
 	ActOnAlert        CommandKind = "ActOnAlert"
 	Tick              CommandKind = "Tick"
 )
@@ -137,6 +138,8 @@ func commandKind(b statement.Body) (CommandKind, error) {
 		return AcknowledgeAlerts, nil
 	case statement.Attestation:
 		return ReviewEligibility, nil
+	case statement.Archive:
+		return ArchiveRecord, nil
 	case statement.Drill:
 		return AnnounceDrill, nil
 	case statement.NotifyTest:

@@ -56,7 +56,7 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 	switch c.Kind {
 	case FileRequest, FileDecision, EndAccess, IssueCertificate, EnrolHost, ReportHost, ChangeFactor, ReviewGrant,
 		AskRenewal, RemoveHost, BlockKeys, BlockSubject, AcknowledgeAlerts, ReviewEligibility, SendTestMessage,
-		AnnounceDrill:
+		AnnounceDrill, ArchiveRecord:
 		out, err = t.decideStatement(c)
 	case ChangeCluster, RaiseRules:
 		out, err = t.decideCluster(c)
@@ -243,6 +243,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 		return t.acknowledgeAlerts(body, p)
 	case statement.Attestation:
 		return t.reviewEligibility(body, p)
+	case statement.Archive:
+		return t.archiveRecord(body, p)
 	case statement.Drill:
 		return t.announceDrill(body, p)
 	case statement.NotifyTest:
@@ -257,7 +259,8 @@ func (t *transition) decideByKind(o statement.Opened, p statement.Proof) error {
 func (t *transition) checkPolicyInForce(b statement.Body) error {
 	switch b.(type) {
 	case statement.End, statement.Report, statement.Cluster, statement.Review, statement.Removal, statement.Block,
-		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock:
+		statement.Acknowledgement, statement.Attestation, statement.NotifyTest, statement.Drill, statement.SubjectBlock,
+		statement.Archive:
 		return nil
 	}
 	if d, decides := b.(statement.Decision); decides && d.Verdict == statement.Deny {

@@ -9,14 +9,15 @@ type DiskRoom int
 const (
 	RoomPlenty DiskRoom = iota // it could lead to access
 	RoomSome                   // it changes no access, like a host's report; there may be many
-	RoomLeast                  // it takes access away, or changes the brokers
+	RoomLeast                  // it takes access away, changes the brokers, or makes room
 )
 
 // DiskRoom returns how much room a command needs. What could lead to access is refused while the disk is almost full,
 // so that ends of access can still be recorded.
 func (c Command) DiskRoom() DiskRoom {
 	switch c.Kind {
-	case EndAccess, BlockKeys, BlockSubject, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert:
+	case EndAccess, BlockKeys, BlockSubject, RemoveHost, Tick, ChangeCluster, BeginEpoch, ReviewGrant, ActOnAlert,
+		ArchiveRecord:
 		return RoomLeast
 	case FileDecision:
 		if bodyOf[statement.Decision](c.Proof).Verdict == statement.Deny {

@@ -36,6 +36,7 @@ func TestOnlyEndsOfAccessNeedLittleDiskRoom(t *testing.T) {
 		"an alert":               {Command{Kind: ActOnAlert}, RoomLeast},
 		"an acknowledgement":     {Command{Kind: AcknowledgeAlerts}, RoomSome},
 		"an attestation":         {Command{Kind: ReviewEligibility}, RoomSome},
+		"an archive":             {Command{Kind: ArchiveRecord}, RoomLeast},
 		"a drill":                {Command{Kind: AnnounceDrill}, RoomSome},
 		"a test message":         {Command{Kind: SendTestMessage}, RoomSome},
 		"a blocked key":          {Command{Kind: BlockKeys}, RoomLeast},

@@ -93,6 +93,8 @@ func (s *State) apply(e event.Event) {
 		s.raiseRules(e.Rules)
 	case *event.EpochBegun:
 		s.beginEpoch(e)
+	case *event.RecordArchived:
+		s.addArchived(e)
 	case *event.KeysBlocked:
 		s.applyBlock(e.Proof)
 	case *event.KeysUnblocked:

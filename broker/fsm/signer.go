@@ -130,14 +130,14 @@ func (s *State) signInOf(h statement.Head, p statement.Proof) *policy.SignIn {
 // same cluster, so it is refused there without an event. A person with @ always comes with a sign-in.
 func needsRules6(b statement.Body) bool {
 	switch b := b.(type) {
-	case statement.Drill, statement.SubjectBlock:
+	case statement.Drill, statement.SubjectBlock, statement.Archive:
 		return true
 	case statement.Block:
 		if blocksPasskey(b) {
 			return true
 		}
 	case statement.Report:
-		if b.What == statement.SessionRecorded {
+		if b.What == statement.SessionRecorded || b.What == statement.ReportsBatched {
 			return true
 		}
 	case statement.Review:

@@ -118,6 +118,7 @@ func (c *checker) checkRules() {
 	c.checkListedKeysOnly()
 	c.checkPools()
 	c.checkRecordings()
+	c.checkArchive()
 	c.checkPage()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])

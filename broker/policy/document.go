@@ -46,6 +46,7 @@ type Document struct {
 	ListedKeysOnly *ListedKeysOnly `json:"listed_keys_only,omitzero"` // from version 5 on
 	Recordings     *Recordings     `json:"recordings,omitzero"`       // from version 5 on
 	Page           Page            `json:"page,omitzero"`             // from version 5 on
+	Archive        *Archive        `json:"archive,omitzero"`          // from version 5 on
 
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
@@ -93,7 +94,8 @@ func RulesFor(version int) int { return version + 1 }
 func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
-	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "":
+	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
+		d.Archive != nil:
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

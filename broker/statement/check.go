@@ -198,8 +198,11 @@ func (r Read) check() error {
 }
 
 func (r Report) check() error {
+	return firstError(r.Head.check(KindReport, byHost), r.checkContent())
+}
+
+func (r Report) checkContent() error {
 	if err := firstError(
-		r.Head.check(KindReport, byHost),
 		checkBetween("at", r.At, 1, maxTime),
 		inField("why", CheckText(r.Why, MaxReason)),
 	); err != nil {

@@ -112,6 +112,8 @@ func decodeKind(kind Kind, payload []byte) (Body, error) {
 		return decodeAs[SubjectBlock](payload)
 	case KindDrill:
 		return decodeAs[Drill](payload)
+	case KindArchive:
+		return decodeAs[Archive](payload)
 	case KindPolicy:
 		return nil, errors.New("policy: a revision is verified by the policy chain, not as a statement")
 	default:

@@ -19,7 +19,7 @@ func (r Report) checkWhat() error {
 	rest := r
 	rest.Sessions, rest.Processes, rest.Command, rest.Mode, rest.Version, rest.Items = 0, 0, "", "", "", nil
 	switch r.What {
-	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded:
+	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched:
 	case GrantEnded:
 		if r.Grant == "" || r.Sessions < 0 || r.Sessions > maxCount || r.Processes < 0 || r.Processes > maxCount {
 			return fmt.Errorf("ended: want a grant, and 0 to %d sessions and processes", maxCount)
@@ -48,14 +48,14 @@ func (r Report) checkWhat() error {
 	case CommandRequested:
 		rest.Command = r.Command
 	default:
-		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left, drilled or recorded", r.What)
+		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left, drilled, recorded or batch", r.What)
 	}
 	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
 		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {
 		return fmt.Errorf("%s: has fields of another report", r.What)
 	}
 	return firstError(inField("command", CheckText(r.Command, MaxCommand)), checkItems(r.Items), r.checkHostKeys(),
-		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor())
+		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch())
 }
 
 func (r Report) checkHostKeys() error {

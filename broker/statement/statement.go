@@ -33,6 +33,7 @@ const (
 	KindAttestation     Kind = "attestation"
 	KindNotifyTest      Kind = "notify-test"
 	KindDrill           Kind = "drill"
+	KindArchive         Kind = "archive"
 )
 
 // PolicyRef is the newest policy revision the signer had verified when signing.
@@ -197,6 +198,7 @@ const (
 	HostDrilled ReportWhat = "drilled" // custodians tested break-glass; the items say what failed
 
 	SessionRecorded ReportWhat = "recorded" // how far a recording has come; from rules 6 on
+	ReportsBatched  ReportWhat = "batch"    // routine reports of one grant; from rules 6 on
 )
 
 // Mode says whether a host enforces grants or only observes.
@@ -239,4 +241,5 @@ type Report struct {
 	HostKeys []Key           `json:"host_keys,omitempty"` // host-keys: sorted, unique, 1–8
 	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
 	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
+	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
 }

@@ -127,6 +127,10 @@ func Describe(ev event.Event) Description {
 		d := Body[statement.Drill](e.Proof)
 		return Description{string(e.Person), "", fmt.Sprintf("announces a break-glass drill of %s on %s",
 			Join(d.Custodians, ","), d.On)}
+	case *event.RecordArchived:
+		a := Body[statement.Archive](e.Proof)
+		return Description{string(e.Person), "", fmt.Sprintf("has archived the first %d events, until %s; brokers may drop them",
+			a.Size, a.Until)}
 	case *event.NotifyTested:
 		return Description{string(e.Person), "", "tests the notifications"}
 	case *event.GrantLapsed:

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
@@ -37,14 +37,6 @@ type EventLog struct {
 
 // nothing is the sum of no events.
 var nothing statement.Hash
-
-// NextSum is the sum of a log that goes on with an event.
-func NextSum(before statement.Hash, event []byte) statement.Hash {
-	h := sha256.New()
-	h.Write(before[:])
-	h.Write(event)
-	return statement.Hash(h.Sum(nil))
-}
 
 // OpenEvents opens the event log in a broker's directory, or makes an empty one. The caller closes it.
 func OpenEvents(dir string) (l *EventLog, err error) {
@@ -104,8 +96,8 @@ func (l *EventLog) load() error {
 func putSums(tx *bbolt.Tx, index uint64, events [][]byte, sum statement.Hash) error {
 	to := tx.Bucket(bucketSums)
 	to.FillPercent = 1 // keys only ever grow
-	for i, event := range events {
-		sum = NextSum(sum, event)
+	for i, leaf := range events {
+		sum = event.NextSum(sum, leaf)
 		if err := to.Put(key(index+uint64(i)), bytes.Clone(sum[:])); err != nil { // Put keeps what it is given
 			return err
 		}
@@ -172,8 +164,8 @@ func (l *EventLog) Append(index uint64, events [][]byte) error {
 	if err != nil {
 		return err
 	}
-	for _, event := range events {
-		l.sum = NextSum(l.sum, event)
+	for _, leaf := range events {
+		l.sum = event.NextSum(l.sum, leaf)
 	}
 	l.size.Store(have + uint64(len(events)))
 	return nil
@@ -226,8 +218,8 @@ func (l *EventLog) checked(index uint64, limit int) ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, event := range events {
-		before = NextSum(before, event)
+	for i, leaf := range events {
+		before = event.NextSum(before, leaf)
 		if !bytes.Equal(before[:], sums[i]) {
 			return nil, fmt.Errorf("event %d was altered: %w", index+uint64(i), ErrDamaged)
 		}

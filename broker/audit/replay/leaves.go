@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -17,6 +18,7 @@ type Leaves struct {
 	Before     []Seen                   // as in Record, except that those beyond the last leaf are ignored
 	Pinned     policy.Chain             // as in Record
 	Now        statement.Time           // as in Record
+	From       *carryover.Carryover     // as in Record: the leaves are those behind it, and older checkpoints are ignored
 }
 
 // Sound is the result for a record without faults: its signed head, and the state that it leads to, which belongs to
@@ -33,8 +35,11 @@ type Sound struct {
 // both must be the same chain. An error of the leaves themselves is returned unchanged, every fault as an
 // *tiles.Fault.
 func VerifyLeaves(e Leaves) (Sound, error) {
-	run := &verification{replay: NewReplay(e.Now), result: Verified{Failed: tiles.NoIndex}}
-	tree := &tiles.Tree{}
+	run, err := newVerification(e.From, e.Now, nil)
+	if err != nil {
+		return Sound{}, err
+	}
+	tree := tiles.TreeAfter(e.From.Edge(), nil)
 	for leaf, err := range e.All {
 		if err != nil {
 			return Sound{}, err

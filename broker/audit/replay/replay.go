@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -38,6 +39,12 @@ type Counts struct {
 
 // NewReplay returns a Replay before the first event.
 func NewReplay(now statement.Time) *Replay { return &Replay{state: fsm.NewState(), now: now} }
+
+// NewReplayAfter returns a Replay that goes on from a carryover. With nil it is NewReplay.
+func NewReplayAfter(from *carryover.Carryover, now statement.Time) (*Replay, error) {
+	state, err := from.State()
+	return &Replay{state: state, now: now}, err
+}
 
 // State returns the state after the events so far. The caller must not change it.
 func (r *Replay) State() *fsm.State { return r.state }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
@@ -19,6 +20,10 @@ type Record struct {
 	Before []Seen         // checkpoints of earlier audits: the same, except for what a restore leaves out with a reason
 	Pinned policy.Chain   // the policy chain that the auditor has verified; the record's must be the same
 	Now    statement.Time
+
+	// From is where the verification begins; nil: at the first event. The events before are taken as sound. The caller
+	// has compared it with what an operator signed, or has made it from a verified record.
+	From *carryover.Carryover
 
 	// Earlier is the result for another copy. If that is sound and has the same root, its replay serves this one too.
 	Earlier Verified
@@ -66,6 +71,7 @@ type Event struct {
 	Index uint64
 	event.Event
 	Chain policy.Chain // in force when it happened
+	Last  bool         // of the events that follow from one command: a carryover can stand behind it
 }
 
 // claim is a head that a host reports it was shown.
@@ -85,17 +91,37 @@ type verification struct {
 	each   func(Event)
 }
 
+// newVerification begins behind a carryover, whose restores still excuse what they left out.
+func newVerification(from *carryover.Carryover, now statement.Time, each func(Event)) (run *verification, err error) {
+	run = &verification{each: each, result: Verified{Failed: tiles.NoIndex}}
+	if run.replay, err = NewReplayAfter(from, now); err != nil {
+		return run, err
+	}
+	for _, kept := range from.Kept() {
+		if event.MayBeKind(kept.Leaf, "EpochBegun") {
+			e, err := event.Decode(kept.Leaf)
+			if begun, is := e.(*event.EpochBegun); is {
+				run.addRestore(kept.Index, begun, err)
+			}
+		}
+	}
+	return run, nil
+}
+
 // Verify reads a whole record and returns the first fault, as a *tiles.Fault. It checks leaves, tiles and checkpoint
 // first, then that each event follows from the signed statements, then the signed state, then what others signed or
 // were shown. each may be nil; it gets every event that decodes, in order, before the record is verified as a whole.
 func Verify(r Record, each func(Event)) (Verified, error) {
-	run := &verification{replay: NewReplay(r.Now), each: each, result: Verified{Failed: tiles.NoIndex}}
+	run, err := newVerification(r.From, r.Now, each)
+	if err != nil {
+		return run.result, err
+	}
 	ahead := readAhead{take: run.take}
 	take := ahead.add
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
 		run, take = r.Earlier.sound, func(uint64, []byte) {}
 	}
-	tree, err := tiles.Read(r.Source, r.Signed.LogHead, take)
+	tree, err := tiles.ReadAfter(r.From.Edge(), r.Source, r.Signed.LogHead, take)
 	ahead.advance(0)
 	run.end()
 	if err != nil {
@@ -153,7 +179,7 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 
 func (run *verification) show(index uint64, e event.Event) {
 	if run.each != nil {
-		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain()})
+		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain(), Last: run.replay.Done() == nil})
 	}
 }
 
@@ -216,6 +242,11 @@ func checkOthers(tree *tiles.Tree, others []audit.Signed) *tiles.Fault {
 	for _, other := range others {
 		own, reaches := tree.Head(other.Size)
 		switch {
+		case !tree.Covers(other.Size):
+		case !reaches && other.Size <= tree.Size():
+			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tiles.NoIndex, Why: fmt.Sprintf(
+				"broker %s signed a record of %d events, and the tiles of that part of the tree are missing or were changed",
+				other.Broker, other.Size)}
 		case !reaches:
 			return &tiles.Fault{Where: audit.PathCheckpoint, Index: tree.Size(), Err: audit.ErrShrunk,
 				Why: fmt.Sprintf("the record ends here, but broker %s signed one of %d events: it was truncated",
@@ -244,7 +275,8 @@ func (run *verification) checkBefore(tree *tiles.Tree, before []Seen) *tiles.Fau
 func (run *verification) checkClaims(tree *tiles.Tree) *tiles.Fault {
 	for _, c := range run.claims {
 		own, reaches := tree.Head(c.head.Size)
-		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || run.excused(c.epoch, c.head, c.index) {
+		if c.head.Size <= c.index && reaches && own.Root == c.head.Root || !tree.Covers(c.head.Size) ||
+			run.excused(c.epoch, c.head, c.index) {
 			continue
 		}
 		return &tiles.Fault{Index: c.index, Err: audit.ErrForked,

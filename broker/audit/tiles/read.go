@@ -39,8 +39,17 @@ func (w *Fault) Unwrap() error { return w.Err }
 // Read reads every leaf under a head and passes each to take, in order. Then it checks leaves, tiles and head against
 // each other, and returns the first *Fault. Take sees the leaves before they are checked.
 func Read(source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
-	tree := &Tree{}
-	for first := uint64(0); first < head.Size; first += audit.Width {
+	return ReadAfter(Edge{}, source, head, take)
+}
+
+// ReadAfter is Read for the leaves behind an edge, and the tiles above them.
+func ReadAfter(from Edge, source audit.Source, head statement.LogHead, take func(index uint64, leaf []byte)) (*Tree, error) {
+	tree := TreeAfter(from, source)
+	if head.Size < from.Size {
+		return tree, &Fault{audit.PathCheckpoint, head.Size, fmt.Sprintf("the record ends here, but %d events were archived",
+			from.Size), audit.ErrShrunk}
+	}
+	for first := from.Size; first < head.Size; first += audit.Width {
 		leaves, err := readBundle(source, first/audit.Width, min(head.Size-first, audit.Width))
 		for _, leaf := range leaves {
 			take(tree.size, leaf)
@@ -53,7 +62,7 @@ func Read(source audit.Source, head statement.LogHead, take func(index uint64, l
 	if own, _ := tree.Head(head.Size); own == head {
 		return tree, checkTiles(source, tree)
 	}
-	stored, err := readTiles(source, head.Size, 0)
+	stored, err := readLeafHashes(source, from.Size, head.Size)
 	if err != nil {
 		return tree, err
 	}
@@ -73,22 +82,22 @@ func readBundle(source audit.Source, n, width uint64) ([][]byte, error) {
 	return leaves, nil
 }
 
-// levelTiles are the tiles of one level in a tree.
-func levelTiles(size uint64, level int) []tlog.Tile {
+// levelTiles are the tiles of one level in a tree, without those that were full when it had from leaves.
+func levelTiles(from, size uint64, level int) []tlog.Tile {
 	hashes := size >> (audit.TileHeight * level)
 	var all []tlog.Tile
-	for n := uint64(0); n*audit.Width < hashes; n++ {
+	for n := from >> (audit.TileHeight * (level + 1)); n*audit.Width < hashes; n++ {
 		all = append(all, tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: int(min(hashes-n*audit.Width, audit.Width))})
 	}
 	return all
 }
 
-// readTiles reads the hashes of one level from its tiles.
-func readTiles(source audit.Source, size uint64, level int) ([]tlog.Hash, error) {
+// readLeafHashes reads the hashes of leaves from the lowest tiles.
+func readLeafHashes(source audit.Source, from, size uint64) ([]tlog.Hash, error) {
 	var all []tlog.Hash
-	for _, tile := range levelTiles(size, level) {
+	for _, tile := range levelTiles(from, size, 0) {
 		data, err := source(audit.TilePath(tile))
-		covers := uint64(tile.N) * audit.Width << (audit.TileHeight * level)
+		covers := uint64(tile.N) * audit.Width
 		if err != nil {
 			return nil, &Fault{audit.TilePath(tile), covers, "cannot be read: " + err.Error(), err}
 		}
@@ -105,21 +114,21 @@ func readTiles(source audit.Source, size uint64, level int) ([]tlog.Hash, error)
 
 // findFault finds out why the leaves do not have the signed root. When the tiles have it, a leaf was changed.
 func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
-	tiles := &Tree{}
+	tiles := TreeAfter(tree.from, nil)
 	for _, leaf := range stored {
 		tiles.addHash(leaf)
 	}
 	signed, _ := tiles.Head(head.Size)
 	for i, leaf := range stored {
-		if tree.leafHash(uint64(i)) == leaf {
+		index := tree.from.Size + uint64(i)
+		if tree.leafHash(index) == leaf {
 			continue
 		}
-		index := uint64(i)
 		if signed == head {
 			return &Fault{audit.TilePath(bundle(index/audit.Width, min(head.Size-First(index), audit.Width))), index,
 				"it was changed after it was signed", nil}
 		}
-		return &Fault{audit.TilePath(levelTiles(head.Size, 0)[index/audit.Width]), index,
+		return &Fault{audit.TilePath(levelTiles(index, head.Size, 0)[0]), index,
 			"neither the event nor its tile is what was signed", nil}
 	}
 	own, _ := tree.Head(head.Size)
@@ -130,7 +139,7 @@ func findFault(tree *Tree, stored []tlog.Hash, head statement.LogHead) error {
 // checkTiles checks every tile against leaves that have the signed root.
 func checkTiles(source audit.Source, tree *Tree) error {
 	for level := 0; tree.size>>(audit.TileHeight*level) > 0; level++ {
-		for _, tile := range levelTiles(tree.size, level) {
+		for _, tile := range levelTiles(tree.from.Size, tree.size, level) {
 			want, err := tlog.ReadTileData(tile, tree)
 			if err != nil {
 				return err

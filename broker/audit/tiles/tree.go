@@ -5,13 +5,24 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/statement"
 )
 
-// Tree is the Merkle tree over leaves, in memory: 64 bytes a leaf. The zero Tree is empty.
+// Tree is the Merkle tree over leaves, in memory: 64 bytes for each leaf that was added. The zero Tree is empty.
 type Tree struct {
 	size   uint64
-	hashes []tlog.Hash // in tlog's order
+	hashes []tlog.Hash // in tlog's order, from the first that the edge has not
+
+	from   Edge
+	older  audit.Source        // the tiles before the edge; may be nil
+	proven map[int64]tlog.Hash // those hashes from before the edge that were read
+}
+
+// TreeAfter returns a tree that goes on from an edge. It reads older only for the heads of fewer leaves, and proves
+// what it reads; older may be nil.
+func TreeAfter(from Edge, older audit.Source) *Tree {
+	return &Tree{size: from.Size, from: from, older: older, proven: map[int64]tlog.Hash{}}
 }
 
 // Add appends a leaf.
@@ -20,7 +31,7 @@ func (t *Tree) Add(leaf []byte) { t.addHash(tlog.RecordHash(leaf)) }
 func (t *Tree) addHash(leaf tlog.Hash) {
 	hashes, err := tlog.StoredHashesForRecordHash(int64(t.size), leaf, t)
 	if err != nil {
-		return // every hash below t.size is there
+		return // every hash that it needs was added, or is in an edge that passes Check
 	}
 	t.hashes = append(t.hashes, hashes...)
 	t.size++
@@ -28,26 +39,55 @@ func (t *Tree) addHash(leaf tlog.Hash) {
 
 // ReadHashes returns stored hashes by tlog's index.
 func (t *Tree) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
+	first := tlog.StoredHashCount(int64(t.from.Size))
+	if err := t.prove(indexes, first); err != nil {
+		return nil, err
+	}
 	all := make([]tlog.Hash, len(indexes))
 	for i, index := range indexes {
-		if index < 0 || index >= int64(len(t.hashes)) {
+		switch {
+		case index < 0 || index >= first+int64(len(t.hashes)):
 			return nil, fmt.Errorf("hash %d is not in the tree", index)
+		case index < first:
+			all[i] = t.proven[index]
+		default:
+			all[i] = t.hashes[index-first]
 		}
-		all[i] = t.hashes[index]
 	}
 	return all, nil
+}
+
+// prove reads those of the hashes that are from before the edge.
+func (t *Tree) prove(indexes []int64, first int64) error {
+	var wanted []int64
+	for _, index := range indexes {
+		if _, known := t.proven[index]; index >= 0 && index < first && !known {
+			wanted = append(wanted, index)
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	hashes, err := audit.ProvenHashes(t.from.LogHead, t.from.Over(t.older)).ReadHashes(wanted)
+	for i, hash := range hashes {
+		t.proven[wanted[i]] = hash
+	}
+	return err
 }
 
 // Size returns how many leaves there are.
 func (t *Tree) Size() uint64 { return t.size }
 
-// Head returns the head of the first size leaves, and whether there are that many.
+// Covers reports whether the tree was given what the head of so many leaves takes.
+func (t *Tree) Covers(size uint64) bool { return size >= t.from.Size || t.older != nil }
+
+// Head returns the head of the first size leaves, and whether there are that many and their hashes can be read.
 func (t *Tree) Head(size uint64) (statement.LogHead, bool) {
 	root, err := tlog.TreeHash(int64(min(size, t.size)), t)
 	return statement.LogHead{Size: size, Root: statement.Hash(root)}, err == nil && size <= t.size
 }
 
-// leafHash returns the hash of one leaf.
+// leafHash returns the hash of one leaf that was added.
 func (t *Tree) leafHash(index uint64) tlog.Hash {
-	return t.hashes[tlog.StoredHashIndex(0, int64(index))]
+	return t.hashes[tlog.StoredHashIndex(0, int64(index))-tlog.StoredHashCount(int64(t.from.Size))]
 }

@@ -1,0 +1,110 @@
+package carryover
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// tidyEvery is after how many events a Builder frees what no carryover can need. It changes no result.
+const tidyEvery = 1 << 16
+
+// Builder makes the next carryover from one and the events after it. It verifies no signature. Its memory does not grow
+// with the number of events.
+type Builder struct {
+	state *fsm.State
+	tree  *tiles.Tree
+	sum   statement.Hash
+	kept  map[slot]Kept
+}
+
+// NewBuilder begins behind a carryover, which may be nil.
+func NewBuilder(from *Carryover) (*Builder, error) {
+	state, err := from.State()
+	if err != nil {
+		return nil, err
+	}
+	b := &Builder{state, tiles.TreeAfter(from.Edge(), nil), from.Sum(), map[slot]Kept{}}
+	for _, kept := range from.Kept() {
+		e, err := event.DecodeUnchecked(kept.Leaf)
+		if err != nil {
+			return nil, fmt.Errorf("event %d: %w", kept.Index, err)
+		}
+		b.keep(e, kept.Leaf)
+	}
+	return b, nil
+}
+
+// Size returns the index of the next event.
+func (b *Builder) Size() uint64 { return b.state.Index() }
+
+// Add takes the next event of a record that is known to be sound.
+func (b *Builder) Add(leaf []byte) error {
+	e, err := event.DecodeUnchecked(leaf)
+	if err != nil {
+		return fmt.Errorf("event %d: %w", b.Size(), err)
+	}
+	if e.Head().Index != b.Size() {
+		return fmt.Errorf("event %d says that it is event %d", b.Size(), e.Head().Index)
+	}
+	fsm.Evolve(b.state, e)
+	b.tree.Add(leaf)
+	b.sum = event.NextSum(b.sum, leaf)
+	b.keep(e, leaf)
+	if b.Size()%tidyEvery == 0 {
+		_, err = b.tidy()
+	}
+	return err
+}
+
+func (b *Builder) keep(e event.Event, leaf []byte) {
+	if enrolled, is := e.(*event.HostEnrolled); is { // or the result would depend on when tidy ran
+		for _, kind := range ofEarlierMachine {
+			delete(b.kept, slot{aboutHost, string(enrolled.Host), kind})
+		}
+	}
+	for _, s := range slotsOf(e) {
+		b.kept[s] = Kept{e.Head().Index, bytes.Clone(leaf)}
+	}
+}
+
+func (b *Builder) tidy() (tiles.Edge, error) {
+	isNeeded := neededBy(b.state)
+	maps.DeleteFunc(b.kept, func(s slot, _ Kept) bool { return !isNeeded(s) })
+	edge, err := b.tree.Edge()
+	if err == nil {
+		b.tree = tiles.TreeAfter(edge, nil)
+	}
+	return edge, err
+}
+
+// Carryover returns the carryover of the events so far. They must be whole bundles, and end with the last event of a command. The
+// Builder can go on.
+func (b *Builder) Carryover() (*Carryover, error) {
+	edge, err := b.tidy()
+	if err != nil {
+		return nil, err
+	}
+	state, err := fsm.EncodeState(b.state)
+	if err != nil {
+		return nil, err
+	}
+	h := head{Edge: edge, Sum: b.sum, Until: b.state.Now()}
+	kept := slices.SortedFunc(maps.Values(b.kept), func(x, y Kept) int { return cmp.Compare(x.Index, y.Index) })
+	var leaves [][]byte
+	for _, k := range slices.CompactFunc(kept, func(x, y Kept) bool { return x.Index == y.Index }) {
+		h.Kept, leaves = append(h.Kept, k.Index), append(leaves, k.Leaf)
+	}
+	data, err := encode(h, state, leaves)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(data)
+}

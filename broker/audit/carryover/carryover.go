@@ -1,0 +1,146 @@
+package carryover
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// The encoding is the first line, then the head, the state and each kept event behind its length in four bytes,
+// big-endian.
+const firstLine = "pim-ssh carryover 1\n"
+
+// MaxBytes bounds the encoding, for those who read one from outside.
+const MaxBytes = 2 << 30
+
+// Carryover stands for the first events of a record. It never changes. The nil Carryover stands for no events.
+type Carryover struct {
+	head    head
+	state   []byte
+	kept    []Kept
+	encoded []byte
+}
+
+type head struct {
+	Edge  tiles.Edge     `json:"edge"`
+	Sum   statement.Hash `json:"sum"`
+	Until statement.Time `json:"until"`
+	Kept  []uint64       `json:"kept"` // rising
+}
+
+// Kept is an event that a carryover holds as it is.
+type Kept struct {
+	Index uint64
+	Leaf  []byte
+}
+
+// Edge returns the head of the events, and what their tree needs to grow.
+func (b *Carryover) Edge() tiles.Edge { return b.orEmpty().head.Edge }
+
+// Size returns for how many events it stands.
+func (b *Carryover) Size() uint64 { return b.Edge().Size }
+
+// Sum returns the events' sum, as event.NextSum makes it.
+func (b *Carryover) Sum() statement.Hash { return b.orEmpty().head.Sum }
+
+// Until returns the time of the last event.
+func (b *Carryover) Until() statement.Time { return b.orEmpty().head.Until }
+
+// Kept returns the events that are still needed, in order. The caller must not change them.
+func (b *Carryover) Kept() []Kept { return b.orEmpty().kept }
+
+// Bytes returns the encoding. The caller must not change it.
+func (b *Carryover) Bytes() []byte { return b.orEmpty().encoded }
+
+func (b *Carryover) orEmpty() *Carryover {
+	if b == nil {
+		return &Carryover{}
+	}
+	return b
+}
+
+// State returns the state after the events. It belongs to the caller.
+func (b *Carryover) State() (*fsm.State, error) {
+	if b == nil {
+		return fsm.NewState(), nil
+	}
+	state, err := fsm.DecodeState(b.state)
+	if err == nil && state.Index() != b.Size() {
+		err = fmt.Errorf("the carryover of %d events has the state after %d", b.Size(), state.Index())
+	}
+	return state, err
+}
+
+// Statement returns what an operator signs so that brokers drop the events.
+func (b *Carryover) Statement(head statement.Head) statement.Archive {
+	return statement.Archive{Head: head, Size: b.Size(), Root: b.Edge().Root, Until: b.Until(),
+		Carryover: statement.HashOf(b.Bytes())}
+}
+
+// IsNamedBy reports whether an operator's statement is about this carryover.
+func (b *Carryover) IsNamedBy(a statement.Archive) bool { return b.Statement(a.Head) == a }
+
+func encode(h head, state []byte, leaves [][]byte) ([]byte, error) {
+	first, err := json.Marshal(h, json.Deterministic(true))
+	if err != nil {
+		return nil, err
+	}
+	data := []byte(firstLine)
+	for _, part := range append([][]byte{first, state}, leaves...) {
+		data = append(binary.BigEndian.AppendUint32(data, uint32(len(part))), part...)
+	}
+	return data, nil
+}
+
+// Parse reads a carryover, and keeps data. It proves nothing: compare the result with a statement.
+func Parse(data []byte) (*Carryover, error) {
+	parts, err := split(data)
+	if err != nil {
+		return nil, fmt.Errorf("carryover: %w", err)
+	}
+	b := &Carryover{state: parts[1], encoded: data}
+	if err = statement.DecodeStrict(parts[0], &b.head); err == nil {
+		err = b.head.Edge.Check()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("carryover: %w", err)
+	}
+	if len(parts)-2 != len(b.head.Kept) {
+		return nil, fmt.Errorf("carryover: it names %d events and has %d", len(b.head.Kept), len(parts)-2)
+	}
+	for i, index := range b.head.Kept {
+		if index >= b.Size() || i > 0 && index <= b.head.Kept[i-1] {
+			return nil, fmt.Errorf("carryover: event %d is out of order", index)
+		}
+		b.kept = append(b.kept, Kept{index, parts[2+i]})
+	}
+	return b, nil
+}
+
+var errCut = errors.New("it is cut off")
+
+// split returns two parts or more.
+func split(data []byte) (parts [][]byte, err error) {
+	data, found := bytes.CutPrefix(data, []byte(firstLine))
+	if !found {
+		return nil, errors.New("it is none, or of a later version of pim-ssh")
+	}
+	for len(data) > 0 || len(parts) < 2 {
+		if len(data) < 4 {
+			return nil, errCut
+		}
+		end := 4 + uint64(binary.BigEndian.Uint32(data))
+		if end == 4 || end > uint64(len(data)) {
+			return nil, errCut
+		}
+		parts, data = append(parts, data[4:end:end]), data[end:]
+	}
+	return parts, nil
+}

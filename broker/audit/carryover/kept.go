@@ -1,0 +1,111 @@
+package carryover
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// slot holds the newest event of some kind about one thing, for as long as the state knows that thing.
+type slot struct {
+	about thing
+	name  string
+	kind  string
+}
+
+// thing is what an event can be about.
+type thing int
+
+const (
+	aboutDeployment thing = iota // kept for ever
+	aboutHost
+	aboutRequest
+	aboutReport // an entry or an ask, by the index of its report
+)
+
+// ofEarlierMachine are the kinds of a host's slots that an enrolment outdates.
+var ofEarlierMachine = []string{"HostRenewed", "HostDropped", string(statement.HostReady), string(statement.HostPrivileges)}
+
+// slotsOf returns where an event is kept; nowhere for most.
+func slotsOf(ev event.Event) []slot {
+	kind, index := string(ev.Head().Kind), indexName(ev.Head().Index)
+	switch e := ev.(type) {
+	case *event.PolicyAdopted, *event.BrokerAdded, *event.EpochBegun:
+		return []slot{{aboutDeployment, index, kind}}
+	case *event.ProviderKeysChanged:
+		return []slot{{aboutDeployment, fmt.Sprint(e.Set.From), kind}}
+	case *event.KeysBlocked:
+		return slotsOfKeys(e.Proof)
+	case *event.KeysUnblocked:
+		return slotsOfKeys(e.Proof)
+	case *event.HostEnrolled:
+		return []slot{{aboutHost, string(e.Host), kind}}
+	case *event.HostRenewed:
+		return []slot{{aboutHost, string(e.Host), kind}}
+	case *event.HostDropped:
+		return []slot{{aboutHost, string(e.Host), kind}}
+	case *event.RequestFiled:
+		return []slot{{aboutRequest, string(e.Request.Stem()), kind}}
+	case *event.GrantOpened:
+		return []slot{{aboutRequest, string(e.Grant.Stem), kind}}
+	case *event.HostReported:
+		var report struct {
+			What statement.ReportWhat `json:"what"`
+		}
+		_ = json.Unmarshal(e.Proof.Payload, &report) // the rules have opened it
+		switch report.What {
+		case statement.HostReady, statement.HostPrivileges:
+			return []slot{{aboutHost, string(e.Host), string(report.What)}}
+		case statement.HostEntered, statement.CommandRequested:
+			return []slot{{aboutReport, index, kind}}
+		}
+	}
+	return nil
+}
+
+// slotsOfKeys keeps the newest block or lift of each key: hosts get those, and the state has no lifts.
+func slotsOfKeys(p statement.Proof) (slots []slot) {
+	var block statement.Block
+	_ = json.Unmarshal(p.Payload, &block) // the rules have opened it
+	for _, key := range block.Keys {
+		slots = append(slots, slot{aboutDeployment, string(key), string(statement.KindBlock)})
+	}
+	return slots
+}
+
+// neededBy returns whether a state still knows what a slot is about. Once it does not, only a new event can change
+// that.
+func neededBy(state *fsm.State) func(slot) bool {
+	reports, reviews := map[string]bool{}, map[broker.Stem]bool{}
+	for _, e := range state.Entries() {
+		reports[indexName(e.Index)] = true
+	}
+	for _, a := range state.Asks() {
+		reports[indexName(a.Index)] = true
+	}
+	for _, r := range state.Reviews() {
+		reviews[r.Grant.Stem()] = true
+	}
+	hosts := state.KnownHostNames()
+	return func(s slot) bool {
+		switch s.about {
+		case aboutHost:
+			return hosts[statement.HostName(s.name)]
+		case aboutRequest:
+			_, held := state.Request(broker.Stem(s.name).Request())
+			return held || reviews[broker.Stem(s.name)]
+		case aboutReport:
+			return reports[s.name]
+		default:
+			return true
+		}
+	}
+}
+
+func indexName(index uint64) string { return strconv.FormatUint(index, 10) }
