@@ -144,4 +144,11 @@ func TestLoginAndHostListLearnThatAHostLacksAProvidersKeys(t *testing.T) {
 			t.Errorf("%s: operators see %+v, %v", issuer, all, err)
 		}
 	}
+
+	s.publish("db1", feed, readyState(hoststate.RefusesEverything("slow", "systemd is slow", "look"),
+		hoststate.Finding{ID: "corp", What: "it is down", Issuer: "corp"}), "slow")
+	got, err := s.clientOf("").Login(t.Context(), view.Dossier.Request.Hash(), "db1")
+	if err != nil || got.Refusal.What != "it is down; also, systemd is slow" {
+		t.Errorf("with two causes: %+v, %v", got.Refusal, err)
+	}
 }

@@ -72,5 +72,9 @@ func (s *Server) loginRefusal(ctx context.Context, doc *policy.Document, host fs
 	if addUnready(&unready, host.Name, view.State, role, true); len(unready.Refusing) == 0 {
 		return lacksKeys
 	}
-	return unready.Refusing[0]
+	refusal := unready.Refusing[0]
+	if lacksKeys.What != "" { // either may be the cause, and mending one leaves the other
+		refusal.What, refusal.Next = lacksKeys.What+"; also, "+refusal.What, lacksKeys.Next+"; then "+refusal.Next
+	}
+	return refusal
 }
