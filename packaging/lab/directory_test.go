@@ -313,7 +313,12 @@ func (s directoryLab) providerDown(t *testing.T) {
 	labtest.WaitFor(t, "host list to name the provider", 2*timeout, func() bool {
 		return strings.Contains(s.pim(t, "dave", "host", "list").Err, "cannot get the keys of the provider corp")
 	})
-	wantSaid(t, s.pim(t, "victor", "ssh", "postgres@db1", "true").Want(t, 255), "the provider corp")
+	var refused labtest.Result
+	labtest.Poll(timeout, func() bool { // ssh goes on without the reason when brokers are slow
+		refused = s.pim(t, "victor", "ssh", "postgres@db1", "true").Want(t, 255)
+		return strings.Contains(refused.Err, "the provider corp")
+	})
+	wantSaid(t, refused, "the provider corp")
 	s.awaitLogin(t, "zoe", "postgres@db1")
 	s.awaitSuccess(t, "db1", "zoe", "sudo -n -u postgres true")
 	id := s.grant(t, "alice", "db-admin@db1", "20m", "carol")

@@ -46,6 +46,11 @@ func TestUnitAndTimers(t *testing.T) {
 		!strings.Contains(second.Err, "another pim-hostd runs") {
 		t.Errorf("a second agent: exit %d: %s", second.Code, second.Err)
 	}
+	// Neither systemd nor a new agent may move the stopwatch, or make the timer anew.
+	armed := func() string {
+		return s.show(t, host, grant.Stem.Principal()+"-end.timer", "NextElapseUSecMonotonic", "InvocationID")
+	}
+	first := armed()
 	for _, c := range []struct{ when, line string }{
 		{"opened", "true"},
 		{"after daemon-reload", "systemctl daemon-reload"},
@@ -60,6 +65,9 @@ func TestUnitAndTimers(t *testing.T) {
 	labtest.WaitFor(t, "sudo by the agent that came after the killed one", timeout, func() bool {
 		return s.ExecAs(t, host, "alice", "sudo", "-n", "-u", "postgres", "id").Code == 0
 	})
+	if last := armed(); last != first {
+		t.Errorf("the timer had\n%sand has\n%s", first, last)
+	}
 
 	s.Put(t, host, "/etc/systemd/system/service.d/weak.conf", 0o644, []byte("[Service]\nKillMode=process\n"))
 	s.KillMachine(t, host)
@@ -88,12 +96,11 @@ func (s *hostLab) wantUnit(t *testing.T, host string, grant broker.Grant, when s
 		grant.Stem.Principal() + "-end.timer": {[]string{"ActiveState", "AccuracyUSec", "TimersCalendar",
 			"TimersMonotonic", "NextElapseUSecRealtime"},
 			[]string{"ActiveState=active", "AccuracyUSec=100ms", "OnCalendar=" +
-				grant.Until.Std().Format(time.DateTime) + " UTC", "OnActiveUSec=9min"}},
+				grant.Until.Std().Format(time.DateTime) + " UTC", "OnStartupUSec="}},
 		grant.Stem.Principal() + "-end.service": {[]string{"ExecStart", "ExecStartEx"},
 			[]string{"kill --signal=SIGKILL " + grant.Stem.Unit(), "stop " + grant.Stem.Unit(),
 				"/run/pim-ssh/sudoers.d/" + grant.Stem.SudoersFile()}},
 	} {
-		// An agent that has just started replaces the timers, one after the other.
 		labtest.WaitFor(t, fmt.Sprintf("%s: %s with %q", when, unit, c.want), timeout, func() bool {
 			output := s.show(t, host, unit, c.properties...)
 			return !slices.ContainsFunc(c.want, func(want string) bool { return !strings.Contains(output, want) })

@@ -67,7 +67,7 @@ func (a *Agent) unopenedFinding() []finding.Finding {
 		return nil
 	}
 	return []finding.Finding{{ID: finding.GrantNotOpened, Where: "agent", Kind: finding.Unfit, Fails: finding.EveryPart,
-		What: fmt.Sprintf("grant %s does not open: %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
+		What: fmt.Sprintf("it could not open its last grant (%s): %v", g.ID, failure.err), Next: "journalctl -u pim-hostd -p err"}}
 }
 
 // unwrittenFinding lasts while a grant is open without the sudo rules that could not be written.

@@ -56,8 +56,10 @@ func property(name string, value any) sd.Property {
 func micro(d time.Duration) uint64 { return uint64(d.Microseconds()) }
 
 // Open starts the grant's unit and timers, or keeps those that are active already. It returns the unit's cgroup only
-// after it has read all of them back and they are as they must be.
+// after it has read all of them back and they are as they must be. One time limit covers all steps, because ends
+// wait meanwhile; the next call goes on where this one stopped.
 func (s Systemd) Open(ctx context.Context, w Window) (Cgroup, error) {
+	timed := timedWindow{w, s.Monotonic() + w.Remaining}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := connect(ctx)
@@ -69,7 +71,7 @@ func (s Systemd) Open(ctx context.Context, w Window) (Cgroup, error) {
 		return Cgroup{}, err
 	}
 	for _, t := range timers {
-		if err := s.startTimer(ctx, c, t, t.window(w)); err != nil {
+		if err := s.startTimer(ctx, c, t, t.window(timed)); err != nil {
 			return Cgroup{}, err
 		}
 	}

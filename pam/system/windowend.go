@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	sd "github.com/coreos/go-systemd/v22/dbus"
@@ -19,8 +21,8 @@ import (
 const (
 	// secondDelay is how much later than the first timer the second fires.
 	secondDelay statement.Seconds = 2
-	// tolerance is how far a stopwatch that is read back may lie behind the one that was asked for: the time that
-	// starting it took.
+	// tolerance is how far a stopwatch that is read back may lie behind the one that was asked for: each Open reads
+	// the clocks anew.
 	tolerance = time.Second
 )
 
@@ -35,16 +37,40 @@ type timer struct {
 func (t timer) unit(stem broker.Stem) string    { return stem.Principal() + t.suffix + ".timer" }
 func (t timer) service(stem broker.Stem) string { return stem.Principal() + t.suffix + ".service" }
 
+// timedWindow is a Window whose end is fixed on CLOCK_MONOTONIC, so that a slow systemd does not move it.
+type timedWindow struct {
+	Window
+	end time.Duration
+}
+
 // window is the window with the timer's delay added.
-func (t timer) window(w Window) Window {
-	w.Until, w.Remaining = w.Until.Add(t.delay), w.Remaining+t.delay.Std()
+func (t timer) window(w timedWindow) timedWindow {
+	w.Until, w.end = w.Until.Add(t.delay), w.end+t.delay.Std()
 	return w
 }
 
+// startupTime returns the moment of CLOCK_MONOTONIC from which OnStartupSec counts. No other base stays where it is:
+// OnActiveSec counts anew at each daemon-reload, and OnBootSec means something else in a container.
+func startupTime(c *sd.Conn) (time.Duration, error) {
+	variant, err := c.GetManagerProperty("UserspaceTimestampMonotonic")
+	if err != nil {
+		return 0, fmt.Errorf("cannot ask systemd when it started: %w", err)
+	}
+	micros, err := strconv.ParseInt(strings.TrimPrefix(variant, "@t "), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("cannot read when systemd started: %w", err)
+	}
+	return time.Duration(micros) * time.Microsecond, nil
+}
+
 // startTimer starts a timer unless one is active that is as it must be.
-func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w Window) error {
+func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
 	if s.checkTimer(ctx, c, t, w) == nil {
 		return nil
+	}
+	startup, err := startupTime(c)
+	if err != nil {
+		return err
 	}
 	timer, service := t.unit(w.Stem), t.service(w.Stem)
 	if state, err := activeState(ctx, c, timer); err != nil {
@@ -55,17 +81,17 @@ func (s Systemd) startTimer(ctx context.Context, c *sd.Conn, t timer, w Window) 
 		}
 	}
 	calendar := w.Until.Std().Format("2006-01-02 15:04:05") + " UTC"
-	err := start(ctx, c, timer, []sd.Property{
+	err = start(ctx, c, timer, []sd.Property{
 		property("Description", "end of pim-ssh grant "+string(w.Stem.Grant())),
 		property("TimersCalendar", []struct{ Base, At string }{{"OnCalendar", calendar}}),
 		property("TimersMonotonic", []struct {
 			Base  string
 			After uint64
-		}{{"OnActiveSec", micro(w.Remaining)}}),
+		}{{"OnStartupSec", micro((w.end - startup).Truncate(time.Millisecond))}}), // a reload keeps no more digits
 		property("AccuracyUSec", micro(100*time.Millisecond)),
 		property("RemainAfterElapse", false),
 		property("CollectMode", "inactive-or-failed"),
-	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(w)}})
+	}, []sd.PropertyCollection{{Name: service, Properties: s.serviceProperties(w.Window)}})
 	if err != nil {
 		return err
 	}
@@ -103,7 +129,7 @@ func (s Systemd) serviceProperties(w Window) []sd.Property {
 }
 
 // checkTimer reads back that the timer waits for the right moment by both clocks and starts the right service.
-func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w Window) error {
+func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w timedWindow) error {
 	timer, service := t.unit(w.Stem), t.service(w.Stem)
 	state, err := activeState(ctx, c, timer)
 	if err != nil {
@@ -113,7 +139,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w Window) 
 	if err != nil {
 		return fmt.Errorf("%s: %w", timer, err)
 	}
-	latest := micro(s.Monotonic() + w.Remaining + tolerance)
+	latest := micro(w.end + tolerance)
 	stopwatch, _ := got["NextElapseUSecMonotonic"].(uint64)
 	if state != "active" || got["Unit"] != service || got["NextElapseUSecRealtime"] != uint64(w.Until)*1e6 ||
 		stopwatch == 0 || stopwatch > latest {
@@ -124,7 +150,7 @@ func (s Systemd) checkTimer(ctx context.Context, c *sd.Conn, t timer, w Window) 
 	if err != nil {
 		return fmt.Errorf("%s: %w", service, err)
 	}
-	if lines := execLines(runs["ExecStart"]); !slices.EqualFunc(lines, s.commands(w), slices.Equal) {
+	if lines := execLines(runs["ExecStart"]); !slices.EqualFunc(lines, s.commands(w.Window), slices.Equal) {
 		return fmt.Errorf("%s does not run the commands that we asked for, but %q", service, lines)
 	}
 	return nil
