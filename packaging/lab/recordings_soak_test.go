@@ -109,7 +109,12 @@ func (s fullLab) recordedUntilPowerFails(t *testing.T) {
 	s.KillMachine(t, "db1")
 	s.awaitPlayed(t, id, 0, "| login-42\n", "| sudo-42\n", "not finished")
 	s.pim(t, "alice", "return", id).Want(t, 0)
+	later := s.grant(t, "alice", "recorded@db1", "10m", "bob")
+	defer s.pim(t, "alice", "return", later)
 	s.Start(t, "db1")
+	labtest.WaitFor(t, "the command of sudo -i under its own grant, and not the later one", timeout, func() bool {
+		return strings.Contains(s.pim(t, "frank", "audit", "show", id).Out, "sudo ran: /bin/bash")
+	})
 	labtest.WaitFor(t, "play to say where both recordings stop", timeout, func() bool {
 		return strings.Count(s.awaitPlayed(t, id, 1, "| login-42\n", "| sudo-42\n"), "== ended: the host stopped") == 2
 	})

@@ -75,7 +75,9 @@ func (a *Agent) SudoGrantOf(name string, at statement.Time) (broker.Stem, bool) 
 	if len(found) == 0 || slices.ContainsFunc(found, func(g ledger.Grant) bool { return !ledger.SameHolder(g.Grant, found[0].Grant) }) {
 		return "", false
 	}
-	return found[0].Stem, true
+	// One that ended in that very second may have been over already.
+	lasted := slices.IndexFunc(found, func(g ledger.Grant) bool { return g.Tombstone == nil || g.Tombstone.At > at })
+	return found[max(0, lasted)].Stem, true
 }
 
 // CheckSudoCaller returns the uid of the account as which a process runs, or why sudo would refuse that process under

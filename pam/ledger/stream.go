@@ -150,6 +150,11 @@ func (r *Receiver) takeDossier(d broker.Dossier) error {
 		if err := r.takeEnded(d.Request.Hash(), t); err != nil {
 			return err
 		}
+		// The tombstone ends the grant. With the end in it, the dossier would no longer prove whose grant it was, which
+		// reports of what ran under it still need.
+		if g, known := l.Lookup(stem); known && g.Refused == nil {
+			return nil
+		}
 	}
 	forgotten, err := l.addDossier(d)
 	if forgotten && d.Ended == nil && !r.throttle.Recently("forgotten\x00"+string(stem), clock.LogPause) {
