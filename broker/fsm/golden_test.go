@@ -43,6 +43,7 @@ func everyKind(t *testing.T) *deployment {
 	addProposals(t, dep)
 	addSignIns(dep)
 	addPoolEvents(dep)
+	addArchive(dep)
 	return dep
 }
 

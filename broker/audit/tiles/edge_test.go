@@ -1,0 +1,32 @@
+package tiles
+
+import (
+	"strconv"
+	"testing"
+
+	"pim-ssh/broker/audit"
+)
+
+// The sizes are those at which a level gets its first hash, or a full tile.
+func TestATreeGoesOnFromItsEdgeAlone(t *testing.T) {
+	whole, resumed := &Tree{}, &Tree{}
+	for _, size := range []uint64{audit.Width, 3 * audit.Width, audit.Width * audit.Width, audit.Width * (audit.Width + 2)} {
+		for whole.Size() < size {
+			leaf := strconv.AppendUint(nil, whole.Size(), 10)
+			whole.Add(leaf)
+			resumed.Add(leaf)
+		}
+		edge, err := resumed.Edge()
+		if want, _ := whole.Head(size); err != nil || edge.LogHead != want || edge.Check() != nil {
+			t.Fatalf("%d leaves: head %v, want %v; %v, %v", size, edge.LogHead, want, err, edge.Check())
+		}
+		resumed = TreeAfter(edge, nil)
+	}
+	edge, _ := resumed.Edge()
+	for name, tile := range edge.Tiles {
+		if tile[0] ^= 1; edge.Check() == nil {
+			t.Errorf("%s was altered unnoticed", name)
+		}
+		tile[0] ^= 1
+	}
+}

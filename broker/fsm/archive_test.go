@@ -1,0 +1,71 @@
+package fsm
+
+import (
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func (dep *deployment) signArchive(by statement.Person, size uint64, until statement.Time) statement.Proof {
+	return dep.sign(statement.Archive{Head: dep.head(statement.KindArchive, by), Size: size, Until: until,
+		Root: statement.HashOf([]byte("root")), Carryover: statement.HashOf([]byte("carryover"))}, key(string(by)))
+}
+
+func nameArchive(doc *policy.Document) {
+	doc.V, doc.Archive = 5, &policy.Archive{At: "/srv/archive", Keep: 3600}
+}
+
+// fillBundle has a host report until the record has a whole bundle.
+func (dep *deployment) fillBundle() {
+	for dep.state.Index() < statement.ArchiveStep {
+		dep.accept(dep.signReport("db1", statement.Report{What: statement.SessionRefused, Service: "sshd"}))
+	}
+}
+
+func addArchive(dep *deployment) {
+	dep.accept(signPolicy(dep.t, dep.draftRevision(nameArchive), "dave", "frank", "gwen"))
+	dep.fillBundle()
+	dep.accept(dep.signArchive("dave", statement.ArchiveStep, dep.now-3600))
+}
+
+func TestOnlyAnOperatorArchivesWhatThePolicyLetsGo(t *testing.T) {
+	dep := newDeploymentUnder(t, 5)
+	old := dep.now - 3600
+	if d, err := dep.file(dep.signArchive("dave", 256, old)); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
+		t.Errorf("under rules 5: %v, %v", kinds(d.Events), err)
+	}
+	dep.accept(dep.signRulesRaise("dave", 6))
+	dep.fillBundle()
+	dep.refuse(broker.Denied, dep.signArchive("dave", 256, old)) // the policy names no archive
+	dep.accept(dep.signRevision(nameArchive))
+	dep.refuse(broker.Denied, dep.signArchive("frank", 256, old))
+	dep.refuse(broker.Denied, dep.signArchive("dave", 256, old+1))
+	dep.refuse(broker.Invalid, dep.signArchive("dave", 512, old))
+	if got := dep.state.Archived(); len(got) > 0 {
+		t.Fatalf("%d statements are kept after refusals", len(got))
+	}
+	for range maxArchived + 1 {
+		dep.accept(dep.signArchive("dave", 256, old))
+	}
+	got := dep.fromSnapshot().Archived()
+	if len(got) != maxArchived || got[maxArchived-1].Index != dep.state.Index()-1 || got[0].Body().Until != old {
+		t.Errorf("%d statements are kept", len(got))
+	}
+}
+
+func TestABatchIsOneEventUnderOneNumberFromRules6On(t *testing.T) {
+	dep := newDeploymentUnder(t, 5)
+	ran := statement.Routine{What: statement.CommandRan, Service: "sudo", Account: "root", At: dep.now, Command: "/bin/true"}
+	batch := statement.Report{What: statement.ReportsBatched, Service: "pim-hostd",
+		Grant: string(dep.requestOf(dep.openGrant()).Grant.ID), Batch: []statement.Routine{ran, ran}}
+	if d, err := dep.file(dep.signReport("db1", batch)); broker.KindOf(err) != broker.Invalid || len(d.Events) > 0 {
+		t.Errorf("under rules 5: %v, %v", kinds(d.Events), err)
+	}
+	dep.accept(dep.signRulesRaise("dave", 6))
+	d, err := dep.file(dep.signReport("db1", batch))
+	if host, _ := dep.state.Host("db1"); err != nil || len(d.Events) != 1 || host.Sequence != 1 {
+		t.Errorf("%v, %v, number %d", kinds(d.Events), err, host.Sequence)
+	}
+}
