@@ -55,6 +55,7 @@ func Risks(doc *policy.Document, now statement.Time) policy.Problems {
 	l.weakerRoles()
 	l.unrecordedRoles()
 	l.recipients()
+	l.archive()
 	l.pools()
 	return l.warnings
 }

@@ -44,6 +44,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
 		field{"recordings", false, func(n ast.Node) { d.Recordings = r.recordings(n) }},
 		field{"page", false, func(n ast.Node) { parseInto(r, n, "page", &d.Page, policy.ParsePage) }},
+		field{"archive", false, func(n ast.Node) { d.Archive = r.archive(n) }},
 	)
 	d.V = d.MinVersion()
 	file.Document = d.Sorted()

@@ -1,0 +1,46 @@
+package policyfile
+
+import (
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// defaultArchiveKeep leaves the last quarter with the brokers.
+const defaultArchiveKeep = 90 * statement.Day
+
+func (r *reader) archive(n ast.Node) *policy.Archive {
+	archive := &policy.Archive{Keep: defaultArchiveKeep}
+	r.object(n, "archive", nil,
+		field{"at", true, func(n ast.Node) { archive.At, _ = r.text(n, "at") }},
+		field{"keep", false, func(n ast.Node) { archive.Keep = r.duration(n, "keep") }},
+	)
+	return archive
+}
+
+func (y *yamlText) archive(doc *policy.Document) {
+	if a := doc.Archive; a != nil {
+		y.line(0, "archive: {at: %s, keep: %s}", scalar(signed, a.At), text.DurationInOneUnit(a.Keep))
+	}
+}
+
+func (c *changes) archive() {
+	switch before, after := c.old.Archive, c.new.Archive; {
+	case before == nil && after == nil:
+	case after == nil:
+		c.add("archive is gone: brokers drop no more events; those that they dropped stay only in %s", before.At)
+	case before == nil:
+		c.add("one operator can make brokers drop events older than %s; those are then only in the archive %s",
+			text.DurationInOneUnit(after.Keep), after.At)
+	default:
+		if before.At != after.At {
+			c.add("the archive is at %s%s: copy all its files there first", after.At, was(before.At))
+		}
+		if before.Keep != after.Keep {
+			c.add("one operator can make brokers drop events older than %s%s", text.DurationInOneUnit(after.Keep),
+				was(text.DurationInOneUnit(before.Keep)))
+		}
+	}
+}

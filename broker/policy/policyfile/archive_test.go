@@ -1,0 +1,50 @@
+package policyfile
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+func TestArchiveKeepsNinetyDaysUnlessToldOtherwise(t *testing.T) {
+	smallest, err := os.ReadFile("testdata/good/smallest.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := Read("policy.yaml", append(smallest, "archive: {at: /srv/archive}\n"...))
+	if err != nil || *file.Archive != (policy.Archive{At: "/srv/archive", Keep: 90 * statement.Day}) {
+		t.Errorf("got %+v, %v", file.Archive, err)
+	}
+	_, err = Read("policy.yaml", append(smallest, "archive: {at: archive}\n"...))
+	if err == nil || !strings.Contains(err.Error(), "must be an absolute path") {
+		t.Errorf("a relative path: got %v", err)
+	}
+}
+
+func TestDifferenceOfArchive(t *testing.T) {
+	const at = "s3://corp-audit/pim-ssh"
+	for want, change := range map[string]func(before, after *policy.Document){
+		"one operator can make brokers drop events older than 180d; those are then only in the archive " + at: func(d, _ *policy.Document) {
+			d.Archive = nil
+		},
+		"archive is gone: brokers drop no more events; those that they dropped stay only in " + at: func(_, d *policy.Document) {
+			d.Archive = nil
+		},
+		"one operator can make brokers drop events older than 1d, was 180d": func(_, d *policy.Document) {
+			d.Archive.Keep = statement.Day
+		},
+		"the archive is at /srv/archive, was " + at + ": copy all its files there first": func(_, d *policy.Document) {
+			d.Archive.At = "/srv/archive"
+		},
+	} {
+		before, after := withEveryField(t), withEveryField(t)
+		change(&before, &after)
+		if got := Difference(&before, &after); !slices.Equal(got, []string{want}) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
