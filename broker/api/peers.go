@@ -135,15 +135,20 @@ func (p *Peers) Close() {
 }
 
 func (p *Peers) get(ctx context.Context, to policy.Broker, pathAndQuery string, into any) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+to.Address+pathAndQuery, nil)
-	if err != nil {
-		return fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
-	}
-	response, err := p.client(to.Identity).Do(request)
+	response, err := p.send(ctx, to, pathAndQuery)
 	if err != nil {
 		return err
 	}
 	return readAnswer(response, into)
+}
+
+// send sends one read. The caller closes the response's body.
+func (p *Peers) send(ctx context.Context, to policy.Broker, pathAndQuery string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+to.Address+pathAndQuery, nil)
+	if err != nil {
+		return nil, fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
+	}
+	return p.client(to.Identity).Do(request)
 }
 
 func (p *Peers) client(key statement.Key) *http.Client {

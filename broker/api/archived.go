@@ -1,0 +1,115 @@
+package api
+
+import (
+	"compress/gzip"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// HeaderArchived, in an answer with a carryover, is the operator's statement about it: base64 of a JSON proof.
+const HeaderArchived = "PIM-Archived"
+
+// Limits of an answer that grows with the fleet: a carryover, or what the rules for alerts remember.
+const (
+	LargeAnswerTimeout = 10 * time.Minute
+	maxLargeAnswer     = 2 << 30 // bytes, inflated
+)
+
+// Archived answers GET /v1/archived.
+type Archived struct {
+	First uint64 `json:"first"` // this broker holds the record from this event on
+	// the newest that the cluster has accepted; this broker may not have acted on it yet
+	Newest *statement.Proof `json:"newest,omitzero"`
+}
+
+// Archived returns where a broker's part of the record begins.
+func (c *Client) Archived(ctx context.Context) (Archived, error) {
+	var answer Archived
+	err := c.get(ctx, "/v1/archived", &answer)
+	return answer, err
+}
+
+// UnverifiedCarryover is what a broker keeps in place of the archived events. carryover.Open verifies it.
+type UnverifiedCarryover struct {
+	Data      []byte
+	Statement statement.Proof
+}
+
+// Carryover returns a broker's carryover. The error is of kind Missing if the broker has dropped nothing.
+func (c *Client) Carryover(ctx context.Context) (answer UnverifiedCarryover, err error) {
+	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
+	defer cancel()
+	err = c.eachBroker(func(address string) error {
+		response, err := c.send(ctx, address, http.MethodGet, "/v1/carryover", nil)
+		if err == nil {
+			answer, err = readCarryover(response)
+		}
+		return err
+	})
+	return answer, err
+}
+
+// Carryover asks another broker for its carryover.
+func (p *Peers) Carryover(ctx context.Context, from policy.Broker) (UnverifiedCarryover, error) {
+	response, err := p.send(ctx, from, "/v1/peer/carryover")
+	if err != nil {
+		return UnverifiedCarryover{}, err
+	}
+	return readCarryover(response)
+}
+
+// Tile asks another broker for a tile of hashes. The caller must check it against a root.
+func (p *Peers) Tile(ctx context.Context, from policy.Broker, path string) (data []byte, err error) {
+	err = p.get(ctx, from, "/v1/peer/"+path, &data)
+	return data, err
+}
+
+// History asks another broker for what a history needs that has no events before first.
+func (p *Peers) History(ctx context.Context, from policy.Broker, first uint64) ([]byte, error) {
+	response, err := p.send(ctx, from, fmt.Sprintf("/v1/peer/history?first=%d", first))
+	if err != nil {
+		return nil, err
+	}
+	return readLargeAnswer(response)
+}
+
+func readCarryover(response *http.Response) (answer UnverifiedCarryover, err error) {
+	if answer.Data, err = readLargeAnswer(response); err != nil {
+		return answer, err
+	}
+	proof, err := base64.StdEncoding.DecodeString(response.Header.Get(HeaderArchived))
+	if err == nil {
+		answer.Statement, err = statement.ParseProof(proof)
+	}
+	if err != nil {
+		return answer, broker.Refusef(broker.Invalid, "", "the broker's carryover comes without a statement: %w", err)
+	}
+	return answer, nil
+}
+
+// readLargeAnswer is readAnswer for a gzip file.
+func readLargeAnswer(response *http.Response) (data []byte, err error) {
+	if response.StatusCode != http.StatusOK {
+		return nil, readAnswer(response, nil)
+	}
+	defer response.Body.Close()
+	inflated, err := gzip.NewReader(response.Body)
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(inflated, maxLargeAnswer))
+	}
+	switch {
+	case err != nil:
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "cannot read the broker's answer: %w", err)
+	case int64(len(data)) == maxLargeAnswer:
+		return nil, broker.Refusef(broker.Invalid, "", "the broker's answer is too large: the limit is 2 GiB")
+	}
+	return data, nil
+}

@@ -1,0 +1,39 @@
+package carryover
+
+import (
+	"errors"
+	"fmt"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Open reads a carryover from outside, and checks that an operator of this deployment signed a statement about exactly
+// these bytes. It keeps data.
+func Open(data []byte, p statement.Proof, chain policy.Chain) (*Carryover, error) {
+	body, err := OpenStatement(p, chain)
+	if err != nil {
+		return nil, err
+	}
+	c, err := Parse(data)
+	if err == nil && !c.IsNamedBy(body) {
+		return nil, errors.New("the carryover is not the one that the operator signed")
+	}
+	return c, err
+}
+
+// OpenStatement checks that an operator signed a statement about the archive. The revision that it names counts, or a
+// later one, by which brokers may have decided it. So it stays valid when that operator leaves.
+func OpenStatement(p statement.Proof, chain policy.Chain) (statement.Archive, error) {
+	body, opened, err := broker.OpenStatement[statement.Archive](chain, p)
+	if err != nil {
+		return body, fmt.Errorf("the statement about the archive: %w", err)
+	}
+	for revision := body.Policy.Revision; revision <= chain.Ref().Revision; revision++ {
+		if doc, _ := chain.At(revision); doc.Operator(body.Person) && broker.CheckSigner(doc, opened) == nil {
+			return body, nil
+		}
+	}
+	return body, fmt.Errorf("the statement about the archive is not signed by a key of an operator %s", body.Person)
+}
