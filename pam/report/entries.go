@@ -68,7 +68,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-w.Clock.After(pollPause):
+		case <-w.Clock.Tick(pollPause):
 		}
 	}
 }

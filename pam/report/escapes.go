@@ -28,6 +28,7 @@ type escapeWatcher struct {
 	bootID string
 	proc   string               // /proc
 	inUse  func(...broker.Stem) // is told at each sample which grants have sessions
+	begun  clock.Event          // set by each session
 
 	mu   sync.Mutex                              // guards seen
 	seen map[broker.Stem]map[system.Process]bool // processes that were in the grant's unit at some sample
@@ -40,7 +41,8 @@ const samplePause = time.Second
 const maxSeen = 4096
 
 func newEscapeWatcher(c Config) *escapeWatcher {
-	return &escapeWatcher{clock: c.Clock, bootID: c.BootID, proc: "/proc", seen: map[broker.Stem]map[system.Process]bool{}}
+	return &escapeWatcher{clock: c.Clock, bootID: c.BootID, proc: "/proc", begun: clock.NewEvent(),
+		seen: map[broker.Stem]map[system.Process]bool{}}
 }
 
 // sample remembers the processes that are in a grant's unit now.
@@ -101,16 +103,13 @@ func (w *escapeWatcher) realUID(pid int) (uint32, error) {
 
 // run samples the units of all sessions once a second, until ctx ends.
 func (w *escapeWatcher) run(ctx context.Context) {
-	for {
-		for stem, cgroup := range w.agent.UnitsWithSessions() {
+	for ctx.Err() == nil {
+		units := w.agent.UnitsWithSessions()
+		for stem, cgroup := range units {
 			w.inUse(stem)
 			w.sample(stem, cgroup)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.clock.After(samplePause):
-		}
+		awaitPoll(ctx, w.clock, samplePause, len(units) == 0, w.begun)
 	}
 }
 

@@ -120,6 +120,7 @@ func (r *Reporter) SessionOpened(s system.Session) {
 	r.sessionCount.Add(1)
 	r.Put(sessionReport(statement.SessionOpened, s, s.Opened))
 	r.sudoRuns.sessionStarted(s)
+	r.residue.escapes.begun.Set()
 	r.residue.markUsed(append([]broker.Stem{s.Stem}, s.Grants...)...)
 }
 

@@ -35,6 +35,7 @@ type sudoRuns struct {
 	clock   clock.Clock
 	journal *slog.Logger
 	file    sudoers.Log
+	begun   clock.Event // set by each session
 
 	mu       sync.Mutex       // guards sessions
 	sessions []system.Session // sudo sessions without a line yet, sorted by Asked
@@ -77,7 +78,7 @@ const (
 )
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
-	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log,
+	return &sudoRuns{out: out, clock: c.Clock, journal: c.Log, begun: clock.NewEvent(),
 		file: sudoers.Log{Path: c.SudoLog, Taken: c.Spool.Path(spool.SudoTakenFile)}}
 }
 
@@ -87,6 +88,7 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	if s.Service == "sshd" || r.file.Path == "" {
 		return
 	}
+	defer r.begun.Set()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.sessions) < maxSessions {
@@ -97,15 +99,16 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	}
 }
 
-// run reads sudo's log once a second until ctx ends, and once more then.
+// run reads sudo's log until ctx ends, and once more then: once a second while runs are under way.
 func (r *sudoRuns) run(ctx context.Context) {
 	for r.file.Path != "" {
 		r.poll()
-		select {
-		case <-ctx.Done():
+		r.mu.Lock()
+		isIdle := len(r.sessions) == 0 && !r.taken
+		r.mu.Unlock()
+		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
 			r.poll()
 			return
-		case <-r.clock.After(batchPause):
 		}
 	}
 }
