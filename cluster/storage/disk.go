@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 const (
 	idFile       = "disk"      // the disk's own random id, written last: the disk is complete
 	RaftFile     = "raft.db"   // raft's log and votes
-	EventsFile   = "events.db" // the event log
+	EventsFile   = "events.db" // the end of the event log, and what checks the rest
+	EventsDir    = "events"    // its sealed bundles and the carryover; made when there is the first of them
 	SnapshotsDir = "snapshots" // made by raft's FileSnapshotStore
 
 	damagedFile = "damaged" // why this disk is not used again: written when damage is met that no start looks for
@@ -59,7 +61,7 @@ var (
 // existingParts lists which of the directory's parts exist.
 func existingParts(dir string) ([]string, error) {
 	var found []string
-	for _, name := range append(parts, damagedFile) {
+	for _, name := range append(parts, EventsDir, damagedFile) {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		switch {
 		case err == nil:
@@ -124,7 +126,7 @@ func ReadID(dir string) (string, error) {
 	if why, err := os.ReadFile(filepath.Join(dir, damagedFile)); err == nil {
 		return "", fmt.Errorf("%s was found damaged: %.400q: %w", dir, strings.TrimSpace(string(why)), ErrDamaged)
 	}
-	if len(found) < len(parts) {
+	if slices.ContainsFunc(parts, func(name string) bool { return !slices.Contains(found, name) }) {
 		return "", fmt.Errorf("%s is incomplete and has only %s: %w", dir, strings.Join(found, ", "), ErrDamaged)
 	}
 	mark, err := os.ReadFile(filepath.Join(dir, idFile))

@@ -2,37 +2,56 @@ package storage
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
+	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/bbolt"
 
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
 
-// What stands in events.db.
+// What stands in events.db. Numbers in keys have 8 bytes, big-endian.
 var (
-	bucketEvents = []byte("events") // 8-byte big-endian index → the event's bytes
-	bucketSums   = []byte("sums")   // the same index → the sum of all events up to and with this one
-	bucketDisk   = []byte("disk")   // "mark" → the disk's id
-	keyID        = []byte("mark")
+	bucketEvents  = []byte("events")  // index → the event's bytes, or a gzip member that holds them
+	bucketSums    = []byte("sums")    // index → the sum of all events up to and with this one
+	bucketBundles = []byte("bundles") // a bundle's number → its sealedBundle; made with the first
+	bucketDisk    = []byte("disk")
+	keyID         = []byte("mark")     // in bucketDisk: the disk's id
+	keyArchived   = []byte("archived") // in bucketDisk: archived
 )
 
-// EventLog is every committed event since the first, by index, as the bytes that will be audit leaves. It only grows,
-// and Append is durable when it returns. Reads are safe beside one appender.
+// readPiece is how many events a reader takes while it holds the log's lock.
+const readPiece = 64
+
+// EventLog is the committed events by index, as the bytes that will be audit leaves. Append is durable when it returns.
+// It is safe for concurrent use. The log has three parts, any of which may be empty:
+//
+//	archived    before First: a carryover stands for them (archived.go)
+//	sealed      full bundles, each in a compressed file that never changes (sealed.go)
+//	tail        in events.db (tail.go)
 //
 // Each event is chained to those before it, and no event is read that its chain does not hold: a start does not check
 // the whole log, so a byte that was altered long ago is an error on the day that somebody asks for what it harmed.
 type EventLog struct {
-	db     *bbolt.DB
-	size   atomic.Uint64
-	sum    statement.Hash // of everything; the appender's
-	recent recentEvents
+	dir        string
+	size       atomic.Uint64
+	compresses atomic.Bool
+	recent     recentEvents
+
+	// Locks are taken in this order. To change db, archived or tail takes all three, so any of them allows a look.
+	compacting sync.Mutex   // held while files are made or removed
+	writing    sync.Mutex   // held for each write to events.db; guards sum
+	mu         sync.RWMutex // readers hold it, so that what they read is not removed meanwhile
+
+	sum      statement.Hash // of everything
+	db       *bbolt.DB
+	archived archived
+	tail     uint64 // where it begins: a multiple of audit.Width
 }
 
 // nothing is the sum of no events.
@@ -41,7 +60,7 @@ var nothing statement.Hash
 // OpenEvents opens the event log in a broker's directory, or makes an empty one. The caller closes it.
 func OpenEvents(dir string) (l *EventLog, err error) {
 	path := filepath.Join(dir, EventsFile)
-	l = &EventLog{}
+	l = &EventLog{dir: dir}
 	err = guarded(func() (err error) {
 		l.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout})
 		return err
@@ -49,9 +68,12 @@ func OpenEvents(dir string) (l *EventLog, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	err = guarded(func() error { return l.db.Update(makeBuckets) })
+	err = l.update(makeBuckets)
 	if err == nil {
 		err = l.load()
+	}
+	if err == nil {
+		err = l.removeLeftovers()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), l.Close())
@@ -60,7 +82,11 @@ func OpenEvents(dir string) (l *EventLog, err error) {
 }
 
 // Close closes the file.
-func (l *EventLog) Close() error { return l.db.Close() }
+func (l *EventLog) Close() error {
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	return l.db.Close()
+}
 
 func makeBuckets(tx *bbolt.Tx) error {
 	for _, name := range [][]byte{bucketEvents, bucketSums, bucketDisk} {
@@ -71,201 +97,184 @@ func makeBuckets(tx *bbolt.Tx) error {
 	return nil
 }
 
-// load finds out how long the log is, and checks the newest event: the next one is chained to it.
+// view reads events.db. The caller holds one of the locks.
+func (l *EventLog) view(read func(*bbolt.Tx) error) error {
+	return guarded(func() error { return l.db.View(read) })
+}
+
+// update writes events.db.
+func (l *EventLog) update(write func(*bbolt.Tx) error) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	return guarded(func() error { return l.db.Update(write) })
+}
+
+// load finds out where the parts begin and end, and checks the newest of each: the next event is chained to the last.
 func (l *EventLog) load() error {
 	var events, sums uint64
-	err := guarded(func() error {
-		return l.db.View(func(tx *bbolt.Tx) error {
-			events, sums = length(tx.Bucket(bucketEvents)), length(tx.Bucket(bucketSums))
-			return nil
-		})
+	err := l.view(func(tx *bbolt.Tx) (err error) {
+		events, sums = length(tx.Bucket(bucketEvents)), length(tx.Bucket(bucketSums))
+		l.archived, err = readArchived(tx)
+		l.tail = max(l.archived.Size, sealedEnd(tx))
+		return err
 	})
-	if err == nil && sums != events {
+	if events = max(events, l.tail); err == nil && sums != events {
 		err = fmt.Errorf("it has %d events but %d checksums: %w", events, sums, ErrDamaged)
 	}
 	l.size.Store(events)
 	if err == nil {
 		l.sum, err = l.Sum(events)
 	}
-	if err == nil && events > 0 {
-		_, err = l.checked(events-1, 1)
+	for _, end := range []uint64{l.tail, events} {
+		if err == nil && end > l.archived.Size {
+			_, err = l.checked(end-1, 1)
+		}
+	}
+	if err == nil {
+		err = l.archived.checkFile(l.dir)
 	}
 	return err
 }
 
-func putSums(tx *bbolt.Tx, index uint64, events [][]byte, sum statement.Hash) error {
-	to := tx.Bucket(bucketSums)
-	to.FillPercent = 1 // keys only ever grow
-	for i, leaf := range events {
-		sum = event.NextSum(sum, leaf)
-		if err := to.Put(key(index+uint64(i)), bytes.Clone(sum[:])); err != nil { // Put keeps what it is given
-			return err
-		}
-	}
-	return nil
-}
-
-func putEvents(tx *bbolt.Tx, index uint64, events [][]byte) error {
-	to := tx.Bucket(bucketEvents)
-	to.FillPercent = 1
-	for i, event := range events {
-		if err := to.Put(key(index+uint64(i)), event); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *EventLog) diskID() (string, error) {
-	var mark string
-	err := guarded(func() error {
-		return l.db.View(func(tx *bbolt.Tx) error {
-			mark = string(tx.Bucket(bucketDisk).Get(keyID))
-			return nil
-		})
+func (l *EventLog) diskID() (mark string, err error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	err = l.view(func(tx *bbolt.Tx) error {
+		mark = string(tx.Bucket(bucketDisk).Get(keyID))
+		return nil
 	})
 	return mark, err
 }
 
 func (l *EventLog) setDiskID(mark string) error {
-	return l.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketDisk).Put(keyID, []byte(mark)) })
+	return l.update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketDisk).Put(keyID, []byte(mark)) })
 }
 
-// Len returns how many events there are: the index the next one will have.
+// Len returns how many events there are, archived ones too: the index the next one will have.
 func (l *EventLog) Len() uint64 { return l.size.Load() }
 
-func length(b *bbolt.Bucket) uint64 {
-	last, _ := b.Cursor().Last()
-	if last == nil {
-		return 0
-	}
-	return binary.BigEndian.Uint64(last) + 1
-}
-
 // Append adds events from index on. What is there already must be the same bytes (raft replays its log after a
-// restart); a gap or a difference is ErrDamaged and nothing is written.
+// restart); a gap or a difference is ErrDamaged and nothing is written. Events before First are passed over.
 func (l *EventLog) Append(index uint64, events [][]byte) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
 	have := l.Len()
 	if index > have {
 		return fmt.Errorf("cannot append event %d after only %d events: %w", index, have, ErrDamaged)
 	}
 	known := min(have-index, uint64(len(events)))
-	if err := l.checkSame(index, events[:known]); err != nil {
+	if err := l.noting(l.checkSame(index, events[:known])); err != nil {
 		return err
 	}
 	if events = events[known:]; len(events) == 0 {
 		return nil
 	}
-	err := guarded(func() error {
-		return l.db.Update(func(tx *bbolt.Tx) error {
-			return errors.Join(putEvents(tx, have, events), putSums(tx, have, events, l.sum))
-		})
-	})
-	if err != nil {
-		return err
-	}
-	for _, leaf := range events {
-		l.sum = event.NextSum(l.sum, leaf)
-	}
-	l.size.Store(have + uint64(len(events)))
-	return nil
+	return l.appendToTail(events)
 }
 
+// checkSame compares events that the log has.
 func (l *EventLog) checkSame(index uint64, events [][]byte) error {
-	if len(events) == 0 {
-		return nil
+	if first := l.First(); index < first {
+		index, events = first, events[min(first-index, uint64(len(events))):]
 	}
-	held, err := l.Read(index, len(events))
+	held, err := l.checked(index, len(events))
 	if err != nil {
 		return err
 	}
 	for i, event := range events {
 		if !bytes.Equal(held[i], event) {
-			return fmt.Errorf("event %d differs from the stored one: %w", index+uint64(i), ErrDamaged)
+			return fmt.Errorf("event %d differs from the stored one: %w", index+uint64(i), errDiffers)
 		}
 	}
 	return nil
 }
 
+// errDiffers is damage that may be elsewhere than in the event log.
+var errDiffers = fmt.Errorf("%w", ErrDamaged)
+
 // Read returns at most limit events from index on, in order; none when there are none yet. Callers share the bytes and
-// must not change them. If an event was altered, Read returns ErrDamaged and marks the disk as damaged.
+// must not change them. Before First it returns an event that the carryover keeps if limit is 1, and else
+// carryover.ErrArchived. If an event was altered, Read returns ErrDamaged and marks the disk as damaged.
 func (l *EventLog) Read(index uint64, limit int) ([][]byte, error) {
+	if limit == 1 && index < l.First() {
+		kept, err := l.readKept(index)
+		return kept, l.noting(err)
+	}
 	have := l.Len()
 	n := int(min(uint64(max(limit, 0)), have-min(index, have)))
-	if known := l.recent.read(index, n); known != nil {
+	if known := l.recent.read(index, n); known != nil && index >= l.First() {
 		return known, nil
 	}
 	events, err := l.checked(index, n)
-	if errors.Is(err, ErrDamaged) {
-		markDamaged(filepath.Dir(l.db.Path()), err)
-	}
-	if err == nil && have-min(index, have) <= recentMax {
+	if err == nil && (n == 1 || have-min(index, have) <= recentMax) { // all hosts may ask for the same old grant
 		l.recent.add(index, events)
 	}
-	return events, err
+	return events, l.noting(err)
 }
 
-func (l *EventLog) checked(index uint64, limit int) ([][]byte, error) {
-	events, err := l.read(bucketEvents, index, limit)
-	if err != nil || len(events) == 0 {
-		return nil, err
+// noting marks the disk as damaged if the error says that the log is.
+func (l *EventLog) noting(err error) error {
+	if errors.Is(err, ErrDamaged) && !errors.Is(err, errDiffers) {
+		markDamaged(l.dir, err)
 	}
-	before, err := l.Sum(index)
-	if err != nil {
-		return nil, err
-	}
-	sums, err := l.read(bucketSums, index, len(events))
-	if err != nil {
-		return nil, err
-	}
-	for i, leaf := range events {
-		before = event.NextSum(before, leaf)
-		if !bytes.Equal(before[:], sums[i]) {
-			return nil, fmt.Errorf("event %d was altered: %w", index+uint64(i), ErrDamaged)
+	return err
+}
+
+// checked reads at most limit events from the disk.
+func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error) {
+	for end := min(index+uint64(limit), l.Len()); index < end; {
+		some, err := l.piece(index, min(end, index-index%readPiece+readPiece))
+		if err != nil {
+			return nil, err
 		}
+		events, index = append(events, some...), index+uint64(len(some))
 	}
 	return events, nil
 }
 
-// Sum returns the sum of the first so many events: equal sums, equal logs. There must be so many.
+// piece reads the events from index to end, which are of one bundle.
+func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	switch {
+	case index < l.archived.Size:
+		return nil, errArchived(index)
+	case index < l.tail:
+		read, err := l.readSealed(index, end)
+		if err != nil {
+			return nil, err
+		}
+		return read.events[index-read.first : end-read.first], nil
+	}
+	events, _, err := l.readTail(index, end)
+	return events, err
+}
+
+func errArchived(index uint64) error { return fmt.Errorf("event %d: %w", index, carryover.ErrArchived) }
+
+// Sum returns the sum of the first so many events: equal sums, equal logs. There must be so many. For fewer than First
+// it returns carryover.ErrArchived.
 func (l *EventLog) Sum(events uint64) (statement.Hash, error) {
-	if events == 0 {
-		return nothing, nil
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	switch {
+	case events < l.archived.Size:
+		return nothing, errArchived(events)
+	case events == l.archived.Size:
+		return l.archived.Sum, nil
+	case events >= l.tail:
+		return l.tailSum(events)
 	}
-	found, err := l.read(bucketSums, events-1, 1)
-	if err == nil && (len(found) == 0 || len(found[0]) != len(nothing)) {
-		err = fmt.Errorf("the checksum of the first %d events is missing: %w", events, ErrDamaged)
-	}
+	read, err := l.readSealed(events-1, events)
 	if err != nil {
 		return nothing, err
 	}
-	return statement.Hash(found[0]), nil
+	return sumAfter(read.before, read.events[:events-read.first]), nil
 }
 
-// read returns at most limit values by index.
-func (l *EventLog) read(bucket []byte, index uint64, limit int) ([][]byte, error) {
-	have := l.Len()
-	if index >= have {
-		return nil, nil
+func sumAfter(sum statement.Hash, events [][]byte) statement.Hash {
+	for _, leaf := range events {
+		sum = event.NextSum(sum, leaf)
 	}
-	found := make([][]byte, 0, min(uint64(limit), have-index))
-	err := guarded(func() error {
-		return l.db.View(func(tx *bbolt.Tx) error {
-			at := tx.Bucket(bucket).Cursor()
-			for k, value := at.Seek(key(index)); len(found) < cap(found); k, value = at.Next() {
-				next := index + uint64(len(found))
-				if !bytes.Equal(k, key(next)) {
-					return fmt.Errorf("%s %d is missing: %w", bucket, next, ErrDamaged)
-				}
-				found = append(found, slices.Clip(bytes.Clone(value)))
-			}
-			return nil
-		})
-	})
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", EventsFile, err)
-	}
-	return found, nil
+	return sum
 }
-
-func key(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }

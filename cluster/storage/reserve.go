@@ -38,16 +38,11 @@ type Reserve struct {
 func OpenReserve(dir string) (*Reserve, error) {
 	r := &Reserve{dir: dir}
 	for _, name := range []string{RaftFile, EventsFile} {
-		file, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
+		file, end, err := openToReserve(filepath.Join(dir, name))
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
-		r.files = append(r.files, file)
-		end, err := writtenEnd(file)
-		if err != nil {
-			return nil, errors.Join(err, r.Close())
-		}
-		r.ends = append(r.ends, end)
+		r.files, r.ends = append(r.files, file), append(r.ends, end)
 	}
 	return r, r.Fill()
 }
@@ -66,6 +61,9 @@ func (r *Reserve) Close() error {
 
 // Fill allocates again what was used. A full disk is no error: Low reports it from then on.
 func (r *Reserve) Fill() error {
+	if err := r.followEvents(); err != nil {
+		return err
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.left, r.incomplete = math.MaxUint64, false
@@ -81,6 +79,65 @@ func (r *Reserve) Fill() error {
 		r.left, r.incomplete = min(r.left, has), r.incomplete || has < reserveBytes
 	}
 	return nil
+}
+
+// followEvents turns to a new events.db after it was written anew.
+func (r *Reserve) followEvents() error {
+	old, err := r.swapEvents()
+	if old != nil {
+		return old.Close() // without the lock: it may take long to free the blocks
+	}
+	return err
+}
+
+func (r *Reserve) swapEvents() (old *os.File, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.files == nil {
+		return nil, nil
+	}
+	old = r.files[1]
+	had, errHad := old.Stat()
+	has, errHas := os.Stat(old.Name())
+	if err := errors.Join(errHad, errHas); err != nil || os.SameFile(had, has) {
+		return nil, err
+	}
+	file, end, err := openToReserve(old.Name())
+	if err != nil {
+		return nil, err
+	}
+	r.files[1], r.ends[1] = file, end
+	return old, nil
+}
+
+// openToReserve opens a database, and returns up to where it has blocks.
+func openToReserve(path string) (*os.File, uint64, error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	end, err := writtenEnd(file)
+	if err != nil {
+		return nil, 0, errors.Join(err, file.Close())
+	}
+	return file, end, nil
+}
+
+// reserveIn gives a new database all of its reserve, or returns errNoRoom.
+func reserveIn(path string) error {
+	file, end, err := openToReserve(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	used, err := usedBytes(file)
+	if err == nil {
+		end, err = allocate(file, used, end)
+	}
+	if err == nil && end < used+reserveBytes {
+		return errNoRoom
+	}
+	return err
 }
 
 // writtenEnd returns up to where a database has blocks because all of that was written: bbolt leaves nothing out below
@@ -139,7 +196,7 @@ func usedBytes(file *os.File) (uint64, error) {
 func (r *Reserve) Low() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.incomplete || r.freeBytes() < floorBytes
+	return r.incomplete || freeBytes(r.dir) < floorBytes
 }
 
 // HalfUsed reports whether so little of the reserve is left that only ends may use it.
@@ -150,18 +207,24 @@ func (r *Reserve) HalfUsed() bool {
 }
 
 // freeBytes returns how many bytes of the disk anybody may use.
-func (r *Reserve) freeBytes() uint64 {
+func freeBytes(dir string) uint64 {
 	var at unix.Statfs_t
-	if err := unix.Statfs(r.dir, &at); err != nil {
+	if err := unix.Statfs(dir, &at); err != nil {
 		return 0
 	}
 	return at.Bavail * uint64(at.Bsize)
 }
 
+// errNoRoom means that a file was not made, and that nothing else has changed.
+var errNoRoom = errors.New("there is no room for another file")
+
 // isFull reports whether a write failed for lack of room and nothing else: what was there before is whole, and it may
 // be tried again when there is room.
 func isFull(err error) bool {
 	var at *fs.PathError
+	if errors.Is(err, errNoRoom) {
+		return true
+	}
 	if !errors.As(err, &at) {
 		return err != nil && strings.Contains(err.Error(), "file resize error") // bbolt's, which wraps nothing
 	}

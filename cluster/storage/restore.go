@@ -42,7 +42,7 @@ func Restore(config Options, proof statement.Proof, events iter.Seq2[[]byte, err
 		return fmt.Errorf("%s holds %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
 	}
 	if err := formatRestored(config, proof, events); err != nil {
-		for _, name := range []string{RaftFile, EventsFile, SnapshotsDir} {
+		for _, name := range []string{RaftFile, EventsFile, EventsDir, SnapshotsDir} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(config.Dir, name)))
 		}
 		return fmt.Errorf("%s: %w", config.Dir, err)

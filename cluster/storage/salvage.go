@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 )
@@ -19,6 +19,7 @@ const salvageBatch = 512
 
 // Salvaged is what the disk of a stopped broker holds: every event, and the state that they fold to.
 type Salvaged struct {
+	Carryover   *carryover.Carryover // stands for the events that the broker has dropped; nil if there are none
 	State       *fsm.State
 	FromRaftLog int   // how many of the last events only raft's log holds: a lost leader may have acknowledged them
 	RaftError   error // why raft's log was not read; nil when it was
@@ -41,7 +42,10 @@ func Salvage(dir string) (*Salvaged, error) {
 		return nil, err
 	}
 	s := &Salvaged{log: log}
-	if s.State, err = s.fold(); err != nil {
+	if s.Carryover, err = log.readCarryover(); err == nil {
+		s.State, err = s.fold()
+	}
+	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	if s.RaftError = s.addFromRaftLog(dir); s.RaftError != nil {
@@ -57,7 +61,7 @@ func Salvage(dir string) (*Salvaged, error) {
 // Close closes the disk.
 func (s *Salvaged) Close() error { return s.log.Close() }
 
-// Events returns every event's bytes, in order.
+// Events returns the bytes of every event behind the carryover, in order.
 func (s *Salvaged) Events() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for leaf, err := range s.log.all() {
@@ -79,17 +83,17 @@ func eventsToRead(dir string) (*EventLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &EventLog{db: db}
+	l := &EventLog{dir: dir, db: db}
 	if err := l.load(); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", db.Path(), err), l.Close())
 	}
 	return l, nil
 }
 
-// all reads every event, in order. It does not mark a damaged disk.
+// all reads every event that is not archived, in order. It does not mark a damaged disk.
 func (l *EventLog) all() iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		for next := uint64(0); ; {
+		for next := l.First(); ; {
 			leaves, err := l.checked(next, salvageBatch)
 			if err != nil {
 				yield(nil, err)
@@ -107,9 +111,12 @@ func (l *EventLog) all() iter.Seq2[[]byte, error] {
 	}
 }
 
-// fold folds events.db into a state.
+// fold folds the event log into a state.
 func (s *Salvaged) fold() (*fsm.State, error) {
-	state := fsm.NewState()
+	state, err := s.Carryover.State()
+	if err != nil {
+		return nil, err
+	}
 	for leaf, err := range s.log.all() {
 		if err != nil {
 			return nil, err
@@ -181,9 +188,8 @@ func (s *Salvaged) decide(state *fsm.State, data []byte) error {
 		}
 		if state.Index() >= s.State.Index() {
 			s.fromRaftLog = append(s.fromRaftLog, leaf)
-		} else if held, err := s.log.read(bucketEvents, state.Index(), 1); err != nil || !bytes.Equal(held[0], leaf) {
-			return errors.Join(err, fmt.Errorf("event %d differs from the one in %s: %w", state.Index(), EventsFile,
-				ErrDamaged))
+		} else if err := s.log.checkSame(state.Index(), [][]byte{leaf}); err != nil {
+			return err
 		}
 		fsm.Evolve(state, e)
 	}

@@ -36,10 +36,10 @@ func bundle(n, width uint64) tlog.Tile {
 	return tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)}
 }
 
-// FromFS is the Source of a directory with a record or a copy of one.
+// FromFS is the Source of a directory with a record or a copy of one. A bundle may be plain or compressed.
 func FromFS(files fs.FS) audit.Source {
 	return func(name string) ([]byte, error) {
-		data, err := fs.ReadFile(files, name)
+		data, err := readFile(files, name)
 		if name == audit.PathCheckpoint || !errors.Is(err, fs.ErrNotExist) {
 			return data, err
 		}
@@ -56,17 +56,20 @@ func cutFromWider(files fs.FS, t tlog.Tile) ([]byte, error) {
 	asked := t.W
 	full := t
 	full.W = audit.Width
-	if data, err := fs.ReadFile(files, audit.TilePath(full)); err == nil {
+	if data, err := readFile(files, audit.TilePath(full)); err == nil {
 		return cut(t, data)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
 	listed, err := fs.ReadDir(files, audit.TilePath(full)+".p")
 	if err != nil {
 		return nil, err
 	}
 	for _, file := range listed {
-		if width, err := strconv.Atoi(file.Name()); err == nil && width > asked && width < audit.Width {
+		width, err := strconv.Atoi(strings.TrimSuffix(file.Name(), GzipSuffix))
+		if err == nil && width > asked && width < audit.Width {
 			t.W = width
-			data, err := fs.ReadFile(files, audit.TilePath(t))
+			data, err := readFile(files, audit.TilePath(t))
 			if err != nil {
 				return nil, err
 			}
@@ -107,7 +110,7 @@ func nextLeaf(data []byte) (leaf, rest []byte, err error) {
 	if data = data[lengthBytes:]; length > uint64(len(data)) {
 		return nil, nil, fmt.Errorf("a leaf of %d bytes is cut off after %d", length, len(data))
 	}
-	return data[:length], data[length:], nil
+	return data[:length:length], data[length:], nil
 }
 
 // readLeaves returns the leaves of one bundle. With an error it also returns the leaves before the damage.

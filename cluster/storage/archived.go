@@ -1,0 +1,213 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"path/filepath"
+	"strconv"
+
+	"go.etcd.io/bbolt"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/statement"
+)
+
+// carryoverPrefix and the number of archived events are the name of the carryover's file in EventsDir. The file holds
+// the carryover's bytes, and then a keptRow with its checksum for each event that it keeps, in order.
+const carryoverPrefix = "carryover-"
+
+// archived is what events.db keeps of the carryover. The zero value says that nothing is archived.
+type archived struct {
+	Size  uint64         // how many events are archived
+	Sum   statement.Hash // of them
+	Bytes int64          // of the carryover
+	Hash  statement.Hash // of these bytes
+	Kept  int64          // how many rows follow them
+}
+
+// keptRow is the place of an event in the carryover.
+type keptRow struct {
+	Index         uint64
+	Offset, Bytes int64
+	Hash          statement.Hash
+}
+
+const keptRowBytes = 8 + 8 + 8 + 32 + 4
+
+func readArchived(tx *bbolt.Tx) (a archived, err error) {
+	if stored := tx.Bucket(bucketDisk).Get(keyArchived); stored != nil && !decodeChecked(keyArchived, stored, &a) {
+		err = fmt.Errorf("the checksums of the carryover were altered: %w", ErrDamaged)
+	}
+	return a, err
+}
+
+func encodeChecked[T archived | keptRow](place []byte, value T) []byte {
+	data, _ := binary.Append(nil, binary.BigEndian, value) // of a fixed size
+	return withCRC(place, data)
+}
+
+func decodeChecked[T archived | keptRow](place, stored []byte, into *T) bool {
+	data, isIntact := withoutCRC(place, stored)
+	_, err := binary.Decode(data, binary.BigEndian, into)
+	return isIntact && err == nil
+}
+
+func (a archived) path(dir string) string {
+	return filepath.Join(dir, EventsDir, carryoverPrefix+strconv.FormatUint(a.Size, 10))
+}
+
+// checkFile checks that the carryover's file is there in full length.
+func (a archived) checkFile(dir string) error {
+	if a.Size == 0 {
+		return nil
+	}
+	file, err := openSealed(a.path(dir))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = file.read(a.Bytes+a.Kept*keptRowBytes-1, 1)
+	return err
+}
+
+// First returns the index of the first event that is not archived.
+func (l *EventLog) First() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.archived.Size
+}
+
+// Carryover reads and checks what stands for the archived events. It is nil if there are none.
+func (l *EventLog) Carryover() (*carryover.Carryover, error) {
+	c, err := l.readCarryover()
+	return c, l.noting(err)
+}
+
+func (l *EventLog) readCarryover() (*carryover.Carryover, error) {
+	a, file, err := l.openCarryover()
+	if err != nil || a.Size == 0 {
+		return nil, err
+	}
+	defer file.Close()
+	data, err := file.read(0, a.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	if statement.HashOf(data) != a.Hash {
+		return nil, file.altered()
+	}
+	return carryover.Parse(data)
+}
+
+// openCarryover opens the carryover's file, if anything is archived. An open file outlives the next Drop.
+func (l *EventLog) openCarryover() (a archived, file sealedFile, err error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if a = l.archived; a.Size > 0 {
+		file, err = openSealed(a.path(l.dir))
+	}
+	return a, file, err
+}
+
+// readKept looks an event before First up in the carryover.
+func (l *EventLog) readKept(index uint64) ([][]byte, error) {
+	a, file, err := l.openCarryover()
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	for low, high := int64(0), a.Kept; low < high; {
+		middle := (low + high) / 2
+		data, err := file.read(a.Bytes+middle*keptRowBytes, keptRowBytes)
+		var row keptRow
+		switch {
+		case err != nil:
+			return nil, err
+		case !decodeChecked(key(uint64(middle)), data, &row):
+			return nil, file.altered()
+		case row.Index < index:
+			low = middle + 1
+		case row.Index > index:
+			high = middle
+		default:
+			return row.read(file)
+		}
+	}
+	return nil, errArchived(index)
+}
+
+func (r keptRow) read(file sealedFile) ([][]byte, error) {
+	leaf, err := file.read(r.Offset, r.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	if statement.HashOf(leaf) != r.Hash {
+		return nil, file.altered()
+	}
+	return [][]byte{leaf}, nil
+}
+
+// keptRows returns the rows of a carryover, whose bytes end with the events that it keeps.
+func keptRows(c *carryover.Carryover) []byte {
+	rows, data := make([]byte, len(c.Kept())*keptRowBytes), c.Bytes()
+	for i := len(c.Kept()) - 1; i >= 0; i-- {
+		kept := c.Kept()[i]
+		data = data[:bytes.LastIndex(data, kept.Leaf)]
+		row := keptRow{kept.Index, int64(len(data)), int64(len(kept.Leaf)), statement.HashOf(kept.Leaf)}
+		copy(rows[i*keptRowBytes:], encodeChecked(key(uint64(i)), row))
+	}
+	return rows
+}
+
+// Drop stores a carryover durably, and then deletes the events that it stands for. A shorter log goes on behind it. A
+// carryover that ends at or before First changes nothing. The caller has checked the carryover against a statement.
+func (l *EventLog) Drop(c *carryover.Carryover) error {
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	if c.Size() <= l.archived.Size {
+		return nil
+	}
+	if err := l.checkStandsFor(c); err != nil {
+		return err
+	}
+	a := archived{c.Size(), c.Sum(), int64(len(c.Bytes())), statement.HashOf(c.Bytes()), int64(len(c.Kept()))}
+	if err := l.writeSealed(a.path(l.dir), c.Bytes(), keptRows(c)); err != nil {
+		return err
+	}
+	if err := atomicfile.RemoveNoSync(l.bundlePath(l.tail / audit.Width)); err != nil { // of a sealing that was cut short
+		return err
+	}
+	err := l.commit(func(tx *bbolt.Tx) error {
+		if err := tx.Bucket(bucketSums).Put(key(a.Size-1), a.Sum[:]); err != nil {
+			return err
+		}
+		return tx.Bucket(bucketDisk).Put(keyArchived, encodeChecked(keyArchived, a))
+	}, func() {
+		if l.archived, l.tail = a, max(l.tail, a.Size); l.Len() < a.Size {
+			l.sum = a.Sum
+			l.size.Store(a.Size)
+		}
+	})
+	if err == nil {
+		err = l.removeLeftovers()
+	}
+	for isDone := false; err == nil && !isDone; {
+		isDone, err = l.removeArchived()
+	}
+	return err
+}
+
+// checkStandsFor refuses a carryover of other events than the log has.
+func (l *EventLog) checkStandsFor(c *carryover.Carryover) error {
+	if c.Size() > l.Len() {
+		return nil
+	}
+	sum, err := l.Sum(c.Size())
+	if err == nil && sum != c.Sum() {
+		err = fmt.Errorf("the carryover stands for other events than the first %d here: %w", c.Size(), errDiffers)
+	}
+	return l.noting(err)
+}

@@ -1,0 +1,210 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"go.etcd.io/bbolt"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+)
+
+const (
+	// pruneMax is how many sealed events are deleted from events.db in place. bbolt gives no pages back, and writes the
+	// list of its free ones with each commit. So beyond this the file is written anew.
+	pruneMax = 4 * audit.Width
+	// removeMax is how many archived bundles are removed in one step.
+	removeMax = 1024
+	// rewrittenFile is the name of the next events.db until it is complete.
+	rewrittenFile = EventsFile + ".new"
+)
+
+// Compact takes one short step towards a log that has each full bundle in a compressed file and nowhere else, and
+// reports whether it has got there. From the first call on, large events are compressed when they are appended. Builds
+// before 0.3.0 cannot read the result. A kill or a full disk at any moment loses nothing, and the next call goes on.
+func (l *EventLog) Compact() (isDone bool, err error) {
+	l.compresses.Store(true)
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	if isDone, err = l.removeArchived(); err != nil || !isDone {
+		return false, l.noting(err)
+	}
+	from, err := l.firstKey(bucketEvents, l.tail)
+	if err != nil {
+		return false, l.noting(err)
+	}
+	if l.tail+audit.Width <= l.Len() {
+		// On a full disk, what was sealed so far makes room in events.db.
+		if err = l.sealNext(); !isFull(err) || from == l.tail {
+			return false, l.noting(err)
+		}
+	}
+	switch {
+	case from == l.tail:
+		return true, nil
+	case l.tail-from <= pruneMax:
+		return false, l.noting(l.prune())
+	}
+	return false, l.noting(l.rewrite())
+}
+
+// commit writes events.db, and then changes the fields that say the same. The caller holds compacting.
+func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	if err := guarded(func() error { return l.db.Update(write) }); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change()
+	return nil
+}
+
+// firstKey returns the lowest key of a bucket, or atMost if none is lower.
+func (l *EventLog) firstKey(bucket []byte, atMost uint64) (first uint64, err error) {
+	first = atMost
+	err = l.view(func(tx *bbolt.Tx) error {
+		if b := tx.Bucket(bucket); b != nil {
+			if k, _ := b.Cursor().First(); k != nil {
+				first = min(first, binary.BigEndian.Uint64(k))
+			}
+		}
+		return nil
+	})
+	return first, err
+}
+
+// prune deletes from events.db what is before the tail, but for the sum that the tail goes on from.
+func (l *EventLog) prune() error {
+	return l.update(func(tx *bbolt.Tx) error {
+		return errors.Join(deleteBefore(tx.Bucket(bucketEvents), l.tail), deleteBefore(tx.Bucket(bucketSums), l.tail-1))
+	})
+}
+
+func deleteBefore(b *bbolt.Bucket, end uint64) error {
+	var keys [][]byte
+	at := b.Cursor()
+	for k, _ := at.First(); k != nil && bytes.Compare(k, key(end)) < 0; k, _ = at.Next() {
+		keys = append(keys, k) // a cursor that deletes skips keys
+	}
+	for _, k := range keys {
+		if err := b.Delete(k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeArchived removes some files of archived bundles, and then their rows, so that a kill leaves none behind.
+func (l *EventLog) removeArchived() (isDone bool, err error) {
+	end := l.archived.Size / audit.Width
+	from, err := l.firstKey(bucketBundles, end)
+	if err != nil || from == end {
+		return err == nil, err
+	}
+	end = min(end, from+removeMax)
+	for n := from; n < end; n++ {
+		if err := atomicfile.RemoveNoSync(l.bundlePath(n)); err != nil {
+			return false, err
+		}
+	}
+	_ = os.Remove(filepath.Dir(l.bundlePath(from))) // stays while it holds another
+	return false, l.update(func(tx *bbolt.Tx) error { return deleteBefore(tx.Bucket(bucketBundles), end) })
+}
+
+// removeLeftovers removes unfinished files, and the carryovers that are not in force.
+func (l *EventLog) removeLeftovers() error {
+	dir := filepath.Join(l.dir, EventsDir)
+	listed, err := os.ReadDir(dir) // 2 000 names at most, and one for each 256 million events
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return orNoRoom(err)
+	}
+	all := []error{atomicfile.RemoveNoSync(filepath.Join(l.dir, rewrittenFile))}
+	for _, entry := range listed {
+		path := filepath.Join(dir, entry.Name())
+		isOutdated := strings.HasPrefix(entry.Name(), carryoverPrefix) && path != l.archived.path(l.dir)
+		if isOutdated || entry.Name() == unfinishedFile {
+			all = append(all, os.Remove(path))
+		}
+	}
+	return errors.Join(all...)
+}
+
+// rewrite replaces events.db by a file without what is before the tail. Appends wait while the rest is copied; reads do
+// not. The caller holds compacting.
+func (l *EventLog) rewrite() error {
+	dir, err := os.Open(l.dir) // now: after the rename nothing may fail for want of a descriptor
+	if err != nil {
+		return orNoRoom(err)
+	}
+	defer dir.Close()
+	old := l.db
+	err = l.replaceDatabase(dir)
+	if l.db != old {
+		err = errors.Join(err, old.Close()) // may take long: it frees the blocks
+	}
+	return err
+}
+
+func (l *EventLog) replaceDatabase(dir *os.File) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	path := filepath.Join(l.dir, rewrittenFile)
+	db, err := l.copyTo(path)
+	if err == nil {
+		if err = os.Rename(path, filepath.Join(l.dir, EventsFile)); err != nil {
+			_ = db.Close()
+		}
+	}
+	if err != nil {
+		return errors.Join(orNoRoom(err), atomicfile.RemoveNoSync(path))
+	}
+	l.mu.Lock()
+	l.db = db
+	l.mu.Unlock()
+	return dir.Sync() // before the next append
+}
+
+// copyTo makes a database with what the log needs, and with its reserve.
+func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
+	if freeBytes(l.dir) < reserveBytes+floorBytes {
+		return nil, errNoRoom
+	}
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout})
+	if err != nil {
+		return nil, err
+	}
+	from := map[string][]byte{string(bucketEvents): key(l.tail), string(bucketSums): key(l.tail - 1)}
+	err = l.view(func(old *bbolt.Tx) error {
+		return db.Update(func(tx *bbolt.Tx) error {
+			return old.ForEach(func(name []byte, b *bbolt.Bucket) error { return copyBucket(tx, name, b, from[string(name)]) })
+		})
+	})
+	if err == nil {
+		err = reserveIn(path)
+	}
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return db, nil
+}
+
+func copyBucket(tx *bbolt.Tx, name []byte, old *bbolt.Bucket, from []byte) error {
+	b, err := tx.CreateBucket(name)
+	if err != nil {
+		return err
+	}
+	b.FillPercent = 1
+	at := old.Cursor()
+	for k, value := at.Seek(from); k != nil && err == nil; k, value = at.Next() {
+		err = b.Put(k, value)
+	}
+	return err
+}

@@ -1,0 +1,207 @@
+package storage
+
+import (
+	"compress/gzip"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"iter"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.etcd.io/bbolt"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// memberBytes is how many bytes of small events are compressed together. To read one of them inflates all.
+const memberBytes = 64 << 10
+
+// sealedBundle is what events.db keeps of a bundle's file.
+type sealedBundle struct {
+	before  statement.Hash // the sum of the events before the bundle
+	members []member
+}
+
+// member is one gzip member of a bundle's file.
+type member struct {
+	Events uint16
+	Bytes  uint32
+	CRC    uint32         // of these bytes: gzip's own leaves out its header and its padding
+	Sum    statement.Hash // after its last event
+}
+
+func (b sealedBundle) encode(n uint64) []byte {
+	data, _ := binary.Append(b.before[:], binary.BigEndian, b.members) // of a fixed size
+	return withCRC(key(n), data)
+}
+
+// readBundle reads what is kept of a sealed bundle. The caller holds a lock.
+func (l *EventLog) readBundle(n uint64) (b sealedBundle, err error) {
+	values, err := l.values(bucketBundles, n, n+1)
+	if err != nil {
+		return b, err
+	}
+	data, isIntact := withoutCRC(key(n), values[0])
+	if !isIntact || len(data) < len(b.before) {
+		return b, fmt.Errorf("%s: the checksums of bundle %d were altered: %w", EventsFile, n, ErrDamaged)
+	}
+	data = data[copy(b.before[:], data):]
+	b.members = make([]member, len(data)/binary.Size(member{}))
+	_, err = binary.Decode(data, binary.BigEndian, b.members)
+	return b, err
+}
+
+// sealedEnd returns the index behind the last sealed bundle.
+func sealedEnd(tx *bbolt.Tx) uint64 {
+	if bundles := tx.Bucket(bucketBundles); bundles != nil {
+		return length(bundles) * audit.Width
+	}
+	return 0
+}
+
+// bundlePath returns the name of a bundle's file: events/000.gz, events/x001/067.gz.
+func (l *EventLog) bundlePath(n uint64) string {
+	inRecord := audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: audit.Width})
+	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inRecord, "tile/entries/")+tiles.GzipSuffix)
+}
+
+// sealedEvents are the events of some members.
+type sealedEvents struct {
+	first  uint64
+	before statement.Hash
+	events [][]byte
+}
+
+// readSealed reads and checks the members that hold the events from index to end. The caller holds a lock.
+func (l *EventLog) readSealed(index, end uint64) (sealedEvents, error) {
+	b, err := l.readBundle(index / audit.Width)
+	if err != nil {
+		return sealedEvents{}, err
+	}
+	read, offset := sealedEvents{first: tiles.First(index), before: b.before}, int64(0)
+	for read.first+uint64(b.members[0].Events) <= index {
+		m := b.members[0]
+		read.first, read.before, offset, b.members = read.first+uint64(m.Events), m.Sum, offset+int64(m.Bytes), b.members[1:]
+	}
+	file, err := openSealed(l.bundlePath(index / audit.Width))
+	if err != nil {
+		return read, err
+	}
+	defer file.Close()
+	for sum := read.before; read.first+uint64(len(read.events)) < end; b.members = b.members[1:] {
+		m := b.members[0]
+		data, err := file.read(offset, int64(m.Bytes))
+		if err != nil {
+			return read, err
+		}
+		events, err := tiles.InflateLeaves(data, int(m.Events))
+		if sum = sumAfter(sum, events); err != nil || sum != m.Sum || crc32.ChecksumIEEE(data) != m.CRC {
+			return read, file.altered()
+		}
+		read.events, offset = append(read.events, events...), offset+int64(m.Bytes)
+	}
+	return read, nil
+}
+
+// sealNext moves the tail's first bundle into a file. Its events stay in events.db until they are pruned. The caller
+// holds compacting.
+func (l *EventLog) sealNext() error {
+	n := l.tail / audit.Width
+	b, data, err := l.compressNext()
+	if err == nil {
+		err = l.writeSealed(l.bundlePath(n), data)
+	}
+	if err != nil {
+		return err
+	}
+	return l.commit(func(tx *bbolt.Tx) error {
+		bundles, err := tx.CreateBucketIfNotExists(bucketBundles)
+		if err != nil {
+			return err
+		}
+		return putValues(bundles, n, [][]byte{b.encode(n)})
+	}, func() { l.tail += audit.Width })
+}
+
+// compressNext returns the file of the tail's first bundle.
+func (l *EventLog) compressNext() (b sealedBundle, data []byte, err error) {
+	events, values, err := l.readTail(l.tail, l.tail+audit.Width)
+	if err == nil {
+		b.before, err = l.tailSum(l.tail)
+	}
+	if err != nil {
+		return b, nil, err
+	}
+	sum := b.before
+	for group := range groups(values) {
+		from := len(data)
+		data = appendMember(data, gzip.DefaultCompression, group)
+		for range group {
+			sum, events = event.NextSum(sum, events[0]), events[1:]
+		}
+		b.members = append(b.members, member{uint16(len(group)), uint32(len(data) - from), crc32.ChecksumIEEE(data[from:]), sum})
+	}
+	return b, data, nil
+}
+
+// groups yields the values of the tail that make one member each.
+func groups(values [][]byte) iter.Seq[[][]byte] {
+	return func(yield func([][]byte) bool) {
+		for len(values) > 0 {
+			n, size := 1, len(values[0])
+			for n < len(values) && !isMember(values[0]) && !isMember(values[n]) && size+len(values[n]) <= memberBytes {
+				n, size = n+1, size+len(values[n])
+			}
+			if !yield(values[:n]) {
+				return
+			}
+			values = values[n:]
+		}
+	}
+}
+
+func appendMember(to []byte, level int, group [][]byte) []byte {
+	if isMember(group[0]) {
+		return append(to, group[0]...)
+	}
+	return tiles.Compress(to, level, group...)
+}
+
+// SealedBundles returns which bundles have a file: those from first to end.
+func (l *EventLog) SealedBundles() (first, end uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.archived.Size / audit.Width, l.tail / audit.Width
+}
+
+// Bundle returns the first width events of a bundle, as a gzip file with the bytes that the record defines. For a sealed
+// bundle it returns the path of a file with all of its events instead, which nobody may write to. Bundle compresses
+// nothing and checks nothing.
+func (l *EventLog) Bundle(n, width uint64) (data []byte, path string, err error) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	switch index := n * audit.Width; {
+	case index < l.archived.Size:
+		return nil, "", errArchived(index)
+	case index < l.tail:
+		return nil, l.bundlePath(n), nil
+	case index+width > l.Len():
+		return nil, "", fmt.Errorf("the event log ends at %d, before event %d", l.Len(), index+width)
+	}
+	values, err := l.values(bucketEvents, n*audit.Width, n*audit.Width+width)
+	size := 0
+	for _, value := range values {
+		size += len(value) + 64
+	}
+	data = slices.Grow(data, size)
+	for group := range groups(values) {
+		data = appendMember(data, gzip.NoCompression, group)
+	}
+	return data, "", l.noting(err)
+}
