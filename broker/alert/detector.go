@@ -81,7 +81,7 @@ func (d *Detector) Observe(e event.Event) summary.Event {
 	if filed, is := e.(*event.RequestFiled); is {
 		d.observeFiled(filed)
 	} else if r := d.Requests[row.Request]; r != nil {
-		r.Last, row.Person, row.Role = row.Index, r.Person, r.Role
+		row.Person, row.Role = r.Person, r.Role
 		d.observeRequest(e, row.Request, r)
 	}
 	if reported, is := e.(*event.HostReported); is {

@@ -42,7 +42,7 @@ func (d *Detector) observeRestore() {
 }
 
 func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
-	h, report := getOrAdd(d.Hosts, e.Host), summary.Body[statement.Report](e.Proof)
+	h, report := getOrAdd(d.Hosts, e.Host), row.Report()
 	h.Reported, h.Silent = e.At, false
 	about, items := Alert{Host: e.Host, Next: "on the host: pim-hostd doctor"}, summary.Some(report.Items, "; ")
 	if e.Missed > 0 && !h.Restored {
@@ -69,8 +69,12 @@ func (d *Detector) observeReport(e *event.HostReported, row summary.Event) {
 		delete(d.Logins, summary.EntryID(report.Session, e.Host))
 	case statement.HostDrilled:
 		d.observeDrilled(h, about, report.Items)
-	case statement.SessionRecorded:
-		d.observeAnchor(report, about, row)
+	case statement.SessionRecorded, statement.ReportsBatched:
+		for _, one := range report.Each() {
+			if one.What == statement.SessionRecorded {
+				d.observeAnchor(one, about, row)
+			}
+		}
 	case statement.LogRefused:
 		about.Next = "pim-ssh audit verify"
 		d.occurred(policy.RecordContradicted, about, "a broker showed %s a record that contradicts an earlier one: %s", e.Host, report.Why)

@@ -15,7 +15,6 @@ import (
 // Request is what the rules know of a request and its grant.
 type Request struct {
 	Index       uint64 // of its first event
-	Last        uint64 // of its last one
 	At          statement.Time
 	Person      statement.Person
 	Role        statement.RoleName
@@ -35,7 +34,7 @@ func (r *Request) alert(id broker.RequestID) Alert {
 }
 
 func (d *Detector) observeFiled(e *event.RequestFiled) {
-	r := &Request{Index: e.Index, Last: e.Index, At: e.At, Person: e.Person, Role: e.Role,
+	r := &Request{Index: e.Index, At: e.At, Person: e.Person, Role: e.Role,
 		Network: networkOf(e.Checks.Source)}
 	d.Requests[e.Request] = r
 	usual, about := getOrAdd(d.People, e.Person), r.alert(e.Request)

@@ -61,10 +61,11 @@ type Deliveries map[string]Delivery
 
 // Delivery is the cursor of one address. The leader moves it, and the other brokers copy it.
 type Delivery struct {
-	Since   statement.Time `json:"since"`  // when the address was added: nothing older is sent
-	Epoch   uint64         `json:"epoch"`  // to which the cursor belongs
-	Events  uint64         `json:"events"` // that are dealt with
-	Alerts  int            `json:"alerts"` // after the last of these
+	Since   statement.Time `json:"since"`            // when the address was added: nothing older is sent
+	Epoch   uint64         `json:"epoch"`            // to which the cursor belongs
+	Events  uint64         `json:"events"`           // that are dealt with
+	Alerts  int            `json:"alerts"`           // after the last of these
+	Reports int            `json:"reports,omitzero"` // of the next event, if that is a batch
 	Changes uint64         `json:"changes"`
 
 	Sent     uint64         `json:"sent"`
@@ -92,8 +93,9 @@ type Ahead struct {
 
 // Position is a place among events and alerts.
 type Position struct {
-	Events uint64 `json:"events"`
-	Alerts int    `json:"alerts"`
+	Events  uint64 `json:"events"`
+	Alerts  int    `json:"alerts"`
+	Reports int    `json:"reports,omitzero"` // before it in the next event, if that is a batch
 }
 
 // GivenUp is a message that was never delivered.

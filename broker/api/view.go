@@ -180,7 +180,7 @@ type BlockedKeys struct {
 
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
-	Reports []statement.Proof `json:"reports"`
+	Reports []statement.Proof `json:"reports"`        // statement.Report.Each yields the reports in a batch
 	After   uint64            `json:"after,omitzero"` // the record was read up to this event only: ask again with it
 }
 

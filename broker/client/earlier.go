@@ -75,15 +75,37 @@ func (c *Client) verifyEarlier(shown summary.Earlier, of Request) Earlier {
 		}
 		for _, proof := range claimed.Reports[:min(len(claimed.Reports), maxEarlierReports)] {
 			r := summary.Body[statement.Report](proof)
-			if text := summary.NotableText(r); text != "" && r.Grant == string(g.ID) {
-				g.Reports = append(g.Reports, EarlierReport{r.At, r.Host, r.What, r.Account, text,
-					grant != nil && c.isSignedUnder(*grant, proof, r, shown.Enrolments[r.Host])})
+			if r.Grant != string(g.ID) {
+				continue
+			}
+			isVerified := grant != nil && c.isSignedUnder(*grant, proof, r, shown.Enrolments[r.Host])
+			for _, one := range r.Each() {
+				if text := summary.NotableText(one); text != "" {
+					g.Reports = append(g.Reports, EarlierReport{one.At, one.Host, one.What, one.Account, text, isVerified})
+				}
 			}
 		}
+		g.Reports = withLastCommands(g.Reports)
 		e.Grants = append(e.Grants, g)
 	}
 	slices.SortStableFunc(e.Grants, func(a, b EarlierGrant) int { return cmp.Compare(b.From, a.From) })
 	return e
+}
+
+// withLastCommands leaves out the older sudo commands, which a batch brings along.
+func withLastCommands(reports []EarlierReport) []EarlierReport {
+	var kept []EarlierReport
+	commands := 0
+	for _, r := range slices.Backward(reports) {
+		if r.What == statement.CommandRan {
+			commands++
+		}
+		if r.What != statement.CommandRan || commands <= summary.EarlierOfKind {
+			kept = append(kept, r)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
 }
 
 // proveOutline replaces what a dossier proves of an outline.

@@ -13,9 +13,9 @@ import (
 // Limits of Earlier: of what it tells, and of what it reads for that.
 const (
 	maxEarlier     = 5
-	maxOfKind      = 5   // sudo commands of one grant; so many refusals, and reports of residue
-	maxLookedAt    = 200 // requests, which include those that the person decided
-	maxReportsRead = 500 // of one grant
+	maxLookedAt    = 200     // requests, which include those that the person decided
+	maxReportsRead = 500     // events of one grant
+	maxBytesRead   = 4 << 20 // of their statements
 )
 
 // Earlier returns the last grants that a request's person had under its role, since summary.EarlierPeriod before now.
@@ -71,13 +71,12 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 	}
 	g := &summary.EarlierGrant{Dossier: broker.Dossier{Request: filed.Proof}}
 	sum, scope := summary.NewAccesses(summary.Question{}), summary.GrantScope{Filed: t.First}
-	var indexes []uint64
-	indexes, g.Partial = t.withLastReports(maxReportsRead)
-	for _, index := range indexes {
-		ev, err := h.Event(index)
-		if err != nil {
-			return nil, err
-		}
+	var events []event.Event
+	if events, g.Partial, err = h.withLastReports(t); err != nil {
+		return nil, err
+	}
+	for _, ev := range events {
+		row := summary.Of(ev)
 		switch e := ev.(type) {
 		case *event.DecisionFiled:
 			g.Dossier.Decisions = append(g.Dossier.Decisions, e.Proof)
@@ -87,9 +86,9 @@ func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement
 			if !scope.HasReporter(e, h.enrolmentOf(e.Host)) {
 				continue
 			}
-			g.Keep(e.Proof, maxOfKind)
+			g.Keep(e.Proof, row.Report())
 		}
-		sum.Add(ev, summary.Of(ev))
+		sum.Add(ev, row)
 	}
 	found := sum.Answer(nil, now)
 	if len(found) == 0 {
@@ -108,19 +107,23 @@ func (h *History) haveSameAsker(a, b *event.RequestFiled) bool {
 	return x != nil && y != nil && x.Subject != "" && x.Issuer == y.Issuer && x.Subject == y.Subject
 }
 
-// withLastReports returns the indexes of a thread's events, with no more than so many of those about hosts.
-func (t thread) withLastReports(limit int) (indexes []uint64, isPartial bool) {
-	excess := -limit
-	for flagged := range t.Events.all {
-		excess += int(flagged % 2)
-	}
-	isPartial = excess > 0
-	for flagged := range t.Events.all {
-		if excess -= int(flagged % 2); flagged%2 == 0 || excess < 0 {
-			indexes = append(indexes, flagged/2)
+// withLastReports reads a thread's events, but of those about hosts only the last ones.
+func (h *History) withLastReports(t thread) (events []event.Event, isPartial bool, err error) {
+	reports, size := 0, 0
+	for _, flagged := range slices.Backward(slices.Collect(t.Events.all)) {
+		if reports += int(flagged % 2); flagged%2 == 1 && (reports > maxReportsRead || size > maxBytesRead) {
+			isPartial = true
+			continue
 		}
+		e, err := h.Event(flagged / 2)
+		if err != nil {
+			return nil, false, err
+		}
+		proof, _ := event.ProofOf(e)
+		events, size = append(events, e), size+len(proof.Payload)
 	}
-	return indexes, isPartial
+	slices.Reverse(events)
+	return events, isPartial, nil
 }
 
 // enrolmentOf returns a host's latest enrolment; the zero one if it has none.

@@ -121,11 +121,12 @@ func (x *index) add(e event.Event, row summary.Event, doc *policy.Document) {
 func (x *index) threadOf(row summary.Event) (n int, found bool) {
 	n, found = x.numbers[row.Thread()]
 	begins := row.BeginsThread()
-	if !begins && (found || row.At.Sub(row.When()) < summary.Prompt) {
+	first, last := row.Span()
+	if !begins && (found || row.At.Sub(first) < summary.Prompt) {
 		return n, found
 	}
 	n = len(x.Threads)
-	x.Threads = append(x.Threads, thread{First: row.Index, From: int64(row.When()), Until: int64(row.When())})
+	x.Threads = append(x.Threads, thread{First: row.Index, From: int64(first), Until: int64(last)})
 	if begins {
 		x.Threads[n].ID, x.numbers[row.Thread()] = row.Thread(), n
 	}
@@ -134,7 +135,9 @@ func (x *index) threadOf(row summary.Event) (n int, found bool) {
 
 func (x *index) addToThread(n int, ev event.Event, row summary.Event) {
 	t := &x.Threads[n]
-	t.cover(row.When())
+	first, last := row.Span()
+	t.cover(first)
+	t.cover(last)
 	switch e := ev.(type) {
 	case *event.RequestFiled:
 		if t.ByLabel = len(row.Hosts) == 0; t.ByLabel {

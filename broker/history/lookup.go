@@ -19,6 +19,24 @@ func (h *History) EventsFor(l summary.Lookup, from uint64, limit int) []uint64 {
 	return h.derived.Index.find(l, h.derived.Detector.Events).from(from, limit)
 }
 
+// ReportsOf returns the indexes of at most limit events after an index that are about the hosts of a request's grant:
+// the reports that name it, whoever sent them, and some enrolments.
+func (h *History) ReportsOf(id broker.RequestID, after uint64, limit int) []uint64 {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	var found []uint64
+	if n, known := h.derived.Index.numbers[string(id)]; known {
+		for flagged := range h.derived.Index.Threads[n].Events.all {
+			if flagged%2 == 1 && flagged/2 > after {
+				found = append(found, flagged/2)
+			}
+		}
+	}
+	slices.Sort(found)
+	found = slices.Compact(found)
+	return found[:min(len(found), limit)]
+}
+
 // Revocation returns the event that revoked a grant; nil if none did.
 func (h *History) Revocation(id broker.GrantID) (*event.GrantRevoked, error) {
 	return eventIn[*event.GrantRevoked](h, id.Stem().Request())

@@ -16,16 +16,18 @@ import (
 
 // Position is a place among events and alerts. The zero value is before the first event.
 type Position struct {
-	Events uint64 `json:"events"` // before it
-	Alerts int    `json:"alerts"` // between the last of these and it
+	Events  uint64 `json:"events"`           // before it
+	Alerts  int    `json:"alerts"`           // between the last of these and it
+	Reports int    `json:"reports,omitzero"` // before it in the next event, if that is a batch
 }
 
 // Compare orders positions.
 func (p Position) Compare(other Position) int {
-	return cmp.Or(cmp.Compare(p.Events, other.Events), cmp.Compare(p.Alerts, other.Alerts))
+	return cmp.Or(cmp.Compare(p.Events, other.Events), cmp.Compare(p.Reports, other.Reports),
+		cmp.Compare(p.Alerts, other.Alerts))
 }
 
-// Row is an event or an alert, with the position after it.
+// Row is an event, a report in a batch or an alert, with the position after it.
 type Row struct {
 	summary.Event
 	End Position
@@ -33,7 +35,7 @@ type Row struct {
 
 // End returns the position after all that was read.
 func (h *History) End() (end Position) {
-	h.WithDetector(func(d *alert.Detector) { end = Position{d.Events, d.Raised} })
+	h.WithDetector(func(d *alert.Detector) { end = Position{Events: d.Events, Alerts: d.Raised} })
 	return end
 }
 
@@ -49,17 +51,32 @@ func (h *History) Rows(after Position) ([]Row, error) {
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, Row{row, Position{index + 1, 0}})
+		for one := range row.Each {
+			if within := (Position{Events: index, Reports: one.Place()}); one.Place() == 0 || one.Place() == row.Count() {
+				rows = append(rows, Row{one, Position{Events: index + 1}})
+			} else if within.Compare(after) > 0 {
+				rows = append(rows, Row{one, within})
+			}
+		}
+		if len(rows) >= batchSize {
+			end = index + 1
+		}
 	}
 	h.WithDetector(func(d *alert.Detector) {
 		for _, a := range d.After(statement.AlertID{Event: max(after.Events, 1) - 1, N: after.Alerts}) {
 			if a.ID.Event >= end {
 				break
 			}
-			rows = append(rows, Row{a.Summary(), Position{a.ID.Event + 1, a.ID.N}})
+			rows = append(rows, Row{a.Summary(), Position{Events: a.ID.Event + 1, Alerts: a.ID.N}})
 		}
 	})
 	slices.SortFunc(rows, func(a, b Row) int { return a.End.Compare(b.End) })
+	for i := range rows {
+		if rows[i].End.Reports > 0 { // the alerts before a batch stay behind
+			rows[i].End.Alerts = after.Alerts
+		}
+		after = rows[i].End
+	}
 	return rows, nil
 }
 

@@ -25,7 +25,7 @@ type cursors struct {
 }
 
 func positionOf(d api.Delivery) history.Position {
-	return history.Position{Events: d.Events, Alerts: d.Alerts}
+	return history.Position{Events: d.Events, Alerts: d.Alerts, Reports: d.Reports}
 }
 
 func earlier(a, b history.Position) history.Position {
@@ -96,7 +96,7 @@ func (c *cursors) merge(others api.Deliveries, end history.Position) {
 			continue
 		}
 		if positionOf(theirs).Compare(end) > 0 {
-			theirs.Events, theirs.Alerts = end.Events, end.Alerts
+			theirs.Events, theirs.Alerts, theirs.Reports = end.Events, end.Alerts, end.Reports
 		}
 		if a := theirs.Ahead; a != nil {
 			within := func(p api.Position) api.Position { return api.Position(earlier(history.Position(p), end)) }

@@ -206,7 +206,7 @@ func (q *queue) moveCursor(d *api.Delivery) {
 	if len(q.critical) > 0 && (d.Waiting == 0 || q.critical[0].At < d.Waiting) {
 		d.Waiting = q.critical[0].At
 	}
-	d.Epoch, d.Events, d.Alerts = q.epoch.Number, at.Events, at.Alerts
+	d.Epoch, d.Events, d.Alerts, d.Reports = q.epoch.Number, at.Events, at.Alerts, at.Reports
 }
 
 // ahead returns what was sent beyond the cursor, so that one recipient who fails makes the next leader repeat nothing

@@ -1,10 +1,7 @@
 package server
 
 import (
-	"bytes"
 	"net/http"
-
-	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -15,12 +12,11 @@ import (
 
 // Limits of one page of activity.
 const (
-	eventsPerPage  = 8 * historyPage
-	reportsPerPage = 100
+	reportsPerPage     = 100
+	reportBytesPerPage = 1 << 20 // of payloads, and one more
 )
 
-// activity answers GET /v1/activity/{id}. The state has no reports of sessions, so it reads the record from the grant's
-// first event to its last.
+// activity answers GET /v1/activity/{id}. The state has no reports of sessions, so it reads them from the record.
 func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	id := broker.GrantID(r.PathValue("id"))
 	after, _, err := number(r, "after")
@@ -30,8 +26,7 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesActivity(id) }); err != nil {
 		return nil, err
 	}
-	known, _ := s.history.Request(id.Stem().Request())
-	return s.readActivity(id, max(after, known.Index), known.Last+1, knownRules(r))
+	return s.readActivity(id, after, knownRules(r))
 }
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.
@@ -42,27 +37,29 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
 }
 
-func (s *Server) readActivity(id broker.GrantID, after, events uint64, rules int) (api.Activity, error) {
+// readActivity leaves out anchors and batches for a caller who knows only rules before 6, and could not read them.
+func (s *Server) readActivity(id broker.GrantID, after uint64, rules int) (api.Activity, error) {
 	var page api.Activity
-	member := []byte(`"grant":"` + id + `"`)
-	for read := 0; after < events-1; {
-		leaves, _, err := s.cluster.Events(after+1, historyPage)
-		if err != nil || len(leaves) == 0 {
+	size := 0
+	for read, index := range s.history.ReportsOf(id.Stem().Request(), after, reportsPerPage+1) {
+		if read == reportsPerPage || size >= reportBytesPerPage {
+			page.After = after
+			break
+		}
+		e, err := s.history.Event(index)
+		if err != nil {
 			return page, err
 		}
-		for _, leaf := range leaves {
-			if read == eventsPerPage || len(page.Reports) == reportsPerPage {
-				page.After = after
-				return page, nil
-			}
-			after, read = after+1, read+1
-			var e event.HostReported
-			if event.MayBeKind(leaf, "HostReported") && json.Unmarshal(leaf, &e) == nil &&
-				bytes.Contains(e.Proof.Payload, member) && s.history.CountsFor(&e, id.Stem().Request()) &&
-				(rules >= 6 || summary.Body[statement.Report](e.Proof).What != statement.SessionRecorded) {
+		after = index
+		if e, is := e.(*event.HostReported); is && s.history.CountsFor(e, id.Stem().Request()) {
+			if size += len(e.Proof.Payload); rules >= 6 || isBeforeRules6(summary.Body[statement.Report](e.Proof).What) {
 				page.Reports = append(page.Reports, e.Proof)
 			}
 		}
 	}
 	return page, nil
+}
+
+func isBeforeRules6(what statement.ReportWhat) bool {
+	return what != statement.SessionRecorded && what != statement.ReportsBatched
 }

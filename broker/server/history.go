@@ -20,6 +20,7 @@ import (
 const (
 	historyReadTime = time.Second // for which a caller waits until the history has read the log
 	historyPage     = 1024
+	indexesPerPage  = 8 * historyPage
 )
 
 func (s *Server) updateHistory(ctx context.Context) error {
@@ -118,7 +119,7 @@ func (s *Server) eventsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
 		return nil, err
 	}
-	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, 8*historyPage)}, nil
+	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, indexesPerPage)}, nil
 }
 
 func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any, error) {

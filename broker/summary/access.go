@@ -196,11 +196,14 @@ func (s *Accesses) Add(ev event.Event, row Event) {
 	case *event.GrantReviewed, *event.EntryReviewed:
 		a.ReviewedBy, a.Review = statement.Person(row.Actor), row.Why
 	case *event.HostReported:
-		a.addReport(row, *row.report)
+		for _, r := range row.report.Each() {
+			a.addReport(row, r)
+		}
 	}
 }
 
 func (a *Access) addReport(row Event, r statement.Report) {
+	row.Happened = cmp.Or(r.At, row.At)
 	a.recorded.add(row.Hosts[0], r)
 	switch r.What {
 	case statement.SessionOpened:

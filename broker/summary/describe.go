@@ -70,7 +70,8 @@ func Describe(ev event.Event) Description {
 	case *event.SubjectUnblocked:
 		return Description{string(e.Person), "", "unblocks " + subjectBlockText(e.Proof)}
 	case *event.HostReported:
-		return describeReport(e)
+		row := Of(e)
+		return Description{row.Actor, row.Request.Stem(), row.What}
 	case *event.BrokerAdded:
 		as := "as a voter"
 		if e.Watching {
@@ -171,22 +172,15 @@ func blockText(b statement.Block) string {
 	return fmt.Sprintf("%s of %s: %s", strings.Join(keys, ", "), b.Of, b.Why)
 }
 
-func describeReport(e *event.HostReported) Description {
-	var report statement.Report
-	if err := statement.DecodeStrict(e.Proof.Payload, &report); err != nil {
-		return Description{Who: string(e.Host), What: "sent a report that cannot be read"}
-	}
-	text := Description{Who: string(e.Host), What: reportText(report)}
+func describeReport(report statement.Report, missed uint64) string {
+	what := reportText(report)
 	if report.Account != "" && !report.What.Entry() && report.What != statement.SessionRecorded {
-		text.What += " for " + string(report.Account)
+		what += " for " + string(report.Account)
 	}
-	if grant, is := strings.CutPrefix(report.Grant, "g-"); is {
-		text.Stem = broker.Stem(grant)
+	if missed > 0 {
+		what = count(missed, "report", "reports") + " before it never came; " + what
 	}
-	if e.Missed > 0 {
-		text.What = count(e.Missed, "report", "reports") + " before it never came; " + text.What
-	}
-	return text
+	return what
 }
 
 // reportText describes a host's report.
@@ -199,6 +193,8 @@ func reportText(r statement.Report) string {
 			count(r.Processes, "process", "processes"), cmp.Or(r.Why, "over"))
 	case statement.SessionRecorded:
 		return anchorText(r)
+	case statement.ReportsBatched:
+		return batchText(r)
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:

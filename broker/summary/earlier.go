@@ -22,9 +22,9 @@ type Earlier struct {
 type EarlierGrant struct {
 	Outline `json:",embed"`
 	Dossier broker.Dossier    `json:"dossier"`
-	Reports []statement.Proof `json:"reports"` // the last sudo commands, refusals and reports of residue
+	Reports []statement.Proof `json:"reports"` // that hold the last sudo commands, refusals and reports of residue
 
-	kinds []statement.ReportWhat // of Reports
+	notable [][]statement.ReportWhat // in each of Reports
 }
 
 // Outline is an Access in short. The fields of the same name mean the same.
@@ -48,16 +48,30 @@ type Outline struct {
 	Partial  bool             `json:"partial,omitzero"` // only the last reports were counted
 }
 
-// Keep adds a report if it is a sudo command, a refusal or residue, and keeps the last so many of its kind.
-func (g *EarlierGrant) Keep(proof statement.Proof, limit int) {
-	r := Body[statement.Report](proof)
-	if NotableText(r) == "" {
+// EarlierOfKind is how many sudo commands of one grant an approver sees; so many refusals, and reports of residue.
+const EarlierOfKind = 5
+
+// Keep adds a report that has a sudo command, a refusal or residue. It keeps those that hold the last EarlierOfKind of
+// each kind.
+func (g *EarlierGrant) Keep(proof statement.Proof, report statement.Report) {
+	var kinds []statement.ReportWhat // all the same: a batch has no refusals and no residue
+	for _, r := range report.Each() {
+		if NotableText(r) != "" {
+			kinds = append(kinds, r.What)
+		}
+	}
+	if len(kinds) == 0 {
 		return
 	}
-	g.Reports, g.kinds = append(g.Reports, proof), append(g.kinds, r.What)
-	if len(slices.DeleteFunc(slices.Clone(g.kinds), func(what statement.ReportWhat) bool { return what != r.What })) > limit {
-		oldest := slices.Index(g.kinds, r.What)
-		g.Reports, g.kinds = slices.Delete(g.Reports, oldest, oldest+1), slices.Delete(g.kinds, oldest, oldest+1)
+	g.Reports, g.notable = append(g.Reports, proof), append(g.notable, kinds)
+	for i, later := len(g.notable)-1, 0; i >= 0; i-- {
+		switch {
+		case g.notable[i][0] != kinds[0]:
+		case later < EarlierOfKind:
+			later += len(g.notable[i])
+		default:
+			g.Reports, g.notable = slices.Delete(g.Reports, i, i+1), slices.Delete(g.notable, i, i+1)
+		}
 	}
 }
 

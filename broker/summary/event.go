@@ -19,7 +19,7 @@ const KindAlert broker.EventKind = "Alert"
 
 // Event is one row. Its JSON is a released format.
 type Event struct {
-	ID       string               `json:"id"` // the index, or an alert's id
+	ID       string               `json:"id"` // the index, INDEX.PLACE in a batch, or an alert's id
 	Index    uint64               `json:"index"`
 	At       statement.Time       `json:"at"` // when brokers recorded it
 	Kind     broker.EventKind     `json:"kind"`
@@ -48,14 +48,22 @@ type Event struct {
 
 	asker  *policy.SignIn
 	report *statement.Report // nil unless a host reported
+	missed uint64            // reports before it
+	place  int
 }
 
-// Of returns the row of an event. WithRequest adds what only the request's own event has.
+// Of returns the row of an event. WithRequest adds what only the request's own event has. That of a batch stands for
+// all reports in it: see Each.
 func Of(ev event.Event) Event {
-	head, text := ev.Head(), Describe(ev)
+	head := ev.Head()
 	row := Event{ID: strconv.FormatUint(head.Index, 10), Index: head.Index, At: head.At, Kind: head.Kind,
-		Severity: policy.Info, Actor: text.Who, Source: event.ChecksOf(ev).Source, What: text.What, Happened: head.At}
-	if text.Stem != "" {
+		Severity: policy.Info, Source: event.ChecksOf(ev).Source, Happened: head.At}
+	if reported, is := ev.(*event.HostReported); is {
+		row.addReport(reported)
+		return row
+	}
+	text := Describe(ev)
+	if row.Actor, row.What = text.Who, text.What; text.Stem != "" {
 		row.Request = text.Stem.Request()
 	}
 	if proof, signed := event.ProofOf(ev); signed {
@@ -78,8 +86,6 @@ func Of(ev event.Event) Event {
 		g := e.Grant
 		row.Person, row.Role, row.Hosts, row.Duration = g.Person, g.Role, g.Hosts, g.Until.Sub(g.From)
 		row.Labels = g.Labels
-	case *event.HostReported:
-		row.addReport(e.Host, Body[statement.Report](e.Proof))
 	case *event.EntryReviewed:
 		row.Hosts, row.Entry = []statement.HostName{e.Host}, EntryID(e.Session, e.Host)
 	case *event.DrillAnnounced:
@@ -118,11 +124,39 @@ func Of(ev event.Event) Event {
 	return row
 }
 
-func (e *Event) addReport(host statement.HostName, r statement.Report) {
-	e.report, e.Hosts, e.Detail = &r, []statement.HostName{host}, string(r.What)
+// addReport decodes the report once: a batch is large.
+func (e *Event) addReport(reported *event.HostReported) {
+	e.Actor, e.Hosts, e.missed = string(reported.Host), []statement.HostName{reported.Host}, reported.Missed
+	r, isRead := statement.Remembered(reported.Proof).(statement.Report)
+	if !isRead && statement.DecodeStrict(reported.Proof.Payload, &r) != nil {
+		e.setReport(Body[statement.Report](reported.Proof))
+		e.What, e.Why, e.report.Batch = "sent a report that cannot be read", "", nil
+		return
+	}
+	if e.setReport(r); e.grant() != "" {
+		e.Request = e.grant().Request()
+	}
+}
+
+// grant returns the stem of the grant that the row's report names; "" for none.
+func (e Event) grant() broker.Stem {
+	if stem, is := strings.CutPrefix(e.report.Grant, "g-"); is {
+		return broker.Stem(stem)
+	}
+	return ""
+}
+
+// Report returns what a host reported; the zero report for any other row.
+func (e Event) Report() statement.Report { return *cmp.Or(e.report, &statement.Report{}) }
+
+func (e *Event) setReport(r statement.Report) {
+	e.report, e.Detail, e.What = &r, string(r.What), describeReport(r, e.missed)
 	e.Happened, e.Account, e.Command = cmp.Or(r.At, e.At), r.Account, r.Command
+	if r.What == statement.SessionRefused {
+		e.Why = r.Why
+	}
 	if r.Grant == "" && strings.HasPrefix(r.Session, "e-") {
-		e.Entry = EntryID(r.Session, host)
+		e.Entry = EntryID(r.Session, e.Hosts[0])
 	}
 	if r.Asked != nil {
 		e.Role = r.Asked.Role

@@ -56,11 +56,6 @@ func listedReason(ev event.Event) string {
 		return Body[statement.Renewal](e.Proof).Reason
 	case *event.FactorReset:
 		return Body[statement.Factor](e.Proof).Reason
-	case *event.HostReported:
-		var report statement.Report
-		if statement.DecodeStrict(e.Proof.Payload, &report) == nil && report.What == statement.SessionRefused {
-			return report.Why
-		}
 	}
 	return Reason(ev)
 }

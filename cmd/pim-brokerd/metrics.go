@@ -25,7 +25,7 @@ type eventMetrics struct {
 func newEventMetrics() eventMetrics {
 	e := eventMetrics{
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_events_total",
-			Help: "Events since this broker started."}, []string{"kind"}),
+			Help: "Events since this broker started. Each report in a batch counts."}, []string{"kind"}),
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "pim_broker_alerts_total",
 			Help: "Alerts since this broker started."}, []string{"rule"}),
 	}
@@ -42,7 +42,7 @@ func (e eventMetrics) count(row summary.Event) {
 	if row.Kind == summary.KindAlert {
 		e.alerts.WithLabelValues(row.Detail).Inc()
 	} else {
-		e.events.WithLabelValues(string(row.Kind)).Inc()
+		e.events.WithLabelValues(string(row.Kind)).Add(float64(row.Count()))
 	}
 }
 

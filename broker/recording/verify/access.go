@@ -231,7 +231,7 @@ func (a *Access) IsRecorded() bool {
 func (a *Access) IsByLabel() bool { return a.Grant != nil && len(a.Grant.Hosts) == 0 }
 
 // isAbout reports whether a report is of this grant or entry.
-func (a *Access) isAbout(r statement.Report) bool {
+func (a *Access) isAbout(r placed) bool {
 	if a.entry != "" {
 		return r.Grant == "" && r.Session == a.entry
 	}

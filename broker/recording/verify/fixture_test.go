@@ -188,4 +188,5 @@ func (s *story) expect(t *testing.T, played, remarks string) {
 	if gotPlayed, got, texts := s.read(); gotPlayed != played || got != remarks {
 		t.Errorf("played %q with %q, want %q with %q\n%s", gotPlayed, got, played, remarks, strings.Join(texts, "\n"))
 	}
+	s.expectSameInBatches(t, played, remarks)
 }

@@ -20,7 +20,7 @@ type machine struct {
 	enrolled statement.Time
 	retired  statement.Time // when it was removed, or another machine got its name; zero: never
 	doubt    error          // why brokers could have made its enrolment up
-	reports  []statement.Report
+	reports  []placed
 }
 
 type machineKey struct {

@@ -37,7 +37,7 @@ type reader struct {
 	Result
 	access     *Access
 	rec        *Recording
-	anchors    map[uint64][]statement.Report // by the number of the piece that they name
+	anchors    map[uint64][]placed // by the number of the piece that they name
 	identities []age.Identity
 	take       func(Step) error
 	err        error // from take
@@ -57,7 +57,7 @@ type reader struct {
 // Each piece that take gets is signed by the host for this place in this recording. Whether it is also the piece that
 // the record anchors shows at the next anchor, so only all remarks together are the verdict.
 func (a *Access) Read(rec *Recording, stores []Store, identities []age.Identity, take func(Step) error) (Result, error) {
-	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]statement.Report{}}
+	r := &reader{access: a, rec: rec, identities: identities, take: take, anchors: map[uint64][]placed{}}
 	for _, report := range rec.anchors {
 		r.anchors[report.Anchor.Pieces] = append(r.anchors[report.Anchor.Pieces], report)
 	}
@@ -305,7 +305,7 @@ func (r *reader) isOver() bool {
 
 // endedOn reports whether a machine said a while ago that the grant is over, and the session of a recording too.
 func (a *Access) endedOn(m *machine, rec *Recording) bool {
-	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r statement.Report) bool {
+	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r placed) bool {
 		return a.isAbout(r) && r.What == statement.GrantEnded && a.now > max(r.At, rec.closed).Add(reportDelay)
 	})
 }

@@ -16,9 +16,9 @@ type Recording struct {
 	Account statement.Account `json:"account"`
 	Command string            `json:"command,omitzero"` // of a sudo run, as the record has it
 
-	machines []*machine         // those that may have signed it
-	anchors  []statement.Report // in the order of their numbers
-	opened   uint64             // the number of the report that opened its session
+	machines []*machine // those that may have signed it
+	anchors  []placed   // in the order of their numbers
+	opened   order      // of the report that opened its session
 	closed   statement.Time
 	revision uint64 // of the policy on the host when it began
 }
@@ -34,7 +34,7 @@ func (a *Access) addAnchored(m *machine) {
 		if rec == nil {
 			rec = &Recording{Listed: Listed{r.Anchor.ID, m.Name, r.Session, r.At}, Service: r.Service, Account: r.Account,
 				machines: []*machine{m}, revision: r.Policy.Revision}
-			rec.addSession(m, m.opening(r.Session, r.Sequence))
+			rec.addSession(m, m.opening(r.Session, r.order()))
 			found[rec.ID], a.Recordings = rec, append(a.Recordings, rec)
 		}
 		rec.anchors = append(rec.anchors, r)
@@ -59,9 +59,9 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 		}
 		rec := &Recording{Listed: l, machines: machines, revision: a.revision}
 		for _, m := range machines {
-			opened := m.opening(l.Session, math.MaxUint64)
+			opened := m.opening(l.Session, order{sequence: math.MaxUint64})
 			for opened.Sequence != 0 && (!a.isAbout(opened) || opened.At > l.Began.Add(reportDelay)) {
-				opened = m.opening(l.Session, opened.Sequence)
+				opened = m.opening(l.Session, opened.order())
 			}
 			rec.addSession(m, opened)
 		}
@@ -70,16 +70,16 @@ func (a *Access) addListed(host statement.HostName, machines []*machine, listed 
 }
 
 // addSession takes what the reports of its session say.
-func (rec *Recording) addSession(m *machine, opened statement.Report) {
+func (rec *Recording) addSession(m *machine, opened placed) {
 	if opened.Sequence == 0 {
 		return
 	}
 	rec.Began, rec.Service, rec.Account = opened.At, cmp.Or(rec.Service, opened.Service), cmp.Or(rec.Account, opened.Account)
-	rec.opened, rec.closed, rec.revision = opened.Sequence, m.closing(opened).At, opened.Policy.Revision
+	rec.opened, rec.closed, rec.revision = opened.order(), m.closing(opened).At, opened.Policy.Revision
 	if opened.Service == serviceLogin {
 		return
 	}
-	start, _ := slices.BinarySearchFunc(m.reports, opened.Sequence, bySequence)
+	start, _ := slices.BinarySearchFunc(m.reports, opened.order(), byOrder)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.CommandRan && r.Session == opened.Session {
 			rec.Command = r.Command
@@ -89,7 +89,7 @@ func (rec *Recording) addSession(m *machine, opened statement.Report) {
 }
 
 // newestAnchor returns the anchor that covers most; the zero anchor if there is none.
-func (rec *Recording) newestAnchor() (newest statement.Anchor, by statement.Report) {
+func (rec *Recording) newestAnchor() (newest statement.Anchor, by placed) {
 	for _, r := range rec.anchors {
 		if r.Anchor.Pieces >= newest.Pieces {
 			newest, by = *r.Anchor, r

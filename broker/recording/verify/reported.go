@@ -15,11 +15,11 @@ func (a *Access) Reports() (all []statement.Report) {
 		}
 		for _, r := range m.reports {
 			if a.isAbout(r) {
-				all = append(all, r)
+				all = append(all, r.Report)
 			}
 		}
 	}
-	slices.SortFunc(all, func(x, y statement.Report) int {
+	slices.SortStableFunc(all, func(x, y statement.Report) int {
 		return cmp.Or(cmp.Compare(x.At, y.At), cmp.Compare(x.Host, y.Host), cmp.Compare(x.Sequence, y.Sequence))
 	})
 	return all

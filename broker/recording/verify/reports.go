@@ -13,6 +13,24 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// placed is a report with its place in a batch, whose number it has; 0 if it was sent alone.
+type placed struct {
+	statement.Report
+	place int
+}
+
+// order says where a report stands among those of its machine.
+type order struct {
+	sequence uint64
+	place    int
+}
+
+func (r placed) order() order { return order{r.Sequence, r.place} }
+
+func byOrder(r placed, o order) int {
+	return cmp.Or(cmp.Compare(r.Sequence, o.sequence), cmp.Compare(r.place, o.place))
+}
+
 // readReports gives each machine the reports that it signed, in the order of their numbers.
 func (a *Access) readReports(in Input) {
 	for _, e := range in.Events {
@@ -20,16 +38,20 @@ func (a *Access) readReports(in Input) {
 		if !is || in.Host != "" && reported.Host != in.Host {
 			continue
 		}
-		var claimed statement.Report
-		_ = statement.DecodeStrict(reported.Proof.Payload, &claimed) // addReport refuses what does not decode
+		err := a.addReport(reported.Proof)
+		if err == nil {
+			continue
+		}
+		var claimed placed
+		_ = statement.DecodeStrict(reported.Proof.Payload, &claimed.Report) // what does not decode is about nothing
 		// Another forged report only leaves a hole.
-		if err := a.addReport(reported.Proof); err != nil && a.isAbout(claimed) {
+		if a.isAbout(claimed) {
 			a.remark(Remark{Host: reported.Host, Session: claimed.Session, From: reported.At}.saying(Forged,
 				"the report %q of %s in event %d is forged: %v", claimed.What, reported.Host, reported.Index, err))
 		}
 	}
 	for _, m := range a.machines {
-		slices.SortStableFunc(m.reports, func(x, y statement.Report) int { return cmp.Compare(x.Sequence, y.Sequence) })
+		slices.SortStableFunc(m.reports, func(x, y placed) int { return byOrder(x, y.order()) })
 	}
 }
 
@@ -42,7 +64,9 @@ func (a *Access) addReport(p statement.Proof) error {
 	if m == nil {
 		return fmt.Errorf("it is signed by %s, which was never enrolled as that host", o.Signers[0].Key.Fingerprint())
 	}
-	m.reports = append(m.reports, r)
+	for place, one := range r.Each() {
+		m.reports = append(m.reports, placed{one, place})
+	}
 	return nil
 }
 
@@ -56,7 +80,7 @@ func (a *Access) judgeHost(host statement.HostName, listed []Listed) {
 		switch err := a.checkCovers(m); {
 		case err == nil && (hasReported || a.entry == "" && m.enrolled <= a.Until):
 			covered, isAccountedFor = append(covered, m), true
-		case err != nil && slices.ContainsFunc(m.reports, func(r statement.Report) bool { return a.isAbout(r) && r.Session != "" }):
+		case err != nil && slices.ContainsFunc(m.reports, func(r placed) bool { return a.isAbout(r) && r.Session != "" }):
 			a.remark(Remark{Host: host}.saying(OutsideGrant, "%s reports sessions of %s, which are not shown: %v", host, a.ID, err))
 			isAccountedFor = true
 		}
@@ -88,7 +112,7 @@ func (a *Access) changedWhileWaiting(m *machine) bool {
 // that shows the access to be over. Brokers who hide a whole session cannot hide that.
 func (a *Access) checkNumbers(m *machine) {
 	first, last, isEnded := 0, len(m.reports), false
-	previous := statement.Report{At: m.enrolled}
+	previous := placed{Report: statement.Report{At: m.enrolled}}
 	for i, r := range m.reports {
 		switch {
 		case a.isAbout(r) && isEnded:
@@ -121,14 +145,14 @@ func (a *Access) checkNumbers(m *machine) {
 }
 
 // beginsAfter reports whether all sessions of the access have higher numbers than this report.
-func (a *Access) beginsAfter(r statement.Report) bool {
+func (a *Access) beginsAfter(r placed) bool {
 	if a.entry != "" {
 		return r.What == statement.HostEntered && a.isAbout(r)
 	}
 	return r.Created < a.From && !a.isAbout(r)
 }
 
-func (a *Access) isEndedBy(r statement.Report) bool {
+func (a *Access) isEndedBy(r placed) bool {
 	return a.isAbout(r) && (r.What == statement.GrantEnded || r.What == statement.HostLeft) ||
 		a.entry == "" && r.At > a.Until.Add(Slack)
 }
@@ -140,7 +164,7 @@ func (a *Access) checkSessions(m *machine) {
 			continue
 		}
 		about := Remark{Host: m.Name, Session: r.Session, From: r.At}
-		switch opened := m.opening(r.Session, r.Sequence); {
+		switch opened := m.opening(r.Session, r.order()); {
 		case r.What == statement.SessionOpened && a.recordsUnder(r.Policy) && a.countRecordings(m, r) == 0:
 			a.remark(a.withoutRecording(about, r, m.closing(r)))
 		case r.What == statement.CommandRan && opened.Grant != "" && opened.Grant != a.ID:
@@ -167,16 +191,16 @@ func (a *Access) hasSudoAt(m *machine, at statement.Time) bool {
 }
 
 // countRecordings counts those of the session that a report opens, or of an entry.
-func (a *Access) countRecordings(m *machine, opened statement.Report) (n int) {
+func (a *Access) countRecordings(m *machine, opened placed) (n int) {
 	for _, rec := range a.Recordings {
-		if rec.Host == m.Name && rec.Session == opened.Session && (a.entry != "" || rec.opened == opened.Sequence) {
+		if rec.Host == m.Name && rec.Session == opened.Session && (a.entry != "" || rec.opened == opened.order()) {
 			n++
 		}
 	}
 	return n
 }
 
-func (a *Access) withoutRecording(about Remark, opened, closed statement.Report) Remark {
+func (a *Access) withoutRecording(about Remark, opened, closed placed) Remark {
 	about.Until = closed.At
 	what := "sudo run"
 	if opened.Service == serviceLogin {
@@ -196,7 +220,7 @@ func (a *Access) withoutRecording(about Remark, opened, closed statement.Report)
 }
 
 // checkEntry compares an entry's recordings with those of sudo that the report of its end lists.
-func (a *Access) checkEntry(about Remark, m *machine, left statement.Report) {
+func (a *Access) checkEntry(about Remark, m *machine, left placed) {
 	made := 0
 	for _, item := range left.Items {
 		if strings.HasPrefix(item, statement.ItemRecording) {
@@ -227,26 +251,24 @@ func (a *Access) checkEntry(about Remark, m *machine, left statement.Report) {
 
 const serviceLogin = "sshd"
 
-// opening returns the last report before a number that opens a session of a name: a host may use a name again.
-func (m *machine) opening(session string, before uint64) statement.Report {
-	end, _ := slices.BinarySearchFunc(m.reports, before, bySequence)
+// opening returns the last report before another that opens a session of a name: a host may use a name again.
+func (m *machine) opening(session string, before order) placed {
+	end, _ := slices.BinarySearchFunc(m.reports, before, byOrder)
 	for _, r := range slices.Backward(m.reports[:end]) {
 		if r.What == statement.SessionOpened && r.Session == session {
 			return r
 		}
 	}
-	return statement.Report{}
+	return placed{}
 }
 
 // closing returns the report that closes a session; the zero report if there is none.
-func (m *machine) closing(opened statement.Report) statement.Report {
-	start, _ := slices.BinarySearchFunc(m.reports, opened.Sequence, bySequence)
+func (m *machine) closing(opened placed) placed {
+	start, _ := slices.BinarySearchFunc(m.reports, opened.order(), byOrder)
 	for _, r := range m.reports[start:] {
 		if r.What == statement.SessionClosed && r.Session == opened.Session && opened.Session != "" {
 			return r
 		}
 	}
-	return statement.Report{}
+	return placed{}
 }
-
-func bySequence(r statement.Report, sequence uint64) int { return cmp.Compare(r.Sequence, sequence) }

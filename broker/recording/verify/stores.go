@@ -125,7 +125,7 @@ func (r *reader) belongsTo(h recording.Header) string {
 		return "another deployment"
 	case h.Host != r.rec.Host:
 		return "another host, " + string(h.Host)
-	case !r.access.isAbout(statement.Report{Grant: string(h.Grant), Session: h.Session}):
+	case !r.access.isAbout(placed{Report: statement.Report{Grant: string(h.Grant), Session: h.Session}}):
 		return "another grant or entry, " + cmp.Or(string(h.Grant), h.Session)
 	case h.Recording != r.rec.ID:
 		return "another recording, " + string(h.Recording)

@@ -99,7 +99,7 @@ type loggedEvent struct {
 	row *summary.Event
 }
 
-// all yields the events with their rows.
+// all yields the rows with their events.
 func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
 	f := summary.NewFollower(l.chain)
 	for _, e := range l.events {
@@ -107,8 +107,10 @@ func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
 			row, _ := f.Row(e.Event.Event)
 			e.row = &row
 		}
-		if !yield(e.Event, *e.row) {
-			return
+		for row := range e.row.Each {
+			if !yield(e.Event, row) {
+				return
+			}
 		}
 	}
 }
@@ -134,18 +136,26 @@ func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
 	return log, nil
 }
 
-// printJSON prints an event as the record has it, with its texts and with what only its row has.
-func printJSON(env *cli.Env, e event.Event, row summary.Event) error {
-	leaf, err := event.Encode(event.WithTexts(e))
+// printJSON prints an event as the record has it, with its texts and with what only its row has. Of the rows of a
+// batch only the first that is printed has the proof, which holds them all.
+func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
+	leaf, err := encodeForRow(e, row, isFirst)
 	if err != nil {
 		return err
+	}
+	var id string
+	var report statement.Report
+	if row.Place() > 0 {
+		id, report = row.ID, row.Report()
 	}
 	more, err := json.Marshal(struct {
 		Happened   statement.Time     `json:"happened"`
 		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
 		Custodians []statement.Person `json:"custodians,omitempty"`
 		Passkey    string             `json:"passkey,omitzero"`
-	}{row.When(), row.Person, row.Custodians, row.Passkey})
+		ID         string             `json:"id,omitzero"`
+		Report     statement.Report   `json:"report,omitzero"`
+	}{row.When(), row.Person, row.Custodians, row.Passkey, id, report})
 	if err != nil {
 		return err
 	}
@@ -155,22 +165,34 @@ func printJSON(env *cli.Env, e event.Event, row summary.Event) error {
 	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // the record's members stay in their place
 }
 
+func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error) {
+	if isFirst {
+		return event.Encode(event.WithTexts(e))
+	}
+	return json.Marshal(struct {
+		event.Header `json:",embed"`
+		Host         string `json:"host"`
+	}{e.Head(), row.Actor})
+}
+
 // printAll prints every event. It returns why the record is not sound.
 func (l eventLog) printAll(env *cli.Env) error {
 	var rows [][]string
+	var last event.Event
 	for e, row := range l.all {
 		if env.JSON() {
-			if err := printJSON(env, e.Event, row); err != nil {
+			if err := printJSON(env, e.Event, row, e.Event != last); err != nil {
 				return err
 			}
+			last = e.Event
 			continue
 		}
 		mark := ""
 		if e.Index >= l.result.Failed {
 			mark = "!"
 		}
-		rows = append(rows, []string{strconv.FormatUint(e.Index, 10) + mark, row.At.String(), string(row.Kind),
-			row.Actor, cli.ShortID(row.Request), whatOf(e.Event, row)})
+		rows = append(rows, []string{idOf(e, row) + mark, row.At.String(), string(row.Kind),
+			row.Actor, cli.ShortID(row.Request), whatOf(row)})
 	}
 	if len(rows) > 0 {
 		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
@@ -178,15 +200,23 @@ func (l eventLog) printAll(env *cli.Env) error {
 	return l.err
 }
 
+// idOf returns the id of a row by the event's place in the record, which a forged event need not state.
+func idOf(e replay.Event, row summary.Event) string {
+	if row.Place() > 0 {
+		return fmt.Sprintf("%d.%d", e.Index, row.Place())
+	}
+	return strconv.FormatUint(e.Index, 10)
+}
+
 // whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
 // with when it happened: scripts count on the columns and words before it.
-func whatOf(e event.Event, row summary.Event) string {
+func whatOf(row summary.Event) string {
 	what, notes := row.What+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
 	if row.Why != "" {
 		what += ": " + row.Why
 	}
-	if reported, is := e.(*event.HostReported); is {
-		what += sessionOf(summary.Body[statement.Report](reported.Proof))
+	if row.Kind == "HostReported" {
+		what += sessionOf(row.Report())
 		notes = append(notes, "at "+row.When().String())
 	} else if len(notes) == 0 || notes[0] == row.Actor {
 		return what
@@ -227,6 +257,7 @@ type eventJSON struct {
 	Happened statement.Time   `json:"happened"`
 	Person   statement.Person `json:"person,omitzero"` // whom it is about
 	Passkey  string           `json:"passkey,omitzero"`
+	ID       string           `json:"id"` // the index; in a batch INDEX.PLACE
 }
 
 // printRequest prints the events of one request and its grant. It returns why the record is not sound.
@@ -241,9 +272,9 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 			continue
 		}
 		if row.Request == "" && row.Thread() != "" {
-			row.What = "is not a host of it, and reported: " + summary.Describe(e.Event).What
+			row.What = strings.Replace(row.What, string(stem.Grant()), "it", 1)
 		}
-		history.Events = append(history.Events, l.newEventJSON(e, row))
+		history.Events = l.appendRow(history.Events, e, row)
 	}
 	return l.print(env, history)
 }
@@ -253,7 +284,7 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 	history := historyJSON{ID: id, Sound: l.err == nil}
 	for e, row := range l.all {
 		if row.Entry == id {
-			history.Events = append(history.Events, l.newEventJSON(e, row))
+			history.Events = l.appendRow(history.Events, e, row)
 		}
 	}
 	if len(history.Events) == 0 {
@@ -266,12 +297,19 @@ func (l eventLog) printEntry(env *cli.Env, id string) error {
 	return l.print(env, history)
 }
 
-func (l eventLog) newEventJSON(e replay.Event, row summary.Event) eventJSON {
-	verdict, holds := signatures(e, l.result.Failed)
+// appendRow adds a row with the verdict on its event, which the rows of a batch share.
+func (l eventLog) appendRow(to []eventJSON, e replay.Event, row summary.Event) []eventJSON {
+	var verdict string
+	var holds bool
+	if n := len(to); n > 0 && to[n-1].Index == e.Index {
+		verdict, holds = to[n-1].Verdict, to[n-1].Holds
+	} else {
+		verdict, holds = signatures(e, l.result.Failed)
+	}
 	// else the tree itself is wrong, and no event is known to be in it
 	holds = holds && (l.err == nil || l.result.Failed != tiles.NoIndex)
-	return eventJSON{e.Index, row.At, row.Kind, row.Actor, row.What, summary.Reason(e.Event), holds, verdict,
-		row.SignIn, row.When(), row.Person, row.Passkey}
+	return append(to, eventJSON{e.Index, row.At, row.Kind, row.Actor, row.What, summary.Reason(e.Event), holds, verdict,
+		row.SignIn, row.When(), row.Person, row.Passkey, idOf(e, row)})
 }
 
 func (l eventLog) print(env *cli.Env, history historyJSON) error {
@@ -289,7 +327,7 @@ func (l eventLog) print(env *cli.Env, history historyJSON) error {
 			when += fmt.Sprintf(", happened at %s", e.Happened)
 		}
 		card.Fields = append(card.Fields,
-			term.Field{Label: fmt.Sprintf("event %d", e.Index), Lines: []string{when, e.sentence()}},
+			term.Field{Label: "event " + e.ID, Lines: []string{when, e.sentence()}},
 			term.Field{Lines: cli.NonEmpty(e.Why), Quoted: true}, term.Field{Lines: signer})
 	}
 	env.Term.Card(card)

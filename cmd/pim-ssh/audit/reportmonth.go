@@ -100,7 +100,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 		return nil
 	}
 	m.closeDays(m.dayOf(row.At))
-	var report statement.Report
+	report := row.Report()
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		m.revision = e.Revision
@@ -112,7 +112,7 @@ func (m *month) add(ev event.Event, row summary.Event) error {
 	case *event.HostDropped:
 		delete(m.privileges, e.Host)
 	case *event.HostReported:
-		if report = summary.Body[statement.Report](e.Proof); report.What == statement.HostPrivileges {
+		if report.What == statement.HostPrivileges {
 			m.privileges[e.Host] = len(inventory.Effective(report.Items))
 		}
 	}

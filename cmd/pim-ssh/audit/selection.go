@@ -117,7 +117,7 @@ func (s *Selection) checkNames() error {
 	return nil
 }
 
-// Each calls take for each event that fits, in order, until it returns an error.
+// Each calls take for each row that fits, in order, until it returns an error. A batch is one event with many rows.
 func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	p, err := s.plan()
 	if err != nil {
@@ -134,17 +134,25 @@ func (s *Selection) Each(take func(event.Event, summary.Event) error) error {
 	found, next := false, p.First
 	follow := func(f *summary.Follower) error {
 		return s.read(p, func(e event.Event) error {
-			row, complete := f.Row(e)
-			switch {
-			case row.Index < next || row.Index >= p.end && !(s.Late && s.Overlaps(row.When(), row.When())):
-				return nil
-			case !complete && p.start > 0:
-				return errReadEarlier
-			case !f.Fits(s.Question, row):
+			whole, complete := f.Row(e)
+			if whole.Index < next {
 				return nil
 			}
-			found, next = true, row.Index+1
-			return take(e, row)
+			for row := range whole.Each {
+				switch {
+				case row.Index >= p.end && !(s.Late && s.Overlaps(row.When(), row.When())):
+					continue
+				case !complete && p.start > 0:
+					return errReadEarlier
+				case !f.Fits(s.Question, row):
+					return nil
+				}
+				found, next = true, row.Index+1
+				if err := take(e, row); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 	}
 	f := summary.NewFollower(s.chain)

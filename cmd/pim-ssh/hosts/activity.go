@@ -39,24 +39,37 @@ func ActivityOf(ctx context.Context, c *cli.Connection, id broker.GrantID, grant
 	var all []Activity
 	for _, proof := range proofs {
 		var r statement.Report
-		if statement.DecodeStrict(proof.Payload, &r) != nil || r.Grant != string(id) || !isActivity(r) ||
+		if statement.DecodeStrict(proof.Payload, &r) != nil || r.Grant != string(id) ||
 			granted != nil && !slices.Contains(granted, r.Host) {
+			continue
+		}
+		some := activityIn(r)
+		if len(some) == 0 {
 			continue
 		}
 		if _, unsigned := enrolled[r.Host].Report(&proof, r.What); unsigned != nil {
 			err = fmt.Errorf("a report of %s: %w", r.Host, unsigned)
 			continue
 		}
-		if r.What == statement.ResidueFound {
-			r.Items = inventory.ParseResidue(r.Items).Items(statement.MaxItems)
-		}
-		all = append(all, Activity{r.At, r.Host, r.What, r.Account,
-			append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
+		all = append(all, some...)
 	}
 	if err != nil {
 		c.Term.Warn("some host reports are missing (%s); auditors see all with: pim-ssh audit show %s", err, id)
 	}
 	slices.SortStableFunc(all, func(a, b Activity) int { return cmp.Compare(a.At, b.At) })
+	return all
+}
+
+func activityIn(report statement.Report) (all []Activity) {
+	for _, r := range report.Each() {
+		if r.What == statement.ResidueFound {
+			r.Items = inventory.ParseResidue(r.Items).Items(statement.MaxItems)
+		}
+		if isActivity(r) {
+			all = append(all, Activity{r.At, r.Host, r.What, r.Account,
+				append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
+		}
+	}
 	return all
 }
 

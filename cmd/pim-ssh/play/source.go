@@ -121,8 +121,11 @@ func (s *Source) addOwn(g *gathering) error {
 			return err
 		}
 		g.events[index] = e
-		if r := claimedReport(e); r.Host != "" {
-			if g.last[r.Host] = index; r.Anchor != nil {
+		for _, r := range claimedReport(e).Each() {
+			if r.Host != "" {
+				g.last[r.Host] = index
+			}
+			if r.Anchor != nil {
 				g.anchored[r.Anchor.ID] = true
 			}
 		}
@@ -196,7 +199,10 @@ func (s *Source) addEnrolment(g *gathering, host statement.HostName, before uint
 func (s *Source) addReports(g *gathering, host statement.HostName, since statement.Time) (first uint64, err error) {
 	var kept []event.Event
 	isRooted, isEnded := since == 0 || g.Kind != summary.ByGrant, false
-	err = s.ask(summary.Question{Host: host, Since: since}).Each(func(e event.Event, _ summary.Event) error {
+	err = s.ask(summary.Question{Host: host, Since: since}).Each(func(e event.Event, row summary.Event) error {
+		if row.Place() > 1 {
+			return nil
+		}
 		r, index := claimedReport(e), e.Head().Index
 		switch e.(type) {
 		case *event.HostEnrolled, *event.HostRenewed:
@@ -236,8 +242,12 @@ func (g *gathering) entryEnd() statement.Time {
 }
 
 func (g *gathering) isEndedBy(r statement.Report) bool {
-	if g.Kind != summary.ByGrant {
-		return r.At > g.entryEnd()
+	var at statement.Time
+	for _, one := range r.Each() {
+		at = max(at, one.At)
 	}
-	return r.What == statement.GrantEnded && r.Grant == g.ID || r.At > g.until.Add(verify.Slack)
+	if g.Kind != summary.ByGrant {
+		return at > g.entryEnd()
+	}
+	return r.What == statement.GrantEnded && r.Grant == g.ID || at > g.until.Add(verify.Slack)
 }

@@ -69,7 +69,7 @@ func readRecordedGrant(ctx context.Context, c *cli.Connection, query url.Values)
 		case *event.DecisionFiled:
 			dossier.Decisions = append(dossier.Decisions, e.Proof)
 		case *event.HostReported:
-			if r := summary.Body[statement.Report](e.Proof); r.Anchor != nil {
+			if r := row.Report(); r.Anchor != nil {
 				p.addAnchor(r)
 				return nil
 			}

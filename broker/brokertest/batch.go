@@ -1,0 +1,56 @@
+package brokertest
+
+import (
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// Batch returns routine reports of one grant as a batch, with the head and the number of the first.
+func Batch(reports ...statement.Report) statement.Report {
+	first := reports[0]
+	batch := statement.Report{Head: first.Head, Sequence: first.Sequence, What: statement.ReportsBatched, Grant: first.Grant,
+		Service: "pim-hostd", At: reports[len(reports)-1].At}
+	for _, r := range reports {
+		batch.Batch = append(batch.Batch, statement.Routine{What: r.What, Session: r.Session, Service: r.Service,
+			Account: r.Account, At: r.At, Why: r.Why, Command: r.Command, Anchor: r.Anchor})
+	}
+	return batch
+}
+
+// InBatches returns a log of the same story, in which the routine reports that a host sent of a grant one after the other
+// and in the same second are one batch.
+func (l *Log) InBatches() *Log {
+	batched := &Log{Policy: l.Policy}
+	for rest := l.Events; len(rest) > 0; {
+		leaf, err := event.Encode(rest[0])
+		if err != nil {
+			panic(err)
+		}
+		e, err := event.DecodeUnchecked(leaf)
+		if err != nil {
+			panic(err)
+		}
+		reports := leadingRoutine(rest)
+		if len(reports) > 1 {
+			e.(*event.HostReported).Proof = Unsigned(Batch(reports...))
+		}
+		batched.Now, rest = e.Head().At, rest[max(1, len(reports)):]
+		batched.Add(e)
+	}
+	batched.Now = l.Now
+	return batched
+}
+
+// leadingRoutine returns the reports of those first events that one batch can hold.
+func leadingRoutine(events []event.Event) (reports []statement.Report) {
+	for _, e := range events[:min(len(events), statement.MaxBatch)] {
+		r := summary.Of(e).Report()
+		if !r.What.IsRoutine() || r.Grant == "" || e.Head().At != events[0].Head().At ||
+			reports != nil && (r.Host != reports[0].Host || r.Grant != reports[0].Grant) {
+			break
+		}
+		reports = append(reports, r)
+	}
+	return reports
+}

@@ -1,0 +1,55 @@
+package verify
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+)
+
+// inBatches returns the reports with the routine ones that follow each other in one batch. Holes stay as wide as they
+// were.
+func inBatches(reports []statement.Report) (batched []statement.Report) {
+	for saved := uint64(0); len(reports) > 0; {
+		first, n := reports[0], 1
+		for ; first.What.IsRoutine() && first.Grant != "" && n < len(reports); n++ {
+			if r := reports[n]; !r.What.IsRoutine() || r.Grant != first.Grant || r.Host != first.Host || r.Policy != first.Policy ||
+				r.Sequence != first.Sequence+uint64(n) {
+				break
+			}
+		}
+		if n > 1 {
+			first = brokertest.Batch(reports[:n]...)
+		}
+		first.Sequence -= saved
+		batched, reports, saved = append(batched, first), reports[n:], saved+uint64(n-1)
+	}
+	return batched
+}
+
+// expectSameInBatches wants the story's verdict also if the host sends batches, but for the numbers of reports.
+func (s *story) expectSameInBatches(t *testing.T, played, remarks string) {
+	t.Helper()
+	if len(s.signers) > 0 { // they go by the numbers of single reports
+		return
+	}
+	single := s.reports
+	defer func() { s.reports = single }()
+	s.reports = inBatches(slices.SortedStableFunc(slices.Values(single), func(x, y statement.Report) int {
+		return cmp.Compare(x.Sequence, y.Sequence)
+	}))
+	gotPlayed, got, texts := s.read()
+	if gotPlayed != played || kindsIn(got) != kindsIn(remarks) {
+		t.Errorf("in batches: played %q with %q, want %q with %q\n%q", gotPlayed, got, played, remarks, texts)
+	}
+}
+
+var reportNumbers, forgeries = regexp.MustCompile(`reports-missing \d+-\d+`), regexp.MustCompile(`(forged, )+`)
+
+// kindsIn leaves out what batches change: the numbers of reports, and how many statements a forger has signed.
+func kindsIn(remarks string) string {
+	return forgeries.ReplaceAllString(reportNumbers.ReplaceAllString(remarks, "reports-missing"), "forged, ")
+}

@@ -1,0 +1,75 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+)
+
+// submitRuns submits a batch of sudo runs, whose commands begin with their numbers from first on.
+func (s *testBroker) submitRuns(host statement.HostName, grant broker.GrantID, first, n int, arguments string) {
+	var runs []statement.Report
+	for i := range n {
+		runs = append(runs, statement.Report{What: statement.CommandRan, Grant: string(grant), Service: "sudo",
+			Account: "postgres", At: brokertest.Now(), Command: fmt.Sprint(first+i, arguments)})
+	}
+	s.submitReport(host, brokertest.Batch(runs...))
+}
+
+func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	const batches = 20
+	for range batches {
+		s.submitRuns("db1", grant, 0, 30, strings.Repeat("x", 2000))
+	}
+	s.submitRuns("web1", grant, 0, 2, "")
+	first, err := s.clientOf("alice").Activity(t.Context(), grant, 0)
+	s.must(err)
+	second, err := s.clientOf("alice").Activity(t.Context(), grant, first.After)
+	if s.must(err); first.After == 0 || second.After != 0 || len(first.Reports)+len(second.Reports) != batches {
+		t.Errorf("%d batches until %d, then %d until %d", len(first.Reports), first.After, len(second.Reports), second.After)
+	}
+
+	request := httptest.NewRequest(http.MethodGet, "/v1/activity/"+string(grant), nil)
+	request.Header, err = s.reader("alice").Sign(request.Method, request.RequestURI)
+	s.must(err)
+	request.Header.Set(api.HeaderRules, "5")
+	answer := httptest.NewRecorder()
+	if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK || strings.Contains(answer.Body.String(), "payload") {
+		t.Errorf("a client of 0.2.0: %d %.200s", answer.Code, answer.Body)
+	}
+}
+
+func TestAnApproverSeesTheLastRunsInBatches(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	s.submitRuns("db1", grant, 0, 9, "")
+	s.submitRuns("db1", grant, 9, 9, "")
+	s.submitRuns("db1", grant, 18, 2, "")
+	ask := s.deployment.Ask("alice", "db-admin", "db1", 3600, brokertest.Key(t), nil)
+	s.mustSubmit(s.endOf("alice", grant, statement.Return))
+	s.mustSubmit(ask)
+	id, bob := broker.StemOf(ask.Hash()).Request(), s.joinAs("bob")
+	if sent, err := s.clientOf("bob").Earlier(t.Context(), id); err != nil || len(sent.Grants[0].Reports) != 2 {
+		t.Fatalf("want the last two batches: %v", err)
+	}
+	r, err := bob.Find(t.Context(), string(id))
+	s.must(err)
+	e, err := bob.Earlier(t.Context(), r)
+	if err != nil || e.Grants[0].SudoRuns != 20 || len(e.Grants[0].Reports) != 5 {
+		t.Fatalf("%+v, %v", e, err)
+	}
+	for i, report := range e.Grants[0].Reports {
+		if report.Text != fmt.Sprint(15+i) || !report.Verified {
+			t.Errorf("report %d: %+v", i, report)
+		}
+	}
+}
