@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 
 	"pim-ssh/broker"
@@ -379,24 +378,13 @@ func (s *State) reportHost(e *event.HostReported) {
 	s.hosts[e.Host] = &h
 }
 
-// putEndedOn notes that a grant is over on a host. The first time stays; sessions and processes that the host ends
-// later are added.
+// putEndedOn notes that a grant is over on a host.
 func (s *State) putEndedOn(id broker.GrantID, ended broker.EndedOn) {
 	r, found := s.requests[id.Stem()]
 	if !found || r.Grant == nil || !s.GrantNames(r.Grant, ended.Host) {
 		return
 	}
-	s.changeRequest(id.Stem(), func(r *Request) {
-		all := slices.Clone(r.EndedOn)
-		at, again := slices.BinarySearchFunc(all, ended.Host,
-			func(e broker.EndedOn, host statement.HostName) int { return cmp.Compare(e.Host, host) })
-		if again {
-			all[at].Sessions, all[at].Processes = all[at].Sessions+ended.Sessions, all[at].Processes+ended.Processes
-		} else {
-			all = slices.Insert(all, at, ended)
-		}
-		r.EndedOn = all
-	})
+	s.changeRequest(id.Stem(), func(r *Request) { r.EndedOn = r.EndedOn.with(ended) })
 }
 
 // recordOutcome keeps the first outcome of a statement. Hosts and policies keep their own.

@@ -28,12 +28,12 @@ func TestAGrantKnowsTheHostsThatEndedIt(t *testing.T) {
 	dep.now += 60
 	ended("db2", 0, 2)
 	want := []broker.EndedOn{{Host: "db1", At: first + 7}, {Host: "db2", At: first, Sessions: 1, Processes: 6}}
-	if diff := cmp.Diff(want, dep.requestOf(p).EndedOn); diff != "" {
+	if diff := cmp.Diff(want, dep.requestOf(p).EndedOn.All()); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
 	restored := dep.fromSnapshot()
 	again, _ := restored.Request(dep.requestOf(p).ID)
-	if diff := cmp.Diff(want, again.EndedOn); diff != "" || restored.Digest() != dep.state.Digest() {
+	if diff := cmp.Diff(want, again.EndedOn.All()); diff != "" || restored.Digest() != dep.state.Digest() {
 		t.Errorf("the state from a snapshot differs: %s", diff)
 	}
 }
@@ -46,7 +46,7 @@ func TestAHostsFastClockEndsNoGrantInTheFuture(t *testing.T) {
 	r.Head = dep.head(statement.KindReport, "")
 	r.Host, r.Sequence, r.At = "db1", 1, dep.now+5000
 	dep.accept(dep.sign(r, key("db1 identity")))
-	if said := dep.requestOf(p).EndedOn; len(said) != 1 || said[0].At != dep.now {
+	if said := dep.requestOf(p).EndedOn.All(); len(said) != 1 || said[0].At != dep.now {
 		t.Errorf("%+v", said)
 	}
 }

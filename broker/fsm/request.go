@@ -26,7 +26,7 @@ type Request struct {
 	ExtraApprovals   int                 `json:"more,omitzero"`         // demanded by a hook
 	AskedWithCode    bool                `json:"coded,omitzero"`        // it was asked with a code, or soon after one
 	ApprovedWithCode []statement.Hash    `json:"proved,omitempty"`      // decisions with a code, or soon after one
-	EndedOn          []broker.EndedOn    `json:"ended_on,omitempty"`    // hosts that reported the end, sorted by name
+	EndedOn          EndedHosts          `json:"ended_on,omitempty"`    // hosts that reported the end
 	WindowOver       statement.Time      `json:"over,omitzero"`         // see updateWindowOver
 	Alerted          []policy.AlertRule  `json:"alerted,omitempty"`     // the alerts that its role has acted on
 	SignIn           *policy.SignIn      `json:"sign_in,omitzero"`      // the asker's when it was filed, without groups

@@ -203,7 +203,7 @@ func (a personRead) grantView(r fsm.Request) api.GrantView {
 	view := api.GrantView{
 		ID: g.ID, Request: r.ID, Person: g.Person, Role: g.Role, Hosts: g.Hosts, Accounts: g.Logins(), From: g.From,
 		Until: g.Until, Labels: g.Labels,
-		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn,
+		Phase: g.Phase(a.now), EndedBy: r.EndedBy, Dossier: r.Dossier, Groups: g.Groups, EndedOn: r.EndedOn.All(),
 	}
 	return view
 }
