@@ -17,15 +17,20 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/fleet"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
 
+func TestMain(m *testing.M) {
+	fleet.RunIfAsked()
+	os.Exit(m.Run())
+}
+
 // reconnection is how many hosts reconnect at once, and after what.
 type reconnection struct {
-	hosts     int
-	people    int // in the policy
-	processes int // processes that simulate the hosts
+	hosts  int
+	people int // in the policy
 
 	missed int // events since the hosts lost their streams; 0: they also lost what they knew
 }
@@ -35,24 +40,23 @@ type reconnectCost struct {
 	// until the last host had its first beat; processor time of the broker and of the hosts
 	wall, broker, hosts time.Duration
 	// from filing revocations that cover all hosts until the last host has its own
-	revoked         time.Duration
-	attempts, bytes int
-	grown, peak     uint64  // MB of memory that the broker has more than before, and had at most
-	live            float64 // bytes of grown that are no garbage
+	revoked     time.Duration
+	attempts    int
+	grown, peak uint64  // MB of memory that the broker has more than before, and had at most
+	live        float64 // bytes of grown that are no garbage
 }
 
 func (c reconnectCost) String() string {
-	return fmt.Sprintf("all fresh after %s; the broker's processor time %s, the hosts' %s; %d attempts, %d kB; %d MB "+
+	return fmt.Sprintf("all fresh after %s; the broker's processor time %s, the hosts' %s; %d attempts; %d MB "+
 		"more memory, %d at most",
 		c.wall.Round(time.Millisecond), c.broker.Round(time.Millisecond), c.hosts.Round(time.Millisecond), c.attempts,
-		c.bytes>>10, c.grown, c.peak)
+		c.grown, c.peak)
 }
 
 // measure has the hosts reconnect at once. Each has grants of its own among those of all others.
 func (h reconnection) measure(t testing.TB) reconnectCost {
 	t.Helper()
-	// they share one address here
-	s := newTestBroker(t, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3 * h.hosts })
+	s := newTestBroker(t, nil, nil)
 	s.revise(withPeople(s, h.people))
 	names := s.enrolAll(h.hosts)
 	grant := func(by statement.Person, some []statement.HostName) broker.GrantID {
@@ -62,63 +66,50 @@ func (h reconnection) measure(t testing.TB) reconnectCost {
 	for i := range min(h.hosts, 180) {
 		grant("alice", names[i*h.hosts/180:min(h.hosts, i*h.hosts/180+20)])
 	}
-	var ends []statement.Proof
+	var ends []broker.GrantID
 	if h.missed > 0 {
 		for some := range slices.Chunk(names, statement.MaxHosts) {
-			ends = append(ends, s.endOf("dave", grant("erin", some), statement.Revoke))
+			ends = append(ends, grant("erin", some))
 		}
 	}
 	s.must(s.record.publish())
-	order := simulation{Address: s.address, Policy: s.deployment.Chain.Current(),
-		Deployment: s.deployment.Chain.Deployment()}
+	known := fleet.Config{Chain: s.deployment.Chain.Proofs()}
 	if h.missed > 0 {
 		after := s.events() - 1
-		order.After, order.Seen = &after, s.newestHead()
+		known.After, known.Seen = &after, s.newestHead()
 		s.addUnrelatedEvents(h.missed)
 		s.must(s.record.publish())
 	}
-	fleets := s.startHosts(order, names, h.processes)
-	c := reconnectAll(fleets)
+	hosts := s.startHosts(known, names)
+	c := reconnectAll(hosts)
 	if ends != nil {
 		start := time.Now()
-		s.proposeAll(len(ends), func(i int) statement.Proof { return ends[i] })
-		for _, f := range fleets {
-			f.readLine()
-		}
+		s.proposeAll(len(ends), func(i int) statement.Proof { return s.endOf("dave", ends[i], statement.Revoke) })
+		hosts.AwaitEnd()
 		c.revoked = time.Since(start)
 	}
 	return c
 }
 
-// startHosts starts n processes that simulate these hosts, ready to connect.
-func (s *testBroker) startHosts(order simulation, names []statement.HostName, n int) (all []*hostProcess) {
+// startHosts simulates enrolled hosts, ready to connect.
+func (s *testBroker) startHosts(known fleet.Config, names []statement.HostName) *fleet.Fleet {
 	s.t.Helper()
-	for i := range n {
-		order.Keys = nil
-		for _, name := range names[i*len(names)/n : (i+1)*len(names)/n] {
-			order.Keys = append(order.Keys, s.hosts[name])
-		}
-		all = append(all, startHostProcess(s.t, order))
+	hosts := make([]fleet.Host, len(names))
+	for i, name := range names {
+		hosts[i] = fleet.Host{Host: broker.Host{Name: name}, Identity: s.hosts[name]}
 	}
-	return all
+	return fleet.Start(s.t, known, hosts)
 }
 
 // reconnectAll lets all hosts connect and measures until each has had its first beat.
-func reconnectAll(fleets []*hostProcess) (c reconnectCost) {
+func reconnectAll(hosts *fleet.Fleet) (c reconnectCost) {
 	var before, at runtime.MemStats
 	debug.FreeOSMemory() // else the memory of an earlier measurement is used again, and not counted
 	runtime.ReadMemStats(&before)
-	used, start := cpuTime(), time.Now()
-	for _, f := range fleets {
-		f.connect()
-	}
-	for _, f := range fleets {
-		order := f.result()
-		c.hosts += time.Duration(order.CPU * float64(time.Second))
-		c.attempts += order.Attempts
-		c.bytes += order.Bytes
-	}
-	c.wall, c.broker = time.Since(start), cpuTime()-used
+	used, start := fleet.CPUTime(), time.Now()
+	cost := hosts.Connect()
+	c.hosts, c.attempts = cost.CPU, cost.Attempts
+	c.wall, c.broker = time.Since(start), fleet.CPUTime()-used
 	runtime.ReadMemStats(&at)
 	had, has := before.Sys-before.HeapReleased, at.Sys-at.HeapReleased
 	c.grown, c.peak = (has-min(had, has))>>20, peakMemory()>>20
@@ -198,9 +189,9 @@ func (s *testBroker) newestHead() *statement.LogHead {
 }
 
 // reconnections are all kinds, those that missed least first.
-func reconnections(hosts, fleets int) (all []reconnection) {
+func reconnections(hosts int) (all []reconnection) {
 	for _, missed := range []int{10, 1000, 0} {
-		all = append(all, reconnection{hosts, 500, fleets, missed})
+		all = append(all, reconnection{hosts, 500, missed})
 	}
 	return all
 }
@@ -214,9 +205,9 @@ func (h reconnection) String() string {
 
 // TestAllHostsReconnectAtOnce checks that every host gets a beat, whatever it missed.
 func TestAllHostsReconnectAtOnce(t *testing.T) {
-	all := reconnections(400, 1)
+	all := reconnections(400)
 	if testing.Short() {
-		all = []reconnection{{30, 50, 1, 10}, {30, 50, 1, 0}}
+		all = []reconnection{{30, 50, 10}, {30, 50, 0}}
 	}
 	for _, h := range all {
 		t.Logf("%s: %s", h, h.measure(t))
@@ -225,7 +216,7 @@ func TestAllHostsReconnectAtOnce(t *testing.T) {
 
 // BenchmarkTenThousandHostsReconnectAtOnce simulates the hosts in processes of their own, on the same machine.
 func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
-	for _, h := range reconnections(10_000, 2) {
+	for _, h := range reconnections(10_000) {
 		b.Run(h.String(), func(b *testing.B) {
 			for b.Loop() {
 				c := h.measure(b)
@@ -246,19 +237,18 @@ func BenchmarkTenThousandHostsReconnectAtOnce(b *testing.B) {
 // BenchmarkEventWithAThousandHostStreams is what an event costs the broker for each open host stream that it does not
 // concern.
 func BenchmarkEventWithAThousandHostStreams(b *testing.B) {
-	s := newTestBroker(b, nil, func(_ *Server, front *Listener) { front.connections.perAddress = 3000 })
+	s := newTestBroker(b, nil, nil)
 	names := s.enrolAll(1000)
 	s.must(s.record.publish())
 	const events = 320
 	cost := func() time.Duration {
-		used := cpuTime()
+		used := fleet.CPUTime()
 		s.addUnrelatedEvents(events)
 		s.untilBeat(names[0], nil) // it comes after them all
-		return (cpuTime() - used) / events
+		return (fleet.CPUTime() - used) / events
 	}
 	alone := cost()
-	reconnectAll(s.startHosts(simulation{Address: s.address, Policy: s.deployment.Chain.Current(),
-		Deployment: s.deployment.Chain.Deployment()}, names, 1))
+	s.startHosts(fleet.Config{Chain: s.deployment.Chain.Proofs()}, names).Connect()
 	for b.Loop() {
 		b.ReportMetric(float64(cost()-alone)/1000, "CPU-ns/host")
 	}

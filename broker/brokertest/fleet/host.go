@@ -1,0 +1,204 @@
+package fleet
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/hoststate"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
+)
+
+// The agent's times (pam/follow, pam/ledger).
+const (
+	firstPause   = 250 * time.Millisecond
+	lastPause    = 10 * time.Second
+	proveTimeout = watch.DeadAfter
+	provePause   = time.Minute
+)
+
+// maxAttempts ends the process before a test that can never succeed runs into its timeout.
+const maxAttempts = 30
+
+// host is one simulated host.
+type host struct {
+	Host
+	chain    policy.Chain
+	client   *api.Client
+	states   hoststate.Feed
+	attempts atomic.Int32
+
+	// Each takes one signal that no step has waited for yet; further ones are dropped.
+	connected, opened chan struct{}
+	ended             chan statement.Hash
+
+	// Only follow uses these.
+	position *uint64
+	seen     *statement.LogHead
+	provedAt time.Time
+
+	// Only steps use these.
+	lastEnded statement.Hash
+	sequence  uint64
+}
+
+func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, error) {
+	// Brokers limit what one address may do.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(number/250), byte(1+number%250))}}
+	client, err := api.NewClient(api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
+		Blocks: broker.BlocksDigest(nil), Dial: dialer.DialContext})
+	return &host{Host: enrolled, chain: chain, client: client, position: c.After, seen: c.Seen,
+		connected: make(chan struct{}, 1), opened: make(chan struct{}, 1), ended: make(chan statement.Hash, 1)}, err
+}
+
+// retry calls try until it succeeds, with the agent's pauses.
+func (h *host) retry(try func() error) {
+	for pause, n := firstPause, 1; ; pause, n = min(2*pause, lastPause), n+1 {
+		h.attempts.Add(1)
+		err := try()
+		if err == nil {
+			return
+		}
+		if n == maxAttempts {
+			exitIf(fmt.Errorf("%s: %w", h.Name, err))
+		}
+		time.Sleep(pause/2 + rand.N(pause))
+	}
+}
+
+// follow keeps a stream open for ever.
+func (h *host) follow() {
+	time.AfterFunc(rand.N(hoststate.Every), h.publishStates)
+	h.publishState()
+	h.retry(h.followOnce)
+}
+
+func (h *host) publishState() {
+	h.states.Publish(hoststate.State{Mode: statement.Enforcing, Version: "0.3.0", PolicyVersion: h.chain.Current().V})
+}
+
+func (h *host) publishStates() {
+	h.publishState()
+	time.AfterFunc(hoststate.Every, h.publishStates)
+}
+
+// followOnce reads one stream until it fails.
+func (h *host) followOnce() error {
+	h.proveNewRecord()
+	stream, err := h.client.WatchAsHost(context.Background(), h.position, &h.states)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	for connected := false; ; {
+		line, err := stream.NextLine()
+		if err != nil {
+			return err
+		}
+		// To judge the opening list is work for the host's own processor, and no broker notices it.
+		if !connected && !bytes.Contains(line[:min(len(line), 64)], []byte(`"beat":`)) {
+			continue
+		}
+		frame, err := watch.Parse(line)
+		exitIf(err)
+		if frame.Index != nil {
+			h.position = frame.Index
+		}
+		switch {
+		case frame.Dossier != nil:
+			exitIf(h.prove(*frame.Dossier))
+			signal(h.opened, struct{}{})
+		case frame.Ended != nil:
+			signal(h.ended, frame.Ended.Request)
+		case frame.Beat != 0 && h.takeCheckpoint([]byte(frame.Checkpoint), h.client.Record(context.Background())) == nil:
+			connected = true
+			signal(h.connected, struct{}{})
+		}
+	}
+}
+
+func signal[T any](to chan T, value T) {
+	select {
+	case to <- value:
+	default:
+	}
+}
+
+// proveNewRecord proves the record before the stream, which then uses the same connection. After an error the first
+// beat's checkpoint is proved.
+func (h *host) proveNewRecord() {
+	if h.seen == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), proveTimeout)
+	defer cancel()
+	source := h.client.RecordOnce(ctx)
+	if text, err := source(audit.PathCheckpoint); err == nil {
+		_ = h.takeCheckpoint(text, source)
+	}
+}
+
+// takeCheckpoint proves that the record continues the one that was seen, at most once in provePause.
+func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
+	if time.Since(h.provedAt) < provePause {
+		return nil
+	}
+	shown, err := audit.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
+	if err == nil && h.seen != nil {
+		err = audit.Extends(source, *h.seen, shown.LogHead)
+	}
+	if err == nil {
+		h.seen, h.provedAt = &shown.LogHead, time.Now()
+	}
+	return err
+}
+
+// prove judges a dossier as the agent does. Prove remembers the signatures that this process has verified, so each
+// host verifies them once more for itself.
+func (h *host) prove(d broker.Dossier) error {
+	if _, err := statement.OpenPayload(statement.KindRequest, d.Request); err != nil {
+		return err
+	}
+	for _, decision := range d.Decisions {
+		if _, err := statement.OpenPayload(statement.KindDecision, decision); err != nil {
+			return err
+		}
+	}
+	grant, err := broker.Prove(h.chain, d)
+	if err != nil {
+		return err
+	}
+	return grant.LiveOn(h.Host.Host, brokertest.Now())
+}
+
+// reportEnd signs and files the report that the last ended grant is over here. It needs a second connection, which it
+// closes afterwards: a broker under test may have no more files than for the streams and a few others.
+func (h *host) reportEnd() {
+	defer h.client.Close()
+	signer, err := ssh.NewSignerFromSigner(h.Identity)
+	exitIf(err)
+	now := brokertest.Now()
+	h.sequence++
+	proof, err := statement.Sign(statement.Report{
+		Head: statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: h.chain.Deployment(),
+			Policy: h.chain.Ref(), Host: h.Name, Created: now, NotAfter: now + 3600, Nonce: brokertest.Nonce()},
+		Sequence: h.sequence, What: statement.GrantEnded, Grant: string(broker.StemOf(h.lastEnded).Grant()),
+		Service: "pim-hostd", At: now, Why: "revoked"}, signer)
+	exitIf(err)
+	h.retry(func() error {
+		_, err := h.client.Submit(context.Background(), proof)
+		return err
+	})
+}
