@@ -115,7 +115,12 @@ func NewClient(config Config) (*Client, error) {
 		reader: config.Reader,
 		http:   httpClient, transport: transport, hinted: new(atomic.Int32), isHost: config.Identity != nil}
 	c.hinted.Store(-1)
-	c.first.Store(int32((int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)))
+	first := (int(firstBroker(config.Identity, len(addresses))) + config.Skip) % len(addresses)
+	c.first.Store(int32(first))
+	if c.isHost {
+		transport.DialTLSContext = (&hostDialer{connect: connect, config: transport.TLSClientConfig, short: dial,
+			long: answer, last: addresses[(first+len(addresses)-1)%len(addresses)]}).dial
+	}
 	return c, nil
 }
 

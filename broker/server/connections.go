@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"time"
 )
 
 // connections limits how many connections are open, in all and from each address. At a limit a new connection replaces
@@ -39,7 +40,10 @@ type connection struct {
 	idleInAll     *list.Element // in set.idle; nil while the connection must not be replaced
 	idleAtAddress *list.Element // in the list of its address
 	removed       bool
-	releaseSlot   func() // gives back the slot of limitHandshakes; only the handshake uses it
+
+	// Only the handshake uses these.
+	releaseSlot func()      // gives back the slot of limitHandshakes
+	timeout     *time.Timer // ends the handshake
 }
 
 // add counts a new connection, or closes it when no other can be replaced.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -36,6 +38,8 @@ type Listener struct {
 	raft        *queue
 	connections *connections
 	handshakes  chan struct{} // one slot for each handshake whose signature is being made
+	// The same for hosts, who come by the thousand and can wait. They get half of the processors.
+	hostHandshakes chan struct{}
 
 	log            *slog.Logger
 	balancerLogged atomic.Pointer[time.Time] // nil: never
@@ -44,7 +48,8 @@ type Listener struct {
 // NewListener takes over a TCP listener. Run closes it.
 func NewListener(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	l := &Listener{inner: inner, config: config.Clone(), handshakes: make(chan struct{}, handshakesAtOnce),
-		http: newQueue(inner.Addr()), raft: newQueue(inner.Addr()),
+		hostHandshakes: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		http:           newQueue(inner.Addr()), raft: newQueue(inner.Addr()),
 		connections: newConnections(maxConnections, maxPerAddress), log: log}
 	l.config.GetConfigForClient = l.limitHandshakes
 	return l
@@ -57,14 +62,22 @@ func (l *Listener) limitHandshakes(hello *tls.ClientHelloInfo) (*tls.Config, err
 	if !is {
 		return nil, nil
 	}
-	wait := time.NewTimer(handshakeSlotWait)
+	slots, patience := l.handshakes, handshakeSlotWait
+	if slices.Contains(hello.SupportedProtos, api.ProtocolHost) {
+		slots, patience = l.hostHandshakes, api.HostPatience
+		conn.timeout.Stop()
+		defer conn.timeout.Reset(handshakeTimeout)
+	}
+	wait := time.NewTimer(patience)
 	defer wait.Stop()
 	select {
-	case l.handshakes <- struct{}{}:
+	case slots <- struct{}{}:
+	case <-hello.Context().Done():
+		return nil, hello.Context().Err()
 	case <-wait.C:
 		return nil, errors.New("too many TLS handshakes at once")
 	}
-	conn.releaseSlot = sync.OnceFunc(func() { <-l.handshakes })
+	conn.releaseSlot = sync.OnceFunc(func() { <-slots })
 	if hungUp(conn.Conn) { // it gave up while it waited, and has probably dialled again
 		return nil, errors.New("the client closed the connection")
 	}
@@ -132,8 +145,10 @@ func pause(ctx context.Context) {
 // handshake finishes the handshake and passes the connection on.
 func (l *Listener) handshake(ctx context.Context, conn *connection) {
 	secure := tls.Server(conn, l.config)
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	conn.timeout = time.AfterFunc(handshakeTimeout, cancel)
+	defer conn.timeout.Stop()
 	err := secure.HandshakeContext(ctx)
 	conn.endHandshake()
 	if err != nil {

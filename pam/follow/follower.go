@@ -130,8 +130,9 @@ func causeOf(err error) error {
 	return refusal.Err
 }
 
-// proveTimeout limits how long the record is read before a stream is opened.
-const proveTimeout = 3 * time.Second
+// proveTimeout limits how long the record is read before a stream is opened. That includes the wait for a handshake
+// behind other hosts: a host that gave up sooner would need two more.
+const proveTimeout = watch.DeadAfter
 
 // followOnce connects to a broker of the present policy, enrols the host if that is still to do, and reads the stream
 // until it breaks or the policy changes.
