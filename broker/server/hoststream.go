@@ -40,6 +40,10 @@ func (h *hostReader) checkAccess(state *fsm.State) error {
 		return broker.Refusef(broker.Denied, api.HintUnknownHost, "no enrolled host has the key %s",
 			h.identity.Fingerprint())
 	}
+	if h.host != "" && h.host != enrolled.Name { // its stream has skipped the events of the new name
+		return broker.Refusef(broker.Unavailable, "try again in a moment", "%s has enrolled again as %s", h.host,
+			enrolled.Name)
+	}
 	h.host, h.rules = enrolled.Name, state.Rules()
 	if h.lastSeen != nil {
 		h.lastSeen.set(h.host, h.now())
@@ -151,8 +155,43 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 	return frames, nil
 }
 
-// frame turns one event into this host's frame; false when it does not concern the host.
+// audienceOf returns the hosts for which frame or checkAccess may have something after an event, whatever the state.
+func audienceOf(ev event.Event) audience {
+	switch e := ev.(type) {
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.EpochBegun:
+		return audience{all: true}
+	case *event.HostRemoved:
+		return audience{hosts: []statement.HostName{e.Host}}
+	case *event.HostDropped:
+		return audience{hosts: []statement.HostName{e.Host}}
+	}
+	_, isOfRequest := requestOf(ev)
+	return audience{all: isOfRequest}
+}
+
+// requestOf returns the request whose hosts have to learn of an event, if there is one.
+func requestOf(ev event.Event) (broker.Stem, bool) {
+	switch e := ev.(type) {
+	case *event.GrantOpened:
+		return e.Grant.Stem, true
+	case *event.CertificateIssued:
+		return e.Grant.Stem(), e.Proof != nil
+	case *event.GrantReturned:
+		return e.Grant.Stem(), true
+	case *event.GrantRevoked:
+		return e.Grant.Stem(), true
+	case *event.RequestWithdrawn:
+		return e.Request.Stem(), true
+	case *event.RequestExpired:
+		return e.Request.Stem(), !e.Why.IsZero() // without a reason, the host itself sees that the window is over
+	}
+	return "", false
+}
+
+// frame turns one event into this host's frame; false when it does not concern the host. It must have nothing for a
+// host outside audienceOf the event: streams skip such events.
 func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
+	stem, isOfRequest := requestOf(ev)
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
 		return api.Frame{Policy: &e.Proof}, true
@@ -164,27 +203,16 @@ func (h *hostReader) frame(state *fsm.State, ev event.Event) (api.Frame, bool) {
 		return api.Frame{Restore: &e.Proof}, true
 	case *event.HostRemoved:
 		return api.Frame{Removal: &e.Proof}, h.removal != nil && h.removal.Hash() == e.Proof.Hash()
-	case *event.GrantOpened:
-		return h.dossier(state, e.Grant.Stem)
-	case *event.CertificateIssued:
-		if e.Proof == nil {
-			return api.Frame{}, false
+	case *event.GrantOpened, *event.CertificateIssued:
+		if isOfRequest {
+			return h.dossier(state, stem)
 		}
-		return h.dossier(state, e.Grant.Stem())
-	case *event.GrantReturned:
-		return h.ended(state, e.Grant.Stem())
-	case *event.GrantRevoked:
-		return h.ended(state, e.Grant.Stem())
-	case *event.RequestWithdrawn:
-		return h.ended(state, e.Request.Stem())
-	case *event.RequestExpired:
-		if e.Why.IsZero() {
-			return api.Frame{}, false // the host itself sees that the window is over
-		}
-		return h.ended(state, e.Request.Stem())
 	default:
-		return api.Frame{}, false
+		if isOfRequest {
+			return h.ended(state, stem)
+		}
 	}
+	return api.Frame{}, false
 }
 
 // dossier is a request's current dossier. One that the state has dropped ended long ago.

@@ -110,6 +110,7 @@ type Server struct {
 	streams      streamCounts
 	hostStreams  hostStreams
 	hostStates   hostStates
+	waker        hostWaker
 	keyPipes     keyPipes
 	events       eventCache
 	encoded      encodedPolicies

@@ -20,6 +20,7 @@ import (
 const (
 	batch           = 64 // events read at once
 	frameTimeout    = 10 * time.Second
+	beatGrid        = 250 * time.Millisecond
 	watchersPerName = 8
 	watchersTotal   = 20_000
 	// of those on a provider's word, so that a directory cannot take the streams of hosts
@@ -96,6 +97,21 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	return event, nil
 }
 
+// readEvents returns one batch of events from an index on, and a channel that is closed when more are committed.
+func (s *Server) readEvents(index uint64) ([]event.Event, <-chan struct{}, error) {
+	leaves, grown, err := s.cluster.Events(index, batch)
+	if err != nil {
+		return nil, nil, err
+	}
+	events := make([]event.Event, len(leaves))
+	for i, leaf := range leaves {
+		if events[i], err = s.events.decode(index+uint64(i), leaf); err != nil {
+			return nil, nil, err
+		}
+	}
+	return events, grown, nil
+}
+
 // streamReader is a person or a host that watches. It turns events into the frames that it may see.
 type streamReader interface {
 	// name is the reader's name in streamCounts.
@@ -151,6 +167,11 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		st.copyAt, remove = s.hostStreams.add(host.identity)
 		defer remove()
 	}
+	if host, is := who.(*hostReader); is && host.removal == nil {
+		var unsubscribe func()
+		st.wakes, unsubscribe = s.subscribe(host.host, st.next)
+		defer unsubscribe()
+	}
 	st.blocks = blockFeedOf(who, r)
 	if err := st.control.SetReadDeadline(time.Time{}); err != nil {
 		return err
@@ -159,7 +180,7 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 	if err := st.start(opening); err != nil {
 		return err
 	}
-	if err := st.follow(r.Context()); !errors.Is(err, errGone) {
+	if err := st.follow(r.Context()); !errors.Is(err, errGone) && r.Context().Err() == nil {
 		s.logFailure(r, err)
 	}
 	return nil
@@ -189,6 +210,7 @@ type stream struct {
 	next     uint64          // index of the first event that is not sent yet
 	copyAt   chan netip.Addr // nil for people
 	blocks   *blockFeed      // nil for people, and for hosts before 0.3.0
+	wakes    *subscription   // nil for people, who look at every event
 	lastView stateView
 	sentView stateView // the newest one whose events have all been sent
 }
@@ -251,7 +273,7 @@ func (st *stream) start(opening []api.Frame) error {
 
 // follow sends events as they are committed, and a beat when there is none.
 func (st *stream) follow(ctx context.Context) error {
-	beats := time.NewTicker(api.BeatEvery * time.Second)
+	beats := time.NewTimer(untilNextBeat(time.Now()))
 	defer beats.Stop()
 	due := st.lastView.number + 1 // a beat is due for this view of the state or a later one; 0: none is due
 	for {
@@ -271,6 +293,9 @@ func (st *stream) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if st.wakes != nil {
+			st.next, grown = st.wakes.skip(st.next), st.wakes.woken
+		}
 		select {
 		case <-grown:
 		case <-moreBlocks:
@@ -278,12 +303,19 @@ func (st *stream) follow(ctx context.Context) error {
 			return st.write([]api.Frame{{CopyAt: address}})
 		case <-beats.C:
 			due = st.lastView.number + 1
+			beats.Reset(untilNextBeat(time.Now()))
 		case <-ctx.Done():
 			return nil
 		case <-st.server.stopping:
 			return nil
 		}
 	}
+}
+
+// untilNextBeat is api.BeatEvery, less what makes the beat fall on a multiple of beatGrid. Streams that beat together
+// share their question to the leader.
+func untilNextBeat(now time.Time) time.Duration {
+	return api.BeatEvery*time.Second - now.Sub(now.Truncate(beatGrid))
 }
 
 // stateView is one look at the state: its number in this stream, the time before it, and how many events the state had.
@@ -295,15 +327,12 @@ type stateView struct {
 // sendBatch sends one batch of events, and reports whether more may follow at once.
 func (st *stream) sendBatch(ctx context.Context) (grown <-chan struct{}, more bool, err error) {
 	now := stateView{number: st.lastView.number + 1, at: st.server.now()}
-	leaves, grown, err := st.server.cluster.Events(st.next, batch)
+	if st.wakes != nil {
+		st.next = st.wakes.skip(st.next)
+	}
+	events, grown, err := st.server.readEvents(st.next)
 	if err != nil {
 		return nil, false, err
-	}
-	events := make([]event.Event, len(leaves))
-	for i, leaf := range leaves {
-		if events[i], err = st.server.events.decode(st.next+uint64(i), leaf); err != nil {
-			return nil, false, err
-		}
 	}
 	frames, err := st.framesFor(ctx, events, &now)
 	if errors.Is(err, errReadLog) {
