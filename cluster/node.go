@@ -165,6 +165,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	n.background.Go(n.watchLeadership)
 	n.background.Go(n.contactMembers)
 	n.background.Go(n.watchRoom)
+	n.background.Go(n.compactEvents)
 	n.background.Go(n.announceCommits)
 	n.background.Go(n.watchCommits)
 	n.closers = append([]func() error{n.stopBackground, func() error { return n.raft.Shutdown().Error() },

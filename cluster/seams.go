@@ -42,6 +42,7 @@ const (
 	// a batch of events on its way into events.db; after it, nobody has been shown them yet
 	PointEvents   Point = "events"
 	PointSnapshot Point = "snapshot" // a frozen state on its way into a snapshot
+	PointSeal     Point = "seal"     // one step that moves events from events.db into sealed files
 )
 
 func (s Seams) write(at Point, do func() error) error {

@@ -57,7 +57,7 @@ func newTestBroker(t testing.TB, edit func(*policy.Document), adjust func(*Serve
 		}
 	})
 	s.openNode(listener)
-	s.record = &Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node,
+	s.record = &Publisher{Dir: t.TempDir(), Key: s.deployment.LogKey, Events: s.node, Bundles: s.node,
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	store, err := pieces.Open(pieces.Config{Dir: t.TempDir(), Now: brokertest.Now, Log: s.record.Log})
 	s.must(err)

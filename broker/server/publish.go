@@ -35,25 +35,27 @@ type EventLog interface {
 // Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
 const (
 	publishEvery = 200 * time.Millisecond
-	publishBusy  = time.Second      // the pause grows to this while publishing takes long
-	publishRetry = 5 * time.Second  // after a failure
-	publishBatch = 16 * audit.Width // events appended at once
-	tileDir      = "tile"           // has all files but the checkpoint
+	publishBusy  = time.Second     // the pause grows to this while publishing takes long
+	publishRetry = 5 * time.Second // after a failure
+	tileDir      = "tile"          // has all files but the checkpoint
 )
 
 // Publisher publishes the events as files that nobody can change unnoticed: tiles, and a signed checkpoint over them.
 // After a crash it continues from the checkpoint. It signs nothing that contradicts what it signed before. A damaged
 // record blocks no decision. Only one Publisher may use a directory.
 type Publisher struct {
-	Dir    string // created if missing
-	Key    ssh.Signer
-	Events EventLog
-	Log    *slog.Logger
+	Dir     string // created if missing
+	Key     ssh.Signer
+	Events  EventLog
+	Bundles Bundles // of the same events; without them all bundles are written plain
+	Log     *slog.Logger
 
-	head   statement.LogHead // what the files hold
-	epoch  uint64            // of the state that is being published
-	loaded bool
-	newest atomic.Pointer[audit.Signed]
+	head     statement.LogHead // what the files hold
+	epoch    uint64            // of the state that is being published
+	loaded   bool
+	compared bool   // the last bundle's events were compared with the files
+	linked   uint64 // the bundles before this one are links to the sealed ones; 0: not known
+	newest   atomic.Pointer[audit.Signed]
 	// partialTiles has those that were read and checked since the last checkpoint. Every host asks for the same.
 	partialTiles sync.Map
 	damaged      atomic.Bool // a file was altered: write all of them again
@@ -108,12 +110,12 @@ func (r *Publisher) publish() error {
 		r.head = statement.LogHead{} // undamaged files are written again with the same content
 	}
 	if newest := r.newest.Load(); newest != nil && newest.Size >= checkpoint.Size {
-		return r.restore(newest.LogHead)
+		return errors.Join(r.restore(newest.LogHead), r.linkSealed(r.head.Size/audit.Width))
 	}
 	if err := r.grow(checkpoint.Size); err != nil {
 		return err
 	}
-	return r.sign(checkpoint)
+	return errors.Join(r.sign(checkpoint), r.linkSealed(r.head.Size/audit.Width))
 }
 
 // grow writes the files of the first size events. When existing files are damaged it writes all of them again.
@@ -121,7 +123,7 @@ func (r *Publisher) grow(size uint64) error {
 	before := r.head
 	err := r.growTo(size)
 	if err != nil && before.Size > 0 {
-		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "error", err)
 		err = errors.Join(r.clear(), r.growTo(size))
 	}
 	return err
@@ -132,7 +134,7 @@ func (r *Publisher) grow(size uint64) error {
 func (r *Publisher) restore(signed statement.LogHead) error {
 	last, _, err := r.Events.Events(signed.Size-1, 1)
 	if err == nil && len(last) == 0 {
-		err = fmt.Errorf("this broker signed a checkpoint of %d events, but events.db has fewer: %w", signed.Size,
+		err = fmt.Errorf("this broker signed a checkpoint of %d events, but the event log has fewer: %w", signed.Size,
 			audit.ErrShrunk)
 	}
 	if err != nil || r.head == signed {
@@ -173,7 +175,7 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	case errors.Is(err, fs.ErrNotExist) && r.newest.Load() == nil: // a new broker
 		return r.clear()
 	case err != nil:
-		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "dir", r.Dir, "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "dir", r.Dir, "error", err)
 		return r.clear()
 	}
 	return r.removeLeftovers()
@@ -187,25 +189,49 @@ func (r *Publisher) clear() error {
 
 // growTo writes the files of the first size events.
 func (r *Publisher) growTo(size uint64) error {
-	for r.head.Size < size {
-		first := tiles.First(r.head.Size)
-		events, _, err := r.Events.Events(first, int(min(size-first, publishBatch)))
-		if err != nil {
+	for begun := r.head; r.head.Size < size; {
+		before := r.head
+		if err := r.growBundle(min(size, tiles.First(before.Size)+audit.Width)); err != nil {
 			return err
 		}
-		head, files, err := tiles.Grow(r.head, r.files(), events)
-		if err != nil {
+		if r.head == before {
+			return fmt.Errorf("the event log ends at %d, before event %d", before.Size, size)
+		}
+		if before == begun {
+			continue // the checkpoint is over them
+		}
+		if err := r.removePartials(before); err != nil {
 			return err
 		}
-		if head.Size == r.head.Size {
-			return fmt.Errorf("the event log ends at %d, before event %d", head.Size, size)
-		}
-		for _, file := range files {
-			if err := r.write(file.Path, file.Data); err != nil {
-				return err
-			}
-		}
+	}
+	return nil
+}
+
+// growBundle appends events up to size, which are of one bundle.
+func (r *Publisher) growBundle(size uint64) error {
+	if _, end := r.sealedBundles(); end > 0 {
+		return r.growCompressed(size)
+	}
+	first := tiles.First(r.head.Size)
+	events, _, err := r.Events.Events(first, int(size-first))
+	if err != nil {
+		return err
+	}
+	head, files, err := tiles.Grow(r.head, r.files(), events)
+	if err == nil {
+		err = r.writeAll(files)
+	}
+	if err == nil {
 		r.head = head
+	}
+	return err
+}
+
+func (r *Publisher) writeAll(files []tiles.File) error {
+	for _, file := range files {
+		if err := r.write(file.Path, file.Data); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -271,6 +297,9 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 		return data.([]byte), nil
 	}
 	data, err := r.files()(path)
+	if errors.Is(err, fs.ErrNotExist) { // a wider file may have replaced it during the search
+		data, err = r.files()(path)
+	}
 	if err == nil {
 		err = tiles.CheckFile(r.files(), newest.LogHead, path, data)
 	}
@@ -286,7 +315,7 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 // markDamaged has all files written again, and refuses the one that was read.
 func (r *Publisher) markDamaged(err error) error {
 	if !r.damaged.Swap(true) {
-		r.Log.Warn("the record's files are damaged; rebuilding them from events.db", "dir", r.Dir, "error", err)
+		r.Log.Warn("the record's files are damaged; rebuilding them from the event log", "dir", r.Dir, "error", err)
 	}
 	return broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is being repaired: %w",
 		err)
@@ -310,7 +339,7 @@ func (r *Publisher) removePartials(before statement.LogHead) error {
 			continue
 		}
 		path := filepath.Join(r.Dir, filepath.FromSlash(name))
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := errors.Join(atomicfile.RemoveNoSync(path), atomicfile.RemoveNoSync(path+tiles.GzipSuffix)); err != nil {
 			return err
 		}
 		_ = os.Remove(filepath.Dir(path)) // stays while it holds another
@@ -332,7 +361,7 @@ func (r *Publisher) removeLeftovers() error {
 		if err != nil {
 			return err
 		}
-		name = filepath.ToSlash(name)
+		name = strings.TrimSuffix(filepath.ToSlash(name), tiles.GzipSuffix)
 		if !strings.Contains(name, ".p/") && !isUnfinished(entry.Name()) || slices.Contains(current, name) {
 			return nil
 		}
@@ -340,7 +369,7 @@ func (r *Publisher) removeLeftovers() error {
 	})
 }
 
-// isUnfinished reports whether an interrupted write left a file. Up to 0.2.0 such names ended in .tmp.
+// isUnfinished reports whether an interrupted write or link left a file.
 func isUnfinished(name string) bool {
 	return atomicfile.IsTemporary(name) || strings.HasSuffix(name, ".tmp")
 }

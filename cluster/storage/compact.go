@@ -25,33 +25,49 @@ const (
 	rewrittenFile = EventsFile + ".new"
 )
 
-// Compact takes one short step towards a log that has each full bundle in a compressed file and nowhere else, and
-// reports whether it has got there. From the first call on, large events are compressed when they are appended. Builds
-// before 0.3.0 cannot read the result. A kill or a full disk at any moment loses nothing, and the next call goes on.
-func (l *EventLog) Compact() (isDone bool, err error) {
+// CompressedRules is the first version of the rules under which a disk may hold anything compressed. Until then an
+// operator can put back a build that reads no such disk.
+const CompressedRules = 6
+
+// NeedsCompaction reports whether Compact may have something to do.
+func (l *EventLog) NeedsCompaction() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return !l.isCompact.Load() || l.tail+audit.Width <= l.Len()
+}
+
+// Compact takes one short step towards a log that has each full bundle in a compressed file and nowhere else. From the
+// first call on, large events are compressed when they are appended. A kill or a full disk at any moment loses nothing,
+// and the next call goes on.
+func (l *EventLog) Compact() error {
 	l.compresses.Store(true)
 	l.compacting.Lock()
 	defer l.compacting.Unlock()
-	if isDone, err = l.removeArchived(); err != nil || !isDone {
-		return false, l.noting(err)
+	return l.noting(l.compactStep())
+}
+
+func (l *EventLog) compactStep() error {
+	if isDone, err := l.removeArchived(); err != nil || !isDone {
+		return err
 	}
 	from, err := l.firstKey(bucketEvents, l.tail)
 	if err != nil {
-		return false, l.noting(err)
+		return err
 	}
 	if l.tail+audit.Width <= l.Len() {
 		// On a full disk, what was sealed so far makes room in events.db.
-		if err = l.sealNext(); !isFull(err) || from == l.tail {
-			return false, l.noting(err)
+		if err := l.sealNext(); !isFull(err) || from == l.tail {
+			return err
 		}
 	}
 	switch {
 	case from == l.tail:
-		return true, nil
+		l.isCompact.Store(true)
+		return nil
 	case l.tail-from <= pruneMax:
-		return false, l.noting(l.prune())
+		return l.prune()
 	}
-	return false, l.noting(l.rewrite())
+	return l.rewrite()
 }
 
 // commit writes events.db, and then changes the fields that say the same. The caller holds compacting.
@@ -64,6 +80,7 @@ func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change()
+	l.isCompact.Store(false)
 	return nil
 }
 

@@ -40,7 +40,8 @@ const readPiece = 64
 type EventLog struct {
 	dir        string
 	size       atomic.Uint64
-	compresses atomic.Bool
+	compresses atomic.Bool // Compact was called
+	isCompact  atomic.Bool // nothing is left of what is sealed or archived
 	recent     recentEvents
 
 	// Locks are taken in this order. To change db, archived or tail takes all three, so any of them allows a look.

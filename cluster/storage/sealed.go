@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"go.etcd.io/bbolt"
-	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/tiles"
@@ -67,7 +66,7 @@ func sealedEnd(tx *bbolt.Tx) uint64 {
 
 // bundlePath returns the name of a bundle's file: events/000.gz, events/x001/067.gz.
 func (l *EventLog) bundlePath(n uint64) string {
-	inRecord := audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: audit.Width})
+	inRecord := tiles.BundlePath(n, audit.Width)
 	return filepath.Join(l.dir, EventsDir, strings.TrimPrefix(inRecord, "tile/entries/")+tiles.GzipSuffix)
 }
 

@@ -144,7 +144,8 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
-	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node, Log: m.log}
+	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
+		Bundles: node, Log: m.log}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,

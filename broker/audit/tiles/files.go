@@ -36,6 +36,9 @@ func bundle(n, width uint64) tlog.Tile {
 	return tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: int(width)}
 }
 
+// BundlePath returns the path of the first width leaves of bundle n.
+func BundlePath(n, width uint64) string { return audit.TilePath(bundle(n, width)) }
+
 // FromFS is the Source of a directory with a record or a copy of one. A bundle may be plain or compressed.
 func FromFS(files fs.FS) audit.Source {
 	return func(name string) ([]byte, error) {

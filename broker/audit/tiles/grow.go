@@ -22,9 +22,17 @@ func First(size uint64) uint64 { return size - size%audit.Width }
 // them before any checkpoint over them is shown, and the new head. The old record is read through the source and
 // checked against the old head; leaves that differ from what it holds are refused.
 func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statement.LogHead, []File, error) {
-	first := First(old.Size)
+	head, files, err := GrowTiles(old, source, First(old.Size), leaves)
+	if err != nil {
+		return old, nil, err
+	}
+	return head, append(files, bundles(First(old.Size), leaves)...), nil
+}
+
+// GrowTiles is Grow without the bundles, so the leaves may begin at any index up to the old size.
+func GrowTiles(old statement.LogHead, source audit.Source, first uint64, leaves [][]byte) (statement.LogHead, []File, error) {
 	size := first + uint64(len(leaves))
-	if size < old.Size || size > audit.MaxSize {
+	if first > old.Size || size < old.Size || size > audit.MaxSize {
 		return old, nil, fmt.Errorf("a record of %d events cannot grow to %d", old.Size, size)
 	}
 	g := grownTree{old: audit.ProvenHashes(old, source), freshFrom: tlog.StoredHashCount(int64(old.Size))}
@@ -46,7 +54,7 @@ func Grow(old statement.LogHead, source audit.Source, leaves [][]byte) (statemen
 	if err != nil {
 		return old, nil, err
 	}
-	return statement.LogHead{Size: size, Root: statement.Hash(root)}, append(files, bundles(first, leaves)...), nil
+	return statement.LogHead{Size: size, Root: statement.Hash(root)}, files, nil
 }
 
 // grownTree reads hashes of the old tree from its tiles, and holds those of new leaves.

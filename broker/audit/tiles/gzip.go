@@ -22,26 +22,27 @@ const MaxBundle = audit.Width * statement.MaxProof
 
 // A gzip writer takes longer to make than to use.
 var (
-	writers [gzip.BestCompression + 1]sync.Pool // by level
+	writers [gzip.BestCompression - gzip.DefaultCompression + 1]sync.Pool // by level
 	readers sync.Pool
 )
 
-// Compress appends one gzip member that holds leaves as a bundle does. The level is from gzip.NoCompression to
+// Compress appends one gzip member that holds leaves as a bundle does. The level is from gzip.DefaultCompression to
 // gzip.BestCompression.
 func Compress(to []byte, level int, leaves ...[]byte) []byte {
 	out := bytes.NewBuffer(to)
-	w, isPooled := writers[level].Get().(*gzip.Writer)
+	pool := &writers[level-gzip.DefaultCompression]
+	w, isPooled := pool.Get().(*gzip.Writer)
 	if isPooled {
 		w.Reset(out)
 	} else {
-		w, _ = gzip.NewWriterLevel(out, level) // the level is an index of writers
+		w, _ = gzip.NewWriterLevel(out, level) // the level has a pool
 	}
 	for _, leaf := range leaves { // a bytes.Buffer takes every write
 		_, _ = w.Write(binary.BigEndian.AppendUint32(nil, uint32(len(leaf))))
 		_, _ = w.Write(leaf)
 	}
 	_ = w.Close()
-	writers[level].Put(w)
+	pool.Put(w)
 	return out.Bytes()
 }
 

@@ -1,0 +1,125 @@
+package server
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"sort"
+	"syscall"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+)
+
+// Bundles are the events as the event log has compressed them. Once it has sealed a bundle, Publisher takes all bundles
+// from here and compresses nothing itself. A sealed bundle is then one file with two names, the log's and the record's.
+// Publisher never opens a file to change it, so only a name is lost with the record.
+type Bundles interface {
+	// SealedBundles returns which bundles have a file: those from first to end.
+	SealedBundles() (first, end uint64)
+	// Bundle returns the first width events of a bundle in gzip's format, or the path of a file with all of them.
+	Bundle(n, width uint64) (data []byte, path string, err error)
+}
+
+func (r *Publisher) sealedBundles() (first, end uint64) {
+	if r.Bundles == nil {
+		return 0, 0
+	}
+	return r.Bundles.SealedBundles()
+}
+
+// growCompressed is growBundle with the event log's bundles. It reads only the new events, but for the first time.
+func (r *Publisher) growCompressed(size uint64) error {
+	n, first := r.head.Size/audit.Width, r.head.Size
+	if !r.compared {
+		first = tiles.First(first)
+	}
+	events, _, err := r.Events.Events(first, int(size-first))
+	if err != nil {
+		return err
+	}
+	head, files, err := tiles.GrowTiles(r.head, r.files(), first, events)
+	if err != nil || head == r.head {
+		return err
+	}
+	if err := errors.Join(r.writeAll(files), r.linkSealed(n)); err != nil {
+		return err
+	}
+	if err := r.writeBundle(n, head.Size-n*audit.Width); err != nil {
+		return err
+	}
+	r.head, r.compared = head, true
+	return nil
+}
+
+// writeBundle writes or links a bundle's compressed file, and removes its plain one.
+func (r *Publisher) writeBundle(n, width uint64) error {
+	data, sealed, err := r.Bundles.Bundle(n, width)
+	switch {
+	case err != nil:
+	case sealed != "":
+		width = audit.Width
+		err = link(sealed, r.bundlePath(n, width)+tiles.GzipSuffix)
+	default:
+		err = r.write(tiles.BundlePath(n, width)+tiles.GzipSuffix, data)
+	}
+	if err != nil {
+		return err
+	}
+	return atomicfile.RemoveNoSync(r.bundlePath(n, width))
+}
+
+func (r *Publisher) bundlePath(n, width uint64) string {
+	return filepath.Join(r.Dir, filepath.FromSlash(tiles.BundlePath(n, width)))
+}
+
+// linkSealed replaces the bundles before end by links, as far as they are sealed. It goes in order, so that a start
+// finds its place by bisection.
+func (r *Publisher) linkSealed(end uint64) error {
+	first, sealed := r.sealedBundles()
+	if end = min(end, sealed); r.linked == 0 && first < end {
+		r.linked = first + uint64(sort.Search(int(end-first), func(i int) bool { return !r.isLinked(first + uint64(i)) }))
+	}
+	for n := max(r.linked, first); n < end; n++ {
+		if err := r.writeBundle(n, audit.Width); err != nil {
+			return err
+		}
+		r.linked = n + 1
+	}
+	return nil
+}
+
+// isLinked reports whether the record has a sealed bundle as writeBundle leaves it.
+func (r *Publisher) isLinked(n uint64) bool {
+	_, sealed, _ := r.Bundles.Bundle(n, audit.Width)
+	path := r.bundlePath(n, audit.Width)
+	var theirs, ours, plain syscall.Stat_t
+	if syscall.Stat(sealed, &theirs) != nil || syscall.Stat(path+tiles.GzipSuffix, &ours) != nil ||
+		syscall.Stat(path, &plain) == nil {
+		return false
+	}
+	return ours.Dev == theirs.Dev && ours.Ino == theirs.Ino || ours.Dev != theirs.Dev && ours.Size == theirs.Size
+}
+
+// link replaces path by a hard link to a file, or by a copy where the file system refuses that.
+func link(file, path string) error {
+	temp := path + ".tmp"
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), atomicfile.RemoveNoSync(temp)); err != nil {
+		return err
+	}
+	if os.Link(file, temp) == nil {
+		// A rename leaves both names if they are links to one file.
+		return errors.Join(os.Rename(temp, path), atomicfile.RemoveNoSync(temp))
+	}
+	from, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	return atomicfile.WriteStream(path, 0o600, func(to io.Writer) error {
+		_, err := io.Copy(to, from)
+		return err
+	})
+}

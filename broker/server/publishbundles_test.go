@@ -1,0 +1,119 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/cluster/storage"
+)
+
+// sealingLog is a testLog whose events are in a real event log too.
+type sealingLog struct {
+	*testLog
+	stored *storage.EventLog
+	dir    string
+}
+
+func newSealingLog(t *testing.T, d *brokertest.Deployment) sealingLog {
+	l := sealingLog{testLog: newTestLog(t, d), dir: t.TempDir()}
+	var err error
+	l.stored, err = storage.OpenEvents(l.dir)
+	must(t, err)
+	t.Cleanup(func() { must(t, l.stored.Close()) })
+	return l
+}
+
+func (l sealingLog) growTo(d *brokertest.Deployment, size int) {
+	l.addRefusals(d, size-len(l.leaves))
+	must(l.t, l.stored.Append(0, l.leaves))
+}
+
+func (l sealingLog) seal() {
+	for l.stored.NeedsCompaction() {
+		must(l.t, l.stored.Compact())
+	}
+}
+
+func (l sealingLog) publisher(d *brokertest.Deployment, dir string) *Publisher {
+	return &Publisher{Dir: dir, Key: d.LogKey, Events: l.testLog, Bundles: l.stored,
+		Log: slog.New(slog.NewTextHandler(l.t.Output(), nil))}
+}
+
+// wantBundles publishes, and checks the record, its copy, and the names of its bundles.
+func (l sealingLog) wantBundles(t *testing.T, record *Publisher, want ...string) {
+	t.Helper()
+	must(t, record.publish())
+	for _, source := range []audit.Source{record.Read, tiles.FromFS(os.DirFS(record.Dir))} {
+		_, err := tiles.Read(source, record.newest.Load().LogHead, func(uint64, []byte) {})
+		must(t, err)
+	}
+	if size := record.newest.Load().Size; size != uint64(len(l.leaves)) {
+		t.Errorf("%d of %d events are published", size, len(l.leaves))
+	}
+	if got := files(t, filepath.Join(record.Dir, "tile/entries")); !slices.Equal(got, want) {
+		t.Errorf("bundles %v, want %v", got, want)
+	}
+}
+
+func (l sealingLog) isLink(t *testing.T, record *Publisher, name string) bool {
+	t.Helper()
+	sealed, err := os.Stat(filepath.Join(l.dir, storage.EventsDir, name))
+	must(t, err)
+	published, err := os.Stat(filepath.Join(record.Dir, "tile/entries", name))
+	must(t, err)
+	return os.SameFile(sealed, published)
+}
+
+func TestRecordLinksSealedBundlesAndIsRepairedFromThem(t *testing.T) {
+	d := brokertest.New(t, nil)
+	log := newSealingLog(t, d)
+	dir := filepath.Join(log.dir, "record")
+	record, first := log.publisher(d, dir), filepath.Join(dir, "tile/entries/000.gz")
+	log.growTo(d, 260)
+	log.wantBundles(t, record, "000", "001.p/4")
+	log.seal()
+	log.wantBundles(t, record, "000.gz", "001.p/4")
+	log.growTo(d, 270)
+	log.wantBundles(t, record, "000.gz", "001.p/14.gz")
+	log.growTo(d, 515)
+	log.wantBundles(t, record, "000.gz", "001.gz", "002.p/3.gz")
+	if _, err := record.Read("tile/entries/001.p/14"); err != nil {
+		t.Errorf("the bundle of an earlier checkpoint: %v", err)
+	}
+	log.seal()
+	for name, harm := range map[string]func(){
+		"a restart":             func() { record = log.publisher(d, dir) },
+		"the record is deleted": func() { must(t, os.RemoveAll(dir)); record = log.publisher(d, dir) },
+		"a kill left the plain bundle": func() {
+			data, err := record.files()("tile/entries/001")
+			must(t, err)
+			must(t, os.WriteFile(filepath.Join(dir, "tile/entries/001"), data, 0o600))
+			record = log.publisher(d, dir)
+		},
+		"a bundle is replaced": func() {
+			must(t, os.Remove(first))
+			must(t, os.WriteFile(first, []byte("rubbish"), 0o600))
+			if _, err := record.Read("tile/entries/000"); broker.KindOf(err) != broker.Unavailable {
+				t.Errorf("rubbish is handed out: %v", err)
+			}
+		},
+	} {
+		harm()
+		log.wantBundles(t, record, "000.gz", "001.gz", "002.p/3.gz")
+		if !log.isLink(t, record, "000.gz") || !log.isLink(t, record, "001.gz") {
+			t.Errorf("%s: a sealed bundle is stored twice", name)
+		}
+	}
+
+	elsewhere, err := os.MkdirTemp("/dev/shm", "record")
+	must(t, err)
+	defer os.RemoveAll(elsewhere)
+	log.wantBundles(t, log.publisher(d, elsewhere), "000.gz", "001.gz", "002.p/3.gz") // on another file system
+}
