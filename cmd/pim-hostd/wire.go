@@ -28,6 +28,7 @@ import (
 	"pim-ssh/pam/ask"
 	"pim-ssh/pam/clock"
 	"pim-ssh/pam/enforce"
+	"pim-ssh/pam/filewatch"
 	"pim-ssh/pam/follow"
 	"pim-ssh/pam/groups"
 	"pim-ssh/pam/health"
@@ -135,9 +136,9 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	hostKeys := sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}, Watch: new(filewatch.Watch)}
 	follower := follow.New(follow.Config{Ledger: l, Spool: m.spool, Reports: reporter, Pieces: sealer, Uplink: uplink,
-		Broker: config.Broker, MachineID: m.id, HostKeys: (&sshd.HostKeys{Server: sshd.Server{SSH: platform.SSH}}).Read,
-		Clock: clocks, Log: log})
+		Broker: config.Broker, MachineID: m.id, HostKeys: hostKeys.Read, Clock: clocks, Log: log})
 	programs, exempt := platform.Programs, newExemptions(configFile, lastConfig, log)
 	a, err := agent.New(ctx, agent.Config{
 		Ledger: l, Spool: m.spool, Observer: observers{reporter, sealer}, Recorder: sealer, Connection: follower,

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"pim-ssh/pam/filewatch"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/sshd"
 )
@@ -22,8 +23,8 @@ import (
 type ChangeDetector struct {
 	Platform plan.Platform
 
-	files     []string // the watched files and their directories
-	last      string   // fingerprint of the files
+	watch     filewatch.Watch
+	files     string // their part of the fingerprint
 	listeners sshd.Listeners
 }
 
@@ -40,18 +41,26 @@ func watched(platform plan.Platform) []string {
 	})...)
 }
 
-// Fingerprint returns a text that changes if something changed. It costs some three hundred calls of lstat, because it
-// lists files again only if a directory changed.
+// Fingerprint returns a text that changes if something changed. It looks at the files, some three hundred, only if the
+// kernel says that one may have changed.
 func (s *ChangeDetector) Fingerprint() string {
-	last := fingerprint(s.files)
-	if last != s.last || s.files == nil {
-		s.files = expand(watched(s.Platform))
-		last = fingerprint(s.files)
+	if s.watch.Changed() {
+		const noLoginFile = "/run/nologin" // not among the watched files, because /run changes all the time
+		files := expand(watched(s.Platform))
+		s.watch.Add(append(files, noLoginFile, plan.SudoersRSFile, plan.GrantRulesDir)...)
+		_, noLogin := os.Lstat(noLoginFile)
+		sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // a change of sudo may move only a link in between
+		s.files = fmt.Sprint(fingerprint(append(files, sudo, plan.SudoersRSFile)), unknownRuleFiles(), noLogin == nil)
 	}
-	s.last = last
-	_, noLogin := os.Lstat("/run/nologin")                    // not among the watched files, because /run changes all the time
-	sudo, _ := filepath.EvalSymlinks(s.Platform.Sudo.Program) // a change of sudo may move only a link in between
-	return fmt.Sprint(last, fingerprint([]string{sudo, plan.SudoersRSFile}), s.listeners.Describe(), unknownRuleFiles(), noLogin == nil)
+	return fmt.Sprint(s.files, s.listeners.Describe())
+}
+
+// PackageState returns a text that changes with each file of our package that checkPackageFiles cares about.
+func PackageState(platform plan.Platform) string { return fingerprint(expand(packageFiles(platform))) }
+
+func packageFiles(platform plan.Platform) []string {
+	return []string{platform.Programs.Hostd, platform.LibExecDir + "/*", platform.PAM.ModuleDir + "/pam_pim.so",
+		platform.UnitDirs.Packaged + "/pim-*", "/usr/lib/sysusers.d/pim-*", "/usr/lib/tmpfiles.d/pim-*"}
 }
 
 // expand returns the files that match the patterns, and all directories where matching files are or could appear.

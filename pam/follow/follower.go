@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -61,6 +62,7 @@ type Follower struct {
 	connection connection
 	warnings   warnings
 	providers  providers
+	hostKeys   atomic.Pointer[reportedKeys] // nil until they are read from the spool, or reported
 
 	// Only the goroutine of follow uses the rest.
 	receiver     *ledger.Receiver

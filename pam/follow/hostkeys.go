@@ -29,7 +29,7 @@ func (f *Follower) watchHostKeys(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.clock.After(keysPause):
+		case <-f.clock.Tick(keysPause):
 		}
 	}
 }
@@ -47,11 +47,7 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 		return
 	}
 	current := reportedKeys{keys, f.ledger.Snapshot().Epoch.Epoch}
-	var last reportedKeys // if they are not known, the keys are reported again
-	if data, err := f.spool.Read(spool.HostKeysFile); err != nil || statement.DecodeStrict(data, &last) != nil {
-		last = reportedKeys{}
-	}
-	if last.Epoch == current.Epoch && slices.Equal(last.Keys, current.Keys) {
+	if last := f.savedHostKeys(); last.Epoch == current.Epoch && slices.Equal(last.Keys, current.Keys) {
 		return
 	}
 	f.config.Reports.Put(statement.Report{What: statement.HostKeysChanged, Service: "pim-hostd", At: f.clock.Now(), HostKeys: keys})
@@ -64,8 +60,21 @@ func (f *Follower) reportNewHostKeys(ctx context.Context) {
 	f.saveHostKeys(current)
 }
 
+// savedHostKeys returns the keys that were last reported. If they are not known, the keys are reported again.
+func (f *Follower) savedHostKeys() (last reportedKeys) {
+	if saved := f.hostKeys.Load(); saved != nil {
+		return *saved
+	}
+	if data, err := f.spool.Read(spool.HostKeysFile); err != nil || statement.DecodeStrict(data, &last) != nil {
+		return reportedKeys{}
+	}
+	f.hostKeys.CompareAndSwap(nil, &last)
+	return last
+}
+
 func (f *Follower) saveHostKeys(keys reportedKeys) {
+	f.hostKeys.Store(&keys)
 	if err := f.spool.PutJSON(keys, spool.HostKeysFile); err != nil {
-		f.log.Error("cannot save which host keys were reported; they will be reported again", "error", err)
+		f.log.Error("cannot save which host keys were reported; they are reported again after a restart", "error", err)
 	}
 }

@@ -25,7 +25,7 @@ func (w *restWatch) poll(ctx context.Context) time.Duration {
 	m, mode := w.m, w.m.mode()
 	resting := len(w.found) == 0 && m.c.Clock.Boot() < w.checkedAt+retryPause
 	if mode == w.mode && m.c.Clock.Boot() < w.nextCheckAt && (resting || m.fingerprint() == w.fingerprint) {
-		return pollPause
+		return 0
 	}
 	w.fingerprint = m.fingerprint()
 	found, err := m.c.Checks.Rest(ctx)

@@ -98,13 +98,18 @@ const (
 	retryPause = 30 * time.Second // after a check that failed, or found something else than the one before
 )
 
-// repeat calls poll until ctx ends. poll returns the pause before the next call.
+// repeat calls poll until ctx ends. poll returns the pause before the next call, or 0 for the next tick.
 func (m *Monitor) repeat(ctx context.Context, poll func(context.Context) time.Duration) {
 	for ctx.Err() == nil {
-		pause := poll(ctx)
+		var next <-chan time.Time
+		if pause := poll(ctx); pause > 0 {
+			next = m.c.Clock.After(pause)
+		} else {
+			next = m.c.Clock.Tick(pollPause)
+		}
 		select {
 		case <-ctx.Done():
-		case <-m.c.Clock.After(pause):
+		case <-next:
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (m *Monitor) publish(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-m.c.Changed:
-		case <-m.c.Clock.After(hoststate.Every):
+		case <-m.c.Clock.Tick(hoststate.Every):
 		}
 	}
 }

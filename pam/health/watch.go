@@ -22,20 +22,20 @@ type accessWatch struct {
 	trial       trialWatch
 }
 
-// poll checks if it is time, and returns how long until the next poll. It takes the fingerprint first: so a change
+// poll checks if it is time, and returns the pause after a check. It takes the fingerprint first: so a change
 // meanwhile gives another fingerprint, and another check.
 func (w *accessWatch) poll(ctx context.Context) time.Duration {
 	if !w.m.c.Agent.IsEnforcing() {
 		w.fingerprint = ""
 		w.m.setFindings(nil, statement.Observing)
 		w.trial.poll(ctx, w.m)
-		return pollPause
+		return 0
 	}
 	w.trial.forget(w.m)
 	began := w.m.c.Clock.Boot()
 	fingerprint := w.m.fingerprint()
 	if fingerprint == w.fingerprint && began < w.nextCheckAt {
-		return pollPause
+		return 0
 	}
 	w.fingerprint = fingerprint
 	findings, err := w.findAndRepair(ctx)

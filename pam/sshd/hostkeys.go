@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/filewatch"
 	"pim-ssh/pam/system"
 )
 
@@ -22,6 +23,7 @@ import (
 // changed.
 type HostKeys struct {
 	Server Server
+	Watch  *filewatch.Watch // for a caller that polls; may be nil
 
 	mu    sync.Mutex                  // guards the rest, for the whole of Read
 	files []string                    // the key files at the last call
@@ -33,8 +35,10 @@ func (h *HostKeys) fileStates() map[string]system.FileState {
 	config := h.Server.ConfigFile()
 	dropIns, _ := filepath.Glob(config + ".d/*") // the patterns are valid
 	keys, _ := filepath.Glob(filepath.Dir(config) + "/ssh_host_*")
+	files := slices.Concat([]string{config, filepath.Dir(config), config + ".d"}, dropIns, keys, h.files)
+	h.Watch.Add(files...)
 	states := map[string]system.FileState{}
-	for _, file := range slices.Concat([]string{config, filepath.Dir(config)}, dropIns, keys, h.files) {
+	for _, file := range files {
 		states[file] = system.StateOf(file)
 	}
 	return states
@@ -44,10 +48,14 @@ func (h *HostKeys) fileStates() map[string]system.FileState {
 func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if !h.Watch.Changed() && h.seen != nil {
+		return h.keys, nil
+	}
 	now := h.fileStates() // before sshd runs, so that a change meanwhile is noticed next time
 	if maps.Equal(now, h.seen) {
 		return h.keys, nil
 	}
+	h.seen = nil // after an error the next call tries again
 	files, err := h.keyFiles(ctx)
 	if err != nil {
 		return nil, err
@@ -69,7 +77,10 @@ func (h *HostKeys) Read(ctx context.Context) ([]statement.Key, error) {
 	if keys = slices.Compact(keys); len(keys) == 0 || len(keys) > statement.MaxKeys {
 		return nil, fmt.Errorf("sshd has %d host keys of accepted types; it needs 1 to %d", len(keys), statement.MaxKeys)
 	}
-	h.seen, h.files, h.keys = now, files, keys
+	if !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(h.files, file) }) { // all are watched
+		h.seen = now
+	}
+	h.files, h.keys = files, keys
 	return keys, nil
 }
 

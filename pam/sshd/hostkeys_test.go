@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/statement"
+	"pim-ssh/pam/filewatch"
 	"pim-ssh/pam/plan"
 )
 
@@ -36,12 +37,14 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 		words := strings.Fields(string(public))
 		return statement.Key(words[0] + " " + words[1])
 	}
-	keys := HostKeys{Server: Server{plan.Debian().SSH, []string{"-f", config}}}
+	keys := HostKeys{Server: Server{plan.Debian().SSH, []string{"-f", config}}, Watch: new(filewatch.Watch)}
 	wants := func(step string, want ...statement.Key) {
 		t.Helper()
 		slices.Sort(want)
-		if got, err := keys.Read(t.Context()); err != nil || !slices.Equal(got, want) {
-			t.Errorf("%s: %v, %v; want %v", step, got, err, want)
+		for range 4 { // by then it relies on its Watch
+			if got, err := keys.Read(t.Context()); err != nil || !slices.Equal(got, want) {
+				t.Errorf("%s: %v, %v; want %v", step, got, err, want)
+			}
 		}
 	}
 	first, ecdsa := generate("ed25519", "first"), generate("ecdsa", "ssh_host_ecdsa_key")
@@ -68,7 +71,9 @@ func TestHostKeysFollowsSSHD(t *testing.T) {
 	wants("another key in its place, beside the public half of the last", third)
 
 	write("HostKey "+dir+"/second", "Nonsense yes")
-	if got, err := keys.Read(t.Context()); err == nil {
-		t.Errorf("sshd does not start with this: %v", got)
+	for range 2 {
+		if got, err := keys.Read(t.Context()); err == nil {
+			t.Errorf("sshd does not start with this: %v", got)
+		}
 	}
 }

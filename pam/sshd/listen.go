@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"time"
 
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/units"
@@ -60,11 +61,19 @@ func heldBy(sockets []socket, processes ...string) []netip.AddrPort {
 type Listeners struct {
 	sockets []socket // the listening sockets when servers were last searched
 	servers []string
+	askedAt time.Time
 }
+
+// sameMoment is how long the kernel's list of sockets is used again: two loops ask at each tick.
+const sameMoment = 20 * time.Millisecond
 
 // Describe returns the command lines of root's SSH servers, and where they and systemd listen. It searches
 // them only if the listening sockets changed.
 func (s *Listeners) Describe() []string {
+	if time.Since(s.askedAt) < sameMoment {
+		return s.servers
+	}
+	s.askedAt = time.Now()
 	sockets, unknown := listening()
 	if slices.Equal(sockets, s.sockets) && s.servers != nil {
 		return s.servers

@@ -57,7 +57,7 @@ func dumpListening(fd int, family byte) ([]socket, error) {
 		return nil, err
 	}
 	var found []socket
-	buffer := make([]byte, 32<<10)
+	buffer := make([]byte, 8<<10) // the least that netlink(7) allows
 	for {
 		n, _, err := unix.Recvfrom(fd, buffer, 0)
 		if err == unix.EINTR {

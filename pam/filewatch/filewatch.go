@@ -1,0 +1,143 @@
+package filewatch
+
+import (
+	"bytes"
+	"encoding/binary"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxQuiet is how long the kernel's silence is believed. It has no event for a write through a mapping that stays open.
+const maxQuiet = 5 * time.Minute
+
+const events = unix.IN_ATTRIB | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE | unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
+
+// writes are the further events of a watched path. A directory above it has none of them.
+const writes = unix.IN_MODIFY | unix.IN_CLOSE_WRITE
+
+// localTypes are the file systems that change only through this kernel.
+var localTypes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC,
+	unix.TMPFS_MAGIC, unix.RAMFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, unix.SQUASHFS_MAGIC, unix.EROFS_SUPER_MAGIC_V1,
+	0x2fc12fc1 /* ZFS */}
+
+// Watch has inotify watch some paths, and notices mounts. The zero value is ready, and nil watches nothing. It keeps
+// two descriptors for as long as the process runs, and is not safe for concurrent use.
+type Watch struct {
+	inotify    int
+	mounts     int            // /proc/self/mountinfo
+	wanted     map[event]bool // nil until both are open
+	isBlind    bool           // a path could not be watched, so Changed is always true
+	quietUntil time.Time      // zero until the next Add
+}
+
+// event is a watch descriptor and a name in its directory, or anyName.
+type event struct {
+	wd   int
+	name string
+}
+
+const anyName = "/"
+
+// Changed reports whether a path of Add may have changed since the last call. It then returns true until Add is called.
+func (w *Watch) Changed() bool {
+	if w == nil || w.wanted == nil || w.isBlind {
+		return true
+	}
+	fds := []unix.PollFd{{Fd: int32(w.inotify), Events: unix.POLLIN}, {Fd: int32(w.mounts), Events: unix.POLLPRI}}
+	if _, err := unix.Poll(fds, 0); err != nil || fds[0].Revents != 0 && w.readEvents() || fds[1].Revents != 0 {
+		w.quietUntil = time.Time{}
+	}
+	return !time.Now().Before(w.quietUntil)
+}
+
+// readEvents reports whether an event may matter. It reads once, so that a busy directory cannot keep it.
+func (w *Watch) readEvents() bool {
+	buffer := make([]byte, 64<<10)
+	n, err := unix.Read(w.inotify, buffer)
+	if err != nil || n > len(buffer)/2 { // more may wait
+		return true
+	}
+	for rest := buffer[:n]; len(rest) > 0; { // struct inotify_event; the kernel returns whole ones
+		wd, end := int(int32(binary.NativeEndian.Uint32(rest))), unix.SizeofInotifyEvent+binary.NativeEndian.Uint32(rest[12:])
+		name := string(bytes.TrimRight(rest[unix.SizeofInotifyEvent:end], "\x00"))
+		// An event without a name is about the watched file itself, or says that events were lost.
+		if name == "" || w.wanted[event{wd, anyName}] || w.wanted[event{wd, name}] {
+			return true
+		}
+		rest = rest[end:]
+	}
+	return false
+}
+
+// Add watches absolute paths, which need not exist. That includes the files in a directory, what a link leads to, and
+// the directories above. Each call names all paths that still matter.
+func (w *Watch) Add(paths ...string) {
+	if w == nil || w.isBlind || w.wanted == nil && !w.open() {
+		return
+	}
+	before, seen := w.wanted, map[watched]int{}
+	w.wanted, w.quietUntil = map[event]bool{}, time.Now().Add(maxQuiet)
+	for _, path := range paths {
+		w.add(watched{filepath.Clean(path), writes}, seen)
+	}
+	for e := range w.wanted {
+		if !before[e] { // it may have changed since the caller listed it
+			w.quietUntil = time.Time{}
+		}
+	}
+}
+
+func (w *Watch) open() bool {
+	var err error
+	if w.inotify, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK); err != nil {
+		return false
+	}
+	// Not os.Open: a poll takes the event, and Go's own poller would be first.
+	if w.mounts, err = unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
+		unix.Close(w.inotify)
+		return false
+	}
+	return true
+}
+
+// watched is a path with its further events.
+type watched struct {
+	path string
+	more uint32
+}
+
+// add returns the watch descriptor of what a path leads to; 0 if there is nothing. It watches from the root downwards,
+// so that whatever appears meanwhile is an event in the directory above it.
+func (w *Watch) add(one watched, seen map[watched]int) int {
+	if wd, again := seen[one]; again || one.path == os.DevNull { // the target of a masked unit, which everybody writes to
+		return wd
+	}
+	seen[one] = 0 // links may form a loop
+	dir := filepath.Dir(one.path)
+	w.wanted[event{w.add(watched{dir, 0}, seen), filepath.Base(one.path)}] = true
+	if target, err := os.Readlink(one.path); err == nil {
+		if !filepath.IsAbs(target) {
+			dir, err = filepath.EvalSymlinks(dir)
+			target, w.isBlind = filepath.Join(dir, target), w.isBlind || err != nil
+		}
+		seen[one] = w.add(watched{filepath.Clean(target), one.more}, seen)
+		return seen[one]
+	}
+	wd, err := unix.InotifyAddWatch(w.inotify, one.path, events|one.more|unix.IN_DONT_FOLLOW|unix.IN_MASK_ADD)
+	if err != nil {
+		w.isBlind = w.isBlind || err != unix.ENOENT && err != unix.ENOTDIR
+		return 0
+	}
+	var fs unix.Statfs_t
+	if unix.Statfs(one.path, &fs) == nil && !slices.Contains(localTypes, uint32(fs.Type)) {
+		w.isBlind = true
+	}
+	if seen[one] = wd; one.more != 0 {
+		w.wanted[event{wd, anyName}] = true
+	}
+	return wd
+}

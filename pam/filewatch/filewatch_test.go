@@ -1,0 +1,115 @@
+package filewatch
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// tree is a directory with some watched paths in it.
+type tree struct {
+	t     *testing.T
+	dir   string
+	watch Watch
+	paths []string
+}
+
+func newTree(t *testing.T) *tree {
+	tr := &tree{t: t, dir: t.TempDir()}
+	tr.run(`mkdir -p etc/ssh etc/pam.d alternatives bin elsewhere
+		touch etc/ssh/config bin/one bin/two elsewhere/other; ln etc/ssh/config elsewhere/hard
+		ln -s ../bin/one alternatives/sudo; ln -s "$PWD/alternatives/sudo" etc/sudo; ln -s /dev/null etc/masked
+		ln -s loop etc/loop`)
+	for _, name := range []string{"etc/ssh/config", "etc/pam.d", "etc/sudo", "etc/masked", "etc/loop", "not/yet/there"} {
+		tr.paths = append(tr.paths, filepath.Join(tr.dir, name))
+	}
+	t.Cleanup(func() { unix.Close(tr.watch.inotify); unix.Close(tr.watch.mounts) })
+	return tr
+}
+
+func (tr *tree) run(script string) {
+	tr.t.Helper()
+	cmd := exec.Command("sh", "-ec", script)
+	cmd.Dir = tr.dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		tr.t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// awaitQuiet polls until nothing has changed after a script. Other tests may mount something meanwhile.
+func (tr *tree) awaitQuiet(script string) {
+	tr.t.Helper()
+	for end := time.Now().Add(time.Minute); ; tr.watch.Add(tr.paths...) {
+		if tr.run(script); !tr.watch.Changed() {
+			return
+		}
+		if time.Now().After(end) {
+			tr.t.Fatalf("%q always counts as a change", script)
+		}
+	}
+}
+
+func TestEachChangeIsNoticed(t *testing.T) {
+	for name, steps := range map[string][]string{
+		"a write":                       {"echo >>etc/ssh/config"},
+		"a write through another name":  {"echo >>elsewhere/hard"},
+		"a mode":                        {"chmod 666 etc/ssh/config"},
+		"a replacement, then a write":   {"mv elsewhere/other etc/ssh/config", "echo >>etc/ssh/config"},
+		"a removal":                     {"rm etc/ssh/config"},
+		"a new name in a directory":     {"touch etc/pam.d/new"},
+		"a directory above moves":       {"mv etc old"},
+		"the mode of a directory above": {"chmod 777 etc"},
+		"the target of two links":       {"echo >>bin/one"},
+		"a link in between":             {"ln -sf ../bin/two alternatives/sudo", "echo >>bin/two"},
+		"a name below a link":           {"ln -s elsewhere not", "mkdir elsewhere/yet", "touch elsewhere/yet/there"},
+		"a path that appears by steps":  {"mkdir not", "mkdir not/yet", "touch not/yet/there", "echo >>not/yet/there"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr := newTree(t)
+			for _, step := range steps {
+				tr.awaitQuiet(":")
+				if tr.run(step); !tr.watch.Changed() || !tr.watch.Changed() {
+					t.Fatalf("%q is not noticed until the next Add", step)
+				}
+			}
+		})
+	}
+}
+
+func TestReadsAndOtherFilesAreNoChange(t *testing.T) {
+	newTree(t).awaitQuiet(`cat etc/ssh/config etc/sudo >/dev/null; echo >etc/masked; ls etc/pam.d
+		echo >>elsewhere/other; touch etc/beside; rm etc/beside`)
+}
+
+func TestAChangeBehindManyOtherEventsIsNoticed(t *testing.T) {
+	tr := newTree(t)
+	tr.awaitQuiet(":")
+	if tr.run("seq -f etc/%0200g 400 | xargs touch; echo >>etc/ssh/config"); !tr.watch.Changed() {
+		t.Error("it is not noticed")
+	}
+}
+
+func TestSilenceIsNotBelievedForEver(t *testing.T) {
+	tr := newTree(t)
+	tr.awaitQuiet(":")
+	if tr.watch.quietUntil = tr.watch.quietUntil.Add(-maxQuiet); !tr.watch.Changed() {
+		t.Error("nothing has changed after maxQuiet")
+	}
+}
+
+func TestWhatCannotBeWatchedHasAlwaysChanged(t *testing.T) {
+	for name, path := range map[string]func(dir string) string{
+		"the kernel refuses it":                  func(dir string) string { return dir + "/etc/loop/below" },
+		"its file system changes without events": func(string) string { return "/proc/uptime" },
+	} {
+		tr := newTree(t)
+		for range 3 {
+			if tr.watch.Add(path(tr.dir)); !tr.watch.Changed() {
+				t.Errorf("%s, and it counts as unchanged", name)
+			}
+		}
+	}
+}
