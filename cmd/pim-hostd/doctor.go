@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"pim-ssh/cmd/program"
@@ -18,6 +19,7 @@ import (
 	"pim-ssh/pam/finding"
 	"pim-ssh/pam/health"
 	"pim-ssh/pam/spool"
+	"pim-ssh/pam/sshd"
 )
 
 // version and commit are set by the Makefile.
@@ -32,6 +34,8 @@ type doctorOptions struct {
 	enforcement bool // only doctor.CheckEnforcement, for the agent
 	rest        bool // everything else
 	logins      bool // with enforcement: also what makes logins fail, which rest has too
+	noLogins    bool // with rest: not that
+	noPackage   bool // with rest: not whether the package's files are unaltered
 	trial       bool // only what enforce would refuse, for the agent
 }
 
@@ -42,6 +46,10 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			e.enforcement, args = true, args[1:]
 		case args[0] == "--logins":
 			e.logins, args = true, args[1:]
+		case args[0] == "--no-logins":
+			e.noLogins, args = true, args[1:]
+		case args[0] == "--no-package":
+			e.noPackage, args = true, args[1:]
 		case args[0] == "--trial":
 			e.trial, args = true, args[1:]
 		case args[0] == "--rest":
@@ -52,7 +60,8 @@ func parseDoctorOptions(args []string) (e doctorOptions, err error) {
 			return e, errUsage
 		}
 	}
-	if e.enforcement && e.rest || e.logins && !e.enforcement || e.trial && (e.enforcement || e.rest) {
+	if e.enforcement && e.rest || e.logins && !e.enforcement || e.trial && (e.enforcement || e.rest) ||
+		(e.noLogins || e.noPackage) && !e.rest {
 		return e, errUsage
 	}
 	return e, nil
@@ -65,6 +74,7 @@ func runDoctor(ctx context.Context, args []string) error {
 		return err
 	}
 	p := hostState()
+	p.Servers = sync.OnceValue(func() sshd.Found { return sshd.Find(ctx, platform) })
 	if e.enforcement && p.Settings == nil {
 		if err := saveConfig(configFile, lastConfig); err != nil {
 			fmt.Fprintln(os.Stderr, "pim-hostd: cannot save the fallback copy of host.yaml:", err)
@@ -88,6 +98,7 @@ func runDoctor(ctx context.Context, args []string) error {
 // check holds the lock on /etc only while it checks the enforcement, or tries enforce.
 func (e doctorOptions) check(ctx context.Context, p doctor.HostState) (doctor.Report, error) {
 	if e.rest {
+		p.SkipLogins, p.SkipPackage = e.noLogins, e.noPackage
 		return doctor.CheckHealth(ctx, p), nil
 	}
 	var r doctor.Report
@@ -197,18 +208,34 @@ func checks(repair func(context.Context) error) health.Checks {
 	return health.Checks{
 		Fingerprint: changes.Fingerprint,
 		Access:      doctorInUnit("pim-hostd-holes", "--holes", "--logins"),
-		Rest:        otherFindings,
+		Rest:        new(restCheck).run,
 		Trial:       doctorInUnit("pim-hostd-holes", "--trial"), // it never runs beside Access
 		Repair:      repair,
 	}
 }
 
-// otherFindings returns the findings that the agent does not have from its look after each change. It takes that look
-// only while the host enforces.
-func otherFindings(ctx context.Context) ([]finding.Finding, error) {
-	found, err := doctorInUnit("pim-hostd-doctor", "--rest")(ctx)
+// restCheck runs doctor --rest for the agent.
+type restCheck struct {
+	unaltered string    // doctor.PackageState before the package's tool last found nothing wrong
+	until     time.Time // then it is asked anyway: a disk that fails changes no time of a file
+}
+
+// run returns the findings that the agent does not have from its look after each change. It takes that look only while
+// the host enforces.
+func (c *restCheck) run(ctx context.Context) ([]finding.Finding, error) {
+	args := []string{"--rest"}
 	if enforce.Enforcing() {
-		found = slices.DeleteFunc(found, doctor.IsOfLogins)
+		args = append(args, "--no-logins")
+	}
+	state := doctor.PackageState(platform)
+	if state == c.unaltered && time.Now().Before(c.until) {
+		return doctorInUnit("pim-hostd-doctor", append(args, "--no-package")...)(ctx)
+	}
+	found, err := doctorInUnit("pim-hostd-doctor", args...)(ctx)
+	if err == nil && !slices.ContainsFunc(found, func(f finding.Finding) bool {
+		return f.ID == finding.FileAltered || f.ID == finding.PackageUnknown
+	}) {
+		c.unaltered, c.until = state, time.Now().Add(time.Hour)
 	}
 	return found, err
 }

@@ -11,12 +11,14 @@ import (
 func TestParseDoctorOptions(t *testing.T) {
 	for line, want := range map[string]doctorOptions{"": {}, "-o json": {json: true}, "-o text": {},
 		"--holes -o json": {enforcement: true, json: true}, "--rest": {rest: true},
-		"--holes --logins": {enforcement: true, logins: true}, "--trial": {trial: true}} {
+		"--holes --logins": {enforcement: true, logins: true}, "--trial": {trial: true},
+		"--rest --no-logins --no-package": {rest: true, noLogins: true, noPackage: true}} {
 		if got, err := parseDoctorOptions(strings.Fields(line)); err != nil || got != want {
 			t.Errorf("%q: %+v, %v", line, got, err)
 		}
 	}
-	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all", "--trial --rest"} {
+	for _, line := range []string{"-o", "-o yaml", "--holes --rest", "--logins", "db1", "--all", "--trial --rest",
+		"--no-package", "--holes --no-logins"} {
 		if _, err := parseDoctorOptions(strings.Fields(line)); !errors.Is(err, errUsage) {
 			t.Errorf("%q: %v", line, err)
 		}

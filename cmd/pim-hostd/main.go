@@ -30,7 +30,7 @@ const usage = `usage:
   pim-hostd enforce [--stop-services]
                               refuse everything without a grant; stop user services of grant-only accounts
   pim-hostd observe           only log what would be refused
-  pim-hostd doctor [--holes [--logins] | --rest | --trial] [-o json]
+  pim-hostd doctor [--holes [--logins] | --rest [--no-logins] [--no-package] | --trial] [-o json]
                               find out what is wrong with this host, and what to do
   pim-hostd drilled [WHAT]    record that custodians tested break-glass, and each thing that failed
   pim-hostd standing [-o json]

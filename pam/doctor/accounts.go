@@ -23,17 +23,11 @@ func CheckLogins(ctx context.Context, p HostState) []Finding {
 	return finished(slices.Concat(checkAccounts(ctx, p), checkOwnLogins(ctx, p), checkBindings(), checkListening(ctx, p)))
 }
 
-// IsOfLogins reports whether CheckLogins makes such findings.
-func IsOfLogins(f Finding) bool {
-	return f.ID == finding.AccountUnusable || f.ID == finding.SSHDNotListening || f.ID == finding.SSHDPort ||
-		f.ID == finding.OwnAccountsClosed || f.ID == finding.BindingLost
-}
-
 // checkAccounts finds the accounts that a role logs in as here, and that the host would refuse despite a grant.
 func checkAccounts(ctx context.Context, p HostState) []Finding {
 	var found []Finding
 	accounts := p.host().Logins
-	bySSHD := checker{p.host()}.sshdRefusals(ctx, accounts)
+	bySSHD := checker{p.host()}.sshdRefusals(ctx, p.servers(ctx).Servers, accounts) // Findings reports unread ones
 	for _, account := range accounts {
 		name := string(account)
 		why, next := readLogin(ctx, name).refusal(dayOf(p.Now()))

@@ -16,6 +16,7 @@ import (
 	"pim-ssh/pam/link"
 	"pim-ssh/pam/plan"
 	"pim-ssh/pam/report"
+	"pim-ssh/pam/sshd"
 	"pim-ssh/pam/sudoers"
 )
 
@@ -33,6 +34,12 @@ type HostState struct {
 	Accept     []string // names of findings that host.yaml accepts
 	Broker     string   // address to dial instead of the policy's; may be empty
 	Settings   error    // why host.yaml cannot be read, so that the last copy counts; else nil
+
+	// CheckHealth leaves out what the agent knows already: CheckLogins, and that our package's files are unaltered.
+	SkipLogins, SkipPackage bool
+
+	// Servers lets several checks share one sshd.Find. It may be nil.
+	Servers func() sshd.Found
 
 	Uplink link.Uplink // brokers are reached through it
 
@@ -69,7 +76,7 @@ type Report struct {
 func CheckHealth(ctx context.Context, p HostState) Report {
 	r := p.report()
 	for _, check := range []func(context.Context, HostState) []Finding{checkAdvice, checkVersions, checkClock,
-		checkConnections, CheckLogins,
+		checkConnections, checkLoginsUnlessSkipped,
 		checkPolicyExpiry, checkGroupLookup, checkPackageFiles, checkDiskSpace, checkDrills, checkConsole, checkPool} {
 		r.Findings = append(r.Findings, finished(check(ctx, p))...)
 	}
@@ -77,6 +84,13 @@ func CheckHealth(ctx context.Context, p HostState) Report {
 		r.Findings = append(r.Findings, finished(checkRecording(ctx, p))...)
 	}
 	return r
+}
+
+func checkLoginsUnlessSkipped(ctx context.Context, p HostState) []Finding {
+	if p.SkipLogins {
+		return nil
+	}
+	return CheckLogins(ctx, p)
 }
 
 func (p HostState) notEnrolled() Finding {
@@ -97,7 +111,8 @@ func CheckEnforcement(ctx context.Context, p HostState) Report {
 		return r
 	}
 	host := p.host()
-	r.Findings = append(r.Findings, finished(slices.Concat(Findings(ctx, host), checkRecording(ctx, p)))...)
+	found := findingsOf(ctx, host, p.servers(ctx))
+	r.Findings = append(r.Findings, finished(slices.Concat(found, checkRecording(ctx, p)))...)
 	if len(host.GrantOnly) > 0 { // one account is enough, because the module is the same for all
 		r.Findings = append(r.Findings, p.checkPAM("login", string(host.GrantOnly[0]))...)
 	}
@@ -140,6 +155,13 @@ func (p HostState) host() enforce.Host {
 	h := enforce.Host{Plan: plan.ForChain(p.Platform, p.Chain, p.Host.Name, p.Host.Labels)}
 	h.Exempt, h.ExemptKeys, h.Accept = p.Exempt, p.ExemptKeys, p.Accept
 	return h
+}
+
+func (p HostState) servers(ctx context.Context) sshd.Found {
+	if p.Servers == nil {
+		return sshd.Find(ctx, p.Platform)
+	}
+	return p.Servers()
 }
 
 // failsWithout has the parts of grants that need a file of ours.

@@ -17,6 +17,10 @@ type checker struct{ enforce.Host }
 // Findings returns everything that bypasses the plan on this host, or keeps custodians out. A file that cannot be read
 // is a finding too. The caller must hold enforce.Lock, or it may see half-finished changes.
 func Findings(ctx context.Context, host enforce.Host) []Finding {
+	return findingsOf(ctx, host, sshd.Find(ctx, host.Platform))
+}
+
+func findingsOf(ctx context.Context, host enforce.Host, all sshd.Found) []Finding {
 	host, err := host.WithAccounts()
 	if err != nil {
 		return enforce.Unreadable(system.PasswdFile, err)
@@ -26,7 +30,6 @@ func Findings(ctx context.Context, host enforce.Host) []Finding {
 		host.Plan, refused = host.WithoutRefusedExemptions()
 	}
 	host, sudo, unasked := host.WithSudo(ctx)
-	all := sshd.Find(ctx, host.Platform)
 	p := checker{host.WithServers(all.Servers)}
 	written := slices.DeleteFunc(p.Verify(), func(f Finding) bool { // without sudo's answer its text is not known
 		return unasked != nil && f.ID == finding.FileChanged && f.Where == plan.SudoersDropIn

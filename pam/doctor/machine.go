@@ -77,6 +77,9 @@ func readsMemberships(library string) bool {
 
 // checkPackageFiles lets the package tool compare our programs and the PAM module with the installed package.
 func checkPackageFiles(ctx context.Context, p HostState) []Finding {
+	if p.SkipPackage {
+		return nil
+	}
 	packages := p.Platform.Packages
 	verify := append(slices.Clone(packages.Verify), packages.Host)
 	out, err := system.Runner{Stderr: true}.Run(ctx, verify[0], verify[1:]...)

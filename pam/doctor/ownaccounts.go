@@ -58,7 +58,7 @@ func checkOwnLogins(ctx context.Context, p HostState) []Finding {
 	if !host.OwnLogins && host.ListedKeys == nil {
 		return nil
 	}
-	servers := sshd.Find(ctx, p.Platform).Servers
+	servers := p.servers(ctx).Servers
 	if found := host.WithServers(servers).VerifyOwnLogins(); len(found) > 0 || !host.OwnLogins {
 		return found
 	}

@@ -77,7 +77,7 @@ func checkRecording(ctx context.Context, p HostState) (found []Finding) {
 	if len(r.logins) == 0 {
 		return found
 	}
-	for _, s := range sshd.Find(ctx, p.Platform).Servers {
+	for _, s := range p.servers(ctx).Servers {
 		found = append(found, checkRecordedLogins(ctx, s, r.logins)...)
 	}
 	for _, account := range r.logins {

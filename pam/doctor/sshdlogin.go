@@ -17,8 +17,8 @@ import (
 // sshdRefusals returns, for each account that no certificate of our CAs could log in to, the setting of sshd that
 // refuses it. A host does not know where people connect from. So an account that one sshd admits from one network
 // counts as usable.
-func (p checker) sshdRefusals(ctx context.Context, accounts []statement.Account) map[statement.Account]refusal {
-	servers := sshd.Find(ctx, p.Platform).Servers // Findings reports what cannot be read
+func (p checker) sshdRefusals(ctx context.Context, servers []sshd.Server,
+	accounts []statement.Account) map[statement.Account]refusal {
 	refusals := map[statement.Account]refusal{}
 	for _, account := range accounts {
 		if found := p.refusalByAll(ctx, servers, string(account)); found.why != "" {

@@ -183,16 +183,27 @@ func onlyPackagedSSHD(platform plan.Platform, dirs []string) bool {
 }
 
 func namesNoSSHD(platform plan.Platform, unit string) error {
+	text, err := os.ReadFile(unit)
+	if err != nil || !mayStartSSHD(text) {
+		return err
+	}
 	file, err := filepath.EvalSymlinks(unit)
 	dir := platform.UnitDirs.Packaged + "/"
 	if err != nil || file == dir+platform.SSH.Service || file == dir+platform.SSH.ConnectionService {
 		return err
 	}
-	text, err := os.ReadFile(file)
-	if bytes.Contains(text, []byte("sshd")) {
-		return errors.New(unit + " names an sshd")
+	return errors.New(unit + " names an sshd")
+}
+
+// mayStartSSHD reports whether a unit names sshd in another line than a comment or one that only orders it.
+func mayStartSSHD(unit []byte) bool {
+	for line := range bytes.Lines(unit) {
+		starts := func(prefix string) bool { return bytes.HasPrefix(line, []byte(prefix)) }
+		if bytes.Contains(line, []byte("sshd")) && !slices.ContainsFunc([]string{"#", "After=", "Before="}, starts) {
+			return true
+		}
 	}
-	return err
+	return false
 }
 
 // Options returns the settings of the server's command line, which it reads before its file.

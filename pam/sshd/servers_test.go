@@ -42,7 +42,9 @@ func TestOnlyPackagedSSHD(t *testing.T) {
 		"nothing else":                  {only: true},
 		"a unit of something else":      {file: "x.service", text: "ExecStart=/bin/id", only: true},
 		"another sshd's":                {file: "x.service", text: "ExecStart=/opt/sbin/sshd -f /x"},
-		"a line added to Debian's":      {file: "ssh.service.d/x.conf", text: "Environment=SSHD_OPTS=-f/x\n# sshd"},
+		"a line added to Debian's":      {file: "ssh.service.d/x.conf", text: "ExecStart=\nExecStart=/sbin/sshd -f/x"},
+		"a unit that starts after sshd": {file: "x.service", text: "# needs sshd\nAfter=sshd.service", only: true},
+		"a command on its second line":  {file: "x.service", text: "After=sshd.service\nExecStart=\\\n /sbin/sshd"},
 		"a masked unit":                 {file: "x.service", link: "/dev/null", only: true},
 		"a link to a unit that is gone": {file: "x.service", link: "/nowhere", only: true},
 		"a text that is no unit":        {file: "README", text: "sshd", only: true},
@@ -74,6 +76,19 @@ func TestArgumentsWithBlanksStayWhole(t *testing.T) {
 		title := serverWords([]byte("sshd: " + strings.Join(unit, " ") + " -oUsePAM=yes [listener] 0 of 10-100 startups"))
 		if diff := cmp.Diff(want, configOptions(rejoin(title, [][]string{append(unit, "$SSHD_OPTS")}))); diff != "" {
 			t.Errorf("%s: %s", command, diff)
+		}
+	}
+}
+
+// A unit of ours that named sshd would make every host ask systemd for all services, at each check.
+func TestOurUnitsNameNoSSHD(t *testing.T) {
+	units, err := filepath.Glob("../../packaging/systemd/*.service")
+	if err != nil || len(units) == 0 {
+		t.Fatal("no units:", err)
+	}
+	for _, unit := range units {
+		if err := namesNoSSHD(plan.Debian(), unit); err != nil {
+			t.Error(err)
 		}
 	}
 }
