@@ -1,10 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"pim-ssh/pam/system"
@@ -17,7 +22,10 @@ const sshdCursor = runDir + "/sshd.cursor"
 const maxReads = 5
 
 // refusedLogins reads from the journal which logins as breakglass sshd refused. The zero value is ready.
-type refusedLogins struct{ connections map[string]*connection }
+type refusedLogins struct {
+	connections map[string]*connection
+	readAll     string // journalHeads before the last read, if that reached the end
+}
 
 // connection is what sshd has logged about a connection that is still open.
 type connection struct {
@@ -26,16 +34,44 @@ type connection struct {
 }
 
 // maxLines limits the lines of one read. The next read continues after them.
-const maxLines = "--lines=20000"
+const maxLines = 20000
 
 // read returns the refused logins since the last call, even if the agent did not run meanwhile.
 func (r *refusedLogins) read(ctx context.Context) ([]string, error) {
+	heads := journalHeads("/run/log/journal", "/var/log/journal")
+	if heads != "" && heads == r.readAll {
+		return r.parse(""), nil
+	}
 	out, err := system.Run(ctx, nil, "journalctl", "--quiet", "--output=cat", "--boot",
-		maxLines, "--cursor-file="+sshdCursor, "--identifier=sshd", "--identifier=sshd-session")
+		"--lines="+strconv.Itoa(maxLines), "--cursor-file="+sshdCursor, "--identifier=sshd", "--identifier=sshd-session")
 	if err != nil {
 		return nil, err
 	}
+	if r.readAll = ""; bytes.Count(out, []byte("\n")) < maxLines {
+		r.readAll = heads
+	}
 	return r.parse(string(out)), nil
+}
+
+// journalHeads returns the headers of the system's journals, which count their entries: while they stay the same,
+// journalctl has nothing new. It returns "" if it cannot tell.
+func journalHeads(dirs ...string) (heads string) {
+	for _, dir := range dirs {
+		paths, _ := filepath.Glob(dir + "/*/system.journal") // the pattern is valid
+		for _, path := range paths {
+			file, err := os.Open(path)
+			if err != nil {
+				return ""
+			}
+			var head [208]byte // what every version of the format has
+			_, err = io.ReadFull(file, head[:])
+			if file.Close(); err != nil {
+				return ""
+			}
+			heads += string(head[:])
+		}
+	}
+	return heads
 }
 
 var (

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"os"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -47,5 +49,33 @@ func TestRefusedLoginsWithoutAProperEndAreNamed(t *testing.T) {
 	}
 	if got := r.parse(""); len(got) > 0 {
 		t.Errorf("again: %q", got)
+	}
+}
+
+// journalctl is left out only while the header of each journal is known, and the same.
+func TestJournalHeadsChangeWithEachJournal(t *testing.T) {
+	volatile, persistent := t.TempDir(), t.TempDir()
+	write := func(dir string, head []byte) string {
+		t.Helper()
+		if err := errors.Join(os.MkdirAll(dir+"/id", 0o700), os.WriteFile(dir+"/id/system.journal", head, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		return journalHeads(volatile, persistent)
+	}
+	if heads := journalHeads(volatile, persistent); heads != "" {
+		t.Errorf("without a journal: %q", heads)
+	}
+	const nEntries = 152 // its offset in the header
+	head := make([]byte, 256)
+	write(volatile, head)
+	before := write(persistent, head)
+	if before == "" || write(persistent, head) != before {
+		t.Error("the same journals differ")
+	}
+	if head[nEntries]++; write(persistent, head) == before {
+		t.Error("one more entry is no change")
+	}
+	if heads := write(volatile, nil); heads != "" {
+		t.Errorf("with a journal that is being made: %q", heads)
 	}
 }
