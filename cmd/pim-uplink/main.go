@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -40,6 +41,7 @@ func main() {
 func run(log *slog.Logger) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	runtime.GOMAXPROCS(1) // it only passes bytes on, and each further thread would wake for each of them
 	// Another process of this account must not take over the connections to root.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("cannot forbid ptrace: %w", err)
@@ -67,7 +69,7 @@ func feedWatchdog(ctx context.Context, log *slog.Logger) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(limit / 5):
+		case <-time.After(limit / 2):
 		}
 	}
 }
