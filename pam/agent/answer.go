@@ -57,15 +57,15 @@ func (a *Agent) answer(ctx context.Context, q wire.Question, p *system.Peer) (wi
 	if _, asked := q.(*wire.Status); asked && a.status != nil {
 		return wire.Answer{Text: a.status()}, verdict{}
 	}
+	if account, is := q.(*wire.Account); is && account.RHost == DoctorRemoteHost {
+		return wire.Answer{}, verdict{}
+	}
 	a.expectStart()
 	var r verdict
 	switch q := q.(type) {
 	case *wire.Principals:
 		return a.answerPrincipals(ctx, q, p), r
 	case *wire.Account:
-		if q.RHost == DoctorRemoteHost {
-			return wire.Answer{}, r
-		}
 		switch q.Service {
 		case "sshd":
 			r = a.judgeLogin(ctx, statement.Account(q.User))

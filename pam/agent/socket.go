@@ -100,9 +100,11 @@ func (a *Agent) handler(ctx context.Context, d *Listener,
 		}
 		line := t.detach()
 		d.sessions.Go(func() {
-			select {
-			case <-ctx.Done():
-			case <-a.clock.After(quietTime):
+			if recorderOf(r.placed) == "" { // a recording waits for sudo's message, and sudo for the recording
+				select {
+				case <-ctx.Done():
+				case <-a.clock.After(quietTime):
+				}
 			}
 			over := line.isClosed()
 			if !over {

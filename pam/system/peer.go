@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
@@ -133,12 +132,7 @@ func ParseRealUID(pid int, status []byte) (uint32, error) {
 
 // Cmdline returns the first 4 KiB of the process's arguments, each followed by a NUL; "" if it is gone.
 func (p *Peer) Cmdline() string {
-	file, err := os.Open(fmt.Sprintf("/proc/%d/cmdline", p.PID))
-	if err != nil {
-		return ""
-	}
-	defer file.Close()
-	var line [BufferSize]byte
-	n, _ := file.Read(line[:])
-	return string(line[:n])
+	var buffer [BufferSize]byte
+	line, _ := ReadFile(p.PID, "cmdline", &buffer)
+	return string(line)
 }
