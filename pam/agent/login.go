@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 
@@ -118,7 +119,8 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 	if isCatchingUp {
 		g, err = a.judgePrincipals(ctx, q)
 	}
-	if err != nil && (isCatchingUp || errors.Is(err, errNotOpen)) && a.isNew(q) {
+	isClosed := errors.Is(err, errNotOpen)
+	if err != nil && (isCatchingUp || isClosed) && a.isNew(q) || isClosed && a.isOpening(g.Stem) {
 		return wire.Answer{Seconds: 1} // pim-principals asks again
 	}
 	if err == nil {
@@ -148,6 +150,17 @@ func (a *Agent) isNew(q *wire.Principals) bool {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	now := a.clock.Now()
 	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(newGrant)
+}
+
+// isOpening reports whether the loop has only just begun to open a grant. It opens old ones too: after a restart, and
+// when a provider's keys come late.
+func (a *Agent) isOpening(stem broker.Stem) bool {
+	w := a.windows.find(stem)
+	if w == nil {
+		return false
+	}
+	since := time.Duration(w.dueAt.Load())
+	return since != 0 && a.clock.Boot()-since < newGrant.Std()
 }
 
 func (a *Agent) judgePrincipals(ctx context.Context, q *wire.Principals) (ledger.Grant, error) {

@@ -91,6 +91,7 @@ func (a *Agent) reconcile(ctx context.Context) time.Duration {
 		if _, rest := a.untilDue(s, w); rest > 0 {
 			pause = min(pause, rest)
 		} else {
+			w.noteDue(s.Boot)
 			due = append(due, w)
 		}
 	}

@@ -2,12 +2,15 @@ package agent
 
 import (
 	"context"
+	"encoding/base64"
+	"strings"
 	"testing"
 	"time"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
+	"pim-ssh/pam/wire"
 )
 
 // lateUnits is a PID 1 that takes five seconds for each opening.
@@ -34,5 +37,29 @@ func TestAnOpeningThatTimedOutGoesOnWithoutAnotherPause(t *testing.T) {
 	m.WantPresent(stem, true)
 	if found := a.unopenedFinding(); found != nil {
 		t.Errorf("the host still says %+v", found)
+	}
+}
+
+// The grant is old and the agent is new, so the certificate's age says nothing about the opening.
+func TestALoginWaitsForAnOldGrantThatIsBeingOpened(t *testing.T) {
+	d := brokertest.New(t, nil)
+	m := newMachine(t, d)
+	m.Enforce()
+	dossier := hosttest.DBAdminDossier("alice", "db1")(d)
+	m.StoreDossier(dossier)
+	m.Clock.Stop()
+	m.Clock.Pass(time.Minute)
+	m.Units.OpenError = context.DeadlineExceeded
+	s := m.serve()
+	s.settle()
+	cert := d.Certificate(dossier, d.Keys["alice"], nil)
+	q := &wire.Principals{Account: "postgres", KeyType: cert.Type(), Certificate: base64.StdEncoding.EncodeToString(cert.Marshal()),
+		CA: base64.StdEncoding.EncodeToString(cert.SignatureKey.Marshal())}
+	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got != (wire.Answer{Seconds: 1}) {
+		t.Errorf("at first: %+v", got)
+	}
+	m.Clock.Pass(10 * time.Second)
+	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not ready yet") {
+		t.Errorf("10 s later: %+v", got)
 	}
 }

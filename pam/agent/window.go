@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -31,6 +32,8 @@ type window struct {
 	gate   sync.RWMutex
 	open   *openWindow // nil unless unit, timers and sudo rules exist
 	joined bool        // the userdb files of the grant's groups may exist
+
+	dueAt atomic.Int64 // boottime since which the loop is to open it; 0 while it is not. Only the loop writes it.
 
 	// Only the loop uses the rest.
 	onMachine     bool              // something of the grant may exist in systemd or /run
@@ -67,6 +70,14 @@ func (w *window) setOpen(open *openWindow) {
 	w.gate.Lock()
 	defer w.gate.Unlock()
 	w.open = open
+	w.dueAt.Store(0)
+}
+
+// noteDue notes the first round in which a window that is not open should be.
+func (w *window) noteDue(now time.Duration) {
+	if w.open == nil {
+		w.dueAt.CompareAndSwap(0, int64(now))
+	}
 }
 
 func (w *window) setJoined(joined bool) {
