@@ -16,6 +16,7 @@ func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
 	s := fullLab{labtest.Up(t)}
 	id := s.grant(t, "alice", "root@db1,web1", "10m", "bob", "carol")
 	s.awaitSuccess(t, "web1", "alice", "sudo -n true")
+	s.awaitSuccess(t, "db1", "root", "test -e /run/pim-ssh/sudoers.d/"+id) // and no run, which would be counted
 	s.As(t, "alice", "ssh", "root@db1", "true").Want(t, 0)
 	s.ExecAs(t, "db1", "alice", "sudo", "-n", "/usr/bin/id", "-un").Want(t, 0)
 	s.pim(t, "dave", "revoke", id, "--why", "enough").Want(t, 0)
@@ -27,7 +28,11 @@ func TestWhoWasRootAndWhatDidTheyDo(t *testing.T) {
 	labtest.WaitFor(t, "the line to count the login and the command", time.Minute, func() bool {
 		return strings.HasSuffix(ask(), ": enough 1 login, 1 sudo run; ran: /usr/bin/id -un")
 	})
-	line := ask("--no-index")
+	var line string
+	labtest.Poll(time.Minute, func() bool { // the record is published a moment after the index has it
+		line = ask("--no-index")
+		return strings.Contains(line, "1 login, 1 sudo run")
+	})
 	for _, want := range []string{"alice root db1,web1 root,sudo:root", "bob,carol", "revoked by dave at ", "1 login, 1 sudo run"} {
 		if !strings.Contains(line, want) {
 			t.Errorf("want %q in\n%s", want, line)

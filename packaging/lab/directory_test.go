@@ -384,7 +384,7 @@ func (s directoryLab) leaver(t *testing.T) {
 	wantSaid(t, s.pim(t, "zoe", "login", "--fresh").Refused(t), "the provider refuses zoe")
 
 	runs := s.keepSession(t, "zoe", "7933")
-	lasts := (time.Since(last.At) + 45*time.Second).Truncate(time.Second)
+	lasts := (time.Since(last.At) + timeout + 15*time.Second).Truncate(time.Second)
 	end := last.At.Add(lasts)
 	s.revise(t, "lasts: 8h", fmt.Sprintf("lasts: %ds", lasts/time.Second))
 	s.awaitSuccess(t, "db1", "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | grep -q '%s'",

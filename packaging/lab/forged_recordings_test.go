@@ -59,6 +59,7 @@ func TestForgedRecordings(t *testing.T) {
 	s.ssh(t, "alice", "root@db1", "echo secret-command").Want(t, 0)
 	s.pim(t, "alice", "return", s.grant).Want(t, 0)
 	s.awaitPlayed(t, s.grant, 0, wholeAndSound+"2 recordings")
+	s.KillMachine(t, "db1") // a late report would make the forger's record shorter than the broker's
 	s.steal(t)
 
 	t.Run("it reads nothing", s.readsNothing)

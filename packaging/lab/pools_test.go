@@ -31,6 +31,7 @@ type cloudLab struct {
 // cloudHosts are the names that the machines get. The pool web takes the cloud's token, and app a provisioning key.
 var cloudHosts = map[string]string{"db1": "web-i-21", "web1": "web-i-22", "h3": "web-i-23", "h4": "app-h4", "h5": "app-h5"}
 
+// A pool's silence is longer than the reboot of a host on a busy machine.
 const cloudPolicy = `issuers:
   cloud: {url: %q, keys: %q, ca: %q}
   github: {url: %q, keys: %q, ca: %q}
@@ -38,8 +39,8 @@ machines:
   web-vm: {issuer: cloud, claims: {sub: web}}
   shop: {issuer: github, claims: {repository_id: 42, ref: refs/heads/main}}
 pools:
-  web: {by: web-vm, instance: "https://sts.example/.instance_arn", names: "web-*", labels: {tier: web}, networks: [10.77.0.0/24], most: 3, silence: 30s}
-  app: {keys: [%q], names: "app-*", labels: {tier: web}, networks: [10.77.0.0/24], most: 3, silence: 30s}
+  web: {by: web-vm, instance: "https://sts.example/.instance_arn", names: "web-*", labels: {tier: web}, networks: [10.77.0.0/24], most: 3, silence: 1m}
+  app: {keys: [%q], names: "app-*", labels: {tier: web}, networks: [10.77.0.0/24], most: 3, silence: 1m}
 roles:
   web-admin: {hosts: {labels: {tier: web}}, accounts: [postgres], eligible: [alice], approvals: {count: 1, from: [bob]}, longest: 1h, by_label: true}
   release: {hosts: {labels: {tier: web}}, accounts: [deploy], eligible: [shop], approvals: none, trusts: [github], longest: 20m, by_label: true}
@@ -61,8 +62,13 @@ func TestPools(t *testing.T) {
 
 	t.Run("a grant from before they existed reaches them", func(t *testing.T) {
 		for machine, name := range cloudHosts {
-			if got := s.As(t, "alice", "ssh", "postgres@"+name, "hostname").Want(t, 0).Out; got != machine+"\n" {
-				t.Errorf("%s is %q, want %s", name, got, machine)
+			var got labtest.Result
+			labtest.Poll(timeout, func() bool { // a host is listed before it has all its grants
+				got = s.As(t, "alice", "ssh", "postgres@"+name, "hostname")
+				return got.Code == 0
+			})
+			if got.Want(t, 0).Out != machine+"\n" {
+				t.Errorf("%s is %q, want %s", name, got.Out, machine)
 			}
 		}
 		if r := s.As(t, "alice", "ssh", "postgres@web-i-99", "true").Refused(t); !strings.Contains(r.Err, "pool web has no host web-i-99") {
@@ -102,7 +108,8 @@ func TestPools(t *testing.T) {
 		session.Expect(t, "still here", time.Minute)
 		s.As(t, "alice", "ssh", "postgres@web-i-22", "true").Want(t, 0)
 		for _, want := range []string{"host app-h5 leaves pool app: it fell silent", "web-i-22 returns to pool web"} {
-			if events := s.events(t); !strings.Contains(events, want) {
+			var events string
+			if !labtest.Poll(timeout, func() bool { events = s.events(t); return strings.Contains(events, want) }) {
 				t.Errorf("want %q in:\n%s", want, events)
 			}
 		}

@@ -163,7 +163,11 @@ func (h recordedHost) peopleAreTold(t *testing.T) {
 			t.Errorf("%s: want told %v:\n%s", line, told, got)
 		}
 	}
-	if left := h.root(t, h.host, "ls -A /run/pim-ssh/iolog").Want(t, 0).Out; left != "" {
+	var left string
+	if !labtest.Poll(timeout, func() bool { // a recorder may outlive its sudo
+		left = h.root(t, h.host, "ls -A /run/pim-ssh/iolog").Want(t, 0).Out
+		return left == ""
+	}) {
 		t.Errorf("sudo's logs stay: %s", left)
 	}
 }

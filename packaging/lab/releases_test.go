@@ -242,7 +242,7 @@ func (s *twoReleases) deadEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	length := (time.Since(from) + 45*time.Second).Truncate(time.Second)
+	length := (time.Since(from) + timeout + 15*time.Second).Truncate(time.Second)
 	s.revise(t, "longest: 1h", fmt.Sprintf("longest: %.0fs", length.Seconds()))
 	for _, host := range bothHosts {
 		s.awaitSuccess(t, host, "root", fmt.Sprintf("systemctl show -P NextElapseUSecRealtime pim-%s-end.timer | "+
