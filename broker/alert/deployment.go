@@ -27,6 +27,8 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
 	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
+	case *event.DiskFilling:
+		d.raise(policy.DiskFilling, Alert{Next: "make the disk larger, or: pim-ssh audit archive --drop"}, "%s", row.What)
 	case *event.FactorEnrolled:
 		d.occurred(policy.FactorChange, Alert{Person: e.Person, Next: "if it was somebody else: pim-ssh totp reset " +
 			string(e.Person)}, "a second factor was enrolled with a key of %s", e.Person)

@@ -165,6 +165,9 @@ var ruleCases = map[policy.AlertRule]struct {
 	policy.RecordingsShortened: {keep(30),
 		func(r *record) { r.revise(keep(400)); r.revise(func(doc *policy.Document) { doc.Recordings = nil }) },
 		func(r *record) { r.revise(keep(399)) }, "keeps recordings for 399d in place of 400d"},
+	policy.DiskFilling: {nil, func(*record) {},
+		func(r *record) { r.Add(&event.DiskFilling{Room: event.Room{Broker: "b1", Days: 12}}) },
+		"the disk of broker b1 has room for 12 days"},
 	policy.ReviewOverdue: {emergency,
 		func(r *record) {
 			g := r.ask(office)

@@ -40,6 +40,7 @@ var defaults = map[policy.AlertRule]policy.AlertSetting{
 	policy.DrillFailed:        {Severity: policy.Warning, Threshold: 1},
 	policy.ReviewOverdue:      {Severity: policy.Warning, Threshold: secondsPerDay},
 	policy.EligibilityDue:     {Severity: policy.Warning, Threshold: 7 * secondsPerDay},
+	policy.DiskFilling:        {Severity: policy.Warning, Threshold: 30 * secondsPerDay},
 
 	policy.RecordingGap:        {Severity: policy.Warning, Threshold: 1},
 	policy.RecordingsShortened: {Severity: policy.Critical, Threshold: 1},

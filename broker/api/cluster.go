@@ -14,14 +14,15 @@ import (
 
 // PeerStatus answers GET /v1/peer/status: a broker's own status. The broker asks no other for it, so it may be behind.
 type PeerStatus struct {
-	Name      statement.BrokerName            `json:"name"`
-	Disk      statement.Disk                  `json:"disk"`
-	Events    uint64                          `json:"events"`         // applied
-	Rules     int                             `json:"rules"`          // the newest that it knows
-	Version   string                          `json:"version"`        // of its pim-brokerd
-	DiskLow   bool                            `json:"low"`            // its disk is almost full
-	Now       statement.Time                  `json:"now"`            // its clock
-	RefusedBy map[statement.BrokerName]string `json:"told,omitempty"` // why other brokers refuse to answer it
+	Name       statement.BrokerName            `json:"name"`
+	Disk       statement.Disk                  `json:"disk"`
+	Events     uint64                          `json:"events"`                // applied
+	Rules      int                             `json:"rules"`                 // the newest that it knows
+	Version    string                          `json:"version"`               // of its pim-brokerd
+	DiskLow    bool                            `json:"low"`                   // its disk is almost full
+	Now        statement.Time                  `json:"now"`                   // its clock
+	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`        // why other brokers refuse to answer it
+	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // on its disk; nil: not known yet
 
 	// The keys that it runs with. Brokers before 0.3.0 do not say.
 	Identity statement.Key `json:"identity,omitzero"`
@@ -68,7 +69,8 @@ type BrokerView struct {
 	Rules      int                             `json:"rules"`
 	Version    string                          `json:"version"`
 	DiskLow    bool                            `json:"low"`
-	ClockAhead statement.Seconds               `json:"clock_ahead"` // compared with the broker that answers
+	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // nil: not known yet
+	ClockAhead statement.Seconds               `json:"clock_ahead"`           // compared with the broker that answers
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
 }
 

@@ -124,6 +124,7 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"AlertsAcknowledged":  newEvent[AlertsAcknowledged],
 	"EligibilityReviewed": newEvent[EligibilityReviewed],
 	"DrillAnnounced":      newEvent[DrillAnnounced],
+	"DiskFilling":         newEvent[DiskFilling],
 	"RecordArchived":      newEvent[RecordArchived],
 	"NotifyTested":        newEvent[NotifyTested],
 }

@@ -23,6 +23,8 @@ type cluster struct {
 	Removed  []RemovedDisk `json:"removed,omitempty"`  // sorted by name and disk; kept for ever
 	Epoch    *Epoch        `json:"epoch,omitempty"`    // the newest; nil: no restore ever
 	Archived []Archived    `json:"archived,omitempty"` // the newest last
+
+	Filling map[statement.BrokerName]statement.Time `json:"filling,omitempty"` // when each disk was last warned of
 }
 
 // Member is a broker that an operator added.

@@ -43,6 +43,7 @@ const (
 	SendTestMessage   CommandKind = "SendTestMessage"
 	AnnounceDrill     CommandKind = "AnnounceDrill"
 	ArchiveRecord     CommandKind = "ArchiveRecord"
+	WarnOfDisk        CommandKind = "WarnOfDisk"
 	ActOnAlert        CommandKind = "ActOnAlert"
 	Tick              CommandKind = "Tick"
 )
@@ -63,6 +64,7 @@ type Command struct {
 	Seeds    []event.ResealedSeed  `json:"seeds,omitempty"`   // for ResealFactors only, by the leader
 	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only, by the leader; sorted by name
 	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only, by the leader
+	Room     event.Room            `json:"room,omitzero"`     // for WarnOfDisk only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same

@@ -66,6 +66,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		out, err = t.adoptPolicy(c)
 	case ActOnAlert:
 		t.actOnAlert(c.Alert)
+	case WarnOfDisk:
+		t.warnOfDisk(c.Room)
 	case DropHosts:
 		t.dropSilent(c.Silent)
 	case ResealFactors:

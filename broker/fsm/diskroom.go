@@ -24,7 +24,8 @@ func (c Command) DiskRoom() DiskRoom {
 			return RoomLeast
 		}
 		return RoomPlenty
-	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, SetProviderKeys:
+	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, SetProviderKeys,
+		WarnOfDisk:
 		return RoomSome
 	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, ResealFactors, AskRenewal:
 		return RoomPlenty

@@ -37,6 +37,7 @@ func TestOnlyEndsOfAccessNeedLittleDiskRoom(t *testing.T) {
 		"an acknowledgement":     {Command{Kind: AcknowledgeAlerts}, RoomSome},
 		"an attestation":         {Command{Kind: ReviewEligibility}, RoomSome},
 		"an archive":             {Command{Kind: ArchiveRecord}, RoomLeast},
+		"a filling disk":         {Command{Kind: WarnOfDisk}, RoomSome},
 		"a drill":                {Command{Kind: AnnounceDrill}, RoomSome},
 		"a test message":         {Command{Kind: SendTestMessage}, RoomSome},
 		"a blocked key":          {Command{Kind: BlockKeys}, RoomLeast},

@@ -92,6 +92,8 @@ func (s *State) apply(e event.Event) {
 		s.raiseRules(e.Rules)
 	case *event.EpochBegun:
 		s.beginEpoch(e)
+	case *event.DiskFilling:
+		s.noteFilling(e)
 	case *event.RecordArchived:
 		s.addArchived(e)
 	case *event.KeysBlocked:

@@ -44,6 +44,7 @@ func everyKind(t *testing.T) *deployment {
 	addSignIns(dep)
 	addPoolEvents(dep)
 	addArchive(dep)
+	dep.warnOf("b2")
 	return dep
 }
 

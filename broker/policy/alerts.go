@@ -42,6 +42,7 @@ const (
 	DrillFailed        AlertRule = "drill_failed"
 	ReviewOverdue      AlertRule = "review_overdue"
 	EligibilityDue     AlertRule = "eligibility_due"
+	DiskFilling        AlertRule = "disk_filling"
 
 	RecordingGap        AlertRule = "recording_gap"
 	RecordingsShortened AlertRule = "recordings_shortened"
@@ -84,6 +85,7 @@ var alertRules = map[AlertRule]struct {
 	seconds      bool // the threshold is a duration
 	ofGrant      bool // a role may act on it
 	offByDefault bool
+	version5     bool // an older policy cannot name it
 	ofRecordings bool // only a policy with recordings may name it, so its version is one that knows the rule
 }{
 	NewNetwork:      {ofGrant: true},
@@ -99,6 +101,7 @@ var alertRules = map[AlertRule]struct {
 	ClockSkew:       {seconds: true},
 	ReviewOverdue:   {seconds: true},
 	EligibilityDue:  {seconds: true},
+	DiskFilling:     {seconds: true, version5: true},
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
 	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
@@ -128,12 +131,24 @@ const (
 	EndGrant     AlertAction = "end"
 )
 
+func (d *Document) setsAlertOfVersion5() bool {
+	for rule := range d.Alerts {
+		if alertRules[rule].version5 {
+			return true
+		}
+	}
+	return false
+}
+
 func (c *checker) checkAlerts() {
 	for _, rule := range slices.Sorted(maps.Keys(c.doc.Alerts)) {
 		path, set := at("alerts", string(rule)), c.doc.Alerts[rule]
 		c.checkVersion(path, 4)
 		if !c.checkAlertRule(path, rule) {
 			continue
+		}
+		if alertRules[rule].version5 {
+			c.checkVersion(path, 5)
 		}
 		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
 			c.report(path, "the policy has no recordings: remove this rule too")

@@ -95,7 +95,7 @@ func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
-		d.Archive != nil:
+		d.Archive != nil || d.setsAlertOfVersion5():
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

@@ -191,6 +191,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 			continue
 		}
 		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
+		view.DaysOfRoom = answer.DaysOfRoom
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {
 			view.Behind = all.events - answer.Events

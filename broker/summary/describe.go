@@ -108,6 +108,8 @@ func Describe(ev event.Event) Description {
 		return Description{string(e.Person), "", "enrols a second factor"}
 	case *event.FactorReset:
 		return Description{string(e.Person), "", "resets the second factor of " + string(e.Of)}
+	case *event.DiskFilling:
+		return Description{"", "", fmt.Sprintf("the disk of broker %s has room for %s", e.Broker, count(int(e.Days), "day", "days"))}
 	case *event.FactorsResealed:
 		return Description{"", "", fmt.Sprintf("the TOTP seeds of %s are encrypted again, for the current brokers",
 			count(len(e.Seeds), "person", "people"))}

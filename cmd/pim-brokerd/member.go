@@ -19,6 +19,9 @@ func (m *member) Self() api.PeerStatus {
 	said.Log, _ = statement.KeyOf(m.secrets.log.PublicKey()) // a broker does not start with a key of another type
 	status := node.Status()
 	said.Events, said.DiskLow = status.Events, status.Low
+	if room, known := m.disk.Forecast(); known {
+		said.DaysOfRoom = new(uint16(room.Days()))
+	}
 	for name, refusal := range node.Refusals() {
 		if said.RefusedBy == nil {
 			said.RefusedBy = map[statement.BrokerName]string{}

@@ -30,6 +30,7 @@ import (
 	"pim-ssh/broker/statement"
 	"pim-ssh/certs/signer"
 	"pim-ssh/cluster"
+	"pim-ssh/cluster/forecast"
 	"pim-ssh/cluster/storage"
 	"pim-ssh/cluster/transport"
 	"pim-ssh/cmd/program"
@@ -104,6 +105,7 @@ type member struct {
 	secrets secrets
 	front   *server.Listener
 	calls   *api.Peers
+	disk    *forecast.Disk
 	pieces  *pieces.Store                // nil if it cannot be opened
 	node    atomic.Pointer[cluster.Node] // nil until the disk is open
 	log     *slog.Logger
@@ -117,7 +119,7 @@ func serve(ctx context.Context, c config, listener net.Listener, ready func() er
 	if err != nil {
 		return err
 	}
-	m := &member{name: c.Name, config: c, secrets: held,
+	m := &member{name: c.Name, config: c, secrets: held, disk: forecast.Open(c.Dir, clock),
 		calls: api.NewPeers(&held.certificate), log: program.NewLog()}
 	defer m.calls.Close()
 	if err := preflight(ctx, c.Dir); err != nil {
@@ -161,6 +163,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	for _, run := range []func(context.Context){ // these log their errors and go on
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
+		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
 		srv.KeepPieces,
 	} {
 		parts.Go(func() error { run(ctx); return nil })

@@ -22,6 +22,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "A broker's disk is almost full. Free space on the file system of /var/lib/pim-ssh/broker."}
+      - alert: PimBrokerDiskFilling
+        expr: pim_broker_disk_room_days < 30
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "A broker's disk is full in {{ $value }} days. Make it larger, or type: pim-ssh audit archive --drop"}
       - alert: PimDecisionsSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(pim_broker_decision_seconds_bucket[10m]))) > 1
         for: 10m

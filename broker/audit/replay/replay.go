@@ -152,6 +152,9 @@ func (r *Replay) decide(e event.Event) error {
 	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}
+	if filling, is := e.(*event.DiskFilling); is {
+		command = fsm.WarnOf(filling.Room, head.At)
+	}
 	if changed, is := e.(*event.ProviderKeysChanged); is {
 		command = fsm.SetKeys(changed.Set, head.At)
 	}

@@ -87,6 +87,9 @@ func printCluster(env *cli.Env, shown api.Cluster) error {
 	return nil
 }
 
+// yearOfRoom is from how many days on a disk needs no word.
+const yearOfRoom = 365
+
 // notes returns what an operator may want to act on. It names no disk to add: pim-brokerd join prints that on the
 // machine itself.
 func notes(b api.BrokerView) []string {
@@ -99,6 +102,8 @@ func notes(b api.BrokerView) []string {
 	}
 	if b.DiskLow {
 		all = append(all, "disk almost full")
+	} else if b.DaysOfRoom != nil && *b.DaysOfRoom < yearOfRoom {
+		all = append(all, fmt.Sprintf("days of room on its disk: %d", *b.DaysOfRoom))
 	}
 	if b.ClockAhead > event.MaxSkew || b.ClockAhead < -event.MaxSkew {
 		all = append(all, "its clock differs from the other brokers'; on it: timedatectl")

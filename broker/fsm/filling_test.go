@@ -1,0 +1,35 @@
+package fsm
+
+import (
+	"testing"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// warnOf returns how many events the warning makes.
+func (dep *deployment) warnOf(name statement.BrokerName) int {
+	d, err := dep.apply(WarnOf(event.Room{Broker: name, Days: 12}, dep.now).WithRulesOf(dep.state))
+	if err != nil {
+		dep.t.Fatalf("%v", err)
+	}
+	return len(d.Events)
+}
+
+func TestAFillingDiskIsRecordedOnceADayUnderRules6(t *testing.T) {
+	dep := newDeploymentUnder(t, 5)
+	if dep.warnOf("b1") != 0 {
+		t.Error("recorded under rules 5")
+	}
+	dep.accept(dep.signRulesRaise("dave", 6))
+	if dep.warnOf("b9") != 0 || dep.warnOf("b1") != 1 {
+		t.Error("want a warning only of a listed broker")
+	}
+	dep.state, dep.now = dep.fromSnapshot(), dep.now.Add(statement.Day-1)
+	if dep.warnOf("b1") != 0 {
+		t.Error("recorded twice in a day")
+	}
+	if dep.now++; dep.warnOf("b1") != 1 {
+		t.Error("not recorded on the second day")
+	}
+}

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Pauses between two looks at the brokers' disks.
+const (
+	fillingEvery      = 10 * time.Minute
+	fillingRetryEvery = 2 * time.Second // while this broker does not lead
+)
+
+// WarnOfFillingDisks records which brokers' disks have room for less time than the alert disk_filling says, while this
+// broker leads and until ctx ends.
+func (s *Server) WarnOfFillingDisks(ctx context.Context) {
+	for pause := fillingRetryEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		if pause = fillingRetryEvery; s.warnOfFillingDisks(ctx) {
+			pause = fillingEvery
+		}
+	}
+}
+
+func (s *Server) warnOfFillingDisks(ctx context.Context) (leads bool) {
+	var chain policy.Chain
+	if s.readAsLeader(ctx, func(state *fsm.State) { chain = state.Chain() }) != nil || chain.Ref().Revision == 0 {
+		return false
+	}
+	setting := alert.Setting(chain.Current(), policy.DiskFilling)
+	if setting.Severity == policy.Off {
+		return true
+	}
+	for name, answer := range s.askPeers(ctx, chain, s.ownStatus(), slices.Collect(maps.Keys(chain.Current().Brokers))) {
+		if answer.err != nil || answer.DaysOfRoom == nil || int(*answer.DaysOfRoom)*int(statement.Day) >= setting.Threshold {
+			continue
+		}
+		room := event.Room{Broker: name, Days: *answer.DaysOfRoom}
+		if _, err := s.cluster.Propose(ctx, fsm.WarnOf(room, s.now())); err != nil {
+			s.log.Warn("cannot record that a disk is filling", "broker", name, "days_of_room", room.Days, "error", err)
+		}
+	}
+	return true
+}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/forecast"
+)
+
+// The brokers share 64 MiB, of which their reserves take over a third. By b2's sample all of that came in one day.
+func TestOperatorsHearOfAFillingDiskWhileRequestsAreStillTaken(t *testing.T) {
+	r := newTestClusterIn(t, partition(t, `mount -t tmpfs -o size=64m none "$AT"`), os.Args[0])
+	for _, name := range r.names {
+		r.kill(name)
+	}
+	write(t, r.brokers["b2"].dir, forecast.File, fmt.Sprintf(`[{"at":"%s","used":0}]`, clock().Add(-statement.Day)))
+	r.startAll()
+	dave := r.person("dave")
+	r.waitFor("the alert", func() bool {
+		out, _, _ := dave.run("alerts")
+		return strings.Contains(out, "disk_filling") && strings.Contains(out, "the disk of broker b2 has room for")
+	})
+	r.waitFor("the status", func() bool {
+		_, talk, _ := dave.run("cluster", "status")
+		return strings.Count(talk, "days of room") == 1 && strings.Contains(talk, "b2: days of room on its disk: ")
+	})
+	_, err := r.submit(r.as("erin"), r.ask("erin"))
+	r.must(err)
+	r.person("frank").mustRun(0, "audit", "verify")
+}
