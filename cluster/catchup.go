@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -25,9 +26,12 @@ var ErrNoSums = errors.New("the broker is too old to send checksums of events")
 // fetch gets committed events from index on, at least one and none from to on. They continue a log with the sum before.
 type fetch func(index, to uint64, before statement.Hash) ([][]byte, error)
 
+// fetchCarryover gets a verified carryover that ends behind this broker's events, and not behind the snapshot.
+type fetchCarryover func(snapshot *fsm.State) (*carryover.Carryover, error)
+
 // catchUp fetches the events up to a snapshot that another broker sent. It folds them onto a copy of this broker's
-// state, which must then equal the snapshot. No lock is held meanwhile: commands may still be applied, whose events are
-// the same, and choosing a broker reads the state.
+// state, or onto a carryover if the leader has dropped some. The result must equal the snapshot. No lock is held
+// meanwhile: commands may still be applied, whose events are the same, and choosing a broker reads the state.
 func (m *machine) catchUp(snapshot *fsm.State) error {
 	if m.log.Len() >= snapshot.Index() {
 		return nil
@@ -47,8 +51,12 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return err
 	}
 	for folded.Index() < snapshot.Index() {
-		if err := m.catchUpSome(folded, snapshot.Index()); err != nil {
-			return fmt.Errorf("events from %d: %w", folded.Index(), err)
+		from := folded.Index()
+		if err = m.catchUpSome(folded, snapshot.Index()); errors.Is(err, carryover.ErrArchived) {
+			folded, err = m.skipArchived(from, snapshot)
+		}
+		if err != nil {
+			return fmt.Errorf("events from %d: %w", from, err)
 		}
 	}
 	if folded.Digest() != snapshot.Digest() {
@@ -58,6 +66,25 @@ func (m *machine) catchUp(snapshot *fsm.State) error {
 		return err
 	}
 	return nil
+}
+
+// skipArchived returns the state of a carryover that ends behind an index. An earlier attempt may have stored one.
+func (m *machine) skipArchived(index uint64, snapshot *fsm.State) (*fsm.State, error) {
+	if index >= m.log.First() {
+		c, err := m.fetchCarryover(snapshot)
+		if err == nil {
+			err = m.drop(c)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return c.State()
+	}
+	c, err := m.log.Carryover()
+	if err != nil {
+		return nil, err
+	}
+	return c.State()
 }
 
 // catchUpSome folds some events. Those that an earlier attempt stored are read from the disk.
@@ -87,7 +114,7 @@ func (m *machine) catchUpSome(folded *fsm.State, to uint64) error {
 }
 
 // fetch gets events that this broker missed from any other broker, and compares them with the leader's sum. A broker
-// that sent altered events is not asked again.
+// that sent altered events is not asked again. The error is carryover.ErrArchived only if the leader says so.
 func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -117,6 +144,9 @@ func (n *Node) fetch(index, to uint64, before statement.Hash) ([][]byte, error) 
 			err = errors.New("the events do not match the leader's checksum")
 			n.log.Error("ANOTHER BROKER'S EVENTS WERE ALTERED: it is not asked again", "broker", from, "from", index,
 				"leader", leader)
+		}
+		if errors.Is(err, carryover.ErrArchived) && from != leader { // it has dropped more than the leader yet
+			continue
 		}
 		n.distrusted[from] = true
 		all = append(all, fmt.Errorf("from %s: %w", from, err))

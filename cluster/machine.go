@@ -32,17 +32,18 @@ type machine struct {
 	appending       sync.Mutex // events.db has one writer at a time
 	folded, awaited signal     // for storeEvents: there are events; somebody waits for them
 
-	mu          sync.RWMutex // guards the fields below
-	state       *fsm.State
-	stored      uint64        // how many of its events are in events.db
-	unstored    [][]byte      // the next batch
-	changed     chan struct{} // closed and replaced when the log grows
-	lastApplied uint64        // the latest raft entry that was applied; 0 until one is
-	moved       chan struct{} // closed and replaced when lastApplied changes
-	cause       error         // why it stopped
-	failed      chan struct{}
-	fetch       fetch          // nil while the disk is being opened
-	clockLogged statement.Time // when the clock was last complained of
+	mu             sync.RWMutex // guards the fields below
+	state          *fsm.State
+	stored         uint64        // how many of its events are in events.db
+	unstored       [][]byte      // the next batch
+	changed        chan struct{} // closed and replaced when the log grows
+	lastApplied    uint64        // the latest raft entry that was applied; 0 until one is
+	moved          chan struct{} // closed and replaced when lastApplied changes
+	cause          error         // why it stopped
+	failed         chan struct{}
+	fetch          fetch          // nil while the disk is being opened
+	fetchCarryover fetchCarryover // the same
+	clockLogged    statement.Time // when the clock was last complained of
 }
 
 func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statement.Time, said *slog.Logger,
@@ -53,10 +54,10 @@ func newMachine(log *storage.EventLog, disk *storage.FailStop, now func() statem
 }
 
 // setFetch sets how to get missed events, once other brokers can be reached.
-func (m *machine) setFetch(by fetch) {
+func (m *machine) setFetch(events fetch, archived fetchCarryover) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.fetch = by
+	m.fetch, m.fetchCarryover = events, archived
 }
 
 // applied is what Apply returns: the answer to one command.

@@ -54,6 +54,9 @@ type Node struct {
 	background   sync.WaitGroup
 	closers      []func() error // in the order to close
 
+	carryoverProof carryoverProof
+	notDropped     atomic.Value // a string: see WhyNotDropped
+
 	expected     atomic.Uint64 // the raft entry that this node last tried to commit
 	transferTerm atomic.Uint64 // the term in which raft was last asked to transfer leadership
 
@@ -156,7 +159,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 		return errors.Join(err, n.raft.Shutdown().Error(), n.transport.Close())
 	}
 	n.admission.Raft.Store(n.raft)
-	n.machine.setFetch(n.fetch)
+	n.machine.setFetch(n.fetch, n.fetchCarryover)
 	n.transport.Start()
 	if slices.Contains(n.Seats(), transport.Seat{Name: n.name, Disk: transport.SeatOf(n.id).Disk, Votes: true}) &&
 		n.alone() {
@@ -195,7 +198,7 @@ func (n *Node) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error
 
 // Sum returns the sum of the first so many events, which there must be: equal sums, equal logs.
 func (n *Node) Sum(events uint64) (statement.Hash, error) {
-	if events > 0 { // a sum that was altered would have its reader doubt everybody else
+	if events > n.First() { // a sum that was altered would have its reader doubt everybody else
 		if _, _, err := n.Events(events-1, 1); err != nil {
 			return statement.Hash{}, err
 		}

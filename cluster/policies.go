@@ -61,7 +61,16 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 	if err == nil && json.Unmarshal(data, &kept) == nil && p.learn(kept.Policies) == nil {
 		p.scanned = max(p.scanned, kept.Read)
 	}
-	for at := p.scanned; ; {
+	if p.scanned < log.First() { // this broker was stopped while it caught up
+		c, err := log.Carryover()
+		if err != nil {
+			return err
+		}
+		for _, kept := range c.Kept() {
+			p.learnFromEvent(kept.Leaf)
+		}
+	}
+	for at := max(p.scanned, log.First()); ; {
 		leaves, err := log.Read(at, policiesScan)
 		if err == nil && len(leaves) == 0 {
 			err = p.save(p.newest(), at)
@@ -70,25 +79,21 @@ func (p *knownPolicies) catchUp(log *storage.EventLog) error {
 			return err
 		}
 		for _, leaf := range leaves {
-			if adopted, is := adoptedPolicy(leaf); is {
-				_ = p.learn([]statement.Proof{adopted}) // what does not follow was never in force
-			}
+			p.learnFromEvent(leaf)
 		}
 		at += uint64(len(leaves))
 	}
 }
 
-// adoptedPolicy returns the policy that an event adopted.
-func adoptedPolicy(leaf []byte) (statement.Proof, bool) {
+// learnFromEvent learns the policy that an event adopted, if any.
+func (p *knownPolicies) learnFromEvent(leaf []byte) {
 	if !event.MayBeKind(leaf, "PolicyAdopted") {
-		return statement.Proof{}, false
+		return
 	}
 	e, err := event.Decode(leaf)
-	adopted, is := e.(*event.PolicyAdopted)
-	if err != nil || !is {
-		return statement.Proof{}, false
+	if adopted, is := e.(*event.PolicyAdopted); err == nil && is {
+		_ = p.learn([]statement.Proof{adopted.Proof}) // what does not follow was never in force
 	}
-	return adopted.Proof, true
 }
 
 // newest returns the whole chain.

@@ -19,6 +19,7 @@ type Detector struct {
 	Raised  int               // alerts since the last event
 	Now     statement.Time    // of the last event or hourly check
 	Checked statement.Time    // the last full hour that was checked
+	Since   statement.Time    `json:",omitzero"` // it knows little of the time before: see Restart
 	Policy  []byte            // the payload in force
 	Keep    statement.Seconds `json:",omitzero"` // of recordings, by the last policy that had any
 

@@ -42,8 +42,9 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 		usual.Asked = e.At
 	}
 	before := d.useOf(r).Grants
-	if r.First = before == 0; before < d.threshold(policy.FirstUse) {
-		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before", r.Person, r.Role, before)
+	if r.First = before == 0 && !d.isLearning(); before < d.threshold(policy.FirstUse) && !d.isLearning() {
+		d.raise(policy.FirstUse, about, "%s requested %s, and was granted it %d times before%s", r.Person, r.Role, before,
+			d.sinceText())
 	}
 	from := ""
 	if r.Network != "" {
@@ -162,6 +163,9 @@ func (d *Detector) countGrant(id broker.RequestID, r *Request) {
 		use.BusiestDay, use.OnLastDay = max(use.BusiestDay, use.OnLastDay), 0
 	}
 	use.Grants, use.OnLastDay, use.Last, use.Unused = use.Grants+1, use.OnLastDay+1, d.Now, false
+	if d.isLearning() {
+		return
+	}
 	beyond := use.OnLastDay - d.threshold(policy.ManyActivations)*max(use.BusiestDay, quietDay)
 	action := d.doc.Roles[r.Role].OnAlert[policy.ManyActivations]
 	if beyond == 1 || beyond > 1 && action != "" {

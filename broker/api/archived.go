@@ -26,6 +26,8 @@ const (
 // Archived answers GET /v1/archived.
 type Archived struct {
 	First uint64 `json:"first"` // this broker holds the record from this event on
+	// the operator's, about the events before that; nil if it has dropped none
+	Statement *statement.Proof `json:"statement,omitzero"`
 	// the newest that the cluster has accepted; this broker may not have acted on it yet
 	Newest *statement.Proof `json:"newest,omitzero"`
 }
@@ -59,6 +61,8 @@ func (c *Client) Carryover(ctx context.Context) (answer UnverifiedCarryover, err
 
 // Carryover asks another broker for its carryover.
 func (p *Peers) Carryover(ctx context.Context, from policy.Broker) (UnverifiedCarryover, error) {
+	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
+	defer cancel()
 	response, err := p.send(ctx, from, "/v1/peer/carryover")
 	if err != nil {
 		return UnverifiedCarryover{}, err
@@ -74,6 +78,8 @@ func (p *Peers) Tile(ctx context.Context, from policy.Broker, path string) (data
 
 // History asks another broker for what a history needs that has no events before first.
 func (p *Peers) History(ctx context.Context, from policy.Broker, first uint64) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, LargeAnswerTimeout)
+	defer cancel()
 	response, err := p.send(ctx, from, fmt.Sprintf("/v1/peer/history?first=%d", first))
 	if err != nil {
 		return nil, err

@@ -24,6 +24,9 @@ type PeerStatus struct {
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`        // why other brokers refuse to answer it
 	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // on its disk; nil: not known yet
 
+	First      uint64 `json:"first,omitzero"`       // it holds the record from this event on
+	NotDropped string `json:"not_dropped,omitzero"` // why it holds events that are archived
+
 	// The keys that it runs with. Brokers before 0.3.0 do not say.
 	Identity statement.Key `json:"identity,omitzero"`
 	CA       statement.Key `json:"ca,omitzero"`
@@ -72,6 +75,8 @@ type BrokerView struct {
 	DaysOfRoom *uint16                         `json:"days_of_room,omitzero"` // nil: not known yet
 	ClockAhead statement.Seconds               `json:"clock_ahead"`           // compared with the broker that answers
 	RefusedBy  map[statement.BrokerName]string `json:"told,omitempty"`
+	First      uint64                          `json:"first,omitzero"`       // it holds the record from this event on
+	NotDropped string                          `json:"not_dropped,omitzero"` // why it holds events that are archived
 }
 
 // Cluster returns the status of all brokers, as one of them sees it, to operators, auditors and stewards.

@@ -46,7 +46,8 @@ func (c *Client) Eligibilities(ctx context.Context, role statement.RoleName) (El
 
 // Indexes names events of the record.
 type Indexes struct {
-	Indexes []uint64 `json:"indexes"` // rising
+	Indexes []uint64 `json:"indexes"`        // rising
+	First   uint64   `json:"first,omitzero"` // earlier events are archived: only those are named that later ones need
 }
 
 // EventsOf returns the indexes of some events by or about a person, from an index on; none at the end.

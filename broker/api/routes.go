@@ -89,6 +89,11 @@ const (
 	RouteKeyPipe          RouteName = "key-pipe"
 	RouteCheckpoint       RouteName = "checkpoint"
 	RouteTile             RouteName = "tile"
+	RouteArchived         RouteName = "archived"
+	RouteCarryover        RouteName = "carryover"
+	RoutePeerCarryover    RouteName = "peer carryover"
+	RoutePeerTile         RouteName = "peer tile"
+	RoutePeerHistory      RouteName = "peer history"
 	RouteCluster          RouteName = "cluster"
 	RouteHealth           RouteName = "health"
 	RouteAlerts           RouteName = "alerts"
@@ -190,6 +195,10 @@ func Routes() []Route {
 			"the newest signed checkpoint of this broker's record"},
 		{RouteTile, http.MethodGet, "/v1/tile/{path...}", nil, OperatorAuditorOrHost, 0,
 			"a tile of the record; bundles of events not for hosts"},
+		{RouteArchived, http.MethodGet, "/v1/archived", nil, OperatorOrAuditor, 0,
+			"from which event on this broker holds the record, and the operator's statement about those before"},
+		{RouteCarryover, http.MethodGet, "/v1/carryover", nil, OperatorOrAuditor, 0,
+			"what this broker keeps in place of the archived events, as a gzip file"},
 		{RouteCluster, http.MethodGet, "/v1/cluster", nil, OperatorAuditorOrSteward, 0,
 			"the brokers: who leads, who votes, who answers, and how far behind"},
 		{RouteHealth, http.MethodGet, "/healthz", nil, Anyone, 0, "whether this broker can answer"},
@@ -225,6 +234,12 @@ func Routes() []Route {
 			"committed events from an index on, as this broker has them"},
 		{RoutePeerSum, http.MethodGet, "/v1/peer/sum", []string{"of"}, Broker, 0,
 			"the sum of the first so many events"},
+		{RoutePeerCarryover, http.MethodGet, "/v1/peer/carryover", nil, Broker, 0,
+			"what this broker keeps in place of the archived events"},
+		{RoutePeerTile, http.MethodGet, "/v1/peer/tile/{path...}", nil, Broker, 0,
+			"a tile of hashes, if this broker has it"},
+		{RoutePeerHistory, http.MethodGet, "/v1/peer/history", []string{"first"}, Broker, 0,
+			"what the rules for alerts remember, for a broker that has no events before an index"},
 		{RoutePeerSeed, http.MethodGet, "/v1/peer/seed/{person}", nil, Broker, 0,
 			"a person's seed, sealed again to the brokers of the policy"},
 		{RoutePeerProviderKeys, http.MethodGet, "/v1/peer/keys/{issuer}", []string{"issued"}, Broker, 0,

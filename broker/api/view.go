@@ -180,8 +180,9 @@ type BlockedKeys struct {
 
 // Activity answers GET /v1/activity/{id}.
 type Activity struct {
-	Reports []statement.Proof `json:"reports"`        // statement.Report.Each yields the reports in a batch
-	After   uint64            `json:"after,omitzero"` // the record was read up to this event only: ask again with it
+	Reports  []statement.Proof `json:"reports"`           // statement.Report.Each yields the reports in a batch
+	After    uint64            `json:"after,omitzero"`    // the record was read up to this event only: ask again with it
+	Archived bool              `json:"archived,omitzero"` // the request is older than this broker's part of the record
 }
 
 // Unready answers GET /v1/unready/{id}.

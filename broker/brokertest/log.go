@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -117,3 +118,9 @@ func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
 	last, _, _ := s.Events(events-1, 1)
 	return statement.HashOf(slices.Concat(last...)), nil
 }
+
+// First returns 0: nothing is archived.
+func (s *Leaves) First() uint64 { return 0 }
+
+// Carryover returns none.
+func (s *Leaves) Carryover() (*carryover.Carryover, error) { return nil, nil }

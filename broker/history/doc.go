@@ -2,7 +2,8 @@
 // host, role and time. The state cannot tell, because it drops what ended an hour ago.
 //
 // Every broker follows its own log, behind the decisions. Its file only shortens the next start: one that is missing or
-// damaged is made again.
+// damaged is made again. Once events are archived and dropped, the indexes forget them (archived.go), and what the rules
+// remember of them comes from another broker if the file is lost (restart.go).
 //
 // The rules are in package alert, which clients import for its types. They are apart because this package links the
 // state machine.

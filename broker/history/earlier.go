@@ -1,10 +1,12 @@
 package history
 
 import (
+	"errors"
 	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -44,6 +46,7 @@ func (h *History) Earlier(id broker.RequestID, now statement.Time) (summary.Earl
 			return answer, err
 		}
 	}
+	answer.More = answer.More || h.hasArchivedSince(now.Add(-summary.EarlierPeriod))
 	return answer, nil
 }
 
@@ -62,8 +65,11 @@ func (h *History) threadsLike(filed *event.RequestFiled, since statement.Time) (
 	return found
 }
 
-// earlierGrant sums up a thread. It returns nil for one that is no grant, or somebody else's.
+// earlierGrant sums up a thread. It returns nil for one that is no grant, somebody else's, or partly archived.
 func (h *History) earlierGrant(t thread, like *event.RequestFiled, now statement.Time) (*summary.EarlierGrant, error) {
+	if t.First < h.First() {
+		return nil, nil
+	}
 	first, err := h.Event(t.First)
 	filed, is := first.(*event.RequestFiled)
 	if !is || !h.haveSameAsker(filed, like) {
@@ -143,7 +149,7 @@ func (h *History) addEnrolments(to map[statement.HostName]statement.Proof, repor
 			continue
 		}
 		e, err := h.Event(h.enrolmentOf(name).Index)
-		if err != nil {
+		if err != nil && !errors.Is(err, carryover.ErrArchived) {
 			return err
 		}
 		if enrolled, is := e.(*event.HostEnrolled); is {

@@ -13,7 +13,7 @@ import (
 )
 
 // fileVersion changes with the fields or the rules of the index or of package alert: a file of another version is made
-// again.
+// again. That loses alerts and baselines once events are dropped, so Load must go on reading every version from 5 on.
 const fileVersion = 5
 
 // saved is the file's content. The SHA-256 of its JSON stands before it.
@@ -23,8 +23,10 @@ type saved struct {
 	Derived derived
 }
 
-// save writes the history to a file.
+// save writes the history to a file, durably: once events are dropped, it cannot be made from them again.
 func (h *History) save(path string) error {
+	h.saving.Lock()
+	defer h.saving.Unlock()
 	h.mu.RLock()
 	sum, sumErr := h.log.Sum(h.derived.Detector.Events)
 	data, err := json.Marshal(saved{fileVersion, sum, h.derived})
@@ -33,7 +35,7 @@ func (h *History) save(path string) error {
 		return err
 	}
 	check := statement.HashOf(data)
-	return atomicfile.WriteNoSync(path, append(check[:], data...))
+	return atomicfile.Write(path, append(check[:], data...), 0o600)
 }
 
 // Load continues from a file, if that is whole and follows from this log.

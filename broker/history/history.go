@@ -7,6 +7,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy/policyfile"
 	"pim-ssh/broker/statement"
@@ -19,6 +20,10 @@ type Log interface {
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
 	// Sum returns the hash chain's value after the first so many events.
 	Sum(events uint64) (statement.Hash, error)
+	// First returns the index from which the log has all events. Before it, it has those that the carryover keeps.
+	First() uint64
+	// Carryover reads what stands for the events before First.
+	Carryover() (*carryover.Carryover, error)
 }
 
 // History is safe for concurrent use.
@@ -26,6 +31,7 @@ type History struct {
 	log  Log
 	tell func(summary.Event)
 
+	saving  sync.Mutex   // held while the file is written, so that no older content replaces it
 	mu      sync.RWMutex // guards derived; held for writing while one batch is read
 	derived derived
 }
@@ -35,14 +41,20 @@ type derived struct {
 	Detector *alert.Detector
 	ByPerson map[statement.Person]*indexes
 	Index    *index
+	First    uint64            `json:",omitzero"`  // the indexes have forgotten the events before it
+	Retained map[uint64][]byte `json:",omitempty"` // see neededBefore; it is replaced, and never changed
+}
+
+func newDerived() derived {
+	return derived{Detector: alert.New(policyfile.Difference), ByPerson: map[statement.Person]*indexes{},
+		Index: newIndex(), Retained: map[uint64][]byte{}}
 }
 
 const batchSize = 256
 
 // New returns the history of a log, of which it has read nothing yet. It calls tell for each event and alert.
 func New(log Log, tell func(summary.Event)) *History {
-	return &History{log: log, tell: tell,
-		derived: derived{alert.New(policyfile.Difference), map[statement.Person]*indexes{}, newIndex()}}
+	return &History{log: log, tell: tell, derived: newDerived()}
 }
 
 // CatchUp reads the events that are new. If ctx ends first, it returns Unavailable.
@@ -52,29 +64,44 @@ func (h *History) CatchUp(ctx context.Context) error {
 			return err
 		}
 	}
-	return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still reading its record")
+	return errStillReading
 }
 
 func (h *History) readBatch() (n int, err error) {
 	h.change(func(d *alert.Detector) (rows []summary.Event) {
+		first := h.log.First()
+		if d.Events < first { // see Runner.restart
+			err = errStillReading
+			return nil
+		}
+		if h.derived.First < first {
+			h.derived.forget(first)
+		}
 		var leaves [][]byte
-		leaves, _, err = h.log.Events(d.Events, batchSize)
-		for _, leaf := range leaves {
-			var e event.Event
-			if e, err = event.DecodeUnchecked(leaf); err != nil {
-				break
-			}
-			row := d.Observe(e)
-			for _, person := range row.People() {
-				entryOf(h.derived.ByPerson, person).add(row.Index)
-			}
-			h.derived.Index.add(e, row, d.Document())
-			rows = append(rows, row)
+		if leaves, _, err = h.log.Events(d.Events, batchSize); err == nil {
+			rows, err = h.derived.read(leaves)
 		}
 		n = len(rows)
 		return rows
 	})
 	return n, err
+}
+
+// read takes the next events, and returns their rows.
+func (d *derived) read(leaves [][]byte) (rows []summary.Event, err error) {
+	for _, leaf := range leaves {
+		e, err := event.DecodeUnchecked(leaf)
+		if err != nil {
+			return rows, err
+		}
+		row := d.Detector.Observe(e)
+		for _, person := range row.People() {
+			entryOf(d.ByPerson, person).add(row.Index)
+		}
+		d.Index.add(e, row, d.Detector.Document())
+		rows = append(rows, row)
+	}
+	return rows, nil
 }
 
 // change calls fn under the lock, and then tells the rows that it returns and the alerts that it raised.

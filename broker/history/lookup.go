@@ -2,9 +2,11 @@ package history
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -51,7 +53,8 @@ func eventIn[E event.Event](h *History, id broker.RequestID) (none E, err error)
 	return all[0], err
 }
 
-// EventsIn returns a request's events of one type, which is not a report.
+// EventsIn returns a request's events of one type, which is not a report. Of a request that is no longer current,
+// archived ones may be missing.
 func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err error) {
 	var candidates []uint64
 	h.mu.RLock()
@@ -65,7 +68,7 @@ func EventsIn[E event.Event](h *History, id broker.RequestID) (all []E, err erro
 	h.mu.RUnlock()
 	for _, index := range candidates {
 		e, err := h.Event(index)
-		if err != nil {
+		if err != nil && !errors.Is(err, carryover.ErrArchived) {
 			return nil, err
 		}
 		if found, is := e.(E); is {

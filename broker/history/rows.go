@@ -2,12 +2,14 @@ package history
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"sort"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/alert"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -89,6 +91,10 @@ func (h *History) row(index uint64) (summary.Event, error) {
 	h.mu.RLock()
 	first, known := h.derived.Index.first(row.Thread())
 	h.mu.RUnlock()
+	request, isRemembered := h.Request(row.Request)
+	if !known { // another broker's detector may know more than the index
+		first, known = request.Index, isRemembered
+	}
 	if !known || first >= index {
 		return row, nil
 	}
@@ -98,6 +104,9 @@ func (h *History) row(index uint64) (summary.Event, error) {
 		}
 	}
 	filed, err := h.row(first)
+	if errors.Is(err, carryover.ErrArchived) {
+		filed, err = summary.Event{Person: request.Person, Role: request.Role, Hosts: request.Hosts}, nil
+	}
 	return row.WithRequest(filed), err
 }
 
@@ -108,7 +117,7 @@ func (h *History) countsForEver(report *event.HostReported, id broker.RequestID,
 	}
 	opened, err := eventIn[*event.GrantOpened](h, id)
 	if opened == nil || err != nil {
-		return false, err
+		return filed < h.First(), err // nothing here speaks against the report
 	}
 	host := h.enrolmentOf(report.Host)
 	return summary.GrantScope{Filed: filed, Hosts: opened.Grant.Hosts, Labels: opened.Grant.Labels}.HasReporter(report, host), nil
@@ -120,19 +129,34 @@ func (h *History) newestPolicy(uint64) (doc *policy.Document) {
 	return doc
 }
 
-// Event reads one event.
+// Event reads one event. Of most that are archived it returns carryover.ErrArchived.
 func (h *History) Event(index uint64) (event.Event, error) {
+	h.mu.RLock()
+	retained := h.derived.Retained
+	h.mu.RUnlock()
+	leaf, err := h.leaf(index, retained)
+	if err != nil {
+		return nil, err
+	}
+	return event.DecodeUnchecked(leaf)
+}
+
+func (h *History) leaf(index uint64, retained map[uint64][]byte) ([]byte, error) {
 	leaves, _, err := h.log.Events(index, 1)
+	if leaf := retained[index]; leaf != nil && errors.Is(err, carryover.ErrArchived) {
+		return leaf, nil
+	}
 	if len(leaves) == 0 {
 		return nil, cmp.Or(err, fmt.Errorf("this broker has no event %d", index))
 	}
-	return event.DecodeUnchecked(leaves[0])
+	return leaves[0], nil
 }
 
-// FirstAt returns the index of the first event at or after a time, among those that were read.
+// FirstAt returns the index of the first event at or after a time, among those that were read and are not archived.
 func (h *History) FirstAt(at statement.Time) uint64 {
-	return uint64(sort.Search(int(h.End().Events), func(i int) bool {
-		event, err := h.Event(uint64(i))
+	first := h.First()
+	return first + uint64(sort.Search(int(max(h.End().Events, first)-first), func(i int) bool {
+		event, err := h.Event(first + uint64(i))
 		return err != nil || event.Head().At >= at
 	}))
 }

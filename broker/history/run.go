@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -37,8 +38,10 @@ type Runner struct {
 	*History
 	File    string
 	Cluster Cluster
-	Now     func() statement.Time
-	Log     *slog.Logger
+	// Others yields each other broker's Export, or why it has none.
+	Others func(ctx context.Context, first uint64) iter.Seq2[[]byte, error]
+	Now    func() statement.Time
+	Log    *slog.Logger
 }
 
 // Run works until ctx ends.
@@ -48,6 +51,9 @@ func (r Runner) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-read:
+			if r.End().Events < r.First() {
+				r.restart(ctx)
+			}
 			if r.CatchUp(ctx) == nil { // a log that cannot be read stops the broker
 				r.act(ctx)
 			}
@@ -58,7 +64,7 @@ func (r Runner) Run(ctx context.Context) {
 		case <-save:
 		case <-ctx.Done():
 		}
-		if end := r.End(); end != saved && !r.Cluster.Low() {
+		if end := r.End(); end != saved && end.Events >= r.First() && !r.Cluster.Low() {
 			if err := r.save(r.File); err != nil {
 				r.Log.Warn("cannot save the history file; the next start will be slower", "error", err)
 			}

@@ -142,6 +142,7 @@ func (q *queue) wasSent(m message) bool {
 
 // fill turns new rows, and the times of fallback approvers, into messages.
 func (q *queue) fill() {
+	q.skipArchived()
 	since := q.cursors.copy()[q.name].Since
 	if !q.isFeed() {
 		q.fillCritical(since)

@@ -320,6 +320,21 @@ func (m *accessTable) callMachineRoute(ctx context.Context, route api.Route, c a
 		return "ok", err
 	case api.RouteTile:
 		return m.tiles(ctx, c)
+	case api.RouteArchived:
+		_, err := c.client.Archived(ctx)
+		return "ok", err
+	case api.RouteCarryover: // nothing is dropped here
+		_, err := c.client.Carryover(ctx)
+		return "ok", err
+	case api.RoutePeerCarryover:
+		_, err := c.peers.Carryover(ctx, m.broker.deployment.Chain.Current().Brokers["b1"])
+		return "ok", err
+	case api.RoutePeerTile:
+		_, err := c.peers.Tile(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], "tile/0/000.p/1")
+		return "ok", err
+	case api.RoutePeerHistory:
+		_, err := c.peers.History(ctx, m.broker.deployment.Chain.Current().Brokers["b1"], 0)
+		return "ok", err
 	case api.RouteCluster:
 		all, err := c.client.Cluster(ctx)
 		return okCount(len(all.Brokers)), err

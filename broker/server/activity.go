@@ -26,7 +26,11 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.openHistory(r, func(a personRead) error { return a.checkSeesActivity(id) }); err != nil {
 		return nil, err
 	}
-	return s.readActivity(id, after, knownRules(r))
+	first := s.cluster.First()
+	page, err := s.readActivity(id, max(after+1, first)-1, knownRules(r))
+	known, _ := s.history.Request(id.Stem().Request())
+	page.Archived = known.Index < first
+	return page, err
 }
 
 // checkSeesActivity refuses a grant that the person may not see. An open review outlasts its grant.

@@ -52,7 +52,7 @@ func (s *Server) blockView() *blockView {
 func (s *Server) followBlocks() {
 	newest, changed := map[statement.Key]loggedBlock{}, true
 	for next := uint64(0); ; {
-		leaves, grown, err := s.cluster.Events(next, historyPage)
+		leaves, end, grown, err := s.eventsOrKept(next)
 		var found []loggedBlock
 		if err == nil {
 			found, err = blocksIn(leaves)
@@ -64,14 +64,14 @@ func (s *Server) followBlocks() {
 		switch {
 		case err != nil:
 			s.log.Error("cannot read the events, so hosts get no new key blocks", "index", next, "error", err)
-			leaves, grown, again = nil, nil, time.After(api.BeatEvery*time.Second)
-		case len(leaves) > 0:
+			end, grown, again = next, nil, time.After(api.BeatEvery*time.Second)
+		case end > next:
 			again = time.After(0)
 		case changed:
 			close(s.blocks.newest.Swap(newBlockView(newest)).outdated)
 			changed = false
 		}
-		next += uint64(len(leaves))
+		next = end
 		select {
 		case <-s.stopping:
 			return

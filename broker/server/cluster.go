@@ -98,6 +98,11 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	answer := api.Cluster{AnsweredBy: self.Name, Leader: s.leader(r.Context(), self.Name, all.chain), Rules: all.rules,
 		Epoch: all.epoch, Events: all.events, Brokers: all.brokerViews(s.member.Seats())}
 	s.askAll(r.Context(), all, self, answer.Brokers)
+	if knownRules(r) < 6 { // such a client refuses members that it does not know
+		for i := range answer.Brokers {
+			answer.Brokers[i].First, answer.Brokers[i].NotDropped = 0, ""
+		}
+	}
 	return answer, nil
 }
 
@@ -192,6 +197,7 @@ func (s *Server) askAll(ctx context.Context, all clusterState, self api.PeerStat
 		}
 		view.Why = unlistedKeys(all.chain.Current(), answer.PeerStatus)
 		view.DaysOfRoom = answer.DaysOfRoom
+		view.First, view.NotDropped = answer.First, answer.NotDropped
 		view.ClockAhead = answer.Now.Sub(self.Now)
 		if all.events > answer.Events {
 			view.Behind = all.events - answer.Events

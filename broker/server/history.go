@@ -119,7 +119,8 @@ func (s *Server) eventsOf(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
 		return nil, err
 	}
-	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, indexesPerPage)}, nil
+	return api.Indexes{Indexes: s.history.EventsOf(statement.Person(r.PathValue("person")), from, indexesPerPage),
+		First: s.cluster.First()}, nil
 }
 
 func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any, error) {

@@ -32,7 +32,7 @@ func (s *Server) eventsFor(_ http.ResponseWriter, r *http.Request) (any, error) 
 	if err = cmp.Or(err, s.openHistory(r, operatorOrAuditor)); err != nil {
 		return nil, err
 	}
-	return api.Indexes{Indexes: s.history.EventsFor(l, from, indexesPerPage)}, nil
+	return api.Indexes{Indexes: s.history.EventsFor(l, from, indexesPerPage), First: s.cluster.First()}, nil
 }
 
 // revocation answers GET /v1/revocations/{id}. The state keeps only who revoked a grant.

@@ -29,7 +29,10 @@ func (s *Server) peerSum(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
-	if of > 0 {
+	if of < s.cluster.First() {
+		return nil, s.refuseArchived(broker.Expired)
+	}
+	if of > s.cluster.First() {
 		last, _, err := s.cluster.Events(of-1, 1)
 		if err != nil {
 			return nil, err
@@ -50,6 +53,9 @@ func (s *Server) peerEvents(_ http.ResponseWriter, r *http.Request) (any, error)
 	}
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
+	}
+	if from < s.cluster.First() {
+		return nil, s.refuseArchived(broker.Expired)
 	}
 	events, _, err := s.cluster.Events(from, batch)
 	return api.PeerEvents{Events: firstPage(events, func(leaf []byte) int { return len(leaf) })}, err

@@ -17,7 +17,7 @@ type personReader struct {
 	// when the signed read was checked: the stream may outlast it, but not the key or the session
 	opened  statement.Time
 	now     func() statement.Time
-	log     func(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+	log     func(index uint64) ([][]byte, uint64, <-chan struct{}, error) // Server.eventsOrKept
 	signer  fsm.Signer
 	doc     *policy.Document // when access was last checked
 	auditor bool
@@ -126,8 +126,8 @@ func (p *personReader) addRequest(stem broker.Stem) {
 func (p *personReader) readLog(ctx context.Context) error {
 	p.logRead = true
 	for index := uint64(0); index < p.start && ctx.Err() == nil; {
-		leaves, _, err := p.log(index, batch)
-		if err != nil || len(leaves) == 0 {
+		leaves, end, _, err := p.log(index)
+		if err != nil || end == index {
 			return err
 		}
 		for _, leaf := range leaves {
@@ -135,7 +135,7 @@ func (p *personReader) readLog(ctx context.Context) error {
 				return err
 			}
 		}
-		index += uint64(len(leaves))
+		index = end
 	}
 	return ctx.Err()
 }

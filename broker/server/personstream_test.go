@@ -16,12 +16,13 @@ func TestThreatStreamReadsNoLogWhileItBlocksTheState(t *testing.T) {
 	const requests = 300
 	reads, inView := 0, false
 	log, state := droppedRequests(t, requests)
-	p := &personReader{signer: fsm.Signer{Person: "mallory"}, log: func(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	p := &personReader{signer: fsm.Signer{Person: "mallory"}, log: func(index uint64) ([][]byte, uint64, <-chan struct{}, error) {
 		if inView {
 			t.Fatal("the log is read while the state is blocked")
 		}
 		reads++
-		return log[min(index, uint64(len(log))):min(index+uint64(limit), uint64(len(log)))], nil, nil
+		end := min(index+batch, uint64(len(log)))
+		return log[index:end], end, nil, nil
 	}}
 	inView = true
 	_, err := p.frames(state, decodeAll(t, log[requests:]))

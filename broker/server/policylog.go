@@ -25,15 +25,15 @@ type loggedPolicy struct {
 }
 
 // between returns the policies among the events from one index up to another, which must exist; false when that is too
-// far back. Concurrent calls wait for the one that reads.
-func (t *policyLog) between(read func(index uint64, limit int) ([][]byte, <-chan struct{}, error), from,
+// far back, or before the first event that the broker holds. Concurrent calls wait for the one that reads.
+func (t *policyLog) between(read func(index uint64, limit int) ([][]byte, <-chan struct{}, error), first, from,
 	to uint64) ([]statement.Proof, bool, error) {
-	if to-min(from, to) > policyLogReach {
+	if from < first || to-min(from, to) > policyLogReach {
 		return nil, false, nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.to == 0 || from > t.to+policyLogReach || to > t.from+2*policyLogReach {
+	if t.to == 0 || t.to < first || from > t.to+policyLogReach || to > t.from+2*policyLogReach {
 		t.from, t.to, t.found = from, from, nil
 	}
 	if from < t.from {

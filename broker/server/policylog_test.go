@@ -166,7 +166,7 @@ func TestPolicyLogReadsEachEventOnce(t *testing.T) {
 	var known policyLog
 	for _, events := range [][2]uint64{{total / 2, total - 3}, {total - 2, total}, {3, total / 2}, {0, total}, {0, 0},
 		{total, total}, {1, total - 1}} {
-		proofs, near, err := known.between(read, events[0], events[1])
+		proofs, near, err := known.between(read, 0, events[0], events[1])
 		s.must(err)
 		for index := events[0]; index < events[1]; index++ {
 			if hash, is := want[index]; is {
@@ -183,15 +183,15 @@ func TestPolicyLogReadsEachEventOnce(t *testing.T) {
 	if counted > total {
 		t.Errorf("%d events were read of %d", counted, total)
 	}
-	if _, near, err := known.between(read, 0, policyLogReach+1); near || err != nil {
+	if _, near, err := known.between(read, 0, 0, policyLogReach+1); near || err != nil {
 		t.Errorf("so far back it goes: %v", err)
 	}
 	broken := errors.New("broken")
 	failing := func(uint64, int) ([][]byte, <-chan struct{}, error) { return nil, nil, broken }
-	if _, _, err := (&policyLog{}).between(failing, 3, 9); !errors.Is(err, broken) {
+	if _, _, err := (&policyLog{}).between(failing, 0, 3, 9); !errors.Is(err, broken) {
 		t.Errorf("a log that cannot be read: %v", err)
 	}
-	if _, _, err := (&policyLog{}).between(read, total, total+1); broker.KindOf(err) != broker.Unavailable {
+	if _, _, err := (&policyLog{}).between(read, 0, total, total+1); broker.KindOf(err) != broker.Unavailable {
 		t.Errorf("a log that is not there yet: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -30,6 +32,10 @@ type EventLog interface {
 	ReadStale(fn func(*fsm.State)) error
 	// Events returns at most limit committed events from index on, and a channel that is closed once there are more.
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
+	// First returns the index from which this broker holds the events.
+	First() uint64
+	// Carryover reads what stands for the events before First.
+	Carryover() (*carryover.Carryover, error)
 }
 
 // Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
@@ -49,12 +55,14 @@ type Publisher struct {
 	Events  EventLog
 	Bundles Bundles // of the same events; without them all bundles are written plain
 	Log     *slog.Logger
+	Others  func(path string) iter.Seq[[]byte] // yields other brokers' copies of a tile; may be nil
 
 	head     statement.LogHead // what the files hold
 	epoch    uint64            // of the state that is being published
 	loaded   bool
 	compared bool   // the last bundle's events were compared with the files
 	linked   uint64 // the bundles before this one are links to the sealed ones; 0: not known
+	removed  uint64 // the bundles before this event are removed
 	newest   atomic.Pointer[audit.Signed]
 	// partialTiles has those that were read and checked since the last checkpoint. Every host asks for the same.
 	partialTiles sync.Map
@@ -65,7 +73,7 @@ type Publisher struct {
 func (r *Publisher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause := publishEvery
-		_, grown, err := r.Events.Events(r.head.Size, 1)
+		_, grown, err := r.Events.Events(max(r.head.Size, r.Events.First()), 1)
 		if err == nil {
 			begun := time.Now()
 			err = r.publish()
@@ -100,10 +108,10 @@ func (r *Publisher) publish() error {
 			state.Digest()
 		r.epoch = state.Epoch().Number
 	})
-	if err != nil || checkpoint.Size == 0 {
+	if err != nil || checkpoint.Size <= r.Events.First() { // the state may be behind the carryover for a while
 		return err
 	}
-	if err := r.load(checkpoint.Deployment); err != nil {
+	if err := errors.Join(r.load(checkpoint.Deployment), r.removeArchived()); err != nil {
 		return err
 	}
 	if r.damaged.Swap(false) {
@@ -181,14 +189,20 @@ func (r *Publisher) load(deployment statement.Hash) error {
 	return r.removeLeftovers()
 }
 
-// clear removes all files. The checkpoint that was signed still counts: sign compares the new files with it.
+// clear removes all files. The checkpoint that was signed still counts: sign compares the new files with it. Once events
+// are dropped it only has the files written again, because old tiles must stay.
 func (r *Publisher) clear() error {
-	r.head = statement.LogHead{}
+	if r.head = (statement.LogHead{}); r.Events.First() > 0 {
+		return nil
+	}
 	return os.RemoveAll(filepath.Join(r.Dir, tileDir))
 }
 
 // growTo writes the files of the first size events.
 func (r *Publisher) growTo(size uint64) error {
+	if err := r.skipArchived(); err != nil {
+		return err
+	}
 	for begun := r.head; r.head.Size < size; {
 		before := r.head
 		if err := r.growBundle(min(size, tiles.First(before.Size)+audit.Width)); err != nil {
@@ -242,7 +256,7 @@ func (r *Publisher) sign(checkpoint audit.Checkpoint) error {
 	if newest := r.newest.Load(); newest != nil {
 		before = newest.LogHead
 	}
-	if err := audit.Extends(r.files(), before, r.head); err != nil {
+	if err := audit.Extends(r.withOldTiles(r.head, r.files(), true), before, r.head); err != nil {
 		return fmt.Errorf("refusing to sign a checkpoint that contradicts an earlier one: %w", err)
 	}
 	checkpoint.LogHead = r.head
@@ -282,7 +296,12 @@ func (r *Publisher) files() audit.Source { return tiles.FromFS(os.DirFS(r.Dir)) 
 
 // Read returns a file of the record for others: the newest checkpoint, or a tile under it. It never returns an altered
 // file.
-func (r *Publisher) Read(path string) ([]byte, error) {
+func (r *Publisher) Read(path string) ([]byte, error) { return r.read(path, true) }
+
+// ReadOwn is Read, but asks no other broker for an old tile.
+func (r *Publisher) ReadOwn(path string) ([]byte, error) { return r.read(path, false) }
+
+func (r *Publisher) read(path string, ask bool) ([]byte, error) {
 	newest := r.newest.Load()
 	switch {
 	case newest == nil:
@@ -292,6 +311,11 @@ func (r *Publisher) Read(path string) ([]byte, error) {
 	}
 	if err := tiles.CheckSize(newest.Size, path); err != nil {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrNotExist)
+	}
+	if first := r.Events.First(); newest.Size <= first {
+		return nil, broker.Refusef(broker.Unavailable, "try again in a moment", "this broker's record is catching up")
+	} else if tiles.IsBefore(first, path) {
+		return r.withOldTiles(newest.LogHead, r.ReadOwn, ask)(path)
 	}
 	if data, known := r.partialTiles.Load(path); known {
 		return data.([]byte), nil

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
@@ -69,6 +70,10 @@ func (g *testLog) addRefusals(d *brokertest.Deployment, n int) {
 }
 
 func (g *testLog) ReadStale(fn func(*fsm.State)) error { fn(g.state); return nil }
+
+func (g *testLog) First() uint64 { return 0 }
+
+func (g *testLog) Carryover() (*carryover.Carryover, error) { return nil, nil }
 
 func (g *testLog) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
 	from := min(index, uint64(len(g.leaves)))

@@ -27,6 +27,9 @@ func (s *Server) recordFile(w http.ResponseWriter, r *http.Request) (any, error)
 	if err := s.checkRecordAccess(r, entries); err != nil {
 		return nil, err
 	}
+	if entries && tiles.IsBefore(s.cluster.First(), path) {
+		return nil, s.refuseArchived(broker.Missing)
+	}
 	data, err := s.record(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, broker.Refusef(broker.Missing, "pim-ssh audit verify", "the record has no %s", path)
@@ -55,16 +58,7 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 			return nil
 		})
 	}
-	evidence, err := s.openRead(r)
-	if err != nil {
-		return err
-	}
-	return s.readAs(r.Context(), &evidence, func(a personRead) error {
-		if !a.doc.Auditor(a.person) && !a.doc.Operator(a.person) {
-			return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", a.person)
-		}
-		return nil
-	})
+	return s.checkRecordReader(r, func(*fsm.State) {})
 }
 
 // newestCheckpoint is the record's newest signed checkpoint, which hosts get with each beat; "" before there is one.

@@ -17,6 +17,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/pieces"
@@ -41,6 +42,13 @@ type Cluster interface {
 	Events(index uint64, limit int) ([][]byte, <-chan struct{}, error)
 	// Sum returns the hash chain's value after the first so many events, which must exist.
 	Sum(events uint64) (statement.Hash, error)
+	// First returns the index from which this broker holds the events. Before it, Events has only single events that
+	// the carryover keeps, and else returns carryover.ErrArchived.
+	First() uint64
+	// Carryover reads what stands for the events before First; nil if there are none.
+	Carryover() (*carryover.Carryover, error)
+	// CarryoverProof returns First, and the operator's statement about the carryover; nil if there is none.
+	CarryoverProof() (uint64, *statement.Proof, error)
 }
 
 // Peer is what this package needs of a broker that has others beside it.
@@ -77,6 +85,7 @@ type Config struct {
 	// FormerSeeds are identity keys that this broker or a lost one had. They only open seeds to seal them again.
 	FormerSeeds []ed25519.PrivateKey
 	Record      audit.Source // this broker's record: its newest checkpoint and its tiles
+	OwnRecord   audit.Source // the same, but it asks no other broker; nil: Record
 	Now         func() statement.Time
 	Random      io.Reader
 	Log         *slog.Logger
@@ -97,6 +106,8 @@ type Server struct {
 	formerKeys   []ed25519.PrivateKey
 	hooks        *hookCaller
 	record       audit.Source
+	ownRecord    audit.Source
+	kept         keptEvents
 	now          func() statement.Time
 	random       io.Reader
 	log          *slog.Logger
@@ -146,6 +157,9 @@ func New(config Config) *Server {
 		keyPipes:   keyPipes{slots: make(chan struct{}, maxKeyPipes), byHost: rateLimiter{keepAll: true}},
 		formerKeys: config.FormerSeeds,
 		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
+	}
+	if s.ownRecord = config.OwnRecord; s.ownRecord == nil {
+		s.ownRecord = s.record
 	}
 	if s.history == nil {
 		s.history = history.New(config.Cluster, func(summary.Event) {})
@@ -199,6 +213,11 @@ func (s *Server) handlers() map[api.RouteName]handler {
 		api.RouteKeyPipe:          s.keyPipe,
 		api.RouteCheckpoint:       s.recordFile,
 		api.RouteTile:             s.recordFile,
+		api.RouteArchived:         s.archived,
+		api.RouteCarryover:        s.carryover,
+		api.RoutePeerCarryover:    s.peerCarryover,
+		api.RoutePeerTile:         s.peerTile,
+		api.RoutePeerHistory:      s.peerHistory,
 		api.RouteCluster:          s.clusterStatus,
 		api.RouteHealth:           s.health,
 		api.RouteAlerts:           s.alerts,

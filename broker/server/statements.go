@@ -133,7 +133,7 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 	if err := limiter.take(who, s.now(), weight); err != nil {
 		return filed{}, err
 	}
-	if err := s.checkClusterChange(ctx, command); err != nil {
+	if err := cmp.Or(s.checkClusterChange(ctx, command), s.checkArchive(ctx, body)); err != nil {
 		limiter.refund(who, weight)
 		return filed{}, err
 	}

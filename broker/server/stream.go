@@ -198,7 +198,7 @@ func (s *Server) watcher(r *http.Request) (streamReader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &personReader{read: shown, opened: s.now(), now: s.now, log: s.cluster.Events}, nil
+	return &personReader{read: shown, opened: s.now(), now: s.now, log: s.eventsOrKept}, nil
 }
 
 // stream is one open watch.
@@ -219,6 +219,10 @@ type stream struct {
 // returns nothing is sent, so the caller can answer with its error.
 func (st *stream) authorise(ctx context.Context, after uint64, given bool) (opening []api.Frame, err error) {
 	far := uint64(0) // how many events there are, when the reader missed too many of them
+	// A person's stream leaves archived events out; a host that missed some gets all that is live.
+	first := st.server.cluster.First()
+	_, isPerson := st.reader.(*personReader)
+	st.next = first
 	err = st.server.readState(ctx, func(state *fsm.State) error {
 		if err := st.reader.checkAccess(state); err != nil {
 			return err
@@ -226,8 +230,8 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 		switch have := state.Index(); {
 		case !given || after >= have:
 			opening = st.openAt(state, have, nil, true)
-		case st.reader.canResume(have - after - 1):
-			st.next, opening = after+1, st.reader.resumingFrames(state)
+		case st.reader.canResume(have-after-1) && (after+1 >= first || isPerson):
+			st.next, opening = max(after+1, first), st.reader.resumingFrames(state)
 		default:
 			far = have
 		}
@@ -236,7 +240,7 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 	if err != nil || far == 0 {
 		return opening, err
 	}
-	policies, near, err := st.server.policies.between(st.server.cluster.Events, after+1, far)
+	policies, near, err := st.server.policies.between(st.server.cluster.Events, first, after+1, far)
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +255,7 @@ func (st *stream) authorise(ctx context.Context, after uint64, given bool) (open
 }
 
 // openAt returns the opening frames of a stream that goes on from event next. Without any, the stream starts with the
-// first event.
+// first event that this broker holds.
 func (st *stream) openAt(state *fsm.State, next uint64, policies []statement.Proof, whole bool) []api.Frame {
 	opening := st.reader.openingFrames(state, policies, whole)
 	if opening != nil {

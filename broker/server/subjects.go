@@ -37,7 +37,7 @@ func (s *Server) subjectsOf(_ http.ResponseWriter, r *http.Request) (any, error)
 	}
 	var answer api.SeenSubjects
 	person := statement.Person(r.PathValue("person"))
-	indexes := s.history.EventsOf(person, 0, math.MaxInt)
+	indexes := s.history.EventsOf(person, s.cluster.First(), math.MaxInt)
 	for _, index := range slices.Backward(indexes[max(0, len(indexes)-historyPage):]) {
 		e, err := s.history.Event(index)
 		if err != nil {

@@ -254,6 +254,7 @@ type process struct {
 	ctx      context.Context // ends when it is gone
 	cancel   context.CancelFunc
 	dead     atomic.Bool
+	dropping sync.WaitGroup
 	raft     atomic.Pointer[raft.Raft] // set if raft's invariants are checked
 	term     uint64                    // the highest that raft has shown; the invariants' lock guards it
 	unsynced [][]byte                  // raft.db before its latest writes, when it is not synced
@@ -295,6 +296,7 @@ func (b *Broker) startProcess() error {
 	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
 		Random: rand.Reader,
 		Log:    slog.New(slog.NewTextHandler(b.cluster.log.of(b.Name), &slog.HandlerOptions{Level: slog.LevelError}))})
+	l.dropping.Go(func() { node.DropArchived(l.ctx, noReaders{}) })
 	b.mu.Lock()
 	b.running = l
 	b.mu.Unlock()

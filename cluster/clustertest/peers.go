@@ -1,9 +1,11 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -66,6 +68,26 @@ func (l *process) Events(ctx context.Context, from statement.BrokerName, index u
 	})
 	return events, err
 }
+
+// Carryover asks another broker for its carryover, over the network.
+func (l *process) Carryover(ctx context.Context, from statement.BrokerName) (data []byte, proof statement.Proof,
+	err error) {
+	ctx, cancel := context.WithTimeout(ctx, carryoverTimeout)
+	defer cancel()
+	err = l.ask(ctx, from, func(there *process) error {
+		_, signed, err := there.node.CarryoverProof()
+		if signed == nil {
+			return cmp.Or(err, errors.New("it has dropped nothing"))
+		}
+		c, err := there.node.Carryover()
+		data, proof = c.Bytes(), *signed
+		return err
+	})
+	return data, proof, err
+}
+
+// carryoverTimeout is how long pim-brokerd waits until another broker begins to answer.
+const carryoverTimeout = 3 * time.Second
 
 // ask does something at another broker, if both live until the answer is there.
 func (l *process) ask(ctx context.Context, at statement.BrokerName, do func(*process) error) error {

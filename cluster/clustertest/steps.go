@@ -90,6 +90,7 @@ func (b *Broker) stop() error {
 	b.running = nil
 	b.mu.Unlock()
 	l.cancel()
+	l.dropping.Wait()
 	err := l.node.Close()
 	l.disconnect()
 	b.cluster.Network.Reset(b.Name)
@@ -316,10 +317,10 @@ func (c *Cluster) View(at statement.BrokerName, look func(*fsm.State)) {
 	}
 }
 
-// Events are all that a broker's log holds.
+// Events are all that a broker's log holds, from its first on.
 func (c *Cluster) Events(at statement.BrokerName) [][]byte {
 	c.Deployment.T.Helper()
-	leaves, _, err := c.Node(at).Events(0, 1<<20)
+	leaves, _, err := c.Node(at).Events(c.Node(at).First(), 1<<20)
 	if err != nil {
 		c.Deployment.T.Fatalf("%s: %v", at, err)
 	}
@@ -338,7 +339,7 @@ func (c *Cluster) CheckAgreement() {
 		if mine, at := c.State(name); mine != digest || at != index {
 			c.Deployment.T.Errorf("%s has %d events, digest %s; the leader %d, %s", name, at, mine, index, digest)
 		}
-		if held := uint64(len(c.Events(name))); held != index {
+		if held := c.Node(name).First() + uint64(len(c.Events(name))); held != index {
 			c.Deployment.T.Errorf("%s holds %d events of %d", name, held, index)
 		}
 	}

@@ -49,7 +49,11 @@ type Peers interface {
 	// Status asks a broker, which need not lead, how it is, and which policies it knows after a revision.
 	Status(ctx context.Context, name statement.BrokerName, revision uint64) (Status, error)
 	// Events asks any broker for committed events from index on, in order; fewer than there are, if it likes.
+	// Like Sum, it returns carryover.ErrArchived for what that broker has dropped.
 	Events(ctx context.Context, from statement.BrokerName, index uint64) ([][]byte, error)
+	// Carryover asks any broker for what stands for its dropped events, and for the operator's statement about that.
+	// It sets its own deadline.
+	Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error)
 }
 
 // outbound is how raft reaches other brokers. A broker's name is its address. Every connection begins with a handshake.

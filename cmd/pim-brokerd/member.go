@@ -22,6 +22,7 @@ func (m *member) Self() api.PeerStatus {
 	if room, known := m.disk.Forecast(); known {
 		said.DaysOfRoom = new(uint16(room.Days()))
 	}
+	said.First, said.NotDropped = node.First(), node.WhyNotDropped()
 	for name, refusal := range node.Refusals() {
 		if said.RefusedBy == nil {
 			said.RefusedBy = map[statement.BrokerName]string{}

@@ -74,6 +74,8 @@ func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions
 			s.Add("pim_broker_disk_room_days", "Days until the disk is full, if it fills as in the last week.", float64(room.Days()))
 			s.Add("pim_broker_disk_growth_bytes", "By how much it fills in a day.", float64(room.PerDay))
 		}
+		s.Add("pim_broker_record_first_event", "This broker holds the record from this event on.", float64(node.First()))
+		s.Flag("pim_broker_drop_failing", "This broker cannot drop events that are archived.", node.WhyNotDropped() != "")
 		s.Add("pim_broker_hosts_connected", "Hosts that this broker serves.", float64(srv.ConnectedHosts()))
 		s.Add("pim_broker_malformed_total", "Calls without a well-signed statement.", float64(srv.Malformed()))
 		s.Add("pim_broker_signatures_total", "Signatures verified.", float64(statement.Verifications()))

@@ -35,9 +35,9 @@ func newOversight(m *member, credentials string) *oversight {
 	node := m.node.Load()
 	o := &oversight{member: m, started: clock(), counts: newEventMetrics(), lines: make(chan summary.Event, 8192)}
 	o.history = history.Runner{History: history.New(node, o.tell), File: filepath.Join(m.config.Dir, historyFile),
-		Cluster: node, Now: clock, Log: m.log}
+		Cluster: node, Others: m.othersHistories, Now: clock, Log: m.log}
 	if err := o.history.Load(o.history.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.log.Warn("cannot use the history file; rebuilding it from events.db", "error", err)
+		m.log.Warn("cannot use the history file; making it again", "error", err)
 	}
 	o.notifier = notify.New(notify.Config{Addresses: m.config.Notify, Feeds: m.config.Feed, Credentials: credentials,
 		File: filepath.Join(m.config.Dir, cursorsFile), History: o.history.History, Cluster: m, Now: clock, Log: m.log})

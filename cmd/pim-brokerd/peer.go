@@ -10,6 +10,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -114,7 +115,25 @@ func (m *member) Sum(ctx context.Context, leader statement.BrokerName, events ui
 	if broker.KindOf(err) == broker.Missing {
 		err = fmt.Errorf("%w: %w", cluster.ErrNoSums, err)
 	}
-	return sum, err
+	return sum, archivedIfExpired(err)
+}
+
+// archivedIfExpired reads another broker's answer about events that it has dropped.
+func archivedIfExpired(err error) error {
+	if broker.KindOf(err) == broker.Expired {
+		return fmt.Errorf("%w: %w", carryover.ErrArchived, err)
+	}
+	return err
+}
+
+// Carryover asks another broker for its carryover.
+func (m *member) Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error) {
+	to, err := m.listedBroker(from)
+	if err != nil {
+		return nil, statement.Proof{}, err
+	}
+	got, err := m.calls.Carryover(ctx, to)
+	return got.Data, got.Statement, err
 }
 
 // Status asks another broker for its status.
@@ -134,7 +153,8 @@ func (m *member) Events(ctx context.Context, from statement.BrokerName, index ui
 	if err != nil {
 		return nil, err
 	}
-	return m.calls.Events(ctx, to, index)
+	events, err := m.calls.Events(ctx, to, index)
+	return events, archivedIfExpired(err)
 }
 
 // Leader returns the broker that writes are forwarded to, and whether it is this one.

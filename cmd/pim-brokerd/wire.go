@@ -147,11 +147,11 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
 	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
-		Bundles: node, Log: m.log}
+		Bundles: node, Log: m.log, Others: m.othersTiles}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
-		Seeds: m.secrets.private, Record: record.Read, Now: clock, Random: rand.Reader, Log: m.log,
+		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
 		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
@@ -164,7 +164,10 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
-		srv.KeepPieces,
+		srv.KeepPieces, record.FetchOldTiles,
+		func(ctx context.Context) {
+			node.DropArchived(ctx, readers{record, oversight.history, oversight.notifier})
+		},
 	} {
 		parts.Go(func() error { run(ctx); return nil })
 	}

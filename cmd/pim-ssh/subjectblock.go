@@ -150,7 +150,7 @@ func subjectsToBlock(ctx context.Context, c *cli.Connection, of statement.Person
 	}
 	if err == nil && len(seen) == 0 {
 		err = cli.Missing(fmt.Sprintf("look up the claim %s of the person at %s, then: pim-ssh subject block %s --subject ID --why \"…\"",
-			doc.Issuers[issuer].Subject, issuer, of), "the record has no statement of %s, so brokers do not know the subject", of)
+			doc.Issuers[issuer].Subject, issuer, of), "brokers hold no statement of %s, so they do not know the subject", of)
 	}
 	if err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func warnOfUnseenSubject(c *cli.Connection, of statement.Person, subject string,
 	case unread != nil:
 		c.Term.Warn("cannot compare subject %q with the record: %s", subject, unread)
 	case len(seen) == 0:
-		c.Term.Warn("the record has no statement of %s, so nothing confirms subject %q: if it is mistyped, %[1]s is not blocked",
+		c.Term.Warn("brokers hold no statement of %s, so nothing confirms subject %q: if it is mistyped, %[1]s is not blocked",
 			of, subject)
 	case !slices.ContainsFunc(seen, func(s api.SeenSubject) bool { return s.Subject == subject }):
 		c.Term.Warn("%s was never seen with subject %q, but with %q, which this does NOT block; for that one: "+

@@ -100,6 +100,12 @@ func notes(b api.BrokerView) []string {
 	case api.MembershipListed:
 		all = append(all, "to make it a member, on it: pim-brokerd join")
 	}
+	if b.First > 0 {
+		all = append(all, fmt.Sprintf("holds the record from event %d on; earlier ones are in the archive", b.First))
+	}
+	if b.NotDropped != "" {
+		all = append(all, "has not dropped archived events: "+b.NotDropped)
+	}
 	if b.DiskLow {
 		all = append(all, "disk almost full")
 	} else if b.DaysOfRoom != nil && *b.DaysOfRoom < yearOfRoom {

@@ -3,6 +3,7 @@ package hosts
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,6 +85,9 @@ func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]
 	for after := uint64(0); ; {
 		page, err := brokers.Activity(ctx, id, after)
 		if proofs = append(proofs, page.Reports...); err != nil || page.After <= after {
+			if page.Archived {
+				err = errors.New("the oldest may be in the archive")
+			}
 			return proofs, err
 		}
 		after = page.After

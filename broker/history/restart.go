@@ -1,0 +1,223 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/alert"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy/policyfile"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// A history that ends before its broker's first event cannot go on: the broker is new, was away for long, or lost the
+// file. It makes its index from the carryover and the events behind it, and takes what the rules remember from another
+// broker. Only if none has that do the rules begin again.
+
+const (
+	askEvery = time.Second
+	// patience is how long a broker of a working cluster waits for others that may have a history.
+	patience = time.Minute
+)
+
+var errStillReading = broker.Refusef(broker.Unavailable, "try again in a minute", "this broker is still reading its record")
+
+// exported is what one broker gives another.
+type exported struct {
+	Version  int
+	Sum      statement.Hash // of the events that it follows from
+	Detector *alert.Detector
+	Retained map[uint64][]byte
+}
+
+// CheckExport returns nil if Export has something for a broker whose events begin at first. The error is of kind
+// Missing if this history cannot go on either.
+func (h *History) CheckExport(first uint64) error {
+	switch events := h.End().Events; {
+	case events < h.First():
+		return broker.Refusef(broker.Missing, "", "this broker has no history of the archived events")
+	case events < first:
+		return errStillReading
+	}
+	return nil
+}
+
+// Export returns what a broker whose events begin at first cannot derive.
+func (h *History) Export(first uint64) ([]byte, error) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	retained, err := h.neededBefore(first)
+	if err != nil {
+		return nil, err
+	}
+	sum, err := h.log.Sum(h.derived.Detector.Events)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(exported{fileVersion, sum, h.derived.Detector, retained})
+}
+
+func parseExport(data []byte) (exported, error) {
+	for tokens := jsontext.NewDecoder(bytes.NewReader(data)); ; {
+		token, err := tokens.ReadToken()
+		if err == io.EOF {
+			break
+		}
+		if err != nil || token.Kind() == 'n' { // the rules take no map or entry for nil
+			return exported{}, errors.New("it is malformed")
+		}
+	}
+	theirs := exported{Detector: alert.New(policyfile.Difference)}
+	if json.Unmarshal(data, &theirs) != nil || theirs.Version != fileVersion {
+		return exported{}, errors.New("it is malformed, or of another version")
+	}
+	return theirs, theirs.Detector.Resume(policyfile.Difference)
+}
+
+// restart returns when the history can go on, or ctx has ended.
+func (r Runner) restart(ctx context.Context) {
+	var working time.Time // since when the cluster answers
+	for ctx.Err() == nil {
+		err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {})
+		if err != nil || working.IsZero() {
+			working = time.Now()
+		}
+		if err == nil {
+			if err = r.restartOnce(ctx, time.Since(working) >= patience); err == nil {
+				return
+			}
+			r.Log.Debug("cannot go on with the history yet", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(askEvery):
+		}
+	}
+}
+
+func (r Runner) restartOnce(ctx context.Context, isLastTry bool) error {
+	var failures []error
+	for data, err := range r.Others(ctx, r.First()) {
+		if err == nil {
+			if err = r.restartFrom(ctx, data); err == nil {
+				r.Log.Info("took the alerts and baselines from another broker")
+				return nil
+			}
+		}
+		if broker.KindOf(err) != broker.Missing {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) > 0 && !isLastTry || ctx.Err() != nil {
+		return errors.Join(append(failures, ctx.Err())...)
+	}
+	next, err := r.recall(nil)
+	if err != nil {
+		return err
+	}
+	r.Log.Warn("no broker has the alerts, baselines and reviewers' answers from before the archive's end; they begin again",
+		"event", next.First, "error", errors.Join(failures...))
+	r.replace(next)
+	return nil
+}
+
+// restartFrom goes on from another broker's Export.
+func (r Runner) restartFrom(ctx context.Context, data []byte) error {
+	theirs, err := parseExport(data)
+	if err != nil {
+		return err
+	}
+	if err := r.Cluster.ReadLinearizable(ctx, func(*fsm.State) {}); err != nil { // now this log is as long as theirs
+		return err
+	}
+	next, err := r.recall(theirs.Retained)
+	for err == nil && next.Detector.Events < theirs.Detector.Events {
+		var leaves [][]byte
+		leaves, _, err = r.log.Events(next.Detector.Events, int(min(batchSize, theirs.Detector.Events-next.Detector.Events)))
+		if err == nil && len(leaves) == 0 {
+			err = errors.New("it is of more events than there are")
+		}
+		if err == nil {
+			_, err = next.read(leaves)
+		}
+		err = errors.Join(err, ctx.Err())
+	}
+	if err != nil {
+		return err
+	}
+	if sum, err := r.log.Sum(next.Detector.Events); err != nil || sum != theirs.Sum || !theirs.Detector.Fits(next.Detector) {
+		return errors.New("it is of other events")
+	}
+	next.Detector = theirs.Detector
+	r.replace(next)
+	return nil
+}
+
+// recall derives what it can from the carryover, and from more archived events.
+func (h *History) recall(more map[uint64][]byte) (derived, error) {
+	c, err := h.log.Carryover()
+	if err != nil {
+		return derived{}, err
+	}
+	state, err := c.State()
+	if err != nil {
+		return derived{}, err
+	}
+	next, leaves := newDerived(), map[uint64][]byte{}
+	for index, leaf := range more {
+		if index < c.Size() {
+			leaves[index], next.Retained[index] = leaf, leaf
+		}
+	}
+	for _, kept := range c.Kept() {
+		leaves[kept.Index] = kept.Leaf
+		delete(next.Retained, kept.Index)
+	}
+	for _, index := range slices.Sorted(maps.Keys(leaves)) {
+		e, err := event.DecodeUnchecked(leaves[index])
+		if _, isTheirs := next.Retained[index]; err != nil || e.Head().Index != index || isTheirs && !mayBeRetained(e) {
+			return derived{}, fmt.Errorf("event %d is malformed", index)
+		}
+		next.Index.add(e, next.Detector.Recall(e), next.Detector.Document())
+	}
+	next.First = c.Size()
+	next.Detector.Restart(standingOf(state))
+	return next, nil
+}
+
+// mayBeRetained reports whether an event is of a kind that neededBefore returns.
+func mayBeRetained(e event.Event) bool {
+	_, isAnswer := e.(*event.EligibilityReviewed)
+	return isAnswer || summary.Of(e).Thread() != ""
+}
+
+func standingOf(state *fsm.State) alert.Standing {
+	s := alert.Standing{Events: state.Index(), At: state.Now(), Ended: map[broker.RequestID]statement.Time{},
+		Reviews:  state.Reviews(),
+		Enrolled: func(name statement.HostName) bool { _, is := state.Host(name); return is }}
+	for _, r := range state.Requests() {
+		s.Ended[r.ID] = r.ClosedAt
+	}
+	return s
+}
+
+func (r Runner) replace(next derived) {
+	r.mu.Lock()
+	r.derived = next
+	r.mu.Unlock()
+	if err := r.save(r.File); err != nil {
+		r.Log.Warn("cannot save the history file; the next start will be slower", "error", err)
+	}
+}

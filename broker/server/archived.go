@@ -1,0 +1,208 @@
+package server
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/base64"
+	"errors"
+	"io/fs"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// refuseArchived answers a question about events that this broker has dropped.
+func (s *Server) refuseArchived(kind broker.Kind) error {
+	return broker.Refusef(kind, "update pim-ssh, which then reads the archive that the policy names",
+		"the events before %d are in the archive: this broker has dropped them", s.cluster.First())
+}
+
+// checkRecordReader accepts auditors and operators, and lets look see the state.
+func (s *Server) checkRecordReader(r *http.Request, look func(*fsm.State)) error {
+	shown, err := s.openRead(r)
+	if err != nil {
+		return err
+	}
+	return s.readAs(r.Context(), &shown, func(a personRead) error {
+		if !a.doc.Auditor(a.person) && !a.doc.Operator(a.person) {
+			return broker.Refusef(broker.Denied, "ask an auditor", "%s is neither auditor nor operator", a.person)
+		}
+		look(a.state)
+		return nil
+	})
+}
+
+// archived answers GET /v1/archived.
+func (s *Server) archived(_ http.ResponseWriter, r *http.Request) (any, error) {
+	var answer api.Archived
+	err := s.checkRecordReader(r, func(state *fsm.State) {
+		if all := state.Archived(); len(all) > 0 {
+			answer.Newest = &all[len(all)-1].Proof
+		}
+	})
+	if err == nil {
+		answer.First, answer.Statement, err = s.cluster.CarryoverProof()
+	}
+	return answer, err
+}
+
+// carryover answers GET /v1/carryover.
+func (s *Server) carryover(w http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkRecordReader(r, func(*fsm.State) {}); err != nil {
+		return nil, err
+	}
+	return nil, s.sendCarryover(w)
+}
+
+// peerCarryover sends another broker the carryover. It asks no other broker.
+func (s *Server) peerCarryover(w http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	return nil, s.sendCarryover(w)
+}
+
+func (s *Server) sendCarryover(w http.ResponseWriter) error {
+	size, proof, err := s.cluster.CarryoverProof()
+	if err != nil {
+		return err
+	}
+	if proof == nil {
+		return broker.Refusef(broker.Missing, "", "this broker has dropped no events, so it has no carryover")
+	}
+	signed, err := json.Marshal(proof)
+	if err != nil {
+		return err
+	}
+	w.Header().Set(api.HeaderArchived, base64.StdEncoding.EncodeToString(signed))
+	s.sendLarge(w, func() ([]byte, error) {
+		c, err := s.cluster.Carryover()
+		if err == nil && c.Size() != size {
+			err = errors.New("more events were dropped meanwhile")
+		}
+		return c.Bytes(), err
+	})
+	return nil
+}
+
+// sendLarge answers with a gzip file. The status goes first, because callers do not wait long for it. After an error
+// the file is cut off, which the caller notices.
+func (s *Server) sendLarge(w http.ResponseWriter, read func() ([]byte, error)) {
+	control := http.NewResponseController(w)
+	w.Header().Set("Content-Type", "application/gzip")
+	w.Header().Set("Cache-Control", "no-store")
+	if control.SetWriteDeadline(time.Now().Add(api.LargeAnswerTimeout)) != nil || control.Flush() != nil {
+		return
+	}
+	data, err := read()
+	if err != nil {
+		s.log.Warn("request failed", "error", err)
+		return
+	}
+	file, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	_, _ = file.Write(data)                           // an error means that the connection is closed
+	_ = file.Close()
+}
+
+// peerTile sends another broker a tile of hashes.
+func (s *Server) peerTile(w http.ResponseWriter, r *http.Request) (any, error) {
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	path := strings.TrimPrefix(r.URL.Path, "/v1/peer/")
+	var data []byte
+	isBundle, err := tiles.CheckPath(path)
+	if err != nil || isBundle {
+		err = fs.ErrNotExist
+	} else {
+		data, err = s.ownRecord(path)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, broker.Refusef(broker.Missing, "", "this broker has no tile %.80q", path)
+	}
+	if err == nil {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		_, _ = w.Write(data) // an error means that the connection is closed
+	}
+	return nil, err
+}
+
+// peerHistory sends another broker what the rules for alerts remember.
+func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error) {
+	first, _, err := number(r, "first")
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPeer(r); err != nil {
+		return nil, err
+	}
+	if err := s.history.CheckExport(first); err != nil {
+		return nil, err
+	}
+	s.sendLarge(w, func() ([]byte, error) { return s.history.Export(first) })
+	return nil, nil
+}
+
+// checkArchive refuses a statement about another record than this broker's, so that the operator hears of it. What it
+// cannot tell it lets through: each broker compares the statement with its events before it drops any.
+func (s *Server) checkArchive(ctx context.Context, body statement.Body) error {
+	a, is := body.(statement.Archive)
+	if !is {
+		return nil
+	}
+	var chain policy.Chain
+	if err := s.cluster.ReadUnconfirmed(ctx, func(state *fsm.State) { chain = state.Chain() }); err != nil {
+		return err
+	}
+	own, err := audit.Open([]byte(s.newestCheckpoint()), chain.Deployment(), chain.Current().LogKeys())
+	if err == nil && chain.Current().Operator(a.Person) &&
+		errors.Is(audit.Extends(s.ownRecord, statement.LogHead{Size: a.Size, Root: a.Root}, own.LogHead), audit.ErrForked) {
+		return broker.Refusef(broker.Conflict, "pim-ssh audit verify",
+			"the first %d events of the leader's record do not have the root %s: nothing is dropped", a.Size, a.Root)
+	}
+	return nil
+}
+
+// keptEvents caches those events of the carryover that streams need: blocks, lifts and requests.
+type keptEvents struct {
+	mu     sync.Mutex // guards the fields below; held while the carryover is read
+	end    uint64
+	leaves [][]byte
+}
+
+// eventsOrKept returns some events from an index on, the index after them, and a channel that is closed once there are
+// more. For an index that is archived it returns keptEvents.
+func (s *Server) eventsOrKept(index uint64) (leaves [][]byte, end uint64, grown <-chan struct{}, err error) {
+	if index >= s.cluster.First() {
+		leaves, grown, err = s.cluster.Events(index, historyPage)
+		return leaves, index + uint64(len(leaves)), grown, err
+	}
+	s.kept.mu.Lock()
+	defer s.kept.mu.Unlock()
+	if s.kept.end != s.cluster.First() {
+		c, err := s.cluster.Carryover()
+		if err != nil {
+			return nil, index, nil, err
+		}
+		s.kept.end, s.kept.leaves = c.Size(), nil
+		for _, kept := range c.Kept() {
+			if event.MayBeKind(kept.Leaf, "KeysBlocked", "KeysUnblocked", "RequestFiled") {
+				s.kept.leaves = append(s.kept.leaves, bytes.Clone(kept.Leaf))
+			}
+		}
+	}
+	return s.kept.leaves, s.kept.end, nil, nil
+}

@@ -1,0 +1,175 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+)
+
+// Of the archived events a record keeps the tiles of hashes, so that old checkpoints and proofs still verify. Those
+// that were full before the first event here are called old. They cannot be made again, but any broker's copy can be
+// checked against the root.
+
+const (
+	oldTilesEvery = 2 * time.Second // how often the first event is looked at
+	oldTilesRetry = time.Minute     // after a failure, at most
+)
+
+// Release prepares for the events before size to be dropped: it checks and syncs the tiles that will be old.
+func (r *Publisher) Release(ctx context.Context, size uint64) error {
+	newest := r.newest.Load()
+	if newest == nil || newest.Size <= size {
+		return errors.New("they are not published yet")
+	}
+	dirs := map[string]bool{".": true}
+	for name := range tiles.FullTiles(r.Events.First(), size) {
+		_, err := r.Read(name)
+		if err == nil {
+			err = atomicfile.SyncDir(r.path(name)) // it syncs a file alike
+		}
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return fmt.Errorf("cannot keep %s: %w", name, err)
+		}
+		for dir := filepath.Dir(name); !dirs[dir]; dir = filepath.Dir(dir) {
+			dirs[dir] = true
+		}
+	}
+	for dir := range dirs {
+		if err := atomicfile.SyncDir(r.path(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Publisher) path(name string) string { return filepath.Join(r.Dir, filepath.FromSlash(name)) }
+
+// removeArchived removes the bundles of the events that were dropped.
+func (r *Publisher) removeArchived() error {
+	first := r.Events.First()
+	if first == r.removed {
+		return nil
+	}
+	err := fs.WalkDir(os.DirFS(r.Dir), tileDir+"/entries", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && tiles.IsBefore(first, strings.TrimSuffix(name, ".gz")) {
+			err = os.Remove(r.path(name))
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	if err == nil {
+		r.removed = first
+	}
+	return err
+}
+
+// skipArchived lets a record that ends before the first event here go on from the carryover's edge.
+func (r *Publisher) skipArchived() error {
+	if r.head.Size >= r.Events.First() {
+		return nil
+	}
+	c, err := r.Events.Carryover()
+	if err != nil {
+		return err
+	}
+	for name, data := range c.Edge().Tiles {
+		if err := r.write(name, data); err != nil {
+			return err
+		}
+	}
+	r.head = c.Edge().LogHead
+	return nil
+}
+
+// withOldTiles returns a source that has the old tiles under a head, each checked, and all else from newer. With ask it
+// gets one that is missing or altered from another broker.
+func (r *Publisher) withOldTiles(head statement.LogHead, newer audit.Source, ask bool) (source audit.Source) {
+	first := r.Events.First()
+	return func(name string) ([]byte, error) {
+		if !tiles.IsBefore(first, name) {
+			return newer(name)
+		}
+		if isBundle, _ := tiles.CheckPath(name); isBundle {
+			return nil, fmt.Errorf("%s is in the archive: %w", name, fs.ErrNotExist)
+		}
+		full := tiles.Full(name)
+		check := func(data []byte) error {
+			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{full: data}}.Over(source), head, full, data)
+		}
+		data, err := os.ReadFile(r.path(full))
+		if err == nil {
+			err = check(data)
+		}
+		if err != nil && ask {
+			data, err = r.fetchTile(full, check)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return tiles.Cut(name, data)
+	}
+}
+
+// fetchTile stores the first copy of a tile that passes a check.
+func (r *Publisher) fetchTile(name string, check func([]byte) error) ([]byte, error) {
+	if r.Others != nil {
+		for data := range r.Others(name) {
+			if check(data) == nil {
+				_ = r.write(name, data) // on a full disk it is fetched again
+				return data, nil
+			}
+		}
+	}
+	return nil, broker.Refusef(broker.Unavailable, "ask an operator to copy the archive's tiles into "+r.Dir,
+		"%s is missing or damaged here, and no other broker has sent it", name)
+}
+
+// FetchOldTiles gets the old tiles that this broker lacks from the others, until ctx ends.
+func (r *Publisher) FetchOldTiles(ctx context.Context) {
+	complete := uint64(0)
+	for pause := oldTilesEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		first, newest := r.Events.First(), r.newest.Load()
+		if first == complete || newest == nil || newest.Size <= first {
+			continue
+		}
+		if err := r.fetchMissing(ctx, complete, first); err == nil {
+			complete, pause = first, oldTilesEvery
+		} else if pause = min(2*pause, oldTilesRetry); pause == oldTilesRetry {
+			r.Log.Warn("old checkpoints cannot be verified with this broker", "error", err,
+				"hint", "copy the archive's tile directory, without entries, into "+r.Dir)
+		}
+	}
+}
+
+func (r *Publisher) fetchMissing(ctx context.Context, from, size uint64) error {
+	for name := range tiles.FullTiles(from, size) {
+		info, err := os.Stat(r.path(name))
+		if err != nil || info.Size() == 0 { // after a crash a file may be empty
+			if _, err = r.Read(name); err == nil {
+				_, err = os.Stat(r.path(name))
+			}
+		}
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+// First returns the index from which this broker holds the events. Before it Events returns carryover.ErrArchived,
+// unless it is asked for one event that the carryover keeps.
+func (n *Node) First() uint64 { return n.machine.log.First() }
+
+// Carryover reads what stands for the events before First; nil if there are none.
+func (n *Node) Carryover() (*carryover.Carryover, error) {
+	c, err := n.machine.log.Carryover()
+	if errors.Is(err, storage.ErrDamaged) {
+		n.machine.fail(err)
+	}
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	return c, nil
+}
+
+// carryoverProof caches the statement that names this broker's carryover.
+type carryoverProof struct {
+	mu    sync.Mutex // guards the fields below; held while it is looked for
+	size  uint64
+	proof *statement.Proof
+}
+
+// CarryoverProof returns First, and the operator's statement about the carryover; nil if nothing is dropped.
+func (n *Node) CarryoverProof() (uint64, *statement.Proof, error) {
+	known := &n.carryoverProof
+	known.mu.Lock()
+	defer known.mu.Unlock()
+	if known.size != n.First() {
+		c, err := n.Carryover()
+		if err != nil {
+			return 0, nil, err
+		}
+		proof, err := n.findStatement(c)
+		if err != nil {
+			return 0, nil, err
+		}
+		known.size, known.proof = c.Size(), &proof
+	}
+	return known.size, known.proof, nil
+}
+
+// findStatement looks in the state, which has the newest statements, and then in the events behind the carryover.
+func (n *Node) findStatement(c *carryover.Carryover) (statement.Proof, error) {
+	var found []fsm.Archived
+	err := n.machine.read(func(state *fsm.State) { found = state.Archived() })
+	for next := c.Size(); err == nil; {
+		if at := slices.IndexFunc(found, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }); at >= 0 {
+			return found[at].Proof, nil
+		}
+		var leaves [][]byte
+		if leaves, _, err = n.Events(next, catchUpBatch); err == nil && len(leaves) == 0 {
+			err = errors.New("it has not caught up with the statement about its carryover")
+		}
+		found, next = archivedIn(leaves), next+uint64(len(leaves))
+	}
+	return statement.Proof{}, unavailable(err)
+}
+
+func archivedIn(leaves [][]byte) (found []fsm.Archived) {
+	for _, leaf := range leaves {
+		if !event.MayBeKind(leaf, "RecordArchived") {
+			continue
+		}
+		e, _ := event.Decode(leaf) // it was decoded before it was stored
+		if archived, is := e.(*event.RecordArchived); is {
+			found = append(found, fsm.Archived{Index: archived.Index, Proof: archived.Proof})
+		}
+	}
+	return found
+}
+
+// fetchCarryover gets what stands for the events that the leader has dropped, from any other broker.
+func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
+	leader := n.Leader()
+	if leader == "" || leader == n.name || n.peers == nil {
+		return nil, errNoLeader
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		select {
+		case <-n.closing:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	var all []error
+	for _, from := range n.sources(leader) {
+		c, err := n.carryoverFrom(ctx, from, leader, snapshot)
+		if err == nil {
+			n.log.Info("starting from another broker's carryover", "broker", from, "events", c.Size())
+			return c, nil
+		}
+		all = append(all, fmt.Errorf("the carryover of %s: %w", from, err))
+	}
+	return nil, errors.Join(all...)
+}
+
+// carryoverFrom asks one broker. An operator must have signed its carryover, the snapshot must know of that, and the
+// leader's events must go on from it.
+func (n *Node) carryoverFrom(ctx context.Context, from, leader statement.BrokerName,
+	snapshot *fsm.State) (*carryover.Carryover, error) {
+	data, proof, err := n.peers.Carryover(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	known := knownPolicies{chain: n.Chain()}
+	_ = known.learn(snapshot.Chain().Proofs()) // what does not follow proves no operator
+	c, err := carryover.Open(data, proof, known.chain)
+	if err != nil {
+		n.log.Error("ANOTHER BROKER'S CARRYOVER DOES NOT VERIFY", "broker", from, "error", err)
+		return nil, err
+	}
+	if c.Size() <= n.machine.log.Len() || c.Size() > snapshot.Index() ||
+		!wasFiled(c, fsm.Archived{Proof: proof}.Body(), snapshot.Archived()) {
+		return nil, fmt.Errorf("its %d events do not lead to the leader's snapshot", c.Size())
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	sum, err := n.peers.Sum(ctx, leader, c.Size())
+	if err == nil && sum != c.Sum() {
+		err = errors.New("it does not match the leader's checksum")
+	}
+	return c, err
+}
+
+// wasFiled reports whether a state has a statement about a carryover, or may have forgotten it: while a feed is down,
+// brokers stay at an old one.
+func wasFiled(c *carryover.Carryover, body statement.Archive, newest []fsm.Archived) bool {
+	return slices.ContainsFunc(newest, func(a fsm.Archived) bool { return c.IsNamedBy(a.Body()) }) ||
+		len(newest) > 0 && body.Created < newest[0].Body().Created
+}

@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+const (
+	dropEvery = time.Second      // how often the state is looked at
+	dropRetry = 10 * time.Second // after a failure, at most
+)
+
+// What a drop writes before it frees anything: a snapshot and the carryover. The reserve of the databases is made up
+// from the same space.
+const (
+	spareBase = 16 << 20
+	spareEach = 24 << 10 // for each host and request
+)
+
+// Readers are the parts of a broker that follow its events, and may need some that are about to be dropped.
+type Readers interface {
+	// Needs returns nil if nothing before event size is still to be read, and else who waits for what.
+	Needs(size uint64) error
+	// Release durably stores all that follows from the events before size.
+	Release(ctx context.Context, size uint64) error
+	// Bytes is about how much Release writes.
+	Bytes() int64
+}
+
+// dropper is what DropArchived remembers.
+type dropper struct {
+	*Node
+	readers Readers
+	untrue  map[uint64]error     // statements that do not fit this broker's events, by their index
+	built   *carryover.Carryover // of an attempt that failed
+	spare   int64                // bytes that are set aside
+}
+
+// DropArchived drops the events that an operator has declared archived, until ctx ends. It believes the statement
+// only if this broker's own events give the carryover that it names. ctx must end before the node is closed.
+func (n *Node) DropArchived(ctx context.Context, readers Readers) {
+	d := &dropper{Node: n, readers: readers, untrue: map[uint64]error{}}
+	for pause := dropEvery; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		err := d.dropDue(ctx)
+		if pause = min(2*pause, dropRetry); err == nil {
+			pause = dropEvery
+		}
+		if ctx.Err() == nil {
+			d.note(err)
+		}
+	}
+}
+
+// WhyNotDropped returns why this broker holds events that are archived; "" if it holds none, or is about to drop them.
+func (n *Node) WhyNotDropped() string {
+	why, _ := n.notDropped.Load().(string)
+	return why
+}
+
+func (d *dropper) note(err error) {
+	why := ""
+	if err != nil {
+		why = err.Error()
+	}
+	if d.WhyNotDropped() != why && why != "" {
+		d.log.Error("ARCHIVED EVENTS ARE NOT DROPPED", "error", err)
+	}
+	d.notDropped.Store(why)
+}
+
+// dropDue acts on the furthest statement that it can. It returns why events are left.
+func (d *dropper) dropDue(ctx context.Context) (left error) {
+	var due []fsm.Archived
+	var spare int64
+	if err := d.ReadStale(func(state *fsm.State) { due, spare = state.Archived(), spareFor(state) }); err != nil {
+		return err
+	}
+	first := d.First()
+	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
+	slices.SortStableFunc(due, func(a, b fsm.Archived) int { return cmp.Compare(a.Body().Size, b.Body().Size) })
+	for _, a := range slices.Backward(due) {
+		hindrance := d.untrue[a.Index]
+		if hindrance == nil {
+			hindrance = d.readers.Needs(a.Body().Size)
+		}
+		if hindrance == nil {
+			return errors.Join(left, d.drop(ctx, a))
+		}
+		if left == nil {
+			left = hindrance
+		}
+	}
+	d.built = nil
+	d.setAside(spare)
+	return left
+}
+
+// spareFor returns how much space a drop needs; none if the policy has no archive.
+func spareFor(state *fsm.State) int64 {
+	if state.Index() == 0 || state.Chain().Current().Archive == nil {
+		return 0
+	}
+	bytes := int64(spareBase + spareEach*state.Size())
+	for _, p := range state.Chain().Proofs() {
+		bytes += 4 * int64(len(p.Payload))
+	}
+	return bytes
+}
+
+// setAside keeps space for the next drop, so that a full disk can be freed.
+func (d *dropper) setAside(bytes int64) {
+	if bytes > 0 {
+		bytes += d.readers.Bytes()
+	}
+	if bytes <= d.spare {
+		return
+	}
+	if bytes += bytes / 8; storage.SetAside(d.machine.disk.Dir, bytes) {
+		d.spare = bytes
+	}
+}
+
+func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
+	body := a.Body()
+	if d.built.Size() != body.Size {
+		if d.built, err = d.buildCarryover(ctx, body.Size); err != nil {
+			return fmt.Errorf("cannot build the carryover of %d events: %w", body.Size, err)
+		}
+	}
+	if !d.built.IsNamedBy(body) {
+		d.untrue[a.Index] = fmt.Errorf("the statement of %s in event %d does not fit this broker's first %d events; "+
+			"type pim-ssh audit verify, then archive again", body.Person, a.Index, body.Size)
+		return d.untrue[a.Index]
+	}
+	d.spare = 0
+	if err := storage.FreeSpare(d.machine.disk.Dir); err != nil {
+		return err
+	}
+	if err := d.snapshotBehind(ctx, body.Size); err != nil {
+		return fmt.Errorf("cannot make a snapshot: %w", err)
+	}
+	if err := d.readers.Release(ctx, body.Size); err != nil {
+		return err
+	}
+	if err := d.machine.drop(d.built); err != nil {
+		return fmt.Errorf("cannot store the carryover: %w", err)
+	}
+	d.built = nil
+	d.log.Info("dropped archived events", "before", body.Size)
+	return nil
+}
+
+// snapshotBehind makes a snapshot. It has the statement, by which a broker that is sent it checks the carryover. Raft's
+// log keeps no more commands than there are events left, so that a new broker is not sent the archived ones.
+func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
+	usual := n.raft.ReloadableConfig()
+	short := usual
+	short.TrailingLogs = min(usual.TrailingLogs, n.machine.log.Len()-size)
+	if err := n.raft.ReloadConfig(short); err != nil {
+		return err
+	}
+	err := await(ctx, n.raft.Snapshot())
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the state came from one
+		err = nil
+	}
+	return errors.Join(err, n.raft.ReloadConfig(usual))
+}
+
+// buildCarryover goes on from this broker's carryover with its own events.
+func (n *Node) buildCarryover(ctx context.Context, size uint64) (*carryover.Carryover, error) {
+	from, err := n.Carryover()
+	if err != nil {
+		return nil, err
+	}
+	builder, err := carryover.NewBuilder(from)
+	for err == nil && builder.Size() < size {
+		var leaves [][]byte
+		leaves, _, err = n.Events(builder.Size(), statement.ArchiveStep)
+		if err == nil && len(leaves) < statement.ArchiveStep {
+			err = fmt.Errorf("this broker has no event %d", builder.Size()+uint64(len(leaves)))
+		}
+		for i := 0; i < len(leaves) && err == nil; i++ {
+			err = builder.Add(leaves[i])
+		}
+		err = errors.Join(err, ctx.Err())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return builder.Carryover()
+}
+
+// drop replaces the events before a carryover's end by it.
+func (m *machine) drop(c *carryover.Carryover) error {
+	err := m.disk.Do(storage.EventsDir, func() error {
+		return m.seams.write(PointEvents, func() error { return m.log.Drop(c) })
+	})
+	if errors.Is(err, storage.ErrDamaged) {
+		m.fail(err)
+	}
+	return err
+}

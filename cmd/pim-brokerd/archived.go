@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/history"
+	"pim-ssh/broker/notify"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/server"
+)
+
+// tileTimeout is how long another broker may take to send a tile. A host may be waiting for it.
+const tileTimeout = 2 * time.Second
+
+// readers are the parts that must be done with events before these are dropped.
+type readers struct {
+	record   *server.Publisher
+	history  history.Runner
+	notifier *notify.Notifier
+}
+
+// Needs says which address still waits for events.
+func (r readers) Needs(size uint64) error { return r.notifier.Needs(size) }
+
+// Release has the record and the history store what follows from the events.
+func (r readers) Release(ctx context.Context, size uint64) error {
+	if err := r.record.Release(ctx, size); err != nil {
+		return err
+	}
+	return r.history.Release(ctx, size)
+}
+
+// Bytes is the size of the history's file, which Release writes again.
+func (r readers) Bytes() int64 {
+	info, err := os.Stat(r.history.File)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// others returns the other members. The leader comes first, because it is known to run.
+func (m *member) others() (all []policy.Broker) {
+	listed, leader := m.listed(), m.node.Load().Leader()
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		switch {
+		case name == m.name || !slices.ContainsFunc(m.Seats(), func(s server.Seat) bool { return s.Name == name }):
+		case name == leader:
+			all = slices.Insert(all, 0, listed[name])
+		default:
+			all = append(all, listed[name])
+		}
+	}
+	return all
+}
+
+// othersTiles yields the other brokers' copies of a tile.
+func (m *member) othersTiles(path string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for _, other := range m.others() {
+			ctx, cancel := context.WithTimeout(context.Background(), tileTimeout)
+			data, err := m.calls.Tile(ctx, other, path)
+			if cancel(); err == nil && !yield(data) {
+				return
+			}
+		}
+	}
+}
+
+// othersHistories yields what each other broker exports of its history.
+func (m *member) othersHistories(ctx context.Context, first uint64) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		for _, other := range m.others() {
+			if !yield(m.calls.History(ctx, other, first)) {
+				return
+			}
+		}
+	}
+}
