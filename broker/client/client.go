@@ -50,6 +50,7 @@ type shared struct {
 	signIn        *ownSignIn          // nil: none
 	passkey       *passkeySession     // nil: none
 	keySources    map[policy.KeySource]*keySource
+	enrolments    openedEnrolments
 }
 
 // Connect opens the deployment that the program joined, and updates its policy.

@@ -34,23 +34,15 @@ type Host struct {
 // verifyHost verifies an enrolment: a person signed its token who was an operator in the revision that the token names.
 // For a host of a pool see poolhosts.go.
 func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
-	// verifies the token's signature too, and that both are of one host and deployment
-	opened, err := statement.Open(proof)
-	if err != nil {
-		return Host{}, err
-	}
-	enrolment, fits := opened.Body.(statement.Enrolment)
-	if !fits {
-		return Host{}, errors.New("it is not an enrolment")
-	}
-	signed, err := statement.Open(enrolment.Token)
-	if err != nil {
-		return Host{}, err
-	}
-	token, fits := signed.Body.(statement.HostToken)
+	return openEnrolment(proof).verify(chain)
+}
+
+// verify is verifyHost once the signatures are verified.
+func (o openedEnrolment) verify(chain policy.Chain) (Host, error) {
+	enrolment, token, proof := o.enrolment, o.token, o.proof
 	switch {
-	case !fits:
-		return Host{}, errors.New("it holds no token")
+	case o.err != nil:
+		return Host{}, o.err
 	case token.Deployment != chain.Deployment():
 		return Host{}, errors.New("its token is of another deployment")
 	case chain.Place(token.Policy) != policy.Known:
@@ -59,16 +51,16 @@ func verifyHost(chain policy.Chain, proof statement.Proof) (Host, error) {
 	}
 	host := Host{Token: token, Enrolment: enrolment, Keys: enrolment.HostKeys, proof: proof}
 	if token.Pool != "" {
-		return host.inPool(chain.Current(), signed.Signers[0].Key)
+		return host.inPool(chain.Current(), o.tokenSigner)
 	}
 	then, _ := chain.At(token.Policy.Revision)
-	if !then.HoldsKey(token.Person, signed.Signers[0].Key) || !then.Operator(token.Person) {
+	if !then.HoldsKey(token.Person, o.tokenSigner) || !then.Operator(token.Person) {
 		return Host{}, fmt.Errorf("its token is signed by %s, who was not an operator", token.Person)
 	}
 	if err := broker.CheckOutsidePools(then, token); err != nil {
 		return Host{}, err
 	}
-	host.operatorKey = signed.Signers[0].Key
+	host.operatorKey = o.tokenSigner
 	return host, nil
 }
 
@@ -214,11 +206,16 @@ type shownHost struct {
 func (c *Client) addHosts(ctx context.Context, known map[statement.HostName]Host, views []api.HostView,
 	listed uint64) (names []statement.HostName) {
 	var backed, others, pooled []shownHost
-	for _, view := range views {
+	proofs := make([]statement.Proof, len(views))
+	for i, view := range views {
+		proofs[i] = view.Enrolment
+	}
+	opened := c.enrolments.open(proofs)
+	for i, view := range views {
 		host, err := known[view.Name], error(nil)
 		// else readHosts has just verified it
 		if host.proof.Payload == nil || host.proof.Hash() != view.Enrolment.Hash() {
-			host, err = verifyHost(c.chain, view.Enrolment)
+			host, err = opened[i].verify(c.chain)
 		}
 		switch {
 		case err != nil:

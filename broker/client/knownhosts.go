@@ -75,17 +75,20 @@ func (c *Client) readHosts(asked string) (map[statement.HostName]Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	var last statement.HostName
+	var proofs []statement.Proof
 	for line := range bytes.Lines(data) {
 		names, rest, _ := strings.Cut(strings.TrimSuffix(string(line), "\n"), " ")
 		if asked != everyHost && !anyNamed(strings.Split(names, ","), asked) {
 			continue
 		}
-		proof, err := statement.ParseProof([]byte(rest))
-		if err != nil {
-			continue
+		if proof, err := statement.ParseProof([]byte(rest)); err == nil {
+			proofs = append(proofs, proof)
 		}
-		if host, err := verifyHost(c.chain, proof); err == nil {
+	}
+	var last statement.HostName
+	for i, opened := range c.enrolments.open(proofs) {
+		proof := proofs[i]
+		if host, err := opened.verify(c.chain); err == nil {
 			last = host.Token.Name
 			known[last] = host
 			continue

@@ -1,0 +1,80 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"runtime"
+	"slices"
+	"sync"
+
+	"pim-ssh/broker/statement"
+)
+
+// openedEnrolment is an enrolment whose signatures and whose token's were verified. No policy has judged the signers.
+type openedEnrolment struct {
+	proof       statement.Proof
+	enrolment   statement.Enrolment
+	token       statement.HostToken
+	tokenSigner statement.Key
+	err         error // why the proof is no such enrolment
+}
+
+func openEnrolment(proof statement.Proof) openedEnrolment {
+	// verifies the token's signature too, and that both are of one host and deployment
+	opened, err := statement.Open(proof)
+	if err != nil {
+		return openedEnrolment{err: err}
+	}
+	enrolment, fits := opened.Body.(statement.Enrolment)
+	if !fits {
+		return openedEnrolment{err: errors.New("it is not an enrolment")}
+	}
+	signed, err := statement.Open(enrolment.Token)
+	if err != nil {
+		return openedEnrolment{err: err}
+	}
+	token, fits := signed.Body.(statement.HostToken)
+	if !fits {
+		return openedEnrolment{err: errors.New("it holds no token")}
+	}
+	return openedEnrolment{proof: proof, enrolment: enrolment, token: token, tokenSigner: signed.Signers[0].Key}
+}
+
+// openedEnrolments remembers the results of openEnrolment. One command reads the hosts several times, and there may be
+// far more of them than package statement remembers.
+type openedEnrolments struct {
+	mu      sync.Mutex // guards the rest, while open runs
+	byHash  map[statement.Hash]openedEnrolment
+	longest int // of the lists that were opened; byHash has three times as many at most
+}
+
+// open is openEnrolment for each proof, on all processors.
+func (e *openedEnrolments) open(proofs []statement.Proof) []openedEnrolment {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.longest = max(e.longest, len(proofs)); e.byHash == nil || len(e.byHash) > 2*e.longest {
+		e.byHash = map[statement.Hash]openedEnrolment{}
+	}
+	all, hashes := make([]openedEnrolment, len(proofs)), make([]statement.Hash, len(proofs))
+	var opening sync.WaitGroup
+	workers := min(len(proofs), runtime.GOMAXPROCS(0))
+	for worker := range workers {
+		opening.Go(func() {
+			for i := worker; i < len(proofs); i += workers {
+				hashes[i] = proofs[i].Hash()
+				known, found := e.byHash[hashes[i]]
+				if !found || !slices.EqualFunc(known.proof.Signatures, proofs[i].Signatures, bytes.Equal) {
+					known = openEnrolment(proofs[i])
+				}
+				all[i] = known
+			}
+		})
+	}
+	opening.Wait()
+	for i, opened := range all {
+		if opened.err == nil {
+			e.byHash[hashes[i]] = opened
+		}
+	}
+	return all
+}
