@@ -272,11 +272,26 @@ func (c *Client) Renewals(ctx context.Context) ([]broker.Renewal, error) {
 	return answer.Renewals, err
 }
 
+// maxHostPages is how many answers the list of hosts may take.
+const maxHostPages = 25
+
 // Hosts returns the enrolled hosts, and the removals of those that were.
 func (c *Client) Hosts(ctx context.Context) (Hosts, error) {
-	var answer Hosts
-	err := c.get(ctx, "/v1/hosts", &answer)
-	return answer, err
+	var all []HostView
+	for query, pages := "", 1; ; query, pages = "?after="+string(all[len(all)-1].Name), pages+1 {
+		var page Hosts
+		if err := c.get(ctx, "/v1/hosts"+query, &page); err != nil {
+			return Hosts{}, err
+		}
+		if all = append(all, page.Hosts...); !page.More {
+			page.Hosts = all
+			return page, nil
+		}
+		if len(page.Hosts) == 0 || pages == maxHostPages {
+			return Hosts{}, &broker.Error{Kind: broker.Invalid, Hint: "try another broker: PIM_SSH_BROKER=HOST:PORT",
+				Msg: fmt.Sprintf("the broker's list of hosts has no end after %d hosts", len(all))}
+		}
+	}
 }
 
 // DroppedHost returns the identity of the machine that was last dropped from a pool under a name, or "". Only brokers

@@ -175,7 +175,7 @@ func Routes() []Route {
 			"the subjects and machines whose sign-ins are refused"},
 		{RouteSubjectsOf, http.MethodGet, "/v1/subjects/{person}", nil, OperatorAuditorOrSteward, 0,
 			"the subjects that signed the latest statements under a name"},
-		{RouteHosts, http.MethodGet, "/v1/hosts", []string{"dropped"}, Person, 0,
+		{RouteHosts, http.MethodGet, "/v1/hosts", []string{"after", "dropped"}, Person, 0,
 			"the enrolled hosts with their enrolment proofs; none for somebody from a directory who has no rights"},
 		{RouteHostReports, http.MethodGet, "/v1/standing", []string{"after", "host"}, OperatorAuditorOrSteward, 0,
 			"what hosts reported of their readiness, and of what is privileged there without a grant: those after a name, or one"},

@@ -249,6 +249,8 @@ type Hosts struct {
 	Removed []statement.Proof `json:"removed,omitempty"`
 	// for ?dropped=NAME, and then alone: the identity of the machine that was dropped from its pool under that name
 	Dropped statement.Key `json:"dropped,omitzero"`
+	// Further hosts follow, with ?after=NAME, and Removed comes with the last ones. Only for callers of rules 6.
+	More bool `json:"more,omitzero"`
 }
 
 // HostView is one enrolled host. Enrolment has the operator's token and the host's keys, signed.

@@ -6,6 +6,9 @@ import "pim-ssh/broker/statement"
 // and wait only so long.
 const pageBytes = 2 * statement.MaxPolicy
 
+// hostsPerPage is how many hosts one answer lists. Each takes 2 to 3 KB.
+const hostsPerPage = 10_000
+
 // firstPage returns as many items as fit into pageBytes, and at least two: a caller that asks for the last one again
 // still gets ahead.
 func firstPage[T any](items []T, size func(T) int) []T {

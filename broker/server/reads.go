@@ -212,7 +212,12 @@ func (s *Server) hosts(a personRead) (any, error) {
 	if name := a.request.URL.Query().Get("dropped"); name != "" {
 		return api.Hosts{Dropped: a.state.DroppedAs(statement.HostName(name))}, nil
 	}
-	for _, host := range a.state.Hosts() {
+	after := statement.HostName(a.request.URL.Query().Get("after"))
+	hosts := slices.DeleteFunc(a.state.Hosts(), func(h fsm.EnrolledHost) bool { return h.Name <= after })
+	if answer.More = len(hosts) > s.hostsPerPage && knownRules(a.request) >= 6; answer.More {
+		hosts = hosts[:s.hostsPerPage]
+	}
+	for _, host := range hosts {
 		view := api.HostView{
 			Name: host.Name, Labels: host.Labels, Addresses: host.Addresses, Enrolment: host.Enrolment,
 			EnrolledAt: host.At, LastSeen: max(host.SeenAt, s.lastSeen.of(host.Name)),
@@ -222,6 +227,9 @@ func (s *Server) hosts(a personRead) (any, error) {
 			view.Readiness, view.StandingPrivilege = host.Readiness, host.StandingPrivilege
 		}
 		answer.Hosts = append(answer.Hosts, view)
+	}
+	if answer.More {
+		return answer, nil
 	}
 	for _, former := range a.state.RemovedHosts() {
 		answer.Removed = append(answer.Removed, former.Removal)

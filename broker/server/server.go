@@ -72,6 +72,7 @@ const (
 	maxHeader     = 56 << 10 // bytes; two proofs in base64 fit
 	maxFiling     = 128      // statements that are verified and decided at once
 	maxLarge      = 4        // of those larger than any statement but a policy
+	maxReporting  = 32       // reports of hosts that are decided at once, beside the other statements
 )
 
 // Config is what a server needs.
@@ -114,6 +115,8 @@ type Server struct {
 	mux          *http.ServeMux
 	filing       chan struct{} // one slot for each open statement
 	large        chan struct{} // one slot for each large one
+	reporting    chan struct{} // one slot for each open report of a host
+	reportsFrom  addressSlots
 	filingFrom   addressSlots
 	largeFrom    addressSlots
 	slotWait     time.Duration // how long a statement waits for its slot
@@ -139,6 +142,7 @@ type Server struct {
 	blocks       blockLog
 	pieces       *pieces.Cluster
 	putting      puttingSlots
+	hostsPerPage int
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
 	stopping     chan struct{} // closed when Serve ends, which ends the streams
 }
@@ -149,7 +153,7 @@ func New(config Config) *Server {
 		cluster: config.Cluster, peer: config.Peer, peers: config.Peers, member: config.Member, ca: config.CA,
 		identity: config.Seeds, hooks: newHookCaller(config.Random), record: config.Record, now: config.Now,
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
-		large:     make(chan struct{}, maxLarge),
+		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		endKeys:    rateLimiter{keepAll: true},
 		refusals:   rateLimiter{keepAll: true, burst: refusalBurst, refill: refusalRefill},

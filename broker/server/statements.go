@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"pim-ssh/broker"
@@ -34,6 +35,7 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	release = sync.OnceFunc(release)
 	defer release()
 	if slots == s.large {
 		if body, err = readRest(w, r, body); err != nil {
@@ -53,6 +55,14 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if command.Kind == fsm.BeginEpoch {
 		return nil, broker.Refusef(broker.Denied, "pim-brokerd restore FILE, on each broker",
 			"a restore cannot be sent to a running broker")
+	}
+	if command.Kind == fsm.ReportHost { // all hosts report one revocation at once, and people must not wait behind them
+		release()
+		releaseReport, err := s.takeShared(r.Context(), s.reporting, &s.reportsFrom, source)
+		if err != nil {
+			return nil, err
+		}
+		defer releaseReport()
 	}
 	if passed, err := s.forward(w, r, body); passed || err != nil {
 		return nil, err
