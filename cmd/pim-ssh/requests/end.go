@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/api"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -141,13 +142,14 @@ func resolveID(ctx context.Context, c *cli.Connection, how statement.How, id str
 }
 
 const (
-	hostsTimeout = 5 * time.Second // how long the hosts of an ended grant may take to report
-	hostsPause   = 100 * time.Millisecond
+	hostsTimeout = 5 * time.Second        // how long the hosts of an ended grant may take to report
+	hostsPause   = 100 * time.Millisecond // for each thousand hosts, or part of it: each answer lists all that reported
+	maxNamed     = 20                     // hosts that have not reported, in the text
 )
 
 // hostReports is how far the end of a grant has come: each host reports once nothing runs under the grant there.
 type hostReports struct {
-	hosts   []statement.HostName
+	hosts   []api.HostView // as brokers show them
 	endedOn []broker.EndedOn
 	took    time.Duration
 }
@@ -156,93 +158,115 @@ type hostReports struct {
 // the end is filed.
 func waitForHosts(ctx context.Context, c *cli.Connection, stem broker.Stem, begun time.Time, out *endJSON) {
 	reports, err := readReports(ctx, c, stem, begun)
-	out.EndedOn, out.Unanswered = reports.endedOn, reports.missing()
+	out.EndedOn = reports.endedOn
+	for _, host := range reports.missing() {
+		out.Unanswered = append(out.Unanswered, host.Name)
+	}
 	switch {
 	case err != nil:
 		c.Term.Warn("cannot tell on which hosts it has ended: %v", err)
 	case !c.JSON():
-		printReports(ctx, c, stem, reports)
+		printReports(c, stem, reports)
 	}
 }
 
 func readReports(ctx context.Context, c *cli.Connection, stem broker.Stem, begun time.Time) (hostReports, error) {
-	ctx, cancel := context.WithTimeout(ctx, hostsTimeout)
+	wait, cancel := context.WithTimeout(ctx, hostsTimeout)
 	defer cancel()
 	var reports hostReports
 	for {
-		r, err := c.Grant(ctx, string(stem.Grant()))
+		r, err := c.Grant(wait, string(stem.Grant()))
 		reports.took = c.Now().Sub(begun)
 		switch {
-		case err != nil && ctx.Err() != nil && reports.hosts != nil:
+		case err != nil && wait.Err() != nil && reports.hosts != nil:
 			return reports, nil
 		case err != nil:
 			return reports, err
 		}
 		if reports.endedOn = r.GrantView.EndedOn; reports.hosts == nil {
-			reports.hosts = c.HostsUnder(ctx, *r.Grant)
-			if len(reports.missing()) > 0 {
-				reports.hosts = stillEnrolled(ctx, c, reports.hosts)
+			if reports.hosts, err = awaitedHosts(ctx, c, *r.Grant, reports.endedOn); err != nil {
+				return reports, err
 			}
 		}
 		if len(reports.missing()) == 0 {
 			return reports, nil
 		}
 		select {
-		case <-ctx.Done():
+		case <-wait.Done():
 			return reports, nil
-		case <-time.After(hostsPause):
+		case <-time.After(hostsPause * time.Duration(1+len(reports.hosts)/1000)):
 		}
 	}
 }
 
-// stillEnrolled leaves out the hosts that were removed since the grant: they report nothing.
-func stillEnrolled(ctx context.Context, c *cli.Connection, names []statement.HostName) []statement.HostName {
-	hosts, err := c.Hosts(ctx)
-	if err != nil {
-		return names
+// awaitedHosts returns the hosts of a grant. Unless all have reported, it leaves out those that were removed since: they
+// report nothing. Like the reports, the list is the brokers' word: to verify ten thousand enrolments takes longer than
+// the whole wait.
+func awaitedHosts(ctx context.Context, c *cli.Connection, g broker.Grant, ended []broker.EndedOn) ([]api.HostView, error) {
+	named := hostReports{endedOn: ended}
+	for _, name := range g.Hosts {
+		named.hosts = append(named.hosts, api.HostView{Name: name})
 	}
-	return slices.DeleteFunc(slices.Clone(names), func(name statement.HostName) bool {
-		_, enrolled := hosts[name]
-		return !enrolled
-	})
+	if len(g.Hosts) > 0 && len(named.missing()) == 0 {
+		return named.hosts, nil
+	}
+	var shown api.Hosts
+	brokers, err := c.API(ctx)
+	if err == nil {
+		shown, err = brokers.Hosts(ctx)
+	}
+	if err != nil && len(g.Hosts) > 0 {
+		return named.hosts, nil
+	}
+	awaited := []api.HostView{}
+	for _, h := range shown.Hosts {
+		if g.Names(h.Name, h.Labels) && (len(g.Hosts) > 0 || g.Reach.Selects(h.Name, h.Labels)) {
+			awaited = append(awaited, h)
+		}
+	}
+	return awaited, err
+}
+
+// sessions returns how many sessions each host that reported has ended.
+func (h hostReports) sessions() map[statement.HostName]int {
+	byHost := map[statement.HostName]int{}
+	for _, e := range h.endedOn {
+		byHost[e.Host] = e.Sessions
+	}
+	return byHost
 }
 
 // missing returns the hosts that have not reported.
-func (h hostReports) missing() []statement.HostName {
-	return slices.DeleteFunc(slices.Clone(h.hosts), func(host statement.HostName) bool {
-		return slices.ContainsFunc(h.endedOn, func(e broker.EndedOn) bool { return e.Host == host })
+func (h hostReports) missing() []api.HostView {
+	byHost := h.sessions()
+	return slices.DeleteFunc(slices.Clone(h.hosts), func(host api.HostView) bool {
+		_, reported := byHost[host.Name]
+		return reported
 	})
 }
 
 // line is "ended on 12 of 12 hosts, 3 sessions, 0.4 s".
 func (h hostReports) line() string {
-	sessions, reported := 0, 0
-	for _, e := range h.endedOn {
-		if slices.Contains(h.hosts, e.Host) {
-			reported++
-			sessions += e.Sessions
-		}
+	sessions, byHost := 0, h.sessions()
+	for _, host := range h.hosts {
+		sessions += byHost[host.Name]
 	}
-	return fmt.Sprintf("ended on %d of %s, %s, %.1f s", reported, cli.Count(len(h.hosts), "host"),
+	return fmt.Sprintf("ended on %d of %s, %s, %.1f s", len(h.hosts)-len(h.missing()), cli.Count(len(h.hosts), "host"),
 		cli.Count(sessions, "session"), h.took.Seconds())
 }
 
 // printReports prints how far the end has come, and what holds for the hosts that have not reported.
-func printReports(ctx context.Context, c *cli.Connection, stem broker.Stem, reports hostReports) {
+func printReports(c *cli.Connection, stem broker.Stem, reports hostReports) {
 	c.Term.Info("%s%s", reports.line(), cli.Unverified)
 	missing := reports.missing()
 	if len(missing) == 0 {
 		return
 	}
-	lastSeen := map[statement.HostName]statement.Time{}
-	if brokers, err := c.API(ctx); err == nil {
-		all, _ := brokers.Hosts(ctx) // a host that is not in the answer was never seen
-		for _, host := range all.Hosts {
-			lastSeen[host.Name] = host.LastSeen
-		}
+	for _, host := range missing[:min(len(missing), maxNamed)] {
+		c.Term.Info("%s has not reported the end yet: %s", host.Name, cli.LastContact(host.LastSeen, c.Clock()))
 	}
-	for _, host := range missing {
-		c.Term.Info("%s has not reported the end yet: %s", host, cli.LastContact(lastSeen[host], c.Clock()))
+	if more := len(missing) - maxNamed; more > 0 {
+		c.Term.Info("no report yet from %s", cli.Count(more, "more host"))
 	}
 	c.Term.Info("a host that is cut off starts nothing once the role's offline bound is over. It ends what runs when the window ends, or when it is back")
 	c.Term.Info("later: pim-ssh show %s -o json", stem.Grant())
