@@ -20,6 +20,7 @@ import (
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/fleet"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -30,6 +31,7 @@ import (
 const asProgram = "PIM_BROKERD_IS_THE_PROGRAM"
 
 func TestMain(m *testing.M) {
+	fleet.RunIfAsked()
 	if os.Getenv(asProgram) != "" {
 		go failSyncsWhenTold()
 		go profileWhenTold()

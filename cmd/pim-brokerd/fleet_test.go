@@ -1,0 +1,199 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+var fleetLabels = map[string]string{"tier": "fleet"}
+
+// newFleetCluster is three brokers with so many enrolled hosts, on which root can be granted by label.
+func newFleetCluster(t testing.TB, size int) (*testCluster, []fleet.Host) {
+	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
+		root := doc.Roles["root"]
+		root.ByLabel = true
+		doc.Roles["root"] = root
+	})
+	hosts, errs, leader := make([]fleet.Host, size), make([]error, 16), r.leader()
+	var all sync.WaitGroup
+	for worker := range errs {
+		client := r.at(leader, "")
+		all.Go(func() {
+			for i := worker; i < size && errs[worker] == nil; i += len(errs) {
+				name := statement.HostName(fmt.Sprintf("w%05d", i))
+				private, identity := brokertest.PrivateKey(t)
+				hosts[i] = fleet.Host{Host: broker.Host{Name: name, Labels: fleetLabels, Admitted: brokertest.Now()},
+					Identity: private}
+				_, errs[worker] = r.submit(client, r.deployment.Enrolment(name, fleetLabels["tier"], identity))
+			}
+		})
+	}
+	all.Wait()
+	r.must(cmp.Or(errs...))
+	return r, hosts
+}
+
+// openByLabel grants root on all hosts, and returns the time from the last approval until the last host has proved it.
+func (r *testCluster) openByLabel(hosts *fleet.Fleet) (broker.GrantID, time.Duration) {
+	d, client := r.deployment, r.as("")
+	ask := d.Ask("alice", "root", "", 3600, brokertest.Key(r.t), func(q *statement.Request) {
+		q.Hosts, q.Labels = nil, fleetLabels
+	})
+	var start time.Time
+	for _, proof := range []statement.Proof{ask, d.Approve("bob", ask, nil), d.Approve("carol", ask, nil)} {
+		start = time.Now()
+		_, err := r.submit(client, proof)
+		r.must(err)
+	}
+	hosts.AwaitOpen()
+	return broker.StemOf(ask.Hash()).Grant(), time.Since(start)
+}
+
+// revokeOn returns the time from a revocation until the last host has it.
+func (r *testCluster) revokeOn(hosts *fleet.Fleet, id broker.GrantID) time.Duration {
+	proof := r.deployment.Sign(statement.End{Head: r.deployment.Head(statement.KindEnd, "dave"), Grant: string(id),
+		How: statement.Revoke}, "dave")
+	start := time.Now()
+	_, err := r.submit(r.as(""), proof)
+	r.must(err)
+	hosts.AwaitEnd()
+	return time.Since(start)
+}
+
+// grantsDuring has erin get and return grants on web1, about five a second and each over a new connection, at least
+// once and until do returns. It returns how long each took to get.
+func (r *testCluster) grantsDuring(do func()) (grants round) {
+	ctx, stop := context.WithCancel(r.t.Context())
+	defer stop()
+	client, start, ended := r.as(""), time.Now(), make(chan error, 1)
+	go func() {
+		var err error
+		for err == nil && (ctx.Err() == nil || len(grants.took) == 0) {
+			client.Close()
+			asked, begun := r.ask("erin"), time.Now()
+			if _, err = r.submit(client, asked); err == nil {
+				grants.took = append(grants.took, time.Since(begun))
+				_, err = r.submit(client, r.returnOf("erin", asked))
+			}
+			pause(ctx, 200*time.Millisecond)
+		}
+		ended <- err
+	}()
+	do()
+	grants.whole = time.Since(start)
+	stop()
+	r.must(<-ended)
+	slices.Sort(grants.took)
+	return grants
+}
+
+// timed runs pim-ssh, which must say something.
+func (d *cliUser) timed(says string, words ...string) time.Duration {
+	d.t.Helper()
+	start := time.Now()
+	if out, talk, code := d.run(words...); code != 0 || !strings.Contains(out+talk, says) {
+		d.t.Errorf("pim-ssh %s ended with %d, and does not say %q:\n%.2000s\n%.2000s", words[0], code, says, out, talk)
+	}
+	return time.Since(start)
+}
+
+// grantByLabel opens and revokes grants on all hosts, and returns the figures by their units.
+func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
+	defer hosts.Stop()
+	hosts.Connect()
+	id, opened := r.openByLabel(hosts)
+	revoked := r.revokeOn(hosts, id)
+	reporting := r.grantsDuring(func() { hosts.ReportEnd() })
+	view, err := untilAnswered(func() (api.GrantView, error) { return r.as("alice").Grant(r.t.Context(), string(id)) })
+	if err != nil || len(view.EndedOn) != len(enrolled) {
+		r.t.Fatalf("%d of %d hosts have reported the end: %v", len(view.EndedOn), len(enrolled), err)
+	}
+	idle := r.grantsDuring(func() { pause(r.t.Context(), min(reporting.whole, 3*time.Second)) })
+	dave := r.person("dave")
+	shown := dave.timed(fmt.Sprint(len(enrolled), " hosts now"), "show", string(id))
+	id, _ = r.openByLabel(hosts)
+	command := dave.timed(fmt.Sprintf("no report yet from %d more hosts", len(enrolled)-20), "revoke", string(id))
+	return map[string]float64{"opened-ms": milliseconds(opened), "revoked-ms": milliseconds(revoked),
+		"reported-s": reporting.whole.Seconds(), "meanwhile-p50-ms": reporting.ms(50), "meanwhile-p99-ms": reporting.ms(99),
+		"idle-p50-ms": idle.ms(50), "show-s": shown.Seconds(), "revoke-command-s": command.Seconds(),
+		"ed25519-ms": brokertest.SignAndVerifyMS()}
+}
+
+func TestAGrantByLabelOpensAndEndsOnAFleet(t *testing.T) {
+	r, hosts := newFleetCluster(t, 30)
+	t.Log(r.grantByLabel(hosts))
+}
+
+// cores returns how many processors each broker used on average while do ran.
+func (r *testCluster) cores(do func()) map[statement.BrokerName]float64 {
+	seconds := func(b *testBroker) float64 {
+		var used unix.Timespec
+		r.must(unix.ClockGettime(int32(^b.cmd.Process.Pid<<3|2), &used)) // as clock_getcpuclockid(3)
+		return float64(used.Nano()) / 1e9
+	}
+	used, start := map[statement.BrokerName]float64{}, time.Now()
+	for name, b := range r.brokers {
+		used[name] = seconds(b)
+	}
+	do()
+	for name, b := range r.brokers {
+		used[name] = (seconds(b) - used[name]) / time.Since(start).Seconds()
+	}
+	return used
+}
+
+// watchingBroker has one more broker, without a vote, serve hosts. It returns the figures by their units.
+func (r *testCluster) watchingBroker(enrolled []fleet.Host) map[string]float64 {
+	r.initBroker("b4")
+	disk := r.join("b4")
+	r.start("b4")
+	r.add("b4", disk, true)
+	r.waitForPlace("b4", api.MembershipWatching)
+	r.must(r.waitUntilAnswers("b4"))
+	leader, b4, n := r.leader(), r.brokers["b4"], float64(len(enrolled))
+	idleFor := func(d time.Duration) func() { return func() { pause(r.t.Context(), d) } }
+	busyFor := func(d time.Duration) func() { return func() { r.grantsDuring(idleFor(d)) } }
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address}, enrolled)
+	defer hosts.Stop()
+	alone := r.cores(busyFor(10 * time.Second))
+	before, _ := memory(r.t, b4.cmd.Process.Pid)
+	start := time.Now()
+	connecting := r.cores(func() { hosts.Connect() })["b4"] * time.Since(start).Seconds()
+	idle := r.cores(idleFor(10 * time.Second))
+	busy := r.cores(busyFor(time.Minute + api.BeatEvery*time.Second)) // each host proves the record once
+	_, most := memory(r.t, b4.cmd.Process.Pid)
+	return map[string]float64{"connect-ms-per-host": connecting * 1000 / n, "KB-per-host": float64((most-before)<<10) / n,
+		"idle-cores": idle["b4"], "busy-cores": busy["b4"], "hostless-cores": alone["b4"],
+		"leader-idle-cores": idle[leader], "leader-busy-cores": busy[leader], "leader-hostless-cores": alone[leader],
+		"ed25519-ms": brokertest.SignAndVerifyMS()}
+}
+
+// BenchmarkFleet has three brokers, and simulated hosts in processes of their own, all on this machine.
+func BenchmarkFleet(b *testing.B) {
+	r, hosts := newFleetCluster(b, 10_000)
+	run := func(name string, measure func([]fleet.Host) map[string]float64, hosts []fleet.Host) {
+		b.Run(name, func(b *testing.B) {
+			for unit, value := range measure(hosts) {
+				b.ReportMetric(value, unit)
+			}
+		})
+	}
+	run("label", r.grantByLabel, hosts)
+	run("watching", r.watchingBroker, hosts[:len(hosts)/2]) // two connections each stay below 20 000 files
+}
