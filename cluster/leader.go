@@ -35,7 +35,7 @@ func (n *Node) watchLeadership() {
 			n.tryHandOver()
 		case <-look.C:
 			n.savePolicies()
-			n.spaceSnapshots(usual)
+			n.spaceSnapshots(forEntrySize(usual, n.entries))
 			is := n.heldCandidate()
 			if is.leader != "" && was == is {
 				n.transport.ReleaseCandidate(is.term)

@@ -94,7 +94,7 @@ func (m *machine) markApplied(entry uint64) {
 }
 
 func (m *machine) apply(data []byte) (fsm.Outcome, error) {
-	command, err := fsm.DecodeCommand(data)
+	command, err := storage.DecodeEntry(data)
 	if err != nil {
 		return fsm.Outcome{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
 )
 
 // handOverEvery is how often a leader tries to hand over because of its clock or its disk.
@@ -71,7 +72,7 @@ func (n *Node) propose(ctx context.Context, command fsm.Command,
 
 // apply makes a command a raft entry and waits for its result.
 func (n *Node) apply(ctx context.Context, command fsm.Command) (fsm.Outcome, error) {
-	data, err := fsm.EncodeCommand(command)
+	data, err := storage.EncodeEntry(command)
 	if err != nil {
 		return fsm.Outcome{}, err
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"pim-ssh/broker/audit"
 )
 
 // flipSeed picks the bytes that are altered, one after the other.
@@ -184,6 +186,63 @@ func TestEachAlteredByteOfEventsDBIsNoticedOrHarmless(t *testing.T) {
 	if noticed+later == 0 {
 		t.Error("nothing was noticed: these bytes prove nothing")
 	}
+}
+
+// TestEachAlteredByteOfASealedLogIsNoticed alters a bundle's file and the carryover's, where every byte counts, and what
+// events.db keeps of them.
+func TestEachAlteredByteOfASealedLogIsNoticed(t *testing.T) {
+	l := newTestLog(t, 3*audit.Width+60)
+	l.compact()
+	l.growTo(len(l.leaves))
+	c := l.carryoverOf(audit.Width)
+	l.must(l.Drop(c))
+	l.compact()
+	l.must(errors.Join(l.rewrite(), l.Close())) // few pages are unused
+	readAll := func() error {
+		log, err := eventsToRead(l.dir)
+		if err != nil {
+			return err
+		}
+		defer log.Close()
+		read, err := log.checked(c.Size(), len(l.leaves))
+		if err == nil && !slices.EqualFunc(read, l.leaves[c.Size():], bytes.Equal) {
+			return errors.New("other events are read")
+		}
+		for _, kept := range c.Kept() {
+			if err == nil {
+				read, err = log.readKept(kept.Index)
+			}
+			if err == nil && !bytes.Equal(read[0], kept.Leaf) {
+				return errors.New("another kept event is read")
+			}
+		}
+		if err == nil {
+			_, err = log.readCarryover()
+		}
+		return err
+	}
+	l.must(readAll())
+	draw := rand.New(rand.NewPCG(flipSeed, 0))
+	for _, path := range []string{l.bundlePath(1), l.archived.path(l.dir)} {
+		whole, err := os.ReadFile(path)
+		l.must(err)
+		for i := range flips() {
+			at, harmed := []int{draw.IntN(len(whole)), i / 3, len(whole) - 1 - i/3}[i%3], bytes.Clone(whole)
+			if harmed[at] ^= byte(1 + draw.IntN(255)); i%10 == 9 {
+				harmed = whole[:at]
+			}
+			replace(t, path, harmed)
+			if err := readAll(); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("byte %d of %s: %v", at, path, err)
+			}
+		}
+		replace(t, path, whole)
+	}
+	eachFlip(t, filepath.Join(l.dir, EventsFile), func(_ int64, what string) {
+		if err := readAll(); err != nil && !errors.Is(err, ErrDamaged) {
+			t.Fatalf("%s: %v", what, err)
+		}
+	})
 }
 
 // readsOrRefuses appends to the log and reads every event. ErrDamaged says that a read was refused.

@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -25,7 +26,7 @@ var restoreKey = []byte("pim-restore")
 const (
 	restoredIndex = 1
 	restoredTerm  = 1
-	restoreBatch  = 1024 // events written at once
+	restoreBatch  = audit.Width // events written at once
 )
 
 // Restore makes the disk of one broker of a new epoch from a copy of the record and the operator's statement. The first
@@ -93,6 +94,9 @@ func writeEvents(log *EventLog, events iter.Seq2[[]byte, error]) (*fsm.State, er
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
 		batch = batch[:0:0]
+		for err == nil && log.Len() >= audit.Width && state.Rules() >= CompressedRules && log.NeedsCompaction() {
+			err = log.Compact() // or a large record would need the room that it takes plain
+		}
 		return err
 	}
 	for leaf, err := range events {

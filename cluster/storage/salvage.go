@@ -173,7 +173,7 @@ func (s *Salvaged) addFromRaftLog(dir string) error {
 
 // decide decides one command of raft's log.
 func (s *Salvaged) decide(state *fsm.State, data []byte) error {
-	command, err := fsm.DecodeCommand(data)
+	command, err := DecodeEntry(data)
 	if err != nil {
 		return err
 	}

@@ -21,8 +21,11 @@ const (
 	largeLevel = gzip.BestSpeed
 )
 
+// gzipMagic begins a gzip member.
+var gzipMagic = []byte{0x1f, 0x8b}
+
 // isMember reports whether a value of the tail is a gzip member. An event is JSON, which cannot begin like one.
-func isMember(value []byte) bool { return bytes.HasPrefix(value, []byte{0x1f, 0x8b}) }
+func isMember(value []byte) bool { return bytes.HasPrefix(value, gzipMagic) }
 
 // appendToTail stores new events. The caller holds writing.
 func (l *EventLog) appendToTail(events [][]byte) error {

@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
 )
 
 const (
@@ -75,7 +76,7 @@ func timeOf(entry *raft.Log) statement.Time {
 	var command struct {
 		At statement.Time `json:"at"`
 	}
-	if entry.Type != raft.LogCommand || json.Unmarshal(entry.Data, &command) != nil {
+	if entry.Type != raft.LogCommand || json.Unmarshal(storage.EntryJSON(entry.Data), &command) != nil {
 		return 0 // the state machine judges what is no command
 	}
 	return command.At

@@ -1,0 +1,205 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/server"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+// busyHost is a host of a single node that reports sudo runs.
+type busyHost struct {
+	t        testing.TB
+	world    *brokertest.Deployment
+	key      ssh.Signer
+	sequence uint64
+	runs     int
+}
+
+func enrolBusyHost(t testing.TB, world *brokertest.Deployment, node *Node) *busyHost {
+	h := &busyHost{t: t, world: world, key: brokertest.Key(t)}
+	h.file(node, world.Enrolment("web1", "web", h.key))
+	return h
+}
+
+func (h *busyHost) file(node *Node, p statement.Proof) {
+	h.t.Helper()
+	command, err := fsm.CommandFor(p, 0)
+	if err == nil {
+		_, err = node.Propose(h.t.Context(), command)
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// batch returns the reports of so many runs as Ansible makes them, each with a random word and a directory of its own.
+func (h *busyHost) batch(runs int) statement.Proof {
+	var reports []statement.Report
+	grant := broker.StemOf(statement.HashOf(fmt.Append(nil, h.sequence))).Grant()
+	for range runs {
+		h.runs++
+		word := make([]byte, 32)
+		for i := range word {
+			word[i] = 'a' + rand.N[byte](26)
+		}
+		command := fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
+			"/home/alice/.ansible/tmp/ansible-tmp-%d.%d-%d-%d/AnsiballZ_%s.py'", word, brokertest.Now(), rand.N(10_000_000),
+			h.runs, rand.N[int64](1<<48), []string{"command", "copy", "apt", "systemd"}[rand.N(4)])
+		r := statement.Report{Grant: string(grant), Session: fmt.Sprint("s-", h.runs), Service: "sudo", Account: "alice",
+			At: brokertest.Now() - statement.Time(h.runs/5%600)}
+		opened, ran, closed := r, r, r
+		opened.What, ran.What, ran.Command, closed.What = statement.SessionOpened, statement.CommandRan, command, statement.SessionClosed
+		reports = append(reports, opened, ran, closed)
+	}
+	h.sequence++
+	reports[0].Head, reports[0].Sequence = h.world.Head(statement.KindReport, ""), h.sequence
+	reports[0].Host = "web1"
+	proof, err := statement.Sign(brokertest.Batch(reports...), h.key)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return proof
+}
+
+func poll(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !holds(); <-time.After(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+	}
+}
+
+func TestNodeSealsAfterASnapshotAndStopsAtAnAlteredBundle(t *testing.T) {
+	t.Setenv("TMPDIR", "/dev/shm")
+	l := newSingleNode(t)
+	host := enrolBusyHost(t, l.deployment, l.node)
+	for range audit.Width {
+		host.file(l.node, host.batch(1))
+	}
+	poll(t, "a bundle is sealed", func() bool { _, end := l.node.SealedBundles(); return end == 1 })
+	if kept, err := os.ReadDir(l.file(storage.SnapshotsDir)); err != nil || len(kept) != 1 {
+		t.Errorf("no snapshot keeps earlier builds off this disk: %v", err)
+	}
+	large := host.batch(100)
+	host.file(l.node, large)
+	var entry raft.Log
+	if err := l.node.entries.GetLog(l.node.raft.LastIndex(), &entry); err != nil || len(entry.Data) > len(large.Payload)/4 {
+		t.Errorf("a raft entry of %d bytes for a payload of %d: %v", len(entry.Data), len(large.Payload), err)
+	}
+	before, _ := l.digest()
+	l.close()
+	salvaged, err := storage.Salvage(l.dir)
+	if err != nil || salvaged.RaftError != nil || salvaged.State.Digest() != before || salvaged.Close() != nil {
+		t.Fatalf("salvaged %+v, %v", salvaged, err)
+	}
+	l.open()
+	if after, _ := l.digest(); after != before {
+		t.Error("another state after a restart")
+	}
+
+	sealed := filepath.Join(l.file(storage.EventsDir), "000.gz")
+	if err := os.Chmod(sealed, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	alter(t, sealed, []byte{0x1f, 0x8b, 8})
+	if _, _, err := l.node.Events(0, 2); err == nil || !errors.Is(l.node.Err(), storage.ErrDamaged) {
+		t.Errorf("an altered bundle: %v, and the node says %v", err, l.node.Err())
+	}
+}
+
+func TestRaftKeepsFewerEntriesWhileTheyAreLarge(t *testing.T) {
+	usual := raft.ReloadableConfig{TrailingLogs: trailingCommands, SnapshotThreshold: snapshotAfter}
+	for size, times := range map[int]uint64{2500: 1, 15 << 10: 4, 63 << 10: 16} {
+		log := raft.NewInmemStore()
+		for i := range uint64(40) {
+			if err := log.StoreLog(&raft.Log{Index: 7 + i, Data: make([]byte, size)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := forEntrySize(usual, log); got.TrailingLogs != trailingCommands/times || got.SnapshotThreshold != snapshotAfter/times {
+			t.Errorf("entries of %d bytes: %+v", size, got)
+		}
+	}
+}
+
+// BenchmarkDiskOfASudoRun files 200 000 runs in batches of 100, within half a minute if it can, and measures how the
+// directory of a broker and its record has grown. The floor is the bytes that the hosts signed.
+func BenchmarkDiskOfASudoRun(b *testing.B) {
+	const batches, runs = 2000, 100
+	for b.Loop() {
+		world := brokertest.New(b, nil)
+		config := Config{Name: "b1", Dir: b.TempDir(), Log: b.Output(), Now: brokertest.Now}
+		if err := storage.Bootstrap(config.StorageOptions(), world.Chain.Proofs()); err != nil {
+			b.Fatal(err)
+		}
+		node := opened(b, config)
+		record := &server.Publisher{Dir: filepath.Join(config.Dir, "record"), Key: world.LogKey, Events: node,
+			Bundles: node, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
+		ctx, stop := context.WithCancel(b.Context())
+		var publishing sync.WaitGroup
+		publishing.Go(func() { record.Run(ctx) })
+		host := enrolBusyHost(b, world, node)
+		before, signed, pace := allocated(b, config.Dir), 0, time.NewTicker(time.Minute/2/batches)
+		for range batches {
+			<-pace.C
+			batch := host.batch(runs)
+			signed += len(batch.Payload)
+			host.file(node, batch)
+		}
+		poll(b, "all is sealed and published", func() bool {
+			_, err := record.Read(fmt.Sprintf("tile/0/%03d.p/%d", node.Held()/audit.Width, node.Held()%audit.Width))
+			return err == nil && !node.machine.log.NeedsCompaction()
+		})
+		stop()
+		publishing.Wait()
+		grown, each := int64(0), map[string]int64{}
+		for part, bytes := range allocated(b, config.Dir) {
+			grown, each[part] = grown+bytes-before[part], (bytes-before[part])/(batches*runs)
+		}
+		b.Log("bytes a run:", each)
+		b.ReportMetric(float64(grown)/(batches*runs), "bytes")
+		b.ReportMetric(float64(signed)/(batches*runs), "signed-bytes")
+		if err := node.Close(); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// allocated returns the bytes of the blocks that each part of a directory has. A file with two names counts once.
+func allocated(t testing.TB, dir string) map[string]int64 {
+	parts, seen := map[string]int64{}, map[uint64]bool{}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, _ error) error {
+		var at syscall.Stat_t
+		if syscall.Stat(filepath.Join(dir, name), &at) == nil && !seen[at.Ino] { // it may be replaced meanwhile
+			part, _, _ := strings.Cut(name, "/")
+			parts[part], seen[at.Ino] = parts[part]+at.Blocks*512, true
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parts
+}

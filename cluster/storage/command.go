@@ -1,0 +1,59 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// A raft entry is a command's JSON. A payload of largePayload bytes or more may be left out of it, and follow it as a
+// gzip member that holds it as a bundle holds a leaf. That saves base64 too.
+const (
+	largePayload = 4 << 10
+	lengthBytes  = 4 // before a leaf
+)
+
+// EncodeEntry returns a command as the data of a raft entry.
+func EncodeEntry(c fsm.Command) ([]byte, error) {
+	payload := c.Proof.Payload
+	if len(payload) < largePayload || len(payload) > statement.MaxPayload || !mayCompress(c) {
+		return fsm.EncodeCommand(c)
+	}
+	c.Proof.Payload = nil
+	data, err := fsm.EncodeCommand(c)
+	if err != nil {
+		return nil, err
+	}
+	return tiles.Compress(data, largeLevel, payload), nil
+}
+
+// mayCompress is true for what hosts report, under rules that no build knows which cannot read the result.
+func mayCompress(c fsm.Command) bool { return c.Kind == fsm.ReportHost && c.Rules >= CompressedRules }
+
+// EntryJSON returns the JSON of a raft entry's command, which may lack the payload.
+func EntryJSON(data []byte) []byte {
+	text, _, _ := bytes.Cut(data, gzipMagic[:1]) // a byte that JSON never has
+	return text
+}
+
+// DecodeEntry is the inverse of EncodeEntry, with the errors of fsm.DecodeCommand.
+func DecodeEntry(data []byte) (fsm.Command, error) {
+	text := EntryJSON(data)
+	c, err := fsm.DecodeCommand(text)
+	if err != nil || len(text) == len(data) {
+		return c, err
+	}
+	if len(c.Proof.Payload) > 0 || !mayCompress(c) {
+		return fsm.Command{}, errors.New("command: it has a compressed payload, which no broker gives such a command")
+	}
+	leaf, err := tiles.Inflate(data[len(text):], lengthBytes+statement.MaxPayload)
+	if err != nil {
+		return fsm.Command{}, fmt.Errorf("command: %w", err)
+	}
+	c.Proof.Payload = leaf[min(lengthBytes, len(leaf)):]
+	return c, nil
+}
