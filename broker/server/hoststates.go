@@ -122,16 +122,18 @@ func (s *Server) readStates(ctx context.Context, host statement.HostName, lines 
 	lines.Buffer(make([]byte, 256), hoststate.MaxLine)
 	heard := heardState{since: time.Now()}
 	for first := true; ctx.Err() == nil && lines.Scan() && lines.Err() == nil; first = false {
+		if wait := statePause - time.Since(heard.at); wait > 0 { // an ordinary line needs no timer
+			select {
+			case <-ctx.Done():
+			case <-time.After(wait):
+			}
+		}
 		if line := lines.Bytes(); first || len(line) > 0 {
 			heard.state = s.parseState(line)
 		}
 		heard.at = time.Now()
 		s.hostStates.put(host, heard)
 		s.lastSeen.set(host, s.now())
-		select {
-		case <-ctx.Done():
-		case <-time.After(statePause):
-		}
 	}
 }
 

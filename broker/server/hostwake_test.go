@@ -12,7 +12,7 @@ import (
 // waitForWaker waits until the waker has looked at all events.
 func (s *testBroker) waitForWaker() {
 	s.t.Helper()
-	for events := s.events(); ; time.Sleep(time.Millisecond) {
+	for events := s.events(); ; <-time.After(time.Millisecond) {
 		s.server.waker.mu.Lock()
 		next := s.server.waker.next
 		s.server.waker.mu.Unlock()

@@ -33,7 +33,7 @@ func TestWaitingReportsTakeNoSlotOfPeople(t *testing.T) {
 		_, err := host.Submit(t.Context(), report)
 		filed <- err
 	}()
-	for waiting := 0; waiting == 0 && len(filed) == 0; time.Sleep(time.Millisecond) {
+	for waiting := 0; waiting == 0 && len(filed) == 0; <-time.After(time.Millisecond) {
 		s.server.reportsFrom.mu.Lock()
 		waiting = len(s.server.reportsFrom.by)
 		s.server.reportsFrom.mu.Unlock()
