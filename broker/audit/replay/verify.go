@@ -121,7 +121,7 @@ func Verify(r Record, each func(Event)) (Verified, error) {
 	if r.Earlier.sound != nil && r.Earlier.head == r.Signed.LogHead && each == nil {
 		run, take = r.Earlier.sound, func(uint64, []byte) {}
 	}
-	tree, err := tiles.ReadAfter(r.From.Edge(), r.Source, r.Signed.LogHead, take)
+	tree, err := readInSteps(r, step, take, run.forgetClaims)
 	ahead.advance(0)
 	run.end()
 	if err != nil {

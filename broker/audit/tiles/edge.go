@@ -23,11 +23,25 @@ func (t *Tree) Edge() (Edge, error) {
 		return Edge{}, fmt.Errorf("%d events are not a number of whole bundles", t.size)
 	}
 	head, _ := t.Head(t.size)
+	return edgeOf(head, t)
+}
+
+// EdgeAt returns the edge of the first leaves under a head, which are whole bundles, as the tiles prove it.
+func EdgeAt(source audit.Source, head statement.LogHead, size uint64) (Edge, error) {
+	hashes := audit.ProvenHashes(head, source)
+	root, err := tlog.TreeHash(int64(size), hashes)
+	if err != nil {
+		return Edge{}, err
+	}
+	return edgeOf(statement.LogHead{Size: size, Root: statement.Hash(root)}, hashes)
+}
+
+func edgeOf(head statement.LogHead, hashes tlog.HashReader) (Edge, error) {
 	edge := Edge{head, map[string][]byte{}}
-	for _, name := range Partials(t.size) {
+	for _, name := range Partials(head.Size) {
 		tile, err := parsePath(name)
 		if err == nil {
-			edge.Tiles[name], err = tlog.ReadTileData(tile, t)
+			edge.Tiles[name], err = tlog.ReadTileData(tile, hashes)
 		}
 		if err != nil {
 			return Edge{}, err
