@@ -31,10 +31,11 @@ var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Tick", "Ne
 var dependencies = map[string]string{
 	"filippo.io/age": "backups that nobody reads without the key; its authors' format, stable " +
 		"since 2021, and age itself opens them",
-	"github.com/anishathalye/porcupine": "is there an order of what people were told that the rules allow; tests only",
-	"github.com/chromedp/cdproto":       "the DevTools protocol, for what chromedp has no action; tests only",
-	"github.com/chromedp/chromedp":      "drives Chromium over a pipe, without npm; tests only",
-	"github.com/coreos/go-oidc/v3":      "a provider's discovery, in the CLI alone; we bound the answer, which it reads whole",
+	"github.com/anishathalye/porcupine":      "is there an order of what people were told that the rules allow; tests only",
+	"github.com/aws/smithy-go/aws-http-auth": "AWS's own signer of requests to a bucket; it links nothing else, where an SDK is 20 000 lines and more",
+	"github.com/chromedp/cdproto":            "the DevTools protocol, for what chromedp has no action; tests only",
+	"github.com/chromedp/chromedp":           "drives Chromium over a pipe, without npm; tests only",
+	"github.com/coreos/go-oidc/v3":           "a provider's discovery, in the CLI alone; we bound the answer, which it reads whole",
 	"github.com/coreos/go-systemd/v22": "transient units, socket activation and sd_notify, as systemd's own " +
 		"authors speak them",
 	"github.com/go-jose/go-jose/v4":       "signatures of providers' tokens, and their keys; it links nothing else",

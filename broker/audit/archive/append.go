@@ -1,0 +1,173 @@
+package archive
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+)
+
+// ErrTaken is the error for a file of a period without a manifest that is not what the record has in its place.
+var ErrTaken = errors.New("it is there already, with other content")
+
+// Append closes a period at one of the Ends of a verified record, which begins with the archive. Each file is proved
+// against the checkpoint before it is written, and read back afterwards. If another writer closes the period first, the
+// archive has theirs, which may end elsewhere.
+func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.Signed, size uint64) error {
+	before := a.Newest()
+	if size <= before.Size || size-before.Size > maxSpan {
+		return fmt.Errorf("a period cannot reach from event %d to %d", before.Size, size)
+	}
+	from, err := a.Carryover(ctx, before)
+	if err != nil {
+		return err
+	}
+	d, err := newDeriver(from)
+	if err != nil {
+		return err
+	}
+	p := Period{Format: format, Deployment: a.chain.Deployment(), Number: before.Number + 1, First: before.Size,
+		LogHead: statement.LogHead{Size: size}, Checkpoint: string(signed.Text)}
+	w := writer{a, cached(record), signed.LogHead, sums{}}
+	for paths := range slices.Chunk(p.recordFiles(), atOnce) {
+		if err := w.copy(ctx, paths, d); err != nil {
+			return err
+		}
+	}
+	if err := w.describe(ctx, &p, d); err != nil {
+		return err
+	}
+	return a.close(ctx, p)
+}
+
+// writer writes one period.
+type writer struct {
+	*Archive
+	record audit.Source
+	head   statement.LogHead
+	sums   sums
+}
+
+// copy copies files of the record, and derives from what it read back.
+func (w writer) copy(ctx context.Context, paths []string, d deriver) error {
+	stored := make([][]byte, len(paths))
+	err := forEach(len(paths), func(i int) error {
+		data, err := w.record(paths[i])
+		if err == nil {
+			err = tiles.CheckFile(w.record, w.head, paths[i], data)
+		}
+		if err == nil {
+			stored[i], err = w.put(ctx, storedName(paths[i]), data)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for i, path := range paths {
+		if w.sums[storedName(path)] = statement.HashOf(stored[i]); storedName(path) == path {
+			continue
+		}
+		leaves, err := tiles.InflateLeaves(stored[i], audit.Width)
+		for ; err == nil && len(leaves) > 0; leaves = leaves[1:] {
+			err = d.add(leaves[0])
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// describe writes the files that follow from the events, and completes the manifest.
+func (w writer) describe(ctx context.Context, p *Period, d deriver) error {
+	c, files, err := d.finish()
+	if err != nil {
+		return err
+	}
+	proof, err := tlog.ProveTree(int64(w.head.Size), int64(p.Size), audit.ProvenHashes(w.head, w.record))
+	if err != nil {
+		return err
+	}
+	for _, hash := range proof {
+		p.Proof = append(p.Proof, statement.Hash(hash))
+	}
+	p.Root, p.Until, p.Carryover = c.Edge().Root, c.Until(), statement.HashOf(c.Bytes())
+	if err := p.checkProof(w.chain); err != nil {
+		return fmt.Errorf("the record does not begin with the archive: %w", audit.ErrForked)
+	}
+	for _, base := range derivedFiles {
+		stored, err := w.put(ctx, p.file(base), files[base])
+		if err != nil {
+			return err
+		}
+		w.sums[p.file(base)] = statement.HashOf(stored)
+	}
+	list, err := w.put(ctx, p.file(sumsFile), w.sums.encode(*p))
+	p.Sums = statement.HashOf(list)
+	return err
+}
+
+// put makes sure that a file holds the content, and returns its bytes as they were read back.
+func (a *Archive) put(ctx context.Context, name string, content []byte) ([]byte, error) {
+	stored := content
+	if strings.HasSuffix(name, tiles.GzipSuffix) {
+		stored = compress(content)
+	}
+	stored, wasThere, err := a.create(ctx, name, stored)
+	if err != nil {
+		return nil, err
+	}
+	held, _ := reader(func(string) ([]byte, error) { return stored, nil }).content(name) // or it differs
+	switch {
+	case bytes.Equal(held, content):
+		return stored, nil
+	case wasThere:
+		return nil, Damage{faultIn(name, ErrTaken)}
+	}
+	return nil, Damage{faultIn(name, errors.New("what was read back is not what was written"))}
+}
+
+// create returns what the file holds afterwards, whoever made it.
+func (a *Archive) create(ctx context.Context, name string, data []byte) (stored []byte, wasThere bool, err error) {
+	err = a.place.Create(ctx, name, data)
+	if wasThere = errors.Is(err, fs.ErrExist); err != nil && !wasThere {
+		return nil, false, fmt.Errorf("writing %s: %w", name, err)
+	}
+	if stored, err = a.place.Read(ctx, name, maxFile); err != nil {
+		return nil, false, fmt.Errorf("reading %s back: %w", name, err)
+	}
+	return stored, wasThere, nil
+}
+
+func compress(content []byte) []byte {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write(content) // a bytes.Buffer takes every write
+	_ = w.Close()
+	return out.Bytes()
+}
+
+func (a *Archive) close(ctx context.Context, p Period) error {
+	manifest, err := p.encode()
+	if err == nil {
+		manifest, _, err = a.create(ctx, ManifestName(p.Number), manifest)
+	}
+	if err != nil {
+		return err
+	}
+	if err := a.add(manifest, p.Number); err != nil {
+		return Damage{faultIn(ManifestName(p.Number), err)}
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	atOnce  = 8             // files that are read or written together
+	maxFile = 1<<31 - 1<<20 // stored or inflated; it fits an int everywhere
+)
+
+// Archive is the periods at one place, as they were when it was opened. Only its Source is safe for concurrent use.
+type Archive struct {
+	place   place.Place
+	chain   policy.Chain
+	periods []Period // rising; without gaps unless Open returned Damage
+	links   map[int]*links
+}
+
+// Damage is the files of an archive that are altered, cut or missing.
+type Damage []*tiles.Fault
+
+// Error names the first file.
+func (d Damage) Error() string {
+	if len(d) == 1 {
+		return d[0].Error()
+	}
+	return fmt.Sprintf("%v (and %d more)", d[0], len(d)-1)
+}
+
+// Is reports whether the first fault has the cause.
+func (d Damage) Is(cause error) bool { return errors.Is(d[0], cause) }
+
+func (d Damage) orNil() error {
+	if len(d) == 0 {
+		return nil
+	}
+	return d
+}
+
+var errMissing = errors.New("it is missing")
+
+// faultIn never wraps fs.ErrNotExist, which a Source keeps for what the record does not have.
+func faultIn(name string, err error) *tiles.Fault {
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errMissing
+	}
+	return &tiles.Fault{Where: name, Index: tiles.NoIndex, Why: err.Error(), Err: err}
+}
+
+// Open reads and proves the manifests. If the error is Damage, the Archive has the others, and is good only for Verify.
+func Open(ctx context.Context, at place.Place, chain policy.Chain) (*Archive, error) {
+	numbers, err := listManifests(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	texts := make([][]byte, len(numbers))
+	err = forEach(len(numbers), func(i int) (err error) {
+		if texts[i], err = at.Read(ctx, ManifestName(numbers[i]), maxManifest); errors.Is(err, place.ErrTooLarge) {
+			return nil // and no text parses
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	a, next := &Archive{place: at, chain: chain, links: map[int]*links{}}, 1
+	var damage Damage
+	for i, number := range numbers {
+		for ; next < number; next++ {
+			damage = append(damage, faultIn(ManifestName(next), errMissing))
+		}
+		if err := a.add(texts[i], number); err != nil {
+			damage = append(damage, faultIn(ManifestName(number), err))
+		}
+		next++
+	}
+	return a, damage.orNil()
+}
+
+func listManifests(ctx context.Context, at place.Place) (numbers []int, err error) {
+	names, err := at.List(ctx, manifestFolder)
+	for _, name := range names {
+		n, _ := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(name, manifestFolder+"/"), ".json"))
+		if n > 0 && n < 1e6 && name == ManifestName(n) {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+func forEach(n int, do func(i int) error) error {
+	group, failed := errgroup.WithContext(context.Background())
+	group.SetLimit(atOnce)
+	for i := 0; i < n && failed.Err() == nil; i++ {
+		group.Go(func() error { return do(i) })
+	}
+	return group.Wait()
+}
+
+func (a *Archive) add(manifest []byte, number int) error {
+	p, err := parsePeriod(manifest, number, a.chain)
+	if err != nil {
+		return err
+	}
+	if before := a.Newest(); before.Number == number-1 && before.Size != p.First {
+		return fmt.Errorf("it was altered: it begins at event %d, and not at %d", p.First, before.Size)
+	}
+	a.periods = append(a.periods, p)
+	return nil
+}
+
+// Periods returns the periods, oldest first.
+func (a *Archive) Periods() []Period { return slices.Clone(a.periods) }
+
+// Newest returns the newest period; the zero Period if there is none.
+func (a *Archive) Newest() Period { return a.Within(audit.MaxSize) }
+
+// Within returns the newest period that is wholly in the first size events; the zero Period if none is.
+func (a *Archive) Within(size uint64) Period {
+	for _, p := range slices.Backward(a.periods) {
+		if p.Size <= size {
+			return p
+		}
+	}
+	return Period{}
+}
+
+// CheckHas returns Damage unless the periods reach as far as brokers have dropped events.
+func (a *Archive) CheckHas(dropped uint64) error {
+	if newest := a.Newest(); newest.Size < dropped {
+		return Damage{faultIn(ManifestName(newest.Number+1), fmt.Errorf("%w: the archive has %d events, and the first %d were dropped",
+			errMissing, newest.Size, dropped))}
+	}
+	return nil
+}
+
+// CheckAgrees returns audit.ErrForked unless a record begins with those periods that it is long enough for.
+func (a *Archive) CheckAgrees(record audit.Source, head statement.LogHead) error {
+	return audit.Extends(record, a.Within(head.Size).LogHead, head)
+}
+
+// Source returns the bundles and the full tiles, unproven. Its errors are Damage.
+func (a *Archive) Source(ctx context.Context) audit.Source {
+	return cached(sourceOf(a.reader(ctx)))
+}
+
+// reader returns a file as it is stored.
+type reader func(name string) ([]byte, error)
+
+func (a *Archive) reader(ctx context.Context) reader {
+	return func(name string) ([]byte, error) { return a.place.Read(ctx, name, maxFile) }
+}
+
+// content returns what a file holds, or Damage.
+func (read reader) content(name string) ([]byte, error) {
+	data, err := read(name)
+	if err == nil && strings.HasSuffix(name, tiles.GzipSuffix) {
+		data, err = tiles.Inflate(data, maxFile)
+	}
+	if err != nil {
+		return nil, Damage{faultIn(name, err)}
+	}
+	return data, nil
+}
+
+func sourceOf(read reader) audit.Source {
+	return func(path string) ([]byte, error) { return read.content(storedName(path)) }
+}
+
+// cached remembers tiles: each proof needs those near the root.
+func cached(source audit.Source) audit.Source {
+	var mu sync.Mutex
+	known := map[string][]byte{}
+	return func(path string) ([]byte, error) {
+		mu.Lock()
+		data, isKnown := known[path]
+		mu.Unlock()
+		if isKnown {
+			return data, nil
+		}
+		data, err := source(path)
+		if isBundle, _ := tiles.CheckPath(path); err == nil && !isBundle {
+			mu.Lock()
+			defer mu.Unlock()
+			if len(known) > audit.Width {
+				clear(known)
+			}
+			known[path] = data
+		}
+		return data, err
+	}
+}
+
+// Carryover returns the one that a period's manifest names; nil for the zero Period.
+func (a *Archive) Carryover(ctx context.Context, p Period) (*carryover.Carryover, error) {
+	if p.Number == 0 {
+		return nil, nil
+	}
+	data, err := a.reader(ctx).content(p.file(carryoverFile))
+	if err != nil {
+		return nil, err
+	}
+	return p.parseCarryover(data, p.file(carryoverFile))
+}
+
+// parseCarryover names one file if the carryover and the manifest differ.
+func (p Period) parseCarryover(data []byte, blamed string) (*carryover.Carryover, error) {
+	c, err := carryover.Parse(data)
+	if err != nil {
+		return nil, Damage{faultIn(p.file(carryoverFile), err)}
+	}
+	if !c.IsNamedBy(p.Statement(statement.Head{})) {
+		return nil, Damage{faultIn(blamed, fmt.Errorf("it was altered: manifest and carryover of period %d differ", p.Number))}
+	}
+	return c, nil
+}
+
+// Statement returns what an operator signs so that brokers drop this period and those before it.
+func (p Period) Statement(head statement.Head) statement.Archive {
+	return statement.Archive{Head: head, Size: p.Size, Root: p.Root, Until: p.Until, Carryover: p.Carryover}
+}

@@ -1,0 +1,44 @@
+package archive
+
+import (
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/event"
+)
+
+// deriver makes the derivedFiles of a period from its events.
+type deriver struct {
+	builder *carryover.Builder
+	indexer *indexer
+}
+
+func newDeriver(from *carryover.Carryover) (d deriver, err error) {
+	if d.builder, err = carryover.NewBuilder(from); err == nil {
+		d.indexer, err = newIndexer(from)
+	}
+	return d, err
+}
+
+func (d deriver) add(leaf []byte) error {
+	e, err := event.DecodeUnchecked(leaf)
+	if err != nil {
+		return err
+	}
+	d.indexer.add(e)
+	return d.builder.Add(leaf)
+}
+
+// finish returns the carryover, and what each of the files holds.
+func (d deriver) finish() (*carryover.Carryover, map[string][]byte, error) {
+	c, err := d.builder.Carryover()
+	if err != nil {
+		return nil, nil, err
+	}
+	files := map[string][]byte{carryoverFile: c.Bytes()}
+	threads, links := d.indexer.finish()
+	if files[threadsFile], err = json.Marshal(threads); err == nil {
+		files[linksFile], err = json.Marshal(links, json.Deterministic(true))
+	}
+	return c, files, err
+}

@@ -1,0 +1,161 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// months is a signed record of about three months, and where its periods end.
+type months struct {
+	*brokertest.Deployment
+	state  *fsm.State
+	leaves [][]byte
+	now    statement.Time
+	record replay.Record
+	ends   []uint64
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newMonths has a grant every nine hours. Some are reported weeks late, and one entry stays open for six weeks.
+func newMonths(t testing.TB) *months {
+	m := &months{state: fsm.NewState(), now: brokertest.Now()}
+	m.Deployment = brokertest.New(t, func(doc *policy.Document) { doc.Expires = m.now.Add(300 * statement.Day) })
+	host, sequence := brokertest.Key(t), uint64(0)
+	m.apply(fsm.CommandFor(m.Chain.Proofs()[0], m.now))
+	m.apply(fsm.CommandFor(m.Enrolment("web1", "web", host), m.now))
+	report := func(r statement.Report) {
+		r.Head = m.Head(statement.KindReport, "")
+		sequence++
+		r.Host, r.Created, r.NotAfter, r.Sequence, r.Service = "web1", m.now, m.now+3600, sequence, "login"
+		proof, err := statement.Sign(r, host)
+		must(t, err)
+		m.apply(fsm.CommandFor(proof, m.now))
+	}
+	var logins []statement.Report
+	for step := 0; len(m.leaves) < 4*audit.Width+50; step++ {
+		m.now = m.now.Add(9 * 3600)
+		m.apply(fsm.TickAt(m.now, nil), nil)
+		for len(m.leaves)%audit.Width > audit.Width-4 { // or the bundle would end inside a command
+			report(logins[step-1])
+		}
+		asked := m.Ask("alice", "web-deploy", "web1", 600, m.Keys["alice"], func(r *statement.Request) {
+			r.Created, r.NotAfter, r.Expires = m.now, m.now+3600, m.now+3600
+		})
+		m.apply(fsm.CommandFor(asked, m.now))
+		logins = append(logins, statement.Report{What: statement.SessionOpened, Session: fmt.Sprint("s-", step), Account: "deploy",
+			Grant: string(broker.StemOf(asked.Hash()).Grant()), At: m.now})
+		switch report(logins[step]); {
+		case step%50 == 49:
+			report(logins[step/3])
+		case step == 10:
+			report(statement.Report{What: statement.HostEntered, Session: "e-1", Account: "root", At: m.now,
+				Items: []string{statement.ItemTTY + "tty1"}})
+		case step == 130:
+			report(statement.Report{What: statement.HostLeft, Session: "e-1", Account: "root", At: m.now})
+		}
+	}
+	m.publish()
+	return m
+}
+
+func (m *months) apply(command fsm.Command, err error) {
+	m.T.Helper()
+	must(m.T, err)
+	decided, err := fsm.Decide(m.state, command.WithRulesOf(m.state))
+	must(m.T, err)
+	for _, e := range decided.Events {
+		fsm.Evolve(m.state, e)
+		leaf, err := event.Encode(e)
+		must(m.T, err)
+		m.leaves = append(m.leaves, leaf)
+	}
+}
+
+// publish signs the leaves. Each end is the first that Ends finds behind the one before.
+func (m *months) publish() {
+	files := fstest.MapFS{}
+	head, grown, err := tiles.Grow(statement.LogHead{}, tiles.FromFS(files), m.leaves)
+	must(m.T, err)
+	for _, f := range grown {
+		files[f.Path] = &fstest.MapFile{Data: f.Data}
+	}
+	text, err := audit.Sign(audit.Checkpoint{Deployment: m.Chain.Deployment(), LogHead: head, State: m.state.Digest()}, m.LogKey)
+	must(m.T, err)
+	signed, err := replay.OpenCheckpoint(m.Chain, text)
+	must(m.T, err)
+	m.record, m.ends = replay.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: m.Chain, Now: m.now}, nil
+	_, err = replay.Verify(m.record, func(e replay.Event) {
+		one := NewEnds(0, m.now)
+		one.Add(e)
+		m.ends = append(m.ends, one.Sizes...)
+	})
+	if must(m.T, err); len(m.ends) < 3 {
+		m.T.Fatalf("periods can end only at %v", m.ends)
+	}
+}
+
+func placeAt(t testing.TB, dir string) place.Place {
+	t.Helper()
+	at, err := place.Open(dir, os.Getenv, time.Now)
+	must(t, err)
+	return at
+}
+
+// fill appends the periods that a place lacks.
+func (m *months) fill(ctx context.Context, at place.Place, ends []uint64) (*Archive, error) {
+	a, err := Open(ctx, at, m.Chain)
+	for _, size := range ends {
+		if err == nil && size > a.Newest().Size {
+			err = a.Append(ctx, m.record.Source, m.record.Signed, size)
+		}
+	}
+	return a, err
+}
+
+// filled returns a directory with all periods.
+func (m *months) filled() (string, *Archive) {
+	dir := m.T.TempDir()
+	a, err := m.fill(m.T.Context(), placeAt(m.T, dir), m.ends)
+	must(m.T, err)
+	return dir, a
+}
+
+// damaged returns the files that a verification names, if brokers have dropped so many events.
+func (m *months) damaged(dir string, dropped uint64) (names []string) {
+	m.T.Helper()
+	a, opened := Open(m.T.Context(), placeAt(m.T, dir), m.Chain)
+	verified := a.Verify(m.T.Context(), Period{}, m.now, func(Period, replay.Verified) {})
+	for _, err := range []error{cmp.Or(opened, a.CheckHas(dropped)), verified} {
+		var damage Damage
+		if !errors.As(err, &damage) {
+			must(m.T, err)
+		}
+		for _, fault := range damage {
+			names = append(names, fault.Where)
+		}
+	}
+	return names
+}

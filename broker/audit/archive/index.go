@@ -1,0 +1,142 @@
+package archive
+
+import (
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// A period's index is two files. threadsFile has the requests that were filed in it, and is read only for a question
+// about them. linksFile has the rest, which is little, and every question reads it. Verify makes both again, so what
+// they hold for the same events changes only with the format.
+
+// thread is the events that one period has of a request or an entry. A late report of neither is one too, without an id.
+type thread struct {
+	ID         string         `json:"id,omitzero"`
+	Begins     bool           `json:"begins,omitzero"` // with its first event
+	From       statement.Time `json:"from"`            // From and Until cover its window, and when its events happened
+	Until      statement.Time `json:"until"`
+	Left       bool           `json:"left,omitzero"` // an entry's end was reported
+	IsEntry    bool           `json:"entry,omitzero"`
+	Events     []uint64       `json:"events"`
+	Enrolments []uint64       `json:"enrolments,omitempty"` // without which its reports cannot be read
+}
+
+type links struct {
+	From     statement.Time                  `json:"from"` // From and Until cover the threads in threadsFile
+	Until    statement.Time                  `json:"until"`
+	Threads  []*thread                       `json:"threads"`  // all that are not there, by their first events
+	Policies []uint64                        `json:"policies"` // PolicyAdopted
+	Keys     []uint64                        `json:"keys"`     // ProviderKeysChanged
+	Terms    map[statement.HostName][]uint64 `json:"terms"`    // the events by which a host joined and left
+}
+
+// indexer makes a period's index.
+type indexer struct {
+	all      []*thread
+	newest   map[string]*thread // by id
+	links    links
+	filed    map[string]filing
+	enrolled map[statement.HostName]uint64 // the latest
+}
+
+type filing struct {
+	index   uint64
+	byLabel bool
+}
+
+func newIndexer(from *carryover.Carryover) (*indexer, error) {
+	x := &indexer{newest: map[string]*thread{}, links: links{Terms: map[statement.HostName][]uint64{}},
+		filed: map[string]filing{}, enrolled: map[statement.HostName]uint64{}}
+	for _, kept := range from.Kept() {
+		e, err := event.DecodeUnchecked(kept.Leaf)
+		if err != nil {
+			return nil, fmt.Errorf("event %d: %w", kept.Index, err)
+		}
+		x.remember(e, summary.Of(e))
+	}
+	return x, nil
+}
+
+func (x *indexer) remember(e event.Event, row summary.Event) {
+	if enrolled, is := e.(*event.HostEnrolled); is {
+		x.enrolled[enrolled.Host] = row.Index
+	} else if row.BeginsThread() {
+		x.filed[row.Thread()] = filing{row.Index, len(row.Hosts) == 0}
+	}
+}
+
+func (x *indexer) add(ev event.Event) {
+	row := summary.Of(ev)
+	x.remember(ev, row)
+	x.addLink(ev)
+	id := row.Thread()
+	first, last := row.Span()
+	if id == "" && row.At.Sub(first) < summary.Prompt {
+		return
+	}
+	t := x.newest[id]
+	if t == nil || id == "" || row.BeginsThread() {
+		t = &thread{ID: id, Begins: id == "" || row.BeginsThread(), IsEntry: row.Entry != "", From: first, Until: last}
+		x.all, x.newest[id] = append(x.all, t), t
+	}
+	t.Events = append(t.Events, row.Index)
+	t.cover(first, last)
+	switch e := ev.(type) {
+	case *event.GrantOpened:
+		t.cover(e.Grant.From, e.Grant.Until)
+	case *event.HostReported:
+		t.Left = t.Left || row.Detail == string(statement.HostLeft)
+		enrolment, isEnrolled := x.enrolled[e.Host]
+		if filed := x.filed[id]; isEnrolled && id != "" && (filed.byLabel || enrolment > filed.index) {
+			t.Enrolments = append(t.Enrolments, enrolment)
+		}
+	}
+}
+
+func (t *thread) cover(first, last statement.Time) {
+	t.From, t.Until = min(t.From, first), max(t.Until, last)
+}
+
+func (x *indexer) addLink(ev event.Event) {
+	var host statement.HostName
+	switch e := ev.(type) {
+	case *event.PolicyAdopted:
+		x.links.Policies = append(x.links.Policies, e.Index)
+	case *event.ProviderKeysChanged:
+		x.links.Keys = append(x.links.Keys, e.Index)
+	case *event.HostEnrolled:
+		host = e.Host
+	case *event.HostRenewed:
+		if e.Returned {
+			host = e.Host
+		}
+	case *event.HostRemoved:
+		host = e.Host
+	case *event.HostDropped:
+		host = e.Host
+	}
+	if host != "" {
+		x.links.Terms[host] = append(x.links.Terms[host], ev.Head().Index)
+	}
+}
+
+func (x *indexer) finish() (requests []*thread, l links) {
+	l = x.links
+	for _, t := range x.all {
+		slices.Sort(t.Enrolments)
+		if t.Enrolments = slices.Compact(t.Enrolments); !t.Begins || t.IsEntry || t.ID == "" {
+			l.Threads = append(l.Threads, t)
+			continue
+		}
+		if len(requests) == 0 {
+			l.From = t.From
+		}
+		requests, l.From, l.Until = append(requests, t), min(l.From, t.From), max(l.Until, t.Until)
+	}
+	return requests, l
+}

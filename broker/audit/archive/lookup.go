@@ -1,0 +1,167 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// EventsFor returns, in order, the events before the end of a period that a lookup needs, apart from those from l.First
+// to l.End: the whole of each request or entry that has its id, or that was open or has an event in its time, and the
+// enrolments and policies without which those cannot be read. It takes no notice of people and roles.
+//
+// Brokers know better what was open behind that period. So of a lookup that begins there it returns only the threads that
+// have one of the named events, which rise.
+func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, named []uint64) ([]uint64, error) {
+	s := search{Lookup: l, end: end, named: named, later: map[string]thread{}, earliest: min(l.First, end)}
+	if l.ID != "" {
+		s.earliest = end
+	}
+	var policies []uint64
+	for _, p := range slices.Backward(a.periods) {
+		if p.First >= end {
+			continue
+		}
+		links, err := a.linksOf(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		if s.needsRequestsOf(p, links) {
+			requests, err := readIndex(ctx, a, p, threadsFile, func(all []*thread) []*thread { return all })
+			if err != nil {
+				return nil, err
+			}
+			s.addThreads(requests)
+		}
+		s.addThreads(links.Threads)
+		if s.add(links.Terms[l.Host]); l.Keys {
+			s.add(links.Keys)
+		}
+		policies = append(policies, links.Policies...)
+	}
+	for t := range maps.Values(s.later) { // the record does not have their beginning
+		s.addIfFits(t)
+	}
+	s.addPolicies(policies)
+	slices.Sort(s.found)
+	return slices.Compact(s.found), nil
+}
+
+func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
+	if a.links[p.Number] == nil {
+		l, err := readIndex(ctx, a, p, linksFile, func(l links) []*thread { return l.Threads })
+		if err != nil {
+			return nil, err
+		}
+		a.links[p.Number] = &l
+	}
+	return a.links[p.Number], nil
+}
+
+// readIndex reads one of the two files. gzip's checksum shows damage, and only Verify shows a forgery.
+func readIndex[T links | []*thread](ctx context.Context, a *Archive, p Period, base string, threads func(T) []*thread) (T, error) {
+	data, err := a.reader(ctx).content(p.file(base))
+	if err != nil {
+		return *new(T), err
+	}
+	index, err := parseIndex(data, threads)
+	if err != nil {
+		return index, Damage{faultIn(p.file(base), err)}
+	}
+	return index, nil
+}
+
+func parseIndex[T links | []*thread](data []byte, threads func(T) []*thread) (index T, err error) {
+	if err = statement.DecodeStrict(data, &index); err != nil {
+		return index, err
+	}
+	if slices.ContainsFunc(threads(index), func(t *thread) bool { return t == nil || len(t.Events) == 0 }) {
+		return index, errors.New("it has a thread without events")
+	}
+	return index, nil
+}
+
+// search is one run of EventsFor, from the newest period to the oldest.
+type search struct {
+	summary.Lookup
+	end   uint64
+	named []uint64
+
+	later            map[string]thread // what later periods have of threads whose beginning is not found yet
+	found            []uint64
+	earliest, latest uint64 // of the threads that fit
+}
+
+func (s *search) needsRequestsOf(p Period, l *links) bool {
+	next, _ := slices.BinarySearch(s.named, p.First)
+	if s.ID != "" || next < len(s.named) && s.named[next] < p.Size ||
+		s.touches(thread{From: l.From, Until: l.Until, Events: []uint64{p.First, p.Size - 1}}) {
+		return true
+	}
+	for t := range maps.Values(s.later) {
+		if !t.IsEntry && s.fits(t) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *search) addThreads(all []*thread) {
+	for _, part := range slices.Backward(all) {
+		t := *part
+		if rest, goesOn := s.later[t.ID]; goesOn {
+			t.cover(rest.From, rest.Until)
+			t.Events, t.Enrolments = slices.Concat(t.Events, rest.Events), slices.Concat(t.Enrolments, rest.Enrolments)
+			t.Left = t.Left || rest.Left
+		}
+		if t.Begins {
+			delete(s.later, t.ID)
+			s.addIfFits(t)
+		} else {
+			s.later[t.ID] = t
+		}
+	}
+}
+
+func (s *search) fits(t thread) bool {
+	if s.ID != "" {
+		return t.ID != "" && s.HasThread(t.ID)
+	}
+	_, isNamed := slices.BinarySearch(s.named, t.Events[0])
+	return isNamed || s.touches(t)
+}
+
+func (s *search) touches(t thread) bool {
+	if t.IsEntry && t.Begins && !t.Left {
+		t.Until = max(t.Until, s.Since)
+	}
+	return s.First < s.end && (s.Overlaps(t.From, t.Until) || t.Events[0] < s.End && t.Events[len(t.Events)-1] >= s.First)
+}
+
+func (s *search) addIfFits(t thread) {
+	if s.fits(t) {
+		s.earliest, s.latest = min(s.earliest, t.Events[0]), max(s.latest, t.Events[len(t.Events)-1])
+		s.add(t.Events)
+		s.add(t.Enrolments)
+	}
+}
+
+func (s *search) add(indexes []uint64) {
+	for _, index := range indexes {
+		if index < s.end && (s.ID != "" || index < s.First || index >= s.End) {
+			s.found = append(s.found, index)
+		}
+	}
+}
+
+// addPolicies adds the revisions that were in force from the earliest event on, up to the latest.
+func (s *search) addPolicies(all []uint64) {
+	slices.Sort(all)
+	first, _ := slices.BinarySearch(all, s.earliest+1)
+	end, _ := slices.BinarySearch(all, max(s.earliest, s.latest)+1)
+	s.add(all[max(0, first-1):end])
+}

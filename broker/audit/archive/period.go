@@ -1,0 +1,137 @@
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+const (
+	format      = 1
+	maxManifest = 64 << 10
+)
+
+// The folders beside tile, and the files that a period has in spanFolder.
+const (
+	manifestFolder = "period"
+	spanFolder     = "span"
+
+	carryoverFile = "carryover.gz"
+	threadsFile   = "threads.json.gz"
+	linksFile     = "links.json.gz"
+	sumsFile      = "SHA256SUMS"
+)
+
+// derivedFiles follow from a period's events.
+var derivedFiles = []string{carryoverFile, threadsFile, linksFile}
+
+// Period is a manifest. Its JSON is a released format.
+type Period struct {
+	Format     int            `json:"format"`
+	Deployment statement.Hash `json:"deployment"`
+	Number     int            `json:"number"` // from 1 on
+	First      uint64         `json:"first"`  // the index of its first event
+
+	statement.LogHead `json:",embed"` // of the record up to its end
+
+	Until      statement.Time   `json:"until"`      // of its last event
+	Carryover  statement.Hash   `json:"carryover"`  // as an operator's statement names it
+	Sums       statement.Hash   `json:"sums"`       // of its sumsFile
+	Checkpoint string           `json:"checkpoint"` // as a broker signed it
+	Proof      []statement.Hash `json:"proof"`      // that the checkpoint's tree begins with the head
+}
+
+// ManifestName returns the name of a period's manifest.
+func ManifestName(number int) string { return fmt.Sprintf("%s/%06d.json", manifestFolder, number) }
+
+// file has both ends in the name, because two writers may choose different ones.
+func (p Period) file(base string) string {
+	return fmt.Sprintf("%s/%d-%d/%s", spanFolder, p.First, p.Size, base)
+}
+
+// recordFiles returns the paths of the period's bundles, and of the tiles that it fills.
+func (p Period) recordFiles() (paths []string) {
+	for level := -1; p.Size>>(audit.TileHeight*(level+1)) > 0; level++ {
+		shift := audit.TileHeight * (max(level, 0) + 1)
+		for n := p.First >> shift; n < p.Size>>shift; n++ {
+			paths = append(paths, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: audit.Width}))
+		}
+	}
+	return paths
+}
+
+// files returns the names that the period's sumsFile lists, in its order.
+func (p Period) files() (names []string) {
+	for _, path := range p.recordFiles() {
+		names = append(names, storedName(path))
+	}
+	for _, base := range derivedFiles {
+		names = append(names, p.file(base))
+	}
+	return names
+}
+
+// storedName returns the name under which the archive has a file of the record.
+func storedName(path string) string {
+	if isBundle, _ := tiles.CheckPath(path); isBundle {
+		return path + tiles.GzipSuffix
+	}
+	return path
+}
+
+func (p Period) encode() ([]byte, error) {
+	data, err := json.Marshal(p, jsontext.WithIndent("  "))
+	return append(data, '\n'), err
+}
+
+// ErrForeign is the error for a manifest of another deployment.
+var ErrForeign = errors.New("it belongs to another deployment")
+
+// parsePeriod proves a manifest's head. Its other fields are proved only by the period's events.
+func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err error) {
+	var version struct {
+		Format int `json:"format"`
+	}
+	if json.Unmarshal(data, &version) == nil && version.Format > format {
+		return p, fmt.Errorf("it has format %d, and this program reads %d: it was altered, or needs a newer pim-ssh",
+			version.Format, format)
+	}
+	if err := statement.DecodeStrict(data, &p); err != nil {
+		return p, fmt.Errorf("it was altered or cut: %w", err)
+	}
+	again, err := p.encode()
+	switch {
+	case err != nil || !bytes.Equal(again, data) || p.Format != format || p.Number != number || p.First >= p.Size ||
+		p.Size-p.First > maxSpan || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
+		return p, fmt.Errorf("it was altered or cut: it is not a manifest of period %d", number)
+	case p.Deployment != chain.Deployment():
+		return p, fmt.Errorf("%w, %s", ErrForeign, p.Deployment)
+	}
+	return p, p.checkProof(chain)
+}
+
+func (p Period) checkProof(chain policy.Chain) error {
+	signed, err := replay.OpenCheckpoint(chain, []byte(p.Checkpoint))
+	if err != nil {
+		return fmt.Errorf("it was altered: %w", err)
+	}
+	var proof tlog.TreeProof
+	for _, hash := range p.Proof {
+		proof = append(proof, tlog.Hash(hash))
+	}
+	if p.Size > signed.Size || string(signed.Text) != p.Checkpoint ||
+		tlog.CheckTree(proof, int64(signed.Size), tlog.Hash(signed.Root), int64(p.Size), tlog.Hash(p.Root)) != nil {
+		return fmt.Errorf("it was altered: its root is not under the checkpoint of broker %s", signed.Broker)
+	}
+	return nil
+}

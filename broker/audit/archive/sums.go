@@ -1,0 +1,126 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/statement"
+)
+
+// maxSums bounds the list of a period of maxSpan events.
+const maxSums = 32 << 20
+
+// sums are the hashes of a period's files as they are stored, by name.
+type sums map[string]statement.Hash
+
+var errAltered = errors.New("it was altered or cut")
+
+// encode writes what sha256sum --check reads.
+func (s sums) encode(p Period) (text []byte) {
+	for _, name := range p.files() {
+		text = fmt.Appendf(text, "%s  %s\n", s[name], name)
+	}
+	return text
+}
+
+// parseSums returns nil unless the text is the list that the manifest names, and has exactly the period's files.
+func parseSums(text []byte, p Period) sums {
+	s := sums{}
+	for line := range strings.Lines(string(text)) {
+		hash, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "  ")
+		s[name], _ = statement.ParseHash(hash) // compared below
+	}
+	if statement.HashOf(text) != p.Sums || !bytes.Equal(s.encode(p), text) {
+		return nil
+	}
+	return s
+}
+
+// readerOf returns a reader that refuses those files of a period that its list does not name as they are.
+func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
+	text, err := a.place.Read(ctx, p.file(sumsFile), maxSums)
+	listed := parseSums(text, p)
+	if err == nil && listed == nil {
+		err = errAltered
+	}
+	if err != nil {
+		return nil, Damage{faultIn(p.file(sumsFile), err)}
+	}
+	return func(name string) ([]byte, error) {
+		data, err := a.place.Read(ctx, name, maxFile)
+		if want, isListed := listed[name]; err == nil && isListed && statement.HashOf(data) != want {
+			return nil, errAltered
+		}
+		return data, err
+	}, nil
+}
+
+// findDamage reads all files of a period, and names each that is not as its list says. The error is the place's.
+func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err error) {
+	names := append(p.files(), p.file(sumsFile))
+	hashes, failures := make([]statement.Hash, len(names)), make([]error, len(names))
+	var text []byte
+	err = forEach(len(names), func(i int) error {
+		data, err := a.place.Read(ctx, names[i], maxFile)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, place.ErrTooLarge) {
+			return fmt.Errorf("%s: %w", names[i], err)
+		}
+		if hashes[i], failures[i] = statement.HashOf(data), err; i == len(names)-1 {
+			text = data
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	listed, found := parseSums(text, p), sums{}
+	for i, name := range names {
+		found[name] = hashes[i]
+		if want, isListed := listed[name]; failures[i] != nil {
+			damage = append(damage, faultIn(name, failures[i]))
+		} else if isListed && want != hashes[i] {
+			damage = append(damage, faultIn(name, errAltered))
+		}
+	}
+	switch {
+	case listed != nil || failures[len(names)-1] != nil:
+	case bytes.Equal(found.encode(p), text):
+		damage = append(damage, faultIn(ManifestName(p.Number), fmt.Errorf("it was altered: it does not name %s", p.file(sumsFile))))
+	default:
+		damage = append(damage, faultIn(p.file(sumsFile), errAltered))
+	}
+	return damage, nil
+}
+
+// CheckPresent returns Damage for the files of all periods that are missing. It reads none.
+func (a *Archive) CheckPresent(ctx context.Context) error {
+	inTiles, errTiles := a.place.List(ctx, "tile")
+	inSpans, err := a.place.List(ctx, spanFolder)
+	if err = errors.Join(errTiles, err); err != nil {
+		return err
+	}
+	present := slices.Sorted(slices.Values(append(inTiles, inSpans...)))
+	var damage Damage
+	for _, p := range a.periods {
+		for _, name := range append(p.files(), p.file(sumsFile)) {
+			if _, found := slices.BinarySearch(present, name); !found {
+				damage = append(damage, faultIn(name, errMissing))
+			}
+		}
+	}
+	return damage.orNil()
+}
+
+// HasUnfinished reports whether the period after the newest has all but its manifest.
+func (a *Archive) HasUnfinished(ctx context.Context) (bool, error) {
+	names, err := a.place.List(ctx, spanFolder)
+	return slices.ContainsFunc(names, func(name string) bool {
+		return strings.HasPrefix(name, fmt.Sprintf("%s/%d-", spanFolder, a.Newest().Size)) && strings.HasSuffix(name, sumsFile)
+	}), err
+}

@@ -1,0 +1,131 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// Verify decides the events of all periods after one again, as replay.Verify does, and compares every file with what
+// follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
+// period. Behind the first that is not, files are only compared with their lists. The error is Damage, or the place's.
+func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, replay.Verified)) error {
+	from, err := a.Carryover(ctx, after)
+	if err != nil {
+		return err
+	}
+	var damage Damage
+	for _, p := range a.periods {
+		if p.Number <= after.Number {
+			continue
+		}
+		var failed error
+		if from.Size() == p.First {
+			found, next, err := a.verifyPeriod(ctx, p, from, now)
+			if failed = err; err == nil {
+				from = next
+				each(p, found)
+				continue
+			}
+		}
+		changed, err := a.findDamage(ctx, p)
+		if err != nil {
+			return err
+		}
+		if len(changed) == 0 && failed != nil {
+			changed = asDamage(p, failed)
+		}
+		damage = append(damage, changed...)
+	}
+	return damage.orNil()
+}
+
+// verifyPeriod returns the carryover that the events lead to. It has read every file of the period by then.
+func (a *Archive) verifyPeriod(ctx context.Context, p Period, from *carryover.Carryover, now statement.Time) (
+	found replay.Verified, to *carryover.Carryover, err error) {
+	read, err := a.readerOf(ctx, p)
+	if err != nil {
+		return found, nil, err
+	}
+	d, err := newDeriver(from)
+	if err != nil {
+		return found, nil, err
+	}
+	record, err := p.record(read)
+	if err != nil {
+		return found, nil, err
+	}
+	record.From, record.Pinned, record.Now = from, a.chain, now
+	var failed error
+	found, err = replay.Verify(record, func(e replay.Event) {
+		leaf, err := event.Encode(e.Event)
+		if failed = cmp.Or(failed, err); failed == nil {
+			failed = d.add(leaf)
+		}
+	})
+	if err = cmp.Or(err, failed); err != nil {
+		return found, nil, err
+	}
+	to, files, err := d.finish()
+	if err != nil {
+		return found, nil, err
+	}
+	return found, to, p.compare(read, files)
+}
+
+// record returns the period as a record that ends with the state in its carryover.
+func (p Period) record(read reader) (replay.Record, error) {
+	data, err := read.content(p.file(carryoverFile))
+	if err != nil {
+		return replay.Record{}, err
+	}
+	stored, err := p.parseCarryover(data, ManifestName(p.Number)) // the carryover is as its list says
+	if err != nil {
+		return replay.Record{}, err
+	}
+	state, err := stored.State()
+	if err != nil {
+		return replay.Record{}, Damage{faultIn(p.file(carryoverFile), err)}
+	}
+	return replay.Record{Source: stored.Edge().Over(cached(sourceOf(read))),
+		Signed: audit.Signed{Checkpoint: audit.Checkpoint{LogHead: p.LogHead, State: state.Digest()}}}, nil
+}
+
+var errNotDerived = errors.New("it was altered: it does not follow from the period's events")
+
+func (p Period) compare(read reader, derived map[string][]byte) error {
+	var damage Damage
+	for _, base := range derivedFiles {
+		held, err := read.content(p.file(base))
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(held, derived[base]) {
+			damage = append(damage, faultIn(p.file(base), errNotDerived))
+		}
+	}
+	return damage.orNil()
+}
+
+// asDamage gives a fault in a period's record the name of the archive's file.
+func asDamage(p Period, err error) (damage Damage) {
+	var fault *tiles.Fault
+	switch {
+	case errors.As(err, &damage):
+		return damage
+	case !errors.As(err, &fault):
+		return Damage{faultIn(ManifestName(p.Number), err)}
+	case fault.Where == audit.PathCheckpoint || slices.Contains(tiles.Partials(p.Size), fault.Where):
+		return Damage{faultIn(p.file(carryoverFile), errNotDerived)}
+	}
+	return Damage{{Where: storedName(fault.Where), Index: fault.Index, Why: fault.Why, Err: fault.Err}}
+}
