@@ -36,7 +36,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
-.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
+.PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
 help: ## this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -71,10 +71,10 @@ release: ## packages and archives for all systems, their indexes, an SBOM and SH
 
 lint: deps ## gofmt, vet, shellcheck and staticcheck
 	@unformatted=$$(gofmt -l $(wildcard broker certs cluster cmd pam packaging)); [ -z "$$unformatted" ] || { echo "gofmt -w" $$unformatted >&2; exit 1; }
-	go vet -tags lab,onhost,soak,platforms,opensearch,browser,postfix ./...
+	go vet -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
 	shellcheck -x -P packaging/lab packaging/lab/{lab,demo,playground,*.sh,directory/*.sh} packaging/deb/{build.sh,*.{postinst,prerm,postrm}} packaging/*.sh packaging/{stage,release,rpm,selinux}/*.sh packaging/release/portable-cc packaging/ansible/roles/*/files/*.sh pam/module/enter.sh .ci/*
 	.ci/vet-other-systems
-	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix ./...
+	go run $(STATICCHECK) -tags lab,onhost,soak,platforms,opensearch,browser,postfix,s3 ./...
 
 test: deps ## the tests, with a short slice of the random ones (test-more and soak have the rest)
 	@# The lab's Debian is downloaded while the first tests run. The lab's tests wait for it, and show any error.
@@ -86,9 +86,12 @@ test-more: deps ## what CI runs beside make test: what was released, the race de
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/suite "-short -vet=off ./packaging/released" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
+	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"
+test-s3: ## the archive in a real S3 server, which Debian does not have: WEED names the program of SeaweedFS
+	go test -tags s3 -count=1 -vet=off -run ABucketWithObjectLock ./broker/audit/archive/place ./cmd/pim-brokerd
 test-platforms: deps ## other systems: Debian 11 and testing, sudo-rs, RHEL's layout, SELinux, arm64, Windows, hardened hosts, the release
 	@.ci/deps $(PLATFORM_PACKAGES)
 	packaging/lab/lab trees bookworm trixie bullseye forky sudo-rs rhel-layout selinux wine

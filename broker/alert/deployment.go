@@ -25,7 +25,7 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	case *event.PolicyForked:
 		d.occurred(policy.PolicyContested, Alert{Next: "pim-ssh policy sign"},
 			"stewards signed two policies as revision %d: nothing is granted until they sign the next", e.Revision)
-	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun:
+	case *event.BrokerAdded, *event.BrokerRemoved, *event.RulesRaised, *event.EpochBegun, *event.RecordArchived:
 		d.occurred(policy.ClusterChange, by("pim-ssh cluster status"), "%s", row.Sentence())
 	case *event.DiskFilling:
 		d.raise(policy.DiskFilling, Alert{Next: "make the disk larger, or: pim-ssh audit archive --drop"}, "%s", row.What)

@@ -18,7 +18,7 @@ import (
 func (r *testCluster) wipe(name statement.BrokerName) {
 	r.t.Helper()
 	r.kill(name)
-	for _, part := range []string{"disk", "raft.db", "events.db", "snapshots"} {
+	for _, part := range []string{"disk", "raft.db", "events.db", "events", "snapshots"} {
 		r.must(os.RemoveAll(filepath.Join(r.brokers[name].dir, part)))
 	}
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
@@ -73,7 +75,7 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 					return err
 				}
 			}
-			log, err := readLog(cmd.Context(), env, *dir)
+			log, err := readLogOf(cmd.Context(), env, *dir, args[0])
 			if err != nil {
 				return err
 			}
@@ -116,6 +118,11 @@ func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
 }
 
 func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
+	return readLogOf(ctx, env, dir, "")
+}
+
+// readLogOf leaves out the archive if a broker has the request or entry with an id from its first event on.
+func readLogOf(ctx context.Context, env *cli.Env, dir, id string) (eventLog, error) {
 	c, all, err := openRecords(ctx, env, dir)
 	if err != nil {
 		return eventLog{}, err
@@ -124,9 +131,40 @@ func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
 	if r.Err != nil {
 		return eventLog{}, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
 	}
-	log := eventLog{chain: c.Chain()}
-	record := replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock()}
+	if id != "" && dir == "" && r.dropped.Size > 0 {
+		from, err := r.Carryover()
+		if err != nil {
+			return eventLog{}, err
+		}
+		if log, err := replayLog(c, r, from); err != nil || log.begins(id, from.Size()) {
+			env.Term.Info("the record was verified from event %d on, without the archive", from.Size())
+			return log, err
+		}
+	}
+	return replayLog(c, r, nil)
+}
+
+// begins reports whether a request or entry begins at an event or later.
+func (l eventLog) begins(id string, first uint64) bool {
+	return slices.ContainsFunc(l.events, func(e loggedEvent) bool {
+		row := summary.Of(e.Event.Event)
+		return e.Index >= first && row.BeginsThread() && summary.Question{ID: id}.HasThread(row.Thread())
+	})
+}
+
+// replayLog reads a record behind a carryover, which may be nil. The log begins with the policies and enrolments in it.
+func replayLog(c *cli.Connection, r Record, from *carryover.Carryover) (log eventLog, err error) {
+	log.chain = c.Chain()
+	for _, kept := range from.Kept() {
+		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" {
+			log.events = append(log.events, loggedEvent{Event: replay.Event{Index: kept.Index, Event: e}})
+		}
+	}
+	record := replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}
 	log.result, err = replay.Verify(record, func(e replay.Event) { log.events = append(log.events, loggedEvent{Event: e}) })
+	if refusal := new(broker.Error); errors.Is(err, errNeedsArchive) && errors.As(err, &refusal) {
+		return eventLog{}, refusal
+	}
 	if err != nil {
 		log.err = cli.Invalid("pim-ssh audit verify", "the record of %s is not sound: %v", r.Name, err)
 	}

@@ -19,8 +19,8 @@ type plan struct {
 	start, stop uint64 // nothing outside is read
 	whole       bool   // the events of the period are read whatever the index says
 
-	index func(l summary.Lookup, from uint64) ([]uint64, error) // nil: all events are read
-	page  []uint64                                              // its first answer
+	index indexFunc // nil: all events are read
+	page  []uint64  // its first answer
 }
 
 func (s *Selection) plan() (plan, error) {
@@ -44,11 +44,17 @@ func (s *Selection) planFor(l summary.Lookup) (p plan, err error) {
 	if s.index == nil || l.Question == (summary.Question{}) {
 		return p, nil
 	}
-	p.page, err = s.index(l, 0)
+	index := s.index
+	if s.across != nil {
+		index, err = s.across.prepare(l)
+	}
+	if err == nil {
+		p.page, err = index(l, 0)
+	}
 	if kind := broker.KindOf(err); kind == broker.Missing || kind == broker.Unavailable {
 		return p, nil // the broker is older than the index, or still builds it
 	}
-	p.index = s.index
+	p.index = index
 	return p, err
 }
 
@@ -120,11 +126,18 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 	if at == 0 {
 		return without, nil
 	}
-	index = uint64(sort.Search(int(s.Record.Head.Size), func(i int) bool {
-		e, failed := s.Event(uint64(i))
+	isLate := func(index uint64) bool {
+		e, failed := s.Event(index)
 		err = cmp.Or(err, failed)
 		return err != nil || e.Head().At >= at
-	}))
+	}
+	var first uint64
+	if s.across != nil { // a later time needs no archive
+		if d := s.across.record.dropped; d.Size > 0 && (d.Until != 0 && d.Until < at || d.Size < s.Record.Head.Size && !isLate(d.Size)) {
+			first = d.Size
+		}
+	}
+	index = first + uint64(sort.Search(int(s.Record.Head.Size-first), func(i int) bool { return isLate(first + uint64(i)) }))
 	return index, err
 }
 
@@ -138,6 +151,9 @@ func (s *Selection) Event(index uint64) (event.Event, error) {
 }
 
 func (s *Selection) leaf(index uint64) ([]byte, error) {
+	if leaf := s.across.keptLeaf(index); leaf != nil {
+		return leaf, nil
+	}
 	leaf, err := s.Record.Leaf(index)
 	if err != nil && broker.KindOf(err) == "" {
 		err = cli.Invalid("pim-ssh audit verify", "the record is not sound: %v", err)

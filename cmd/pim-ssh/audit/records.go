@@ -40,26 +40,28 @@ func Command(env *cli.Env) *cobra.Command {
 		showCommand(env, &dir), exportCommand(env, &dir)} {
 		sub.Flags().StringVar(&dir, "dir", "",
 			"read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
+		AddArchiveFlag(sub, env)
 		cmd.AddCommand(sub)
 	}
-	cmd.AddCommand(keygenCommand(env))
+	cmd.AddCommand(archiveCommand(env), keygenCommand(env))
 	return cli.Group(cmd)
 }
 
 // Record is one broker's record of every event, with its newest checkpoint.
 type Record struct {
-	Name   string // the broker's, or that of the directory
-	Source audit.Source
+	Name   string       // the broker's, or that of the directory
+	Source audit.Source // with the archive behind it
 	Signed audit.Signed
 	Err    error // why the checkpoint is not signed by that broker; nil when it is
 
-	index func(l summary.Lookup, from uint64) ([]uint64, error) // nil for a copy
+	index   indexFunc // nil for a copy
+	dropped dropped
 }
 
 // openRecords opens the record of every broker that answers, or the copy in a directory.
 func openRecords(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, []Record, error) {
 	if dir != "" {
-		return openCopy(env, dir)
+		return openCopy(ctx, env, dir)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -76,7 +78,7 @@ func auditorsRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 	return BrokerRecords(ctx, c)
 }
 
-func openCopy(env *cli.Env, dir string) (*cli.Connection, []Record, error) {
+func openCopy(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, []Record, error) {
 	c, err := env.Offline()
 	if err != nil {
 		return nil, nil, err
@@ -86,6 +88,9 @@ func openCopy(env *cli.Env, dir string) (*cli.Connection, []Record, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, cli.Missing("name a copy of a broker's /var/lib/pim-ssh/broker/record",
 			"%s has no checkpoint: %v", dir, err)
+	}
+	if archivePlace(c) != "" {
+		r.findDropped(ctx, c)
 	}
 	return c, []Record{r}, err
 }
@@ -114,7 +119,9 @@ func BrokerRecords(ctx context.Context, c *cli.Connection) ([]Record, error) {
 		context.AfterFunc(ctx, one.Close)
 		r := Record{Name: string(name), Source: one.Record(ctx)}
 		r.index = func(l summary.Lookup, from uint64) ([]uint64, error) { return one.EventsFor(ctx, l, from) }
-		err = r.awaitCheckpoint(ctx, c.Chain(), name)
+		if err = r.awaitCheckpoint(ctx, c.Chain(), name); err == nil && archivePlace(c) != "" {
+			err = r.askDropped(ctx, c, one)
+		}
 		if broker.KindOf(err) == broker.Unavailable {
 			c.Term.Warn("broker %s does not answer: its record is not audited", name)
 			unreachable = err

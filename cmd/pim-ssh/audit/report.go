@@ -30,6 +30,7 @@ func ReportCommand(env *cli.Env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&name, "month", "", "the `MONTH` in UTC, such as 2026-12 (default: this one)")
 	cmd.Flags().StringVar(&dir, "dir", "", "read the copy of a broker's record in this `DIRECTORY`, and ask no broker")
+	AddArchiveFlag(cmd, env)
 	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &file}, "output", "o",
 		"the file to write (default: report-MONTH.html); json or text: how to print the result")
 	return cmd

@@ -36,7 +36,8 @@ type Selection struct {
 	chain policy.Chain
 	now   statement.Time
 	// index returns the next of the events that a lookup needs, from an index on; nil if there is no index.
-	index    func(l summary.Lookup, from uint64) ([]uint64, error)
+	index    indexFunc
+	across   *acrossIndex // nil if there is no archive
 	enrolled map[statement.HostName][]*event.HostEnrolled
 }
 
@@ -79,7 +80,17 @@ func (s *Selection) use(c *cli.Connection, r Record) error {
 	if !s.NoIndex {
 		s.index = r.index
 	}
-	return s.checkNames()
+	if r.dropped.size != nil {
+		s.across = &acrossIndex{record: r}
+	}
+	if err := s.checkNames(); err != nil || r.dropped.Size == 0 {
+		return err
+	}
+	p, err := s.plan() // so that it is known from the start whether the archive is read, and whether it can be
+	if err == nil && p.index == nil && s.Since == 0 {
+		_, err = s.leaf(0)
+	}
+	return err
 }
 
 func checkID(id string) error {

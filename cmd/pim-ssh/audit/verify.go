@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
@@ -15,17 +14,22 @@ import (
 )
 
 func verifyCommand(env *cli.Env, dir *string) *cobra.Command {
-	return &cobra.Command{
+	var withoutArchive bool
+	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "check the whole record, and name the first thing wrong with it",
 		Long: "Reads every broker's record whole: events, tiles and the signed checkpoint must fit each other,\n" +
 			"what the other brokers signed, what this program found sound before, and what hosts say they were\n" +
 			"shown. Then every event is decided again from its signed statements, every grant under the policy\n" +
 			"in force at that moment. The first thing that is wrong is named, with the event it concerns; the\n" +
-			"exit code is 1.",
+			"exit code is 1. An archive is verified first, and each of its files that is altered, cut or missing is named.",
 		Args: cli.NoArgs("pim-ssh audit verify"),
-		RunE: func(cmd *cobra.Command, _ []string) error { return verifyRecords(cmd.Context(), env, *dir) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return verifyRecords(cmd.Context(), env, *dir, withoutArchive)
+		},
 	}
+	cmd.Flags().BoolVar(&withoutArchive, "without-archive", false, "verify only what brokers have, from the carryover that an operator signed")
+	return cmd
 }
 
 // verdictJSON is the result for one record.
@@ -45,9 +49,29 @@ type verdictJSON struct {
 	Where      string               `json:"where"` // of the first thing wrong: a file of the record, or ""
 	Event      *uint64              `json:"event"` // of the first thing wrong; null when it is about no one event
 	Why        string               `json:"why"`
+
+	From      uint64        `json:"from,omitzero"`    // the events before this one were not verified
+	IsArchive bool          `json:"archive,omitzero"` // Record is its place
+	Damaged   []damagedJSON `json:"damaged,omitempty"`
 }
 
-func verifyRecords(ctx context.Context, env *cli.Env, dir string) error {
+func (v *verdictJSON) count(found replay.Verified) {
+	v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused, found.Complaints
+	v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
+}
+
+func (v *verdictJSON) blame(err error) {
+	v.Why = err.Error()
+	var wrong *tiles.Fault
+	if errors.As(err, &wrong) {
+		v.Where, v.Why = wrong.Where, wrong.Why
+		if wrong.Index != tiles.NoIndex {
+			v.Event = &wrong.Index
+		}
+	}
+}
+
+func verifyRecords(ctx context.Context, env *cli.Env, dir string, withoutArchive bool) error {
 	c, all, err := openRecords(ctx, env, dir)
 	if err != nil {
 		return err
@@ -60,9 +84,12 @@ func verifyRecords(ctx context.Context, env *cli.Env, dir string) error {
 		awaitPublished(ctx, c, all, saved)
 	}
 	var problems []error
-	var last replay.Verified
+	v := verifier{Connection: c, all: all, saved: saved}
+	if archivePlace(c) != "" && !withoutArchive {
+		v.archived, problems = verifyArchive(ctx, c, all, dir != "")
+	}
 	for _, r := range all {
-		verdict, err := verifyRecord(c, r, CheckpointsBeside(all, r), saved, &last)
+		verdict, err := v.verify(ctx, r)
 		if err == nil {
 			err = SaveCheckpoint(env, r.Signed, verdict.Epoch, saved)
 		}
@@ -103,32 +130,45 @@ func newestSize(saved []replay.Seen) uint64 {
 	return newest.Size
 }
 
-// verifyRecord finds the first thing wrong with one record. It replaces found, the result for the record before.
-func verifyRecord(c *cli.Connection, r Record, beside []audit.Signed, saved []replay.Seen,
-	found *replay.Verified) (verdictJSON, error) {
+// verifier verifies one record after another.
+type verifier struct {
+	*cli.Connection
+	all      []Record
+	saved    []replay.Seen
+	archived soundPeriods
+
+	last     replay.Verified // the result for the record before
+	lastFrom statement.Hash  // of the carryover behind which that began
+}
+
+// verify finds the first thing wrong with one record.
+func (x *verifier) verify(ctx context.Context, r Record) (verdictJSON, error) {
 	v := verdictJSON{Record: r.Name, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker}
 	err := r.Err
 	if err == nil {
-		*found, err = replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Others: beside, Before: saved,
-			Pinned: c.Chain(), Now: c.Clock(), Earlier: *found}, nil)
-		v.Statements, v.Grants, v.Refused, v.Complaints = found.Statements, found.Grants, found.Refused,
-			found.Complaints
-		v.Epoch, v.Epochs, v.ByPasskey = found.Epoch, found.Epochs, found.ByPasskey
+		err = x.replay(ctx, r, &v)
 	}
-	v.Sound = err == nil
-	if err == nil {
+	if v.Sound = err == nil; v.Sound {
 		return v, nil
 	}
-	v.Why = err.Error()
-	var wrong *tiles.Fault
-	if errors.As(err, &wrong) {
-		v.Where, v.Why = wrong.Where, wrong.Why
-		if wrong.Index != tiles.NoIndex {
-			v.Event = &wrong.Index
-		}
-	}
+	v.blame(err)
 	return v, cli.Invalid("save a copy of this record, and give it to the stewards with this message", "the record of %s: %v", r.Name,
 		err)
+}
+
+func (x *verifier) replay(ctx context.Context, r Record, v *verdictJSON) error {
+	from, before, err := x.archived.before(ctx, r)
+	if err != nil {
+		return err
+	}
+	if hash := statement.HashOf(from.Bytes()); hash != x.lastFrom {
+		x.last, x.lastFrom = replay.Verified{}, hash
+	}
+	x.last, err = replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Others: CheckpointsBeside(x.all, r),
+		Before: x.saved, Pinned: x.Chain(), Now: x.Clock(), From: from, Earlier: x.last}, nil)
+	v.From = from.Size() - before.Events
+	v.count(addVerified(before, x.last))
+	return err
 }
 
 func printVerdict(env *cli.Env, v verdictJSON) error {
@@ -143,7 +183,11 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 		return env.Term.JSON(v)
 	}
 	if v.Sound {
-		env.Term.Result("%s: sound: %d events, root %s, signed by %s", v.Record, v.Events, v.Root, v.SignedBy)
+		part := ""
+		if v.From > 0 {
+			part = fmt.Sprintf(" from event %d on, without the archive", v.From)
+		}
+		env.Term.Result("%s: sound%s: %d events, root %s, signed by %s", v.Record, part, v.Events, v.Root, v.SignedBy)
 		refused := "none refused"
 		if v.Refused > 0 {
 			refused = fmt.Sprintf("%d refused", v.Refused)

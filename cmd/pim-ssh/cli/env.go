@@ -33,6 +33,7 @@ type Env struct {
 	Format  Format
 	Quiet   bool
 	NoInput bool
+	Archive string // --archive
 
 	Term    *term.Terminal
 	Results program.Output // Stdout, for Term and help texts

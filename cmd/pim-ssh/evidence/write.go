@@ -58,6 +58,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	selection.Add(cmd)
+	audit.AddArchiveFlag(cmd, env)
 	cmd.Flags().VarP(cli.OutputFlag{Format: &env.Format, File: &dir}, "output", "o", "the new `FOLDER`; json also prints the verdict")
 	cmd.Flags().BoolVar(&allReports, "all-reports", false,
 		"add what the hosts reported of other people meanwhile, which proves that no report is left out")

@@ -48,6 +48,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	selection.Add(cmd)
+	audit.AddArchiveFlag(cmd, env)
 	o.AddFlags(cmd)
 	return cmd
 }

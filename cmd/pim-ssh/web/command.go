@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"pim-ssh/cmd/pim-ssh/audit"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/login"
 	"pim-ssh/cmd/pim-ssh/play"
@@ -37,6 +38,7 @@ func Command(env *cli.Env) *cobra.Command {
 	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "only print the address")
 	cmd.Flags().StringArrayVarP(&identityFiles, "identity", "i", nil,
 		"a `FILE` with a recipient's secret key of age, to play recordings; may be repeated")
+	audit.AddArchiveFlag(cmd, env)
 	return cmd
 }
 

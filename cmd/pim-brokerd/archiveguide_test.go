@@ -1,0 +1,298 @@
+//go:build soak || s3
+
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// archiveStory is three brokers that keep events for a second, an operator and an auditor.
+type archiveStory struct {
+	*testCluster
+	place       string
+	guide       string
+	dave, frank *cliUser
+	reports     uint64
+	filer       *api.Client
+}
+
+func newArchiveStory(t *testing.T, at string) *archiveStory {
+	r := newTestClusterWithPolicy(t, func(doc *policy.Document) {
+		doc.Archive = &policy.Archive{At: at, Keep: 1}
+		doc.V = doc.MinVersion()
+	})
+	guide, err := os.ReadFile("../../packaging/doc/archive.md")
+	r.must(err)
+	r.startAll()
+	return &archiveStory{testCluster: r, place: at, guide: strings.ReplaceAll(string(guide), "/srv/pim-ssh-archive", at),
+		dave: r.person("dave"), frank: r.person("frank"), filer: r.as("dave")}
+}
+
+func (s *archiveStory) file(p statement.Proof) {
+	s.t.Helper()
+	_, err := s.submit(s.filer, p)
+	s.must(err)
+}
+
+// grant opens a grant, and returns its id.
+func (s *archiveStory) grant(person statement.Person) string {
+	asked := s.ask(person)
+	s.file(asked)
+	return string(broker.StemOf(asked.Hash()).Grant())
+}
+
+// ran has web1 report sudo runs under a grant, in one event.
+func (s *archiveStory) ran(grant string, runs int) {
+	var all []statement.Report
+	for i := range runs {
+		all = append(all, statement.Report{What: statement.CommandRan, Grant: grant, Service: "sudo", Account: "root",
+			At: brokertest.Now(), Command: fmt.Sprintf("/bin/echo %d %d", s.reports, i)})
+	}
+	r := all[0]
+	if runs > 1 {
+		r = brokertest.Batch(all...)
+	}
+	s.reports++
+	r.Head = s.deployment.Head(statement.KindReport, "")
+	r.Host, r.Sequence = "web1", s.reports
+	signer, err := ssh.NewSignerFromKey(s.host)
+	s.must(err)
+	proof, err := statement.Sign(r, signer)
+	s.must(err)
+	s.file(proof)
+}
+
+// fillTo reports until the record has so many events, and waits until they are old enough. It returns a time after them.
+func (s *archiveStory) fillTo(size uint64, grant string) string {
+	cluster, err := untilAnswered(func() (api.Cluster, error) { return s.as("dave").Cluster(s.t.Context()) })
+	s.must(err)
+	for n := cluster.Events; n < size; n++ {
+		s.ran(grant, 1+int(n%16/15)*2)
+	}
+	end := brokertest.Now()
+	s.waitFor("the events are older than keep", func() bool { return brokertest.Now() > end+1 })
+	return (end + 1).String()
+}
+
+func (s *archiveStory) awaitDropped(size uint64) {
+	for _, name := range s.names {
+		at := s.at(name, "dave")
+		s.waitFor(fmt.Sprintf("%s drops %d events", name, size), func() bool {
+			shown, err := at.Archived(s.t.Context())
+			return err == nil && shown.First == size
+		})
+	}
+}
+
+func (s *archiveStory) want(who *cliUser, code int, command string, shows ...string) string {
+	s.t.Helper()
+	out := who.mustRun(code, strings.Fields(command)...)
+	for _, words := range shows {
+		if !regexp.MustCompile(strings.ReplaceAll(regexp.QuoteMeta(words), "…", ".*")).MatchString(out) {
+			s.t.Errorf("pim-ssh %s does not show %q:\n%s", command, words, out)
+		}
+	}
+	return out
+}
+
+// follow types the commands under a heading of the guide.
+func (s *archiveStory) follow(heading string) {
+	s.t.Helper()
+	_, text, _ := strings.Cut(s.guide, "\n## "+heading+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	commands := regexp.MustCompile(`(?m)^    (\w+)\$ +(.+)\n((?: {8}.+\n)*)`).FindAllStringSubmatch(text, -1)
+	if len(commands) == 0 {
+		s.t.Fatalf("the guide has no command under %q", heading)
+	}
+	for _, m := range commands {
+		if words, isOurs := strings.CutPrefix(m[2], "pim-ssh "); isOurs {
+			s.want(map[string]*cliUser{"dave": s.dave, "frank": s.frank}[m[1]], 0, words,
+				regexp.MustCompile(`\S.*`).FindAllString(m[3], -1)...)
+		} else if out, err := exec.Command("sh", "-c", m[2]).CombinedOutput(); err != nil && filepath.IsAbs(s.place) {
+			s.t.Errorf("%s: %v\n%s", m[2], err, out)
+		}
+	}
+}
+
+// timer has systemd read the guide's units, and returns the words of their command.
+func (s *archiveStory) timer() string {
+	dir, words := s.t.TempDir(), []string{"verify"}
+	for _, m := range regexp.MustCompile("(?s)```ini\n# /etc/systemd/system/(\\S+)\n(.*?)```").FindAllStringSubmatch(s.guide, -1) {
+		words = append(words, write(s.t, dir, m[1], strings.Replace(m[2], "/usr/bin/pim-ssh", s.dave.cli, 1)))
+	}
+	if out, err := exec.Command("systemd-analyze", words...).CombinedOutput(); err != nil || strings.Contains(string(out), "pim-ssh-archive") {
+		s.t.Errorf("systemd-analyze verify: %v\n%s", err, out)
+	}
+	return regexp.MustCompile(`ExecStart=/usr/bin/pim-ssh (.+)`).FindStringSubmatch(s.guide)[1]
+}
+
+// answers returns what commands print, and their exit codes.
+func (s *archiveStory) answers(commands ...string) map[string]string {
+	all := map[string]string{}
+	for _, command := range commands {
+		out, talk, code := s.frank.run(strings.Fields(command)...)
+		if all[command] = fmt.Sprintf("exit %d\n%s", code, out); out == "" && !strings.HasPrefix(command, "play") {
+			s.t.Errorf("pim-ssh %s prints nothing: %s", command, talk)
+		}
+		if strings.HasPrefix(command, "play") {
+			all[command] += talk
+		}
+	}
+	return all
+}
+
+// wantSame asks again. Only the list of all events has grown.
+func (s *archiveStory) wantSame(before map[string]string) {
+	s.t.Helper()
+	for command, want := range before {
+		if got := s.answers(command)[command]; got != want && !(command == "audit list -o json" && strings.HasPrefix(got, want)) {
+			s.t.Errorf("pim-ssh %s:\n%s", command, cmp.Diff(want, got))
+		}
+	}
+}
+
+// archiveTwice drops two periods. One grant is in the first, one reaches through both to the brokers, and one is there.
+func (s *archiveStory) archiveTwice() (old, young, since string) {
+	s.want(s.dave, 0, "audit archive --drop", "nothing is old enough")
+	s.want(s.frank, 3, "audit archive", "frank is not an operator")
+	asked := s.ask("alice")
+	s.file(asked)
+	old, long := string(broker.StemOf(asked.Hash()).Grant()), s.grant("alice")
+	s.ran(old, 3)
+	s.file(s.returnOf("alice", asked))
+	first := s.fillTo(260, long)
+	s.want(s.dave, 0, "audit archive --before 2026-01", "nothing is old enough")
+	s.follow("Turn it on")
+	before := s.answers("audit grants -o json", "audit export --until "+first, "audit show "+old)
+	s.follow("Let brokers drop events")
+	s.awaitDropped(256)
+	s.wantSame(before)
+
+	second := s.fillTo(520, long)
+	s.file(s.deployment.Sign(statement.End{Head: s.deployment.Head(statement.KindEnd, "alice"), Grant: long, How: statement.Return}, "alice"))
+	since = s.fillTo(0, "")
+	young = s.grant("erin")
+	s.ran(young, 2)
+	until := " --until " + s.fillTo(0, "")
+	before = s.answers("audit list -o json", "audit list --person alice"+until, "audit grants -o json", "audit grants --no-index",
+		"audit grants -o json --host web1 --since "+first+" --until "+second, "audit export --format csv --since "+first+until,
+		"audit export --format ocsf --host web1"+until, "audit show -o json "+old, "audit show "+long, "audit show "+young,
+		"play --list "+old, "play --list "+long, "play --list "+young)
+	s.want(s.dave, 0, s.timer()+" -o json", `"events":512,…"periods":2,"added":256,"dropped":512`)
+	s.awaitDropped(512)
+	s.wantSame(before)
+	s.follow("Read it")
+	s.want(s.frank, 0, "audit verify -o json", `"events":512,…"archive":true`, `"record":"b3","sound":true,…"grants":3,`)
+	s.want(s.dave, 0, "audit archive --drop -o json", `"added":0,"dropped":512`)
+	s.want(s.frank, 0, "alerts", "dave has archived the first")
+	return old, young, since
+}
+
+func TestTheGuideToTheArchive(t *testing.T) {
+	s := newArchiveStory(t, t.TempDir())
+	old, young, since := s.archiveTwice()
+
+	s.want(s.frank, 0, "evidence -o old "+old)
+	s.want(s.frank, 0, "evidence verify old --deployment "+s.deployment.Chain.Deployment().String(), old[:9])
+	s.want(s.frank, 0, "report -o report.html")
+	if page, err := os.ReadFile(s.frank.file("report.html")); err != nil || !strings.Contains(string(page), old[:9]) {
+		t.Errorf("the report lacks %s: %v", old, err)
+	}
+	if page := s.localPage("record?person=alice&since=1d"); !strings.Contains(page, old[:9]) {
+		t.Errorf("the local page lacks %s:\n%s", old, page)
+	}
+	copied := " --dir " + filepath.Join(s.brokers["b2"].dir, "record")
+	s.want(s.frank, 0, "audit verify"+copied, "record: sound: ")
+	s.want(s.frank, 0, "audit grants"+copied, old[:9], young[:9])
+
+	move := func(from, to string) { s.must(os.Rename(filepath.Join(s.place, from), filepath.Join(s.place, to))) }
+	move("tile/entries/000.gz", "aside")
+	s.want(s.frank, 1, "audit verify", "NOT SOUND", "tile/entries/000.gz: it is missing")
+	s.want(s.frank, 1, "audit grants", "only in the archive … tile/entries/000.gz: it is missing")
+	s.want(s.dave, 1, "audit archive --drop", "tile/entries/000.gz: it is missing")
+	move("aside", "tile/entries/000.gz")
+	move("period/000002.json", "aside")
+	s.want(s.frank, 1, "audit verify", "period/000002.json: it is missing")
+	s.want(s.frank, 1, "audit verify"+copied, "period/000002.json: it is missing")
+	move("aside", "period/000002.json")
+
+	away := " --archive " + filepath.Join(s.place, "unmounted")
+	s.want(s.frank, 0, "audit export --person erin --host web1 --since "+since+away, "/bin/echo")
+	s.want(s.frank, 0, "audit show "+young+away, "verified from event 512 on")
+	for _, command := range []string{"audit list", "audit export --format csv", "audit show " + old, "play --list " + old, "report"} {
+		if out, talk, code := s.frank.run(strings.Fields(command + away)...); code != 1 || out != "" || !strings.Contains(talk, "only in the archive") {
+			t.Errorf("pim-ssh %s without the archive: exit %d\n%s%s", command, code, out, talk)
+		}
+	}
+}
+
+// start runs a command until the test ends at the latest.
+func (s *archiveStory) start(who *cliUser, words ...string) (*exec.Cmd, *bufio.Reader) {
+	cmd := exec.CommandContext(s.t.Context(), who.cli, words...)
+	cmd.Env = []string{"HOME=" + who.dir, "XDG_CONFIG_HOME=" + who.dir + "/config", "XDG_STATE_HOME=" + who.dir + "/state",
+		"XDG_RUNTIME_DIR=" + who.dir}
+	out, err := cmd.StdoutPipe()
+	s.must(err)
+	s.must(cmd.Start())
+	s.t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
+	return cmd, bufio.NewReader(out)
+}
+
+func (s *archiveStory) localPage(path string) string {
+	_, out := s.start(s.frank, "web", "--no-browser", "-o", "json")
+	line, err := out.ReadBytes('\n')
+	s.must(err)
+	var shown map[string]string
+	s.must(json.Unmarshal(line, &shown))
+	response, err := http.Get(shown["address"] + path)
+	s.must(err)
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	s.must(err)
+	return string(page)
+}
+
+func TestAnArchiveOutlivesAKillAndIsRefusedAfterAnOlderRestore(t *testing.T) {
+	s := newArchiveStory(t, t.TempDir())
+	secret, public := s.dave.ageKey()
+	s.want(s.dave, 0, "cluster backup backup --to "+public)
+	s.fillTo(260, s.grant("alice"))
+	killed, _ := s.start(s.dave, "audit", "archive")
+	s.waitFor("its first folder", func() bool { _, err := os.Stat(filepath.Join(s.place, "tile")); return err == nil })
+	s.must(killed.Process.Kill())
+	var runs sync.WaitGroup
+	for range 2 {
+		runs.Go(func() {
+			if out, talk, code := s.dave.run("audit", "archive"); code != 0 || !strings.Contains(out, "256 events in 1 period") {
+				t.Errorf("one of two runs at once: exit %d\n%s%s", code, out, talk)
+			}
+		})
+	}
+	runs.Wait()
+	s.want(s.frank, 0, "audit verify", "sound: 256 events in 1 period")
+
+	s.want(s.dave, 0, "cluster restore backup --identity "+secret+" --why fire-in-the-machine-room --despite no-newer-backup-is-left --yes -o epoch")
+	s.restoreAll(s.dave.file("epoch"), s.names...)
+	s.want(s.dave, 7, "audit archive --drop", "has another record than the brokers", "name a new, empty place")
+	s.want(s.frank, 1, "audit verify", "period/000001.json: this period is not in the record", "b1: sound: ")
+}

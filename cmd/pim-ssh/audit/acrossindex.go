@@ -1,0 +1,117 @@
+package audit
+
+import (
+	"cmp"
+	"slices"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/summary"
+)
+
+// acrossIndex joins the archive's index to that of a broker, which names only a few dropped events: those that its later
+// ones need. Where the carryover has them all, the archive is left alone.
+type acrossIndex struct {
+	record       Record
+	readsArchive bool             // once it was needed: an old grant also needs old enrolments and keys
+	kept         []carryover.Kept // nil until they were needed
+}
+
+type indexFunc func(l summary.Lookup, from uint64) ([]uint64, error)
+
+// pageSize is how many dropped events one answer names.
+const pageSize = 4096
+
+// later asks the broker, and makes sure that it has not dropped more meanwhile.
+func (x *acrossIndex) later(l summary.Lookup, from uint64) ([]uint64, error) {
+	page, err := x.record.index(l, from)
+	if err != nil {
+		return nil, err
+	}
+	size, err := x.record.dropped.size()
+	if err == nil && size != x.record.dropped.Size {
+		err = errDroppedMeanwhile
+	}
+	return page, err
+}
+
+// prepare returns the index for one lookup.
+func (x *acrossIndex) prepare(l summary.Lookup) (indexFunc, error) {
+	size := x.record.dropped.Size
+	if size == 0 {
+		return x.later, nil
+	}
+	older, err := x.named(l)
+	if err == nil && !x.readsArchive {
+		x.readsArchive, err = x.needsArchive(l, older)
+	}
+	if err == nil && x.readsArchive {
+		var more []uint64
+		more, err = x.record.dropped.eventsFor(l, older)
+		older = slices.Compact(slices.Sorted(slices.Values(append(older, more...))))
+	}
+	end := min(l.End, size) // from l.First to here every event is read
+	if l.ID != "" {
+		end = 0
+	}
+	return func(_ summary.Lookup, from uint64) (page []uint64, err error) {
+		next, _ := slices.BinarySearch(older, from)
+		for ; next < len(older) && (older[next] < l.First || from >= end || l.First >= end); next++ {
+			page = append(page, older[next])
+		}
+		for index := max(from, l.First); index < end && len(page) < pageSize; index++ {
+			page = append(page, index)
+		}
+		if len(page) == 0 {
+			return x.later(l, max(from, size))
+		}
+		return page, nil
+	}, err
+}
+
+// named returns the dropped events that the broker names.
+func (x *acrossIndex) named(l summary.Lookup) (older []uint64, err error) {
+	for from := uint64(0); ; from = older[len(older)-1] + 1 {
+		page, err := x.later(l, from)
+		end, _ := slices.BinarySearch(page, x.record.dropped.Size)
+		if older = append(older, page[:end]...); end == 0 || end < len(page) || page[end-1] < from {
+			return older, err
+		}
+	}
+}
+
+func (x *acrossIndex) needsArchive(l summary.Lookup, named []uint64) (bool, error) {
+	if l.ID == "" && l.Until != never && l.First < x.record.dropped.Size {
+		return true, nil
+	}
+	if l.ID != "" {
+		own, err := x.later(summary.Lookup{Question: summary.Question{ID: l.ID}}, x.record.dropped.Size)
+		if err != nil || len(own) == 0 {
+			return true, err
+		}
+	}
+	if len(named) > 0 && x.kept == nil {
+		from, err := x.record.Carryover()
+		if err != nil {
+			return false, err
+		}
+		x.kept = from.Kept()
+	}
+	return slices.ContainsFunc(named, func(index uint64) bool {
+		e, err := event.DecodeUnchecked(x.keptLeaf(index))
+		return err != nil || summary.Of(e).Thread() != "" // of a request or entry the carryover has only a part
+	}), nil
+}
+
+// keptLeaf returns nil unless an event is to be taken from the carryover, for which an operator has signed.
+func (x *acrossIndex) keptLeaf(index uint64) []byte {
+	if x == nil || x.readsArchive {
+		return nil
+	}
+	if at, isKept := slices.BinarySearchFunc(x.kept, index, func(k carryover.Kept, index uint64) int {
+		return cmp.Compare(k.Index, index)
+	}); isKept {
+		return x.kept[at].Leaf
+	}
+	return nil
+}

@@ -1,0 +1,198 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"sort"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive"
+	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// This file joins a record to the archive, which has the events that it lacks.
+
+// AddArchiveFlag adds --archive to a command that reads the record.
+func AddArchiveFlag(cmd *cobra.Command, env *cli.Env) {
+	cmd.Flags().StringVar(&env.Archive, "archive", "", "the archive is at this `PLACE`, a directory or s3://BUCKET/PREFIX (default: the policy's)")
+}
+
+// archivePlace returns where the archive is; "" if there is none. One that has left the policy still has its events.
+func archivePlace(c *cli.Connection) string {
+	for revision := c.Chain().Ref().Revision; revision > 0 && c.Archive == ""; revision-- {
+		if doc, _ := c.Chain().At(revision); doc.Archive != nil {
+			return doc.Archive.At
+		}
+	}
+	return c.Archive
+}
+
+func openArchive(ctx context.Context, c *cli.Connection) (*archive.Archive, error) {
+	at, err := place.Open(archivePlace(c), c.Getenv, c.Now)
+	if err != nil {
+		return nil, err
+	}
+	return archive.Open(ctx, at, c.Chain())
+}
+
+// dropped is the first events of a record, which it no longer has. Nothing is fetched until it is needed.
+type dropped struct {
+	statement.Archive // zero: the record is whole. Of a copy only Size is known.
+
+	size      func() (uint64, error)               // as it is now
+	carryover func() (*carryover.Carryover, error) // the broker's; nil for a copy
+	eventsFor func(l summary.Lookup, named []uint64) ([]uint64, error)
+}
+
+// askDropped asks a broker what it has dropped. Only an operator's statement makes that true.
+func (r *Record) askDropped(ctx context.Context, c *cli.Connection, one *api.Client) error {
+	ask := func() (statement.Archive, error) {
+		shown, err := one.Archived(ctx)
+		if err != nil || shown.Statement == nil {
+			return statement.Archive{}, err
+		}
+		return carryover.OpenStatement(*shown.Statement, c.Chain())
+	}
+	signed, err := ask()
+	if err == nil && signed.Size > r.Signed.Size {
+		err = broker.Refusef(broker.Unavailable, "", "it has dropped %d events, and has signed only %d", signed.Size, r.Signed.Size)
+	}
+	if err != nil {
+		return err
+	}
+	r.dropped.Archive = signed
+	r.dropped.size = func() (uint64, error) {
+		now, err := ask()
+		return now.Size, err
+	}
+	own, head := r.Source, r.Signed.LogHead
+	r.dropped.carryover = sync.OnceValues(func() (*carryover.Carryover, error) {
+		if signed.Size == 0 {
+			return nil, nil
+		}
+		shown, err := one.Carryover(ctx)
+		if err != nil {
+			return nil, err
+		}
+		from, err := carryover.Open(shown.Data, shown.Statement, c.Chain())
+		if err == nil && from.Size() != signed.Size {
+			return nil, errDroppedMeanwhile
+		}
+		if err == nil {
+			err = audit.Extends(own, from.Edge().LogHead, head)
+		}
+		return from, err
+	})
+	r.joinArchive(ctx, c)
+	return nil
+}
+
+var errDroppedMeanwhile = broker.Refusef(broker.Conflict, "the same command again", "the broker has dropped events meanwhile")
+
+// findDropped looks for the first bundle of a copy.
+func (r *Record) findDropped(ctx context.Context, c *cli.Connection) {
+	has := func(n int) bool {
+		_, err := r.Source(audit.TilePath(tlog.Tile{H: audit.TileHeight, L: -1, N: int64(n), W: audit.Width}))
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	var size uint64
+	if !has(0) {
+		size = uint64(sort.Search(int(r.Signed.Size/audit.Width), has)) * audit.Width
+	}
+	r.dropped.Size, r.dropped.size = size, func() (uint64, error) { return size, nil }
+	r.joinArchive(ctx, c)
+}
+
+// joinArchive makes the record's source read from the archive what the record has dropped.
+func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
+	own, d := r.Source, r.dropped
+	open := sync.OnceValues(func() (*archive.Archive, error) {
+		a, err := openArchive(ctx, c)
+		if err == nil {
+			err = a.CheckHas(d.Size)
+		}
+		return a, needsArchive(c, err)
+	})
+	source := sync.OnceValues(func() (audit.Source, error) {
+		a, err := open()
+		if err != nil {
+			return nil, err
+		}
+		return a.Source(ctx), nil
+	})
+	r.dropped.eventsFor = func(l summary.Lookup, named []uint64) ([]uint64, error) {
+		a, err := open()
+		if err != nil {
+			return nil, err
+		}
+		found, err := a.EventsFor(ctx, l, d.Size, named)
+		return found, needsArchive(c, err)
+	}
+	r.Source = func(name string) ([]byte, error) {
+		if isBundle, _ := tiles.CheckPath(name); !isBundle || !tiles.IsBefore(d.Size, name) {
+			if data, err := own(name); !errors.Is(err, fs.ErrNotExist) || !d.has(name) {
+				return data, err
+			}
+		}
+		read, err := source()
+		if err != nil {
+			return nil, err
+		}
+		data, err := read(name)
+		return data, needsArchive(c, err)
+	}
+}
+
+// has reports whether a file is of the dropped events. A broker may drop more while it is read.
+func (d dropped) has(name string) bool {
+	if _, err := tiles.CheckPath(name); err != nil || tiles.IsBefore(d.Size, name) {
+		return err == nil
+	}
+	size, _ := d.size() // then the file counts as missing
+	return tiles.IsBefore(size, name)
+}
+
+var errNeedsArchive = errors.New("this needs events that are only in the archive")
+
+// needsArchive is never of kind Missing: callers take that for an answer.
+func needsArchive(c *cli.Connection, err error) error {
+	if err == nil {
+		return nil
+	}
+	hint := "name a copy of it with --archive, or ask about a later time with --since"
+	if errors.As(err, new(archive.Damage)) {
+		hint = "pim-ssh audit verify"
+	}
+	return broker.Refusef(broker.Invalid, hint, "%w %s: %v", errNeedsArchive, archivePlace(c), err)
+}
+
+// First returns the index of the first event that the record has not dropped.
+func (r Record) First() uint64 { return r.dropped.Size }
+
+// Carryover returns what stands for the events that a record has dropped, without the archive if it can.
+func (r Record) Carryover() (*carryover.Carryover, error) {
+	if r.dropped.Size == 0 {
+		return nil, nil
+	}
+	if r.dropped.carryover == nil {
+		return nil, cli.Invalid("name the archive with --archive", "the copy %s begins at event %d, and has no carryover", r.Name, r.dropped.Size)
+	}
+	from, err := r.dropped.carryover()
+	if err != nil && cmp.Or(broker.KindOf(err), broker.Missing) == broker.Missing {
+		return nil, cli.Invalid("pim-ssh audit verify", "the carryover of %s: %v", r.Name, err)
+	}
+	return from, err
+}

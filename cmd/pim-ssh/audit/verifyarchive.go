@@ -1,0 +1,133 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+// soundPeriods is the periods of the archive that were found sound.
+type soundPeriods struct {
+	archive *archive.Archive           // nil: none was read
+	upTo    map[uint64]replay.Verified // the sum of all periods up to each one's end
+}
+
+// damagedJSON is one file of the archive that is altered, cut or missing.
+type damagedJSON struct {
+	File string `json:"file"`
+	Why  string `json:"why"`
+}
+
+// verifyArchive prints the verdict on the archive. One that cannot be reached is no fault while brokers have all events.
+func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy bool) (soundPeriods, []error) {
+	at := archivePlace(c)
+	dropped := slices.MaxFunc(all, func(a, b Record) int { return cmp.Compare(a.dropped.Size, b.dropped.Size) }).dropped.Size
+	a, err := openArchive(ctx, c)
+	var damage archive.Damage
+	if !errors.As(err, &damage) && err != nil {
+		if dropped == 0 && c.Archive == "" {
+			c.Term.Warn("the archive %s is not verified: %v; no event has been dropped", at, err)
+			return soundPeriods{}, nil
+		}
+		return soundPeriods{}, []error{cli.Invalid("name a copy of it with --archive, or verify the rest with --without-archive",
+			"cannot read the archive %s: %v", at, err)}
+	}
+	sound, sum := soundPeriods{a, map[uint64]replay.Verified{}}, replay.Verified{}
+	err = a.Verify(ctx, archive.Period{}, c.Clock(), func(p archive.Period, found replay.Verified) {
+		sum = addVerified(sum, found)
+		sound.upTo[p.Size] = sum
+	})
+	if len(damage) == 0 && err == nil {
+		err = checkBelongs(a, longest(all), isCopy)
+	}
+	var more, lacking archive.Damage
+	if !errors.As(err, &more) && err != nil {
+		return sound, []error{cli.Invalid("the same command again", "cannot read the archive %s: %v", at, err)}
+	}
+	if errors.As(a.CheckHas(dropped), &lacking) && !slices.ContainsFunc(damage, func(f *tiles.Fault) bool { return f.Where >= lacking[0].Where }) {
+		more = append(more, lacking...)
+	}
+	if damage = append(damage, more...); len(damage) == 0 {
+		warnOfUnfinished(ctx, c, a)
+	}
+	return sound, printArchiveVerdict(c, a.Newest(), sum, damage)
+}
+
+func warnOfUnfinished(ctx context.Context, c *cli.Connection, a *archive.Archive) {
+	if is, _ := a.HasUnfinished(ctx); is { // every other call to the place has worked
+		c.Term.Warn("the archive has a period without its %s: that is missing, or is still being written; brokers have its events, "+
+			"and pim-ssh audit archive writes it", archive.ManifestName(a.Newest().Number+1))
+	}
+}
+
+// checkBelongs returns Damage if the archive has another record than the brokers. A copy may be older than the archive.
+func checkBelongs(a *archive.Archive, r Record, isCopy bool) error {
+	if r.Err != nil {
+		return nil // its own verdict says so
+	}
+	err := a.CheckAgrees(r.Source, r.Signed.LogHead)
+	if errors.Is(err, audit.ErrForked) || !isCopy && r.Signed.Size < a.Newest().Size {
+		for _, p := range a.Periods() {
+			if audit.Extends(r.Source, p.LogHead, r.Signed.LogHead) != nil {
+				return archive.Damage{{Where: archive.ManifestName(p.Number), Index: tiles.NoIndex, Err: audit.ErrForked,
+					Why: "this period is not in the record of " + r.Name + ": that was restored from an older backup, or rewritten"}}
+			}
+		}
+	}
+	return nil
+}
+
+// addVerified adds the result for some events to that for those before them.
+func addVerified(before, next replay.Verified) replay.Verified {
+	next.Events, next.Statements, next.Grants = next.Events+before.Events, next.Statements+before.Statements, next.Grants+before.Grants
+	next.Refused, next.ByPasskey = next.Refused+before.Refused, next.ByPasskey+before.ByPasskey
+	return replay.Verified{Counts: next.Counts, Complaints: slices.Concat(before.Complaints, next.Complaints),
+		Epoch: next.Epoch, Epochs: next.Epochs}
+}
+
+func printArchiveVerdict(c *cli.Connection, newest archive.Period, sum replay.Verified, damage archive.Damage) (problems []error) {
+	v := verdictJSON{Record: archivePlace(c), IsArchive: true, Sound: len(damage) == 0, Events: newest.Size, Root: newest.Root}
+	v.count(sum)
+	for _, fault := range damage {
+		v.Damaged = append(v.Damaged, damagedJSON{fault.Where, fault.Why})
+		problems = append(problems, cli.Invalid("put these files back from a copy of the archive, and tell the stewards",
+			"the archive %s: %v", v.Record, fault))
+	}
+	if len(damage) > 0 {
+		v.blame(damage[0])
+	}
+	switch {
+	case c.JSON():
+		problems = append(problems, c.Term.JSON(v))
+	case v.Sound:
+		c.Term.Result("%s: sound: %d events in %s", v.Record, v.Events, cli.Count(newest.Number, "period"))
+	default:
+		c.Term.Result("%s: NOT SOUND", v.Record)
+	}
+	return problems
+}
+
+// before returns where the verification of a record begins, and the result for the events before that. The result is
+// zero if they are not verified.
+func (s soundPeriods) before(ctx context.Context, r Record) (*carryover.Carryover, replay.Verified, error) {
+	if s.archive != nil && s.archive.CheckHas(r.dropped.Size) == nil {
+		p := s.archive.Within(r.dropped.Size)
+		if sum, isSound := s.upTo[p.Size]; isSound && !errors.Is(audit.Extends(r.Source, p.LogHead, r.Signed.LogHead), audit.ErrForked) {
+			if r.dropped.carryover != nil && p.Size == r.dropped.Size && p.Statement(r.dropped.Head) != r.dropped.Archive {
+				return nil, sum, errors.New("the broker holds another carryover than follows from the archived events")
+			}
+			from, err := s.archive.Carryover(ctx, p)
+			return from, sum, err
+		}
+	}
+	from, err := r.Carryover()
+	return from, replay.Verified{}, err
+}
