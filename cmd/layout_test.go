@@ -60,7 +60,7 @@ var dependencies = map[string]string{
 	"golang.org/x/mod": "sumdb's tlog and note: the Merkle tree and signed notes that Go's own " +
 		"checksum database trusts; newest, past GO-2026-6179",
 	"golang.org/x/oauth2": "the code flow with PKCE, in the CLI alone",
-	"golang.org/x/sync":   "errgroup stops all parts of a daemon when one fails",
+	"golang.org/x/sync":   "errgroup stops all parts of a daemon when one fails; semaphore queues batches by size",
 	"golang.org/x/sys":    "pidfd and peer credentials",
 	"golang.org/x/term":   "passphrases and terminal width",
 	"golang.org/x/time":   "the token bucket of each key's statements; it refills twice when time goes back, so callers prevent that",

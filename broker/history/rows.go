@@ -42,7 +42,12 @@ func (h *History) End() (end Position) {
 }
 
 // Rows returns some of the events and alerts after a position, in order; none at the end.
-func (h *History) Rows(after Position) ([]Row, error) {
+func (h *History) Rows(after Position) ([]Row, error) { return h.rows(after, true) }
+
+// WholeRows is Rows with one row for each batch, for a reader who wants no reports.
+func (h *History) WholeRows(after Position) ([]Row, error) { return h.rows(after, false) }
+
+func (h *History) rows(after Position, expand bool) ([]Row, error) {
 	end := min(h.End().Events, after.Events+batchSize)
 	if end < after.Events || end == 0 {
 		return nil, nil
@@ -52,6 +57,10 @@ func (h *History) Rows(after Position) ([]Row, error) {
 		row, err := h.row(index)
 		if err != nil {
 			return nil, err
+		}
+		if !expand {
+			rows = append(rows, Row{row, Position{Events: index + 1}})
+			continue
 		}
 		for one := range row.Each {
 			if within := (Position{Events: index, Reports: one.Place()}); one.Place() == 0 || one.Place() == row.Count() {

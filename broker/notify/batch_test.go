@@ -2,7 +2,9 @@ package notify
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
@@ -35,4 +37,20 @@ func TestAFeedGoesOnInTheMiddleOfABatch(t *testing.T) {
 			t.Errorf("the feed stopped %d times within a batch, or its last row names nobody", within)
 		}
 	})
+}
+
+func TestAnAddressGetsTheReportsInABatchOnlyIfItWantsAll(t *testing.T) {
+	for topic, want := range map[string]int{everything: 3, requests: 0} {
+		q := newTestFeed(t, Feed{}, 0)
+		q.topics, q.giveUp = []string{topic}, time.Hour
+		g := q.log.Ask("alice", "root", "db1", "", "work")
+		q.log.Open(g, "bob")
+		ran := statement.Report{What: statement.CommandRan, Grant: string(g.ID), Account: "root", Command: "id", At: q.log.Now}
+		q.log.Report("db1", brokertest.Batch(ran, ran, ran))
+		end := q.drain()
+		got := slices.DeleteFunc(q.mock.rows, func(row stored) bool { return row.Kind != "HostReported" })
+		if len(got) != want || end.Events != uint64(len(q.log.Events)) {
+			t.Errorf("%s: %d reports, want %d; %+v", topic, len(got), want, end)
+		}
+	}
 }

@@ -148,8 +148,12 @@ func (q *queue) fill() {
 		q.fillCritical(since)
 		q.dropDecided()
 	}
+	rowsAfter := q.History.WholeRows
+	if slices.Contains(q.topics, everything) { // no other topic has reports
+		rowsAfter = q.History.Rows
+	}
 	for len(q.waiting) < maxWaiting {
-		rows, _ := q.History.Rows(q.read) // a log that cannot be read stops the broker
+		rows, _ := rowsAfter(q.read) // a log that cannot be read stops the broker
 		if len(rows) == 0 {
 			q.fillFallbacks()
 			return

@@ -141,6 +141,7 @@ type Server struct {
 	policies     policyLog
 	blocks       blockLog
 	pieces       *pieces.Cluster
+	batches      *batchGate
 	putting      puttingSlots
 	hostsPerPage int
 	frameTimeout time.Duration // how long a reader of a stream may take for one frame
@@ -155,6 +156,7 @@ func New(config Config) *Server {
 		random: config.Random, log: config.Log, mux: http.NewServeMux(), filing: make(chan struct{}, maxFiling),
 		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
+		batches:    newBatchGate(),
 		endKeys:    rateLimiter{keepAll: true},
 		refusals:   rateLimiter{keepAll: true, burst: refusalBurst, refill: refusalRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},

@@ -27,6 +27,14 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if err != nil {
 		return nil, err
 	}
+	isBatch := looksLikeBatch(body)
+	if isBatch {
+		closeBatch, err := s.openBatch(r)
+		if err != nil {
+			return nil, err
+		}
+		defer closeBatch()
+	}
 	slots, shares, source := s.filing, &s.filingFrom, s.source(r)
 	if len(body) > api.MaxStatementBody {
 		slots, shares = s.large, &s.largeFrom
@@ -56,7 +64,9 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 		return nil, broker.Refusef(broker.Denied, "pim-brokerd restore FILE, on each broker",
 			"a restore cannot be sent to a running broker")
 	}
-	if command.Kind == fsm.ReportHost { // all hosts report one revocation at once, and people must not wait behind them
+	if isBatch {
+		release() // it has a slot of the gate
+	} else if command.Kind == fsm.ReportHost { // all hosts report one revocation at once, and people must not wait behind them
 		release()
 		releaseReport, err := s.takeShared(r.Context(), s.reporting, &s.reportsFrom, source)
 		if err != nil {
@@ -67,6 +77,11 @@ func (s *Server) statements(w http.ResponseWriter, r *http.Request) (any, error)
 	if passed, err := s.forward(w, r, body); passed || err != nil {
 		return nil, err
 	}
+	leave, err := s.batches.enter(r.Context(), command.Kind, isBatch, len(body))
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	outcome, err := s.propose(r.Context(), proof, command, source)
 	if err != nil {
 		return nil, err

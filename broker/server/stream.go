@@ -87,7 +87,11 @@ func (r *eventCache) decode(index uint64, leaf []byte) (event.Event, error) {
 	if known != nil && at == index {
 		return known, nil
 	}
-	event, err := event.Decode(leaf)
+	decode := event.Decode
+	if event.MayBeKind(leaf[:min(len(leaf), 128)], "HostReported") { // most of the log, and this broker has checked it
+		decode = event.DecodeUnchecked
+	}
+	event, err := decode(leaf)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,13 @@ import (
 type verifiedProofs struct {
 	mu           sync.Mutex
 	newer, older map[Hash]verifiedProof
+	batches      []rememberedBatch // the newest last
+}
+
+// rememberedBatch is the body of a large batch. A broker needs it several times within a moment, and then never again.
+type rememberedBatch struct {
+	hash Hash
+	body Report
 }
 
 type verifiedProof struct {
@@ -23,6 +30,7 @@ type verifiedProof struct {
 const (
 	generationSize = 4096    // proofs
 	maxRemembered  = 2 << 10 // bytes of a payload whose body is kept
+	maxBatches     = 128     // larger ones whose bodies are kept too
 )
 
 var (
@@ -49,6 +57,11 @@ func (v *verifiedProofs) get(p Proof) (Opened, bool) {
 	if !found {
 		known, found = v.older[hash]
 	}
+	if found && known.body == nil {
+		if i := slices.IndexFunc(v.batches, func(b rememberedBatch) bool { return b.hash == hash }); i >= 0 {
+			known.body = v.batches[i].body
+		}
+	}
 	v.mu.Unlock()
 	if !found || known.signatures != hashOfSignatures(p) {
 		return Opened{}, false
@@ -61,11 +74,17 @@ func (v *verifiedProofs) put(o Opened, p Proof) {
 		return
 	}
 	known := verifiedProof{signatures: hashOfSignatures(p), signers: slices.Clone(o.Signers)}
-	if len(p.Payload) <= maxRemembered {
+	var batch Report
+	if r, _ := o.Body.(Report); len(p.Payload) <= maxRemembered {
 		known.body = copyOf(o.Body)
+	} else if r.What == ReportsBatched {
+		batch = copyOfReport(r)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if batch.What == ReportsBatched {
+		v.batches = append(slices.Delete(v.batches, 0, max(0, len(v.batches)+1-maxBatches)), rememberedBatch{o.Hash, batch})
+	}
 	if v.newer == nil || len(v.newer) >= generationSize {
 		v.newer, v.older = map[Hash]verifiedProof{}, v.newer
 	}
@@ -83,12 +102,26 @@ func copyOf(b Body) Body {
 		return b
 	case Report:
 		if b.Items == nil && b.HostKeys == nil && b.Asked == nil {
-			return b
+			return copyOfReport(b)
 		}
 	case Certificate, End, Session:
 		return b
 	}
 	return nil
+}
+
+// copyOfReport is copyOf for a report without items, keys and request.
+func copyOfReport(r Report) Report {
+	if r.Anchor != nil {
+		r.Anchor = new(*r.Anchor)
+	}
+	r.Batch = slices.Clone(r.Batch)
+	for i, one := range r.Batch {
+		if one.Anchor != nil {
+			r.Batch[i].Anchor = new(*one.Anchor)
+		}
+	}
+	return r
 }
 
 // Remembered returns the body of a proof that Open has verified lately, or nil. It saves decoding it again.

@@ -3,6 +3,8 @@ package statement_test
 import (
 	"bytes"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 
 	"pim-ssh/broker/statement"
@@ -49,5 +51,30 @@ func TestAStatementIsVerifiedOnceAndOpensAlike(t *testing.T) {
 		if _, err := statement.Open(p); err == nil || statement.Remembered(p) != nil {
 			t.Errorf("%s opens with an altered signature", kind)
 		}
+	}
+}
+
+func TestALargeBatchIsRememberedAndSharesNothing(t *testing.T) {
+	var batch statement.Report
+	for _, body := range bodies(t) {
+		if r, is := body.(statement.Report); is {
+			batch = statement.Report{Head: r.Head, Sequence: 1, What: statement.ReportsBatched, Service: "pim-hostd", At: r.At,
+				Grant: "g-" + strings.Repeat("a", 26)}
+		}
+	}
+	batch.Batch = slices.Repeat([]statement.Routine{{What: statement.SessionRecorded, Session: "s-1", Service: "sudo",
+		Account: "root", At: batch.At, Anchor: &statement.Anchor{ID: statement.RecordingID(batch.Grant[2:])}}}, 100)
+	p := sign(t, batch, signtest.Ed25519("host"))
+	for range 3 {
+		o, err := statement.Open(p)
+		if err != nil || !reflect.DeepEqual(o.Body, batch) || !reflect.DeepEqual(statement.Remembered(p), batch) {
+			t.Fatalf("it opens as another batch, or is not remembered: %v", err)
+		}
+		opened := o.Body.(statement.Report)
+		opened.Batch[0].Anchor.Gaps++
+		clear(opened.Batch)
+	}
+	if p.Signatures[0][len(p.Signatures[0])-9] ^= 1; statement.Remembered(p) != nil {
+		t.Error("it is remembered with an altered signature")
 	}
 }
