@@ -52,6 +52,7 @@ type host struct {
 	// Only steps use these.
 	lastEnded statement.Hash
 	sequence  uint64
+	signed    []statement.Proof // reports that wait to be sent
 }
 
 func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, error) {
@@ -191,9 +192,7 @@ func (h *host) reportEnd() {
 	exitIf(err)
 	now := brokertest.Now()
 	h.sequence++
-	proof, err := statement.Sign(statement.Report{
-		Head: statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: h.chain.Deployment(),
-			Policy: h.chain.Ref(), Host: h.Name, Created: now, NotAfter: now + 3600, Nonce: brokertest.Nonce()},
+	proof, err := statement.Sign(statement.Report{Head: h.head(),
 		Sequence: h.sequence, What: statement.GrantEnded, Grant: string(broker.StemOf(h.lastEnded).Grant()),
 		Service: "pim-hostd", At: now, Why: "revoked"}, signer)
 	exitIf(err)

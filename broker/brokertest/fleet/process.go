@@ -85,6 +85,8 @@ func take(s step, hosts []*host) (cost Cost) {
 			go h.follow()
 		case stepReport:
 			reporting.Go(h.reportEnd)
+		default:
+			reporting.Go(func() { h.takeRunStep(s) })
 		}
 	}
 	reporting.Wait()

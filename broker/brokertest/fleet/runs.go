@@ -1,0 +1,103 @@
+package fleet
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+)
+
+// The steps of sudo runs. The first is followed by the fields of a Playbook.
+const (
+	stepRun  step = "run"
+	stepSend step = "send"
+)
+
+// Playbook is sudo runs under one grant, like those of Ansible.
+type Playbook struct {
+	Grant    broker.GrantID
+	Runs     int // on each host
+	PerBatch int // reports, if so many fit; with 1 each is sent alone
+}
+
+// Run has each host sign the reports of a playbook, three for a run. That is work for the host's own processor.
+func (f *Fleet) Run(p Playbook) Cost {
+	return f.do(step(fmt.Sprint(stepRun, " ", p.Grant, " ", p.Runs, " ", p.PerBatch)))
+}
+
+// SendRuns has all hosts send those reports at once, each in its order. It returns when brokers have taken all.
+func (f *Fleet) SendRuns() Cost { return f.do(stepSend) }
+
+// takeRunStep takes a step if it is one of sudo runs.
+func (h *host) takeRunStep(s step) {
+	switch words := strings.Fields(string(s)); step(words[0]) {
+	case stepRun:
+		runs, _ := strconv.Atoi(words[2]) // Run wrote both
+		perBatch, _ := strconv.Atoi(words[3])
+		for some := range slices.Chunk(reportsOfRuns(broker.GrantID(words[1]), runs), perBatch) {
+			h.sign(some)
+		}
+	case stepSend:
+		for _, proof := range h.signed {
+			h.retry(func() error {
+				_, err := h.client.Submit(context.Background(), proof)
+				return err
+			})
+		}
+		h.signed = nil
+	}
+}
+
+// reportsOfRuns returns the reports of runs that came two a second and have just ended.
+func reportsOfRuns(grant broker.GrantID, runs int) (reports []statement.Report) {
+	modules := []string{"command", "stat", "copy", "file", "apt", "systemd", "lineinfile"}
+	began, session := brokertest.Now()-statement.Time(runs/2), rand.N(100_000)
+	for i := range runs {
+		marker := make([]byte, 32)
+		for j := range marker {
+			marker[j] = 'a' + rand.N[byte](26)
+		}
+		r := statement.Report{Grant: string(grant), Session: fmt.Sprint("s-", session+i), Service: "sudo", Account: "root",
+			At: began + statement.Time(i/2)}
+		opened, ran, closed := r, r, r
+		opened.What, ran.What, closed.What = statement.SessionOpened, statement.CommandRan, statement.SessionClosed
+		ran.Command = fmt.Sprintf("/bin/sh -c 'echo BECOME-SUCCESS-%s ; /usr/bin/python3 "+
+			"/home/alice/.ansible/tmp/ansible-tmp-%d.%07d-%d-%d/AnsiballZ_%s.py'",
+			marker, int64(r.At), rand.N(10_000_000), 10_000+rand.N(90_000), rand.N(1<<48), modules[i%len(modules)])
+		reports = append(reports, opened, ran, closed)
+	}
+	return reports
+}
+
+// sign signs reports as one statement. Like the agent, it halves a batch that is too large.
+func (h *host) sign(reports []statement.Report) {
+	signer, err := ssh.NewSignerFromSigner(h.Identity)
+	exitIf(err)
+	r := reports[0]
+	if len(reports) > 1 {
+		r = brokertest.Batch(reports...)
+	}
+	r.Head, r.Sequence = h.head(), h.sequence+1
+	proof, err := statement.Sign(r, signer)
+	if half := len(reports) / 2; err != nil && half > 0 {
+		h.sign(reports[:half])
+		h.sign(reports[half:])
+		return
+	}
+	exitIf(err)
+	h.sequence, h.signed = r.Sequence, append(h.signed, proof)
+}
+
+func (h *host) head() statement.Head {
+	now := brokertest.Now()
+	return statement.Head{V: statement.Version, Kind: statement.KindReport, Deployment: h.chain.Deployment(),
+		Policy: h.chain.Ref(), Host: h.Name, Created: now, NotAfter: now + 3600, Nonce: brokertest.Nonce()}
+}

@@ -1,0 +1,171 @@
+package main
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/fleet"
+	"pim-ssh/broker/statement"
+)
+
+// playbookFleet is three brokers with many people, and hosts that hold their streams open and have one grant.
+type playbookFleet struct {
+	*load
+	hosts *fleet.Fleet
+	size  int
+	grant broker.GrantID
+}
+
+func newPlaybookFleet(t testing.TB, size int) *playbookFleet {
+	r, enrolled := newFleetCluster(t, size)
+	d := r.deployment
+	revision := d.SignPolicy(d.NextPolicy(brokertest.WithLoadPeople), "dave")
+	_, err := r.submit(r.as(""), revision)
+	r.must(err)
+	d.AdoptPolicy(revision)
+	d.AddLoadKeys()
+	p := &playbookFleet{load: &load{testCluster: r, granted: make(chan heldGrant, 1<<16)}, size: size,
+		hosts: fleet.Start(t, fleet.Config{Chain: d.Chain.Proofs()}, enrolled)}
+	p.hosts.Connect()
+	p.grant, _ = r.openByLabel(p.hosts)
+	return p
+}
+
+// activationsDuring times about five activations a second, at least one, until do returns.
+func (p *playbookFleet) activationsDuring(do func()) (timed round) {
+	ctx, stop := context.WithCancel(p.t.Context())
+	defer stop()
+	client, start, ended := p.at(p.leader(), ""), time.Now(), make(chan error, 1)
+	go func() {
+		var err error
+		for ; err == nil && (ctx.Err() == nil || len(timed.took) == 0); pause(ctx, 200*time.Millisecond) {
+			begun := time.Now()
+			err = p.activate(client)
+			timed.took = append(timed.took, time.Since(begun))
+		}
+		ended <- err
+	}()
+	do()
+	whole := time.Since(start)
+	stop()
+	p.must(<-ended)
+	return round{slices.Sorted(slices.Values(timed.took)), whole}
+}
+
+// diskOf returns the bytes that are allocated to a broker's directory. A file with several names counts once.
+func (r *testCluster) diskOf(name statement.BrokerName) (all float64, byName map[string]float64) {
+	seen, dir := map[uint64]bool{}, r.brokers[name].dir
+	byName = map[string]float64{}
+	tops, err := os.ReadDir(dir)
+	r.must(err)
+	for _, top := range tops {
+		_ = filepath.WalkDir(filepath.Join(dir, top.Name()), func(path string, _ fs.DirEntry, _ error) error {
+			var stat syscall.Stat_t
+			if syscall.Lstat(path, &stat) == nil && !seen[stat.Ino] { // the broker deletes files meanwhile
+				seen[stat.Ino], all = true, all+float64(stat.Blocks*512)
+				byName[top.Name()] += float64(stat.Blocks * 512)
+			}
+			return nil
+		})
+	}
+	return all, byName
+}
+
+// awaitRecord returns when every broker has signed a checkpoint of all that is committed now.
+func (r *testCluster) awaitRecord() {
+	client := r.as("")
+	last, err := r.submit(client, r.ask("erin"))
+	r.must(err)
+	for _, name := range r.names {
+		source := r.at(name, "frank").Record(r.t.Context())
+		r.waitFor("the checkpoint of "+string(name), func() bool {
+			text, _ := source(audit.PathCheckpoint)
+			signed, err := audit.Open(text, r.deployment.Chain.Deployment(), r.deployment.Chain.Current().LogKeys())
+			return err == nil && signed.Size > last.Index
+		})
+	}
+}
+
+// play has each host report so many runs, and returns the figures by their units.
+func (p *playbookFleet) play(runs, perBatch int) map[string]float64 {
+	p.hosts.Run(fleet.Playbook{Grant: p.grant, Runs: runs, PerBatch: perBatch})
+	leader, all := p.leader(), float64(runs*p.size)
+	idle := p.activationsDuring(func() { pause(p.t.Context(), min(3*time.Second, time.Duration(all)*time.Millisecond)) })
+	p.awaitRecord()
+	diskBefore, partsBefore := p.diskOf(leader)
+	cpuBefore := p.cpu()
+	var cost fleet.Cost
+	p.toggleProfiles()
+	busy := p.activationsDuring(func() {
+		cost = p.hosts.SendRuns()
+		p.awaitRecord()
+	})
+	p.toggleProfiles()
+	cpu := p.cpu() - cpuBefore
+	disk, parts := p.diskOf(leader)
+	for name, size := range parts {
+		if grown := (size - partsBefore[name]) / all; grown >= 1 {
+			p.t.Logf("%s: %.0f bytes a run", name, grown)
+		}
+	}
+	_, most := memory(p.t, p.brokers[leader].cmd.Process.Pid)
+	return map[string]float64{"on-record-s": busy.whole.Seconds(), "meanwhile-p50-ms": busy.ms(50),
+		"meanwhile-p99-ms": busy.ms(99), "idle-p50-ms": idle.ms(50), "bytes-per-run": (disk - diskBefore) / all,
+		"cpu-ms-per-run": cpu / all, "hosts-cpu-s": cost.CPU.Seconds(), "attempts": float64(cost.Attempts),
+		"leader-MB": float64(most), "ed25519-ms": brokertest.SignAndVerifyMS()}
+}
+
+// wantRuns wants an auditor to find so many sudo runs of the grant on one host.
+func (p *playbookFleet) wantRuns(runs int) {
+	var found struct {
+		SudoRuns int `json:"sudo_runs"`
+	}
+	out := p.person("frank").mustRun(0, "audit", "grants", "--person", "alice", "--host", "w00001", "-o", "json")
+	if err := json.Unmarshal([]byte(out), &found); err != nil || found.SudoRuns != runs {
+		p.t.Errorf("%d sudo runs on record, want %d: %v", found.SudoRuns, runs, err)
+	}
+}
+
+func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
+	size := 40
+	if testing.Short() {
+		size = 3
+	}
+	p := newPlaybookFleet(t, size)
+	p.play(200, statement.MaxBatch)
+	p.wantRuns(200)
+	shown := p.person("alice").mustRun(0, "show", string(p.grant))
+	if n := strings.Count(shown, "BECOME-SUCCESS-"); n != size*200 {
+		t.Errorf("show has %d runs", n)
+	}
+	p.person("frank").mustRun(0, "audit", "verify")
+}
+
+// BenchmarkPlaybook has three brokers, and simulated hosts in a process of their own, all on this machine.
+func BenchmarkPlaybook(b *testing.B) {
+	run := func(name string, hosts, runs, perBatch int) {
+		b.Run(name, func(b *testing.B) {
+			if n, err := strconv.Atoi(os.Getenv("PIM_HOSTS")); err == nil { // for a short profile
+				hosts = n
+			}
+			for unit, value := range newPlaybookFleet(b, hosts).play(runs, perBatch) {
+				b.ReportMetric(value, unit)
+			}
+		})
+	}
+	run("batches", 1000, 200, statement.MaxBatch)
+	run("alone", 100, 100, 1)
+}
