@@ -82,7 +82,7 @@ test: deps ## the tests, with a short slice of the random ones (test-more and so
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	.ci/suite "$(UNIT_TESTS)" "-tags lab $(LAB_TESTS) -skip ^Test($(MORE))$$ ./packaging/lab/..."
 test-more: deps ## what CI runs beside make test: what was released, the race detector, and the longer tests on machines
-	@.ci/deps libsasl2-modules $(BROWSER_PACKAGES)
+	@.ci/deps libsasl2-modules strace $(BROWSER_PACKAGES)
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/suite "-short -vet=off ./packaging/released" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \

@@ -1,17 +1,11 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,7 +16,6 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
-	"pim-ssh/broker/server"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/storage"
 )
@@ -142,64 +135,4 @@ func TestRaftKeepsFewerEntriesWhileTheyAreLarge(t *testing.T) {
 			t.Errorf("entries of %d bytes: %+v", size, got)
 		}
 	}
-}
-
-// BenchmarkDiskOfASudoRun files 200 000 runs in batches of 100, within half a minute if it can, and measures how the
-// directory of a broker and its record has grown. The floor is the bytes that the hosts signed.
-func BenchmarkDiskOfASudoRun(b *testing.B) {
-	const batches, runs = 2000, 100
-	for b.Loop() {
-		world := brokertest.New(b, nil)
-		config := Config{Name: "b1", Dir: b.TempDir(), Log: b.Output(), Now: brokertest.Now}
-		if err := storage.Bootstrap(config.StorageOptions(), world.Chain.Proofs()); err != nil {
-			b.Fatal(err)
-		}
-		node := opened(b, config)
-		record := &server.Publisher{Dir: filepath.Join(config.Dir, "record"), Key: world.LogKey, Events: node,
-			Bundles: node, Log: slog.New(slog.NewTextHandler(b.Output(), nil))}
-		ctx, stop := context.WithCancel(b.Context())
-		var publishing sync.WaitGroup
-		publishing.Go(func() { record.Run(ctx) })
-		host := enrolBusyHost(b, world, node)
-		before, signed, pace := allocated(b, config.Dir), 0, time.NewTicker(time.Minute/2/batches)
-		for range batches {
-			<-pace.C
-			batch := host.batch(runs)
-			signed += len(batch.Payload)
-			host.file(node, batch)
-		}
-		poll(b, "all is sealed and published", func() bool {
-			_, err := record.Read(fmt.Sprintf("tile/0/%03d.p/%d", node.Held()/audit.Width, node.Held()%audit.Width))
-			return err == nil && !node.machine.log.NeedsCompaction()
-		})
-		stop()
-		publishing.Wait()
-		grown, each := int64(0), map[string]int64{}
-		for part, bytes := range allocated(b, config.Dir) {
-			grown, each[part] = grown+bytes-before[part], (bytes-before[part])/(batches*runs)
-		}
-		b.Log("bytes a run:", each)
-		b.ReportMetric(float64(grown)/(batches*runs), "bytes")
-		b.ReportMetric(float64(signed)/(batches*runs), "signed-bytes")
-		if err := node.Close(); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-// allocated returns the bytes of the blocks that each part of a directory has. A file with two names counts once.
-func allocated(t testing.TB, dir string) map[string]int64 {
-	parts, seen := map[string]int64{}, map[uint64]bool{}
-	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, _ error) error {
-		var at syscall.Stat_t
-		if syscall.Stat(filepath.Join(dir, name), &at) == nil && !seen[at.Ino] { // it may be replaced meanwhile
-			part, _, _ := strings.Cut(name, "/")
-			parts[part], seen[at.Ino] = parts[part]+at.Blocks*512, true
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return parts
 }

@@ -72,7 +72,7 @@ func aged(t testing.TB, events uint64) agedBroker {
 	}
 	for log.Len() < events {
 		var batch [][]byte
-		for len(batch) < 2000 && log.Len()+uint64(len(batch)) < events {
+		for len(batch) < 1000 && log.Len()+uint64(len(batch)) < events {
 			next := *filler
 			next.Index, next.At = state.Index(), state.Now()
 			fsm.Evolve(state, &next)
@@ -81,6 +81,9 @@ func aged(t testing.TB, events uint64) agedBroker {
 			batch = append(batch, leaf)
 		}
 		must(log.Append(log.Len(), batch))
+		for log.NeedsCompaction() {
+			must(log.Compact())
+		}
 	}
 	must(log.Close())
 	must(snapshotOf(dir, state, last))

@@ -168,11 +168,14 @@ func (r *Run) killAll(_ context.Context, d *dice) {
 func (r *Run) dieAtPoint(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	points := []cluster.Point{cluster.PointLog, cluster.PointLog, cluster.PointVote, cluster.PointEvents,
-		cluster.PointEvents, cluster.PointSnapshot}
+		cluster.PointEvents, cluster.PointSnapshot, cluster.PointSeal}
 	p := death{at: points[d.IntN(len(points))], when: []moment{before, within, after}[d.IntN(3)], skip: d.IntN(6),
 		silent: d.IntN(3) == 0}
 	if p.at == cluster.PointVote || p.at == cluster.PointSnapshot {
 		p.skip = 0
+	}
+	if p.at == cluster.PointSeal { // a bundle takes three steps; TestMigrationLosesNothing kills inside them
+		p.skip, p.when = p.skip%3, []moment{before, after}[d.IntN(2)]
 	}
 	r.note("%s is to die %s %q, %d later", b.Name, p.when, p.at, p.skip)
 	b.dieAt(p)

@@ -50,17 +50,12 @@ func (l *EventLog) compactStep() error {
 	if isDone, err := l.removeArchived(); err != nil || !isDone {
 		return err
 	}
-	from, err := l.firstKey(bucketEvents, l.tail)
-	if err != nil {
-		return err
-	}
 	if l.tail+audit.Width <= l.Len() {
-		// On a full disk, what was sealed so far makes room in events.db.
-		if err := l.sealNext(); !isFull(err) || from == l.tail {
-			return err
-		}
+		return l.sealNext() // all of them first, so that a rewrite has little to copy
 	}
-	switch {
+	switch from, err := l.firstKey(bucketEvents, l.tail); {
+	case err != nil:
+		return err
 	case from == l.tail:
 		l.isCompact.Store(true)
 		return nil
@@ -191,17 +186,33 @@ func (l *EventLog) replaceDatabase(dir *os.File) error {
 
 // copyTo makes a database with what the log needs, and with its reserve.
 func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
-	if freeBytes(l.dir) < reserveBytes+floorBytes {
-		return nil, errNoRoom
+	needed := uint64(reserveBytes + floorBytes)
+	err := l.view(func(tx *bbolt.Tx) error {
+		return l.eachNeeded(tx, func(_, k, value []byte) error {
+			needed += uint64(len(k) + len(value))
+			return nil
+		})
+	})
+	if err == nil && freeBytes(l.dir) < needed {
+		err = errNoRoom
+	}
+	if err != nil {
+		return nil, err
 	}
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: openTimeout})
 	if err != nil {
 		return nil, err
 	}
-	from := map[string][]byte{string(bucketEvents): key(l.tail), string(bucketSums): key(l.tail - 1)}
 	err = l.view(func(old *bbolt.Tx) error {
 		return db.Update(func(tx *bbolt.Tx) error {
-			return old.ForEach(func(name []byte, b *bbolt.Bucket) error { return copyBucket(tx, name, b, from[string(name)]) })
+			return errors.Join(makeBuckets(tx), l.eachNeeded(old, func(bucket, k, value []byte) error {
+				b, err := tx.CreateBucketIfNotExists(bucket)
+				if err != nil {
+					return err
+				}
+				b.FillPercent = 1
+				return b.Put(k, value)
+			}))
 		})
 	})
 	if err == nil {
@@ -213,15 +224,14 @@ func (l *EventLog) copyTo(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-func copyBucket(tx *bbolt.Tx, name []byte, old *bbolt.Bucket, from []byte) error {
-	b, err := tx.CreateBucket(name)
-	if err != nil {
+// eachNeeded calls take with everything in events.db that prune would leave.
+func (l *EventLog) eachNeeded(tx *bbolt.Tx, take func(bucket, key, value []byte) error) error {
+	from := map[string][]byte{string(bucketEvents): key(l.tail), string(bucketSums): key(l.tail - 1)}
+	return tx.ForEach(func(name []byte, b *bbolt.Bucket) (err error) {
+		at := b.Cursor()
+		for k, value := at.Seek(from[string(name)]); k != nil && err == nil; k, value = at.Next() {
+			err = take(name, k, value)
+		}
 		return err
-	}
-	b.FillPercent = 1
-	at := old.Cursor()
-	for k, value := at.Seek(from); k != nil && err == nil; k, value = at.Next() {
-		err = b.Put(k, value)
-	}
-	return err
+	})
 }

@@ -224,7 +224,7 @@ func (l *EventLog) noting(err error) error {
 // checked reads at most limit events from the disk.
 func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error) {
 	for end := min(index+uint64(limit), l.Len()); index < end; {
-		some, err := l.piece(index, min(end, index-index%readPiece+readPiece))
+		some, err := l.piece(index, end)
 		if err != nil {
 			return nil, err
 		}
@@ -233,21 +233,22 @@ func (l *EventLog) checked(index uint64, limit int) (events [][]byte, err error)
 	return events, nil
 }
 
-// piece reads the events from index to end, which are of one bundle.
+// piece reads some of the events from index to end: those of one bundle, and of whole members.
 func (l *EventLog) piece(index, end uint64) ([][]byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
+	atLeast := min(end, index-index%readPiece+readPiece)
 	switch {
 	case index < l.archived.Size:
 		return nil, errArchived(index)
 	case index < l.tail:
-		read, err := l.readSealed(index, end)
+		read, err := l.readSealed(index, atLeast)
 		if err != nil {
 			return nil, err
 		}
-		return read.events[index-read.first : end-read.first], nil
+		return read.events[index-read.first : min(end-read.first, uint64(len(read.events)))], nil
 	}
-	events, _, err := l.readTail(index, end)
+	events, _, err := l.readTail(index, atLeast)
 	return events, err
 }
 

@@ -6,13 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/forecast"
 )
 
 // The brokers share 64 MiB, of which their reserves take over a third. By b2's sample all of that came in one day.
 func TestOperatorsHearOfAFillingDiskWhileRequestsAreStillTaken(t *testing.T) {
-	r := newTestClusterIn(t, partition(t, `mount -t tmpfs -o size=64m none "$AT"`), os.Args[0])
+	r := newTestClusterIn(t, brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), os.Args[0])
 	for _, name := range r.names {
 		r.kill(name)
 	}

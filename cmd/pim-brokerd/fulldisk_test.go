@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,54 +19,6 @@ import (
 	"pim-ssh/broker/statement/signtest"
 )
 
-// partition mounts 64 MiB where only this test sees them, and returns the directory: it is gone with the process that
-// mounted it, which dies with the test.
-func partition(t *testing.T, mount string) string {
-	t.Helper()
-	at := t.TempDir()
-	flags := "-m"
-	if os.Geteuid() != 0 {
-		flags = "-Urm"
-	}
-	holder := exec.Command("unshare", flags, "sh", "-ec", mount+`; echo mounted; exec sleep 600`)
-	holder.Env = append(os.Environ(), "AT="+at, "IMAGE="+filepath.Join(t.TempDir(), "image"))
-	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	holder.Stderr = os.Stderr
-	out, err := holder.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := holder.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		holder.Process.Kill()
-		holder.Wait()
-	})
-	if line, err := bufio.NewReader(out).ReadString('\n'); line != "mounted\n" {
-		t.Fatalf("nothing was mounted: %q, %v", line, err)
-	}
-	return fmt.Sprintf("/proc/%d/root%s", holder.Process.Pid, at)
-}
-
-// fill takes every byte that is left.
-func fill(t testing.TB, dir string) (file string) {
-	t.Helper()
-	filler, err := os.Create(filepath.Join(dir, "filler"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer filler.Close()
-	for size := 1 << 20; size > 0; {
-		if _, err := filler.Write(make([]byte, size)); errors.Is(err, syscall.ENOSPC) {
-			size /= 2
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
-	return filler.Name()
-}
-
 // TestFullDisksStillRecordEnds has three real brokers on 64 MiB, which somebody else fills up.
 func TestFullDisksStillRecordEnds(t *testing.T) {
 	kinds := map[string]string{}
@@ -80,7 +30,7 @@ func TestFullDisksStillRecordEnds(t *testing.T) {
 	}
 	for kind, mount := range kinds {
 		t.Run(kind, func(t *testing.T) {
-			dir := partition(t, mount)
+			dir := brokertest.Partition(t, mount)
 			r := newTestClusterIn(t, dir, os.Args[0])
 			b := fullDiskCluster{testCluster: r}
 			b.prepare()
@@ -148,7 +98,7 @@ func (b *fullDiskCluster) fillWhileStopped(dir string) (filler string, at statem
 		b.signal(name, syscall.SIGSTOP)
 		defer b.signal(name, syscall.SIGCONT)
 	}
-	return fill(b.t, dir), brokertest.Now()
+	return brokertest.Fill(b.t, dir), brokertest.Now()
 }
 
 func (b *fullDiskCluster) file(person statement.Person, p statement.Proof) statement.Proof {
@@ -232,7 +182,7 @@ func (b *fullDiskCluster) checkOnlyEnds(events []event.Event, from int) {
 
 // TestOneFullDiskOfThreeStopsNothing fills the disk of the broker that leads: another one leads, and grants go on.
 func TestOneFullDiskOfThreeStopsNothing(t *testing.T) {
-	full, dir := partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
+	full, dir := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),
 		os.Symlink(filepath.Join(full, "b1"), filepath.Join(dir, "b1"))); err != nil {
 		t.Fatal(err)
@@ -243,7 +193,7 @@ func TestOneFullDiskOfThreeStopsNothing(t *testing.T) {
 		r.start(leader)
 		r.must(r.waitUntilAnswers(leader))
 	}
-	fill(t, full)
+	brokertest.Fill(t, full)
 	r.waitFor("another broker leads", func() bool {
 		_, err := r.submit(r.as("alice"), r.ask("alice"))
 		return err == nil && r.leader() != "b1"

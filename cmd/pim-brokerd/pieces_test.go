@@ -181,7 +181,7 @@ func lostPiecesAreRepaired(t *testing.T, r *testCluster) {
 
 // TestRecordingsLeaveRoomForRaft gives two of three brokers one small disk, and fills it with recordings.
 func TestRecordingsLeaveRoomForRaft(t *testing.T) {
-	small, dir := partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
+	small, dir := brokertest.Partition(t, `mount -t tmpfs -o size=64m none "$AT"`), t.TempDir()
 	for _, name := range []string{"b1", "b2"} {
 		if err := cmp.Or(os.Mkdir(filepath.Join(small, name), 0o700),
 			os.Symlink(filepath.Join(small, name), filepath.Join(dir, name))); err != nil {
@@ -190,7 +190,7 @@ func TestRecordingsLeaveRoomForRaft(t *testing.T) {
 	}
 	r := newTestClusterWith(t, dir, os.Args[0], brokertest.WithRecordings)
 	sum := r.serveMetrics()
-	filler := fill(t, small)
+	filler := brokertest.Fill(t, small)
 	info, err := os.Stat(filler)
 	r.must(cmp.Or(err, os.Truncate(filler, info.Size()-10<<20)))
 

@@ -4,7 +4,9 @@ package lab
 
 import (
 	"bytes"
+	"compress/gzip"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -158,6 +161,13 @@ func (s fullLab) logOf(t testing.TB, broker string) map[uint64]event {
 	if err != nil {
 		t.Fatal(err)
 	}
+	sealed, _ := filepath.Glob(filepath.Join(s.Tree(t, broker), "var/lib/pim-ssh/broker/events/*.gz"))
+	for _, path := range sealed { // after events.db, which they leave
+		data, _ := os.ReadFile(path) // it may have been archived meanwhile
+		data, _ = tiles.Inflate(data, tiles.MaxBundle)
+		disk = append(disk, data...)
+	}
+	disk = append(disk, inflateMembers(disk)...)
 	events := map[uint64]event{}
 	for _, at := range eventStart.FindAllIndex(disk, -1) {
 		var e event
@@ -166,6 +176,23 @@ func (s fullLab) logOf(t testing.TB, broker string) map[uint64]event {
 		}
 	}
 	return events
+}
+
+// inflateMembers returns what the gzip members among other bytes hold: large events stand so in events.db.
+func inflateMembers(disk []byte) (all []byte) {
+	for at := 0; ; at++ {
+		next := bytes.Index(disk[at:], []byte{0x1f, 0x8b, 8})
+		if next < 0 {
+			return all
+		}
+		at += next
+		if member, err := gzip.NewReader(bytes.NewReader(disk[at:])); err == nil {
+			member.Multistream(false)
+			if data, err := io.ReadAll(member); err == nil {
+				all = append(all, data...)
+			}
+		}
+	}
 }
 
 // proofs are the statements in the log about a request: itself, the decisions, and its end.

@@ -97,6 +97,10 @@ func (s fullLab) changedByte(t *testing.T) {
 	if !labtest.Poll(timeout, func() bool {
 		tile := strings.TrimSpace(s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+
 			" && find tile/entries -type f | sort | head -n 1").Want(t, 0).Out)
+		if plain, isLink := strings.CutSuffix(tile, ".gz"); isLink { // to write into it would alter the events themselves
+			s.Exec(t, "b1", "sh", "-c", "cd "+recordDir+" && zcat "+tile+" >"+plain)
+			tile = plain
+		}
 		s.Exec(t, "b1", "sh", "-c", "printf '!' | dd of="+recordDir+tile+" bs=1 seek=300 conv=notrunc,nocreat")
 		got = s.pim(t, "frank", "audit", "verify")
 		return got.Code == 1 && strings.Contains(got.Err, "the record of b1: "+tile) &&

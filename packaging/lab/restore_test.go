@@ -201,7 +201,7 @@ func (r *lostCluster) lose(t *testing.T, names ...string) {
 		r.Exec(t, b, "systemctl", "stop", "pim-brokerd").Want(t, 0)
 	}
 	for _, b := range names {
-		r.Exec(t, b, "sh", "-c", "cd /var/lib/pim-ssh/broker && rm -rf disk raft.db events.db snapshots").Want(t, 0)
+		r.Exec(t, b, "sh", "-c", "cd /var/lib/pim-ssh/broker && rm -rf disk raft.db events.db events snapshots").Want(t, 0)
 	}
 }
 
@@ -286,8 +286,7 @@ func (r *lostCluster) requestsAfterRestore(t *testing.T) {
 func (r *lostCluster) oldDisk(t *testing.T) {
 	r.Exec(t, "b3", "systemctl", "stop", "pim-brokerd").Want(t, 0)
 	r.Exec(t, "b3", "pim-brokerd", "quarantine").Want(t, 0)
-	r.Exec(t, "b3", "sh", "-c", "cp -a "+r.oldDiskCopy+"/disk "+r.oldDiskCopy+"/raft.db "+r.oldDiskCopy+"/events.db "+
-		r.oldDiskCopy+"/snapshots /var/lib/pim-ssh/broker/").Want(t, 0)
+	r.Exec(t, "b3", "sh", "-c", "cd "+r.oldDiskCopy+" && cp -a disk raft.db events* snapshots /var/lib/pim-ssh/broker/").Want(t, 0)
 	r.Exec(t, "b3", "systemctl", "start", "pim-brokerd").Want(t, 0)
 	labtest.WaitFor(t, "b3 to log why nobody answers it", time.Minute, func() bool {
 		return strings.Contains(r.Journal(t, "b3", "pim-brokerd"),

@@ -1,0 +1,60 @@
+package brokertest
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+// Partition runs a shell command that mounts a file system at $AT, where only this test sees it, and returns the
+// directory. It is gone with the process that mounted it, which dies with the test.
+func Partition(t testing.TB, mount string) string {
+	t.Helper()
+	at := t.TempDir()
+	flags := "-m"
+	if os.Geteuid() != 0 {
+		flags = "-Urm"
+	}
+	holder := exec.Command("unshare", flags, "sh", "-ec", mount+`; echo mounted; exec sleep 600`)
+	holder.Env = append(os.Environ(), "AT="+at, "IMAGE="+filepath.Join(t.TempDir(), "image"))
+	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	holder.Stderr = os.Stderr
+	out, err := holder.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = holder.Process.Kill()
+		_ = holder.Wait()
+	})
+	if line, err := bufio.NewReader(out).ReadString('\n'); line != "mounted\n" {
+		t.Fatalf("nothing was mounted: %q, %v", line, err)
+	}
+	return fmt.Sprintf("/proc/%d/root%s", holder.Process.Pid, at)
+}
+
+// Fill takes every byte that is left.
+func Fill(t testing.TB, dir string) (file string) {
+	t.Helper()
+	filler, err := os.Create(filepath.Join(dir, "filler"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer filler.Close()
+	for size := 1 << 20; size > 0; {
+		if _, err := filler.Write(make([]byte, size)); errors.Is(err, syscall.ENOSPC) {
+			size /= 2
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return filler.Name()
+}
