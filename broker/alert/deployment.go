@@ -47,6 +47,12 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 			d.occurred(policy.KeyBlock, Alert{Person: e.Person, Next: "pim-ssh key list"},
 				"a blocked key was used: %s", e.Why)
 		}
+	case *event.BudgetSpent:
+		about := Alert{Person: e.Person, Host: e.Host, Next: "stop the loop; if the key may be stolen: pim-ssh key block"}
+		if e.Host != "" {
+			about.Next = "on the host: journalctl -u pim-hostd has every run"
+		}
+		d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
 	case *event.HostEnrolled:
 		how := summary.EnrolmentOf(e)
 		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At, Restored: how.Pool != ""}

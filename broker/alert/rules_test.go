@@ -168,6 +168,12 @@ var ruleCases = map[policy.AlertRule]struct {
 	policy.DiskFilling: {nil, func(*record) {},
 		func(r *record) { r.Add(&event.DiskFilling{Room: event.Room{Broker: "b1", Days: 12}}) },
 		"the disk of broker b1 has room for 12 days"},
+	policy.DailyBudgetSpent: {nil,
+		func(r *record) {
+			r.Add(&event.RefusalsSummed{RefusalSum: event.RefusalSum{Spender: event.Spender{Host: "db1"}, Count: 9}})
+		},
+		func(r *record) { r.Add(&event.BudgetSpent{Spender: event.Spender{Host: "db1"}, Bytes: 1e8}) },
+		"db1 has spent the daily budget of 100MB"},
 	policy.ReviewOverdue: {emergency,
 		func(r *record) {
 			g := r.ask(office)

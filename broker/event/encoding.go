@@ -126,6 +126,8 @@ var eventTypes = map[broker.EventKind]func() Event{
 	"DrillAnnounced":      newEvent[DrillAnnounced],
 	"DiskFilling":         newEvent[DiskFilling],
 	"RecordArchived":      newEvent[RecordArchived],
+	"BudgetSpent":         newEvent[BudgetSpent],
+	"RefusalsSummed":      newEvent[RefusalsSummed],
 	"NotifyTested":        newEvent[NotifyTested],
 }
 

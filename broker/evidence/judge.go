@@ -286,6 +286,8 @@ func (a *Access) tellReport(r statement.Report) {
 		what = fmt.Sprintf("it refused %s as %s: %s", r.Service, r.Account, r.Why)
 	case statement.CommandRan:
 		what = fmt.Sprintf("sudo ran as %s: %s", r.Account, r.Command)
+	case statement.ReportsSummed:
+		what = "it summed up " + summary.SumText(r)
 	case statement.GrantEnded:
 		what = fmt.Sprintf("the grant was over; sessions that it ended: %d", r.Sessions)
 	case statement.ResidueFound:

@@ -44,6 +44,7 @@ const (
 	AnnounceDrill     CommandKind = "AnnounceDrill"
 	ArchiveRecord     CommandKind = "ArchiveRecord"
 	WarnOfDisk        CommandKind = "WarnOfDisk"
+	SumRefusals       CommandKind = "SumRefusals"
 	ActOnAlert        CommandKind = "ActOnAlert"
 	Tick              CommandKind = "Tick"
 )
@@ -65,6 +66,7 @@ type Command struct {
 	Silent   []event.PoolHost      `json:"silent,omitempty"`  // for DropHosts only, by the leader; sorted by name
 	Keys     *policy.KeySet        `json:"keys,omitzero"`     // for SetProviderKeys only, by the leader
 	Room     event.Room            `json:"room,omitzero"`     // for WarnOfDisk only, by the leader
+	Refusals event.RefusalSum      `json:"refusals,omitzero"` // for SumRefusals only, by the leader
 }
 
 // StateAt is the digest of the leader's state after every event below Index. A broker with another digest at the same

@@ -33,7 +33,7 @@ const MaxAge statement.Seconds = 60
 //
 // A refusal is a *broker.Error. When the statement is authentic and fresh, a StatementRefused event comes with it, so
 // apply the events whatever the error is. Anything else (bad signatures, unknown signers, another deployment, stale,
-// Unavailable) leaves no event. An error for which MustStop is true stops the broker.
+// Unavailable, past a daily budget) leaves no event. An error for which MustStop is true stops the broker.
 func Decide(s *State, c Command) (Decided, error) { return decide(s, c, (*transition).recheckRequests) }
 
 // Preview is Decide for callers that only ask whether anything would happen. For a policy it leaves out what follows
@@ -70,6 +70,8 @@ func decide(s *State, c Command, recheck func(t *transition, by statement.Hash))
 		t.warnOfDisk(c.Room)
 	case DropHosts:
 		t.dropSilent(c.Silent)
+	case SumRefusals:
+		t.sumRefusals(c.Refusals)
 	case ResealFactors:
 		err = t.resealFactors(c.Seeds)
 	case SetProviderKeys:
@@ -129,6 +131,9 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if err := t.checkFresh(o.Body); err != nil {
 		return Outcome{}, err
 	}
+	if err := t.checkDailyBudget(o.Body); err != nil {
+		return Outcome{}, err
+	}
 	err = t.decideByKind(o, c.Proof)
 	if err != nil && broker.KindOf(err) == broker.Unavailable {
 		t.events = nil
@@ -137,6 +142,7 @@ func (t *transition) decideStatement(c Command) (Outcome, error) {
 	if err != nil {
 		t.recordRefusal(o, c.Proof, err)
 	}
+	err = t.chargeDailyBudget(err)
 	return outcomeOf(o.Hash, t.events), err
 }
 

@@ -25,7 +25,7 @@ func (c Command) DiskRoom() DiskRoom {
 		}
 		return RoomPlenty
 	case ReportHost, DropHosts, AcknowledgeAlerts, ReviewEligibility, SendTestMessage, AnnounceDrill, SetProviderKeys,
-		WarnOfDisk:
+		WarnOfDisk, SumRefusals:
 		return RoomSome
 	case FileRequest, IssueCertificate, AdoptPolicy, EnrolHost, RaiseRules, ChangeFactor, ResealFactors, AskRenewal:
 		return RoomPlenty

@@ -45,6 +45,7 @@ func TestOnlyEndsOfAccessNeedLittleDiskRoom(t *testing.T) {
 		"a second factor":        {dep.command(dep.signFactor("alice", "123456", "")), RoomPlenty},
 		"a block of a subject":   {dep.command(dep.signSubjectBlock("dave", "zoe@corp", "id-zoe", false)), RoomLeast},
 		"keys of a provider":     {SetKeys(policy.KeySet{}, dep.now), RoomSome},
+		"a sum of refusals":      {Command{Kind: SumRefusals}, RoomSome},
 		"silent hosts of a pool": {Command{Kind: DropHosts}, RoomSome},
 		"seeds for new brokers":  {Reseal(nil, dep.now), RoomPlenty},
 		"a renewal":              {dep.command(dep.signRenewal("alice", "root", startTime.Add(3600))), RoomPlenty},

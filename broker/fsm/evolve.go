@@ -12,12 +12,13 @@ import (
 // Evolve applies one event. It cannot fail, and nothing else changes a state: apply what Decide returns in order. The
 // same events give the same state everywhere.
 func Evolve(s *State, e event.Event) {
-	head := e.Head()
+	head, before := e.Head(), s.now
 	s.index = head.Index + 1
 	s.now = max(s.now, head.At)
 	if _, begins := e.(*event.EpochBegun); begins {
 		s.now = head.At
 	}
+	s.countSpending(e, before)
 	s.apply(e)
 	if p, carries := event.ProofOf(e); carries {
 		s.recordOutcome(p.Hash(), e)

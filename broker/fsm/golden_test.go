@@ -45,6 +45,7 @@ func everyKind(t *testing.T) *deployment {
 	addPoolEvents(dep)
 	addArchive(dep)
 	dep.warnOf("b2")
+	addSpentBudget(dep)
 	return dep
 }
 

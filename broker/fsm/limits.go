@@ -85,7 +85,7 @@ func (s *State) dropOldUsage() {
 // host it is the share of the one who uses most.
 func (s *State) LimitsUsed(now statement.Time) map[string]float64 {
 	used := map[string]float64{"open_requests": 0, "ended_requests": 0, "open_reviews": 0, "budget_windows": 0,
-		"entries": 0, "asks": 0, "policy_size": 0}
+		"entries": 0, "asks": 0, "policy_size": 0, "daily_budget": s.dailyBudgetUsed(now)}
 	note := func(limit string, n, most int) { used[limit] = max(used[limit], float64(n)/float64(most)) }
 	for _, n := range s.openBy {
 		note("open_requests", n, MaxOpen)

@@ -137,7 +137,8 @@ func needsRules6(b statement.Body) bool {
 			return true
 		}
 	case statement.Report:
-		if b.What == statement.SessionRecorded || b.What == statement.ReportsBatched {
+		if b.What == statement.SessionRecorded || b.What == statement.ReportsBatched ||
+			b.What == statement.ReportsSummed || b.What == statement.CommandRan && b.Grant == "" {
 			return true
 		}
 	case statement.Review:

@@ -45,6 +45,7 @@ type snapshot struct {
 	Dropped   []*droppedHost      `json:"dropped,omitempty"`
 	Providers []providerKeys      `json:"providers,omitempty"`
 	Subjects  []BlockedSubject    `json:"blocked_subjects,omitempty"`
+	Spendings []spending          `json:"spendings,omitempty"`
 }
 
 // Digest returns one hash of the state: equal states have equal digests on every broker. The newest policy's hash
@@ -83,6 +84,9 @@ func (s *State) Digest() statement.Hash {
 	if len(s.blockedSubjects) > 0 {
 		parts = append(parts, "blocked subjects", s.blockedSubjectSums.Hash())
 	}
+	if len(s.spendings) > 0 {
+		parts = append(parts, "spendings", s.spendingSums.Hash())
+	}
 	return digestOf(parts)
 }
 
@@ -104,6 +108,7 @@ func EncodeState(s *State) ([]byte, error) {
 	form.Factors = slices.SortedFunc(maps.Values(s.factors),
 		func(a, b *factor) int { return cmp.Compare(a.Person, b.Person) })
 	form.Dropped = slices.SortedFunc(maps.Values(s.droppedHosts), compareDropped)
+	form.Spendings = s.sortedSpendings()
 	form.Spent = slices.SortedFunc(maps.Values(s.usage), compareUsage)
 	for _, stem := range slices.Sorted(maps.Keys(s.requests)) {
 		form.Requests = append(form.Requests, s.requests[stem])
@@ -204,6 +209,9 @@ func (form snapshot) state() (*State, error) {
 	}
 	for _, e := range form.Entries {
 		s.putEntry(e)
+	}
+	for _, u := range form.Spendings {
+		s.putSpending(u)
 	}
 	for _, b := range form.Subjects {
 		s.putBlockedSubject(b)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/event"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 )
@@ -40,6 +41,7 @@ type State struct {
 	providers []providerKeys // in the order of their last changes; chain has their keys
 
 	blockedSubjects map[Holder]BlockedSubject
+	spendings       map[event.Spender]spending // on the day of now
 
 	// What follows is derived from the above and never encoded.
 	open       map[broker.Stem]statement.Time       // requests without ClosedAt, and when time alone closes each
@@ -55,8 +57,8 @@ type State struct {
 
 	usageSweepAt statement.Time // the same for usage, which is large and seldom due
 
-	// Every change of requests, hosts, outcomes, usage, droppedHosts or blockedSubjects must call Set on the matching
-	// one.
+	// Every change of requests, hosts, outcomes, usage, droppedHosts, blockedSubjects or spendings must call Set on the
+	// matching one.
 	requestSums digestMap[broker.Stem]
 	hostSums    digestMap[statement.HostName]
 	outcomeSums digestMap[statement.Hash]
@@ -64,6 +66,7 @@ type State struct {
 	usageSums   digestMap[usageKey]
 
 	blockedSubjectSums digestMap[Holder]
+	spendingSums       digestMap[event.Spender]
 }
 
 // firstOutcome is the outcome that a statement had when it was first decided.
@@ -107,6 +110,7 @@ func NewState() *State {
 		usageSweepAt: broker.Never,
 
 		blockedSubjects: map[Holder]BlockedSubject{},
+		spendings:       map[event.Spender]spending{},
 	}
 }
 

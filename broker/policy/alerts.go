@@ -46,6 +46,7 @@ const (
 
 	RecordingGap        AlertRule = "recording_gap"
 	RecordingsShortened AlertRule = "recordings_shortened"
+	DailyBudgetSpent    AlertRule = "daily_budget"
 )
 
 // Severity says how urgent an alert is.
@@ -105,7 +106,8 @@ var alertRules = map[AlertRule]struct {
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
 	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
-	RecordingGap: {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
+	DailyBudgetSpent: {},
+	RecordingGap:     {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
 }
 
 // AlertRules returns all rules, sorted.
@@ -152,6 +154,9 @@ func (c *checker) checkAlerts() {
 		}
 		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
 			c.report(path, "the policy has no recordings: remove this rule too")
+		}
+		if rule == DailyBudgetSpent && c.doc.DailyBudget == (DailyBudget{}) {
+			c.report(path, "the policy has no daily_budget: remove this rule too")
 		}
 		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)

@@ -119,6 +119,7 @@ func (c *checker) checkRules() {
 	c.checkPools()
 	c.checkRecordings()
 	c.checkArchive()
+	c.checkDailyBudget()
 	c.checkPage()
 	for _, name := range slices.Sorted(maps.Keys(c.doc.Roles)) {
 		c.checkRole(name, c.doc.Roles[name])

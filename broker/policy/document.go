@@ -47,6 +47,7 @@ type Document struct {
 	Recordings     *Recordings     `json:"recordings,omitzero"`       // from version 5 on
 	Page           Page            `json:"page,omitzero"`             // from version 5 on
 	Archive        *Archive        `json:"archive,omitzero"`          // from version 5 on
+	DailyBudget    DailyBudget     `json:"daily_budget,omitzero"`     // from version 5 on
 
 	owners   map[statement.Key]statement.Person // who holds each key; nil unless the document was parsed
 	subjects map[issuerSubject]statement.Person // with owners
@@ -95,7 +96,7 @@ func (d *Document) MinVersion() int {
 	version := OldestVersion
 	switch {
 	case len(d.Pins) > 0 || d.usesIssuers() || d.ListedKeysOnly != nil || len(d.Pools) > 0 || d.Recordings != nil || d.Page != "" ||
-		d.Archive != nil || d.setsAlertOfVersion5():
+		d.Archive != nil || d.setsAlertOfVersion5() || d.DailyBudget != (DailyBudget{}):
 		version = 5
 	case d.Console != ConsoleOpens || d.Breakglass != nil || len(d.Alerts) > 0 || !d.hasPlainAccounts():
 		version = 4

@@ -142,6 +142,7 @@ func withEveryField() Document {
 		Pending: hour, Offline: Offline{Mode: OfflineStrict},
 		Trusts: []statement.IssuerName{"corp"}, SignIn: "corp", ByLabel: true, Record: RecordRequired}
 	d.Recordings = &Recordings{Recipients: []Recipient{recipient}, Keep: statement.Day}
+	d.DailyBudget = DailyBudget{Host: 100_000_000, Key: 500_000}
 	d.Page, d.Roles["phoned"] = page, d.Roles["reports"]
 	changeRole(&d, "phoned", func(r *Role) {
 		r.Eligible, r.Approvals, r.PlainKey, r.Trusts, r.SignIn = []Name{"alice"}, Approvals{Count: 1, From: []Name{"bob"}}, false, nil, ""

@@ -41,7 +41,7 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
 }
 
-// readActivity leaves out anchors and batches for a caller who knows only rules before 6, and could not read them.
+// readActivity leaves out anchors, batches and sums for a caller who knows only rules before 6, and could not read them.
 func (s *Server) readActivity(id broker.GrantID, after uint64, rules int) (api.Activity, error) {
 	var page api.Activity
 	size := 0
@@ -65,5 +65,5 @@ func (s *Server) readActivity(id broker.GrantID, after uint64, rules int) (api.A
 }
 
 func isBeforeRules6(what statement.ReportWhat) bool {
-	return what != statement.SessionRecorded && what != statement.ReportsBatched
+	return what != statement.SessionRecorded && what != statement.ReportsBatched && what != statement.ReportsSummed
 }

@@ -134,6 +134,7 @@ type Server struct {
 	signedIn     rateLimiter // for subjects and machines, whatever their keys
 	signedInEnds rateLimiter // to these what endKeys is to knownKeys
 	refusals     rateLimiter // see refusalFiler
+	refusalSums  refusalSums
 	providers    providers
 	lastSeen     lastSeen
 	history      *history.History

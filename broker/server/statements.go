@@ -166,7 +166,8 @@ func (s *Server) propose(ctx context.Context, proof statement.Proof, command fsm
 		return filed{}, err
 	}
 	outcome, err := s.cluster.Propose(ctx, command)
-	if outcome.Index < before {
+	isSummed := s.refusalSums.count(err, s.now())
+	if outcome.Index < before && !(isSummed && command.Checks.Hook != nil) { // no loop may ask a hook without limit
 		limiter.refund(who, weight)
 	}
 	return filed{outcome, outcome.Index >= before}, err

@@ -19,15 +19,16 @@ func (r Report) checkWhat() error {
 	rest := r
 	rest.Sessions, rest.Processes, rest.Command, rest.Mode, rest.Version, rest.Items = 0, 0, "", "", "", nil
 	switch r.What {
-	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched:
+	case SessionOpened, SessionClosed, SessionRefused, LogRefused, HostKeysChanged, SessionRecorded, ReportsBatched,
+		ReportsSummed:
 	case GrantEnded:
 		if r.Grant == "" || r.Sessions < 0 || r.Sessions > maxCount || r.Processes < 0 || r.Processes > maxCount {
 			return fmt.Errorf("ended: want a grant, and 0 to %d sessions and processes", maxCount)
 		}
 		rest.Sessions, rest.Processes = r.Sessions, r.Processes
 	case CommandRan:
-		if r.Grant == "" || r.Account == "" || r.Command == "" {
-			return errors.New("ran: want a grant, an account and a command")
+		if r.Account == "" || r.Command == "" {
+			return errors.New("ran: want an account and a command")
 		}
 		rest.Command = r.Command
 	case ResidueFound:
@@ -48,14 +49,14 @@ func (r Report) checkWhat() error {
 	case CommandRequested:
 		rest.Command = r.Command
 	default:
-		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left, drilled, recorded or batch", r.What)
+		return fmt.Errorf("what %.20q: want opened, closed, refused, log-refused, ended, ran, residue, readiness, standing, asked, entered, left, drilled, recorded, batch or summed", r.What)
 	}
 	if rest.Sessions != r.Sessions || rest.Processes != r.Processes || rest.Command != r.Command ||
 		rest.Mode != r.Mode || rest.Version != r.Version || len(rest.Items) != len(r.Items) {
 		return fmt.Errorf("%s: has fields of another report", r.What)
 	}
 	return firstError(inField("command", CheckText(r.Command, MaxCommand)), checkItems(r.Items), r.checkHostKeys(),
-		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch())
+		r.checkCommandRequest(), r.checkEntry(), r.checkAnchor(), r.checkBatch(), r.checkSum())
 }
 
 func (r Report) checkHostKeys() error {

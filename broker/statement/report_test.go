@@ -79,10 +79,17 @@ func TestReportsHaveOnlyTheirFields(t *testing.T) {
 		}), "command"},
 		"no command": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Account = grantID, "alice"
-		}), "want a grant"},
+		}), "want an account and a command"},
 		"a command of nobody": {report(statement.CommandRan, func(r *statement.Report) {
 			r.Grant, r.Command = grantID, "id"
-		}), "want a grant"},
+		}), "want an account and a command"},
+		"a sum of nothing": {report(statement.ReportsSummed, func(*statement.Report) {}), "want a sum"},
+		"a sum of more runs than reports": {report(statement.ReportsSummed, func(r *statement.Report) {
+			r.Sum = &statement.Sum{Reports: 2, Logins: 1, Runs: 2, From: r.At}
+		}), "no more logins and runs"},
+		"a sum in another report": {report(statement.SessionOpened, func(r *statement.Report) {
+			r.Sum = &statement.Sum{Reports: 1, From: r.At}
+		}), "has fields of another report"},
 		"the most residue there is": {report(statement.ResidueFound, func(r *statement.Report) {
 			r.Grant, r.Items = grantID, full
 		}), ""},

@@ -199,6 +199,7 @@ const (
 
 	SessionRecorded ReportWhat = "recorded" // how far a recording has come; from rules 6 on
 	ReportsBatched  ReportWhat = "batch"    // routine reports of one grant; from rules 6 on
+	ReportsSummed   ReportWhat = "summed"   // stands for reports past the host's daily budget; from rules 6 on
 )
 
 // Mode says whether a host enforces grants or only observes.
@@ -242,4 +243,5 @@ type Report struct {
 	Asked    *CommandRequest `json:"asked,omitzero"`      // asked: the report also has the command and the reason
 	Anchor   *Anchor         `json:"anchor,omitzero"`     // recorded
 	Batch    []Routine       `json:"batch,omitempty"`     // batch: see Each
+	Sum      *Sum            `json:"sum,omitzero"`        // summed
 }

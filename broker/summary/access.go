@@ -58,6 +58,10 @@ type Access struct {
 	Residue    []string  `json:"residue"`           // one line for each report, but for those in which the host clears the grant
 	Unchecked  int       `json:"residue_unchecked"` // reports in which the host only says what it could not check
 
+	// Past a host's daily budget. Logins and SudoRuns include what was summed up, and Commands lacks it.
+	SummedReports int `json:"summed_reports,omitzero"`
+	SummedRuns    int `json:"summed_runs,omitzero"`
+
 	Events []uint64 `json:"events"` // the indexes of all that it follows from
 
 	reach    policy.Selector
@@ -115,6 +119,10 @@ func (a *Access) Done() string {
 	}
 	add(a.Logins, "login", "logins")
 	add(a.SudoRuns, "sudo run", "sudo runs")
+	if a.SummedReports > 0 { // a host's last sum comes minutes later
+		parts = append(parts, "maybe more: "+count(a.SummedReports, "report", "reports")+" with "+
+			count(a.SummedRuns, "sudo run", "sudo runs")+" were only summed up")
+	}
 	add(a.Refusals, "refusal", "refusals")
 	add(a.Recordings, "recording", "recordings")
 	add(a.Incomplete, "session not wholly recorded", "sessions not wholly recorded")
@@ -217,6 +225,10 @@ func (a *Access) addReport(row Event, r statement.Report) {
 	case statement.CommandRan:
 		a.lastUsed, a.SudoRuns = max(a.lastUsed, row.Happened), a.SudoRuns+1
 		a.Commands = append(a.Commands, Command{row.Happened, row.Hosts[0], r.Account, r.Command})
+	case statement.ReportsSummed:
+		sum := cmp.Or(r.Sum, &statement.Sum{})
+		a.lastUsed, a.Logins, a.SudoRuns = max(a.lastUsed, row.Happened), a.Logins+sum.Logins, a.SudoRuns+sum.Runs
+		a.SummedReports, a.SummedRuns = a.SummedReports+sum.Reports, a.SummedRuns+sum.Runs
 	case statement.ResidueFound:
 		if found := inventory.ParseResidue(r.Items); found.Cleared == "" && found.IsUnknown() {
 			a.Unchecked++

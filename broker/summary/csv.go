@@ -45,7 +45,7 @@ func AccessCSVHeader() []string {
 	return []string{"id", "kind", "person", "role", "hosts", "accounts", "sudo_as",
 		"from", "until", "reason", "ticket", "approvers",
 		"state", "ended_at", "ended_by", "ended_why", "extends", "reviewed_by", "review", "logins", "sudo_runs", "refusals",
-		"recordings", "incomplete_recordings", "commands", "residue", "residue_unchecked"}
+		"recordings", "incomplete_recordings", "commands", "residue", "residue_unchecked", "summed_reports", "summed_runs"}
 }
 
 // CSV returns the cells of a grant or entry, as Event.CSV does. A cell has at most the first commands and items of
@@ -61,7 +61,7 @@ func (a *Access) CSV() []string {
 	cells := []string{a.ID, a.Kind, Join(a.People(), " "), string(a.Role), Join(a.Scope(), " "), Join(a.Accounts, " "),
 		Join(a.SudoAs, " "), at(a.From), at(a.Until), a.Reason, a.Ticket, Join(a.Approvers, " "), a.State, at(a.EndedAt), string(a.EndedBy),
 		a.EndedWhy, string(a.Extends), string(a.ReviewedBy), a.Review, n(a.Logins), n(a.SudoRuns), n(a.Refusals),
-		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.Residue, " | "), n(a.Unchecked)}
+		n(a.Recordings), n(a.Incomplete), a.Ran(), Some(a.Residue, " | "), n(a.Unchecked), n(a.SummedReports), n(a.SummedRuns)}
 	for i, cell := range cells {
 		cells[i] = text.Printable(cell)
 	}

@@ -134,6 +134,10 @@ func Describe(ev event.Event) Description {
 		a := Body[statement.Archive](e.Proof)
 		return Description{string(e.Person), "", fmt.Sprintf("has archived the first %d events, until %s; brokers may drop them",
 			a.Size, a.Until)}
+	case *event.BudgetSpent:
+		return describeSpent(e)
+	case *event.RefusalsSummed:
+		return describeRefusals(e)
 	case *event.NotifyTested:
 		return Description{string(e.Person), "", "tests the notifications"}
 	case *event.GrantLapsed:
@@ -197,6 +201,8 @@ func reportText(r statement.Report) string {
 		return anchorText(r)
 	case statement.ReportsBatched:
 		return batchText(r)
+	case statement.ReportsSummed:
+		return "summed up " + SumText(r)
 	case statement.CommandRan:
 		return "sudo ran: " + r.Command
 	case statement.ResidueFound:

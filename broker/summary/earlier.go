@@ -46,6 +46,9 @@ type Outline struct {
 	Refusals int              `json:"refusals"`
 	Residues int              `json:"residues"`
 	Partial  bool             `json:"partial,omitzero"` // only the last reports were counted
+
+	SummedReports int `json:"summed_reports,omitzero"`
+	SummedRuns    int `json:"summed_runs,omitzero"`
 }
 
 // EarlierOfKind is how many sudo commands of one grant an approver sees; so many refusals, and reports of residue.
@@ -95,7 +98,7 @@ func (g *EarlierGrant) SumUp(a *Access) {
 	g.Outline = Outline{ID: broker.GrantID(a.ID), Where: a.Scope(), From: a.From, Until: a.Until, Reason: a.Reason,
 		Ticket: a.Ticket, Approvers: a.Approvers, State: broker.Phase(a.State), EndedAt: a.EndedAt, EndedBy: a.EndedBy,
 		EndedWhy: a.EndedWhy, Logins: a.Logins, SudoRuns: a.SudoRuns, Refusals: a.Refusals, Residues: len(a.Residue),
-		Partial: g.Partial}
+		Partial: g.Partial, SummedReports: a.SummedReports, SummedRuns: a.SummedRuns}
 	switch g.State {
 	case broker.PhaseReturned:
 		g.Dossier.Ended = &broker.Ended{How: broker.EndedByReturn, At: a.EndedAt}

@@ -105,6 +105,10 @@ func Of(ev event.Event) Event {
 		if e.Host != "" {
 			row.Hosts = []statement.HostName{e.Host}
 		}
+	case *event.BudgetSpent:
+		row.setSpender(e.Spender)
+	case *event.RefusalsSummed:
+		row.setSpender(e.Spender)
 	case *event.RenewalAsked:
 		row.Person, row.Role = e.Person, e.Role
 	case *event.FactorEnrolled:
@@ -226,7 +230,7 @@ func (e Event) About() []statement.Person {
 // ByHost reports whether Actor is a host.
 func (e Event) ByHost() bool {
 	return e.Kind == "HostReported" || e.Kind == "HostEnrolled" || e.Kind == "HostRenewed" ||
-		e.Kind == "StatementRefused" && e.Person == ""
+		(e.Kind == "StatementRefused" || e.Kind == "BudgetSpent" || e.Kind == "RefusalsSummed") && e.Person == ""
 }
 
 // Sentence says who did what.

@@ -164,7 +164,7 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 		sweep.Run, srv.ResealSeeds, srv.FetchProviderKeys, record.Run, oversight.history.Run, oversight.writeJournal,
 		oversight.notifier.Run, oversight.metrics(m.config.Metrics, srv, decisions).Run, m.reportStatus, srv.DropSilentHosts,
 		srv.WarnOfFillingDisks, func(ctx context.Context) { m.disk.Run(ctx, m.log) },
-		srv.KeepPieces, record.FetchOldTiles,
+		srv.KeepPieces, srv.SumRefusals, record.FetchOldTiles,
 		func(ctx context.Context) {
 			node.DropArchived(ctx, readers{record, oversight.history, oversight.notifier})
 		},

@@ -99,6 +99,10 @@ breakglass:
   longest: 4h                       # a session's hard end. The default.
   delay: 1h                         # before a revision counts that custodians sign in place of lost stewards. The default.
 
+# What one runaway may add to the record in a day. Past it a host's sessions and sudo runs, or a key's refused statements, are
+# only summed up, and the alert daily_budget rings. 100MB are about 250 000 sudo runs. Without it there is no budget.
+daily_budget: {host: 100MB, key: 5MB}
+
 roles:
   # Tier 0. Everything, anywhere, for at most an hour. One of the SREs and one of security must agree, each with a security key,
   # and the asker is never one of them: bob may ask and may approve for others, which leaves carol and gwen to approve for him.

@@ -52,3 +52,4 @@ roles:
     longest: 2h
     record: true
 recordings: {recipients: ["@recordings@"], keep: 30d}
+daily_budget: {host: 100MB, key: 5MB}

@@ -149,6 +149,9 @@ func (r *Replay) decide(e event.Event) error {
 	if dropped, is := e.(*event.HostDropped); is {
 		command = fsm.DropSilent([]event.PoolHost{dropped.PoolHost}, head.At)
 	}
+	if summed, is := e.(*event.RefusalsSummed); is {
+		command = fsm.SumUp(summed.RefusalSum, head.At)
+	}
 	if resealed, is := e.(*event.FactorsResealed); is {
 		command = fsm.Reseal(resealed.Seeds, head.At)
 	}

@@ -49,6 +49,7 @@ func Difference(old, new *policy.Document) []string {
 	c.listedKeysOnly()
 	c.recordings()
 	c.page()
+	c.dailyBudget()
 	c.archive()
 	c.pools()
 	for _, role := range keysOfBoth(old.Roles, new.Roles) {

@@ -31,7 +31,7 @@ func TestManualNamesEveryField(t *testing.T) {
 	names := slices.DeleteFunc(fieldNames(t, "read_policy.go", "read_role.go", "read_issuer.go", "ownaccount.go"), func(name string) bool {
 		return slices.Contains([]string{"severity", "every", "within", "by", "silence"}, name)
 	})
-	names = append(names, fieldNames(t, "pool.go", "recordings.go", "archive.go")...)
+	names = append(names, fieldNames(t, "pool.go", "recordings.go", "archive.go", "dailybudget.go")...)
 	for _, f := range roleFields {
 		names = append(names, f.key)
 	}

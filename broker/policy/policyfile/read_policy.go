@@ -43,6 +43,7 @@ func (r *reader) policy(root ast.Node) File {
 		field{"alerts", false, func(n ast.Node) { d.Alerts = r.alerts(n) }},
 		field{"listed_keys_only", false, func(n ast.Node) { d.ListedKeysOnly = r.listedKeysOnly(n) }},
 		field{"recordings", false, func(n ast.Node) { d.Recordings = r.recordings(n) }},
+		field{"daily_budget", false, func(n ast.Node) { d.DailyBudget = r.dailyBudget(n) }},
 		field{"page", false, func(n ast.Node) { parseInto(r, n, "page", &d.Page, policy.ParsePage) }},
 		field{"archive", false, func(n ast.Node) { d.Archive = r.archive(n) }},
 	)

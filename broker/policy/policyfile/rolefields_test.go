@@ -103,7 +103,7 @@ func TestWrittenPolicyCompilesToItself(t *testing.T) {
 			Operators: want.Operators, Auditors: want.Auditors, Brokers: want.Brokers, Console: want.Console,
 			Breakglass: want.Breakglass, Alerts: want.Alerts, Issuers: want.Issuers, Machines: want.Machines,
 			AuditorGroups: want.AuditorGroups, ListedKeysOnly: want.ListedKeysOnly, Recordings: want.Recordings,
-			Page: want.Page, Archive: want.Archive}) +
+			Page: want.Page, Archive: want.Archive, DailyBudget: want.DailyBudget}) +
 			when(len(want.Roles) > 0, "roles:\n")
 		for name, role := range want.Roles {
 			byHand += fmt.Sprintf("  %s:\n    %s\n", name, strings.Join(RoleLines(role), "\n    "))

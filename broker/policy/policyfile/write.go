@@ -41,6 +41,7 @@ func Write(doc *policy.Document) string {
 	y.listedKeysOnly(doc)
 	y.recordings(doc)
 	y.page(doc)
+	y.dailyBudget(doc)
 	y.archive(doc)
 	y.pools(doc)
 	if len(doc.Roles) > 0 {

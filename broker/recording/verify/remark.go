@@ -16,6 +16,7 @@ const (
 	Forged         Kind = "forged"          // an enrolment, report or piece that the right key did not sign
 	Unconfirmed    Kind = "unconfirmed"     // an enrolment that may be genuine, but that brokers could have made up
 	ReportsMissing Kind = "reports-missing" // so whole sessions may be missing
+	Summed         Kind = "summed"          // a host only counted sessions, so one without a recording would not show
 	Unrecorded     Kind = "unrecorded"      // a session without a recording
 	Missing        Kind = "missing"         // pieces of which no store has a sound copy
 	Altered        Kind = "altered"         // a copy of a piece was changed

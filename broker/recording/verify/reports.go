@@ -172,6 +172,10 @@ func (a *Access) checkSessions(m *machine) {
 		case r.What == statement.CommandRan && r.Session == "" && a.recordsUnder(r.Policy) && !a.hasSudoAt(m, r.At):
 			a.remark(about.saying(Unrecorded, "a sudo run on %s at %s has no session and no recording: %s",
 				m.Name, r.At, r.Command))
+		case r.What == statement.ReportsSummed:
+			about.From, about.Until = r.Sum.From, r.At
+			a.remark(about.saying(Summed, "%s had spent its daily budget, and only summed up its reports %s (logins: %d, sudo runs: %d): "+
+				"a session without a recording would not show", m.Name, period(about.From, about.Until), r.Sum.Logins, r.Sum.Runs))
 		case r.What == statement.HostLeft && a.chain.Until(r.Policy.Revision).Current().Recordings != nil:
 			a.checkEntry(about, m, r)
 		}

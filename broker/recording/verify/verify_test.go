@@ -127,6 +127,12 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 		"the last anchor": {dropReports(3, 3), "12345", "unanchored 3-5, reports-missing 3-3"},
 		"the last anchor and its pieces": {func(s *story) { dropReports(3, 3)(s); dropPieces(3, 5)(s) },
 			"12", "cut, reports-missing 3-3"},
+		"the session was only summed up": {func(s *story) {
+			for _, i := range []int{0, 3} {
+				r := &s.reports[i]
+				r.What, r.Session, r.Account, r.Sum = statement.ReportsSummed, "", "", &statement.Sum{Reports: 1, From: r.At}
+			}
+		}, "12345", "summed, summed"},
 		"a whole session": {dropReports(1, 4), "", "reports-missing 1-4"},
 		"every report":    {dropReports(1, 5), "", "reports-missing"},
 		"the anchors, while a broker lists the recording": {func(s *story) { dropReports(2, 3)(s); listed(s) },

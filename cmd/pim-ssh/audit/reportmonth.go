@@ -23,6 +23,7 @@ type month struct {
 	revision     uint64 // the newest that an event has named
 
 	Events, Ran int
+	Summed      int // of Ran: past a daily budget, without their commands
 	Last        statement.Time
 	Unapproved  []*incident // emergencies and entries
 	Residue     []*incident
@@ -178,6 +179,9 @@ func (m *month) countReport(report statement.Report, row summary.Event) {
 		}
 		m.commands[program+" as "+string(report.Account)]++
 		m.Ran++
+	case statement.ReportsSummed:
+		runs := cmp.Or(report.Sum, &statement.Sum{}).Runs
+		m.Ran, m.Summed = m.Ran+runs, m.Summed+runs
 	case statement.ResidueFound:
 		residue := inventory.ParseResidue(report.Items)
 		if one.What = residue.Summary(); residue.Cleared != "" {

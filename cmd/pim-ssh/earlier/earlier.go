@@ -119,7 +119,8 @@ func ending(g client.EarlierGrant) string {
 }
 
 func done(g client.EarlierGrant) string {
-	counted := summary.Access{Logins: g.Logins, SudoRuns: g.SudoRuns, Refusals: g.Refusals}
+	counted := summary.Access{Logins: g.Logins, SudoRuns: g.SudoRuns, Refusals: g.Refusals,
+		SummedReports: g.SummedReports, SummedRuns: g.SummedRuns}
 	s := counted.Done()
 	if g.Residues > 0 {
 		s = strings.TrimPrefix(s+", residue left", "nothing reported, ")

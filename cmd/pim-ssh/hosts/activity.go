@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/inventory"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/term"
 )
@@ -66,6 +67,9 @@ func activityIn(report statement.Report) (all []Activity) {
 		if r.What == statement.ResidueFound {
 			r.Items = inventory.ParseResidue(r.Items).Items(statement.MaxItems)
 		}
+		if r.What == statement.ReportsSummed {
+			r.Why = summary.SumText(r)
+		}
 		if isActivity(r) {
 			all = append(all, Activity{r.At, r.Host, r.What, r.Account,
 				append(cli.NonEmpty(cmp.Or(r.Command, r.Why)), r.Items...)})
@@ -95,7 +99,7 @@ func readActivity(ctx context.Context, c *cli.Connection, id broker.GrantID) ([]
 }
 
 var activityLabels = map[statement.ReportWhat]string{statement.SessionOpened: "logged in",
-	statement.CommandRan:     "sudo ran",
+	statement.CommandRan: "sudo ran", statement.ReportsSummed: "summed up",
 	statement.SessionRefused: "refused", statement.ResidueFound: "left"}
 
 // isActivity leaves out the sessions of sudo, whose commands are shown.

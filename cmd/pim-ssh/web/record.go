@@ -152,7 +152,9 @@ func newRecordRow(a *summary.Access) recordRow {
 }
 
 // NeedsALook reports whether a host refused something, found residue or recorded less than it should.
-func (r recordRow) NeedsALook() bool { return r.Refusals+r.Incomplete+len(r.Residue) > 0 }
+func (r recordRow) NeedsALook() bool {
+	return r.Refusals+r.Incomplete+r.SummedReports+len(r.Residue) > 0
+}
 
 func readRecord(ctx context.Context, c *cli.Connection, query url.Values) (content, error) {
 	p := recordPage{Filter: grantFilterOf(query)}

@@ -195,6 +195,7 @@ listed_keys_only: {hosts: {labels: {tier: db}}, except: [svc-backup, ansible]}
 recordings: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], keep: 400d}
 archive: {at: s3://corp-audit/pim-ssh, keep: 180d}
 page: https://approve.example
+daily_budget: {host: 100MB, key: 500kB}
 alerts:
   same_pair: {severity: off}
   denials: {threshold: 2}

@@ -1,0 +1,40 @@
+package event
+
+import (
+	"pim-ssh/broker"
+	"pim-ssh/broker/statement"
+)
+
+// Spender is who has a daily budget: a host, or a person or machine with one key or sign-in.
+type Spender struct {
+	Host   statement.HostName `json:"host,omitzero"`
+	Person statement.Person   `json:"person,omitzero"`
+	// the fingerprint of a listed key, or the machine or subject of a sign-in
+	With    string `json:"with,omitzero"`
+	Blocked bool   `json:"blocked,omitzero"` // it counts apart, so that no flood before a block hides a use after it
+}
+
+// BudgetSpent: with the event before this one, a host or key has spent its daily budget.
+type BudgetSpent struct {
+	Header  `json:",embed"`
+	Spender `json:",embed"`
+	Bytes   int64          `json:"bytes"` // the budget
+	Until   statement.Time `json:"until"` // the end of the day
+}
+
+// RefusalsSummed: statements past a daily budget were refused, and have no events of their own.
+type RefusalsSummed struct {
+	Header     `json:",embed"`
+	RefusalSum `json:",embed"`
+}
+
+// RefusalSum is the leader's word for how many statements it refused. It decides nothing.
+type RefusalSum struct {
+	Spender `json:",embed"`
+	Count   uint64         `json:"count"`
+	From    statement.Time `json:"from"`
+	Until   statement.Time `json:"until"`
+}
+
+func (BudgetSpent) kind() broker.EventKind    { return "BudgetSpent" }
+func (RefusalsSummed) kind() broker.EventKind { return "RefusalsSummed" }

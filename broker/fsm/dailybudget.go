@@ -1,0 +1,173 @@
+package fsm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// The daily budget bounds what a runaway adds to the record. All reports count against a host's, and refused statements
+// against a key's. The event that spends a budget is followed by BudgetSpent. For the rest of the day the host's reports
+// of sessions and sudo runs are refused, and refusals leave no event. Nothing else is decided differently, so whatever
+// would be accepted of a person still is.
+
+// spending is what one spender has added to the record on the day of State.now.
+type spending struct {
+	Spender event.Spender `json:"spender"`
+	Bytes   int64         `json:"bytes"`
+	Told    bool          `json:"told,omitzero"` // by a BudgetSpent, and the budget was not raised since
+}
+
+func (u spending) isOver(budget int64) bool { return u.Told && budget > 0 && u.Bytes >= budget }
+
+func dayOf(t statement.Time) statement.Time { return t - t%statement.Time(statement.Day) }
+
+func (s *State) budgetOf(who event.Spender) int64 {
+	if who.Host != "" {
+		return s.chain.Current().DailyBudget.Host
+	}
+	return s.chain.Current().DailyBudget.Key
+}
+
+// chargeOf returns against whose budget an event counts, and with how many bytes; 0 if it does not count.
+func (s *State) chargeOf(e event.Event) (who event.Spender, bytes int64) {
+	var p statement.Proof
+	switch e := e.(type) {
+	case *event.HostReported:
+		who.Host, p = e.Host, e.Proof
+	case *event.StatementRefused:
+		if e.Statement == statement.KindEnrolment { // anybody can name a host
+			return who, 0
+		}
+		who.Host, who.Person, p = e.Host, e.Person, e.Proof
+		who.Blocked = e.Why.Code == "key-blocked" || e.Why.Code == "subject-blocked"
+	default:
+		return who, 0
+	}
+	if s.budgetOf(who) == 0 {
+		return who, 0
+	}
+	if who.Host == "" {
+		who.With = s.signedWith(p)
+	}
+	return who, int64(len(p.Payload))
+}
+
+func (s *State) signedWith(p statement.Proof) string {
+	if signer, _ := SignerOf(s.chain.Current(), p); !signer.Listed() {
+		return string(signer.Holder()) // a new key costs them nothing
+	}
+	o, err := statement.Open(p)
+	if err != nil {
+		return "" // the rules have opened it
+	}
+	return o.Signers[0].Key.Fingerprint()
+}
+
+// spentToday returns what a spender has added on the day of this command.
+func (t *transition) spentToday(who event.Spender) spending {
+	if dayOf(t.now) != dayOf(t.state.now) {
+		return spending{}
+	}
+	return t.state.spendings[who]
+}
+
+// checkDailyBudget refuses a report that the host is to sum up. The refusal is not recorded, and leaves the report's
+// number unused. Hosts know it by its kind: no other report is refused as expired.
+func (t *transition) checkDailyBudget(b statement.Body) error {
+	r, is := b.(statement.Report)
+	who := event.Spender{Host: r.Host}
+	if is && r.Sequence > t.state.hosts[r.Host].Sequence && t.spentToday(who).isOver(t.state.budgetOf(who)) && r.MayBeSummed() {
+		return broker.Refuse(broker.Expired, "daily-budget-spent", r.Host, dayOf(t.now).Add(statement.Day))
+	}
+	return nil
+}
+
+// Unrecorded is the cause of a refusal that has no event because of a daily budget. The leader sums those up.
+type Unrecorded struct {
+	error
+	Spender event.Spender
+}
+
+// Unwrap returns the refusal.
+func (u Unrecorded) Unwrap() error { return u.error }
+
+// chargeDailyBudget counts the event of a statement, or takes it back if it is a refusal past the budget. It returns
+// the statement's refusal, if any.
+func (t *transition) chargeDailyBudget(refusal error) error {
+	if len(t.events) != 1 {
+		return refusal
+	}
+	who, bytes := t.state.chargeOf(t.events[0])
+	if bytes == 0 {
+		return refusal
+	}
+	switch spent, budget := t.spentToday(who), t.state.budgetOf(who); {
+	case !spent.isOver(budget) && spent.Bytes+bytes >= budget:
+		t.addEvent(&event.BudgetSpent{Spender: who, Bytes: budget, Until: dayOf(t.now).Add(statement.Day)})
+	case spent.isOver(budget) && refusal != nil && t.checks.Code == nil && t.checks.Old == nil: // a guess must count
+		t.events = nil
+		return Unrecorded{refusal, who}
+	}
+	return refusal
+}
+
+// SumUp returns the command that records a sum of refusals.
+func SumUp(sum event.RefusalSum, at statement.Time) Command {
+	return Command{V: CommandVersion, At: at, Kind: SumRefusals, Refusals: sum}
+}
+
+func (t *transition) sumRefusals(sum event.RefusalSum) {
+	if t.rules >= 6 && sum.Count > 0 && sum.From <= sum.Until && sum.Until <= t.now {
+		t.addEvent(&event.RefusalsSummed{RefusalSum: sum})
+	}
+}
+
+// countSpending counts an event. before is the time of the one before it.
+func (s *State) countSpending(e event.Event, before statement.Time) {
+	if dayOf(before) != dayOf(s.now) {
+		for who := range s.spendings {
+			s.spendingSums.Set(who, nil)
+		}
+		clear(s.spendings)
+	}
+	if spent, is := e.(*event.BudgetSpent); is {
+		s.putSpending(spending{spent.Spender, s.spendings[spent.Spender].Bytes, true})
+	} else if who, bytes := s.chargeOf(e); bytes > 0 {
+		old := s.spendings[who]
+		s.putSpending(spending{who, old.Bytes + bytes, old.isOver(s.budgetOf(who))})
+	}
+}
+
+func (s *State) putSpending(u spending) {
+	s.spendingSums.Set(u.Spender, u)
+	s.spendings[u.Spender] = u
+}
+
+func (s *State) sortedSpendings() []spending {
+	return slices.SortedFunc(maps.Values(s.spendings), func(x, y spending) int {
+		a, b := x.Spender, y.Spender
+		order := cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Person, b.Person), cmp.Compare(a.With, b.With))
+		switch {
+		case order != 0 || a.Blocked == b.Blocked:
+			return order
+		case a.Blocked:
+			return 1
+		}
+		return -1
+	})
+}
+
+// dailyBudgetUsed returns how much of its budget the busiest host or key has spent today, from 0 to 1.
+func (s *State) dailyBudgetUsed(now statement.Time) (used float64) {
+	for who, u := range s.spendings {
+		if budget := s.budgetOf(who); budget > 0 && dayOf(now) == dayOf(s.now) {
+			used = max(used, min(1, float64(u.Bytes)/float64(budget)))
+		}
+	}
+	return used
+}

@@ -1,0 +1,59 @@
+package policyfile
+
+import (
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/text"
+)
+
+func (r *reader) dailyBudget(n ast.Node) (b policy.DailyBudget) {
+	r.object(n, "daily_budget", nil,
+		field{"host", false, func(n ast.Node) { b.Host = r.size(n, "host") }},
+		field{"key", false, func(n ast.Node) { b.Key = r.size(n, "key") }},
+	)
+	return b
+}
+
+// size reads "500kB", "100MB" or "2GB".
+func (r *reader) size(n ast.Node, what string) int64 {
+	written := ""
+	if scalar, is := n.(*ast.StringNode); is {
+		written = scalar.Value
+	}
+	bytes, fits := text.ParseSize(written)
+	if !fits {
+		r.report(placeOf(n), "%s must be a number with a unit, such as 500kB, 100MB or 2GB", what)
+	}
+	return bytes
+}
+
+func (y *yamlText) dailyBudget(doc *policy.Document) {
+	var fields []string
+	if doc.DailyBudget.Host > 0 {
+		fields = append(fields, "host: "+text.Size(doc.DailyBudget.Host))
+	}
+	if doc.DailyBudget.Key > 0 {
+		fields = append(fields, "key: "+text.Size(doc.DailyBudget.Key))
+	}
+	if len(fields) > 0 {
+		y.line(0, "daily_budget: {%s}", strings.Join(fields, ", "))
+	}
+}
+
+func (c *changes) dailyBudget() {
+	change := func(before, after int64, who, what string) {
+		switch {
+		case before == after:
+		case after == 0:
+			c.add("%s has no daily budget any more: all its %s are recorded one by one", who, what)
+		default:
+			c.add("past %s a day%s, the %s of %s are only summed up in the record", text.Size(after),
+				when(before > 0, was(text.Size(before))), what, who)
+		}
+	}
+	change(c.old.DailyBudget.Host, c.new.DailyBudget.Host, "a host", "sessions and sudo runs")
+	change(c.old.DailyBudget.Key, c.new.DailyBudget.Key, "a key", "refused statements")
+}

@@ -1,0 +1,74 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
+
+// sumPause is how often the leader records the sums of refusals past a daily budget.
+const sumPause = 5 * time.Minute
+
+// refusalSums counts the refusals that have no event because of a daily budget. It is in memory only: a broker that
+// stops loses its counts, and one that no longer leads keeps them until it leads again.
+type refusalSums struct {
+	mu   sync.Mutex // guards sums
+	sums map[event.Spender]event.RefusalSum
+}
+
+// count counts a statement's refusal, and reports true, if it is one of these.
+func (r *refusalSums) count(refusal error, now statement.Time) bool {
+	u, is := errors.AsType[fsm.Unrecorded](refusal)
+	if is {
+		r.add(event.RefusalSum{Spender: u.Spender, Count: 1, From: now, Until: now})
+	}
+	return is
+}
+
+func (r *refusalSums) add(sum event.RefusalSum) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.sums == nil {
+		r.sums = map[event.Spender]event.RefusalSum{}
+	}
+	if old, has := r.sums[sum.Spender]; has {
+		sum.Count, sum.From, sum.Until = old.Count+sum.Count, min(old.From, sum.From), max(old.Until, sum.Until)
+	}
+	r.sums[sum.Spender] = sum
+}
+
+func (r *refusalSums) take() []event.RefusalSum {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer clear(r.sums)
+	return slices.Collect(maps.Values(r.sums))
+}
+
+// SumRefusals records the sums at every sumPause until ctx ends.
+func (s *Server) SumRefusals(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(sumPause):
+			s.recordRefusalSums(ctx)
+		}
+	}
+}
+
+func (s *Server) recordRefusalSums(ctx context.Context) {
+	for _, sum := range s.refusalSums.take() {
+		if _, err := s.cluster.Propose(ctx, fsm.SumUp(sum, s.now())); err != nil {
+			s.log.Warn("cannot record a sum of refusals; retrying", "person", sum.Person, "host", sum.Host,
+				"refusals", sum.Count, "error", err)
+			s.refusalSums.add(sum)
+		}
+	}
+}

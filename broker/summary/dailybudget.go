@@ -1,0 +1,53 @@
+package summary
+
+import (
+	"cmp"
+	"fmt"
+
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/text"
+)
+
+// SumText says what a report of the kind summed stands for.
+func SumText(r statement.Report) string {
+	sum := cmp.Or(r.Sum, &statement.Sum{})
+	as := ""
+	if len(sum.Accounts) > 0 {
+		as = " as " + Some(sum.Accounts, ", ")
+	}
+	return fmt.Sprintf("%s and %s%s from %s to %s, in %s past the host's daily budget; only its journal has each",
+		count(sum.Logins, "login", "logins"), count(sum.Runs, "sudo run", "sudo runs"), as, sum.From, r.At,
+		count(sum.Reports, "report", "reports"))
+}
+
+func describeSpent(e *event.BudgetSpent) Description {
+	what := "refused statements"
+	if e.Host != "" {
+		what = "sessions and sudo runs"
+	}
+	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
+		"has spent the daily budget of %s%s: until %s %s are only summed up", text.Size(e.Bytes), withText(e.Spender), e.Until, what)}
+}
+
+func describeRefusals(e *event.RefusalsSummed) Description {
+	return Description{Who: string(e.Person) + string(e.Host), What: fmt.Sprintf(
+		"had at least %s refused%s from %s to %s, past the daily budget", count(e.Count, "statement", "statements"),
+		withText(e.Spender), e.From, e.Until)}
+}
+
+func withText(who event.Spender) string {
+	switch {
+	case who.With == "":
+		return ""
+	case who.Blocked:
+		return " (" + who.With + ", blocked)"
+	}
+	return " (" + who.With + ")"
+}
+
+func (e *Event) setSpender(who event.Spender) {
+	if e.Person = who.Person; who.Host != "" {
+		e.Hosts = []statement.HostName{who.Host}
+	}
+}
