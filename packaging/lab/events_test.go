@@ -22,10 +22,17 @@ func (s fullLab) reportsOf(t testing.TB, host string, what ...statement.ReportWh
 	for _, index := range slices.Sorted(maps.Keys(events)) {
 		var r statement.Report
 		e := events[index]
-		if e.Kind == "HostReported" && string(e.Host) == host && statement.DecodeStrict(e.Proof.Payload, &r) == nil &&
-			slices.Contains(what, r.What) {
-			all = append(all, r)
+		if e.Kind == "HostReported" && string(e.Host) == host && statement.DecodeStrict(e.Proof.Payload, &r) == nil {
+			all = append(all, expanded(r)...)
 		}
+	}
+	return slices.DeleteFunc(all, func(r statement.Report) bool { return !slices.Contains(what, r.What) })
+}
+
+// expanded returns the reports in a batch, or any other report itself.
+func expanded(report statement.Report) (all []statement.Report) {
+	for _, r := range report.Each() {
+		all = append(all, r)
 	}
 	return all
 }
@@ -131,7 +138,8 @@ func (s fullLab) runsWhileCutOff(t *testing.T) {
 	s.Cut(t, "db1")
 	s.ExecAs(t, "db1", "alice", "sh", "-c", "for i in 1 2 3; do sudo -n -u postgres echo cut-off-$i; done").Want(t, 0)
 	labtest.WaitFor(t, "the reports in the spool", time.Minute, func() bool {
-		return len(strings.Fields(s.Exec(t, "db1", "ls", "/var/lib/pim-ssh/host/reports").Out)) >= 9
+		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/echo cut-off-3") &&
+			s.Exec(t, "db1", "ls", "/var/lib/pim-ssh/host/sudo-taken.json").Code != 0
 	})
 	s.Exec(t, "db1", "systemctl", "kill", "-s", "KILL", "pim-hostd").Want(t, 0)
 	s.Heal(t, "db1")
@@ -165,7 +173,7 @@ func (s fullLab) withheldReports(t *testing.T) {
 		}
 	}
 	labtest.WaitFor(t, "audit list to tell of the gap", time.Minute, func() bool { // each broker publishes by itself
-		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, "reports before it never came")
+		return strings.Contains(s.pim(t, "frank", "audit", "list").Want(t, 0).Out, " before it never came")
 	})
 	labtest.WaitFor(t, "the broker to ring", time.Minute, func() bool {
 		journal := s.Journal(t, "b1", "pim-brokerd")

@@ -307,16 +307,22 @@ func reportIn(t *testing.T, e events.Event) (r statement.Report) {
 func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	pieces := s.pieces(t)[s.login]
 	session, last := headerOf(t, pieces[0]).Session, len(pieces)-1
+	holding := func(is func(statement.Report) bool) func(events.Event) bool {
+		return func(e events.Event) bool { return slices.ContainsFunc(expanded(reportIn(t, e)), is) }
+	}
 	hide := func(v *forger.View, hidden func(statement.Report) bool) {
-		v.Events = slices.DeleteFunc(v.Events, func(e events.Event) bool { return hidden(reportIn(t, e)) })
+		v.Events = slices.DeleteFunc(v.Events, holding(hidden))
 	}
 	isAnchor := func(r statement.Report) bool { return r.Anchor != nil && r.Anchor.ID == s.login }
 	// reanchor has the last anchor name another piece as the last one.
 	reanchor := func(v *forger.View, to recording.Piece, sign func(statement.Report, statement.Proof) statement.Proof) {
 		for _, e := range v.Events {
-			if r := reportIn(t, e); isAnchor(r) && r.Anchor.Last {
-				r.Anchor.Pieces, r.Anchor.Newest = headerOf(t, to).Number, to.Proof.Hash()
-				e.(*events.HostReported).Proof = sign(r, e.(*events.HostReported).Proof)
+			whole := reportIn(t, e)
+			for _, r := range whole.Each() {
+				if isAnchor(r) && r.Anchor.Last {
+					r.Anchor.Pieces, r.Anchor.Newest = headerOf(t, to).Number, to.Proof.Hash()
+					e.(*events.HostReported).Proof = sign(whole, e.(*events.HostReported).Proof)
+				}
 			}
 		}
 	}
@@ -327,7 +333,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 		}
 		return proof
 	}
-	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the record`, `FAULT: .*the report "recorded" of db1 in event \d+ is forged`
+	const hole, forged = `FAULT: .*reports? \d+.* of db1 (is|are) not in the record`, `FAULT: .*the report "(recorded|batch)" of db1 in event \d+ is forged`
 	for name, c := range map[string]struct {
 		says  string
 		forge func(*forger.View)
@@ -357,7 +363,7 @@ func (s *stolenBroker) forgedAnchors(t *testing.T) {
 	// That looks like a host that is cut off, and must not pass for a whole recording.
 	t.Run("left out with all that the host reported later", func(t *testing.T) {
 		s.wantNamed(t, 0, `the recording is not finished(?s:.*)sound so far, but not finished`, func(v *forger.View) {
-			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, func(e events.Event) bool { return reportIn(t, e).Session == session })])
+			opened := reportIn(t, v.Events[slices.IndexFunc(v.Events, holding(func(r statement.Report) bool { return r.Session == session }))])
 			hide(v, func(r statement.Report) bool { return r.Sequence > opened.Sequence })
 			v.Pieces[s.login] = pieces[:last]
 			v.Listed = []api.Recording{api.RecordingOf(headerOf(t, pieces[0]))}

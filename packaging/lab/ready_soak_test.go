@@ -3,8 +3,10 @@
 package lab
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"pim-ssh/packaging/lab/labtest"
 )
@@ -45,15 +47,19 @@ func (p probedHost) endBehindSudoRuns(t *testing.T) {
 	grant, _ := p.request(t)
 	p.awaitSuccess(t, p.host, p.person, "sudo -n -u postgres true")
 	p.CutTo(t, p.host, "b1")
-	p.ExecAs(t, p.host, p.person, "sh", "-ec", "for i in $(seq 600); do sudo -n -u postgres true; done").Want(t, 0)
+	p.BeginLab(t, "exec", p.host, "--as", p.person, "--", "sh", "-c",
+		"seq 2000 | xargs -P 4 -I N sudo -n -u postgres true "+strings.Repeat("x", 1900)).Wait(t, 10*time.Minute).Want(t, 0)
 	p.Heal(t, p.host)
-	waiting := func() int { return strings.Count(p.Exec(t, p.host, "ls", hostSpool+"/reports").Out, "\n") }
-	labtest.WaitFor(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 1150 })
+	waiting := func() (kB int) { // of about 6 000; the burst is 3 300
+		_, _ = fmt.Sscan(p.Exec(t, p.host, "sh", "-c", "cat "+hostSpool+"/reports/* | wc -c").Out, &kB)
+		return kB / 1000
+	}
+	labtest.WaitFor(t, "the host's burst used up", 3*timeout, func() bool { return waiting() < 2500 })
 	revoked := p.pim(t, "dave", "revoke", grant).Want(t, 0)
 	left := waiting()
-	t.Logf("revoke took %v, and %d reports still wait", revoked.Took, left)
-	if strings.Contains(revoked.Out+revoked.Err, "0 of 1") || left < 300 {
-		t.Errorf("%d reports wait, and revoke says: %s%s", left, revoked.Out, revoked.Err)
+	t.Logf("revoke took %v, and %d kB of reports still wait", revoked.Took, left)
+	if strings.Contains(revoked.Out+revoked.Err, "0 of 1") || left < 600 {
+		t.Errorf("%d kB of reports wait, and revoke says: %s%s", left, revoked.Out, revoked.Err)
 	}
 	labtest.WaitFor(t, "all reports sent", 4*timeout, func() bool { return waiting() == 0 })
 }

@@ -251,11 +251,8 @@ func (s fullLab) reports(t *testing.T) {
 	reported := map[string]int{}
 	count := func() bool {
 		clear(reported)
-		for _, e := range s.log(t) {
-			var r statement.Report
-			if e.Kind == "HostReported" && e.Host == "db1" && json.Unmarshal(e.Proof.Payload, &r) == nil {
-				reported[string(r.What)+" "+r.Service]++
-			}
+		for _, r := range s.reportsOf(t, "db1", statement.SessionOpened, statement.SessionClosed, statement.SessionRefused) {
+			reported[string(r.What)+" "+r.Service]++
 		}
 		return !slices.ContainsFunc(wanted, func(what string) bool { return reported[what] == 0 })
 	}

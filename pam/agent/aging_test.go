@@ -153,7 +153,7 @@ func TestAccessEndsWithEveryTableFull(t *testing.T) {
 		h.reporter.Put(r)
 		h.reporter.Flush()
 	}
-	for range 4096 { // more than the queue takes
+	for range 40_000 { // more than the queue takes
 		h.reporter.Put(r)
 	}
 	h.revoke(live)

@@ -17,9 +17,6 @@ import (
 // Policy returns the policy in force.
 func (a *Agent) Policy() *policy.Document { return a.ledger.Chain().Current() }
 
-// BrokerRules is the version of the rules by which brokers decide; 0 before the first contact.
-func (a *Agent) BrokerRules() int64 { return a.Snapshot().Rules }
-
 // HasWindowFile reports whether an agent opened the grant since the machine started.
 func (a *Agent) HasWindowFile(stem broker.Stem) bool {
 	_, err := os.Lstat(a.windowFilePath(stem))

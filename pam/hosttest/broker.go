@@ -183,13 +183,13 @@ func (b *ScriptedBroker) Watches() int {
 	return len(b.watchQueries)
 }
 
-// Reports returns the reports that the broker took.
+// Reports returns the reports that the broker took, with batches expanded.
 func (b *ScriptedBroker) Reports() (reports []statement.Report) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, o := range b.posted {
 		if r, ok := o.Body.(statement.Report); ok {
-			reports = append(reports, r)
+			reports = appendEach(reports, r)
 		}
 	}
 	return reports

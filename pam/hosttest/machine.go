@@ -177,7 +177,7 @@ func (m *Machine) WriteFile(path, text string, mode os.FileMode) {
 	}
 }
 
-// Reports returns the reports that wait in the spool, in the order of their numbers.
+// Reports returns the reports that wait in the spool, in the order of their numbers, with batches expanded.
 func (m *Machine) Reports() []statement.Report {
 	m.T.Helper()
 	files := m.Spool()
@@ -192,7 +192,15 @@ func (m *Machine) Reports() []statement.Report {
 		if err != nil {
 			m.T.Fatal(err)
 		}
-		all = append(all, opened.Body.(statement.Report))
+		all = appendEach(all, opened.Body.(statement.Report))
+	}
+	return all
+}
+
+// appendEach appends a report, or those in a batch.
+func appendEach(all []statement.Report, report statement.Report) []statement.Report {
+	for _, r := range report.Each() {
+		all = append(all, r)
 	}
 	return all
 }

@@ -32,6 +32,12 @@ func (l *Ledger) AccountOf(grant string) statement.Account {
 	return g.Account
 }
 
+// BrokerRules is the version of the rules by which brokers decide; 0 before the first contact.
+func (l *Ledger) BrokerRules() int64 { return l.Snapshot().Rules }
+
+// HasDailyBudget reports whether the policy lets brokers refuse this host's routine reports when there are too many.
+func (l *Ledger) HasDailyBudget() bool { return l.Chain().Current().DailyBudget.Host > 0 }
+
 // IsRemoved reports whether an operator removed this host from the deployment.
 func (l *Ledger) IsRemoved() bool {
 	l.mu.RLock()

@@ -4,6 +4,7 @@
 // Each report is numbered and signed, and stays in the spool until a broker has taken it. A gap in the numbers shows
 // brokers that a report is missing. The package never decides about access, and nothing that decides waits for it.
 //
-// Read reporter.go first. outbox.go signs and saves reports, room.go and shares.go say which are dropped when too many
-// wait, and send.go in which order they leave. sudoruns.go, entries.go and residue.go each watch one source of reports.
+// Read reporter.go first. outbox.go signs and saves reports, and batches.go joins routine ones. room.go and shares.go
+// say which are dropped when too many wait, send.go in which order they leave, and sums.go what becomes of those past
+// the daily budget. sudoruns.go, entries.go and residue.go each watch one source of reports.
 package report

@@ -59,7 +59,7 @@ func (w *entryWatcher) run(ctx context.Context) {
 		if poll%refusedEvery == 0 {
 			w.reportRefusedCustodians(ctx)
 		}
-		if w.agent.BrokerRules() >= entryRules {
+		if w.Host.BrokerRules() >= entryRules {
 			now := w.reportNew(before, known)
 			if !known || now.Last != before.Last || !slices.Equal(now.Open, before.Open) {
 				w.saveProgress(now)

@@ -25,7 +25,7 @@ func TestThreatChangedEntryIsReportedAsAGap(t *testing.T) {
 		if a.entries.reportEntry(1) {
 			t.Errorf("%s: its end is waited for", sentence)
 		}
-		reported := <-a.queue
+		reported := a.queue[len(a.queue)-1]
 		if reported.What != statement.HostEntered || reported.Session != "e-1" || len(reported.Items) != 1 ||
 			!strings.HasPrefix(reported.Items[0], statement.ItemMissing) {
 			t.Errorf("%s: told as %+v", sentence, reported)
@@ -47,7 +47,7 @@ func TestThreatEndOfEntryIsReportedWhateverItsFilesContain(t *testing.T) {
 		if !a.entries.reportEnd(1) {
 			t.Errorf("%s: it is not over", sentence)
 		}
-		reported := <-a.queue
+		reported := a.queue[len(a.queue)-1]
 		if err := a.entries.checkReport(reported); err != nil || reported.What != statement.HostLeft {
 			t.Errorf("%s: told as %+v: %v", sentence, reported, err)
 		}

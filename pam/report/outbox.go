@@ -20,14 +20,13 @@ import (
 )
 
 const (
-	queueSize   = 1024
-	maxOverflow = 16 * queueSize     // more than the sessions and grants that can end at once
-	reportLife  = 30 * statement.Day // how long brokers accept a report
-	batchPause  = time.Second        // how long a report waits for others that are saved with it
+	reportLife = 30 * statement.Day     // how long brokers accept a report
+	batchPause = time.Second            // how long a report waits for others that are saved with it
+	saveAt     = 4 * statement.MaxBatch // so many reports in the queue wait no longer
 )
 
 // outbox numbers each report, signs it with the host's identity, and holds it in the spool until a broker has taken it.
-// Reports first wait in a bounded queue, and are signed and saved in batches.
+// Reports first wait in a bounded queue, and are signed and saved together.
 type outbox struct {
 	host   Host
 	signer ssh.Signer
@@ -35,28 +34,30 @@ type outbox struct {
 	clock  clock.Clock
 	log    *slog.Logger
 
-	maxWaiting int // reports that wait for a broker; see room.go
+	maxQueued  int // reports that wait to be signed; those that must not be lost may be half as many again
+	maxWaiting int // places for reports that wait for a broker; see room.go
 	maxRefused int // reports that brokers refused, and that stay on disk
 
 	logged   *clock.Throttle // so that no loop floods the journal or the record
 	refusals refusalLimiter
 
-	queue       chan statement.Report
 	queued      clock.Event // the queue holds a report
 	saveNow     clock.Event // the queue holds a report that must not wait for its batch
 	saved       clock.Event // the spool holds a report that no broker has
 	urgentSaved atomic.Bool // an urgent report came into the spool since it was last listed
 
-	flushMu sync.Mutex // held while queue and overflow are emptied, so that an earlier report has a lower number
+	flushMu sync.Mutex // held while the queue is saved, so that an earlier report has a lower number
 
-	overflowMu sync.Mutex         // guards the fields below; never held during a write, so Put does not wait for the disk
-	overflow   []statement.Report // reports that must not be lost and came while the queue was full
-	dropped    int                // how many other reports came while the queue was full, since the last batch
+	queueMu sync.Mutex // guards the fields below; never held during a write, so Put does not wait for the disk
+	queue   []statement.Report
+	dropped int // how many reports came while the queue was full, since it was last saved
 
 	filesMu sync.Mutex // guards the spool's directory of reports, their numbers, and the fields below
-	count   int        // files in that directory
+	count   int        // places that the files in that directory take
 	isFull  bool       // it was logged that there is no room
 	shares  map[statement.Account]*share
+
+	sums sums
 }
 
 func newOutbox(c Config) (*outbox, error) {
@@ -70,10 +71,10 @@ func newOutbox(c Config) (*outbox, error) {
 	}
 	return &outbox{
 		host: c.Host, signer: signer, spool: c.Spool, clock: c.Clock, log: c.Log,
-		maxWaiting: 8192, maxRefused: 1024,
+		maxQueued: 32768, maxWaiting: 8192, maxRefused: 1024,
 		logged: clock.NewThrottle(c.Clock), refusals: refusalLimiter{clock: c.Clock, same: clock.NewThrottle(c.Clock)},
-		queue: make(chan statement.Report, queueSize), queued: clock.NewEvent(), saveNow: clock.NewEvent(),
-		saved: clock.NewEvent(), count: len(names), shares: map[statement.Account]*share{},
+		queued: clock.NewEvent(), saveNow: clock.NewEvent(),
+		saved: clock.NewEvent(), count: placesOf(names), shares: map[statement.Account]*share{}, sums: loadSums(c.Spool),
 	}, nil
 }
 
@@ -82,22 +83,29 @@ func (o *outbox) Put(report statement.Report) {
 	if o.host.IsRemoved() {
 		return
 	}
-	select {
-	case o.queue <- report:
-	default:
-		o.overflowMu.Lock()
-		if isKept(report.What) && len(o.overflow) < maxOverflow {
-			o.overflow = append(o.overflow, report)
-		} else {
-			o.dropped++
-		}
-		o.overflowMu.Unlock()
+	o.queueMu.Lock()
+	if len(o.queue) < o.maxQueued || isKept(report.What) && len(o.queue) < o.maxQueued*3/2 {
+		o.queue = append(o.queue, report)
+	} else {
+		o.dropped++
 	}
+	isLong := len(o.queue) >= saveAt
+	o.queueMu.Unlock()
 	o.queued.Set()
 	switch report.What {
 	case statement.GrantEnded, statement.CommandRequested, statement.HostReady: // a person waits for it
 		o.saveNow.Set()
+	default:
+		if isLong {
+			o.saveNow.Set()
+		}
 	}
+}
+
+func (o *outbox) hasQueued() bool {
+	o.queueMu.Lock()
+	defer o.queueMu.Unlock()
+	return len(o.queue) > 0
 }
 
 // saveBatches empties the queue until ctx ends.
@@ -120,16 +128,11 @@ func (o *outbox) saveBatches(ctx context.Context) {
 func (o *outbox) Flush() {
 	o.flushMu.Lock()
 	defer o.flushMu.Unlock()
-	for len(o.queue) > 0 {
-		o.save(<-o.queue)
-	}
-	o.overflowMu.Lock()
-	late, dropped := o.overflow, o.dropped
-	o.overflow, o.dropped = nil, 0
-	o.overflowMu.Unlock()
-	for _, report := range late {
-		o.save(report)
-	}
+	o.queueMu.Lock()
+	reports, dropped := o.queue, o.dropped
+	o.queue, o.dropped = nil, 0
+	o.queueMu.Unlock()
+	o.save(reports...)
 	if err := atomicfile.SyncDir(o.spool.Path(spool.ReportDir)); err != nil {
 		o.log.Error("cannot sync reports to disk; a crash may lose them", "error", err)
 	}
@@ -139,49 +142,92 @@ func (o *outbox) Flush() {
 	o.saved.Set()
 }
 
-// save signs a report and writes it into the spool. Sessions are logged only here, in batches: a line at each start
-// would wake the journal beside every sudo.
-func (o *outbox) save(report statement.Report) {
-	if report.What == statement.SessionOpened || report.What == statement.SessionClosed {
-		message := "session opened"
-		if report.What == statement.SessionClosed {
-			message = "session closed"
+// save signs reports and writes them into the spool.
+func (o *outbox) save(reports ...statement.Report) {
+	groups := o.groupsOf(reports)
+	for i, g := range groups {
+		o.logSessions(g.reports)
+		o.filesMu.Lock()
+		err := o.writeGroup(g.reports, len(groups)-i, o.writeIfRoom)
+		o.filesMu.Unlock()
+		if err != nil {
+			first := g.reports[0]
+			o.log.Error("cannot save a report; it is lost", "what", first.What, "session", first.Session, "grant", first.Grant,
+				"error", text.Shorten(err.Error(), statement.MaxReason))
 		}
-		o.log.Info(message, "session", report.Session, "grant", report.Grant, "service", report.Service,
-			"account", report.Account, "at", report.At)
-	}
-	if err := o.writeIfRoom(report); err != nil && !errors.Is(err, errNoRoom) {
-		o.log.Error("cannot save a report; it is lost", "what", report.What, "session", report.Session, "error", err)
 	}
 }
 
-func (o *outbox) writeIfRoom(report statement.Report) error {
-	head, err := o.host.NewHead(statement.KindReport, reportLife)
+// logSessions is the only place where sessions are logged: a line at each start would wake the journal beside every
+// sudo.
+func (o *outbox) logSessions(reports []statement.Report) {
+	for _, r := range reports {
+		if r.What == statement.SessionOpened || r.What == statement.SessionClosed {
+			o.log.Info("session "+string(r.What), "session", r.Session, "grant", r.Grant, "service", r.Service,
+				"account", r.Account, "at", r.At)
+		}
+	}
+}
+
+// writeIfRoom is writeSingle for a report that may find no room, which is no error.
+func (o *outbox) writeIfRoom(report statement.Report, coming int) error {
+	err := o.checkShare(report)
+	if err == nil {
+		err = o.checkRoom(report.What)
+	}
+	switch {
+	case errors.Is(err, errNoRoom):
+		return nil
+	case err != nil:
+		return err
+	}
+	return o.writeSingle(report, coming)
+}
+
+// writeSingle is write for a new report that is in no batch.
+func (o *outbox) writeSingle(report statement.Report, coming int) error {
+	report, err := o.completed(report)
 	if err != nil {
 		return err
 	}
-	if report.At <= 0 { // its source has no time: it could not be signed, and would leave a gap
-		report.At = head.Created
-	}
-	o.filesMu.Lock()
-	defer o.filesMu.Unlock()
-	if err := o.checkShare(report); err != nil {
-		return err
-	}
-	if err := o.checkRoom(report.What); err != nil {
-		return err
-	}
-	return o.write(report, head, 1+len(o.queue))
+	return o.write(report, coming, "")
 }
 
-// write numbers and signs a report and writes it into the spool. coming is how many are about to be written, with
-// this one. The caller holds filesMu.
-func (o *outbox) write(report statement.Report, head statement.Head, coming int) (err error) {
+// completed returns a report with all that it needs to be signed, but for its number.
+func (o *outbox) completed(report statement.Report) (_ statement.Report, err error) {
+	report.Head, err = o.host.NewHead(statement.KindReport, reportLife)
+	report.Log, report.Epoch = o.host.SeenRecord()
+	return tidied(report, report.Created), err
+}
+
+// tidied mends what would keep a report from being signed, and so leave a gap: a source without a time, or any text
+// as the reason.
+func tidied(report statement.Report, now statement.Time) statement.Report {
+	if report.At <= 0 {
+		report.At = now
+	}
+	report.Why = text.Shorten(text.Printable(report.Why), statement.MaxReason)
+	return report
+}
+
+// write numbers and signs a report and writes it into the spool, with a mark in its name. coming is how many are about
+// to be written, with this one. The caller holds filesMu.
+func (o *outbox) write(report statement.Report, coming int, mark string) (err error) {
 	if report.Sequence, err = o.spool.NextSequence(coming); err != nil {
 		return err
 	}
-	report.Head, report.Why = head, text.Shorten(text.Printable(report.Why), statement.MaxReason)
-	report.Log, report.Epoch = o.host.SeenRecord()
+	name := fileOf(report).with(mark)
+	if err := o.writeSigned(name, report); err != nil {
+		return err
+	}
+	o.count += name.places()
+	if isUrgent(report.What) {
+		o.urgentSaved.Store(true)
+	}
+	return nil
+}
+
+func (o *outbox) writeSigned(name file, report statement.Report) error {
 	proof, err := statement.Sign(report, o.signer)
 	if err != nil {
 		return err
@@ -190,14 +236,7 @@ func (o *outbox) write(report statement.Report, head statement.Head, coming int)
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteNoDirSync(o.spool.Path(spool.ReportDir, string(fileOf(report))), data, 0o600); err != nil {
-		return err
-	}
-	o.count++
-	if isUrgent(report.What) {
-		o.urgentSaved.Store(true)
-	}
-	return nil
+	return atomicfile.WriteNoDirSync(o.spool.Path(spool.ReportDir, string(name)), data, 0o600)
 }
 
 // read reads a report of this host from the spool.

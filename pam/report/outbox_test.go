@@ -105,6 +105,8 @@ func TestClosedSessionsAreFoldedIntoOneReport(t *testing.T) {
 func TestClosedSessionsAreReportedWhenTheQueueIsFull(t *testing.T) {
 	t.Parallel()
 	a := newReportingHost(t)
+	const queueSize = 100
+	a.maxQueued = queueSize
 	for n := range queueSize + 5 {
 		a.Put(newReport(statement.SessionOpened, n))
 	}

@@ -13,6 +13,7 @@ import (
 const (
 	refusalPause = time.Minute // the same refusal is reported at most this often
 	maxRefusals  = 10          // of one account that are reported within refusalPause
+	maxAccounts  = 1024        // whose refusals are counted; with more, all start again
 )
 
 // putRefusal reports a refusal, unless there were too many like it.
@@ -54,7 +55,7 @@ func (l *refusalLimiter) allow(account statement.Account, grant broker.Stem, why
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reported == nil || len(l.reported) >= queueSize {
+	if l.reported == nil || len(l.reported) >= maxAccounts {
 		l.reported = map[statement.Account][]time.Duration{}
 	}
 	now := l.clock.Boot()

@@ -28,13 +28,15 @@ type Host interface {
 	IsRemoved() bool
 	// AccountOf returns the own account of a grant's holder; "" for a grant that is not known.
 	AccountOf(grant string) statement.Account
+	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
+	BrokerRules() int64
+	// HasDailyBudget reports whether the policy gives hosts one.
+	HasDailyBudget() bool
 }
 
 // Agent is what Run and Watch read of the agent.
 type Agent interface {
 	Policy() *policy.Document
-	// BrokerRules is the version of the rules by which brokers decide; 0 while it is not known.
-	BrokerRules() int64
 	IsEnforcing() bool
 	// SudoGrantOf returns the grant under which an account could run sudo at a time.
 	SudoGrantOf(account string, at statement.Time) (broker.Stem, bool)
@@ -179,7 +181,7 @@ func (r *Reporter) PrivilegesChanged() { r.residue.requestScan() }
 
 // Stats are the figures of a Reporter, for metrics.
 type Stats struct {
-	Waiting            int     // reports that no broker has taken yet
+	Waiting            int     // places of the reports that no broker has taken yet
 	Used               float64 // Waiting as a part of its limit, from 0 to 1
 	Sessions, Refusals uint64  // since the agent started
 }

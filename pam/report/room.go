@@ -11,7 +11,8 @@ import (
 	"pim-ssh/pam/spool"
 )
 
-// At most maxWaiting reports wait for a broker. When there are more, reports of what started, ran or was refused are
+// Reports that wait for a broker have maxWaiting places, one for each single report. When there are more,
+// reports of what started, ran or was refused are
 // dropped first. Reports of ends stay: those of the closed sessions of one grant are merged into one
 // report that has their number.
 
@@ -61,21 +62,20 @@ func (o *outbox) checkRoom(what statement.ReportWhat) error {
 // HasRoom reports whether one more report may wait without another being dropped.
 func (o *outbox) HasRoom() bool { return o.waiting() < o.maxWaiting }
 
-// SaveIfRoom saves reports whose source can hold them back, and returns how many are on disk. They use only the first
-// quarter of the places, so none is dropped to make room for them.
+// SaveIfRoom saves reports whose source can hold them back, and returns how many of the first are on disk. They use only
+// the first quarter of the places, so none is dropped to make room for them.
 func (o *outbox) SaveIfRoom(reports []statement.Report) (saved int, err error) {
-	if len(o.queue) > 0 { // what came earlier has a lower number
+	if o.hasQueued() { // what came earlier has a lower number
 		o.Flush()
 	}
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
 	reports = reports[:max(0, min(len(reports), o.maxWaiting/4-o.count))]
-	for ; saved < len(reports); saved++ {
-		var head statement.Head
-		if head, err = o.host.NewHead(statement.KindReport, reportLife); err == nil {
-			err = o.write(reports[saved], head, len(reports)-saved)
-		}
-		if err != nil {
+	saved = len(reports)
+	groups := o.groupsOf(reports)
+	for i, g := range groups {
+		if err = o.writeGroup(g.reports, len(groups)-i, o.writeSingle); err != nil {
+			saved = g.first
 			break
 		}
 	}
@@ -107,6 +107,7 @@ func (o *outbox) makeRoom() error {
 		return err
 	}
 	gone := 0
+	o.count = placesOf(names)
 	for _, name := range names {
 		if gone == dropAtOnce {
 			break
@@ -117,9 +118,8 @@ func (o *outbox) makeRoom() error {
 		if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, name)); err != nil {
 			return err
 		}
-		gone++
+		gone, o.count = gone+1, o.count-file(name).places()
 	}
-	o.count = len(names) - gone
 	if gone > 0 {
 		return nil
 	}
@@ -139,6 +139,9 @@ type closedSessions struct {
 func (o *outbox) mergeClosed(names []string) error {
 	byGrant := map[string]*closedSessions{}
 	for _, name := range names {
+		if f := file(name); f.has(markBatch) || f.has(markPart) {
+			continue
+		}
 		report, err := o.read(name)
 		if err != nil || report.What != statement.SessionClosed || report.Grant == "" {
 			continue
@@ -176,12 +179,8 @@ func (o *outbox) mergeClosedOf(c closedSessions) error {
 	if len(c.names) < 2 {
 		return nil
 	}
-	head, err := o.host.NewHead(statement.KindReport, reportLife)
-	if err != nil {
-		return err
-	}
 	c.last.Why = fmt.Sprintf(mergedPrefix+", the first reported at %s: no broker took reports", c.count, c.first)
-	if err := o.write(c.last, head, 1); err != nil {
+	if err := o.writeSingle(c.last, 1); err != nil {
 		return err
 	}
 	for _, name := range c.names {

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,12 +29,14 @@ import (
 //
 // A report whose answer was lost must be sent again before any other, with the same number. The same report and number
 // give the same bytes, which brokers count once. That report is always known: it is the one marked as overtaking, or
-// else the first.
+// else the first; or a sum, which sums.go keeps.
 
 // Marks in the name of a report's file, between its number and ".json".
 const (
 	markUrgent      = "-urgent"
 	markKept        = "-kept"       // never dropped to make room
+	markBatch       = "-batch"      // with the number of its places
+	markPart        = "-part"       // with the number of the batch that it was split from
 	markOvertaking  = "-overtaking" // it is being sent ahead of others
 	markPlaceholder = "-sent"       // it was sent ahead of others
 )
@@ -42,7 +45,7 @@ const (
 func isUrgent(what statement.ReportWhat) bool {
 	switch what {
 	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused, statement.CommandRan,
-		statement.HostPrivileges, statement.SessionRecorded:
+		statement.HostPrivileges, statement.SessionRecorded, statement.ReportsBatched:
 		return false
 	default:
 		return true
@@ -57,8 +60,11 @@ func fileOf(report statement.Report) file {
 	if isUrgent(report.What) {
 		name += markUrgent
 	}
-	if isKept(report.What) {
-		name += markKept
+	for _, r := range report.Each() {
+		if isKept(r.What) {
+			name += markKept
+			break
+		}
 	}
 	return file(name + ".json")
 }
@@ -77,10 +83,38 @@ func (f file) number() uint64 {
 
 func (f file) isPlaceholder() bool { return f.has(markPlaceholder) }
 
+func (f file) partMark() string { return fmt.Sprintf("%s%016d", markPart, f.number()) }
+
+// places returns how many places of the spool a file takes.
+func (f file) places() int {
+	places := 1
+	if _, rest, isBatch := strings.Cut(string(f), markBatch); isBatch {
+		_, _ = fmt.Sscanf(rest, "%d", &places) // without a number it takes one
+	}
+	return places
+}
+
+func placesOf(names []string) (places int) {
+	for _, name := range names {
+		places += file(name).places()
+	}
+	return places
+}
+
 // listing is the files in the spool, in the order of their numbers.
 type listing struct {
 	files        []file
 	placeholders int
+	last         uint64 // the highest number that a file has had
+}
+
+// nextNumber returns the number of the report that is sent next.
+func (o *outbox) nextNumber(l listing) uint64 {
+	number := l.last + 1
+	if len(l.files) > 0 {
+		number = l.files[l.placeholders].number()
+	}
+	return number - min(number, o.sums.Unused)
 }
 
 func (o *outbox) list() (listing, error) {
@@ -89,6 +123,7 @@ func (o *outbox) list() (listing, error) {
 	o.urgentSaved.Store(false)
 	names, err := o.spool.List(spool.ReportDir)
 	var l listing
+	l.last, _ = o.spool.LastSequence() // without it nothing can be saved, which is logged; what waits is still sent
 	for _, name := range names {
 		if l.files = append(l.files, file(name)); file(name).isPlaceholder() {
 			l.placeholders++
@@ -97,24 +132,26 @@ func (o *outbox) list() (listing, error) {
 	return l, err
 }
 
-// leastOvertaken is how many reports must wait before an urgent one for it to overtake them. Fewer take about a second,
+// leastOvertaken is how many files must wait before an urgent one for it to overtake them. Fewer take about a second,
 // and so the record of an ordinary day is in the order in which things happened.
 const leastOvertaken = 10
 
-// next returns the position of the report to send next. Another than the first is chosen only if mayOvertake.
+// next returns the position of the report to send next. That is the first, or a part of it, unless mayOvertake.
 func (l listing) next(mayOvertake bool) int {
-	urgent := -1
+	urgent, part, parts := -1, 0, 0
 	for i, f := range l.files {
 		switch {
 		case f.isPlaceholder():
 		case f.has(markOvertaking):
 			return i
+		case f.has(markPart):
+			part, parts = cmp.Or(part, i), parts+1
 		case mayOvertake && urgent < 0 && f.has(markUrgent):
 			urgent = i
 		}
 	}
-	if urgent-l.placeholders < leastOvertaken {
-		return 0
+	if urgent < 0 || urgent-l.placeholders+parts < leastOvertaken {
+		return part
 	}
 	return urgent
 }
@@ -156,16 +193,26 @@ func (o *outbox) Send(ctx context.Context, submit func(context.Context, statemen
 // the broker refuses, and stops at one that the broker cannot take now.
 func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, statement.Proof) error) error {
 	l, err := o.list()
-	for answered := false; err == nil && len(l.files) > 0; {
-		switch {
+	for answered := false; err == nil; {
+		switch isEmpty := len(l.files) == 0; {
 		case o.urgentSaved.Load():
 			l, err = o.list()
-		case l.files[0].isPlaceholder(): // its number has been used
+		case !isEmpty && l.files[0].isPlaceholder(): // its number has been used
 			err = o.removeFile(l.files[0])
 			l.files, l.placeholders = l.files[1:], l.placeholders-1
+		case o.sums.Sending != nil:
+			err, answered = o.sendSum(ctx, submit), true
+		case (answered || isEmpty) && o.sums.hasDue(o.clock.Now()):
+			err = o.signDueSum(o.nextNumber(l))
+		case isEmpty:
+			return nil
+		case l.hasInterruptedSplit():
+			if err = o.undoSplit(l); err == nil {
+				l, err = o.list()
+			}
 		default:
 			err = o.sendNext(ctx, &l, l.next(answered), submit)
-			if answered = true; errors.Is(err, errDropped) {
+			if answered = true; errors.Is(err, errChanged) {
 				l, err = o.list()
 			}
 		}
@@ -173,29 +220,34 @@ func (o *outbox) sendAll(ctx context.Context, submit func(context.Context, state
 	return err
 }
 
-// errDropped means that makeRoom removed a report after the listing was read.
-var errDropped = errors.New("the report was dropped meanwhile")
+// errChanged means that the listing is out of date: makeRoom removed a report, or a batch was split.
+var errChanged = errors.New("the waiting reports changed meanwhile")
 
 // sendNext sends the report at a position of the listing, and takes it out of the listing once a broker has answered.
 func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	submit func(context.Context, statement.Proof) error) error {
-	name, number := l.files[at], l.files[l.placeholders].number()
+	name := l.files[at]
 	if at > 0 && !name.has(markOvertaking) {
 		if err := o.rename(name, name.with(markOvertaking)); err != nil {
 			return err
 		}
 		name = name.with(markOvertaking)
 	}
-	proof, err := o.signedAs(name, number)
-	if errors.Is(err, fs.ErrNotExist) {
-		return errDropped
+	var err error
+	if !o.sums.has(name) {
+		err = o.submitAs(ctx, name, o.nextNumber(*l), submit)
 	}
-	if err == nil {
-		err = submit(ctx, proof)
+	if isOverBudget(err) { // it leaves the spool as if it had been sent
+		if err = o.addToSum(name, err); err != nil {
+			return err
+		}
 	}
 	switch {
-	case broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
+	case errors.Is(err, errChanged) || broker.KindOf(err) == broker.Unavailable || err != nil && ctx.Err() != nil:
 		return err
+	case broker.KindOf(err) == broker.Invalid && name.has(markBatch):
+		o.log.Warn("the broker cannot read a batch; its reports are sent one by one", "report", name, "error", err)
+		return cmp.Or(o.splitBatch(name), errChanged)
 	case err != nil:
 		o.log.Warn("the broker refused a report; it is not sent again", "report", name, "error", err)
 		l.files = slices.Delete(l.files, at, at+1)
@@ -206,6 +258,18 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	}
 	l.files = l.files[1:]
 	return o.removeFile(name)
+}
+
+func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
+	submit func(context.Context, statement.Proof) error) error {
+	proof, err := o.signedAs(name, number)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return errChanged
+	case err != nil:
+		return err
+	}
+	return submit(ctx, proof)
 }
 
 // signedAs returns the report in a file, signed with a number.
@@ -225,10 +289,14 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 func (o *outbox) rename(from, to file) error {
 	o.filesMu.Lock()
 	defer o.filesMu.Unlock()
+	return o.renameLocked(from, to)
+}
+
+func (o *outbox) renameLocked(from, to file) error {
 	err := os.Rename(o.spool.Path(spool.ReportDir, string(from)), o.spool.Path(spool.ReportDir, string(to)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return errDropped
+		return errChanged
 	case err != nil:
 		return err
 	}
@@ -241,7 +309,7 @@ func (o *outbox) removeFile(name file) error {
 	if err := atomicfile.Remove(o.spool.Path(spool.ReportDir, string(name))); err != nil {
 		return err
 	}
-	o.count = max(0, o.count-1)
+	o.count = max(0, o.count-name.places())
 	return nil
 }
 

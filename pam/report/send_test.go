@@ -27,10 +27,15 @@ type testHost struct {
 	deployment *brokertest.Deployment
 	restart    func()
 	written    int
+	rules      int64
+	hasBudget  bool
+	later      time.Duration // than the real time
 
 	taken  []statement.Report
 	last   statement.Hash
 	missed uint64
+	files  int // that were taken
+	refuse func(statement.Report) error
 }
 
 func (h *testHost) NewHead(kind statement.Kind, _ statement.Seconds) (statement.Head, error) {
@@ -47,6 +52,10 @@ func (h *testHost) IsRemoved() bool { return false }
 
 func (h *testHost) AccountOf(string) statement.Account { return "" }
 
+func (h *testHost) BrokerRules() int64 { return h.rules }
+
+func (h *testHost) HasDailyBudget() bool { return h.hasBudget }
+
 func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 	dir, err := os.MkdirTemp("/dev/shm", "pim-reports") // each report is synced to disk
 	if err != nil {
@@ -59,7 +68,7 @@ func newTestHost(t *testing.T, d *brokertest.Deployment) *testHost {
 		files, err := spool.NewSpool(dir, log, time.Now)
 		if err == nil {
 			h.Reporter, err = New(Config{Host: h, Identity: identity, Spool: files, Log: log,
-				Clock: clock.Clock{Wall: time.Now, After: time.After, Boot: func() time.Duration { return time.Hour }}})
+				Clock: clock.Clock{Wall: func() time.Time { return time.Now().Add(h.later) }, After: time.After, Boot: func() time.Duration { return time.Hour }}})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -95,7 +104,15 @@ func (h *testHost) take(p statement.Proof) error {
 		h.t.Errorf("%s has the number %d, after %d", report.Session, report.Sequence, last)
 		return broker.Refusef(broker.Conflict, "", "the number is taken")
 	}
-	h.taken, h.last, h.missed = append(h.taken, report), p.Hash(), h.missed+report.Sequence-last-1
+	if h.refuse != nil {
+		if err := h.refuse(report); err != nil {
+			return err
+		}
+	}
+	h.files, h.last, h.missed = h.files+1, p.Hash(), h.missed+report.Sequence-last-1
+	for _, r := range report.Each() {
+		h.taken = append(h.taken, r)
+	}
 	return nil
 }
 

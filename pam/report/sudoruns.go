@@ -37,12 +37,13 @@ type sudoRuns struct {
 	file    sudoers.Log
 	begun   clock.Event // set by each session
 
-	mu       sync.Mutex       // guards sessions
-	sessions []system.Session // sudo sessions without a line yet, sorted by Asked
+	mu      sync.Mutex        // guards started, and is never held for long: a sudo run waits for it
+	started []*system.Session // since the last poll
 
-	lines []logLine    // lines without a session yet; only run uses them
-	runs  []matchedRun // the last maxRuns; only run uses them
-	taken bool         // file.Taken is kept until the last of lines is reported; only run uses it
+	sessions []*system.Session // without a line yet, sorted by Asked; only run uses them
+	lines    []logLine         // lines without a session yet; only run uses them
+	runs     []matchedRun      // the last maxRuns; only run uses them
+	taken    bool              // file.Taken is kept until the last of lines is reported; only run uses it
 }
 
 // logLine is a line of sudo's log that waits for its session.
@@ -74,7 +75,7 @@ const (
 	clockSlack = 10 * time.Millisecond
 	lateSlack  = time.Second
 	// maxSessions is how many sessions may wait for their line.
-	maxSessions = 8192
+	maxSessions = 32768
 )
 
 func newSudoRuns(c Config, out *outbox) *sudoRuns {
@@ -91,21 +92,26 @@ func (r *sudoRuns) sessionStarted(s system.Session) {
 	defer r.begun.Set()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.sessions) < maxSessions {
-		at, _ := slices.BinarySearchFunc(r.sessions, s, func(a, b system.Session) int {
-			return cmp.Compare(a.Asked, b.Asked)
-		})
-		r.sessions = slices.Insert(r.sessions, at, s)
+	if len(r.started) < maxSessions {
+		r.started = append(r.started, &s)
 	}
+}
+
+// takeStarted adds the new sessions to those that wait for their line.
+func (r *sudoRuns) takeStarted() {
+	r.mu.Lock()
+	started := r.started
+	r.started = nil
+	r.mu.Unlock()
+	r.sessions = append(r.sessions, started[:min(len(started), maxSessions-len(r.sessions))]...)
+	slices.SortStableFunc(r.sessions, func(a, b *system.Session) int { return cmp.Compare(a.Asked, b.Asked) })
 }
 
 // run reads sudo's log until ctx ends, and once more then: once a second while runs are under way.
 func (r *sudoRuns) run(ctx context.Context) {
 	for r.file.Path != "" {
 		r.poll()
-		r.mu.Lock()
 		isIdle := len(r.sessions) == 0 && !r.taken
-		r.mu.Unlock()
 		if awaitPoll(ctx, r.clock, batchPause, isIdle, r.begun); ctx.Err() != nil {
 			r.poll()
 			return
@@ -129,6 +135,7 @@ func (r *sudoRuns) poll() {
 		r.journal.Error("cannot remove the reported part of sudo's log; it is reported again after a restart", "error", err)
 	}
 	r.taken = false
+	r.read(now) // so that the next lines begin to wait at once
 }
 
 func (r *sudoRuns) read(now time.Duration) {
@@ -155,11 +162,10 @@ func (r *sudoRuns) read(now time.Duration) {
 
 // match reports lines with their sessions, and those lines and sessions that have waited too long.
 func (r *sudoRuns) match(now time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.takeStarted()
 	for _, rule := range matchRules {
 		r.lines = slices.DeleteFunc(r.lines, func(l logLine) bool {
-			return l.Accepted && now-l.read >= rule.after && r.reportMatched(l, rule.fits)
+			return l.Accepted && now-l.read >= rule.after && r.reportMatched(l, rule)
 		})
 	}
 	r.lines = slices.DeleteFunc(r.lines, func(l logLine) bool {
@@ -176,12 +182,12 @@ func (r *sudoRuns) match(now time.Duration) {
 		return true
 	})
 	wall, isLogged := r.clock.Wall(), len(r.lines) > 0 || r.agent.SudoLogsRuns()
-	r.sessions = slices.DeleteFunc(r.sessions, func(s system.Session) bool {
+	r.sessions = slices.DeleteFunc(r.sessions, func(s *system.Session) bool {
 		switch {
 		case !isLogged:
-			r.report(s, typedCommand(s.Cmdline), asTyped)
+			r.report(*s, typedCommand(s.Cmdline), asTyped)
 		case wall.Sub(time.Unix(0, s.Asked)) >= maxSessionWait:
-			r.report(s, typedCommand(s.Cmdline), unlogged)
+			r.report(*s, typedCommand(s.Cmdline), unlogged)
 		default:
 			return false
 		}
@@ -196,34 +202,49 @@ const (
 	unlogged = "as typed: sudo's log does not have this run"
 )
 
+// matchRule says which sessions fit a line.
+type matchRule struct {
+	after   time.Duration // how long the line has waited
+	isTyped bool          // the session's sudo has the line's words
+	early   time.Duration // how long before the line's start the session may have been asked for; 0: any time
+}
+
 // matchRules are tried in this order, each for all lines that have waited long enough.
-var matchRules = []struct {
-	after time.Duration
-	fits  func(logLine, system.Session) bool
-}{
-	{minWait, func(l logLine, s system.Session) bool { return l.isTypedIn(s) && l.beganBy(s, clockSlack) }},
-	// sudo 1.9.16 takes the time of its start after it has asked
-	{minWait, logLine.isTypedIn},
-	{minWait, func(l logLine, s system.Session) bool { return l.beganBy(s, clockSlack) }},
-	{maxWait, func(l logLine, s system.Session) bool { return l.beganBy(s, maxWait) }},
+var matchRules = []matchRule{
+	{minWait, true, clockSlack},
+	{minWait, true, 0}, // sudo 1.9.16 takes the time of its start after it has asked
+	{minWait, false, clockSlack},
+	{maxWait, false, maxWait},
 }
 
-func (l logLine) isTypedIn(s system.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
+func (l logLine) isTypedIn(s *system.Session) bool { return strings.HasSuffix(s.Cmdline, l.Argv) }
 
-func (l logLine) beganBy(s system.Session, slack time.Duration) bool {
-	return l.Started.Add(-slack).UnixNano() <= s.Asked
+// firstFit returns the position of the first session that fits a line, or -1. It looks only at those of the line's time.
+func (r *sudoRuns) firstFit(l logLine, rule matchRule) int {
+	i, last := 0, l.Logged.Add(lateSlack).UnixNano()
+	if rule.early > 0 {
+		i, _ = slices.BinarySearchFunc(r.sessions, l.Started.Add(-rule.early).UnixNano(),
+			func(s *system.Session, first int64) int { return cmp.Compare(s.Asked, first) })
+	}
+	for ; i < len(r.sessions) && r.sessions[i].Asked <= last; i++ {
+		if s := r.sessions[i]; (!rule.isTyped || l.isTypedIn(s)) && l.mayBeOf(s) {
+			return i
+		}
+	}
+	return -1
 }
 
-func (r *sudoRuns) reportMatched(l logLine, fits func(logLine, system.Session) bool) bool {
-	i := slices.IndexFunc(r.sessions, func(s system.Session) bool { return l.mayBeOf(s) && fits(l, s) })
+func (r *sudoRuns) reportMatched(l logLine, rule matchRule) bool {
+	i := r.firstFit(l, rule)
 	if i >= 0 && !l.isTypedIn(r.sessions[i]) && r.reportSubCommand(l) {
 		return true
 	}
 	if i >= 0 {
-		r.report(r.sessions[i], l.Command, "")
+		r.report(*r.sessions[i], l.Command, "")
 		l.Argv = "" // it can be long
-		r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, r.sessions[i]})
-		r.sessions = slices.Delete(r.sessions, i, i+1)
+		r.runs = append(r.runs[len(r.runs)/maxRuns:], matchedRun{l.LogEntry, *r.sessions[i]})
+		copy(r.sessions[1:], r.sessions[:i]) // most are near the front
+		r.sessions[0], r.sessions = nil, r.sessions[1:]
 	}
 	return i >= 0
 }
@@ -239,7 +260,7 @@ func (r *sudoRuns) reportSubCommand(l logLine) bool {
 	return false
 }
 
-func (l logLine) mayBeOf(s system.Session) bool {
+func (l logLine) mayBeOf(s *system.Session) bool {
 	slack := clockSlack
 	if !s.Connected {
 		slack = lateSlack
@@ -256,18 +277,24 @@ func (r *sudoRuns) report(s system.Session, command, why string) {
 }
 
 // reportUnmatched reports a line without a session: an earlier agent started the session, or the run belongs to no
-// grant.
+// grant. Brokers of older rules take no run without a grant, and see a gap in its place.
 func (r *sudoRuns) reportUnmatched(l logLine) {
 	stem, found := r.agent.SudoGrantOf(l.Caller, statement.TimeOf(l.Started))
 	as, err := statement.ParseAccount(l.RunAs)
-	if !found || err != nil {
+	report := statement.Report{What: statement.CommandRan, Service: "sudo", Account: as, At: statement.TimeOf(l.Started),
+		Command: l.Command, Why: "run by " + l.Caller + ", under no grant that this agent knows of"}
+	if found {
+		report.Grant, report.Why = string(stem.Grant()), "no session that this agent knows of"
+		r.journal.Info("sudo ran", "grant", report.Grant, "account", l.RunAs, "by", l.Caller, "command", l.Command)
+	} else {
 		r.journal.Warn("sudo logged a run that belongs to no grant", "account", l.Caller, "as", l.RunAs, "command",
 			l.Command)
-		return
 	}
-	r.out.Put(statement.Report{What: statement.CommandRan, Grant: string(stem.Grant()), Service: "sudo",
-		Account: as, At: statement.TimeOf(l.Started),
-		Command: l.Command, Why: "no session that this agent knows of"})
+	if err == nil && (found || r.out.host.BrokerRules() >= batchRules) {
+		r.out.Put(report)
+	} else if err := r.out.skipNumber(); err != nil {
+		r.journal.Error("cannot show brokers that a sudo run is not reported", "error", err)
+	}
 }
 
 // reportRefusal reports what sudo itself refused. What the agent refused through PAM was reported then. The same

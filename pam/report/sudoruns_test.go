@@ -178,14 +178,16 @@ func TestSessionsThatWaitForSudosLogAreLimited(t *testing.T) {
 	for n := range maxSessions + 1 {
 		r.sessionStarted(system.Session{Service: "sudo", Asked: int64(n)})
 	}
-	if len(r.sessions) != maxSessions {
+	r.takeStarted()
+	r.sessionStarted(system.Session{Service: "sudo"})
+	if r.takeStarted(); len(r.sessions) != maxSessions {
 		t.Errorf("%d sessions wait", len(r.sessions))
 	}
 }
 
 func TestCommandsDroppedFromSudosLogLeaveAGap(t *testing.T) {
 	a := newReportingHost(t)
-	a.WriteFile(a.sudoRuns.file.Path, strings.Repeat(" ", 8<<20+1), 0o600)
+	a.WriteFile(a.sudoRuns.file.Path, strings.Repeat(" ", 16<<20+1), 0o600)
 	a.sudoRuns.poll()
 	a.save(newReport(statement.SessionRefused, 1))
 	if got := a.Reports()[0].Sequence; got != 2 {

@@ -35,7 +35,7 @@ const RemovedHint = "to restore /etc: pim-hostd release; to enrol this machine a
 // hostFiles are the files that belong to one enrolment. Tombstones and the newest time seen are not among them: they
 // stay when the machine is enrolled again.
 var hostFiles = []string{DossierDir, ReportDir, forkDir, identityFile, machineFile, EnrolledFile, AppliedPolicyFile,
-	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, ContactFile, HostKeysFile,
+	LogIndexFile, rulesFile, CheckpointFile, AnnouncedFile, sequenceFile, SumsFile, ContactFile, HostKeysFile,
 	StandingPrivilegesFile, EnrolmentFile, RemovalFile, UnknownHostFile}
 
 // filesReplacedBy returns the files that a new enrolment starts without. An old token must not give back what a later

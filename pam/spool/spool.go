@@ -38,6 +38,7 @@ const (
 	RemovalFile    = "removal.json" // an operator's removal of this host: nothing may start any more
 	// the highest report number that may have been used
 	sequenceFile           = "sequence"
+	SumsFile               = "sums.json"       // reports past the daily budget, summed up
 	ContactFile            = "heard"           // when a broker last sent a valid beat
 	SudoTakenFile          = "sudo-taken.json" // what was taken from sudo's log and is not reported yet
 	NewestTimeFile         = "floor"           // the newest time that this host has seen
@@ -273,5 +274,15 @@ func (s *Spool) NextSequence(reports int) (uint64, error) {
 		s.usedNumber, s.reservedNumber = last, last+uint64(reports)
 	}
 	s.usedNumber++
+	return s.usedNumber, nil
+}
+
+// LastSequence returns the number that NextSequence gave last, or reserved before this process started.
+func (s *Spool) LastSequence() (uint64, error) {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
+	if s.usedNumber == s.reservedNumber {
+		return s.ReadNumber(sequenceFile)
+	}
 	return s.usedNumber, nil
 }

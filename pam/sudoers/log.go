@@ -26,7 +26,7 @@ type Log struct {
 }
 
 // maxTaken is how many bytes of sudo's log are read at once. The rest is dropped, and Take returns how much that was.
-const maxTaken = 8 << 20
+const maxTaken = 16 << 20
 
 // Take moves what sudo wrote from its log to the file Taken, and returns it. It returns the same text again until
 // RemoveTaken is called, also after the agent was killed. A sudo that writes at this moment holds the lock: the next

@@ -1,0 +1,269 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/pam/hosttest"
+	"pim-ssh/pam/spool"
+	"pim-ssh/pam/system"
+)
+
+const otherGrant = "g-bbbbbbbbbbbbbbbbbbbbbbbbbb"
+
+func newBatchingHost(t *testing.T, d *brokertest.Deployment) *testHost {
+	h := newTestHost(t, d)
+	h.rules = batchRules
+	return h
+}
+
+// queueRuns queues reports of sudo runs. Their sessions count on from those of add.
+func (h *testHost) queueRuns(grant string, n int, command string) {
+	for range n {
+		h.written++
+		h.Put(statement.Report{What: statement.CommandRan, Grant: grant, Service: "sudo", Account: "root", Command: command,
+			Session: fmt.Sprintf("s-%04d", h.written), At: brokertest.Now()})
+	}
+}
+
+func (h *testHost) wantAllTakenInOrder() {
+	h.t.Helper()
+	if got := h.sessions(); len(got) != h.written || !slices.IsSorted(got) || h.missed != 0 || h.count != 0 {
+		h.t.Errorf("%d of %d taken, %d missing, %d places left: %.500q", len(got), h.written, h.missed, h.count, got)
+	}
+}
+
+func refuseBatches(r statement.Report) error {
+	if r.What == statement.ReportsBatched {
+		return broker.Refuse(broker.Invalid, "rules-too-old", 6)
+	}
+	return nil
+}
+
+func TestRunsOfAGrantShareAFileAndPrecedeItsEnd(t *testing.T) {
+	h := newBatchingHost(t, brokertest.New(t, nil))
+	h.queueRuns(someGrant, 1500, "/usr/bin/id")
+	h.queueRuns(someGrant, 100, strings.Repeat("x", statement.MaxCommand))
+	h.Flush()
+	h.restart()
+	if h.count < 80 || h.count > 110 {
+		t.Errorf("360 kB take %d places", h.count)
+	}
+	h.send(5, true)
+	h.add(statement.GrantEnded, 1)
+	h.send(100, false)
+	if h.wantAllTakenInOrder(); h.files > 12 {
+		t.Errorf("%d statements", h.files)
+	}
+}
+
+func TestBatchesKeepTheOrderThatReadersRelyOn(t *testing.T) {
+	h := newBatchingHost(t, brokertest.New(t, nil))
+	report := func(what statement.ReportWhat, grant, session string, at statement.Time) statement.Report {
+		return statement.Report{What: what, Grant: grant, Session: session, At: at}
+	}
+	opened, ran := statement.SessionOpened, statement.CommandRan
+	for sentence, c := range map[string]struct {
+		reports []statement.Report
+		want    string
+	}{
+		"two grants in turn": {[]statement.Report{report(opened, "a", "1", 1), report(opened, "b", "2", 1),
+			report(opened, "a", "3", 2), report(opened, "b", "4", 2)}, "[13 24]"},
+		"nothing passes an end": {[]statement.Report{report(opened, "a", "1", 1), report(statement.GrantEnded, "a", "2", 1),
+			report(ran, "a", "3", 1)}, "[1 2 3]"},
+		"a run under one grant in a session of another": {[]statement.Report{report(opened, "a", "1", 1),
+			report(opened, "b", "2", 1), report(ran, "a", "2", 1)}, "[1 2 2]"},
+		"what happened much later passes nothing": {[]statement.Report{report(ran, "a", "1", 1), report(ran, "b", "2", 2),
+			report(ran, "a", "3", 100), report(ran, "a", "4", 200)}, "[1 2 34]"},
+		"runs without a grant": {[]statement.Report{report(ran, "", "1", 1), report(ran, "", "2", 1)}, "[1 2]"},
+	} {
+		var got []string
+		for _, g := range h.groupsOf(c.reports) {
+			got = append(got, "")
+			for _, r := range g.reports {
+				got[len(got)-1] += r.Session
+			}
+		}
+		if fmt.Sprint(got) != c.want {
+			t.Errorf("%s: %v, want %s", sentence, got, c.want)
+		}
+	}
+}
+
+func TestABadReportCostsOnlyItself(t *testing.T) {
+	h := newBatchingHost(t, brokertest.New(t, nil))
+	h.queueRuns(someGrant, 70, "/usr/bin/id")
+	h.queueRuns(someGrant, 1, "two\nlines")
+	h.queueRuns(someGrant, 30, "/usr/bin/id")
+	h.Flush()
+	if h.send(100, false); len(h.taken) != 100 || h.missed != 1 || h.files > 10 {
+		t.Errorf("%d taken in %d statements, %d missing", len(h.taken), h.files, h.missed)
+	}
+}
+
+func TestBrokersOfRules5GetSingleReports(t *testing.T) {
+	h := newBatchingHost(t, brokertest.New(t, nil))
+	h.queueRuns(someGrant, 30, "/usr/bin/id")
+	h.queueRuns(otherGrant, 2, "/usr/bin/id")
+	h.Flush()
+	h.rules, h.refuse = 5, refuseBatches // after a restore
+	h.queueRuns(someGrant, 3, "/usr/bin/id")
+	h.Flush()
+	if names, _ := h.spool.List(spool.ReportDir); len(names) != 5 {
+		t.Errorf("files: %q", names)
+	}
+	h.send(100, false)
+	h.wantAllTakenInOrder()
+}
+
+// The agent is killed while it splits a batch: before it has replaced the batch's file, or after.
+func TestAnInterruptedSplitSendsNothingTwice(t *testing.T) {
+	for _, isReplaced := range []bool{false, true} {
+		h := newBatchingHost(t, brokertest.New(t, nil))
+		h.queueRuns(someGrant, 5, "/usr/bin/id")
+		h.Flush()
+		name := file("0000000000000001-batch1.json")
+		path := h.spool.Path(spool.ReportDir, string(name))
+		whole, err := os.ReadFile(path)
+		err = errors.Join(err, h.splitBatch(name), os.Rename(h.spool.Path(spool.ReportDir, "0000000000000001-kept.json"), path))
+		if !isReplaced {
+			err = errors.Join(err, os.WriteFile(path, whole, 0o600))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.restart()
+		h.send(100, false)
+		h.wantAllTakenInOrder()
+	}
+}
+
+func TestBatchesTakeOnlyThePlacesThatAnybodyMayUse(t *testing.T) {
+	h := newBatchingHost(t, brokertest.New(t, nil))
+	h.maxWaiting = 64
+	for range 4 {
+		h.queueRuns(someGrant, 50, strings.Repeat("x", 2000))
+		h.Flush()
+	}
+	if h.count != 64*3/4+64/32 {
+		t.Errorf("%d places are taken", h.count)
+	}
+	h.add(statement.GrantEnded, 1)
+	if h.send(100, false); h.missed == 0 || len(h.taken) < 80 || len(h.taken) > 100 || h.count != 0 {
+		t.Errorf("%d taken, %d missing, %d places left", len(h.taken), h.missed, h.count)
+	}
+}
+
+// Answers are lost, the agent restarts, brokers go back to rules 5, and the daily budget runs out and comes back. Each
+// run arrives once, as a row or in a sum, and no number is left out.
+func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
+	d := brokertest.New(t, nil)
+	rapid.Check(t, func(r *rapid.T) {
+		h := newBatchingHost(t, d)
+		h.hasBudget = true
+		ends := 0
+		for range 6 {
+			h.queueRuns(rapid.SampledFrom([]string{someGrant, otherGrant}).Draw(r, "grant"),
+				rapid.SampledFrom([]int{0, 1, 2, leastOvertaken + 2}).Draw(r, "runs"), "/usr/bin/id")
+			h.Flush()
+			if rapid.Bool().Draw(r, "end") {
+				h.add(statement.GrantEnded, 1)
+				ends++
+			}
+			h.refuse = rapid.SampledFrom([]func(statement.Report) error{nil, refuseBatches, refuseOverBudget}).Draw(r, "brokers")
+			h.send(rapid.IntRange(0, 3).Draw(r, "answers"), rapid.Bool().Draw(r, "lost"))
+			if h.later += time.Duration(rapid.IntRange(0, 1).Draw(r, "pause")) * time.Hour; rapid.Bool().Draw(r, "restart") {
+				h.restart()
+			}
+		}
+		h.send(1000, false)
+		h.later += time.Hour
+		h.send(1000, false)
+		rows, summed, last := 0, 0, ""
+		for _, report := range h.taken {
+			switch report.What {
+			case statement.ReportsSummed:
+				summed += report.Sum.Runs
+			case statement.CommandRan:
+				if rows++; report.Session <= last {
+					r.Fatalf("sent %q", h.sessions())
+				}
+				last = report.Session
+			default:
+				ends, rows = ends-1, rows+1
+			}
+		}
+		if rows+summed != h.written || ends != 0 || h.missed != 0 || h.count != 0 {
+			r.Fatalf("%d rows and %d summed of %d, %d ends and %d numbers missing, %d left", rows, summed, h.written, ends,
+				h.missed, h.count)
+		}
+	})
+}
+
+// For three seconds, two thousand sudo runs begin and end in each.
+func TestABurstOfSudoRunsLosesNone(t *testing.T) {
+	t.Parallel()
+	const runs = 6000
+	m := hosttest.NewMachine(t, brokertest.New(t, nil))
+	stem := m.StoreDossier(m.Deployment.Dossier("alice", "db-admin", "db1", 600, brokertest.Key(t), "bob"))
+	m.WriteFile(m.Dir+"/sudoers", "", 0o440)
+	a := startReporter(m, Config{})
+	a.host = withRules6{a.host}
+	var log strings.Builder
+	began := m.Clock.Wall()
+	for n := range runs {
+		command := fmt.Sprint("/bin/run-", n)
+		log.WriteString(sudoLogEntry(began, n/2, n/2+6, "accept", "root", command))
+		s := system.Session{N: uint64(n), Stem: stem, Service: "sudo", Caller: "alice", Account: "root", Connected: true,
+			Opened: statement.TimeOf(began), Asked: began.Add(time.Duration(n/2+3) * time.Millisecond).UnixNano(),
+			Cmdline: "sudo\x00" + command + "\x00"}
+		a.SessionOpened(s)
+		a.SessionClosed(s)
+	}
+	m.WriteFile(a.sudoRuns.file.Path, log.String(), 0o600)
+	a.sudoRuns.poll()
+	m.Clock.Pass(minWait)
+	a.sudoRuns.poll()
+	all, ran := m.Reports(), map[string]bool{}
+	for _, r := range all {
+		if r.What == statement.CommandRan && "s-"+strings.TrimPrefix(r.Command, "/bin/run-") == r.Session {
+			ran[r.Session] = true
+		}
+	}
+	if files := m.CountFiles(spool.ReportDir); len(all) != 3*runs || len(ran) != runs || all[len(all)-1].Sequence != uint64(files) ||
+		files > 50 {
+		t.Errorf("%d reports in %d files, %d runs with their sessions", len(all), files, len(ran))
+	}
+}
+
+// withRules6 is a host that has heard a beat of such brokers.
+type withRules6 struct{ Host }
+
+func (withRules6) BrokerRules() int64 { return 6 }
+
+func TestARunWithoutAGrantLeavesARowOrAGap(t *testing.T) {
+	a := newReportingHost(t)
+	run := func() {
+		a.WriteFile(a.sudoRuns.file.Path, sudoLogEntry(a.Clock.Wall(), 0, 6, "accept", "root", "/usr/bin/id"), 0o600)
+		a.sudoRuns.poll()
+		a.Clock.Pass(maxWait)
+		a.sudoRuns.poll()
+	}
+	run()
+	a.host = withRules6{a.host}
+	run()
+	if got := a.Reports(); len(got) != 1 || got[0].Sequence != 2 || got[0].Command != "/usr/bin/id" || got[0].Grant != "" ||
+		!strings.Contains(got[0].Why, "alice") {
+		t.Errorf("reported %+v", got)
+	}
+}
