@@ -106,7 +106,7 @@ var alertRules = map[AlertRule]struct {
 	Denials:         {}, FactorFailures: {}, EmergencyGrant: {}, BreakglassEntry: {}, StandingPrivilege: {}, HostObserving: {},
 	HostFinding: {}, ReportsMissing: {}, PolicyChange: {}, PolicyContested: {}, ClusterChange: {}, FactorChange: {},
 	KeyBlock: {}, RecordContradicted: {}, DrillFailed: {},
-	DailyBudgetSpent: {},
+	DailyBudgetSpent: {version5: true},
 	RecordingGap:     {ofRecordings: true}, RecordingsShortened: {ofRecordings: true},
 }
 
@@ -154,9 +154,6 @@ func (c *checker) checkAlerts() {
 		}
 		if alertRules[rule].ofRecordings && c.doc.Recordings == nil {
 			c.report(path, "the policy has no recordings: remove this rule too")
-		}
-		if rule == DailyBudgetSpent && c.doc.DailyBudget == (DailyBudget{}) {
-			c.report(path, "the policy has no daily_budget: remove this rule too")
 		}
 		if _, err := ParseSeverity(string(set.Severity)); set.Severity != "" && err != nil {
 			c.report(path, "%v", err)

@@ -1,0 +1,69 @@
+//go:build lab && soak
+
+package lab
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/packaging/lab/labtest"
+)
+
+func TestManySudoRuns(t *testing.T) {
+	t.Parallel()
+	s := fullLab{labtest.Up(t, "--hosts", "1")}
+	grant := s.grantSudo(t)
+	t.Run("each is on record once", func(t *testing.T) { s.playbookOnRecord(t, grant) })
+	t.Run("past the daily budget", func(t *testing.T) { s.runsPastTheBudget(t, grant) })
+	if list := s.pim(t, "frank", "audit", "list").Want(t, 0).Out; strings.Contains(list, "never came") {
+		t.Error("the record has a gap")
+	}
+	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+}
+
+func (s fullLab) playbookOnRecord(t *testing.T, grant string) {
+	s.runMany(t, "run", playbookRuns)
+	last := time.Now()
+	var rows map[string]int
+	labtest.WaitFor(t, "all runs on record", 10*time.Minute, func() bool {
+		rows = s.exportedRuns(t, "run")
+		return len(rows) == playbookRuns
+	})
+	t.Logf("all were on record %v after the last", time.Since(last))
+	for n := 1; n <= playbookRuns; n++ {
+		if command := fmt.Sprint("/usr/bin/true run-", n); rows[command] != 1 {
+			t.Errorf("%d rows have %s", rows[command], command)
+		}
+	}
+	sessions := map[string]bool{"": true}
+	for _, r := range s.reportsOf(t, "db1", statement.CommandRan) {
+		if sessions[r.Session] || r.Grant != grant || r.Why != "" {
+			t.Errorf("it has no session of its own under %s: %+v", grant, r)
+		}
+		sessions[r.Session] = true
+	}
+}
+
+// runsPastTheBudget lowers the budget. The runs go on until one is summed up, because the day may end meanwhile.
+func (s fullLab) runsPastTheBudget(t *testing.T, grant string) {
+	s.revise(t, "host: 100MB", "host: 100kB")
+	labtest.WaitFor(t, "a sum of runs", 5*time.Minute, func() bool {
+		s.runMany(t, "more", 20)
+		return strings.Contains(s.pim(t, "alice", "show", grant).Want(t, 0).Out, "summed up")
+	})
+	s.runMany(t, "hidden", 1)
+	labtest.WaitFor(t, "the run in the journal", time.Minute, func() bool {
+		return strings.Contains(s.Journal(t, "db1", "pim-hostd"), "/usr/bin/true hidden-1")
+	})
+	s.pim(t, "dave", "revoke", grant).Want(t, 0)
+	s.awaitReport(t, "db1", "the end", time.Minute, statement.GrantEnded, func(r statement.Report) bool { return r.Grant == grant })
+	if alerts := s.pim(t, "dave", "alerts", "-o", "json").Want(t, 0).Out; !strings.Contains(alerts, `"rule":"daily_budget"`) {
+		t.Errorf("operators are not told:\n%s", alerts)
+	}
+	labtest.WaitFor(t, "audit grants to say so", time.Minute, func() bool {
+		return strings.Contains(s.pim(t, "frank", "audit", "grants").Want(t, 0).Out, "summed up")
+	})
+}
