@@ -15,7 +15,7 @@ import (
 // The operator and the auditor, who can only read, have their keys in ~/.aws.
 func TestTheArchiveInABucketWithObjectLock(t *testing.T) {
 	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") && name != "AWS_CA_BUNDLE" {
 			t.Fatalf("unset %s: it could lead this test to a real bucket", name)
 		}
 	}

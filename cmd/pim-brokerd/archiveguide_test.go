@@ -244,6 +244,20 @@ func TestTheGuideToTheArchive(t *testing.T) {
 			t.Errorf("pim-ssh %s without the archive: exit %d\n%s%s", command, code, out, talk)
 		}
 	}
+
+	s.must(os.RemoveAll(s.place))
+	s.must(os.Mkdir(s.place, 0o700))
+	s.fillTo(770, young)
+	s.want(s.dave, 1, "audit archive --drop", "period/000001.json: it is missing", "--declare-lost")
+	s.follow("When something is lost")
+	s.want(s.dave, 0, "audit archive --drop -o json", `"periods":2,"added":0,"dropped":768`)
+	s.awaitDropped(768)
+	s.want(s.frank, 1, "audit verify", "period/000001.json: brokers dropped the events 0 to 511…lost", "b1: sound from event 512 on")
+	s.want(s.frank, 1, "audit grants", "they are lost")
+	s.want(s.frank, 1, "play --list "+old, "they are lost")
+	if page := s.localPage("record-grant?id=" + young); !strings.Contains(page, "/bin/echo") {
+		t.Errorf("the local page lacks a grant from after the loss:\n%s", page)
+	}
 }
 
 // start runs a command until the test ends at the latest.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 )
@@ -24,30 +25,36 @@ var ErrTaken = errors.New("it is there already, with other content")
 // against the checkpoint before it is written, and read back afterwards. If another writer closes the period first, the
 // archive has theirs, which may end elsewhere.
 func (a *Archive) Append(ctx context.Context, record audit.Source, signed audit.Signed, size uint64) error {
-	before := a.Newest()
-	if size <= before.Size || size-before.Size > maxSpan {
-		return fmt.Errorf("a period cannot reach from event %d to %d", before.Size, size)
+	w, p, err := a.begin(record, signed, size, false)
+	if err != nil {
+		return err
 	}
-	from, err := a.Carryover(ctx, before)
+	from, err := a.Carryover(ctx, a.Newest())
 	if err != nil {
 		return err
 	}
 	d, err := newDeriver(from)
+	if err == nil {
+		err = w.copy(ctx, p, d.add)
+	}
 	if err != nil {
 		return err
 	}
-	p := Period{Format: format, Deployment: a.chain.Deployment(), Number: before.Number + 1, First: before.Size,
-		LogHead: statement.LogHead{Size: size}, Checkpoint: string(signed.Text)}
-	w := writer{a, cached(record), signed.LogHead, sums{}}
-	for paths := range slices.Chunk(p.recordFiles(), atOnce) {
-		if err := w.copy(ctx, paths, d); err != nil {
-			return err
-		}
-	}
-	if err := w.describe(ctx, &p, d); err != nil {
+	c, files, err := d.finish()
+	if err != nil {
 		return err
 	}
-	return a.close(ctx, p)
+	return w.finish(ctx, p, c, files)
+}
+
+func (a *Archive) begin(record audit.Source, signed audit.Signed, size uint64, isLost bool) (writer, Period, error) {
+	before := a.Newest()
+	if size <= before.Size || size-before.Size > maxSpan && !isLost {
+		return writer{}, Period{}, fmt.Errorf("a period cannot reach from event %d to %d", before.Size, size)
+	}
+	return writer{a, cached(record), signed.LogHead, sums{}}, Period{Format: format, Deployment: a.chain.Deployment(),
+		Number: before.Number + 1, First: before.Size, Lost: isLost, LogHead: statement.LogHead{Size: size},
+		Checkpoint: string(signed.Text)}, nil
 }
 
 // writer writes one period.
@@ -58,8 +65,17 @@ type writer struct {
 	sums   sums
 }
 
-// copy copies files of the record, and derives from what it read back.
-func (w writer) copy(ctx context.Context, paths []string, d deriver) error {
+// copy copies a period's files of the record, and passes on the leaves as it read them back.
+func (w writer) copy(ctx context.Context, p Period, take func(leaf []byte) error) error {
+	for paths := range slices.Chunk(p.recordFiles(), atOnce) {
+		if err := w.copySome(ctx, paths, take); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w writer) copySome(ctx context.Context, paths []string, take func(leaf []byte) error) error {
 	stored := make([][]byte, len(paths))
 	err := forEach(len(paths), func(i int) error {
 		data, err := w.record(paths[i])
@@ -80,7 +96,7 @@ func (w writer) copy(ctx context.Context, paths []string, d deriver) error {
 		}
 		leaves, err := tiles.InflateLeaves(stored[i], audit.Width)
 		for ; err == nil && len(leaves) > 0; leaves = leaves[1:] {
-			err = d.add(leaves[0])
+			err = take(leaves[0])
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -89,12 +105,8 @@ func (w writer) copy(ctx context.Context, paths []string, d deriver) error {
 	return nil
 }
 
-// describe writes the files that follow from the events, and completes the manifest.
-func (w writer) describe(ctx context.Context, p *Period, d deriver) error {
-	c, files, err := d.finish()
-	if err != nil {
-		return err
-	}
+// finish writes the files that follow from the events, and then the manifest.
+func (w writer) finish(ctx context.Context, p Period, c *carryover.Carryover, files map[string][]byte) error {
 	proof, err := tlog.ProveTree(int64(w.head.Size), int64(p.Size), audit.ProvenHashes(w.head, w.record))
 	if err != nil {
 		return err
@@ -106,16 +118,19 @@ func (w writer) describe(ctx context.Context, p *Period, d deriver) error {
 	if err := p.checkProof(w.chain); err != nil {
 		return fmt.Errorf("the record does not begin with the archive: %w", audit.ErrForked)
 	}
-	for _, base := range derivedFiles {
+	for _, base := range p.derivedFiles() {
 		stored, err := w.put(ctx, p.file(base), files[base])
 		if err != nil {
 			return err
 		}
 		w.sums[p.file(base)] = statement.HashOf(stored)
 	}
-	list, err := w.put(ctx, p.file(sumsFile), w.sums.encode(*p))
+	list, err := w.put(ctx, p.file(sumsFile), w.sums.encode(p))
+	if err != nil {
+		return err
+	}
 	p.Sums = statement.HashOf(list)
-	return err
+	return w.close(ctx, p)
 }
 
 // put makes sure that a file holds the content, and returns its bytes as they were read back.

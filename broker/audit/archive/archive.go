@@ -29,8 +29,9 @@ const (
 type Archive struct {
 	place   place.Place
 	chain   policy.Chain
-	periods []Period // rising; without gaps unless Open returned Damage
-	links   map[int]*links
+	periods []Period          // rising; without gaps unless Open returned Damage
+	links   map[int]*links    // by period, once they were read
+	kept    map[uint64][]byte // of the lost periods among those
 }
 
 // Damage is the files of an archive that are altered, cut or missing.
@@ -80,7 +81,7 @@ func Open(ctx context.Context, at place.Place, chain policy.Chain) (*Archive, er
 	if err != nil {
 		return nil, err
 	}
-	a, next := &Archive{place: at, chain: chain, links: map[int]*links{}}, 1
+	a, next := &Archive{place: at, chain: chain, links: map[int]*links{}, kept: map[uint64][]byte{}}, 1
 	var damage Damage
 	for i, number := range numbers {
 		for ; next < number; next++ {
@@ -143,6 +144,16 @@ func (a *Archive) Within(size uint64) Period {
 	return Period{}
 }
 
+// Around returns the first period with an event at or after a time; the zero Period if none has.
+func (a *Archive) Around(at statement.Time) Period {
+	for _, p := range a.periods {
+		if p.Until >= at {
+			return p
+		}
+	}
+	return Period{}
+}
+
 // CheckHas returns Damage unless the periods reach as far as brokers have dropped events.
 func (a *Archive) CheckHas(dropped uint64) error {
 	if newest := a.Newest(); newest.Size < dropped {
@@ -159,7 +170,15 @@ func (a *Archive) CheckAgrees(record audit.Source, head statement.LogHead) error
 
 // Source returns the bundles and the full tiles, unproven. Its errors are Damage.
 func (a *Archive) Source(ctx context.Context) audit.Source {
-	return cached(sourceOf(a.reader(ctx)))
+	files := cached(sourceOf(a.reader(ctx)))
+	return func(path string) ([]byte, error) {
+		for _, p := range a.periods {
+			if p.Lost && storedName(path) != path && tiles.IsBefore(p.Size, path) && !tiles.IsBefore(p.First, path) {
+				return nil, Damage{p.lostFault()}
+			}
+		}
+		return files(path)
+	}
 }
 
 // reader returns a file as it is stored.

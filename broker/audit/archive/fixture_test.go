@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/archive/place"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
@@ -141,6 +142,18 @@ func (m *months) filled() (string, *Archive) {
 	a, err := m.fill(m.T.Context(), placeAt(m.T, dir), m.ends)
 	must(m.T, err)
 	return dir, a
+}
+
+// carryoverAt returns the carryover of so many events.
+func (m *months) carryoverAt(size uint64) *carryover.Carryover {
+	b, err := carryover.NewBuilder(nil)
+	must(m.T, err)
+	for _, leaf := range m.leaves[:size] {
+		must(m.T, b.Add(leaf))
+	}
+	c, err := b.Carryover()
+	must(m.T, err)
+	return c
 }
 
 // damaged returns the files that a verification names, if brokers have dropped so many events.

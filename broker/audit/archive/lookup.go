@@ -22,6 +22,7 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		s.earliest = end
 	}
 	var policies []uint64
+	var lost Damage
 	for _, p := range slices.Backward(a.periods) {
 		if p.First >= end {
 			continue
@@ -30,14 +31,19 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 		if err != nil {
 			return nil, err
 		}
-		if s.needsRequestsOf(p, links) {
+		if p.Lost && s.needsLost(p, links) {
+			return nil, Damage{p.lostFault()}
+		}
+		if !p.Lost && s.needsRequestsOf(p, links) {
 			requests, err := readIndex(ctx, a, p, threadsFile, func(all []*thread) []*thread { return all })
 			if err != nil {
 				return nil, err
 			}
 			s.addThreads(requests)
 		}
-		s.addThreads(links.Threads)
+		if s.addThreads(links.Threads); p.Lost {
+			lost = Damage{p.lostFault()}
+		}
 		if s.add(links.Terms[l.Host]); l.Keys {
 			s.add(links.Keys)
 		}
@@ -46,6 +52,9 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 	for t := range maps.Values(s.later) { // the record does not have their beginning
 		s.addIfFits(t)
 	}
+	if l.ID != "" && s.latest == 0 && lost != nil { // it may have been there
+		return nil, lost
+	}
 	s.addPolicies(policies)
 	slices.Sort(s.found)
 	return slices.Compact(s.found), nil
@@ -53,7 +62,13 @@ func (a *Archive) EventsFor(ctx context.Context, l summary.Lookup, end uint64, n
 
 func (a *Archive) linksOf(ctx context.Context, p Period) (*links, error) {
 	if a.links[p.Number] == nil {
-		l, err := readIndex(ctx, a, p, linksFile, func(l links) []*thread { return l.Threads })
+		var l links
+		var err error
+		if p.Lost {
+			l, err = a.linksOfLost(ctx, p)
+		} else {
+			l, err = readIndex(ctx, a, p, linksFile, func(l links) []*thread { return l.Threads })
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -98,10 +113,12 @@ type search struct {
 
 func (s *search) needsRequestsOf(p Period, l *links) bool {
 	next, _ := slices.BinarySearch(s.named, p.First)
-	if s.ID != "" || next < len(s.named) && s.named[next] < p.Size ||
-		s.touches(thread{From: l.From, Until: l.Until, Events: []uint64{p.First, p.Size - 1}}) {
-		return true
-	}
+	return s.ID != "" || next < len(s.named) && s.named[next] < p.Size || s.hasLaterThatFits() ||
+		s.touches(thread{From: l.From, Until: l.Until, Events: []uint64{p.First, p.Size - 1}})
+}
+
+// hasLaterThatFits reports whether the beginning of a request is still looked for.
+func (s *search) hasLaterThatFits() bool {
 	for t := range maps.Values(s.later) {
 		if !t.IsEntry && s.fits(t) {
 			return true
@@ -112,19 +129,22 @@ func (s *search) needsRequestsOf(p Period, l *links) bool {
 
 func (s *search) addThreads(all []*thread) {
 	for _, part := range slices.Backward(all) {
-		t := *part
-		if rest, goesOn := s.later[t.ID]; goesOn {
-			t.cover(rest.From, rest.Until)
-			t.Events, t.Enrolments = slices.Concat(t.Events, rest.Events), slices.Concat(t.Enrolments, rest.Enrolments)
-			t.Left = t.Left || rest.Left
-		}
-		if t.Begins {
+		if t := s.withLater(*part); t.Begins {
 			delete(s.later, t.ID)
 			s.addIfFits(t)
 		} else {
 			s.later[t.ID] = t
 		}
 	}
+}
+
+func (s *search) withLater(t thread) thread {
+	if rest, goesOn := s.later[t.ID]; goesOn {
+		t.cover(rest.From, rest.Until)
+		t.Events, t.Enrolments = slices.Concat(t.Events, rest.Events), slices.Concat(t.Enrolments, rest.Enrolments)
+		t.Left = t.Left || rest.Left
+	}
+	return t
 }
 
 func (s *search) fits(t thread) bool {

@@ -32,15 +32,13 @@ const (
 	sumsFile      = "SHA256SUMS"
 )
 
-// derivedFiles follow from a period's events.
-var derivedFiles = []string{carryoverFile, threadsFile, linksFile}
-
 // Period is a manifest. Its JSON is a released format.
 type Period struct {
 	Format     int            `json:"format"`
 	Deployment statement.Hash `json:"deployment"`
-	Number     int            `json:"number"` // from 1 on
-	First      uint64         `json:"first"`  // the index of its first event
+	Number     int            `json:"number"`        // from 1 on
+	First      uint64         `json:"first"`         // the index of its first event
+	Lost       bool           `json:"lost,omitzero"` // it has no bundles and no index
 
 	statement.LogHead `json:",embed"` // of the record up to its end
 
@@ -59,9 +57,20 @@ func (p Period) file(base string) string {
 	return fmt.Sprintf("%s/%d-%d/%s", spanFolder, p.First, p.Size, base)
 }
 
+// derivedFiles follow from a period's events.
+func (p Period) derivedFiles() []string {
+	if p.Lost {
+		return []string{carryoverFile}
+	}
+	return []string{carryoverFile, threadsFile, linksFile}
+}
+
 // recordFiles returns the paths of the period's bundles, and of the tiles that it fills.
 func (p Period) recordFiles() (paths []string) {
 	for level := -1; p.Size>>(audit.TileHeight*(level+1)) > 0; level++ {
+		if level < 0 && p.Lost {
+			continue
+		}
 		shift := audit.TileHeight * (max(level, 0) + 1)
 		for n := p.First >> shift; n < p.Size>>shift; n++ {
 			paths = append(paths, audit.TilePath(tlog.Tile{H: audit.TileHeight, L: level, N: int64(n), W: audit.Width}))
@@ -75,7 +84,7 @@ func (p Period) files() (names []string) {
 	for _, path := range p.recordFiles() {
 		names = append(names, storedName(path))
 	}
-	for _, base := range derivedFiles {
+	for _, base := range p.derivedFiles() {
 		names = append(names, p.file(base))
 	}
 	return names
@@ -112,7 +121,7 @@ func parsePeriod(data []byte, number int, chain policy.Chain) (p Period, err err
 	again, err := p.encode()
 	switch {
 	case err != nil || !bytes.Equal(again, data) || p.Format != format || p.Number != number || p.First >= p.Size ||
-		p.Size-p.First > maxSpan || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
+		p.Size-p.First > maxSpan && !p.Lost || p.First%audit.Width != 0 || p.Size%audit.Width != 0:
 		return p, fmt.Errorf("it was altered or cut: it is not a manifest of period %d", number)
 	case p.Deployment != chain.Deployment():
 		return p, fmt.Errorf("%w, %s", ErrForeign, p.Deployment)

@@ -13,9 +13,6 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxSums bounds the list of a period of maxSpan events.
-const maxSums = 32 << 20
-
 // sums are the hashes of a period's files as they are stored, by name.
 type sums map[string]statement.Hash
 
@@ -44,7 +41,7 @@ func parseSums(text []byte, p Period) sums {
 
 // readerOf returns a reader that refuses those files of a period that its list does not name as they are.
 func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
-	text, err := a.place.Read(ctx, p.file(sumsFile), maxSums)
+	text, err := a.place.Read(ctx, p.file(sumsFile), maxFile)
 	listed := parseSums(text, p)
 	if err == nil && listed == nil {
 		err = errAltered

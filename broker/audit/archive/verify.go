@@ -17,7 +17,7 @@ import (
 
 // Verify decides the events of all periods after one again, as replay.Verify does, and compares every file with what
 // follows from them. after may be the zero Period; any other the caller has verified. each gets the result of each sound
-// period. Behind the first that is not, files are only compared with their lists. The error is Damage, or the place's.
+// period, and a zero one for a lost period. Behind the first that is not sound, files are only compared with their lists. The error is Damage, or the place's.
 func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, each func(Period, replay.Verified)) error {
 	from, err := a.Carryover(ctx, after)
 	if err != nil {
@@ -29,7 +29,12 @@ func (a *Archive) Verify(ctx context.Context, after Period, now statement.Time, 
 			continue
 		}
 		var failed error
-		if from.Size() == p.First {
+		if p.Lost {
+			if from, failed = a.Carryover(ctx, p); failed == nil {
+				each(p, replay.Verified{})
+			}
+			damage = append(damage, p.lostFault())
+		} else if from.Size() == p.First {
 			found, next, err := a.verifyPeriod(ctx, p, from, now)
 			if failed = err; err == nil {
 				from = next
@@ -104,7 +109,7 @@ var errNotDerived = errors.New("it was altered: it does not follow from the peri
 
 func (p Period) compare(read reader, derived map[string][]byte) error {
 	var damage Damage
-	for _, base := range derivedFiles {
+	for _, base := range p.derivedFiles() {
 		held, err := read.content(p.file(base))
 		if err != nil {
 			return err

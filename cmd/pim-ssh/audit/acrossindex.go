@@ -4,8 +4,12 @@ import (
 	"cmp"
 	"slices"
 
+	"golang.org/x/mod/sumdb/tlog"
+
+	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
@@ -114,4 +118,36 @@ func (x *acrossIndex) keptLeaf(index uint64) []byte {
 		return x.kept[at].Leaf
 	}
 	return nil
+}
+
+// leafOfLost returns nil unless an event is of a lost period, whose carryover has it as the tiles prove it.
+func (x *acrossIndex) leafOfLost(index uint64) []byte {
+	if x == nil || !x.readsArchive {
+		return nil
+	}
+	a, err := x.record.dropped.archive()
+	if err != nil || a.Kept(index) == nil {
+		return nil
+	}
+	proven, err := audit.ProvenHashes(x.record.Signed.LogHead, x.record.Source).ReadHashes([]int64{tlog.StoredHashIndex(0, int64(index))})
+	if err != nil || proven[0] != tlog.RecordHash(a.Kept(index)) {
+		return nil
+	}
+	return a.Kept(index)
+}
+
+// around returns between which indexes the first event at or after a time is. A time behind the archive needs none.
+func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool) (first, end uint64, err error) {
+	d, size := x.record.dropped, x.record.Signed.Size
+	if d.Until != 0 && d.Until < at || d.Until == 0 && d.Size < size && !isLate(d.Size) {
+		return d.Size, size, nil
+	}
+	a, err := d.archive()
+	if err != nil {
+		return 0, 0, err
+	}
+	if p := a.Around(at); p.Number > 0 {
+		return min(p.First, d.Size), min(p.Size, d.Size), nil
+	}
+	return d.Size, size, nil
 }

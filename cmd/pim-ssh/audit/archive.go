@@ -22,7 +22,7 @@ import (
 
 func archiveCommand(env *cli.Env) *cobra.Command {
 	var before string
-	var drop bool
+	var drop, declaresLost bool
 	cmd := &cobra.Command{
 		Use:   "archive",
 		Short: "copy old events into the archive, and let brokers drop them",
@@ -40,11 +40,13 @@ func archiveCommand(env *cli.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			run.declaresLost = declaresLost
 			return run.explain(run.do(cmd.Context(), drop))
 		},
 	}
 	cmd.Flags().StringVar(&before, "before", "", "only events before this `TIME`: 2026-01, 2026-01-15 or 400d")
 	cmd.Flags().BoolVar(&drop, "drop", false, "let brokers drop what is in the archive")
+	cmd.Flags().BoolVar(&declaresLost, "declare-lost", false, "go on although the archive lacks events that brokers have dropped; it says so for ever")
 	AddArchiveFlag(cmd, env)
 	return cmd
 }
@@ -62,11 +64,12 @@ type archiveJSON struct {
 // archiveRun is one run of audit archive.
 type archiveRun struct {
 	*cli.Connection
-	latest  statement.Time // of an event that may be archived
-	all     []Record
-	record  Record // the one that is copied
-	archive *archive.Archive
-	result  archiveJSON
+	latest       statement.Time // of an event that may be archived
+	declaresLost bool
+	all          []Record
+	record       Record // the one that is copied
+	archive      *archive.Archive
+	result       archiveJSON
 }
 
 func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, drop bool) (*archiveRun, error) {
@@ -139,7 +142,29 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return cmp.Or(r.archive.CheckHas(r.result.Dropped), checkBelongs(r.archive, r.record, false))
+	if err := checkBelongs(r.archive, r.record, false); err != nil {
+		return err
+	}
+	return r.closeGap(ctx)
+}
+
+// closeGap makes sure that the archive reaches as far as brokers have dropped events.
+func (r *archiveRun) closeGap(ctx context.Context) error {
+	lacking := r.archive.CheckHas(r.result.Dropped)
+	if lacking == nil {
+		return nil
+	}
+	if !r.declaresLost {
+		return cli.Invalid("put the missing periods back from a copy; if there is none: pim-ssh audit archive --declare-lost",
+			"the archive %s: %v", r.result.Archive, lacking)
+	}
+	furthest := r.all[slices.IndexFunc(r.all, func(one Record) bool { return one.First() == r.result.Dropped })]
+	from, err := furthest.Carryover()
+	if err != nil {
+		return err
+	}
+	r.Term.Warn("declaring the events %d to %d lost", r.archive.Newest().Size, from.Size()-1)
+	return r.archive.AppendLost(ctx, r.record.Source, r.record.Signed, from)
 }
 
 // chooseEnds verifies the record behind the archive, unless not even its first bundle is old enough.

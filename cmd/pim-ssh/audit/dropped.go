@@ -54,6 +54,7 @@ type dropped struct {
 
 	size      func() (uint64, error)               // as it is now
 	carryover func() (*carryover.Carryover, error) // the broker's; nil for a copy
+	archive   func() (*archive.Archive, error)
 	eventsFor func(l summary.Lookup, named []uint64) ([]uint64, error)
 }
 
@@ -123,6 +124,7 @@ func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
 		a, err := openArchive(ctx, c)
 		if err == nil {
 			err = a.CheckHas(d.Size)
+			warnOfLost(c, a)
 		}
 		return a, needsArchive(c, err)
 	})
@@ -133,6 +135,7 @@ func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
 		}
 		return a.Source(ctx), nil
 	})
+	r.dropped.archive = open
 	r.dropped.eventsFor = func(l summary.Lookup, named []uint64) ([]uint64, error) {
 		a, err := open()
 		if err != nil {
@@ -153,6 +156,14 @@ func (r *Record) joinArchive(ctx context.Context, c *cli.Connection) {
 		}
 		data, err := read(name)
 		return data, needsArchive(c, err)
+	}
+}
+
+func warnOfLost(c *cli.Connection, a *archive.Archive) {
+	for _, p := range a.Periods() {
+		if p.Lost {
+			c.Term.Warn("the events %d to %d, until %s, are lost: what they said of older grants is not shown", p.First, p.Size-1, p.Until)
+		}
 	}
 }
 

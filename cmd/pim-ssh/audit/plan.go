@@ -131,13 +131,13 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 		err = cmp.Or(err, failed)
 		return err != nil || e.Head().At >= at
 	}
-	var first uint64
-	if s.across != nil { // a later time needs no archive
-		if d := s.across.record.dropped; d.Size > 0 && (d.Until != 0 && d.Until < at || d.Size < s.Record.Head.Size && !isLate(d.Size)) {
-			first = d.Size
+	first, end := uint64(0), s.Record.Head.Size
+	if s.across != nil && s.across.record.dropped.Size > 0 {
+		if first, end, err = s.across.around(at, isLate); err != nil {
+			return 0, err
 		}
 	}
-	index = first + uint64(sort.Search(int(s.Record.Head.Size-first), func(i int) bool { return isLate(first + uint64(i)) }))
+	index = first + uint64(sort.Search(int(end-first), func(i int) bool { return isLate(first + uint64(i)) }))
 	return index, err
 }
 
@@ -152,6 +152,9 @@ func (s *Selection) Event(index uint64) (event.Event, error) {
 
 func (s *Selection) leaf(index uint64) ([]byte, error) {
 	if leaf := s.across.keptLeaf(index); leaf != nil {
+		return leaf, nil
+	}
+	if leaf := s.across.leafOfLost(index); leaf != nil {
 		return leaf, nil
 	}
 	leaf, err := s.Record.Leaf(index)

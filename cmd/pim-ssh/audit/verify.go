@@ -185,7 +185,7 @@ func printVerdict(env *cli.Env, v verdictJSON) error {
 	if v.Sound {
 		part := ""
 		if v.From > 0 {
-			part = fmt.Sprintf(" from event %d on, without the archive", v.From)
+			part = fmt.Sprintf(" from event %d on (earlier ones are not verified)", v.From)
 		}
 		env.Term.Result("%s: sound%s: %d events, root %s, signed by %s", v.Record, part, v.Events, v.Root, v.SignedBy)
 		refused := "none refused"

@@ -17,7 +17,7 @@ import (
 // soundPeriods is the periods of the archive that were found sound.
 type soundPeriods struct {
 	archive *archive.Archive           // nil: none was read
-	upTo    map[uint64]replay.Verified // the sum of all periods up to each one's end
+	upTo    map[uint64]replay.Verified // the sum of the periods up to each one's end, since the last that is lost
 }
 
 // damagedJSON is one file of the archive that is altered, cut or missing.
@@ -42,7 +42,9 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 	}
 	sound, sum := soundPeriods{a, map[uint64]replay.Verified{}}, replay.Verified{}
 	err = a.Verify(ctx, archive.Period{}, c.Clock(), func(p archive.Period, found replay.Verified) {
-		sum = addVerified(sum, found)
+		if sum = addVerified(sum, found); p.Lost {
+			sum = found
+		}
 		sound.upTo[p.Size] = sum
 	})
 	if len(damage) == 0 && err == nil {

@@ -1,0 +1,66 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+)
+
+// A lost period stands for events that brokers have dropped and no archive has. It has their tiles and their carryover,
+// so that later periods can follow. Verify names it for ever: anybody who can write to the place could have made it.
+
+// ErrLost is the error for events of a lost period.
+var ErrLost = errors.New("they are lost")
+
+func (p Period) lostFault() *tiles.Fault {
+	return faultIn(ManifestName(p.Number), fmt.Errorf("brokers dropped the events %d to %d, until %s, and %w", p.First, p.Size-1, p.Until, ErrLost))
+}
+
+// AppendLost closes a lost period up to a carryover for which an operator has signed.
+func (a *Archive) AppendLost(ctx context.Context, record audit.Source, signed audit.Signed, c *carryover.Carryover) error {
+	w, p, err := a.begin(record, signed, c.Size(), true)
+	if err == nil {
+		err = w.copy(ctx, p, nil)
+	}
+	if err != nil {
+		return err
+	}
+	return w.finish(ctx, p, c, map[string][]byte{carryoverFile: c.Bytes()})
+}
+
+// Kept returns, unproven, an event of a lost period that its carryover has; nil for any other.
+func (a *Archive) Kept(index uint64) []byte { return a.kept[index] }
+
+// linksOfLost makes the index of the events that a lost period's carryover has.
+func (a *Archive) linksOfLost(ctx context.Context, p Period) (links, error) {
+	c, err := a.Carryover(ctx, p)
+	if err != nil {
+		return links{}, err
+	}
+	x, _ := newIndexer(nil) // it decodes nothing
+	for _, kept := range c.Kept() {
+		e, err := event.DecodeUnchecked(kept.Leaf)
+		if err != nil {
+			return links{}, Damage{faultIn(p.file(carryoverFile), err)}
+		}
+		if kept.Index >= p.First {
+			a.kept[kept.Index] = kept.Leaf
+			x.add(e)
+		}
+	}
+	requests, l := x.finish()
+	l.Threads = append(l.Threads, requests...)
+	return l, nil
+}
+
+// needsLost reports whether an answer would lack events of a lost period.
+func (s *search) needsLost(p Period, l *links) bool {
+	return s.ID == "" && s.First < p.Size && s.End > p.First || s.hasLaterThatFits() ||
+		slices.ContainsFunc(l.Threads, func(t *thread) bool { return s.fits(s.withLater(*t)) })
+}
