@@ -77,7 +77,7 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 		if try.now != 0 {
 			config.Now = func() statement.Time { return try.now }
 		}
-		err := storage.Restore(config.StorageOptions(), try.proof, try.events)
+		err := storage.Restore(config.StorageOptions(), storage.Restored{Proof: try.proof, Events: try.events})
 		if err == nil || !strings.Contains(err.Error(), try.says) {
 			t.Errorf("%s: %v, want %q", why, err, try.says)
 		}
@@ -85,8 +85,8 @@ func TestFailedRestoreLeavesTheDirectoryEmpty(t *testing.T) {
 			t.Errorf("%s: %v is left, %v", why, left, err)
 		}
 	}
-	if err := storage.Restore(l.config().StorageOptions(), Restoring(l.deployment, size, nil),
-		Listed(leaves)); !errors.Is(err, storage.ErrUsed) {
+	if err := storage.Restore(l.config().StorageOptions(), storage.Restored{Proof: Restoring(l.deployment, size, nil),
+		Events: Listed(leaves)}); !errors.Is(err, storage.ErrUsed) {
 		t.Errorf("over a disk: %v", err)
 	}
 }
@@ -103,7 +103,7 @@ func TestInterruptedRestoreDoesNotOpen(t *testing.T) {
 	for _, missing := range []string{"disk", storage.RaftFile, storage.EventsFile, storage.SnapshotsDir} {
 		config := l.config()
 		config.Dir = t.TempDir()
-		if err := storage.Restore(config.StorageOptions(), proof, Listed(leaves)); err != nil {
+		if err := storage.Restore(config.StorageOptions(), storage.Restored{Proof: proof, Events: Listed(leaves)}); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.RemoveAll(config.Dir + "/" + missing); err != nil {
@@ -112,7 +112,7 @@ func TestInterruptedRestoreDoesNotOpen(t *testing.T) {
 		if _, err := Open(config); !errors.Is(err, storage.ErrDamaged) {
 			t.Errorf("without %s: %v", missing, err)
 		}
-		if err := storage.Restore(config.StorageOptions(), proof, Listed(leaves)); !errors.Is(err, storage.ErrUsed) {
+		if err := storage.Restore(config.StorageOptions(), storage.Restored{Proof: proof, Events: Listed(leaves)}); !errors.Is(err, storage.ErrUsed) {
 			t.Errorf("again, over what is left without %s: %v", missing, err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // restoreDisk gives a broker a new disk, made from a copy.
 func restoreDisk(r *clustertest.Cluster, name statement.BrokerName, proof statement.Proof, leaves [][]byte) {
 	r.NewDisk(name, func(config storage.Options) error {
-		return storage.Restore(config, proof, cluster.Listed(leaves))
+		return storage.Restore(config, storage.Restored{Proof: proof, Events: cluster.Listed(leaves)})
 	})
 }
 

@@ -34,13 +34,13 @@ func (r *Run) restore() error {
 		b := r.cluster.brokers[name]
 		dir := r.cluster.newDir(name)
 		config := storage.Options{Name: name, Dir: dir, Now: b.now, Log: io.Discard}
-		if err := storage.Restore(config, proof, func(yield func([]byte, error) bool) {
+		if err := storage.Restore(config, storage.Restored{Proof: proof, Events: func(yield func([]byte, error) bool) {
 			for _, leaf := range kept {
 				if !yield(leaf, nil) {
 					return
 				}
 			}
-		}); err != nil {
+		}}); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		b.mu.Lock()

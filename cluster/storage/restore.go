@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -29,12 +30,20 @@ const (
 	restoreBatch  = audit.Width // events written at once
 )
 
+// Restored is what a disk is restored from.
+type Restored struct {
+	Proof  statement.Proof          // the operator's statement
+	From   *carryover.Carryover     // nil if the events begin the record
+	Events iter.Seq2[[]byte, error] // behind From
+	Finish func() error             // may be nil; it is called last, and the disk is complete only if it succeeds
+}
+
 // Restore makes the disk of one broker of a new epoch from a copy of the record and the operator's statement. The first
 // leader files the statement as the first command. The brokers of the policy in the record are the voters; each is
 // restored from the same copy and statement. Restore connects to no other broker. A directory that holds anything of a
 // broker's disk is ErrUsed, and a failed restore leaves the directory as empty as it was. The caller has verified the
 // events as a record; Restore checks their number and that the rules accept the statement.
-func Restore(config Options, proof statement.Proof, events iter.Seq2[[]byte, error]) error {
+func Restore(config Options, r Restored) error {
 	found, err := existingParts(config.Dir)
 	if err != nil {
 		return err
@@ -42,8 +51,8 @@ func Restore(config Options, proof statement.Proof, events iter.Seq2[[]byte, err
 	if len(found) > 0 {
 		return fmt.Errorf("%s holds %s: %w", config.Dir, strings.Join(found, ", "), ErrUsed)
 	}
-	if err := formatRestored(config, proof, events); err != nil {
-		for _, name := range []string{RaftFile, EventsFile, EventsDir, SnapshotsDir} {
+	if err := formatRestored(config, r); err != nil {
+		for _, name := range []string{idFile, RaftFile, EventsFile, EventsDir, SnapshotsDir} {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(config.Dir, name)))
 		}
 		return fmt.Errorf("%s: %w", config.Dir, err)
@@ -52,7 +61,7 @@ func Restore(config Options, proof statement.Proof, events iter.Seq2[[]byte, err
 }
 
 // formatRestored writes the disk. The disk's id comes last.
-func formatRestored(config Options, proof statement.Proof, events iter.Seq2[[]byte, error]) error {
+func formatRestored(config Options, r Restored) error {
 	mark, err := newID()
 	if err != nil {
 		return err
@@ -61,7 +70,7 @@ func formatRestored(config Options, proof statement.Proof, events iter.Seq2[[]by
 	if err != nil {
 		return err
 	}
-	state, err := writeEvents(log, events)
+	state, err := writeEvents(log, r.From, r.Events)
 	if err == nil {
 		err = log.setDiskID(mark)
 	}
@@ -70,7 +79,7 @@ func formatRestored(config Options, proof statement.Proof, events iter.Seq2[[]by
 	}
 	begin, err := newFounding(state.Chain().Proofs())
 	if err == nil {
-		begin, err = begin.restoredBy(proof)
+		begin, err = begin.restoredBy(r.Proof)
 	}
 	if err != nil {
 		return err
@@ -78,18 +87,29 @@ func formatRestored(config Options, proof statement.Proof, events iter.Seq2[[]by
 	if _, listed := begin.Chain.Current().Brokers[config.Name]; !listed {
 		return fmt.Errorf("the policy in the record lists no broker %s", config.Name)
 	}
-	if err := dryRunRestore(state, proof, config.Now()); err != nil {
+	if err := dryRunRestore(state, r.Proof, config.Now()); err != nil {
 		return err
 	}
 	if err := formatRestoredRaft(config, mark, begin, state); err != nil {
 		return err
 	}
+	if r.Finish != nil {
+		if err := r.Finish(); err != nil {
+			return err
+		}
+	}
 	return writeID(config.Dir, mark)
 }
 
-// writeEvents stores the events, and returns the state that they give.
-func writeEvents(log *EventLog, events iter.Seq2[[]byte, error]) (*fsm.State, error) {
-	state := fsm.NewState()
+// writeEvents stores a carryover, if any, and the events behind it, and returns the state that they give.
+func writeEvents(log *EventLog, from *carryover.Carryover, events iter.Seq2[[]byte, error]) (*fsm.State, error) {
+	state, err := from.State()
+	if err == nil {
+		err = log.Drop(from)
+	}
+	if err != nil {
+		return nil, err
+	}
 	var batch [][]byte
 	flush := func() error {
 		err := log.Append(log.Len(), batch)
