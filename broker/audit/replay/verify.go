@@ -71,7 +71,7 @@ type Event struct {
 	Index uint64
 	event.Event
 	Chain policy.Chain // in force when it happened
-	Last  bool         // of the events that follow from one command: a carryover can stand behind it
+	Last  bool         // of the events that follow from one command: a carryover can stand behind it. Never after a fault.
 }
 
 // claim is a head that a host reports it was shown.
@@ -179,7 +179,8 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 
 func (run *verification) show(index uint64, e event.Event) {
 	if run.each != nil {
-		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain(), Last: run.replay.Done() == nil})
+		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain(),
+			Last: run.failed == nil && run.replay.Done() == nil})
 	}
 }
 
