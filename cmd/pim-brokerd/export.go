@@ -53,6 +53,9 @@ func exportCommand(words *flag.FlagSet, args []string) error {
 			"pim-brokerd: the last %d events were only in raft.db; the backup has them, because the leader may have acknowledged them\n",
 			found.FromRaftLog)
 	}
+	if found.Carryover != nil {
+		fmt.Fprintln(os.Stderr, "pim-brokerd:", backup.OnlyArchived(found.Carryover.Size()))
+	}
 	fmt.Fprintf(stdout,
 		"%s: %d events, root %s; next, as an operator: pim-ssh cluster restore %s --identity KEYFILE --why TEXT -o restore\n",
 		files[0], signed.Size, signed.Root, filepath.Base(files[0]))
@@ -78,7 +81,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 	if err != nil {
 		return audit.Signed{}, nil, err
 	}
-	sealed, err := backup.NewWriter(out, backup.Record, signed.Text, keys...)
+	sealed, err := backup.NewWriter(out, backup.Record, backup.Head{Signed: signed.Text, From: found.Carryover}, keys...)
 	for leaf, broken := range found.Events() {
 		if err == nil {
 			err = broken
@@ -99,7 +102,7 @@ func export(c config, path string, keys []age.Recipient) (audit.Signed, *storage
 // signRecord verifies what was found and signs it as this broker's record. It refuses to sign a record that contradicts
 // an earlier checkpoint.
 func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed, error) {
-	tree := &tiles.Tree{}
+	tree := tiles.TreeAfter(found.Carryover.Edge(), nil)
 	for leaf, err := range found.Events() {
 		if err != nil {
 			return audit.Signed{}, err
@@ -117,8 +120,8 @@ func signRecord(c config, found *storage.Salvaged, log ssh.Signer) (audit.Signed
 	if err != nil {
 		return audit.Signed{}, err
 	}
-	whole, err := replay.VerifyLeaves(replay.Leaves{All: found.Events(), Checkpoint: text, Before: before,
-		Pinned: chain, Now: endOfTime})
+	whole, err := backup.Verify(replay.Leaves{All: found.Events(), Checkpoint: text, Before: before,
+		Pinned: chain, Now: endOfTime, From: found.Carryover})
 	if err != nil {
 		return audit.Signed{}, fmt.Errorf("the events on this disk do not verify, so they cannot be restored: %w", err)
 	}

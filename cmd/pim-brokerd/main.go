@@ -22,7 +22,7 @@ const usage = `usage:
   pim-brokerd join CHAINFILE [--start | --dir DIR]               make this broker's disk for a cluster that exists; print what an operator types
   pim-brokerd quarantine [--dir DIR]                             move this broker's disk aside, and delete nothing
   pim-brokerd export FILE --to KEY [--config FILE]               copy a stopped broker's record into a file for the age key KEY
-  pim-brokerd restore FILE [--dir DIR]                           make this broker's disk from what pim-ssh cluster restore wrote
+  pim-brokerd restore FILE [--dir DIR] [--archive DIR]           make this broker's disk from what pim-ssh cluster restore wrote
   pim-brokerd run [--config FILE]                                serve; systemd starts this
   pim-brokerd dev [--dir DIR] [--listen HOST:PORT]               a whole one-broker deployment, with people and hosts to try
   pim-brokerd version                                            print which pim-brokerd this is

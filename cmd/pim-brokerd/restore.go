@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"filippo.io/age/agessh"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/backup"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
@@ -27,6 +29,7 @@ import (
 // brokers, the same file goes to each.
 func restoreCommand(words *flag.FlagSet, args []string) error {
 	dir := words.String("dir", brokerDir, "")
+	archive := words.String("archive", "", "")
 	files, err := parse(words, args, 1)
 	if err != nil {
 		return err
@@ -35,7 +38,10 @@ func restoreCommand(words *flag.FlagSet, args []string) error {
 	if err != nil {
 		return err
 	}
-	body, brokers, err := restore(c, files[0])
+	if _, err := os.ReadDir(filepath.Join(*archive, "tile")); *archive != "" && err != nil {
+		return fmt.Errorf("--archive: %w; name the directory of the archive, or a copy of it", err)
+	}
+	body, brokers, err := restore(c, files[0], *archive)
 	if errors.Is(err, storage.ErrUsed) {
 		return fmt.Errorf("%w; move the old disk aside first: pim-brokerd quarantine", err)
 	}
@@ -54,7 +60,7 @@ func restoreCommand(words *flag.FlagSet, args []string) error {
 }
 
 // restore verifies the whole file and then makes the disk.
-func restore(c config, path string) (statement.Restore, int, error) {
+func restore(c config, path, archive string) (statement.Restore, int, error) {
 	none := statement.Restore{}
 	name, err := readName(c.Dir)
 	if err != nil {
@@ -73,7 +79,11 @@ func restore(c config, path string) (statement.Restore, int, error) {
 		return none, 0, err
 	}
 	defer file.Close()
-	proof, body, state, err := checkRestore(file, key)
+	disk, err := openRestoreFile(file, key)
+	if err != nil {
+		return none, 0, err
+	}
+	body, state, err := checkRestore(disk)
 	if err != nil {
 		return none, 0, err
 	}
@@ -81,73 +91,75 @@ func restore(c config, path string) (statement.Restore, int, error) {
 	if err := checkKeys(c, listed[name]); err != nil {
 		return none, 0, fmt.Errorf("broker %s: %w", name, err)
 	}
-	if err := checkEpochIsNew(c.Dir, proof, body.Epoch); err != nil {
+	if err := checkEpochIsNew(c.Dir, disk.Proof, body.Epoch); err != nil {
 		return none, 0, err
 	}
-	_, again, err := openRestoreFile(file, key)
+	again, err := openRestoreFile(file, key)
 	if err != nil {
 		return none, 0, err
 	}
-	config := storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}
-	if err := storage.Restore(config, proof, checkedEntries(again, body.RestoredHead())); err != nil {
-		return none, 0, err
+	disk.Events = checkedEntries(disk.From.Edge(), again.Events, body.RestoredHead())
+	disk.Finish = func() error {
+		if err := errors.Join(noteRestore(c.Dir, disk.Proof), moveRecordAside(c.Dir, body.Epoch)); err != nil {
+			return err
+		}
+		return errors.Join(copyOldTiles(c.Dir, archive, disk.From.Edge()), atomicfile.SyncDir(c.Dir))
 	}
-	return body, len(listed), errors.Join(noteRestore(c.Dir, proof), moveRecordAside(c.Dir, body.Epoch))
+	return body, len(listed), storage.Restore(storage.Options{Name: name, Dir: c.Dir, Now: clock, Log: os.Stderr}, disk)
 }
 
 // openRestoreFile reads the file from its beginning.
-func openRestoreFile(file *os.File, key age.Identity) (statement.Proof, iter.Seq2[[]byte, error], error) {
+func openRestoreFile(file *os.File, key age.Identity) (storage.Restored, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return statement.Proof{}, nil, err
+		return storage.Restored{}, err
 	}
 	head, entries, err := backup.Open(file, backup.Restore, key)
 	if errors.Is(err, backup.ErrKey) {
-		return statement.Proof{}, nil,
-			errors.New("this broker cannot decrypt the file: the file's policy does not list this broker's identity key")
+		err = errors.New("this broker cannot decrypt the file: the file's policy does not list this broker's identity key")
 	}
 	if err != nil {
-		return statement.Proof{}, nil, err
+		return storage.Restored{}, err
 	}
-	proof, err := statement.ParseProof(head)
-	return proof, entries, err
+	proof, err := statement.ParseProof(head.Signed)
+	return storage.Restored{Proof: proof, From: head.From, Events: entries}, err
 }
 
 // checkRestore decides every event again, and compares the record with what the operator signed.
-func checkRestore(file *os.File, key age.Identity) (statement.Proof, statement.Restore, *fsm.State, error) {
+func checkRestore(file storage.Restored) (statement.Restore, *fsm.State, error) {
 	none := statement.Restore{}
-	proof, entries, err := openRestoreFile(file, key)
+	log, err := replay.NewReplayAfter(file.From, endOfTime)
 	if err != nil {
-		return proof, none, nil, err
+		return none, nil, err
 	}
-	log := replay.NewReplay(endOfTime)
-	tree := &tiles.Tree{}
-	for leaf, err := range entries {
+	tree, filing := tiles.TreeAfter(file.From.Edge(), nil), backup.Filing{Of: file.From}
+	for leaf, err := range file.Events {
 		if err != nil {
-			return proof, none, nil, err
+			return none, nil, err
 		}
 		if _, err := log.Take(leaf); err != nil {
-			return proof, none, nil, fmt.Errorf("event %d: %w", tree.Size(), err)
+			return none, nil, fmt.Errorf("event %d: %w", tree.Size(), err)
 		}
 		tree.Add(leaf)
+		filing.See(leaf)
 	}
-	if err := log.Done(); err != nil {
-		return proof, none, nil, err
+	if err := cmp.Or(log.Done(), filing.Check(log.State().Chain())); err != nil {
+		return none, nil, err
 	}
-	body, err := broker.CheckNewRestore(log.State().Chain(), proof)
+	body, err := broker.CheckNewRestore(log.State().Chain(), file.Proof)
 	if err != nil {
-		return proof, none, nil, err
+		return none, nil, err
 	}
 	if head, _ := tree.Head(tree.Size()); head != body.RestoredHead() {
-		return proof, none, nil, fmt.Errorf("it holds %d events with root %s, and %s signed %d with root %s", head.Size,
+		return none, nil, fmt.Errorf("it holds %d events with root %s, and %s signed %d with root %s", head.Size,
 			head.Root, body.Person, body.Size, body.Root)
 	}
-	return proof, body, log.State(), nil
+	return body, log.State(), nil
 }
 
-// checkedEntries passes entries on, and returns an error at their end if they do not match the head.
-func checkedEntries(entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
+// checkedEntries passes entries on, and returns an error at their end if they do not lead from the edge to the head.
+func checkedEntries(from tiles.Edge, entries iter.Seq2[[]byte, error], head statement.LogHead) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
-		tree := &tiles.Tree{}
+		tree := tiles.TreeAfter(from, nil)
 		for leaf, err := range entries {
 			if err == nil {
 				tree.Add(leaf)

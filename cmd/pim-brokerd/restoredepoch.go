@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/statement"
 )
 
@@ -39,5 +40,5 @@ func newestEpoch(dir string) (newest uint64) {
 }
 
 func noteRestore(dir string, proof statement.Proof) error {
-	return os.WriteFile(filepath.Join(dir, restoredFile), []byte(proof.Hash().String()+"\n"), 0o600)
+	return atomicfile.Write(filepath.Join(dir, restoredFile), []byte(proof.Hash().String()+"\n"), 0o600)
 }

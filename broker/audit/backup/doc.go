@@ -1,13 +1,9 @@
-// Package backup writes and reads the record as one encrypted file. pim-ssh cluster backup and pim-brokerd export write
-// it, and a restore reads it.
+// Package backup writes and reads the record as encrypted files: one, or a series of parts in a directory. pim-ssh
+// cluster backup and pim-brokerd export write them, and a restore reads them.
 //
-// It defines the file's layout, encrypts all of it, and refuses a file that was truncated or altered, or is of another
-// kind. It does not check whether anybody signed the leaves: package replay does. It has no key and opens no file
-// itself.
+// It defines their layout, encrypts all of the record, and refuses a file that was truncated or altered, or is of
+// another kind. Package replay checks whether anybody signed the leaves. The encryption is age's
+// (age-encryption.org/v1), which also proves where a file ends. packaging/doc/formats.md has the layout.
 //
-// The encryption is age's (age-encryption.org/v1), which also proves where the file ends. The content is a line that
-// names the kind, a head, and the leaves. The head of a backup is the signed checkpoint, that of a restore the
-// operator's statement. Each leaf has its length before it, in four bytes, big-endian.
-//
-// file.go is the whole package.
+// Read file.go first. directory.go adds parts to a series, find.go reads them, and filing.go checks a carryover.
 package backup

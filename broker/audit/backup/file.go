@@ -2,6 +2,9 @@ package backup
 
 import (
 	"bufio"
+	"bytes"
+	"cmp"
+	"compress/gzip"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,6 +13,9 @@ import (
 	"strings"
 
 	"filippo.io/age"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/statement"
 )
 
 // Kind is the kind of a file. The file's first line names it.
@@ -17,8 +23,8 @@ type Kind string
 
 // All kinds of files.
 const (
-	Record  Kind = "backup"  // head: the signed checkpoint over the leaves
-	Restore Kind = "restore" // head: the proof of the restore statement that names the leaves' tree
+	Record  Kind = "backup"  // Signed: the signed checkpoint over the leaves
+	Restore Kind = "restore" // Signed: the proof of the restore statement that names the leaves' tree
 )
 
 // Limits of what is read, from any writer.
@@ -37,28 +43,51 @@ var (
 	ErrForeign = errors.New("it is another kind of file")
 )
 
-func (k Kind) line() string { return "pim-ssh/" + string(k) + "/1\n" }
+// Head is what a file holds before its leaves. Nothing in it is verified.
+type Head struct {
+	Signed []byte               // see Kind
+	From   *carryover.Carryover // stands for the events before the leaves; nil if they begin the record, or with After
+	After  statement.LogHead    // in a later part of a series: where the part before it ends
+
+	Compressed bool // 0.1.0 and 0.2.0 cannot read the file then. From and After imply it.
+}
+
+// The versions of the layout.
+const (
+	plain      = "1"
+	compressed = "2"
+)
+
+func (k Kind) line(version string) string { return "pim-ssh/" + string(k) + "/" + version + "\n" }
 
 // Writer encrypts a file as it grows. The file is complete once Close has returned.
 type Writer struct {
-	sealed io.WriteCloser
 	out    *bufio.Writer
+	layers []io.WriteCloser // under out, the nearest first
 }
 
 // NewWriter begins a file that only the holders of these keys can read.
-func NewWriter(out io.Writer, kind Kind, head []byte, to ...age.Recipient) (*Writer, error) {
-	if len(to) == 0 || len(head) > maxHead {
-		return nil, fmt.Errorf("%s: %d keys to encrypt to, a head of %d bytes", kind, len(to), len(head))
+func NewWriter(out io.Writer, kind Kind, head Head, to ...age.Recipient) (*Writer, error) {
+	if len(to) == 0 || len(head.Signed) > maxHead {
+		return nil, fmt.Errorf("%s: %d keys to encrypt to, a head of %d bytes", kind, len(to), len(head.Signed))
 	}
 	sealed, err := age.Encrypt(out, to...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", kind, err)
 	}
-	w := &Writer{sealed: sealed, out: bufio.NewWriterSize(sealed, 64<<10)}
-	if _, err := w.out.WriteString(kind.line()); err != nil {
-		return nil, err
+	w, version, frames := &Writer{layers: []io.WriteCloser{sealed}}, plain, [][]byte{head.Signed}
+	if head.Compressed || head.From != nil || head.After.Size > 0 {
+		after := append(binary.BigEndian.AppendUint64(nil, head.After.Size), head.After.Root[:]...)
+		version, frames = compressed, append(frames, after, head.From.Bytes())
+		deflated, _ := gzip.NewWriterLevel(sealed, gzip.BestSpeed) // the level is valid
+		w.layers = []io.WriteCloser{deflated, sealed}
 	}
-	return w, w.frame(head)
+	_, err = io.WriteString(sealed, kind.line(version))
+	w.out = bufio.NewWriterSize(w.layers[0], 64<<10)
+	for _, data := range frames {
+		err = cmp.Or(err, w.frame(data))
+	}
+	return w, err
 }
 
 // Add appends one leaf.
@@ -78,39 +107,80 @@ func (w *Writer) frame(data []byte) error {
 }
 
 // Close ends the file; what it was written to is the caller's to sync and close.
-func (w *Writer) Close() error { return errors.Join(w.out.Flush(), w.sealed.Close()) }
+func (w *Writer) Close() error {
+	err := w.out.Flush()
+	for _, layer := range w.layers {
+		err = cmp.Or(err, layer.Close())
+	}
+	return err
+}
 
 // Open reads a file's head and returns it with the leaves, which can be read once, in order. An error ends them. The
 // file is complete only if there was none, because age proves where it ends. Neither the head nor the leaves are
 // verified here.
-func Open(in io.Reader, kind Kind, keys ...age.Identity) ([]byte, iter.Seq2[[]byte, error], error) {
+func Open(in io.Reader, kind Kind, keys ...age.Identity) (Head, iter.Seq2[[]byte, error], error) {
 	opened, err := age.Decrypt(in, keys...)
 	var none *age.NoIdentityMatchError
 	switch {
 	case errors.As(err, &none):
-		return nil, nil, ErrKey
+		return Head{}, nil, ErrKey
 	case err != nil:
-		return nil, nil, fmt.Errorf("%w, or is not a %s of pim-ssh: %w", ErrDamaged, kind, err)
+		return Head{}, nil, fmt.Errorf("%w, or is not a %s of pim-ssh: %w", ErrDamaged, kind, err)
 	}
-	r := reader{bufio.NewReaderSize(opened, 64<<10)}
-	line, err := r.in.ReadString('\n')
+	return openDecrypted(opened, kind)
+}
+
+func openDecrypted(in io.Reader, kind Kind) (head Head, _ iter.Seq2[[]byte, error], err error) {
+	r := reader{bufio.NewReaderSize(in, 64<<10)}
+	line, err := r.in.ReadSlice('\n')
 	switch {
-	case err != nil:
-		return nil, nil, damaged(err)
-	case line != kind.line():
-		return nil, nil, fmt.Errorf("%w: it begins with %.40q, want %q", ErrForeign, strings.TrimSuffix(line, "\n"),
-			strings.TrimSuffix(kind.line(), "\n"))
+	case err != nil && !errors.Is(err, bufio.ErrBufferFull):
+	case string(line) == kind.line(plain):
+		head.Signed, err = r.frame(maxHead)
+	case string(line) == kind.line(compressed):
+		head, err = r.inflate()
+	default:
+		return Head{}, nil, fmt.Errorf("%w: it begins with %.40q, want %q", ErrForeign, strings.TrimSuffix(string(line), "\n"),
+			strings.TrimSuffix(kind.line(plain), "\n"))
 	}
-	head, err := r.frame(maxHead)
 	if err != nil {
-		return nil, nil, damaged(err)
+		return Head{}, nil, damaged(err)
 	}
 	return head, r.leaves, nil
 }
 
-// reader reads frames.
+// reader reads frames. It holds one at a time, so their limits bound what is inflated.
 type reader struct {
 	in *bufio.Reader
+}
+
+// inflate reads the head of a compressed file, and inflates all that is read from now on.
+func (r *reader) inflate() (Head, error) {
+	inflated, err := gzip.NewReader(r.in)
+	if err != nil {
+		return Head{}, err
+	}
+	r.in = bufio.NewReaderSize(inflated, 64<<10)
+	head := Head{Compressed: true}
+	if head.Signed, err = r.frame(maxHead); err != nil {
+		return head, err
+	}
+	after, err := r.frame(uint32(binary.Size(head.After)))
+	if err == nil {
+		_, err = binary.Decode(after, binary.BigEndian, &head.After)
+	}
+	if err != nil {
+		return head, err
+	}
+	from, err := r.frame(carryover.MaxBytes)
+	switch {
+	case err != nil || len(from) == 0:
+	case head.After.Size > 0:
+		err = errors.New("a later part has a carryover")
+	default:
+		head.From, err = carryover.Parse(from)
+	}
+	return head, err
 }
 
 func (r reader) leaves(yield func([]byte, error) bool) {
@@ -140,11 +210,15 @@ func (r reader) frame(most uint32) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > most {
-		return nil, fmt.Errorf("a part of %d bytes: at most %d", n, most)
+		return nil, fmt.Errorf("a frame of %d bytes: at most %d", n, most)
 	}
-	data := make([]byte, n)
-	_, err := io.ReadFull(r.in, data)
-	return data, err
+	data := make([]byte, min(n, maxLeaf))
+	if _, err := io.ReadFull(r.in, data); err != nil || n <= maxLeaf {
+		return data, err
+	}
+	large := bytes.NewBuffer(data) // grows with what is there, not with what the length claims
+	_, err := io.CopyN(large, r.in, int64(n-maxLeaf))
+	return large.Bytes(), err
 }
 
 func damaged(err error) error {

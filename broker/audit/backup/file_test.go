@@ -35,7 +35,7 @@ func leaves() [][]byte {
 func sealed(t *testing.T, kind Kind, to ...age.Recipient) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	w, err := NewWriter(&out, kind, []byte("head "+canary), to...)
+	w, err := NewWriter(&out, kind, Head{Signed: []byte("head " + canary)}, to...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,11 +58,11 @@ func read(data []byte, kind Kind, keys ...age.Identity) (string, [][]byte, error
 	var found [][]byte
 	for leaf, err := range all {
 		if err != nil {
-			return string(head), found, err
+			return string(head.Signed), found, err
 		}
 		found = append(found, leaf)
 	}
-	return string(head), found, nil
+	return string(head.Signed), found, nil
 }
 
 func TestWriteAndRead(t *testing.T) {
@@ -87,7 +87,7 @@ func TestNothingIsReadableWithoutTheKey(t *testing.T) {
 	if _, _, err := read(data, Record, newKey(t)); !errors.Is(err, ErrKey) {
 		t.Errorf("another key: %v", err)
 	}
-	if _, err := NewWriter(&bytes.Buffer{}, Record, nil); err == nil {
+	if _, err := NewWriter(&bytes.Buffer{}, Record, Head{}); err == nil {
 		t.Error("a file was begun that everybody could read")
 	}
 }

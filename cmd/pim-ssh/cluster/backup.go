@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 
 	"filippo.io/age"
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/atomicfile"
 	"pim-ssh/broker/audit/backup"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
@@ -27,15 +30,18 @@ const backupHint = "pim-ssh cluster backup FILE --to age1…"
 func backupCommand(env *cli.Env) *cobra.Command {
 	var to []string
 	cmd := &cobra.Command{
-		Use:   "backup FILE --to KEY",
-		Short: "copy the whole record, verified, into one encrypted file",
-		Long: "Reads one broker's whole record while the brokers run, verifies it as pim-ssh audit verify does, and\n" +
+		Use:   "backup FILE|DIRECTORY --to KEY",
+		Short: "copy the record, verified, into an encrypted file, or add what is new to a directory",
+		Long: "Reads one broker's record while the brokers run, verifies it as pim-ssh audit verify does, and\n" +
 			"writes it up to one signed checkpoint. The file is encrypted to the public keys that --to names: make\n" +
 			"them with age-keygen, and keep the private keys away from the brokers. The file holds no broker's\n" +
-			"private key.",
-		Example: "  pim-ssh cluster backup /backups/pim-ssh-2026-11-23 --to age1…",
-		Args:    cli.OneArg("FILE", backupHint),
-		RunE:    func(cmd *cobra.Command, args []string) error { return writeBackup(cmd.Context(), env, args[0], to) },
+			"private key. Of events that brokers have dropped it holds the carryover; only the archive has them.\n\n" +
+			"In a directory, each backup adds one part with the events that are new. It begins a new series of parts\n" +
+			"when it has to, says which older files are no longer needed, and deletes none.",
+		Example: "  pim-ssh cluster backup /backups/pim-ssh-2026-11-23 --to age1…\n" +
+			"  pim-ssh cluster backup /backups/pim-ssh/ --to age1…",
+		Args: cli.OneArg("FILE", backupHint),
+		RunE: func(cmd *cobra.Command, args []string) error { return writeBackup(cmd.Context(), env, args[0], to) },
 	}
 	cmd.Flags().StringSliceVar(&to, "to", nil,
 		"a public `KEY`, age1…, whose holder can decrypt the file; repeat it for more")
@@ -49,6 +55,11 @@ type backupJSON struct {
 	Root     statement.Hash       `json:"root"`
 	SignedBy statement.BrokerName `json:"signed_by"`
 	Epoch    uint64               `json:"epoch"`
+
+	Archived uint64   `json:"archived,omitzero"` // of Events, those that only the archive has
+	Parts    int      `json:"parts,omitzero"`    // of the series, which ends with File
+	Added    *uint64  `json:"added,omitzero"`    // to the series: how many events
+	Unneeded []string `json:"unneeded,omitzero"` // parts of earlier series
 }
 
 func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) error {
@@ -56,8 +67,18 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 	if err != nil || len(keys) == 0 {
 		return cli.Usage(backupHint, "%v", cmp.Or(err, errors.New("a backup is encrypted: name a key with --to")))
 	}
-	if _, err := os.Lstat(path); err == nil {
-		return cli.Usage("choose another name, or remove it", "%s already exists", path)
+	write := func(r brokerRecord) (backupJSON, error) { return writeFile(r, path, keys) }
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		dir, err := backup.Lock(path)
+		if err != nil {
+			return cli.Invalid("", "cannot add to the backup in %s: %v", path, err)
+		}
+		defer dir.Close()
+		write = series{env, dir, keys, to}.add
+	} else if strings.HasSuffix(path, "/") {
+		return cli.Usage("mkdir "+path, "%s is not a directory", path)
+	} else if _, err := os.Lstat(path); err == nil {
+		return cli.Usage("choose another name, or remove it; a directory takes one backup after another", "%s already exists", path)
 	}
 	c, err := env.Connect(ctx)
 	if err != nil {
@@ -78,42 +99,72 @@ func writeBackup(ctx context.Context, env *cli.Env, path string, to []string) er
 		return err
 	}
 	slices.SortStableFunc(all, func(a, b audit.Record) int { return cmp.Compare(b.Signed.Size, a.Signed.Size) })
-	var epoch uint64
 	for _, r := range all {
-		err = r.Err
-		if err == nil {
-			record := replay.Record{Source: r.Source, Signed: r.Signed, Others: audit.CheckpointsBeside(all, r),
-				Before: saved, Pinned: c.Chain(),
-				Now: noLimit}
-			epoch, err = backupRecord(env, record, path, keys)
+		var written backupJSON
+		if err = r.Err; err == nil {
+			written, err = write(brokerRecord{r, env, replay.Record{Source: r.Source, Signed: r.Signed,
+				Others: audit.CheckpointsBeside(all, r), Before: saved, Pinned: c.Chain(), Now: noLimit}})
 		}
 		if err == nil {
-			return errors.Join(audit.SaveCheckpoint(env, r.Signed, epoch, saved), printBackup(env, r, epoch, path))
+			return errors.Join(audit.SaveCheckpoint(env, r.Signed, written.Epoch, saved), printBackup(env, written, path))
+		}
+		if errors.Is(err, backup.ErrOtherDeployment) {
+			return cli.Invalid("give each deployment a directory of its own", "%s: %v", path, err)
+		}
+		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			return cli.Invalid("the same command once there is room; earlier backups are as they were", "nothing was backed up: %v", err)
 		}
 		env.Term.Warn("cannot back up the record of %s: %v", r.Name, err)
 	}
 	return cli.Invalid("pim-ssh audit verify", "nothing was backed up: no broker's record could be verified and saved")
 }
 
-// backupRecord verifies one broker's record and writes it at the same time. A record that is not sound leaves no file.
-func backupRecord(env *cli.Env, record replay.Record, path string, keys []age.Recipient) (epoch uint64, err error) {
-	err = writeEncrypted(path, backup.Record, record.Signed.Text, keys, func(out *backup.Writer) error {
-		var failed error
-		each := func(e replay.Event) {
-			leaf, err := event.Encode(e.Event)
-			if err == nil {
-				err = out.Add(leaf)
-			}
-			failed = cmp.Or(failed, err)
+// brokerRecord is one broker's record, and what it is verified against.
+type brokerRecord struct {
+	audit.Record
+	env    *cli.Env
+	checks replay.Record
+}
+
+// verify verifies the record behind a carryover, and passes on each event. What take has written is sound only if
+// there is no error.
+func (r brokerRecord) verify(from *carryover.Carryover, take func(replay.Event, []byte) error) (replay.Verified, error) {
+	var failed error
+	r.checks.From = from
+	found, err := replay.Verify(r.checks, func(e replay.Event) {
+		leaf, err := event.Encode(e.Event)
+		if failed = cmp.Or(failed, err); failed == nil {
+			failed = take(e, leaf)
 		}
-		found, err := replay.Verify(record, each)
-		epoch = found.Epoch
-		if err == nil && found.Events > 0 {
-			warnOfFuture(env, found.Last)
-		}
-		return cmp.Or(failed, err)
 	})
-	return epoch, err
+	if err == nil && found.Events > 0 {
+		warnOfFuture(r.env, found.Last)
+	}
+	return found, cmp.Or(err, failed)
+}
+
+// result describes a backup that ends with this record.
+func (r brokerRecord) result(file string, epoch, archived uint64) backupJSON {
+	return backupJSON{File: file, Events: r.Signed.Size, Root: r.Signed.Root, SignedBy: r.Signed.Broker, Epoch: epoch,
+		Archived: archived}
+}
+
+// writeFile verifies a record and writes it at the same time. A record that is not sound leaves no file.
+func writeFile(r brokerRecord, path string, keys []age.Recipient) (backupJSON, error) {
+	from, err := r.Carryover()
+	if err != nil {
+		return backupJSON{}, err
+	}
+	var found replay.Verified
+	err = writeEncrypted(path, backup.Record, backup.Head{Signed: r.Signed.Text, From: from}, keys, func(out *backup.Writer) error {
+		filing := backup.Filing{Of: from}
+		found, err = r.verify(from, func(_ replay.Event, leaf []byte) error {
+			filing.See(leaf)
+			return out.Add(leaf)
+		})
+		return cmp.Or(err, filing.Check(found.Chain))
+	})
+	return r.result(path, found.Epoch, from.Size()), err
 }
 
 // noLimit accepts events of any time when it is passed as the present. A record whose brokers' clock ran ahead can so
@@ -129,7 +180,7 @@ func warnOfFuture(env *cli.Env, newest statement.Time) {
 
 // writeEncrypted writes an encrypted file, whole or not at all. Callers check before that there is no such file: to
 // replace none for certain takes a hard link, which the file system of a USB stick does not have.
-func writeEncrypted(path string, kind backup.Kind, head []byte, keys []age.Recipient,
+func writeEncrypted(path string, kind backup.Kind, head backup.Head, keys []age.Recipient,
 	fill func(*backup.Writer) error) error {
 	return atomicfile.WriteStream(path, 0o600, func(file io.Writer) error {
 		out, err := backup.NewWriter(file, kind, head, keys...)
@@ -143,13 +194,25 @@ func writeEncrypted(path string, kind backup.Kind, head []byte, keys []age.Recip
 	})
 }
 
-func printBackup(env *cli.Env, r audit.Record, epoch uint64, path string) error {
+func printBackup(env *cli.Env, b backupJSON, path string) error {
 	if env.JSON() {
-		return env.Term.JSON(backupJSON{File: path, Events: r.Signed.Size, Root: r.Signed.Root,
-			SignedBy: r.Signed.Broker, Epoch: epoch})
+		return env.Term.JSON(b)
 	}
-	env.Term.Result("%s", path)
+	env.Term.Result("%s", b.File)
 	env.Term.Info("%d events, root %s, signed by %s; verified, and readable only with the key: pim-ssh cluster restore %s --identity KEYFILE --why TEXT",
-		r.Signed.Size, r.Signed.Root, r.Signed.Broker, filepath.Base(path))
+		b.Events, b.Root, b.SignedBy, filepath.Base(path))
+	if b.Added != nil {
+		env.Term.Info("added %s; a restore needs the whole series, now %s", cli.Count(int(*b.Added), "event"), cli.Count(b.Parts, "part"))
+	}
+	if b.Archived > 0 {
+		env.Term.Info("%s", backup.OnlyArchived(b.Archived))
+	}
+	if n := len(b.Unneeded); n > 0 {
+		env.Term.Info("no longer needed for a restore: %s, %s", cli.Count(n, "older part"),
+			strings.Join(slices.Compact([]string{b.Unneeded[0], b.Unneeded[n-1]}), " to "))
+		if b.Archived > 0 {
+			env.Term.Info("they may have archived events: keep them until pim-ssh audit verify has found the archive sound")
+		}
+	}
 	return nil
 }

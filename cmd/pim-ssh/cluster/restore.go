@@ -56,6 +56,8 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 			"lost; the restore says so, and hosts and auditors accept that. A backup that contradicts what you have\n" +
 			"seen, or lacks a checkpoint that --seen names, is refused unless --despite gives a reason. The command\n" +
 			"contacts no broker, and uses the newest policy that this machine has.\n\n" +
+			"BACKUP is a file, or a directory that cluster backup adds to, or one part in it: the backup then ends\n" +
+			"with that part.\n\n" +
 			"If the policy has custodians, as many of them as break-glass needs must sign too.",
 		Example: "  pim-ssh cluster restore pim-ssh-2026-11-23 --identity backup.key --why 'INC-77 all three disks lost' -o epoch",
 		Args:    cli.OneArg("BACKUP", restoreHint),
@@ -90,8 +92,9 @@ type restoreJSON struct {
 	Root     statement.Hash         `json:"root"`
 	Policy   uint64                 `json:"policy"` // revision
 	Brokers  []statement.BrokerName `json:"brokers"`
-	Lacks    uint64                 `json:"lacks"`     // how many events further something seen before reached
-	BackupAt statement.Time         `json:"backup_at"` // of the backup's last event; later ones are lost
+	Lacks    uint64                 `json:"lacks"`             // how many events further something seen before reached
+	BackupAt statement.Time         `json:"backup_at"`         // of the backup's last event; later ones are lost
+	Archived uint64                 `json:"archived,omitzero"` // of Events, those that only the archive has
 }
 
 func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
@@ -116,8 +119,8 @@ func runRestore(ctx context.Context, env *cli.Env, flags restoreFlags) error {
 	if err != nil {
 		return err
 	}
-	r := &restoration{Connection: c, flags: flags, keys: keys}
-	if err := r.read(ctx); err != nil {
+	r := &restoration{Connection: c, flags: flags}
+	if err := r.read(ctx, keys); err != nil {
 		return err
 	}
 	if err := r.compare(); err != nil {
@@ -217,6 +220,7 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 	}
 	card := term.Card{Title: fmt.Sprintf("restore, epoch %d", body.Epoch), Fields: []term.Field{
 		{Label: "events", Lines: []string{fmt.Sprintf("%d, root %s", body.Size, body.Root)}},
+		{Label: "archived", Lines: r.archived()},
 		{Label: "newest", Lines: []string{cli.Time(r.record.Last, now)}},
 		{Label: "policy", Lines: []string{fmt.Sprintf("revision %d", state.Chain().Ref().Revision)}},
 		{Label: "brokers", Lines: []string{cli.List(r.brokers())}},
@@ -236,6 +240,14 @@ func (r *restoration) confirm(ctx context.Context, body statement.Restore, custo
 		return cli.Invalid("", "not restored")
 	}
 	return err
+}
+
+// archived says what the backup leaves to the archive.
+func (r *restoration) archived() []string {
+	if r.backup.From == nil {
+		return nil
+	}
+	return []string{backup.OnlyArchived(r.backup.From.Size())}
 }
 
 // losses says what may be lost with the events after the backup.
@@ -271,17 +283,13 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 		}
 		to = append(to, recipient)
 	}
-	_, all, done, err := r.openBackup()
-	if err != nil {
-		return err
-	}
-	tree := &tiles.Tree{}
-	err = writeEncrypted(r.flags.file, backup.Restore, text, to, func(out *backup.Writer) error {
+	tree := tiles.TreeAfter(r.backup.From.Edge(), nil)
+	return writeEncrypted(r.flags.file, backup.Restore, backup.Head{Signed: text, From: r.backup.From}, to, func(out *backup.Writer) error {
 		add := func(leaf []byte, err error) error {
 			tree.Add(leaf)
 			return cmp.Or(err, out.Add(leaf))
 		}
-		for leaf, err := range all {
+		for leaf, err := range r.backup.Leaves {
 			if err := add(leaf, err); err != nil {
 				return err
 			}
@@ -296,20 +304,22 @@ func (r *restoration) write(proof statement.Proof, head statement.LogHead) error
 		}
 		return nil
 	})
-	return errors.Join(err, done())
 }
 
 func (r *restoration) print(body statement.Restore) error {
 	if r.JSON() {
 		return r.Term.JSON(restoreJSON{File: r.flags.file, Epoch: body.Epoch, Events: body.Size, Root: body.Root,
 			Policy:  body.Policy.Revision,
-			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last})
+			Brokers: r.brokers(), Lacks: r.lacks, BackupAt: r.record.Last, Archived: r.backup.From.Size()})
 	}
 	name := filepath.Base(r.flags.file)
 	r.Term.Result("%s", r.flags.file)
 	r.Term.Info("signed; valid until %s. Move the file to %s, stop pim-brokerd on all of them, and on each type:",
 		cli.Time(body.NotAfter, r.Clock()), cli.List(r.brokers()))
 	r.Term.Info("  pim-brokerd quarantine; pim-brokerd restore %s; systemctl start pim-brokerd", name)
+	if r.backup.From != nil {
+		r.Term.Info("on new machines add --archive DIR, a copy of the archive, on at least one: it has the old tiles of hashes")
+	}
 	r.Term.Info("then repeat what was done after %s:", cli.Time(r.record.Last, r.Clock()))
 	r.Term.Info("  remove hosts, reset second factors, and block the keys of block_forgotten in: pim-ssh alerts")
 	r.Term.Info("  a host that is missing in pim-ssh host list enrols again by itself, or needs a new token if its own has expired")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"os"
 	"path/filepath"
 	"strings"
@@ -27,36 +26,26 @@ import (
 type restoration struct {
 	*cli.Connection
 	flags  restoreFlags
-	keys   []age.Identity // that open the backup
+	backup *backup.Backup
 	record replay.Sound
 	added  [][]byte // events that adopt policies newer than the backup's
 	saved  []replay.Seen
 	lacks  uint64 // as in restoreJSON
 }
 
-// openBackup returns the checkpoint and the leaves of the backup, and a function that closes the file.
-func (r *restoration) openBackup() ([]byte, iter.Seq2[[]byte, error], func() error, error) {
-	file, err := os.Open(r.flags.backup)
-	if err != nil {
-		return nil, nil, nil, cli.Invalid(restoreHint, "%v", err)
-	}
-	head, all, err := backup.Open(file, backup.Record, r.keys...)
-	if err != nil {
-		return nil, nil, nil, errors.Join(cli.Invalid("name another backup", "%s: %v", r.flags.backup, err),
-			file.Close())
-	}
-	return head, all, file.Close, nil
-}
-
 // read verifies the backup, and brings its policy up to the newest that is known here.
-func (r *restoration) read(ctx context.Context) error {
-	head, all, done, err := r.openBackup()
-	if err != nil {
-		return err
+func (r *restoration) read(ctx context.Context, keys []age.Identity) (err error) {
+	if _, err := os.Stat(r.flags.backup); err != nil {
+		return cli.Invalid(restoreHint, "%v", err)
 	}
-	r.record, err = replay.VerifyLeaves(replay.Leaves{All: all, Checkpoint: head, Pinned: r.Chain(), Now: noLimit})
-	if err := errors.Join(err, done()); err != nil {
-		return cli.Invalid("name another backup", "cannot verify the backup %s: %v", r.flags.backup, err)
+	if r.backup, err = backup.Find(r.flags.backup, keys...); err != nil {
+		return cli.Invalid(otherBackupHint(err), "%s: %v", r.flags.backup, err)
+	}
+	if r.backup.Doubt != nil {
+		r.Term.Warn("cannot tell whether newer parts are missing: %v", r.backup.Doubt)
+	}
+	if r.record, err = r.backup.Verify(r.Chain(), noLimit); err != nil {
+		return cli.Invalid(otherBackupHint(err), "cannot verify the backup %s: %v", r.flags.backup, err)
 	}
 	warnOfFuture(r.Env, r.record.Last)
 	if err := r.Adopt(r.record.Chain.Proofs()); err != nil {
@@ -75,6 +64,15 @@ func (r *restoration) read(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// otherBackupHint says what is left to restore from.
+func otherBackupHint(err error) string {
+	var bad *backup.BadPart
+	if errors.As(err, &bad) && bad.Before != "" && !errors.Is(err, backup.ErrKey) {
+		return "put that part back from a copy, or restore the parts before it: name " + bad.Before
+	}
+	return "name another backup"
 }
 
 // raiseRules puts in force the rules that the next policy revision needs. If the backup lacks them, they were raised
@@ -203,6 +201,9 @@ func (r *restoration) demandedCheckpoints() (all []replay.Seen, err error) {
 		signed, err := replay.OpenCheckpoint(r.Chain(), text)
 		if err != nil {
 			return nil, cli.Invalid("name a checkpoint of this deployment", "%s: %v", path, err)
+		}
+		if !r.record.Tree.Covers(signed.Size) {
+			r.Term.Warn("%s is not compared with the backup: it signs %d events, which are all archived", path, signed.Size)
 		}
 		all = append(all, replay.Seen{Signed: signed, Epoch: r.record.Epoch})
 	}

@@ -1,0 +1,248 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+
+	"filippo.io/age"
+	"github.com/go-json-experiment/json"
+	"github.com/rogpeppe/go-internal/lockedfile"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/statement"
+)
+
+// What stands in a directory beside the parts. A part never changes. Its Series is written to nextFile before the part
+// gets its name, and is renamed to newestFile after that. So whatever stops a backup, the next one knows the last part.
+const (
+	newestFile = "newest"
+	nextFile   = "next"
+	lockFile   = "lock"
+	partFormat = "%04d-%06d.age"
+	maxSeries  = 16 << 20 // bytes of newestFile
+)
+
+// ErrOtherDeployment means that a directory is taken.
+var ErrOtherDeployment = errors.New("it holds the backups of another deployment")
+
+// Series is what the writer knows of its parts, which it cannot read. It is not encrypted, and a restore believes
+// nothing of it but that the last part must be there.
+type Series struct {
+	Number     int            `json:"series"`
+	Bytes      []int64        `json:"bytes"` // of each part
+	Deployment statement.Hash `json:"deployment"`
+	To         []string       `json:"to"`         // the public keys, sorted
+	Archived   uint64         `json:"archived"`   // for how many events the carryover in the first part stands
+	Checkpoint string         `json:"checkpoint"` // where the last part ends
+	Epoch      uint64         `json:"epoch"`      // of that checkpoint
+	// Replaces is the first of the earlier series that have nothing which this one and the archive lack.
+	Replaces int `json:"replaces"`
+}
+
+// Last returns the name of the last part.
+func (s Series) Last() string { return s.last().String() }
+
+func (s Series) last() part { return part{s.Number, len(s.Bytes)} }
+
+// part is the name of one, whose numbers begin at 1.
+type part struct{ series, number int }
+
+// String returns the name of the file.
+func (p part) String() string { return fmt.Sprintf(partFormat, p.series, p.number) }
+
+func (p part) compare(q part) int {
+	return cmp.Or(cmp.Compare(p.series, q.series), cmp.Compare(p.number, q.number))
+}
+
+func parsePart(name string) (p part, is bool) {
+	_, err := fmt.Sscanf(name, "%d-%d.age", &p.series, &p.number)
+	return p, err == nil && p.series > 0 && p.number > 0 && p.String() == name
+}
+
+// listParts returns the parts in a directory, in order.
+func listParts(dir string) ([]part, error) {
+	entries, err := os.ReadDir(dir)
+	var all []part
+	for _, entry := range entries {
+		if p, is := parsePart(entry.Name()); is {
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, part.compare)
+	return all, err
+}
+
+func readSeries(path string) (Series, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return Series{}, err
+	}
+	defer file.Close()
+	s, err := decodeSeries(file)
+	if err != nil {
+		return Series{}, fmt.Errorf("%s is damaged: %w", path, err)
+	}
+	return s, nil
+}
+
+func decodeSeries(in io.Reader) (s Series, err error) {
+	if err = json.UnmarshalRead(io.LimitReader(in, maxSeries), &s); err == nil && (s.Number < 1 || len(s.Bytes) == 0) {
+		err = errors.New("it names no part")
+	}
+	return s, err
+}
+
+// Directory is one that this process alone adds parts to.
+type Directory struct {
+	Path   string
+	Newest Series // zero if there is none, or if it cannot be told
+	Broken error  // why no part can be added to the parts that are there
+
+	parts []part
+	lock  *lockedfile.File
+}
+
+// Lock opens a directory once no other backup writes there, and clears up after one that was killed. The caller closes
+// it.
+func Lock(path string) (*Directory, error) {
+	lock, err := lockedfile.OpenFile(filepath.Join(path, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{Path: path, lock: lock}
+	if err := d.load(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return d, nil
+}
+
+// Close lets the next backup in.
+func (d *Directory) Close() error { return d.lock.Close() }
+
+func (d *Directory) file(name string) string { return filepath.Join(d.Path, name) }
+
+func (d *Directory) load() (err error) {
+	if d.parts, err = listParts(d.Path); err != nil {
+		return err
+	}
+	if err := d.clearUp(); err != nil {
+		return err
+	}
+	if d.Newest, d.Broken = readSeries(d.file(newestFile)); d.Broken == nil {
+		d.Broken = d.checkParts()
+	} else if errors.Is(d.Broken, fs.ErrNotExist) && len(d.parts) == 0 {
+		d.Broken = nil
+	}
+	return nil
+}
+
+// clearUp counts a part that was written in full, and removes one that was not.
+func (d *Directory) clearUp() error {
+	if next, err := readSeries(d.file(nextFile)); err == nil && slices.Contains(d.parts, next.last()) {
+		if err := cmp.Or(os.Rename(d.file(nextFile), d.file(newestFile)), d.sync()); err != nil {
+			return err
+		}
+	}
+	entries, err := os.ReadDir(d.Path)
+	for _, entry := range entries {
+		if atomicfile.IsTemporary(entry.Name()) && entry.Type().IsRegular() {
+			err = cmp.Or(err, atomicfile.RemoveNoSync(d.file(entry.Name())))
+		}
+	}
+	return err
+}
+
+// checkParts looks for each part of the newest series. Without the key it can tell no more than their lengths.
+func (d *Directory) checkParts() error {
+	for i, bytes := range d.Newest.Bytes {
+		name := part{d.Newest.Number, i + 1}.String()
+		info, err := os.Stat(d.file(name))
+		if err != nil {
+			return err
+		}
+		if info.Size() != bytes {
+			return fmt.Errorf("%s has %d bytes, and had %d", name, info.Size(), bytes)
+		}
+	}
+	if last := d.parts[len(d.parts)-1]; last != d.Newest.last() {
+		return fmt.Errorf("%s is newer than what the file %s says", last, newestFile)
+	}
+	return nil
+}
+
+// Begin returns a series without parts, under a number that no earlier one has.
+func (d *Directory) Begin() Series {
+	number := d.Newest.Number + 1
+	if len(d.parts) > 0 {
+		number = max(number, d.parts[len(d.parts)-1].series+1)
+	}
+	return Series{Number: number, Replaces: number}
+}
+
+// Add writes the next part of a series: Newest, or one from Begin. Fill may still change the series. If Add fails or
+// is killed, the part is there in full or not at all.
+func (d *Directory) Add(s *Series, head Head, keys []age.Recipient, fill func(*Writer) error) error {
+	head.Compressed = true
+	s.Bytes, s.Checkpoint = append(slices.Clone(s.Bytes), 0), string(head.Signed)
+	err := atomicfile.WriteStream(d.file(s.Last()), 0o600, func(file io.Writer) error {
+		out, err := NewWriter(counter{file, &s.Bytes[len(s.Bytes)-1]}, Record, head, keys...)
+		if err == nil {
+			err = fill(out)
+		}
+		if err == nil {
+			err = out.Close()
+		}
+		if err != nil {
+			return err
+		}
+		text, err := json.Marshal(s)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(atomicfile.WriteNoDirSync(d.file(nextFile), append(text, '\n'), 0o600), d.sync())
+	})
+	if err != nil {
+		return err
+	}
+	if err := d.sync(); err != nil {
+		return err
+	}
+	return d.load()
+}
+
+func (d *Directory) sync() error {
+	if runtime.GOOS == "windows" { // which cannot sync a directory
+		return nil
+	}
+	return atomicfile.SyncDir(d.Path)
+}
+
+// Unneeded returns the parts of the series that the newest replaces.
+func (d *Directory) Unneeded() (names []string) {
+	for _, p := range d.parts {
+		if p.series >= d.Newest.Replaces && p.series < d.Newest.Number {
+			names = append(names, p.String())
+		}
+	}
+	return names
+}
+
+// counter counts what is written.
+type counter struct {
+	to    io.Writer
+	bytes *int64
+}
+
+// Write passes data on.
+func (c counter) Write(data []byte) (int, error) {
+	n, err := c.to.Write(data)
+	*c.bytes += int64(n)
+	return n, err
+}

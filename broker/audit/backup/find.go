@@ -1,0 +1,176 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"filippo.io/age"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+)
+
+// Backup is one file, or a series up to one of its parts. Nothing of it is verified before Verify.
+type Backup struct {
+	From  *carryover.Carryover // nil if it has every event
+	Doubt error                // why a directory does not say which part is its last
+
+	checkpoint []byte
+	paths      []string
+	keys       []age.Identity
+	isSeries   bool
+	reading    int // index in paths; beyond them once all are read
+}
+
+// BadPart is what is wrong with one part of a series.
+type BadPart struct {
+	Name   string
+	Before string // the path of the part before it; "" for the first
+	Err    error
+}
+
+// Error names the part.
+func (b *BadPart) Error() string { return "part " + b.Name + ": " + b.Err.Error() }
+
+// Unwrap returns the cause.
+func (b *BadPart) Unwrap() error { return b.Err }
+
+var errMissing = errors.New("it is missing")
+
+// Find opens a backup. The path names a file, a directory for its newest series, or the last part to read of a series.
+func Find(path string, keys ...age.Identity) (*Backup, error) {
+	b := &Backup{keys: keys}
+	if err := b.list(path); err != nil {
+		return nil, err
+	}
+	for _, i := range slices.Compact([]int{0, len(b.paths) - 1}) {
+		err := b.read(i, func(head Head, _ iter.Seq2[[]byte, error]) error {
+			if b.checkpoint = head.Signed; i == 0 {
+				b.From = head.From
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// list finds the files.
+func (b *Backup) list(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Dir(path)
+	last, isPart := parsePart(filepath.Base(path))
+	if info.IsDir() {
+		dir = path
+		if last, err = b.lastPart(dir); err != nil {
+			return err
+		}
+	} else if !isPart {
+		b.paths = []string{path}
+		return nil
+	}
+	b.isSeries = true
+	for i := range last.number {
+		b.paths = append(b.paths, filepath.Join(dir, part{last.series, i + 1}.String()))
+		if _, err := os.Stat(b.paths[i]); errors.Is(err, fs.ErrNotExist) {
+			return b.blame(i, errMissing)
+		}
+	}
+	return nil
+}
+
+// lastPart returns the newest part that a directory has, or says that it had.
+func (b *Backup) lastPart(dir string) (part, error) {
+	parts, err := listParts(dir)
+	if err != nil {
+		return part{}, err
+	}
+	var newest Series
+	if newest, b.Doubt = readSeries(filepath.Join(dir, newestFile)); b.Doubt == nil {
+		parts = append(parts, newest.last())
+	}
+	if len(parts) == 0 {
+		return part{}, fmt.Errorf("it holds no part of a backup, such as %s", part{1, 1})
+	}
+	return slices.MaxFunc(parts, part.compare), nil
+}
+
+// blame says which file an error is about, if there can be several.
+func (b *Backup) blame(i int, err error) error {
+	if err == nil || !b.isSeries || i == len(b.paths) || errors.As(err, new(*BadPart)) {
+		return err
+	}
+	bad := &BadPart{Name: filepath.Base(b.paths[i]), Err: err}
+	if i > 0 {
+		bad.Before = b.paths[i-1]
+	}
+	return bad
+}
+
+func (b *Backup) read(i int, use func(Head, iter.Seq2[[]byte, error]) error) error {
+	file, err := os.Open(b.paths[i])
+	if err != nil {
+		return b.blame(i, err)
+	}
+	defer file.Close()
+	head, leaves, err := Open(file, Record, b.keys...)
+	if err == nil && i == 0 && head.After.Size > 0 {
+		err = fmt.Errorf("it is a later part of a series, and lacks the first %d events: name its directory", head.After.Size)
+	}
+	if err == nil {
+		err = use(head, leaves)
+	}
+	return b.blame(i, err)
+}
+
+var errStopped = errors.New("the reader has stopped")
+
+// Leaves yields the events behind From, in order. An error ends them. They can be read again.
+func (b *Backup) Leaves(yield func([]byte, error) bool) {
+	tree := tiles.TreeAfter(b.From.Edge(), nil)
+	for b.reading = 0; b.reading < len(b.paths); b.reading++ {
+		err := b.read(b.reading, func(head Head, leaves iter.Seq2[[]byte, error]) error {
+			if own, _ := tree.Head(tree.Size()); b.reading > 0 && own != head.After {
+				return fmt.Errorf("it does not go on from %s: one of the two belongs to another series",
+					filepath.Base(b.paths[b.reading-1]))
+			}
+			for leaf, err := range leaves {
+				if err != nil {
+					return err
+				}
+				if !yield(leaf, nil) {
+					return errStopped
+				}
+				if b.reading < len(b.paths)-1 {
+					tree.Add(leaf)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			if !errors.Is(err, errStopped) {
+				yield(nil, err)
+			}
+			return
+		}
+	}
+}
+
+// Verify decides every event again, and checks the checkpoint and the carryover: see replay.Leaves.
+func (b *Backup) Verify(pinned policy.Chain, now statement.Time) (replay.Sound, error) {
+	sound, err := Verify(replay.Leaves{All: b.Leaves, Checkpoint: b.checkpoint, From: b.From, Pinned: pinned, Now: now})
+	return sound, b.blame(b.reading, err)
+}

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"pim-ssh/broker/atomicfile"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/tiles"
+)
+
+// copyOldTiles puts the hashes of the archived events into a restored broker's record: no backup has them. It takes
+// them from the records that this broker had before, and from the archive, which may be "". A tile that is nowhere stops
+// no restore.
+func copyOldTiles(dir, archive string, edge tiles.Edge) error {
+	var sources []audit.Source
+	earlier, _ := fs.Glob(os.DirFS(dir), recordDir+"-before-epoch-*") // the pattern is well formed
+	for _, name := range earlier {
+		sources = append(sources, tiles.FromFS(os.DirFS(filepath.Join(dir, name))))
+	}
+	if archive != "" {
+		sources = append(sources, tiles.FromFS(os.DirFS(archive)))
+	}
+	record := filepath.Join(dir, recordDir)
+	copied := edge.Over(tiles.FromFS(os.DirFS(record)))
+	missing, first := 0, ""
+	for name := range tiles.FullTiles(0, edge.Size) { // those that prove a tile come before it
+		data := findTile(sources, name, func(data []byte) error {
+			return tiles.CheckFile(tiles.Edge{Tiles: map[string][]byte{name: data}}.Over(copied), edge.LogHead, name, data)
+		})
+		if data == nil {
+			missing, first = missing+1, cmp.Or(first, name)
+			continue
+		}
+		path := filepath.Join(record, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			return err
+		}
+		if err := atomicfile.WriteNoDirSync(path, data, 0o600); err != nil {
+			return err
+		}
+	}
+	if missing > 0 {
+		fmt.Fprintf(os.Stderr, "pim-brokerd: tiles of archived events are missing or altered: %d, first %s; "+
+			"audits and backups need them. Unless another broker has them, restore with --archive DIR, "+
+			"or later copy the archive's tile directory, without entries, into %s\n", missing, first, record)
+	}
+	return nil
+}
+
+// findTile returns the first copy of a tile that passes a check, or nil.
+func findTile(sources []audit.Source, name string, check func([]byte) error) []byte {
+	for _, source := range sources {
+		if data, err := source(name); err == nil && check(data) == nil {
+			return data
+		}
+	}
+	return nil
+}
