@@ -20,6 +20,9 @@ import (
 	"pim-ssh/broker/statement"
 )
 
+// hostsAtOnce keeps more hosts waiting than brokers have slots for their reports.
+const hostsAtOnce = 100
+
 var fleetLabels = map[string]string{"tier": "fleet"}
 
 // newFleetCluster is three brokers with so many enrolled hosts, on which root can be granted by label.
@@ -114,7 +117,7 @@ func (d *cliUser) timed(says string, words ...string) time.Duration {
 
 // grantByLabel opens and revokes grants on all hosts, and returns the figures by their units.
 func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
-	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs()}, enrolled)
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), AtOnce: hostsAtOnce}, enrolled)
 	defer hosts.Stop()
 	hosts.Connect()
 	id, opened := r.openByLabel(hosts)
@@ -169,7 +172,8 @@ func (r *testCluster) watchingBroker(enrolled []fleet.Host) map[string]float64 {
 	leader, b4, n := r.leader(), r.brokers["b4"], float64(len(enrolled))
 	idleFor := func(d time.Duration) func() { return func() { pause(r.t.Context(), d) } }
 	busyFor := func(d time.Duration) func() { return func() { r.grantsDuring(idleFor(d)) } }
-	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address}, enrolled)
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), Address: b4.address,
+		AtOnce: hostsAtOnce}, enrolled)
 	defer hosts.Stop()
 	alone := r.cores(busyFor(10 * time.Second))
 	before, _ := memory(r.t, b4.cmd.Process.Pid)

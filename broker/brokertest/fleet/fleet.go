@@ -23,6 +23,10 @@ type Config struct {
 	Address string             // of the only broker that they dial; empty: they spread over those of the policy
 	After   *uint64            // position of their streams; nil: they start from the beginning
 	Seen    *statement.LogHead // the newest checkpoint that they know; nil: none
+
+	// AtOnce is how many hosts of one process connect, or report an end, at the same time; 0: all. Simulated hosts wait
+	// for each other's processor, and with several brokers they give a handshake only a second.
+	AtOnce int
 }
 
 // Host is an enrolled host.
@@ -88,7 +92,7 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	return f
 }
 
-// Connect has all hosts dial at once. It returns when each has had a beat whose checkpoint it verified.
+// Connect has all hosts dial. It returns when each has had a beat whose checkpoint it verified.
 func (f *Fleet) Connect() Cost { return f.do(stepConnect) }
 
 // AwaitOpen returns when each host has proved one more grant that is live on it.
@@ -97,7 +101,7 @@ func (f *Fleet) AwaitOpen() Cost { return f.do(stepOpen) }
 // AwaitEnd returns when each host has heard of one more end.
 func (f *Fleet) AwaitEnd() Cost { return f.do(stepEnd) }
 
-// ReportEnd has all hosts report that end at once. It returns when brokers have taken each report.
+// ReportEnd has all hosts report that end. It returns when brokers have taken each report.
 func (f *Fleet) ReportEnd() Cost { return f.do(stepReport) }
 
 // Stop ends the processes.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,7 @@ type host struct {
 	client   *api.Client
 	states   hoststate.Feed
 	attempts atomic.Int32
+	turns    chan struct{} // has an element for each host of the process that connects or reports
 
 	// Each takes one signal that no step has waited for yet; further ones are dropped.
 	connected, opened chan struct{}
@@ -55,12 +57,12 @@ type host struct {
 	signed    []statement.Proof // reports that wait to be sent
 }
 
-func newHost(c Config, chain policy.Chain, enrolled Host, number int) (*host, error) {
+func newHost(c Config, chain policy.Chain, enrolled Host, number int, turns chan struct{}) (*host, error) {
 	// Brokers limit what one address may do.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(number/250), byte(1+number%250))}}
 	client, err := api.NewClient(api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
 		Blocks: broker.BlocksDigest(nil), Dial: dialer.DialContext})
-	return &host{Host: enrolled, chain: chain, client: client, position: c.After, seen: c.Seen,
+	return &host{Host: enrolled, chain: chain, client: client, position: c.After, seen: c.Seen, turns: turns,
 		connected: make(chan struct{}, 1), opened: make(chan struct{}, 1), ended: make(chan statement.Hash, 1)}, err
 }
 
@@ -81,9 +83,11 @@ func (h *host) retry(try func() error) {
 
 // follow keeps a stream open for ever.
 func (h *host) follow() {
+	h.turns <- struct{}{}
+	endTurn := sync.OnceFunc(func() { <-h.turns })
 	time.AfterFunc(rand.N(hoststate.Every), h.publishStates)
 	h.publishState()
-	h.retry(h.followOnce)
+	h.retry(func() error { return h.followOnce(endTurn) })
 }
 
 func (h *host) publishState() {
@@ -96,7 +100,7 @@ func (h *host) publishStates() {
 }
 
 // followOnce reads one stream until it fails.
-func (h *host) followOnce() error {
+func (h *host) followOnce(endTurn func()) error {
 	h.proveNewRecord()
 	stream, err := h.client.WatchAsHost(context.Background(), h.position, &h.states)
 	if err != nil {
@@ -125,6 +129,7 @@ func (h *host) followOnce() error {
 			signal(h.ended, frame.Ended.Request)
 		case frame.Beat != 0 && h.takeCheckpoint([]byte(frame.Checkpoint), h.client.Record(context.Background())) == nil:
 			connected = true
+			endTurn()
 			signal(h.connected, struct{}{})
 		}
 	}
@@ -187,6 +192,8 @@ func (h *host) prove(d broker.Dossier) error {
 // reportEnd signs and files the report that the last ended grant is over here. It needs a second connection, which it
 // closes afterwards: a broker under test may have no more files than for the streams and a few others.
 func (h *host) reportEnd() {
+	h.turns <- struct{}{}
+	defer func() { <-h.turns }()
 	defer h.client.Close()
 	signer, err := ssh.NewSignerFromSigner(h.Identity)
 	exitIf(err)

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -66,10 +67,10 @@ func newHosts(line []byte) ([]*host, error) {
 			chain, err = chain.Advance(proof)
 		}
 	}
-	hosts := make([]*host, len(o.Hosts))
+	hosts, turns := make([]*host, len(o.Hosts)), make(chan struct{}, cmp.Or(o.AtOnce, len(o.Hosts)))
 	for i := range hosts {
 		if err == nil {
-			hosts[i], err = newHost(o.Config, chain, o.Hosts[i], o.First+i)
+			hosts[i], err = newHost(o.Config, chain, o.Hosts[i], o.First+i, turns)
 		}
 	}
 	return hosts, err
