@@ -154,8 +154,8 @@ func TestThePlaybookOfAFleetIsOnRecord(t *testing.T) {
 	p.person("frank").mustRun(0, "audit", "verify")
 }
 
-// BenchmarkPlaybook has three brokers, and simulated hosts in a process of their own, all on this machine.
-func BenchmarkPlaybook(b *testing.B) {
+// BenchmarkRunsOfAFleet has three brokers, and simulated hosts in a process of their own, all on this machine.
+func BenchmarkRunsOfAFleet(b *testing.B) {
 	run := func(name string, hosts, runs, perBatch int) {
 		b.Run(name, func(b *testing.B) {
 			if n, err := strconv.Atoi(os.Getenv("PIM_HOSTS")); err == nil { // for a short profile
