@@ -28,6 +28,7 @@ func IsWrongBroker(err error) bool { return errors.Is(err, errWrongBroker) }
 // are public, and only the stewards' signatures prove them. The caller checks those with policy.Chain.
 func (c *Client) UnverifiedPolicies(ctx context.Context, after uint64, take func(Policies)) {
 	transport := c.transport.Clone()
+	transport.DialTLSContext = nil // that of a host pins keys, and shows its own
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolHTTP},
 		InsecureSkipVerify: true, SessionTicketsDisabled: true}
 	defer transport.CloseIdleConnections()
