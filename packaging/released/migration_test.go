@@ -83,6 +83,7 @@ func TestMigrationLosesNothing(t *testing.T) {
 				m.awaitMigration()
 			}
 			m.migrateOnFullDisk()
+			m.startReleasedByMistake()
 			for _, name := range brokerNames {
 				m.serve(today, name)
 			}
@@ -254,6 +255,18 @@ func (m *migration) migrateOnFullDisk() {
 	waitFor(m.t, "b3 says that its disk is full", func() bool { return strings.Contains(b3.log.String(), "DISK ALMOST FULL") })
 	must(m.t, os.Remove(filler))
 	m.awaitMigration()
+}
+
+// startReleasedByMistake starts the released version on the migrated disk. It must stop, and leave the disk usable.
+func (m *migration) startReleasedByMistake() {
+	ctx, cancel := context.WithTimeout(m.t.Context(), timeout)
+	defer cancel()
+	text, err := m.release.build(m.t).program(ctx, "pim-brokerd", "run", "--config", m.brokers["b3"].config).CombinedOutput()
+	want := map[string]string{"0.1.0": "this is not the disk this broker left", "0.2.0": "written by a newer pim-brokerd"}
+	if err == nil || !strings.Contains(string(text), want[m.release.version]) {
+		m.t.Errorf("%s on a migrated disk: %v\n%s", m.release.version, err, text)
+	}
+	m.wantEvents()
 }
 
 // compactAsFarAsPossible compacts b3's event log as the broker does. Any error but a full disk fails the test.
