@@ -87,8 +87,9 @@ func (l *Log) Code(person statement.Person, right bool) {
 
 // Leaves is an event log in memory, as cluster.Node serves it.
 type Leaves struct {
-	mu  sync.Mutex
-	all [][]byte
+	mu        sync.Mutex
+	all       [][]byte
+	carryover *carryover.Carryover
 }
 
 // Follow appends the events of a log that are new.
@@ -109,18 +110,40 @@ func (s *Leaves) Follow(l *Log) *Leaves {
 func (s *Leaves) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	isKept := func(k carryover.Kept) bool { return k.Index == index && limit == 1 }
+	if index < s.carryover.Size() && !slices.ContainsFunc(s.carryover.Kept(), isKept) {
+		return nil, nil, carryover.ErrArchived
+	}
 	rest := s.all[min(int(index), len(s.all)):]
 	return rest[:min(limit, len(rest))], nil, nil
 }
 
 // Sum returns the hash of the last of so many events.
 func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
-	last, _, _ := s.Events(events-1, 1)
-	return statement.HashOf(slices.Concat(last...)), nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if events == 0 || events > uint64(len(s.all)) {
+		return statement.Hash{}, nil
+	}
+	return statement.HashOf(s.all[events-1]), nil
 }
 
-// First returns 0: nothing is archived.
-func (s *Leaves) First() uint64 { return 0 }
+// Drop has a carryover stand for the first events.
+func (s *Leaves) Drop(c *carryover.Carryover) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.carryover = c
+}
 
-// Carryover returns none.
-func (s *Leaves) Carryover() (*carryover.Carryover, error) { return nil, nil }
+// First returns the index of the first event that is not dropped.
+func (s *Leaves) First() uint64 {
+	c, _ := s.Carryover()
+	return c.Size()
+}
+
+// Carryover returns what Drop was given.
+func (s *Leaves) Carryover() (*carryover.Carryover, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.carryover, nil
+}

@@ -1,6 +1,14 @@
 package clustertest
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+)
 
 // noReaders are those of a broker that has no record, history or feeds.
 type noReaders struct{}
@@ -13,3 +21,34 @@ func (noReaders) Release(context.Context, uint64) error { return nil }
 
 // Bytes is 0.
 func (noReaders) Bytes() int64 { return 0 }
+
+// ClosePeriod records events up to the end of a bundle, and returns their carryover once it may be archived. It has the
+// stewards name an archive if they have not.
+func (c *Cluster) ClosePeriod() *carryover.Carryover {
+	c.Deployment.T.Helper()
+	if c.Deployment.Chain.Current().Archive == nil {
+		proof := c.Deployment.SignPolicy(c.Deployment.NextPolicy(brokertest.WithArchive), operator)
+		c.Decide(proof)
+		c.Deployment.AdoptPolicy(proof)
+	}
+	var events uint64
+	c.View(c.Leader(), func(s *fsm.State) { events = s.Index() })
+	for range statement.ArchiveStep - events%statement.ArchiveStep {
+		c.FileAnywhere()
+	}
+	c.Pass(2 * time.Second)
+	leader := c.Leader()
+	from, err := c.Node(leader).Carryover()
+	if err != nil {
+		c.Deployment.T.Fatal(err)
+	}
+	return c.Deployment.CarryoverAfter(from, c.Events(leader))
+}
+
+// WaitForDrop waits until every broker that runs holds the events from an index on.
+func (c *Cluster) WaitForDrop(first uint64) {
+	c.Deployment.T.Helper()
+	for _, name := range c.Members() {
+		c.WaitFor(string(name)+" drops", func() bool { return c.Node(name) == nil || c.Node(name).First() == first })
+	}
+}

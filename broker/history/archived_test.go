@@ -1,0 +1,221 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"log/slog"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+)
+
+// routine is a log in which alice and erin have five grants each every day, for a role with a review.
+type routine struct {
+	*brokertest.Log
+	deployment *brokertest.Deployment
+	leaves     brokertest.Leaves
+	last       broker.Grant
+}
+
+func newRoutine(t testing.TB) *routine {
+	d := brokertest.New(t, func(doc *policy.Document) {
+		role := doc.Roles["db-admin"]
+		role.Review = &policy.EligibilityReview{Every: 90 * statement.Day, Within: 14 * statement.Day,
+			By: []policy.Name{"bob"}, SilenceRemoves: true}
+		doc.V, doc.Roles = 5, map[statement.RoleName]policy.Role{"db-admin": role}
+		doc.Alerts = map[policy.AlertRule]policy.AlertSetting{policy.FirstUse: {Severity: policy.Info},
+			policy.UnusedRole: {Threshold: 5 * int(statement.Day)}, policy.ManyActivations: {Threshold: 1},
+			policy.FastApproval: {Severity: policy.Off}, policy.SamePair: {Severity: policy.Off}}
+	})
+	l := &routine{Log: d.NewLog(statement.TimeOf(time.Date(2026, 12, 3, 9, 0, 0, 0, time.UTC))), deployment: d}
+	l.Add(&event.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(statement.Attestation{Role: "db-admin",
+		People: []statement.Person{"alice", "erin"}, Keep: true})})
+	return l
+}
+
+func (l *routine) addDays(days int) {
+	for range days {
+		l.Now = l.Now.Add(statement.Day)
+		for i := range 10 {
+			l.last = l.Ask([]statement.Person{"alice", "erin"}[i%2], "db-admin", "db1", "", "planned work")
+			l.Open(l.last, "bob")
+			l.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(l.last.ID), Command: "/bin/true"})
+			l.Add(&event.GrantLapsed{Grant: l.last.ID})
+		}
+	}
+	l.leaves.Follow(l.Log)
+}
+
+// drop fills the last bundle, and drops all events once the histories have released them.
+func (l *routine) drop(t testing.TB, histories ...Runner) {
+	for len(l.Events)%statement.ArchiveStep != 0 {
+		l.Report("db1", statement.Report{What: statement.SessionRefused})
+	}
+	from, _ := l.leaves.Follow(l.Log).Carryover()
+	leaves, _, _ := l.leaves.Events(from.Size(), len(l.Events))
+	c := l.deployment.CarryoverAfter(from, leaves)
+	for _, h := range histories {
+		if err := h.Release(t.Context(), c.Size()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.leaves.Drop(c)
+}
+
+// answering is a cluster in which every broker has all events.
+type answering struct{ Cluster }
+
+func (answering) ReadLinearizable(context.Context, func(*fsm.State)) error { return nil }
+
+// runner returns a history of the log, which can ask others.
+func (l *routine) runner(t testing.TB, others ...Runner) Runner {
+	return Runner{History: New(&l.leaves, ignore), File: t.TempDir() + "/history", Cluster: answering{},
+		Log: slog.New(slog.DiscardHandler), Others: func(_ context.Context, first uint64) iter.Seq2[[]byte, error] {
+			return func(yield func([]byte, error) bool) {
+				for _, other := range others {
+					data, _ := other.Export(first)
+					if !yield(data, other.CheckExport(first)) {
+						return
+					}
+				}
+			}
+		}}
+}
+
+func detectorOf(h Runner) []byte {
+	data, _ := json.Marshal(h.derived.Detector, json.Deterministic(true))
+	return data
+}
+
+func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
+	l := newRoutine(t)
+	h := l.runner(t)
+	var sizes []int64
+	for range 3 {
+		l.addDays(12)
+		l.drop(t, h)
+		h.History = New(&l.leaves, ignore)
+		must(t, h.Load(h.File))
+		must(t, h.CatchUp(t.Context()))
+		must(t, h.save(h.File))
+		info, err := os.Stat(h.File)
+		must(t, err)
+		sizes = append(sizes, info.Size())
+	}
+	if sizes[2] > sizes[0]*11/10 {
+		t.Errorf("the file grows: %d bytes", sizes)
+	}
+	first, late := l.leaves.First(), l.last
+	l.addDays(1)
+	l.Report("db1", statement.Report{What: statement.CommandRan, Grant: string(late.ID), Command: "/bin/late"})
+	l.leaves.Follow(l.Log)
+	must(t, h.CatchUp(t.Context()))
+
+	whole := Runner{History: New(new(brokertest.Leaves).Follow(l.Log), ignore)}
+	must(t, whole.CatchUp(t.Context()))
+	if !bytes.Equal(detectorOf(h), detectorOf(whole)) {
+		t.Error("the rules remember something else than without a drop")
+	}
+	lookup := summary.Lookup{Question: summary.Question{Person: "erin", Host: "db1"}}
+	if got, want := h.EventsFor(lookup, first, 1000), whole.EventsFor(lookup, first, 1000); !slices.Equal(got, want) || len(got) < 25 {
+		t.Errorf("erin's events are %d, want %d", got, want)
+	}
+	rows, err := h.Rows(Position{Events: uint64(len(l.Events) - 1)})
+	if err != nil || rows[0].Person != "erin" || rows[0].Role != "db-admin" {
+		t.Errorf("a late report of an archived grant: %+v, %v", rows, err)
+	}
+	if _, err := h.Event(1); err != nil {
+		t.Errorf("the reviewer's answer: %v", err)
+	}
+	if earlier, err := h.Earlier(l.last.Stem.Request(), l.Now); err != nil || len(earlier.Grants) != 4 || !earlier.More {
+		t.Errorf("%d earlier grants, more %t, %v", len(earlier.Grants), earlier.More, err)
+	}
+}
+
+func TestNewBrokerTakesWhatTheRulesRememberFromAnother(t *testing.T) {
+	l := newRoutine(t)
+	old, lost := l.runner(t), l.runner(t)
+	l.addDays(10)
+	l.drop(t, old)
+	l.addDays(1)
+	h := l.runner(t, lost, old)
+	if err := h.CatchUp(t.Context()); broker.KindOf(err) != broker.Unavailable {
+		t.Fatalf("without the archived events: %v", err)
+	}
+	must(t, old.CatchUp(t.Context()))
+	must(t, h.restartOnce(t.Context(), false))
+	l.addDays(1)
+	must(t, old.CatchUp(t.Context()))
+	must(t, h.CatchUp(t.Context()))
+	if !bytes.Equal(detectorOf(h), detectorOf(old)) || len(h.derived.Detector.Alerts) == 0 {
+		t.Error("the brokers' rules remember different things, or no alerts")
+	}
+	if _, err := h.Event(1); err != nil {
+		t.Errorf("the reviewer's answer: %v", err)
+	}
+	if got, want := h.EventsOf("alice", 0, 1000), old.EventsOf("alice", 0, 1000); !slices.Equal(got, want) {
+		t.Errorf("alice's events are %d, want %d", got, want)
+	}
+
+	data, err := old.Export(l.leaves.First())
+	must(t, err)
+	for sentence, change := range map[string][2]string{
+		"a null":         {`"Requests":{`, `"Requests":{"r-1":null,`},
+		"another sum":    {`"Sum":"`, `"Sum":"` + statement.Hash{1}.String() + `","Was":"`},
+		"more events":    {`"Detector":{"Events":`, `"Detector":{"Events":9`},
+		"a role less":    {`"Roles":{"db-admin"`, `"Roles":{"other"`},
+		"a wrong event":  {`"Retained":{`, `"Retained":{"5":"e30=",`},
+		"a later format": {`"Version":`, `"Version":1`},
+	} {
+		changed := bytes.Replace(data, []byte(change[0]), []byte(change[1]), 1)
+		if l.runner(t).restartFrom(t.Context(), changed) == nil {
+			t.Errorf("an export with %s is taken", sentence)
+		}
+	}
+}
+
+func TestHistoryBeginsAgainWithoutFalseAlerts(t *testing.T) {
+	l := newRoutine(t)
+	l.addDays(20)
+	l.drop(t)
+	h := l.runner(t, l.runner(t))
+	must(t, h.restartOnce(t.Context(), false))
+	l.addDays(6)
+	must(t, h.CatchUp(t.Context()))
+	for _, a := range h.derived.Detector.Alerts {
+		t.Errorf("%s: %s", a.Rule, a.Text)
+	}
+	for _, e := range h.derived.Detector.Eligibilities("db-admin", l.Now) {
+		if e.Outcome == "remove" || e.Recommended == "remove" {
+			t.Errorf("%+v", e)
+		}
+	}
+}
+
+func FuzzExport(f *testing.F) {
+	l := newRoutine(f)
+	old := l.runner(f)
+	l.addDays(1)
+	l.drop(f, old)
+	l.addDays(1)
+	data, _ := old.Export(l.leaves.First())
+	f.Add(data)
+	h := l.runner(f)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if h.restartFrom(t.Context(), data) == nil {
+			must(t, h.CatchUp(t.Context()))
+		}
+	})
+}

@@ -1,0 +1,149 @@
+package cluster_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/clustertest"
+	"pim-ssh/cluster/transport"
+)
+
+// carrying is one broker's Peers, whose answers about the archived events a test spoils.
+type carrying struct {
+	transport.Peers
+	altered, silent *atomic.Bool
+}
+
+// Carryover alters the last event that it keeps.
+func (c carrying) Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error) {
+	data, proof, err := c.Peers.Carryover(ctx, from)
+	if err == nil && c.altered.Load() {
+		data = bytes.Clone(data)
+		data[len(data)-10] ^= 1
+	}
+	return data, proof, err
+}
+
+// Events sends none behind the first period while it is silent.
+func (c carrying) Events(ctx context.Context, from statement.BrokerName, index uint64) ([][]byte, error) {
+	if c.silent.Load() && index >= statement.ArchiveStep {
+		return nil, errors.New("no answer")
+	}
+	return c.Peers.Events(ctx, from, index)
+}
+
+// checkSameLogs compares all that brokers hold.
+func checkSameLogs(t *testing.T, r *clustertest.Cluster, want *carryover.Carryover) {
+	t.Helper()
+	r.WaitForDrop(want.Size())
+	r.CheckAgreement()
+	for _, name := range r.Members() {
+		node := r.Node(name)
+		if node == nil {
+			continue
+		}
+		own, err := node.Carryover()
+		if err != nil || !bytes.Equal(own.Bytes(), want.Bytes()) {
+			t.Errorf("%s has another carryover: %v", name, err)
+		}
+		if _, proof, err := node.CarryoverProof(); err != nil {
+			t.Errorf("%s: %v", name, err)
+		} else if _, err := carryover.Open(want.Bytes(), *proof, node.Chain()); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if !slices.EqualFunc(r.Events(name), r.Events(r.Leader()), bytes.Equal) {
+			t.Errorf("%s has other events than the leader", name)
+		}
+		if _, _, err := node.Events(want.Size()-1, 2); !errors.Is(err, carryover.ErrArchived) {
+			t.Errorf("%s still has archived events: %v", name, err)
+		}
+	}
+}
+
+func TestBrokersGoOnFromACarryover(t *testing.T) {
+	var altered, silent atomic.Bool
+	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
+	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
+		r.ListInPolicy("b4")
+		away := r.Followers()[0]
+		r.Stop(away)
+		first := r.ClosePeriod()
+
+		t.Log("an untrue statement drops nothing, and a true one after it does")
+		r.Decide(r.Deployment.Archive(first, func(a *statement.Archive) { a.Carryover[0] ^= 1 }))
+		leader := r.Node(r.Leader())
+		r.WaitFor("it is said", func() bool { return strings.Contains(leader.WhyNotDropped(), "does not fit") })
+		if leader.First() != 0 {
+			t.Fatal("it has dropped events")
+		}
+		r.Decide(r.Deployment.Archive(first, nil))
+		checkSameLogs(t, r, first)
+		r.WaitFor("nothing is left", func() bool { return leader.WhyNotDropped() == "" })
+
+		t.Log("a broker that was away takes no altered carryover")
+		altered.Store(true)
+		r.Start(away)
+		r.WaitFor("it is said", func() bool { return r.Logged(away, "CARRYOVER DOES NOT VERIFY") })
+		if r.Node(away).First() != 0 {
+			t.Fatal("it took it")
+		}
+
+		t.Log("it is killed between the carryover and the events behind it")
+		silent.Store(true)
+		altered.Store(false)
+		r.WaitForDrop(first.Size())
+		r.Kill(away)
+		silent.Store(false)
+		r.Start(away)
+		checkSameLogs(t, r, first)
+
+		t.Log("a new broker watches, and takes part in the second drop")
+		disk := r.Join("b4")
+		r.ChangeMember(statement.AddBroker, "b4", disk, true)
+		checkSameLogs(t, r, first)
+		second := r.ClosePeriod()
+		r.Decide(r.Deployment.Archive(second, nil))
+		checkSameLogs(t, r, second)
+
+		t.Log("the leader is replaced by a new disk, and then all are killed")
+		replaced := r.Leader()
+		r.ChangeMember(statement.AddBroker, "b4", disk, false)
+		r.ChangeMember(statement.RemoveBroker, replaced, "", false)
+		stay := slices.DeleteFunc([]string{"b1", "b2", "b3"}, func(name string) bool { return name == string(replaced) })
+		r.WaitForMembers(append(stay, clustertest.MemberID("b4", disk))...)
+		r.Stop(replaced)
+		r.ChangeMember(statement.AddBroker, replaced, r.Join(replaced), false)
+		checkSameLogs(t, r, second)
+		for _, name := range r.Members() {
+			r.Kill(name)
+		}
+		r.Start(r.Members()...)
+		r.FileAnywhere()
+		checkSameLogs(t, r, second)
+	})
+}
+
+// The state keeps 16 statements.
+func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
+	clustertest.WithCluster(t, 1, clustertest.Setup{}, func(t *testing.T, r *clustertest.Cluster) {
+		r.ListInPolicy("b2")
+		c := r.ClosePeriod()
+		r.Decide(r.Deployment.Archive(c, nil))
+		r.WaitForDrop(c.Size())
+		r.Pass(2 * time.Second)
+		for range 16 {
+			r.Decide(r.Deployment.Archive(c, func(a *statement.Archive) { a.Carryover[0] ^= 1 }))
+		}
+		forget(r)
+		r.ChangeMember(statement.AddBroker, "b2", r.Join("b2"), true)
+		checkSameLogs(t, r, c)
+	})
+}

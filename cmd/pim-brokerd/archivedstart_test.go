@@ -1,0 +1,168 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/storage"
+)
+
+// The record of BenchmarkArchivedHistory, in events.
+const (
+	archivedOnce = 40 * statement.ArchiveStep
+	notArchived  = 10 * statement.ArchiveStep
+)
+
+// BenchmarkArchivedHistory starts a broker, and adds a new one, with one history archived and with ten times that. Both
+// have the same events behind it. A broker counts as ready when it serves a checkpoint and the alerts.
+func BenchmarkArchivedHistory(b *testing.B) {
+	clusters := []*testCluster{withArchivedHistory(b, archivedOnce), withArchivedHistory(b, 10*archivedOnce)}
+	for b.Loop() {
+		var starts, joins [2][]float64
+		for range 5 {
+			for i, r := range clusters {
+				r.stop("b1")
+				r.start("b1")
+				starts[i] = append(starts[i], r.msUntilReady("b1"))
+			}
+		}
+		for range 3 {
+			for i, r := range clusters {
+				joins[i] = append(joins[i], r.timeNewBroker("b2"))
+			}
+		}
+		for i, prefix := range []string{"floor-", ""} {
+			b.ReportMetric(slices.Sorted(slices.Values(starts[i]))[2], prefix+"start-ms")
+			b.ReportMetric(slices.Sorted(slices.Values(joins[i]))[1], prefix+"join-ms")
+		}
+	}
+}
+
+// withArchivedHistory returns a cluster of b1 alone, which has dropped so many events.
+func withArchivedHistory(b *testing.B, archived uint64) *testCluster {
+	r := newTestClusterWithPolicy(b, brokertest.WithArchive)
+	for _, name := range []statement.BrokerName{"b3", "b2"} {
+		r.remove(name)
+		r.waitForPlace(name, api.MembershipRemoved)
+		r.stop(name)
+	}
+	r.stop("b1")
+	c := r.age(r.brokers["b1"].dir, archived)
+	r.start("b1")
+	r.waitFor("the events are a second old", func() bool { return brokertest.Now() > c.Until() })
+	r.msUntilReady("b1")
+	r.submitUntilTaken(r.deployment.Archive(c, nil))
+	r.waitForLog("b1", "dropped archived events")
+	r.submitUntilTaken(r.ask("alice")) // so that the history is saved again at the stop
+	r.msUntilReady("b1")
+	return r
+}
+
+// age adds reports to the disk of a broker that is alone, with a snapshot behind them. It returns the carryover of the
+// first so many events.
+func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) {
+	log, err := storage.OpenEvents(dir)
+	r.must(err)
+	defer log.Close()
+	leaves, err := log.Read(0, statement.ArchiveStep)
+	r.must(err)
+	state := fsm.NewState()
+	for _, leaf := range leaves {
+		e, err := event.Decode(leaf)
+		r.must(err)
+		fsm.Evolve(state, e)
+	}
+	for state.Index() < archived+notArchived {
+		e := &event.HostReported{Host: "web1", Proof: brokertest.Unsigned(statement.Report{What: statement.SessionRefused,
+			Head: statement.Head{Kind: statement.KindReport, Host: "web1"}, Sequence: state.Index(), At: state.Now()})}
+		event.Stamp(e, state.Index(), state.Now())
+		fsm.Evolve(state, e)
+		leaf, err := event.Encode(e)
+		r.must(err)
+		leaves = append(leaves, leaf)
+	}
+	r.must(log.Append(0, leaves))
+	r.must(writeSnapshot(dir, state))
+	return r.deployment.CarryoverAfter(nil, leaves[:archived])
+}
+
+// writeSnapshot stores a state as that after raft's last entry, in a cluster of b1.
+func writeSnapshot(dir string, state *fsm.State) error {
+	store, err := storage.OpenRaft(dir, nil)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	var last raft.Log
+	index, indexErr := store.LastIndex()
+	snapshots, openErr := storage.OpenSnapshots(dir, &storage.FailStop{}, io.Discard)
+	data, err := fsm.EncodeState(state)
+	if err := errors.Join(indexErr, openErr, err, store.GetLog(index, &last)); err != nil {
+		return err
+	}
+	_, transport := raft.NewInmemTransport("b1")
+	sink, err := snapshots.Create(1, index, last.Term, raft.Configuration{Servers: []raft.Server{{ID: "b1", Address: "b1"}}},
+		index, transport)
+	if err != nil {
+		return err
+	}
+	_, err = sink.Write(data)
+	return errors.Join(err, sink.Close())
+}
+
+// msUntil asks often, because the time counts.
+func (r *testCluster) msUntil(what string, holds func() bool) float64 {
+	begun, again := time.Now(), time.Tick(5*time.Millisecond)
+	for ; !holds(); <-again {
+		if time.Since(begun) > 5*waitTimeout {
+			r.t.Fatal("never: " + what)
+		}
+	}
+	return time.Since(begun).Seconds() * 1000
+}
+
+func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
+	ctx, frank := r.t.Context(), r.at(name, "frank")
+	return r.msUntil("it is ready", func() bool {
+		_, err := frank.Record(ctx)(audit.PathCheckpoint)
+		if err == nil {
+			_, err = frank.Alerts(ctx, false)
+		}
+		return err == nil
+	})
+}
+
+// timeNewBroker adds a broker with an empty disk, and removes it again. The time counts from when the leader begins to
+// send it a snapshot: the leader looks for new members every two seconds.
+func (r *testCluster) timeNewBroker(name statement.BrokerName) float64 {
+	dir := r.brokers[name].dir
+	runProgram(r.t, 0, "quarantine", "--dir", dir)
+	disk := r.join(name)
+	r.brokers[name].output.reset()
+	r.start(name)
+	r.waitForLog(name, "cluster add")
+	r.add(name, disk, true)
+	r.msUntil("a snapshot comes", func() bool {
+		begun, _ := os.ReadDir(filepath.Join(dir, storage.SnapshotsDir))
+		return len(begun) > 0
+	})
+	took := r.msUntilReady(name)
+	r.remove(name)
+	r.waitForPlace(name, api.MembershipListed)
+	r.kill(name)
+	return took
+}
