@@ -86,7 +86,7 @@ test-more: deps ## what CI runs beside make test: what was released, the race de
 	.ci/unpack postfix postfix sasl2-bin
 	.ci/suite "-short -vet=off ./packaging/released" \
 	  "-tags postfix -count=1 -vet=off -run ^TestPostfix$$ ./cmd/pim-brokerd" \
-	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill ./cmd/pim-brokerd" \
+	  "-tags soak -count=1 -vet=off -run ^TestTheGuideToTheArchive$$|^TestAnArchiveOutlivesAKill|^TestEverythingWorksAfterDrops|^TestABrokerWithAFullDiskDrops ./cmd/pim-brokerd" \
 	  "-tags browser -vet=off -count=1 ./packaging/browser/..." \
 	  "-short -vet=off $(RACE) -run ^TestChaos$$|^TestALeaderShows|^TestABrokerWithout ./cluster/clustertest -seeds 1" \
 	  "-tags lab,soak,browser $(LONG_LAB_TESTS) -run ^Test($(MORE)|AFleetByAnsibleAndADraft|ApproversAnswerInABrowser|Directory|ForgedRecordings|ForgedSignIn|HostDecidesWhatIsRecorded|HostsOfBothReleases|PageRunsByItsUnit|Pools|PrometheusAndTheJournal|RecordedSudoKeepsItsStreams|Recordings|Runbooks|SequencesOfGrants|ThreatACompromisedPageWithRealTaps|WhoWasRootAndWhatDidTheyDo)$$ ./packaging/lab"

@@ -127,6 +127,8 @@ func spareFor(state *fsm.State) int64 {
 func (d *dropper) setAside(bytes int64) {
 	if bytes > 0 {
 		bytes += d.readers.Bytes()
+	} else if d.spare > 0 && storage.FreeSpare(d.machine.disk.Dir) == nil {
+		d.spare = 0
 	}
 	if bytes <= d.spare {
 		return

@@ -58,7 +58,7 @@ func (d *Detector) Restart(s Standing) {
 	d.updateEligibility()
 }
 
-// isLearning reports whether too little is known of people's past to call a use the first, or a day busy.
+// isLearning reports whether too little is known of people's past to call a request unusual.
 func (d *Detector) isLearning() bool { return d.Since != 0 && d.Now < d.Since.Add(learningTime) }
 
 // sinceText qualifies a count that does not reach back to the first event.

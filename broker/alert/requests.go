@@ -50,12 +50,12 @@ func (d *Detector) observeFiled(e *event.RequestFiled) {
 	if r.Network != "" {
 		from = " from " + r.Network
 	}
-	if from != "" && usual.Located >= d.threshold(policy.NewNetwork) && !slices.Contains(usual.Networks, r.Network) {
+	if from != "" && !d.isLearning() && usual.Located >= d.threshold(policy.NewNetwork) && !slices.Contains(usual.Networks, r.Network) {
 		from += ", first seen"
 		d.raise(policy.NewNetwork, about, "%s: %d activations from %s; this one%s", r.Person, usual.Located,
 			summary.Some(usual.Networks, ", "), from)
 	}
-	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0
+	r.UnusualHour = usual.Hours.total() >= d.threshold(policy.UnusualHour) && usual.Hours.near(e.At) == 0 && !d.isLearning()
 	if r.UnusualHour {
 		d.raise(policy.UnusualHour, about, "%s: %s; this one on %s%s", r.Person, usual.Hours.describe(),
 			e.At.Std().Format("Monday at 15:04"), from)

@@ -40,6 +40,8 @@ func newRoutine(t testing.TB) *routine {
 			policy.FastApproval: {Severity: policy.Off}, policy.SamePair: {Severity: policy.Off}}
 	})
 	l := &routine{Log: d.NewLog(statement.TimeOf(time.Date(2026, 12, 3, 9, 0, 0, 0, time.UTC))), deployment: d}
+	founding := l.Events[0].(*event.PolicyAdopted)
+	founding.Rules, founding.Founding = event.Rules, 1
 	l.Add(&event.EligibilityReviewed{Person: "bob", Proof: brokertest.Unsigned(statement.Attestation{Role: "db-admin",
 		People: []statement.Person{"alice", "erin"}, Keep: true})})
 	return l
@@ -213,6 +215,9 @@ func FuzzExport(f *testing.F) {
 	data, _ := old.Export(l.leaves.First())
 	f.Add(data)
 	h := l.runner(f)
+	if err := h.restartFrom(f.Context(), data); err != nil {
+		f.Fatal(err)
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if h.restartFrom(t.Context(), data) == nil {
 			must(t, h.CatchUp(t.Context()))

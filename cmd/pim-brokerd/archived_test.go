@@ -279,7 +279,7 @@ func (r *archiving) checkHost(name statement.BrokerName, was before, head statem
 }
 
 func TestABrokerWithAFullDiskDrops(t *testing.T) {
-	full, dir := partition(t, `mount -t tmpfs -o size=128m none "$AT"`), t.TempDir()
+	full, dir := brokertest.Partition(t, `mount -t tmpfs -o size=128m none "$AT"`), t.TempDir()
 	if err := errors.Join(os.Mkdir(filepath.Join(full, "b1"), 0o700),
 		os.Symlink(filepath.Join(full, "b1"), filepath.Join(dir, "b1"))); err != nil {
 		t.Fatal(err)
@@ -291,7 +291,7 @@ func TestABrokerWithAFullDiskDrops(t *testing.T) {
 		var at syscall.Stat_t
 		return syscall.Stat(filepath.Join(full, "b1", storage.SpareFile), &at) == nil && at.Blocks > 0
 	})
-	fill(t, full)
+	brokertest.Fill(t, full)
 	r.waitForView("the disk is low", func(b api.BrokerView) bool { return b.DiskLow }, "b1")
 	r.submitUntilTaken(r.deployment.Archive(r.carryover, nil))
 	r.waitForDrop(r.names...)

@@ -100,7 +100,7 @@ func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) 
 	return r.deployment.CarryoverAfter(nil, leaves[:archived])
 }
 
-// writeSnapshot stores a state as that after raft's last entry, in a cluster of b1.
+// writeSnapshot stores a state as that after raft's last entry, in a cluster of b1, and cuts raft's log.
 func writeSnapshot(dir string, state *fsm.State) error {
 	store, err := storage.OpenRaft(dir, nil)
 	if err != nil {
@@ -121,14 +121,14 @@ func writeSnapshot(dir string, state *fsm.State) error {
 		return err
 	}
 	_, err = sink.Write(data)
-	return errors.Join(err, sink.Close())
+	return errors.Join(err, sink.Close(), store.DeleteRange(1, index-1))
 }
 
 // msUntil asks often, because the time counts.
 func (r *testCluster) msUntil(what string, holds func() bool) float64 {
 	begun, again := time.Now(), time.Tick(5*time.Millisecond)
 	for ; !holds(); <-again {
-		if time.Since(begun) > 5*waitTimeout {
+		if time.Since(begun) > waitTimeout {
 			r.t.Fatal("never: " + what)
 		}
 	}
@@ -151,6 +151,7 @@ func (r *testCluster) msUntilReady(name statement.BrokerName) float64 {
 func (r *testCluster) timeNewBroker(name statement.BrokerName) float64 {
 	dir := r.brokers[name].dir
 	runProgram(r.t, 0, "quarantine", "--dir", dir)
+	r.must(errors.Join(os.RemoveAll(filepath.Join(dir, recordDir)), os.RemoveAll(filepath.Join(dir, historyFile))))
 	disk := r.join(name)
 	r.brokers[name].output.reset()
 	r.start(name)
@@ -162,7 +163,7 @@ func (r *testCluster) timeNewBroker(name statement.BrokerName) float64 {
 	})
 	took := r.msUntilReady(name)
 	r.remove(name)
-	r.waitForPlace(name, api.MembershipListed)
+	r.waitForPlace(name, api.MembershipRemoved)
 	r.kill(name)
 	return took
 }
