@@ -14,6 +14,7 @@ import (
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/policy"
@@ -25,7 +26,7 @@ import (
 type routine struct {
 	*brokertest.Log
 	deployment *brokertest.Deployment
-	leaves     brokertest.Leaves
+	leaves     logtest.Leaves
 	last       broker.Grant
 }
 
@@ -67,7 +68,7 @@ func (l *routine) drop(t testing.TB, histories ...Runner) {
 	}
 	from, _ := l.leaves.Follow(l.Log).Carryover()
 	leaves, _, _ := l.leaves.Events(from.Size(), len(l.Events))
-	c := l.deployment.CarryoverAfter(from, leaves)
+	c := logtest.CarryoverAfter(t, from, leaves)
 	for _, h := range histories {
 		if err := h.Release(t.Context(), c.Size()); err != nil {
 			t.Fatal(err)
@@ -125,7 +126,7 @@ func TestHistoryGoesOnAfterADropAndDoesNotGrow(t *testing.T) {
 	l.leaves.Follow(l.Log)
 	must(t, h.CatchUp(t.Context()))
 
-	whole := Runner{History: New(new(brokertest.Leaves).Follow(l.Log), ignore)}
+	whole := Runner{History: New(new(logtest.Leaves).Follow(l.Log), ignore)}
 	must(t, whole.CatchUp(t.Context()))
 	if !bytes.Equal(detectorOf(h), detectorOf(whole)) {
 		t.Error("the rules remember something else than without a drop")

@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
@@ -28,10 +29,10 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 	c := brokertest.NewCompany(t, 2, statement.TimeOf(time.Date(2026, 12, 3, 0, 0, 0, 0, time.UTC)), 4)
 	c.Now = c.Now.Add(3 * statement.Day)
 	c.Code("p001", false)
-	whole := New(new(brokertest.Leaves).Follow(c.Log), ignore)
+	whole := New(new(logtest.Leaves).Follow(c.Log), ignore)
 	must(t, whole.CatchUp(t.Context()))
 
-	var leaves brokertest.Leaves
+	var leaves logtest.Leaves
 	stepwise, file := New(&leaves, ignore), t.TempDir()+"/history"
 	for _, n := range []int{1, 3000, len(c.Events) - 1} {
 		leaves.Follow(&brokertest.Log{Events: c.Events[:n]})
@@ -49,7 +50,7 @@ func TestBrokersAgreeHoweverTheyReadTheLog(t *testing.T) {
 		t.Error("the histories differ, or lack the hourly alert")
 	}
 
-	if New(new(brokertest.Leaves), ignore).Load(file) == nil {
+	if New(new(logtest.Leaves), ignore).Load(file) == nil {
 		t.Error("the file of another log is taken")
 	}
 	data, _ := os.ReadFile(file)

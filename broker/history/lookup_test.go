@@ -10,16 +10,17 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 )
 
 // twoGrants returns a log with a grant on db1, events 1 to 4, and one on web1.
-func twoGrants(t testing.TB) *brokertest.Leaves {
+func twoGrants(t testing.TB) *logtest.Leaves {
 	log := brokertest.New(t, nil).NewLog(brokertest.Now())
 	log.Open(log.Ask("alice", "db-admin", "db1", "", "work"), "bob")
 	log.Open(log.Ask("erin", "web-deploy", "web1", "", "work"))
-	return new(brokertest.Leaves).Follow(log)
+	return new(logtest.Leaves).Follow(log)
 }
 
 // The file of 0.2.0 has no index. A broker that went on from it would answer that nothing happened before the upgrade.

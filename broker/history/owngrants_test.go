@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 )
@@ -16,7 +17,7 @@ func TestRowsNameThePersonOnlyForTheGrantsOwnHosts(t *testing.T) {
 	for _, host := range []statement.HostName{"db1", "web1"} {
 		log.Report(host, statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
 	}
-	h := New(new(brokertest.Leaves).Follow(log), ignore)
+	h := New(new(logtest.Leaves).Follow(log), ignore)
 	must(t, h.CatchUp(t.Context()))
 	last := uint64(len(log.Events) - 1)
 	rows, err := h.Rows(Position{Events: last - 1, Alerts: 99})
@@ -40,7 +41,7 @@ func TestReportsStayWithTheirGrantWhenTheHostIsEnrolledAnew(t *testing.T) {
 	log.Report("db1", ran)
 	log.Add(&event.HostEnrolled{Host: "db1", Proof: d.Enrolment("db1", "db", brokertest.Key(t))})
 	log.Report("db1", ran)
-	h := New(new(brokertest.Leaves).Follow(log), ignore)
+	h := New(new(logtest.Leaves).Follow(log), ignore)
 	must(t, h.CatchUp(t.Context()))
 	for index, want := range map[uint64]statement.Person{before: "alice", before + 2: ""} {
 		if row, err := h.row(index); err != nil || row.Person != want {
@@ -62,7 +63,7 @@ func TestLateRowsNameThePerson(t *testing.T) {
 	for _, host := range []statement.HostName{"db1", "web1"} {
 		log.Report(host, statement.Report{What: statement.CommandRan, Grant: string(g.ID), Command: "id"})
 	}
-	h := New(new(brokertest.Leaves).Follow(log), ignore)
+	h := New(new(logtest.Leaves).Follow(log), ignore)
 	must(t, h.CatchUp(t.Context()))
 	if _, known := h.Request(g.Stem.Request()); known {
 		t.Fatal("the detector still has the request")

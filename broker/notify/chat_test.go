@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
@@ -377,7 +378,7 @@ func TestAnAddressThatCannotWorkSaysWhy(t *testing.T) {
 	} {
 		var journal bytes.Buffer
 		n := New(Config{Addresses: []Address{{Endpoint: Endpoint{Name: "a", URL: address}}}, Log: slog.New(slog.NewTextHandler(&journal, nil)),
-			History: history.New(new(brokertest.Leaves), func(summary.Event) {}), Now: brokertest.Now})
+			History: history.New(new(logtest.Leaves), func(summary.Event) {}), Now: brokertest.Now})
 		for _, said := range []string{n.Deliveries()["a"].Error, journal.String()} {
 			if !strings.Contains(said, want) || strings.Contains(said, "secret") {
 				t.Errorf("%s: want %q in %q", address, want, said)

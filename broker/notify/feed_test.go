@@ -19,6 +19,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/statement"
@@ -31,7 +32,7 @@ type testFeed struct {
 	queue
 	t      *testing.T
 	log    *brokertest.Log
-	leaves brokertest.Leaves
+	leaves logtest.Leaves
 	mock   *mock
 }
 

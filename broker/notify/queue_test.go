@@ -13,6 +13,7 @@ import (
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/statement"
@@ -23,7 +24,7 @@ import (
 type testQueue struct {
 	queue
 	log    *brokertest.Log
-	leaves brokertest.Leaves
+	leaves logtest.Leaves
 	got    chan string
 	status atomic.Int32
 }

@@ -19,6 +19,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
@@ -32,7 +33,7 @@ type story struct {
 	t          *testing.T
 	deployment *brokertest.Deployment
 	log        *brokertest.Log
-	leaves     brokertest.Leaves
+	leaves     logtest.Leaves
 	address    Address
 
 	mu     sync.Mutex // guards got and answer

@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
@@ -42,7 +43,7 @@ func (c *Cluster) ClosePeriod() *carryover.Carryover {
 	if err != nil {
 		c.Deployment.T.Fatal(err)
 	}
-	return c.Deployment.CarryoverAfter(from, c.Events(leader))
+	return logtest.CarryoverAfter(c.Deployment.T, from, c.Events(leader))
 }
 
 // WaitForDrop waits until every broker that runs holds the events from an index on.

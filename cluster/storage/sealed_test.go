@@ -13,6 +13,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 )
 
@@ -38,7 +39,7 @@ func newTestLog(t *testing.T, events int) *testLog {
 		}
 	}
 	l := &testLog{t: t}
-	l.leaves, _, _ = new(brokertest.Leaves).Follow(made).Events(0, events)
+	l.leaves, _, _ = new(logtest.Leaves).Follow(made).Events(0, events)
 	return l.onNewDisk()
 }
 

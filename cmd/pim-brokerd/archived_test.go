@@ -23,6 +23,7 @@ import (
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/statement/signtest"
@@ -85,7 +86,7 @@ func (r *archiving) closePeriod() {
 	_, err := tiles.ReadAfter(r.carryover.Edge(), r.at(leader, "frank").Record(r.t.Context()),
 		r.checkpoint(leader, end).LogHead, func(_ uint64, leaf []byte) { leaves = append(leaves, leaf) })
 	r.must(err)
-	r.carryover = r.deployment.CarryoverAfter(r.carryover, leaves)
+	r.carryover = logtest.CarryoverAfter(r.t, r.carryover, leaves)
 	r.waitFor("the period is a second old", func() bool { return brokertest.Now() > r.carryover.Until() })
 }
 

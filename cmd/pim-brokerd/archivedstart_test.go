@@ -15,6 +15,7 @@ import (
 	"pim-ssh/broker/audit"
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -97,7 +98,7 @@ func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) 
 	}
 	r.must(log.Append(0, leaves))
 	r.must(writeSnapshot(dir, state))
-	return r.deployment.CarryoverAfter(nil, leaves[:archived])
+	return logtest.CarryoverAfter(r.t, nil, leaves[:archived])
 }
 
 // writeSnapshot stores a state as that after raft's last entry, in a cluster of b1, and cuts raft's log.

@@ -14,6 +14,7 @@ import (
 	"pim-ssh/broker"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/brokertest/logtest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
 	"pim-ssh/broker/policy"
@@ -37,7 +38,7 @@ type memoryRecord struct {
 }
 
 func newMemoryRecord(t testing.TB, d *brokertest.Deployment, log *brokertest.Log) *memoryRecord {
-	leaves := new(brokertest.Leaves).Follow(log)
+	leaves := new(logtest.Leaves).Follow(log)
 	r := &memoryRecord{files: map[string][]byte{}, chain: d.Chain, history: history.New(leaves, func(summary.Event) {}),
 		page: 7}
 	all, _, _ := leaves.Events(0, math.MaxInt)

@@ -1,0 +1,91 @@
+package logtest
+
+import (
+	"slices"
+	"sync"
+	"testing"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+// Leaves is an event log in memory, as cluster.Node serves it.
+type Leaves struct {
+	mu        sync.Mutex
+	all       [][]byte
+	carryover *carryover.Carryover
+}
+
+// Follow appends the events of a log that are new.
+func (s *Leaves) Follow(l *brokertest.Log) *Leaves {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range l.Events[len(s.all):] {
+		leaf, err := event.Encode(e)
+		if err != nil {
+			panic(err)
+		}
+		s.all = append(s.all, leaf)
+	}
+	return s
+}
+
+// Events returns at most limit events from index on.
+func (s *Leaves) Events(index uint64, limit int) ([][]byte, <-chan struct{}, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isKept := func(k carryover.Kept) bool { return k.Index == index && limit == 1 }
+	if index < s.carryover.Size() && !slices.ContainsFunc(s.carryover.Kept(), isKept) {
+		return nil, nil, carryover.ErrArchived
+	}
+	rest := s.all[min(int(index), len(s.all)):]
+	return rest[:min(limit, len(rest))], nil, nil
+}
+
+// Sum returns the hash of the last of so many events.
+func (s *Leaves) Sum(events uint64) (statement.Hash, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if events == 0 || events > uint64(len(s.all)) {
+		return statement.Hash{}, nil
+	}
+	return statement.HashOf(s.all[events-1]), nil
+}
+
+// Drop has a carryover stand for the first events.
+func (s *Leaves) Drop(c *carryover.Carryover) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.carryover = c
+}
+
+// First returns the index of the first event that is not dropped.
+func (s *Leaves) First() uint64 {
+	c, _ := s.Carryover()
+	return c.Size()
+}
+
+// Carryover returns what Drop was given.
+func (s *Leaves) Carryover() (*carryover.Carryover, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.carryover, nil
+}
+
+// CarryoverAfter returns the carryover of the whole bundles among the leaves behind another, which may be nil.
+func CarryoverAfter(t testing.TB, from *carryover.Carryover, leaves [][]byte) (c *carryover.Carryover) {
+	t.Helper()
+	b, err := carryover.NewBuilder(from)
+	for i := 0; err == nil && i < len(leaves)-len(leaves)%statement.ArchiveStep; i++ {
+		err = b.Add(leaves[i])
+	}
+	if err == nil {
+		c, err = b.Carryover()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
