@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -182,7 +183,15 @@ func (s CheckedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	if err != nil {
 		return nil, errors.Join(err, s.removeUnfinished(fmt.Sprintf("%d-%d-*", term, index)))
 	}
-	return checkedSink{sink, s}, nil
+	if _, err := os.Stat(filepath.Join(s.dir, sink.ID())); err != nil {
+		return checkedSink{sink, s}, nil
+	}
+	// Raft names a snapshot by its index and the millisecond, and could not complete a second one of this name.
+	if err := (checkedSink{sink, s}).Cancel(); err != nil {
+		return nil, err
+	}
+	time.Sleep(time.Millisecond)
+	return s.Create(version, index, term, members, membersIndex, transport)
 }
 
 // checkedSink is a snapshot being written.

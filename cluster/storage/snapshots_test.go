@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 )
@@ -47,6 +48,24 @@ func TestSnapshotReplacedByNewerOnesIsNoDamage(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Sealing and dropping each ask for a snapshot, and may do so at the same moment.
+func TestTwoSnapshotsInOneMillisecondAreNoDamage(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		kept, err := OpenSnapshots(dir, &FailStop{Dir: dir}, t.Output())
+		_, transport := raft.NewInmemTransport("b1")
+		for i := 0; i < 2 && err == nil; i++ {
+			var sink raft.SnapshotSink
+			if sink, err = kept.Create(1, 44, 5, raft.Configuration{}, 1, transport); err == nil {
+				err = sink.Close()
+			}
+		}
+		if left, _ := os.ReadDir(kept.dir); err != nil || len(left) != 2 {
+			t.Errorf("%v; there are %v", err, left)
+		}
+	})
 }
 
 // vanishing is a snapshot that the disk loses as soon as it is complete.
