@@ -36,6 +36,7 @@ FUZZTIME ?= 30s
 SEED ?= 1
 SEEDS ?= $(if $(filter-out 0,$(MINUTES)),1000000000,1000)
 MINUTES ?= 0
+JOBS ?= $(shell nproc)
 .PHONY: help deps build pim-ssh pim-brokerd pim-hostd pim-uplink pim-keyfetch pim-record package portable archives release lint test test-more test-platforms test-s3 unit lab-test stress repeat try demo playground playground-down pictures fuzz bench chaos soak clean
 
 help: ## this list
@@ -123,9 +124,11 @@ fuzz: deps ## every fuzz target for FUZZTIME (30s)
 bench: deps ## every figure beside its goal and its floor, compared with the kept ones; RUN=Activation picks, KEEP=1 keeps
 	@.ci/deps linux-perf $(BROWSER_PACKAGES)
 	go run ./packaging/bench -run '$(RUN)' $(if $(KEEP),-keep)
-chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUTES at most; a bad one's history is kept in build/
+chaos: deps ## chaos in virtual time: SEEDS (1000) seeds from SEED (1) on, MINUTES at most, in JOBS processes; a bad one's history is kept in build/
 	@mkdir -p build
-	go test -count=1 -v -timeout 0 ./cluster/clustertest -run '^TestChaos$$' -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
+	go test -c -o build/chaos.test ./cluster/clustertest
+	seq 0 $$(($(JOBS) - 1)) | GOGC=400 xargs -P $(JOBS) -I{} build/chaos.test -test.v -test.run '^TestChaos$$' -jobs $(JOBS) -job {} \
+	  -seeds $(SEEDS) -first $(SEED) -minutes $(MINUTES) -keep '$(CURDIR)/build' | grep -vE '^(=== |PASS| *--- PASS)'
 soak: chaos ## what is long by nature: chaos, then every random run, then kills by the hundred on real machines
 	@.ci/suite "-count=1 -timeout 60m ./..." "-count=1 -timeout 60m $(RACE) ./broker/server ./broker/api ./cluster/..."
 	LAB_SOAK=1 LAB_SEED=$(SEED) .ci/suite "-tags lab,soak -count=1 -parallel 2 -timeout 60m ./packaging/lab"

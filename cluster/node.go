@@ -89,6 +89,7 @@ func Open(config Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
+	log.Hooks = config.Seams.Events
 	kept, err := storage.OpenReserve(config.Dir)
 	if err != nil {
 		return nil, errors.Join(err, log.Close(), store.Close())

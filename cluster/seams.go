@@ -6,6 +6,7 @@ import (
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/cluster/storage"
 )
 
 // Seams are where test support changes a node. The zero value is production. The layout test makes sure that no program
@@ -21,6 +22,8 @@ type Seams struct {
 	NewRaft NewRaft
 	// Store changes how raft.db is opened.
 	Store func(*bbolt.Options)
+	// Events changes the event log.
+	Events storage.Hooks
 	// Verify stands in for asking a majority whether this node still leads.
 	Verify func(*raft.Raft) raft.Future
 	// Evolve stands in for the fold.
@@ -43,6 +46,7 @@ const (
 	PointEvents   Point = "events"
 	PointSnapshot Point = "snapshot" // a frozen state on its way into a snapshot
 	PointSeal     Point = "seal"     // one step that moves events from events.db into sealed files
+	PointDrop     Point = "drop"     // a carryover takes the place of events
 )
 
 func (s Seams) write(at Point, do func() error) error {

@@ -1,7 +1,6 @@
 package clustertest
 
 import (
-	"context"
 	"time"
 
 	"pim-ssh/broker/audit/carryover"
@@ -10,18 +9,6 @@ import (
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
 )
-
-// noReaders are those of a broker that has no record, history or feeds.
-type noReaders struct{}
-
-// Needs needs nothing.
-func (noReaders) Needs(uint64) error { return nil }
-
-// Release stores nothing.
-func (noReaders) Release(context.Context, uint64) error { return nil }
-
-// Bytes is 0.
-func (noReaders) Bytes() int64 { return 0 }
 
 // ClosePeriod records events up to the end of a bundle, and returns their carryover once it may be archived. It has the
 // stewards name an archive if they have not.

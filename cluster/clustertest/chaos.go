@@ -3,11 +3,13 @@ package clustertest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"pim-ssh/broker"
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/fsm"
 	"pim-ssh/broker/statement"
@@ -16,11 +18,12 @@ import (
 
 // Options say what a run is made of.
 type Options struct {
-	Brokers   int           // how many; 0: three
-	FaultTime time.Duration // of virtual time in which things break; 0: 40 s
-	Pause     time.Duration // between two things one person does; 0: 1.5 s
-	Faults    []string      // by name; nil: all
-	Restore   time.Duration // how long a storm there is in a second epoch; 0: one seed in five has one of 15 s
+	Brokers   int               // how many; 0: three
+	FaultTime time.Duration     // of virtual time in which things break; 0: 40 s
+	Pause     time.Duration     // between two things one person does; 0: 1.5 s
+	Faults    []string          // by name; nil: all
+	Restore   time.Duration     // how long a storm there is in a second epoch; 0: one seed in five has one of 15 s
+	Keep      statement.Seconds // the policy's, for an archive; 0: one seed in two has one; -1: there is none
 	Shape     Setup
 }
 
@@ -57,6 +60,10 @@ type epoch struct {
 	starts       []start
 	final        []finalState
 	freshHosts   []freshHost
+	archive      archive
+	drops        []drop
+	resumed      []resumedHost
+	reported     []*Op    // batches that were answered
 	restoredFrom [][]byte // the record that it went on from, when it began with a restore
 }
 
@@ -77,7 +84,8 @@ type unanswered struct {
 // finalState is what one broker holds at the end.
 type finalState struct {
 	name   statement.BrokerName
-	leaves [][]byte
+	from   *carryover.Carryover
+	leaves [][]byte // the archive's up to from, and then its own
 	index  uint64
 	now    statement.Time
 	digest statement.Hash
@@ -127,7 +135,19 @@ func (o Options) withDefaults(seed uint64) Options {
 	if o.Restore == 0 && random.IntN(5) == 0 {
 		o.Restore = 15 * time.Second
 	}
+	if o.Keep == 0 && random.IntN(2) == 0 {
+		o.Keep = 1 + statement.Seconds(random.IntN(8))
+	}
+	o.Shape.Rewrites = o.Shape.Rewrites || random.IntN(3) == 0
 	return o
+}
+
+// allFaults are those that make sense in a run.
+func (o Options) allFaults() []fault {
+	if o.Keep > 0 {
+		return slices.Concat(faults, dropFaults)
+	}
+	return faults
 }
 
 func (r *Run) world() *brokertest.Deployment { return r.cluster.Deployment }
@@ -169,6 +189,11 @@ func (r *Run) run() string {
 	if err := r.listLastBroker(begin); err != nil {
 		return err.Error()
 	}
+	if r.options.Keep > 0 {
+		if err := r.beginArchiving(begin); err != nil {
+			return err.Error()
+		}
+	}
 	if short := r.runEpoch(r.options.FaultTime); short != "" || r.options.Restore <= 0 {
 		return short
 	}
@@ -193,6 +218,12 @@ func (r *Run) runEpoch(storm time.Duration) string {
 	for _, c := range r.people() {
 		working.Go(func() { c.work(work) })
 	}
+	if r.options.Keep > 0 {
+		for _, h := range r.hosts {
+			working.Go(func() { h.reports(work) })
+			working.Go(func() { r.oversleep(work, h) })
+		}
+	}
 	r.injectFaults(ctx, storm)
 	r.heal()
 	_ = network.Sleep(ctx, 4*time.Second) // people go on for a while in a cluster that is whole
@@ -202,6 +233,7 @@ func (r *Run) runEpoch(storm time.Duration) string {
 	stop()
 	listening.Wait()
 	r.history.close()
+	r.drops = r.cluster.takeDrops()
 	return short
 }
 
@@ -236,6 +268,9 @@ func (r *Run) settle(background context.Context) string {
 	ctx, cancel := context.WithTimeout(background, settleTimeout)
 	defer cancel()
 	if err := r.waitForAnswers(); err != nil {
+		return err.Error()
+	}
+	if err := r.waitForTidyDisks(ctx); err != nil {
 		return err.Error()
 	}
 	desk := &client{run: r, dice: newDice(r.Seed, streamEnd, 0)}
@@ -285,9 +320,10 @@ func (r *Run) readFinal(ctx context.Context, name statement.BrokerName) error {
 	}); err != nil {
 		return err
 	}
-	leaves, _, err := l.node.Events(0, int(e.index))
-	e.leaves = leaves
-	r.final = append(r.final, e)
+	var err error
+	if e.from, e.leaves, err = r.readRecord(l, e.index); err == nil {
+		r.final = append(r.final, e)
+	}
 	return err
 }
 
@@ -302,12 +338,16 @@ func (r *Run) askFreshHosts(ctx context.Context) {
 	}
 }
 
-func (r *Run) askFreshHost(ctx context.Context, like *host, at statement.BrokerName) {
+// freshCopy returns a copy of a host that knows only what one broker has just told it.
+func (r *Run) freshCopy(ctx context.Context, like *host, at statement.BrokerName) *host {
 	fresh := &host{run: r, machine: like.identity(), key: like.key, signer: like.signer}
 	fresh.loseDisk()
-	heard, cancel := context.WithTimeout(ctx, time.Second) // the opening comes at once, and a beat that ends it
-	defer cancel()
-	fresh.listen(heard, at)
+	fresh.listenBriefly(ctx, at)
+	return fresh
+}
+
+func (r *Run) askFreshHost(ctx context.Context, like *host, at statement.BrokerName) {
+	fresh := r.freshCopy(ctx, like, at)
 	now := r.cluster.Now()
 	found := freshHost{fresh.machine.Name, at, now, fresh.grants(now)}
 	r.mu.Lock()

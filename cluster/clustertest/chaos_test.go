@@ -19,11 +19,14 @@ import (
 
 // What `make chaos` says.
 var (
-	seeds   = flag.Uint64("seeds", 0, "how many seeds; 0: twenty, or three with -short")
-	minutes = flag.Float64("minutes", 0, "begin no seed after so many minutes; 0: all of them")
-	first   = flag.Uint64("first", 1, "the first seed")
-	restore = flag.Duration("restore", 0, "how long a storm every seed has in a second epoch; 0: one in five")
-	keep    = flag.String("keep", os.TempDir(), "where the history of a bad seed is kept")
+	seeds     = flag.Uint64("seeds", 0, "how many seeds; 0: twenty, or three with -short")
+	minutes   = flag.Float64("minutes", 0, "begin no seed after so many minutes; 0: all of them")
+	first     = flag.Uint64("first", 1, "the first seed")
+	jobs      = flag.Uint64("jobs", 1, "how many processes share the seeds: keys come from one random source in each")
+	job       = flag.Uint64("job", 0, "which of them this is, from 0")
+	restore   = flag.Duration("restore", 0, "how long a storm every seed has in a second epoch; 0: one in five")
+	archiving = flag.Int64("archive", 0, "after how many seconds every seed may archive an event; 0: one in two archives")
+	keep      = flag.String("keep", os.TempDir(), "where the history of a bad seed is kept")
 )
 
 // play runs one seed in a bubble of its own, with keys that are the seed's too.
@@ -53,12 +56,12 @@ func TestChaos(t *testing.T) {
 	default:
 		many = 20
 	}
-	for seed := *first; seed < *first+many; seed++ {
+	for seed := *first + *job; seed < *first+many; seed += *jobs {
 		if *minutes > 0 && time.Since(begin).Minutes() > *minutes {
 			break
 		}
 		good := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
-			run := play(t, seed, Options{Restore: *restore})
+			run := play(t, seed, Options{Restore: *restore, Keep: statement.Seconds(*archiving)})
 			all.Add(run)
 			if wrong := run.Failures(); len(wrong) > 0 {
 				file := filepath.Join(*keep, fmt.Sprintf("chaos-seed-%d.txt", seed))
@@ -73,9 +76,21 @@ func TestChaos(t *testing.T) {
 		played++
 	}
 	t.Logf("%d seeds in %s: %s", played, time.Since(begin).Round(time.Second), all)
-	for _, f := range faults {
+	for _, f := range slices.Concat(faults, dropFaults) {
 		if played >= 100 && all.Faults[f.name] == 0 {
 			t.Errorf("%q never struck", f.name)
+		}
+	}
+	wanted := []string{reachedDrop, reachedLie, reachedFailure, reachedCarryover, reachedRestore, reachedResume}
+	for _, step := range allSteps {
+		wanted = append(wanted, stepDeath.before(step))
+	}
+	for _, step := range writingSteps {
+		wanted = append(wanted, stepFull.before(step))
+	}
+	for _, what := range wanted {
+		if played >= 400 && all.Reached[what] == 0 {
+			t.Errorf("never reached: %s", what)
 		}
 	}
 }
@@ -88,22 +103,27 @@ func TestChecksReportInjectedBugs(t *testing.T) {
 		broken InjectedBug
 		faults []string // those that bring it out
 		words  []string // one of them must be said
+		keep   statement.Seconds
 	}{
 		"a leader that does not ask whether it still leads": {NoVerify, []string{"stalled and alone"},
-			[]string{"stale"}},
+			[]string{"stale"}, -1},
 		"a raft log that is not synced": {NoSync, []string{"kill all", "kill"},
-			[]string{"lost", "this is not the disk", "differs from the leader's", "different events"}},
+			[]string{"lost", "this is not the disk", "differs from the leader's", "different events"}, -1},
 		"an event that is applied twice": {ApplyTwice, []string{"kill", "alone"},
-			[]string{"audit verify"}},
+			[]string{"audit verify"}, -1},
 		"an end that is forgotten": {ForgetEnds, []string{"kill", "alone"},
-			[]string{"no order", "it is over"}},
+			[]string{"no order", "it is over"}, -1},
+		"a statement that comes too early is obeyed": {ObeyRefusals, []string{"hand over"},
+			[]string{"without a true statement"}, 60},
+		"a sealed file that is lost": {LoseBundles, []string{"kill"},
+			[]string{"000.gz is missing"}, 60},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			for seed := uint64(1); seed <= 100; seed++ {
 				var run *Run
 				synctest.Test(t, func(t *testing.T) {
-					run = Play(t, seed, Options{FaultTime: 20 * time.Second, Restore: -1, Faults: c.faults,
+					run = Play(t, seed, Options{FaultTime: 20 * time.Second, Restore: -1, Faults: c.faults, Keep: c.keep,
 						Shape: Setup{Breakage: c.broken}})
 				})
 				wrong := strings.Join(run.Failures(), "\n")
@@ -155,10 +175,11 @@ func TestASeedFixesWhatIsTried(t *testing.T) {
 		}
 	}
 	names := map[string]bool{}
-	for _, f := range faults {
+	all := slices.Concat(faults, dropFaults)
+	for _, f := range all {
 		names[f.name] = true
 	}
-	if len(names) != len(faults) {
+	if len(names) != len(all) {
 		t.Errorf("two faults have one name: %v", slices.Sorted(maps.Keys(names)))
 	}
 }

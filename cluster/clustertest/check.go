@@ -40,7 +40,14 @@ func (r *Run) Failures() []string {
 		}
 		wrong = append(wrong, r.checkBrokers()...)
 		wrong = append(wrong, r.checkKept()...)
-		opened, ends, more := r.fold()
+		events, err := decodeAll(r.final[0].leaves)
+		if err != nil {
+			wrong = append(wrong, err.Error())
+			continue
+		}
+		wrong = append(wrong, r.checkDrops(events)...)
+		wrong = append(wrong, r.checkResumed(events)...)
+		opened, ends, more := fold(events)
 		maps.Copy(known, opened)
 		wrong = append(wrong, more...)
 		wrong = append(wrong, r.checkStarts(known)...)
@@ -144,10 +151,10 @@ func (r *Run) checkBrokers() []string {
 			wrong = append(wrong, fmt.Sprintf("%s and %s have different events", other.name, one.name))
 		}
 	}
-	for _, op := range r.history.ops {
-		if op.Return == 0 || op.Body == nil || op.Answer.kind != "" {
-			continue
-		}
+	taken := slices.DeleteFunc(slices.Clone(r.history.ops), func(op *Op) bool {
+		return op.Return == 0 || op.Body == nil || op.Answer.kind != ""
+	})
+	for _, op := range append(taken, r.reported...) {
 		if op.Answer.index >= one.index {
 			wrong = append(wrong, fmt.Sprintf("lost: the log ends at %d: %s", one.index, op))
 			continue
@@ -181,16 +188,22 @@ func (r *Run) checkKept() []string {
 	return nil
 }
 
+func decodeAll(leaves [][]byte) (events []event.Event, err error) {
+	events = make([]event.Event, len(leaves))
+	for index, leaf := range leaves {
+		if events[index], err = event.Decode(leaf); err != nil {
+			return nil, fmt.Errorf("event %d: %w", index, err)
+		}
+	}
+	return events, nil
+}
+
 // fold reads the log as a list of grants and ends, and nothing more.
-func (r *Run) fold() (map[broker.Stem]broker.Grant, map[broker.Stem]bool, []string) {
+func fold(events []event.Event) (map[broker.Stem]broker.Grant, map[broker.Stem]bool, []string) {
 	opened, ended := map[broker.Stem]broker.Grant{}, map[broker.Stem]bool{}
 	var wrong []string
 	var now statement.Time
-	for index, leaf := range r.final[0].leaves {
-		ev, err := event.Decode(leaf)
-		if err != nil {
-			return nil, nil, append(wrong, fmt.Sprintf("event %d: %v", index, err))
-		}
+	for index, ev := range events {
 		if _, begins := ev.(*event.EpochBegun); begins {
 			now = 0 // by the operator's clock
 		}
@@ -255,7 +268,7 @@ func (r *Run) checkHosts(opened map[broker.Stem]broker.Grant, ended map[broker.S
 	return wrong
 }
 
-// checkAudit has the auditor's judge read every broker's record.
+// checkAudit has the auditor's judge read every broker's record, from the first event and from its carryover.
 func (r *Run) checkAudit() []string {
 	var wrong []string
 	for i, e := range r.final {
@@ -279,6 +292,17 @@ func (r *Run) checkAudit() []string {
 		record := replay.Record{Source: tiles.FromFS(files), Signed: signed, Pinned: r.world().Chain, Now: e.now}
 		if _, err := replay.Verify(record, nil); err != nil {
 			wrong = append(wrong, fmt.Sprintf("audit verify of %s: %v", e.name, err))
+		}
+		if e.from == nil {
+			continue
+		}
+		maps.DeleteFunc(files, func(path string, _ *fstest.MapFile) bool {
+			isBundle, _ := tiles.CheckPath(path) // Grow made it
+			return isBundle && tiles.IsBefore(e.from.Size(), path)
+		})
+		record.From = e.from
+		if _, err := replay.Verify(record, nil); err != nil {
+			wrong = append(wrong, fmt.Sprintf("audit verify of %s from its carryover: %v", e.name, err))
 		}
 	}
 	return wrong
@@ -317,6 +341,7 @@ func (r *Run) Text() string {
 type Tally struct {
 	Operations, Looks, Starts, Events, Deaths, Restores int
 	Faults                                              map[string]int // by name
+	Reached                                             map[string]int // what happens only while brokers seal and drop
 }
 
 // Add counts a run.
@@ -334,7 +359,10 @@ func (t *Tally) Add(r *Run) {
 		t.Deaths += b.kills
 	}
 	if t.Faults == nil {
-		t.Faults = map[string]int{}
+		t.Faults, t.Reached = map[string]int{}, map[string]int{}
+	}
+	for what, n := range r.cluster.reached {
+		t.Reached[what] += n
 	}
 	for name, n := range r.faults {
 		t.Faults[name] += n
@@ -347,6 +375,6 @@ func (t Tally) String() string {
 	for _, n := range t.Faults {
 		struck += n
 	}
-	return fmt.Sprintf("%d operations, %d looks, %d starts on hosts, %d events, %d deaths, %d restores, %d faults %v",
-		t.Operations, t.Looks, t.Starts, t.Events, t.Deaths, t.Restores, struck, t.Faults)
+	return fmt.Sprintf("%d operations, %d looks, %d starts on hosts, %d events, %d deaths, %d restores, %d faults %v; reached %v",
+		t.Operations, t.Looks, t.Starts, t.Events, t.Deaths, t.Restores, struck, t.Faults, t.Reached)
 }

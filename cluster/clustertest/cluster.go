@@ -42,6 +42,7 @@ type Setup struct {
 	Snapshots uint64      // commands after which raft makes a snapshot; 0: as in production
 	Trailing  uint64      // commands it keeps after one
 	Breakage  InjectedBug // what is broken on purpose
+	Rewrites  bool        // events.db is written anew after each bundle
 	Spares    int         // brokers that have no disk yet, beside one
 
 	NoCommitTimer bool // raft tells followers of a commit only with the next entry
@@ -70,6 +71,8 @@ type Cluster struct {
 	latestClock statement.Time    // the latest that any broker's has shown
 	dirs        int
 	failures    []string // what went wrong by itself
+	drops       []drop
+	reached     map[string]int // how often what is hard to reach happened
 }
 
 // Broker is one member: a disk, a clock, and the process that uses them while there is one.
@@ -87,6 +90,8 @@ type Broker struct {
 	joined     statement.Disk // the disk an operator added it by; "": it founded the cluster
 	clockAhead statement.Seconds
 	diskFaults diskFaults
+	stepFaults map[storage.Step]stepFault
+	feedBackAt time.Time
 	death      *death
 	hold       *hold
 	kills      int
@@ -101,7 +106,7 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 		t.Fatal(err)
 	}
 	c := &Cluster{Network: network.NewNetwork(seed), shape: shape, root: root,
-		brokers: map[statement.BrokerName]*Broker{}, log: newJournal()}
+		brokers: map[statement.BrokerName]*Broker{}, log: newJournal(), reached: map[string]int{}}
 	c.invariants = newInvariants(c.fail)
 	for n := range count + 1 + shape.Spares {
 		c.Names = append(c.Names, statement.BrokerName(fmt.Sprintf("b%d", n+1)))
@@ -112,7 +117,8 @@ func New(t testing.TB, count int, seed uint64, shape Setup) *Cluster {
 		}
 	})
 	for n, name := range c.Names { // all of them before the first runs, and asks for the others
-		c.brokers[name] = &Broker{cluster: c, Name: name, seed: seed<<8 + uint64(n), idleNow: n >= count}
+		c.brokers[name] = &Broker{cluster: c, Name: name, seed: seed<<8 + uint64(n), idleNow: n >= count,
+			stepFaults: map[storage.Step]stepFault{}}
 	}
 	for _, name := range c.Names[:count] {
 		b := c.brokers[name]
@@ -223,6 +229,13 @@ func (c *Cluster) fail(format string, args ...any) {
 	c.failures = append(c.failures, fmt.Sprintf(format, args...))
 }
 
+// count notes that something happened which is hard to reach.
+func (c *Cluster) count(what string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reached[what]++
+}
+
 // now is the broker's own clock.
 func (b *Broker) now() statement.Time {
 	b.mu.Lock()
@@ -296,7 +309,7 @@ func (b *Broker) startProcess() error {
 	l.edge = server.New(server.Config{Cluster: node, CA: b.cluster.Deployment.CA, Record: noRecord, Now: b.now,
 		Random: rand.Reader,
 		Log:    slog.New(slog.NewTextHandler(b.cluster.log.of(b.Name), &slog.HandlerOptions{Level: slog.LevelError}))})
-	l.dropping.Go(func() { node.DropArchived(l.ctx, noReaders{}) })
+	l.dropping.Go(func() { node.DropArchived(l.ctx, l) })
 	b.mu.Lock()
 	b.running = l
 	b.mu.Unlock()
@@ -346,10 +359,11 @@ func (l *process) seams() cluster.Seams {
 			tune(l.broker.Name, c)
 		}
 	}}
+	s.Events = storage.Hooks{Before: l.step, AlwaysRewrite: l.broker.cluster.shape.Rewrites}
 	if l.broker.cluster.shape.CheckRaft {
 		s.NewRaft = l.newCheckedRaft
 	}
-	l.broker.cluster.shape.Breakage.apply(&s)
+	l.broker.cluster.shape.Breakage.apply(&s, l.dir)
 	return s
 }
 

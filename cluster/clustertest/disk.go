@@ -20,10 +20,11 @@ const (
 
 // diskFaults is what a disk does wrong for a while.
 type diskFaults struct {
-	slow     time.Duration // a write takes at most so much longer
-	stall    time.Duration // and always so much
-	fails    syscall.Errno // writes fail
-	injected bool          // one did
+	slow      time.Duration // a write takes at most so much longer
+	stall     time.Duration // and always so much
+	fails     syscall.Errno // writes fail
+	stepsFail bool          // steps of sealing and dropping fail, and nothing else
+	injected  bool          // one did
 }
 
 // When is on which side of a write a broker dies.
@@ -48,6 +49,9 @@ type death struct {
 func (l *process) write(at cluster.Point, do func() error) error {
 	if l.dead.Load() || l.broker.process() != l { // not yet, or no longer
 		return do()
+	}
+	if at == cluster.PointDrop {
+		defer l.watchDrop()()
 	}
 	l.waitIfHeld(at)
 	l.delay(at)
@@ -109,7 +113,9 @@ func (b *Broker) writeError(at cluster.Point) error {
 	if b.diskFaults.fails == 0 || b.diskFaults.fails != syscall.ENOSPC && at == cluster.PointVote {
 		return nil
 	}
-	b.diskFaults.injected = true
+	if b.diskFaults.fails != syscall.ENOSPC || at != cluster.PointSeal && at != cluster.PointDrop { // these only wait for room
+		b.diskFaults.injected = true
+	}
 	return b.diskFaults.fails
 }
 

@@ -54,6 +54,10 @@ const (
 	streamPeople  = 1200
 	streamHosts   = 1300
 	streamEnd     = 1400
+	streamArchive = 1500
+	streamBursts  = 1600
+	streamReports = 2000 // and the host's number
+	streamSleep   = 4000 // the same
 )
 
 func newDice(seed, stream, step uint64) *dice {
@@ -69,6 +73,10 @@ func (r *Run) injectFaults(ctx context.Context, long time.Duration) {
 	defer cancel()
 	var lanes sync.WaitGroup
 	lanes.Go(func() { r.restart(ctx) })
+	if r.options.Keep > 0 {
+		lanes.Go(func() { r.closePeriods(ctx) })
+		lanes.Go(func() { r.bursts(ctx) })
+	}
 	for lane := range 1 + newDice(r.Seed, 0, 0).Uint64N(3) {
 		lanes.Go(func() { r.injectInTurn(ctx, lane) })
 	}
@@ -90,7 +98,7 @@ func (r *Run) injectInTurn(ctx context.Context, lane uint64) {
 func (r *Run) inject(ctx context.Context, d *dice) {
 	var may []fault
 	total := 0
-	for _, f := range faults {
+	for _, f := range r.options.allFaults() {
 		if r.options.Faults == nil || slices.Contains(r.options.Faults, f.name) {
 			may, total = append(may, f), total+f.odds
 		}
@@ -168,14 +176,11 @@ func (r *Run) killAll(_ context.Context, d *dice) {
 func (r *Run) dieAtPoint(ctx context.Context, d *dice) {
 	b := r.anyBroker(d)
 	points := []cluster.Point{cluster.PointLog, cluster.PointLog, cluster.PointVote, cluster.PointEvents,
-		cluster.PointEvents, cluster.PointSnapshot, cluster.PointSeal}
+		cluster.PointEvents, cluster.PointSnapshot}
 	p := death{at: points[d.IntN(len(points))], when: []moment{before, within, after}[d.IntN(3)], skip: d.IntN(6),
 		silent: d.IntN(3) == 0}
 	if p.at == cluster.PointVote || p.at == cluster.PointSnapshot {
 		p.skip = 0
-	}
-	if p.at == cluster.PointSeal { // a bundle takes three steps; TestMigrationLosesNothing kills inside them
-		p.skip, p.when = p.skip%3, []moment{before, after}[d.IntN(2)]
 	}
 	r.note("%s is to die %s %q, %d later", b.Name, p.when, p.at, p.skip)
 	b.dieAt(p)
@@ -438,7 +443,8 @@ func (r *Run) heal() {
 		b := r.cluster.brokers[name]
 		b.setDiskFaults(diskFaults{})
 		b.mu.Lock()
-		b.death = nil
+		b.death, b.feedBackAt = nil, time.Time{}
+		clear(b.stepFaults)
 		b.mu.Unlock()
 		r.setClock(b, 0)
 	}

@@ -20,10 +20,11 @@ const (
 	ActionReturn      Action = "return"
 	ActionRevoke      Action = "revoke"
 	ActionCertificate Action = "certificate"
-	ActionRead        Action = "read"  // a person read a request
-	ActionList        Action = "list"  // a host was told a dossier when it began to listen
-	ActionHear        Action = "hear"  // a host was told an end
-	ActionStart       Action = "start" // a host let something start
+	ActionRead        Action = "read"   // a person read a request
+	ActionList        Action = "list"   // a host was told a dossier when it began to listen
+	ActionHear        Action = "hear"   // a host was told an end
+	ActionReport      Action = "report" // a host sent a batch; the model knows nothing of it
+	ActionStart       Action = "start"  // a host let something start
 )
 
 // Op is one operation of a person or host, and its answer. Call and Return are places in one order of all operations.

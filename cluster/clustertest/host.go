@@ -29,6 +29,8 @@ type host struct {
 	signer    ssh.Signer
 	dice      *dice // of whom it listens to
 	loginDice *dice // of who logs in
+	number    uint64
+	sequence  uint64 // of its last report
 
 	mu       sync.Mutex // guards the fields below
 	chain    policy.Chain
@@ -47,7 +49,7 @@ type start struct {
 func (r *Run) machine(name statement.HostName, tier string, seed uint64) *host {
 	number := uint64(len(name))<<8 + uint64(name[len(name)-1])
 	h := &host{run: r, machine: broker.Host{Name: name, Labels: map[string]string{"tier": tier}},
-		dice: newDice(seed, streamHosts, number), loginDice: newDice(seed, streamHosts+1, number)}
+		number: number, dice: newDice(seed, streamHosts, number), loginDice: newDice(seed, streamHosts+1, number)}
 	h.key, h.signer = brokertest.PrivateKey(r.world().T)
 	h.loseDisk()
 	return h
@@ -123,6 +125,13 @@ func (h *host) listen(ctx context.Context, at statement.BrokerName) {
 		}
 		h.apply(frame, opening, called, from)
 	}
+}
+
+// listenBriefly takes a stream's opening, which comes at once, and the beat that ends it.
+func (h *host) listenBriefly(ctx context.Context, at statement.BrokerName) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	h.listen(ctx, at)
 }
 
 // next waits for a frame, as long as a host does: three beats.

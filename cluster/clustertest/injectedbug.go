@@ -1,12 +1,17 @@
 package clustertest
 
 import (
+	"os"
+	"path/filepath"
+
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/fsm"
+	"pim-ssh/broker/statement"
 	"pim-ssh/cluster"
+	"pim-ssh/cluster/storage"
 )
 
 // InjectedBug is a bug added on purpose, to show that the checks report it.
@@ -19,10 +24,12 @@ const (
 	NoSync         InjectedBug = "raft.db is not synced"
 	ApplyTwice     InjectedBug = "an event is applied twice"
 	ForgetEnds     InjectedBug = "an end is forgotten"
+	ObeyRefusals   InjectedBug = "a statement about the archive counts although it is refused"
+	LoseBundles    InjectedBug = "events.db names a sealed file that is not on the disk"
 	FastHeartbeats InjectedBug = "raft answers heartbeats beside its main loop"
 )
 
-func (br InjectedBug) apply(s *cluster.Seams) {
+func (br InjectedBug) apply(s *cluster.Seams, dir string) {
 	switch br {
 	case NoVerify:
 		s.Verify = func(*raft.Raft) raft.Future { return doneFuture{} }
@@ -37,6 +44,15 @@ func (br InjectedBug) apply(s *cluster.Seams) {
 		}
 	case ForgetEnds:
 		s.Evolve = evolveWithoutEnds
+	case ObeyRefusals:
+		s.Evolve = evolveWithRefusedArchives
+	case LoseBundles:
+		s.Events.Before = func(step storage.Step) error {
+			if step == storage.StepCommit {
+				_ = os.Remove(filepath.Join(dir, storage.EventsDir, "000.gz")) // it may be gone already
+			}
+			return nil
+		}
 	case FastHeartbeats:
 		s.NewRaft = withFastHeartbeats(s.NewRaft)
 	}
@@ -53,6 +69,14 @@ func evolveWithoutEnds(state *fsm.State, e event.Event) {
 	switch e.(type) {
 	case *event.GrantReturned, *event.GrantRevoked:
 		e = &event.PolicyForked{Header: e.Head()} // of revision 0: nothing
+	}
+	fsm.Evolve(state, e)
+}
+
+// evolveWithRefusedArchives folds a refused statement about the archive as one that was taken.
+func evolveWithRefusedArchives(state *fsm.State, e event.Event) {
+	if refused, is := e.(*event.StatementRefused); is && refused.Statement == statement.KindArchive {
+		e = &event.RecordArchived{Header: e.Head(), Person: refused.Person, Proof: refused.Proof}
 	}
 	fsm.Evolve(state, e)
 }

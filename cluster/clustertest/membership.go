@@ -242,7 +242,10 @@ func (r *Run) rejoin(b *Broker) error {
 // diskFails has writes fail for good: the broker ends, never uses that disk again, and comes back with an empty one.
 func (r *Run) diskFails(_ context.Context, d *dice) {
 	b := r.anyBroker(d)
-	long := 10*time.Millisecond + d.upTo(300*time.Millisecond)
+	long, failure := 10*time.Millisecond+d.upTo(300*time.Millisecond), diskFaults{fails: syscall.EIO}
+	if r.options.Keep > 0 && d.IntN(2) == 0 {
+		long, failure = d.upTo(10*time.Second), diskFaults{stepsFail: true}
+	}
 	r.operate(func() error {
 		if !r.canLose(b) {
 			return nil
@@ -251,7 +254,7 @@ func (r *Run) diskFails(_ context.Context, d *dice) {
 		b.mu.Lock()
 		b.diskLost = true
 		b.mu.Unlock()
-		b.setDiskFaults(diskFaults{fails: syscall.EIO})
+		b.setDiskFaults(failure)
 		time.Sleep(long)
 		b.setDiskFaults(diskFaults{})
 		b.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"testing/fstest"
 	"time"
 
+	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/statement"
 	"pim-ssh/cluster/clustertest/network"
@@ -28,14 +29,18 @@ func (r *Run) restore() error {
 	}
 	r.note("all disks are lost; a copy of %d events of %d is restored", len(kept), len(r.final[0].leaves))
 	r.beginEpoch(kept)
+	from, err := r.carryoverOfBackup(newDice(r.Seed, streamEnd, 4))
+	if err != nil {
+		return err
+	}
 	r.cluster.invariants.reset()
 	time.Sleep(3 * time.Second)            // what is signed in the same second counts as signed before
 	for _, name := range r.cluster.Names { // the policy lists all of them
 		b := r.cluster.brokers[name]
 		dir := r.cluster.newDir(name)
 		config := storage.Options{Name: name, Dir: dir, Now: b.now, Log: io.Discard}
-		if err := storage.Restore(config, storage.Restored{Proof: proof, Events: func(yield func([]byte, error) bool) {
-			for _, leaf := range kept {
+		if err := storage.Restore(config, storage.Restored{Proof: proof, From: from, Events: func(yield func([]byte, error) bool) {
+			for _, leaf := range kept[from.Size():] {
 				if !yield(leaf, nil) {
 					return
 				}
@@ -51,6 +56,23 @@ func (r *Run) restore() error {
 		}
 	}
 	return r.waitForAnswers()
+}
+
+// carryoverOfBackup begins the new epoch's archive with the restored record, and draws what its backup begins with: a
+// carryover that a statement in it names, or none if brokers had not dropped yet.
+func (r *Run) carryoverOfBackup(d *dice) (*carryover.Carryover, error) {
+	if r.options.Keep <= 0 {
+		return nil, nil
+	}
+	err := r.archive.add(r.restoredFrom)
+	closings := r.archive.closingsIn(r.restoredFrom)
+	if err != nil || len(closings) == 0 || d.IntN(5) == 0 {
+		return nil, err
+	}
+	from := closings[d.IntN(len(closings))].period
+	r.note("the copy begins with the carryover of %d events", from.Size())
+	r.cluster.count(reachedRestore)
+	return from, nil
 }
 
 // waitForAnswers waits until every broker does.

@@ -192,7 +192,7 @@ func (l *EventLog) Drop(c *carryover.Carryover) error {
 		}
 	})
 	if err == nil {
-		err = l.removeLeftovers()
+		err = l.step(StepRemoveCarryover, l.removeLeftovers)
 	}
 	for isDone := false; err == nil && !isDone; {
 		isDone, err = l.removeArchived()

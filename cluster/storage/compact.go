@@ -59,8 +59,8 @@ func (l *EventLog) compactStep() error {
 	case from == l.tail:
 		l.isCompact.Store(true)
 		return nil
-	case l.tail-from <= pruneMax:
-		return l.prune()
+	case l.tail-from <= pruneMax && !l.Hooks.AlwaysRewrite:
+		return l.step(StepPrune, l.prune)
 	}
 	return l.rewrite()
 }
@@ -69,7 +69,8 @@ func (l *EventLog) compactStep() error {
 func (l *EventLog) commit(write func(*bbolt.Tx) error, change func()) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := guarded(func() error { return l.db.Update(write) }); err != nil {
+	update := func() error { return l.db.Update(write) }
+	if err := l.step(StepCommit, func() error { return guarded(update) }); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -123,12 +124,13 @@ func (l *EventLog) removeArchived() (isDone bool, err error) {
 	}
 	end = min(end, from+removeMax)
 	for n := from; n < end; n++ {
-		if err := atomicfile.RemoveNoSync(l.bundlePath(n)); err != nil {
+		if err := l.step(StepRemoveBundle, func() error { return atomicfile.RemoveNoSync(l.bundlePath(n)) }); err != nil {
 			return false, err
 		}
 	}
 	_ = os.Remove(filepath.Dir(l.bundlePath(from))) // stays while it holds another
-	return false, l.update(func(tx *bbolt.Tx) error { return deleteBefore(tx.Bucket(bucketBundles), end) })
+	forget := func(tx *bbolt.Tx) error { return deleteBefore(tx.Bucket(bucketBundles), end) }
+	return false, l.step(StepForget, func() error { return l.update(forget) })
 }
 
 // removeLeftovers removes unfinished files, and the carryovers that are not in force.
@@ -171,7 +173,7 @@ func (l *EventLog) replaceDatabase(dir *os.File) error {
 	path := filepath.Join(l.dir, rewrittenFile)
 	db, err := l.copyTo(path)
 	if err == nil {
-		if err = os.Rename(path, filepath.Join(l.dir, EventsFile)); err != nil {
+		if err = l.step(StepReplace, func() error { return os.Rename(path, filepath.Join(l.dir, EventsFile)) }); err != nil {
 			_ = db.Close()
 		}
 	}

@@ -38,6 +38,8 @@ const readPiece = 64
 // Each event is chained to those before it, and no event is read that its chain does not hold: a start does not check
 // the whole log, so a byte that was altered long ago is an error on the day that somebody asks for what it harmed.
 type EventLog struct {
+	Hooks Hooks
+
 	dir        string
 	size       atomic.Uint64
 	compresses atomic.Bool // Compact was called

@@ -58,7 +58,7 @@ func (l *EventLog) writeSealed(path string, parts ...[]byte) error {
 		err = writeReadOnly(unfinished, parts)
 	}
 	if err == nil {
-		err = os.Rename(unfinished, path)
+		err = l.step(StepRename, func() error { return os.Rename(unfinished, path) })
 	}
 	for dir := path; err == nil && dir != filepath.Clean(l.dir); { // a killed process may have made any of them
 		dir = filepath.Dir(dir)

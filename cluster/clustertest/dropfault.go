@@ -1,0 +1,173 @@
+package clustertest
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"syscall"
+	"time"
+
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/clustertest/network"
+	"pim-ssh/cluster/storage"
+)
+
+// dropFaults join the others in a run with an archive.
+var dropFaults = []fault{
+	{"die at a step", 18, (*Run).dieAtStep},
+	{"disk full at a step", 10, (*Run).diskFullAtStep},
+	{"feed down", 5, (*Run).feedDown},
+	{"away for a drop", 10, (*Run).awayForDrop},
+}
+
+// The steps of sealing and dropping.
+var (
+	writingSteps = []storage.Step{storage.StepRename, storage.StepCommit, storage.StepPrune, storage.StepReplace,
+		storage.StepForget}
+	allSteps = append([]storage.Step{storage.StepRemoveCarryover, storage.StepRemoveBundle}, writingSteps...)
+)
+
+// stepFault is what a broker meets at a step. It waits for that step, across restarts too, and strikes once.
+type stepFault string
+
+// The closed set.
+const (
+	stepDeath stepFault = "death"
+	stepFull  stepFault = "full disk"
+)
+
+func (f stepFault) before(step storage.Step) string { return string(f) + " before " + string(step) }
+
+func (r *Run) dieAtStep(_ context.Context, d *dice) { r.planStepFault(d, stepDeath, allSteps) }
+
+func (r *Run) diskFullAtStep(_ context.Context, d *dice) { r.planStepFault(d, stepFull, writingSteps) }
+
+// planStepFault plans a fault for one broker or for all, who take their steps at about the same time.
+func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
+	step, names := among[d.IntN(len(among))], []statement.BrokerName{r.anyBroker(d).Name}
+	if d.IntN(3) == 0 {
+		names = r.cluster.Names
+	}
+	r.note("%v are to meet: %s", names, f.before(step))
+	for _, name := range names {
+		b := r.cluster.brokers[name]
+		b.mu.Lock()
+		b.stepFaults[step] = f
+		b.mu.Unlock()
+	}
+}
+
+// step is called before a step, while the event log holds locks. So it lets no time pass.
+func (l *process) step(step storage.Step) error {
+	b := l.broker
+	if l.dead.Load() || b.process() != l {
+		return nil
+	}
+	b.mu.Lock()
+	f, fails := b.stepFaults[step], b.diskFaults.stepsFail
+	delete(b.stepFaults, step)
+	b.diskFaults.injected = b.diskFaults.injected || fails
+	b.mu.Unlock()
+	if fails {
+		b.cluster.count(reachedFailure)
+		return &fs.PathError{Op: "write", Path: string(step), Err: syscall.EIO}
+	}
+	if f == "" {
+		return nil
+	}
+	b.cluster.log.note("%s meets: %s", b.Name, f.before(step))
+	b.cluster.count(f.before(step))
+	if f == stepFull {
+		return &fs.PathError{Op: "write", Path: string(step), Err: syscall.ENOSPC}
+	}
+	l.kill(false, nil)
+	return nil
+}
+
+// feedDown keeps a broker from dropping for a while, so that brokers hold different parts of the record.
+func (r *Run) feedDown(_ context.Context, d *dice) {
+	b, long := r.anyBroker(d), d.upTo(20*time.Second)
+	r.note("%s: a feed is down for %s", b.Name, long)
+	r.cluster.StopFeed(b.Name, long)
+}
+
+// StopFeed has a broker need all its events for a while.
+func (c *Cluster) StopFeed(name statement.BrokerName, long time.Duration) {
+	b := c.brokers[name]
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.feedBackAt = time.Now().Add(long)
+}
+
+// Needs needs all events while a feed is down.
+func (l *process) Needs(uint64) error {
+	l.broker.mu.Lock()
+	defer l.broker.mu.Unlock()
+	if time.Now().Before(l.broker.feedBackAt) {
+		return errors.New("a feed is down")
+	}
+	return nil
+}
+
+// Release stores nothing: the process has no record and no history.
+func (l *process) Release(context.Context, uint64) error { return nil }
+
+// Bytes is 0.
+func (l *process) Bytes() int64 { return 0 }
+
+// awayForDrop cuts a broker off until another has dropped events that it has never seen.
+func (r *Run) awayForDrop(ctx context.Context, d *dice) {
+	b := r.anyBroker(d)
+	has := r.cluster.index(b)
+	r.note("%s is away until event %d is dropped", b.Name, has)
+	if d.IntN(2) == 0 {
+		b.Kill(false)
+	}
+	out, in := r.linksOf(b.Name)
+	ways := slices.Concat(out, in)
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	for r.cluster.whoDropped(has) == "" && ctx.Err() == nil {
+		r.setLinks(network.LinkState{Cut: true}, ways...) // again, because other faults heal links
+		_ = network.Sleep(ctx, 200*time.Millisecond)
+	}
+	r.note("%s is back", b.Name)
+	r.setLinks(network.LinkState{}, ways...)
+}
+
+// whoDropped returns a broker that runs and has dropped an event, or "".
+func (c *Cluster) whoDropped(index uint64) statement.BrokerName {
+	for _, name := range c.Names {
+		if node := c.Node(name); node != nil && node.First() > index {
+			return name
+		}
+	}
+	return ""
+}
+
+// oversleep has a copy of a host stop listening until the next event that it needs is dropped, and then resume. It
+// repeats that until ctx ends.
+func (r *Run) oversleep(ctx context.Context, like *host) {
+	for step := r.number << 20; ; step++ {
+		d := newDice(r.Seed, streamSleep+like.number, step)
+		if network.Sleep(ctx, d.upTo(10*time.Second)) != nil {
+			return
+		}
+		h := r.freshCopy(ctx, like, r.anyBroker(d).Name)
+		for slept := h.after; slept != nil && h.after == slept; {
+			if network.Sleep(ctx, 500*time.Millisecond) != nil {
+				return
+			}
+			if at := r.cluster.whoDropped(*slept + 1); at != "" {
+				h.listenBriefly(ctx, at)
+			}
+			if h.after != slept {
+				r.cluster.count(reachedResume)
+				r.mu.Lock()
+				r.resumed = append(r.resumed, resumedHost{h, r.cluster.Now()})
+				r.mu.Unlock()
+			}
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/policy"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/clustertest/network"
+)
+
+// archive is the operator's copy of one epoch's record, and the periods into which it can be cut. Its carryovers come
+// from one pass over all events, while a broker builds each from the one before.
+type archive struct {
+	leaves  [][]byte
+	builder *carryover.Builder
+	periods []*carryover.Carryover // the shortest first
+	filed   uint64                 // the size in the last true statement that brokers took
+}
+
+// add takes the next events.
+func (a *archive) add(leaves [][]byte) (err error) {
+	if a.builder == nil {
+		a.builder, err = carryover.NewBuilder(nil)
+	}
+	a.leaves = append(a.leaves, leaves...)
+	for err == nil && a.builder.Size()+statement.ArchiveStep < uint64(len(a.leaves)) {
+		err = a.addBundle()
+	}
+	return err
+}
+
+func (a *archive) addBundle() error {
+	for _, leaf := range a.leaves[a.builder.Size():][:statement.ArchiveStep] {
+		if err := a.builder.Add(leaf); err != nil {
+			return err
+		}
+	}
+	next, err := event.Decode(a.leaves[a.builder.Size()])
+	switch next.(type) {
+	case *event.StatementRefused, *event.HostReported, *event.RequestFiled, *event.DecisionFiled: // each begins a command
+		var c *carryover.Carryover
+		c, err = a.builder.Carryover()
+		a.periods = append(a.periods, c)
+	}
+	return err
+}
+
+// namedBy returns the period of which a statement is true, or nil.
+func (a *archive) namedBy(proof statement.Proof) *carryover.Carryover {
+	var body statement.Archive
+	if statement.DecodeStrict(proof.Payload, &body) != nil || body.Person != operator {
+		return nil
+	}
+	if at := slices.IndexFunc(a.periods, func(c *carryover.Carryover) bool { return c.IsNamedBy(body) }); at >= 0 {
+		return a.periods[at]
+	}
+	return nil
+}
+
+// closing is a true statement about a period, as the record has it.
+type closing struct {
+	period *carryover.Carryover
+	at     statement.Time
+}
+
+// closingsIn returns the true statements among events.
+func (a *archive) closingsIn(leaves [][]byte) (found []closing) {
+	for _, leaf := range leaves {
+		if !event.MayBeKind(leaf, "RecordArchived") {
+			continue
+		}
+		e, _ := event.Decode(leaf) // Failures reports one that does not decode
+		if archived, is := e.(*event.RecordArchived); is && a.namedBy(archived.Proof) != nil {
+			found = append(found, closing{a.namedBy(archived.Proof), archived.At})
+		}
+	}
+	return found
+}
+
+// beginArchiving has the stewards name an archive, and fills about one bundle.
+func (r *Run) beginArchiving(ctx context.Context) error {
+	proof := r.world().SignPolicy(r.world().NextPolicy(func(doc *policy.Document) {
+		brokertest.WithArchive(doc)
+		doc.Archive.Keep = r.options.Keep
+	}), operator)
+	if err := r.submitUntilTaken(ctx, proof); err != nil {
+		return fmt.Errorf("the policy with an archive: %w", err)
+	}
+	r.world().AdoptPolicy(proof)
+	r.burst(ctx, 192+newDice(r.Seed, streamBursts, 0).IntN(256))
+	return nil
+}
+
+// closePeriods is the operator, who copies the record and makes statements about it until ctx ends.
+func (r *Run) closePeriods(ctx context.Context) {
+	for step := r.number << 20; ; step++ {
+		d := newDice(r.Seed, streamArchive, step)
+		if network.Sleep(ctx, d.upTo(4*time.Second)) != nil {
+			return
+		}
+		if l := r.anyBroker(d).process(); l != nil {
+			leaves, _, _ := l.node.Events(uint64(len(r.archive.leaves)), 1<<20) // none from a broker that is stopping
+			if err := r.archive.add(leaves); err != nil {
+				r.cluster.fail("the events of %s cannot be archived: %v", l.broker.Name, err)
+				return
+			}
+		}
+		if periods := r.archive.periods; len(periods) > 0 {
+			r.closePeriod(ctx, d, periods[max(0, len(periods)-1-d.IntN(4)/3)])
+		}
+	}
+}
+
+// lies make a statement about a period false. The rules can see none of them but the last.
+var lies = []func(*statement.Archive){
+	func(a *statement.Archive) { a.Carryover[0] ^= 1 },
+	func(a *statement.Archive) { a.Root[0] ^= 1 },
+	func(a *statement.Archive) { a.Until -= 3600 },
+	func(a *statement.Archive) { a.Size += statement.ArchiveStep },
+	func(a *statement.Archive) { a.Person = "frank" },
+}
+
+// closePeriod files a statement, which may be false, or too early.
+func (r *Run) closePeriod(ctx context.Context, d *dice, period *carryover.Carryover) {
+	body := period.Statement((&client{run: r, person: operator}).head(statement.KindArchive))
+	isTrue := d.IntN(4) > 0
+	if !isTrue {
+		lies[d.IntN(len(lies))](&body)
+	} else if period.Size() <= r.archive.filed {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	defer cancel()
+	err := r.submitUntilTaken(ctx, r.world().Sign(body, body.Person))
+	r.note("archive %d events, true %t: %v", body.Size, isTrue, err)
+	switch {
+	case err == nil && isTrue:
+		r.archive.filed = body.Size
+	case err == nil:
+		r.cluster.count(reachedLie)
+	}
+}

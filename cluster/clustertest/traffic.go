@@ -1,0 +1,82 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"pim-ssh/broker"
+	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/clustertest/network"
+)
+
+// What fills bundles in a run with an archive. None of it concerns the model.
+
+// bursts makes many events now and then, until ctx ends.
+func (r *Run) bursts(ctx context.Context) {
+	for step := r.number<<20 + 1; ; step++ {
+		d := newDice(r.Seed, streamBursts, step)
+		if network.Sleep(ctx, d.upTo(6*time.Second)) != nil {
+			return
+		}
+		r.burst(ctx, d.IntN(80))
+	}
+}
+
+// burst has requests refused. They come at once and so share their writes, which makes them the cheapest events.
+func (r *Run) burst(ctx context.Context, events int) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	frank := &client{run: r, person: "frank"}
+	var asking sync.WaitGroup
+	for range events {
+		body := statement.Request{Head: frank.head(statement.KindRequest), Role: "root", Hosts: []statement.HostName{"ghost"},
+			Reason: "chaos", Duration: 60, Keys: []statement.Key{frank.key(r.world().Keys[frank.person])}}
+		body.Expires = body.Created + 60
+		proof := r.world().Sign(body, frank.person)
+		asking.Go(func() { _ = r.propose(ctx, proof) })
+	}
+	asking.Wait()
+}
+
+// reports sends batches until ctx ends, and notes those that were answered.
+func (h *host) reports(ctx context.Context) {
+	r := h.run
+	for {
+		h.sequence++
+		d := newDice(r.Seed, streamReports+h.number, h.sequence)
+		if network.Sleep(ctx, d.upTo(10*time.Second)) != nil {
+			return
+		}
+		// The second size is compressed in raft's log, and the third in events.db too.
+		proof := h.batch([]int{2, 2, 6, 20}[d.IntN(4)])
+		heard, err := (&client{run: r, dice: d}).once(ctx, r.anyBroker(d).Name, proof)
+		if err == nil && heard.kind == "" {
+			r.mu.Lock()
+			r.reported = append(r.reported, &Op{Who: string(h.machine.Name), Action: ActionReport, Proof: proof.Hash(),
+				Answer: heard})
+			r.mu.Unlock()
+		}
+	}
+}
+
+// batch returns reports of so many commands, of a kilobyte each.
+func (h *host) batch(commands int) statement.Proof {
+	one := statement.Report{Head: (&client{run: h.run}).head(statement.KindReport), Sequence: h.sequence,
+		What: statement.CommandRan, Grant: string(broker.StemOf(statement.HashOf(nil)).Grant()), Service: "sudo",
+		Account: "alice", At: h.run.cluster.Now()}
+	one.Host = h.machine.Name
+	var all []statement.Report
+	for n := range commands {
+		one.Command = fmt.Sprint("/bin/echo ", strings.Repeat("chaos ", 150), n)
+		all = append(all, one)
+	}
+	proof, err := statement.Sign(brokertest.Batch(all...), h.signer)
+	if err != nil {
+		panic(err)
+	}
+	return proof
+}

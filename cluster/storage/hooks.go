@@ -1,0 +1,33 @@
+package storage
+
+// Hooks are where test support changes an event log, before anything else uses it. The zero value is production.
+type Hooks struct {
+	// Before is called before a step, with the log's locks held. If it returns an error, the step fails with that.
+	Before func(Step) error
+	// AlwaysRewrite has Compact write events.db anew however little there is to prune.
+	AlwaysRewrite bool
+}
+
+// Step is one of the changes to the disk that Compact and Drop make in turn.
+type Step string
+
+// The closed set.
+const (
+	StepRename          Step = "naming a file"              // a bundle or a carryover that is written
+	StepCommit          Step = "recording a file"           // in events.db
+	StepPrune           Step = "pruning"                    // events.db in place
+	StepReplace         Step = "replacing events.db"        // by the one that was written anew
+	StepRemoveCarryover Step = "removing the old carryover" // if there is one
+	StepRemoveBundle    Step = "removing a bundle"
+	StepForget          Step = "forgetting bundles" // whose files are removed
+)
+
+// step takes a step.
+func (l *EventLog) step(step Step, do func() error) error {
+	if l.Hooks.Before != nil {
+		if err := l.Hooks.Before(step); err != nil {
+			return err
+		}
+	}
+	return do()
+}
