@@ -92,6 +92,9 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 		return err
 	}
 	first := d.First()
+	// A broker that stored another's carryover may have got the rest from raft's log, and not from that snapshot.
+	// Nobody could start from its carryover and its own, older snapshot.
+	needsSnapshot := first > 0 && len(due) > 0 && d.machine.snapshotted.Load() <= due[len(due)-1].Index
 	due = slices.DeleteFunc(due, func(a fsm.Archived) bool { return a.Body().Size <= first })
 	slices.SortStableFunc(due, func(a, b fsm.Archived) int { return cmp.Compare(a.Body().Size, b.Body().Size) })
 	for _, a := range slices.Backward(due) {
@@ -108,6 +111,9 @@ func (d *dropper) dropDue(ctx context.Context) (left error) {
 	}
 	d.built = nil
 	d.setAside(spare)
+	if needsSnapshot {
+		left = errors.Join(left, d.snapshotBehind(ctx, first))
+	}
 	return left
 }
 
@@ -155,7 +161,7 @@ func (d *dropper) drop(ctx context.Context, a fsm.Archived) (err error) {
 		return err
 	}
 	if err := d.snapshotBehind(ctx, body.Size); err != nil {
-		return fmt.Errorf("cannot make a snapshot: %w", err)
+		return err
 	}
 	if err := d.readers.Release(ctx, body.Size); err != nil {
 		return err
@@ -180,6 +186,8 @@ func (n *Node) snapshotBehind(ctx context.Context, size uint64) error {
 	err := await(ctx, n.raft.Snapshot())
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the state came from one
 		err = nil
+	} else if err != nil {
+		err = fmt.Errorf("cannot make a snapshot: %w", err)
 	}
 	return errors.Join(err, n.raft.ReloadConfig(usual))
 }
@@ -211,7 +219,7 @@ func (n *Node) buildCarryover(ctx context.Context, size uint64) (*carryover.Carr
 // drop replaces the events before a carryover's end by it.
 func (m *machine) drop(c *carryover.Carryover) error {
 	err := m.disk.Do(storage.EventsDir, func() error {
-		return m.seams.write(PointEvents, func() error { return m.log.Drop(c) })
+		return m.seams.write(PointDrop, func() error { return m.log.Drop(c) })
 	})
 	if errors.Is(err, storage.ErrDamaged) {
 		m.fail(err)

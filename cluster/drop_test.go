@@ -147,3 +147,47 @@ func TestACarryoverOutlastsItsStatementInTheState(t *testing.T) {
 		checkSameLogs(t, r, c)
 	})
 }
+
+// A broker stores a carryover, but gets the rest from raft's log and not from the snapshot. Its own newest snapshot is
+// then older than its carryover, and nobody could start from the two.
+func TestALeaderThatNeverInstalledTheSnapshotAdmitsNewBrokers(t *testing.T) {
+	var altered, silent atomic.Bool
+	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return carrying{honest, &altered, &silent} }}
+	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
+		lead := func(name statement.BrokerName) {
+			r.WaitFor(string(name)+" leads", func() bool {
+				return r.Leader() == name || r.Node(r.Leader()).TransferTo(name) == nil && r.Leader() == name
+			})
+		}
+		fileSome := func() { // so that the first events that it asks for reach into those that brokers are silent about
+			for range 8 {
+				r.FileAnywhere()
+			}
+		}
+		r.ListInPolicy("b4")
+		fileSome()
+		r.CheckAgreement()
+		away, keeper := r.Followers()[0], r.Followers()[1]
+		forget(r)
+		r.Stop(away, keeper)
+		r.Start(keeper) // with the usual length of raft's log
+		r.StopFeed(keeper, time.Hour)
+		lead(slices.DeleteFunc(r.Members(), func(name statement.BrokerName) bool { return name == away || name == keeper })[0])
+		c := r.ClosePeriod()
+		fileSome()
+		r.Decide(r.Deployment.Archive(c, nil))
+		r.WaitFor("the leader drops", func() bool { return r.Node(r.Leader()).First() == c.Size() })
+		silent.Store(true)
+		r.Start(away)
+		r.WaitFor("the carryover is stored", func() bool {
+			return r.Logged(away, "starting from another broker's carryover") && r.Node(away).First() == c.Size()
+		})
+		lead(keeper)
+		r.CheckAgreement()
+		silent.Store(false)
+		lead(away)
+		r.StopFeed(keeper, 0)
+		r.ChangeMember(statement.AddBroker, "b4", r.Join("b4"), true)
+		checkSameLogs(t, r, c)
+	})
+}

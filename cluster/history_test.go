@@ -115,7 +115,7 @@ func snapshotOf(dir string, state *fsm.State, index uint64) error {
 	if err != nil {
 		return err
 	}
-	return encodedState{data, &storage.FailStop{}, Seams{}}.Persist(sink)
+	return encodedState{of: &machine{disk: &storage.FailStop{}}, data: data}.Persist(sink)
 }
 
 func opened(t testing.TB, config Config) *Node {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -28,6 +29,8 @@ type machine struct {
 	now   func() statement.Time
 	said  *slog.Logger
 	seams Seams
+
+	snapshotted atomic.Uint64 // how many events the state has in the snapshot that was last stored or read
 
 	appending       sync.Mutex // events.db has one writer at a time
 	folded, awaited signal     // for storeEvents: there are events; somebody waits for them
@@ -204,7 +207,7 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 	data, err := fsm.EncodeState(m.state)
-	return encodedState{data, m.disk, m.seams}, err
+	return encodedState{m, data, m.state.Index()}, err
 }
 
 // Restore replaces the state by a stored one. The event log must reach as far.
@@ -227,15 +230,16 @@ func (m *machine) Restore(stored io.ReadCloser) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state, m.stored = state, state.Index()
+	m.snapshotted.Store(state.Index())
 	m.notifyGrown()
 	return nil
 }
 
 // encodedState is an encoded state on its way into a snapshot.
 type encodedState struct {
-	data  []byte
-	disk  *storage.FailStop
-	seams Seams
+	of     *machine
+	data   []byte
+	events uint64
 }
 
 // Persist writes the state.
@@ -243,14 +247,18 @@ func (f encodedState) Persist(sink raft.SnapshotSink) error {
 	if into, is := sink.(*incomingSink); is {
 		into.own = true
 	}
-	return f.disk.Do(storage.SnapshotsDir, func() error {
-		return f.seams.write(PointSnapshot, func() error {
+	err := f.of.disk.Do(storage.SnapshotsDir, func() error {
+		return f.of.seams.write(PointSnapshot, func() error {
 			if _, err := sink.Write(f.data); err != nil {
 				return errors.Join(err, sink.Cancel())
 			}
 			return sink.Close()
 		})
 	})
+	if err == nil {
+		f.of.snapshotted.Store(f.events)
+	}
+	return err
 }
 
 // Release has nothing to release.
