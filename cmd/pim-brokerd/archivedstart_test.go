@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/crypto/ssh"
 
 	"pim-ssh/broker/api"
 	"pim-ssh/broker/audit"
@@ -87,9 +88,17 @@ func (r *testCluster) age(dir string, archived uint64) (c *carryover.Carryover) 
 		r.must(err)
 		fsm.Evolve(state, e)
 	}
+	signer, err := ssh.NewSignerFromSigner(r.host)
+	r.must(err)
 	for state.Index() < archived+notArchived {
-		e := &event.HostReported{Host: "web1", Proof: brokertest.Unsigned(statement.Report{What: statement.SessionRefused,
-			Head: statement.Head{Kind: statement.KindReport, Host: "web1"}, Sequence: state.Index(), At: state.Now()})}
+		report := statement.Report{What: statement.SessionRefused, Head: r.deployment.Head(statement.KindReport, ""),
+			Sequence: state.Index(), At: state.Now(), Service: "pim-hostd", Account: "deploy", Why: "no grant"}
+		report.Host = "web1"
+		e := &event.HostReported{Host: "web1", Proof: brokertest.Unsigned(report)}
+		if state.Index() >= archived { // a backup verifies it
+			e.Proof, err = statement.Sign(report, signer)
+			r.must(err)
+		}
 		event.Stamp(e, state.Index(), state.Now())
 		fsm.Evolve(state, e)
 		leaf, err := event.Encode(e)
