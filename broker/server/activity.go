@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"slices"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -27,9 +28,43 @@ func (s *Server) activity(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, err
 	}
 	first := s.cluster.First()
-	page, err := s.readActivity(id, max(after+1, first)-1, knownRules(r))
 	known, _ := s.history.Request(id.Stem().Request())
+	if knownRules(r) < 6 {
+		return s.activityBeforeRules6(id, after, first, known.Index < first)
+	}
+	page, err := s.readActivity(id, max(after+1, first)-1)
 	page.Archived = known.Index < first
+	return page, err
+}
+
+// What "after" tells a broker of the earlier pages of a caller who knows only rules before 6.
+const (
+	afterOmission = 1 << 52   // added to the index: they left out sessions or sudo runs
+	afterLastPage = 1<<53 - 1 // and there are no more
+)
+
+// activityBeforeRules6 leaves out anchors, batches and sums, which the caller could not read. If sessions or runs are
+// missing for that reason or are archived, one more page follows the last, and is refused: such a client then shows what
+// it has, and warns with the refusal's sentence.
+func (s *Server) activityBeforeRules6(id broker.GrantID, after, first uint64, isArchived bool) (api.Activity, error) {
+	if after == afterLastPage {
+		return api.Activity{}, broker.Refusef(broker.Invalid, "",
+			"some are in batches or in the archive, which this version cannot read: update pim-ssh")
+	}
+	page, err := s.readActivity(id, max(after&^afterOmission+1, first)-1)
+	isPartial := isArchived || after&afterOmission != 0
+	page.Reports = slices.DeleteFunc(page.Reports, func(p statement.Proof) bool {
+		r := summary.Body[statement.Report](p)
+		isOmitted := r.What == statement.ReportsSummed || r.What == statement.ReportsBatched && r.MayBeSummed()
+		isPartial = isPartial || isOmitted
+		return isOmitted || r.What == statement.ReportsBatched || r.What == statement.SessionRecorded
+	})
+	switch {
+	case isPartial && page.After == 0:
+		page.After = afterLastPage
+	case isPartial:
+		page.After |= afterOmission
+	}
 	return page, err
 }
 
@@ -41,8 +76,7 @@ func (a personRead) checkSeesActivity(id broker.GrantID) error {
 	return broker.Refusef(broker.Missing, "pim-ssh status", "there is no grant %.30s", id)
 }
 
-// readActivity leaves out anchors, batches and sums for a caller who knows only rules before 6, and could not read them.
-func (s *Server) readActivity(id broker.GrantID, after uint64, rules int) (api.Activity, error) {
+func (s *Server) readActivity(id broker.GrantID, after uint64) (api.Activity, error) {
 	var page api.Activity
 	size := 0
 	for read, index := range s.history.ReportsOf(id.Stem().Request(), after, reportsPerPage+1) {
@@ -56,14 +90,8 @@ func (s *Server) readActivity(id broker.GrantID, after uint64, rules int) (api.A
 		}
 		after = index
 		if e, is := e.(*event.HostReported); is && s.history.CountsFor(e, id.Stem().Request()) {
-			if size += len(e.Proof.Payload); rules >= 6 || isBeforeRules6(summary.Body[statement.Report](e.Proof).What) {
-				page.Reports = append(page.Reports, e.Proof)
-			}
+			page.Reports, size = append(page.Reports, e.Proof), size+len(e.Proof.Payload)
 		}
 	}
 	return page, nil
-}
-
-func isBeforeRules6(what statement.ReportWhat) bool {
-	return what != statement.SessionRecorded && what != statement.ReportsBatched && what != statement.ReportsSummed
 }

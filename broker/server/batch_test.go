@@ -37,14 +37,47 @@ func TestActivityHasBatchesInPagesOfBoundedSize(t *testing.T) {
 	if s.must(err); first.After == 0 || second.After != 0 || len(first.Reports)+len(second.Reports) != batches {
 		t.Errorf("%d batches until %d, then %d until %d", len(first.Reports), first.After, len(second.Reports), second.After)
 	}
+}
 
-	request := httptest.NewRequest(http.MethodGet, "/v1/activity/"+string(grant), nil)
-	request.Header, err = s.reader("alice").Sign(request.Method, request.RequestURI)
-	s.must(err)
-	request.Header.Set(api.HeaderRules, "5")
-	answer := httptest.NewRecorder()
-	if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK || strings.Contains(answer.Body.String(), "payload") {
-		t.Errorf("a client of 0.2.0: %d %.200s", answer.Code, answer.Body)
+// activityOf020 reads all pages as 0.2.0 does, which shows the reports and warns with the refusal.
+func (s *testBroker) activityOf020(grant broker.GrantID) (reports []statement.Proof, refusal string) {
+	for after := uint64(0); ; {
+		request := httptest.NewRequest(http.MethodGet, fmt.Sprintf("/v1/activity/%s?after=%d", grant, after), nil)
+		header, err := s.reader("alice").Sign(request.Method, request.RequestURI)
+		s.must(err)
+		request.Header = header
+		request.Header.Set(api.HeaderRules, "5")
+		answer := httptest.NewRecorder()
+		if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK {
+			return reports, answer.Body.String()
+		}
+		var page struct {
+			Reports []statement.Proof `json:"reports"`
+			After   uint64            `json:"after,omitzero"`
+		}
+		s.must(statement.DecodeStrict(answer.Body.Bytes(), &page))
+		if reports = append(reports, page.Reports...); page.After <= after {
+			return reports, ""
+		}
+		after = page.After
+	}
+}
+
+func TestAnOlderClientGetsAllThatItCanReadAndLearnsOfTheRest(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	grant := s.grant("alice", "db-admin", "db1", brokertest.Key(t), "bob")
+	run := statement.Report{What: statement.CommandRan, Grant: string(grant), Service: "sudo", Account: "postgres",
+		At: brokertest.Now(), Command: "/usr/bin/id"}
+	s.submitReport("db1", run)
+	if reports, refusal := s.activityOf020(grant); len(reports) != 1 || refusal != "" {
+		t.Errorf("without a batch: %d reports, %s", len(reports), refusal)
+	}
+	for range 17 { // they fill the first page
+		s.submitRuns("db1", grant, 0, 30, strings.Repeat("x", 2000))
+	}
+	s.submitReport("db1", run)
+	if reports, refusal := s.activityOf020(grant); len(reports) != 2 || !strings.Contains(refusal, "update pim-ssh") {
+		t.Errorf("with batches: %d reports, %q", len(reports), refusal)
 	}
 }
 

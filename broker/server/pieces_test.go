@@ -6,12 +6,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -148,13 +145,8 @@ func TestActivityHasAnchorsOnlyForClientsThatKnowThem(t *testing.T) {
 	if err != nil || len(page.Reports) != 1 || !bytes.Contains(page.Reports[0].Payload, []byte(`"anchor"`)) {
 		t.Errorf("today's client: %+v, %v", page, err)
 	}
-	request := httptest.NewRequest(http.MethodGet, "/v1/activity/"+string(grant), nil)
-	request.Header, err = s.reader("alice").Sign(request.Method, request.RequestURI)
-	s.must(err)
-	request.Header.Set(api.HeaderRules, "5")
-	answer := httptest.NewRecorder()
-	if s.server.ServeHTTP(answer, request); answer.Code != http.StatusOK || strings.Contains(answer.Body.String(), "payload") {
-		t.Errorf("a client of 0.2.0: %d %s", answer.Code, answer.Body)
+	if reports, refusal := s.activityOf020(grant); len(reports) > 0 || refusal != "" {
+		t.Errorf("a client of 0.2.0: %d reports, %s", len(reports), refusal)
 	}
 }
 
