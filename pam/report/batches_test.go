@@ -67,6 +67,23 @@ func TestRunsOfAGrantShareAFileAndPrecedeItsEnd(t *testing.T) {
 	}
 }
 
+func TestAnUrgentReportPassesBatchesUnlessItIsAnEnd(t *testing.T) {
+	for what, want := range map[statement.ReportWhat]int{statement.LogRefused: 2, statement.GrantEnded: 6} {
+		h := newBatchingHost(t, brokertest.New(t, nil))
+		for range 3 {
+			h.queueRuns(someGrant, 2, "/usr/bin/id")
+			h.Flush()
+		}
+		h.add(what, 1)
+		h.send(1, true)
+		h.restart()
+		h.send(100, false)
+		if got := h.sessions(); slices.Index(got, "s-0007") != want || len(got) != 7 || h.missed != 0 || h.count != 0 {
+			t.Errorf("%s: sent %q, %d missing, %d left", what, got, h.missed, h.count)
+		}
+	}
+}
+
 func TestBatchesKeepTheOrderThatReadersRelyOn(t *testing.T) {
 	h := newBatchingHost(t, brokertest.New(t, nil))
 	report := func(what statement.ReportWhat, grant, session string, at statement.Time) statement.Report {
@@ -177,7 +194,7 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 				rapid.SampledFrom([]int{0, 1, 2, leastOvertaken + 2}).Draw(r, "runs"), "/usr/bin/id")
 			h.Flush()
 			if rapid.Bool().Draw(r, "end") {
-				h.add(statement.GrantEnded, 1)
+				h.add(rapid.SampledFrom([]statement.ReportWhat{statement.GrantEnded, statement.LogRefused}).Draw(r, "what"), 1)
 				ends++
 			}
 			h.refuse = rapid.SampledFrom([]func(statement.Report) error{nil, refuseBatches, refuseOverBudget}).Draw(r, "brokers")

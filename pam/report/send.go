@@ -34,6 +34,7 @@ import (
 // Marks in the name of a report's file, between its number and ".json".
 const (
 	markUrgent      = "-urgent"
+	markEnd         = "-end"        // of a grant or an entry
 	markKept        = "-kept"       // never dropped to make room
 	markBatch       = "-batch"      // with the number of its places
 	markPart        = "-part"       // with the number of the batch that it was split from
@@ -59,6 +60,9 @@ func fileOf(report statement.Report) file {
 	name := fmt.Sprintf("%016d", report.Sequence)
 	if isUrgent(report.What) {
 		name += markUrgent
+	}
+	if report.What == statement.GrantEnded || report.What == statement.HostLeft {
+		name += markEnd
 	}
 	for _, r := range report.Each() {
 		if isKept(r.What) {
@@ -133,7 +137,8 @@ func (o *outbox) list() (listing, error) {
 }
 
 // leastOvertaken is how many files must wait before an urgent one for it to overtake them. Fewer take about a second,
-// and so the record of an ordinary day is in the order in which things happened.
+// and so the record of an ordinary day is in the order in which things happened. One batch is enough, because brokers
+// may keep each waiting for seconds; but not for an end, which readers take to show that all before it has come.
 const leastOvertaken = 10
 
 // next returns the position of the report to send next. That is the first, or a part of it, unless mayOvertake.
@@ -150,10 +155,14 @@ func (l listing) next(mayOvertake bool) int {
 			urgent = i
 		}
 	}
-	if urgent < 0 || urgent-l.placeholders+parts < leastOvertaken {
-		return part
+	if urgent >= 0 && (urgent-l.placeholders+parts >= leastOvertaken || l.passesBatch(urgent)) {
+		return urgent
 	}
-	return urgent
+	return part
+}
+
+func (l listing) passesBatch(urgent int) bool {
+	return !l.files[urgent].has(markEnd) && slices.ContainsFunc(l.files[:urgent], func(f file) bool { return f.has(markBatch) })
 }
 
 // How long reports wait after a broker could not take one. The first pause is the time in which a host that has used
