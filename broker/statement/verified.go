@@ -101,7 +101,7 @@ func copyOf(b Body) Body {
 		b.Hosts = slices.Clone(b.Hosts)
 		return b
 	case Report:
-		if b.Items == nil && b.HostKeys == nil && b.Asked == nil {
+		if b.Items == nil && b.HostKeys == nil && b.Asked == nil && b.Sum == nil {
 			return copyOfReport(b)
 		}
 	case Certificate, End, Session:
@@ -110,7 +110,7 @@ func copyOf(b Body) Body {
 	return nil
 }
 
-// copyOfReport is copyOf for a report without items, keys and request.
+// copyOfReport is copyOf for a report without items, keys, request and sum.
 func copyOfReport(r Report) Report {
 	if r.Anchor != nil {
 		r.Anchor = new(*r.Anchor)

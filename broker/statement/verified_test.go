@@ -54,6 +54,21 @@ func TestAStatementIsVerifiedOnceAndOpensAlike(t *testing.T) {
 	}
 }
 
+func TestARememberedSumSharesNothing(t *testing.T) {
+	all := bodies(t)
+	r := all[slices.IndexFunc(all, func(b statement.Body) bool { return b.Header().Kind == statement.KindReport })].(statement.Report)
+	sum := statement.Report{Head: r.Head, Sequence: 1, What: statement.ReportsSummed, Service: "pim-hostd", At: r.At,
+		Sum: &statement.Sum{Reports: 1, From: r.At, Accounts: []statement.Account{"root"}}}
+	p := sign(t, sum, signtest.Ed25519("host"))
+	for range 2 {
+		o, err := statement.Open(p)
+		if err != nil || !reflect.DeepEqual(o.Body, sum) {
+			t.Fatalf("it opens as another sum: %v", err)
+		}
+		overwrite(reflect.ValueOf(o))
+	}
+}
+
 func TestALargeBatchIsRememberedAndSharesNothing(t *testing.T) {
 	var batch statement.Report
 	for _, body := range bodies(t) {
