@@ -155,10 +155,12 @@ func (h *hostReader) frames(state *fsm.State, events []event.Event) ([]api.Frame
 	return frames, nil
 }
 
-// audienceOf returns the hosts for which frame or checkAccess may have something after an event, whatever the state.
+// audienceOf returns the hosts for which frame, checkAccess or sendBlocks may have something after an event, whatever the
+// state.
 func audienceOf(ev event.Event) audience {
 	switch e := ev.(type) {
-	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.EpochBegun:
+	case *event.PolicyAdopted, *event.PolicyAnnounced, *event.PolicyForked, *event.EpochBegun,
+		*event.KeysBlocked, *event.KeysUnblocked:
 		return audience{all: true}
 	case *event.HostRemoved:
 		return audience{hosts: []statement.HostName{e.Host}}

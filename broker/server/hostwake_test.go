@@ -63,3 +63,16 @@ func TestAHostMissesNothingAmongEventsOfOthers(t *testing.T) {
 		t.Errorf("got %+v", frames)
 	}
 }
+
+// A stream may see the new list of blocks before it has read their event, and then waits for nothing but the waker.
+func TestABlockAndItsLiftWakeEveryHost(t *testing.T) {
+	s := newTestBroker(t, nil, nil)
+	for _, lift := range []bool{false, true} {
+		sub, unsubscribe := s.server.subscribe("db1", s.events())
+		s.block("alice", lift, s.deployment.Chain.Current().People["alice"].Keys...)
+		if s.waitForWaker(); len(sub.woken) == 0 {
+			t.Errorf("lift %t: db1 was not woken", lift)
+		}
+		unsubscribe()
+	}
+}
