@@ -82,8 +82,8 @@ type Delivery struct {
 	Reminded statement.Time `json:"reminded,omitzero"` // fallback approvers whose time came before this were told
 }
 
-// Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 drop it,
-// and send that again.
+// Ahead says what was sent beyond a cursor, which stays before the oldest message that waits. Brokers of 0.2.0 are not
+// told, and send that again.
 type Ahead struct {
 	Critical Position            `json:"critical"`       // before the first critical alert that waits
 	Read     Position            `json:"read"`           // other messages before it were sent, unless they are held

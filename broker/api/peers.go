@@ -148,6 +148,7 @@ func (p *Peers) send(ctx context.Context, to policy.Broker, pathAndQuery string)
 	if err != nil {
 		return nil, fmt.Errorf("cannot make a request to %s: %w", to.Address, err)
 	}
+	request.Header.Set(HeaderRules, strconv.Itoa(event.Rules))
 	return p.client(to.Identity).Do(request)
 }
 

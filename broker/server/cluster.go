@@ -100,7 +100,8 @@ func (s *Server) clusterStatus(w http.ResponseWriter, r *http.Request) (any, err
 	s.askAll(r.Context(), all, self, answer.Brokers)
 	if knownRules(r) < 6 { // such a client refuses members that it does not know
 		for i := range answer.Brokers {
-			answer.Brokers[i].First, answer.Brokers[i].NotDropped = 0, ""
+			view := &answer.Brokers[i]
+			view.First, view.NotDropped, view.DaysOfRoom = 0, "", nil
 		}
 	}
 	return answer, nil

@@ -127,9 +127,22 @@ func (s *Server) leadersDeliveries(w http.ResponseWriter, r *http.Request) (any,
 	if passed, err := s.forward(w, r, nil); passed || err != nil {
 		return nil, err
 	}
-	return s.read(func(a personRead) (any, error) { return s.deliveries(), operatorOrAuditor(a) })(w, r)
+	return s.read(func(a personRead) (any, error) { return s.deliveriesFor(r), operatorOrAuditor(a) })(w, r)
 }
 
 func (s *Server) peerDeliveries(_ http.ResponseWriter, r *http.Request) (any, error) {
-	return s.deliveries(), s.checkPeer(r)
+	return s.deliveriesFor(r), s.checkPeer(r)
+}
+
+// deliveriesFor returns the cursors without the members that a caller of 0.2.0 would refuse.
+func (s *Server) deliveriesFor(r *http.Request) api.Deliveries {
+	if knownRules(r) >= 6 {
+		return s.deliveries()
+	}
+	plain := api.Deliveries{}
+	for name, d := range s.deliveries() {
+		d.Reports, d.Ahead, d.Reminded = 0, nil, 0
+		plain[name] = d
+	}
+	return plain
 }

@@ -1,0 +1,54 @@
+package server
+
+import (
+	"crypto/rand"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"pim-ssh/broker/api"
+)
+
+// roomyMember has run for long enough to know its disk's room.
+type roomyMember struct{ Member }
+
+// Self is b1's status with a forecast.
+func (m roomyMember) Self() api.PeerStatus {
+	status := m.Member.Self()
+	status.DaysOfRoom = new(uint16(400))
+	return status
+}
+
+// Clients and brokers of 0.2.0 refuse an answer with a member that they do not know.
+func TestCallersOfRules5GetNoLaterMembers(t *testing.T) {
+	s := newTestBroker(t, nil, func(server *Server, _ *Listener) {
+		server.member = roomyMember{server.member}
+		server.deliveries = func() api.Deliveries {
+			return api.Deliveries{"a": {Events: 3, Reports: 2, Ahead: &api.Ahead{}, Reminded: 1}}
+		}
+	})
+	for path, members := range map[string][]string{"/v1/cluster": {"days_of_room"},
+		"/v1/deliveries": {"reports", "ahead", "reminded"}} {
+		for rules, want := range map[string]bool{"5": false, "6": true} {
+			request, answer := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+			header, err := s.reader("dave").Sign(request.Method, path)
+			s.must(err)
+			request.Header = header
+			request.Header.Set(api.HeaderRules, rules)
+			s.server.ServeHTTP(answer, request)
+			for _, member := range members {
+				if answer.Code != http.StatusOK || strings.Contains(answer.Body.String(), `"`+member+`":`) != want {
+					t.Errorf("%s under rules %s, %s: %d %s", path, rules, member, answer.Code, answer.Body)
+				}
+			}
+		}
+	}
+	own, err := api.SelfSigned(rand.Reader, s.deployment.BrokerKey)
+	s.must(err)
+	peers := api.NewPeers(&own)
+	defer peers.Close()
+	if got, err := peers.Deliveries(t.Context(), s.deployment.Chain.Current().Brokers["b1"]); err != nil || got["a"].Ahead == nil {
+		t.Errorf("a broker of this build got %+v, %v", got, err)
+	}
+}
