@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io/fs"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -64,7 +65,7 @@ func (s *Server) carryover(w http.ResponseWriter, r *http.Request) (any, error) 
 	if err := s.checkRecordReader(r, func(*fsm.State) {}); err != nil {
 		return nil, err
 	}
-	return nil, s.sendCarryover(w)
+	return nil, s.sendCarryover(w, r)
 }
 
 // peerCarryover sends another broker the carryover. It asks no other broker.
@@ -72,10 +73,10 @@ func (s *Server) peerCarryover(w http.ResponseWriter, r *http.Request) (any, err
 	if err := s.checkPeer(r); err != nil {
 		return nil, err
 	}
-	return nil, s.sendCarryover(w)
+	return nil, s.sendCarryover(w, r)
 }
 
-func (s *Server) sendCarryover(w http.ResponseWriter) error {
+func (s *Server) sendCarryover(w http.ResponseWriter, r *http.Request) error {
 	size, proof, err := s.cluster.CarryoverProof()
 	if err != nil {
 		return err
@@ -88,33 +89,43 @@ func (s *Server) sendCarryover(w http.ResponseWriter) error {
 		return err
 	}
 	w.Header().Set(api.HeaderArchived, base64.StdEncoding.EncodeToString(signed))
-	s.sendLarge(w, func() ([]byte, error) {
+	return s.sendLarge(w, r, func() ([]byte, error) {
 		c, err := s.cluster.Carryover()
 		if err == nil && c.Size() != size {
 			err = errors.New("more events were dropped meanwhile")
 		}
 		return c.Bytes(), err
 	})
-	return nil
 }
+
+// maxLargeAnswers is how many carryovers and histories are sent at once, and half of them to one address. Each is in
+// memory for as long as its reader takes.
+const maxLargeAnswers = 4
 
 // sendLarge answers with a gzip file. The status goes first, because callers do not wait long for it. After an error
 // the file is cut off, which the caller notices.
-func (s *Server) sendLarge(w http.ResponseWriter, read func() ([]byte, error)) {
+func (s *Server) sendLarge(w http.ResponseWriter, r *http.Request, read func() ([]byte, error)) error {
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // not Server.source, which another broker can choose
+	release, err := s.takeShared(r.Context(), s.sending, &s.sendingTo, from.Addr())
+	if err != nil {
+		return broker.Refusef(broker.Unavailable, "try again in a minute", "this broker sends too many large answers at once")
+	}
+	defer release()
 	control := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/gzip")
 	w.Header().Set("Cache-Control", "no-store")
 	if control.SetWriteDeadline(time.Now().Add(api.LargeAnswerTimeout)) != nil || control.Flush() != nil {
-		return
+		return nil
 	}
 	data, err := read()
 	if err != nil {
 		s.log.Warn("request failed", "error", err)
-		return
+		return nil
 	}
 	file, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	_, _ = file.Write(data)                           // an error means that the connection is closed
 	_ = file.Close()
+	return nil
 }
 
 // peerTile sends another broker a tile of hashes.
@@ -152,8 +163,7 @@ func (s *Server) peerHistory(w http.ResponseWriter, r *http.Request) (any, error
 	if err := s.history.CheckExport(first); err != nil {
 		return nil, err
 	}
-	s.sendLarge(w, func() ([]byte, error) { return s.history.Export(first) })
-	return nil, nil
+	return nil, s.sendLarge(w, r, func() ([]byte, error) { return s.history.Export(first) })
 }
 
 // checkArchive refuses a statement about another record than this broker's, so that the operator hears of it. What it

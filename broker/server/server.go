@@ -116,6 +116,8 @@ type Server struct {
 	filing       chan struct{} // one slot for each open statement
 	large        chan struct{} // one slot for each large one
 	reporting    chan struct{} // one slot for each open report of a host
+	sending      chan struct{} // one slot for each large answer
+	sendingTo    addressSlots
 	reportsFrom  addressSlots
 	filingFrom   addressSlots
 	largeFrom    addressSlots
@@ -158,6 +160,7 @@ func New(config Config) *Server {
 		large: make(chan struct{}, maxLarge), reporting: make(chan struct{}, maxReporting), hostsPerPage: hostsPerPage,
 		knownKeys: rateLimiter{keepAll: true}, slotWait: headerTimeout, frameTimeout: frameTimeout,
 		batches:    newBatchGate(),
+		sending:    make(chan struct{}, maxLargeAnswers),
 		endKeys:    rateLimiter{keepAll: true},
 		refusals:   rateLimiter{keepAll: true, burst: refusalBurst, refill: refusalRefill},
 		providers:  providers{wake: make(chan struct{}, 1)},
