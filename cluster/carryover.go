@@ -86,7 +86,8 @@ func archivedIn(leaves [][]byte) (found []fsm.Archived) {
 	return found
 }
 
-// fetchCarryover gets what stands for the events that the leader has dropped, from any other broker.
+// fetchCarryover gets what stands for the events that the leader has dropped. It asks only the leader, whose snapshot
+// this broker takes anyway: a statement in the record may be untrue, and nothing here can tell that of kept events.
 func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error) {
 	leader := n.Leader()
 	if leader == "" || leader == n.name || n.peers == nil {
@@ -101,23 +102,18 @@ func (n *Node) fetchCarryover(snapshot *fsm.State) (*carryover.Carryover, error)
 		case <-ctx.Done():
 		}
 	}()
-	var all []error
-	for _, from := range n.sources(leader) {
-		c, err := n.carryoverFrom(ctx, from, leader, snapshot)
-		if err == nil {
-			n.log.Info("starting from another broker's carryover", "broker", from, "events", c.Size())
-			return c, nil
-		}
-		all = append(all, fmt.Errorf("the carryover of %s: %w", from, err))
+	c, err := n.carryoverFrom(ctx, leader, snapshot)
+	if err != nil {
+		return nil, fmt.Errorf("the carryover of %s: %w", leader, err)
 	}
-	return nil, errors.Join(all...)
+	n.log.Info("starting from another broker's carryover", "broker", leader, "events", c.Size())
+	return c, nil
 }
 
-// carryoverFrom asks one broker. An operator must have signed its carryover, the snapshot must know of that, and the
-// leader's events must go on from it.
-func (n *Node) carryoverFrom(ctx context.Context, from, leader statement.BrokerName,
+// carryoverFrom asks the leader. An operator must have signed its carryover, and the snapshot must know of that.
+func (n *Node) carryoverFrom(ctx context.Context, leader statement.BrokerName,
 	snapshot *fsm.State) (*carryover.Carryover, error) {
-	data, proof, err := n.peers.Carryover(ctx, from)
+	data, proof, err := n.peers.Carryover(ctx, leader)
 	if err != nil {
 		return nil, err
 	}
@@ -125,20 +121,14 @@ func (n *Node) carryoverFrom(ctx context.Context, from, leader statement.BrokerN
 	_ = known.learn(snapshot.Chain().Proofs()) // what does not follow proves no operator
 	c, err := carryover.Open(data, proof, known.chain)
 	if err != nil {
-		n.log.Error("ANOTHER BROKER'S CARRYOVER DOES NOT VERIFY", "broker", from, "error", err)
+		n.log.Error("ANOTHER BROKER'S CARRYOVER DOES NOT VERIFY", "broker", leader, "error", err)
 		return nil, err
 	}
 	if c.Size() <= n.machine.log.Len() || c.Size() > snapshot.Index() ||
 		!wasFiled(c, fsm.Archived{Proof: proof}.Body(), snapshot.Archived()) {
 		return nil, fmt.Errorf("its %d events do not lead to the leader's snapshot", c.Size())
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	sum, err := n.peers.Sum(ctx, leader, c.Size())
-	if err == nil && sum != c.Sum() {
-		err = errors.New("it does not match the leader's checksum")
-	}
-	return c, err
+	return c, nil
 }
 
 // wasFiled reports whether a state has a statement about a carryover, or may have forgotten it: while a feed is down,

@@ -1,0 +1,57 @@
+package cluster_test
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"pim-ssh/broker/audit/carryover"
+	"pim-ssh/broker/statement"
+	"pim-ssh/cluster/clustertest"
+	"pim-ssh/cluster/transport"
+)
+
+// untrueCarryover is what one broker answers when it is asked for its carryover.
+type untrueCarryover struct {
+	by    statement.BrokerName
+	data  []byte
+	proof statement.Proof
+}
+
+type withUntrueCarryover struct {
+	transport.Peers
+	untrue *atomic.Pointer[untrueCarryover]
+}
+
+// Carryover lets one broker lie.
+func (w withUntrueCarryover) Carryover(ctx context.Context, from statement.BrokerName) ([]byte, statement.Proof, error) {
+	if u := w.untrue.Load(); u != nil && u.by == from {
+		return u.data, u.proof, nil
+	}
+	return w.Peers.Carryover(ctx, from)
+}
+
+// The carryover has the true sum and state, and an operator's statement in the record. Only a kept event differs.
+func TestAFollowerCannotPassOnAnUntrueCarryover(t *testing.T) {
+	var untrue atomic.Pointer[untrueCarryover]
+	setup := clustertest.Setup{Peers: func(honest transport.Peers) transport.Peers { return withUntrueCarryover{honest, &untrue} }}
+	clustertest.WithCluster(t, 3, setup, func(t *testing.T, r *clustertest.Cluster) {
+		away, liar := r.Followers()[0], r.Followers()[1]
+		r.Stop(away)
+		c := r.ClosePeriod()
+		data := bytes.Clone(c.Bytes())
+		data[len(data)-10] ^= 1
+		altered, err := carryover.Parse(data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		proof := r.Deployment.Archive(altered, nil)
+		r.Decide(proof)
+		r.Decide(r.Deployment.Archive(c, nil))
+		checkSameLogs(t, r, c)
+		untrue.Store(&untrueCarryover{liar, data, proof})
+		r.Start(away)
+		checkSameLogs(t, r, c)
+	})
+}
