@@ -1,0 +1,39 @@
+package notify
+
+import (
+	"testing"
+
+	"pim-ssh/broker/api"
+	"pim-ssh/broker/brokertest/logtest"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+)
+
+func TestAnAddressBehindTheArchiveCountsItsLossAndGoesOn(t *testing.T) {
+	q := newTestFeed(t, Feed{}, 0)
+	founding := q.log.Events[0].(*event.PolicyAdopted)
+	founding.Rules, founding.Founding = event.Rules, 1
+	sent := q.drain().Events
+	for len(q.log.Events) < statement.ArchiveStep {
+		q.log.Report("db1", statement.Report{What: statement.SessionRefused})
+	}
+	leaves, _, _ := q.leaves.Follow(q.log).Events(0, statement.ArchiveStep)
+	if err := q.History.CatchUp(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if q.Needs(statement.ArchiveStep) == nil {
+		t.Error("the address holds up no drop")
+	}
+	q.leaves.Drop(logtest.CarryoverAfter(t, nil, leaves))
+	q.ask("after the drop")
+	var end api.Delivery
+	for range 2 { // the loss counts once
+		end = q.drain()
+	}
+	if end.Lost != statement.ArchiveStep-sent || end.Events != uint64(len(q.log.Events)) || q.find("256").Person != "alice" {
+		t.Errorf("after %d events that were sent: %+v", sent, end)
+	}
+	if err := q.Needs(statement.ArchiveStep); err != nil {
+		t.Error(err)
+	}
+}
