@@ -124,8 +124,7 @@ func (n *Node) start(config Config, mark string, store *raftboltdb.BoltStore) er
 	if err := storage.AddChecksums(store); err != nil {
 		return err
 	}
-	// No raft.LogCache: above, it would keep what CheckedLog drops; below, it would hide that an error is a full disk.
-	n.entries = storage.CheckedLog{LogStore: store}
+	n.entries = storage.CheckedLog{LogStore: &storage.CachedLog{LogStore: store}}
 	kept, err := storage.OpenSnapshots(config.Dir, n.machine.disk, config.Log)
 	if err != nil {
 		return err

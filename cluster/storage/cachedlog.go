@@ -1,0 +1,65 @@
+package storage
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// Bounds of what CachedLog keeps.
+const (
+	cachedEntries  = 256
+	maxCachedEntry = 16 << 10 // bytes of data
+)
+
+// CachedLog keeps the newest entries in memory once they are stored: brokers read each one back about a dozen times.
+// It belongs right above the store, where it sees every deletion. Unlike raft.LogCache it returns the store's errors as
+// they are, so that a full disk is still recognised.
+type CachedLog struct {
+	raft.LogStore
+
+	writing sync.Mutex // held from a change of the store until slots agree with it
+	mu      sync.Mutex // guards slots
+	slots   [cachedEntries]*raft.Log
+}
+
+// GetLog reads one entry. Callers share its bytes and must not change them.
+func (c *CachedLog) GetLog(index uint64, entry *raft.Log) error {
+	c.mu.Lock()
+	kept := c.slots[index%cachedEntries]
+	c.mu.Unlock()
+	if kept == nil || kept.Index != index {
+		return c.LogStore.GetLog(index, entry)
+	}
+	*entry = *kept
+	return nil
+}
+
+// StoreLog stores one entry.
+func (c *CachedLog) StoreLog(entry *raft.Log) error { return c.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs stores entries.
+func (c *CachedLog) StoreLogs(entries []*raft.Log) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	err := c.LogStore.StoreLogs(entries)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, entry := range entries {
+		slot := &c.slots[entry.Index%cachedEntries]
+		if *slot = nil; err == nil && len(entry.Data) <= maxCachedEntry {
+			*slot = new(*entry)
+		}
+	}
+	return err
+}
+
+// DeleteRange forgets entries.
+func (c *CachedLog) DeleteRange(first, last uint64) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.mu.Lock()
+	clear(c.slots[:])
+	c.mu.Unlock()
+	return c.LogStore.DeleteRange(first, last)
+}

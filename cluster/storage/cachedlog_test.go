@@ -1,0 +1,60 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"reflect"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"pgregory.net/rapid"
+)
+
+// fillingLog is a store whose disk may be full.
+type fillingLog struct {
+	raft.LogStore
+	isFull bool
+}
+
+func (l *fillingLog) StoreLogs(entries []*raft.Log) error {
+	if l.isFull {
+		return &fs.PathError{Op: "write", Path: RaftFile, Err: syscall.ENOSPC}
+	}
+	return l.LogStore.StoreLogs(entries)
+}
+
+func TestCachedLogReadsWhatTheStoreHolds(t *testing.T) {
+	indexes := []uint64{1, 2, 3, cachedEntries + 1, cachedEntries + 2} // some share a slot
+	anyIndex, large := rapid.SampledFrom(indexes), make([]byte, maxCachedEntry+1)
+	rapid.Check(t, func(t *rapid.T) {
+		store := &fillingLog{LogStore: raft.NewInmemStore()}
+		cached, term := &CachedLog{LogStore: store}, uint64(0)
+		t.Repeat(map[string]func(*rapid.T){
+			"store": func(t *rapid.T) {
+				term++
+				store.isFull = rapid.Bool().Draw(t, "full")
+				err := cached.StoreLog(&raft.Log{Index: anyIndex.Draw(t, "index"), Term: term,
+					Data: large[:rapid.SampledFrom([]int{1, len(large)}).Draw(t, "bytes")]})
+				if isFull(err) != store.isFull {
+					t.Fatalf("the disk is full: %t; got %v", store.isFull, err)
+				}
+			},
+			"delete": func(t *rapid.T) {
+				a, b := anyIndex.Draw(t, "from"), anyIndex.Draw(t, "to")
+				if err := cached.DeleteRange(min(a, b), max(a, b)); err != nil {
+					t.Fatal(err)
+				}
+			},
+			"": func(t *rapid.T) {
+				for _, index := range indexes {
+					var got, want raft.Log
+					err, wantErr := cached.GetLog(index, &got), store.GetLog(index, &want)
+					if !errors.Is(err, wantErr) || !reflect.DeepEqual(got, want) {
+						t.Fatalf("entry %d: term %d, %v; the store has term %d, %v", index, got.Term, err, want.Term, wantErr)
+					}
+				}
+			},
+		})
+	})
+}
