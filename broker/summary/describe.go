@@ -212,6 +212,9 @@ func reportText(r statement.Report) string {
 	case statement.HostKeysChanged:
 		return "now shows " + KeysText(r.HostKeys)
 	case statement.CommandRequested:
+		if r.Asked == nil { // only in a forged record
+			return "asked for: sudo " + r.Command
+		}
 		return fmt.Sprintf("asked for %s: sudo -u %s %s", r.Asked.Role, r.Asked.As, r.Command)
 	case statement.HostEntered:
 		return fmt.Sprintf("%s: entered, %s: %s", r.Session, EntryKind(r), strings.Join(r.Items, "; "))

@@ -12,7 +12,7 @@ import (
 
 // A period's index is two files. threadsFile has the requests that were filed in it, and is read only for a question
 // about them. linksFile has the rest, which is little, and every question reads it. Verify makes both again, so what
-// they hold for the same events changes only with the format.
+// they hold for the same events changes only with the format. That binds what this file takes from package summary.
 
 // thread is the events that one period has of a request or an entry. A late report of neither is one too, without an id.
 type thread struct {
