@@ -159,7 +159,7 @@ func (a *Archive) create(ctx context.Context, name string, data []byte) (stored 
 	if wasThere = errors.Is(err, fs.ErrExist); err != nil && !wasThere {
 		return nil, false, fmt.Errorf("writing %s: %w", name, err)
 	}
-	if stored, err = a.place.Read(ctx, name, maxFile); err != nil {
+	if stored, err = a.place.Read(ctx, name, limitOf(name)); err != nil {
 		return nil, false, fmt.Errorf("reading %s back: %w", name, err)
 	}
 	return stored, wasThere, nil

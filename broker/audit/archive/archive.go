@@ -25,6 +25,17 @@ const (
 	maxFile = 1<<31 - 1<<20 // stored or inflated; it fits an int everywhere
 )
 
+// limitOf returns how many bytes a file can have, stored or inflated.
+func limitOf(name string) int {
+	switch isBundle, err := tiles.CheckPath(strings.TrimSuffix(name, tiles.GzipSuffix)); {
+	case err != nil:
+		return maxFile
+	case isBundle:
+		return tiles.MaxBundle
+	}
+	return audit.Width * len(statement.Hash{})
+}
+
 // Archive is the periods at one place, as they were when it was opened. Only its Source is safe for concurrent use.
 type Archive struct {
 	place   place.Place
@@ -144,14 +155,16 @@ func (a *Archive) Within(size uint64) Period {
 	return Period{}
 }
 
-// Around returns the first period with an event at or after a time; the zero Period if none has.
-func (a *Archive) Around(at statement.Time) Period {
+// Around returns the first period with an event at or after a time, and the one before it. Either may be the zero Period.
+// It goes by the manifests' times, which are not proved.
+func (a *Archive) Around(at statement.Time) (before, first Period) {
 	for _, p := range a.periods {
 		if p.Until >= at {
-			return p
+			return before, p
 		}
+		before = p
 	}
-	return Period{}
+	return before, Period{}
 }
 
 // CheckHas returns Damage unless the periods reach as far as brokers have dropped events.
@@ -185,14 +198,14 @@ func (a *Archive) Source(ctx context.Context) audit.Source {
 type reader func(name string) ([]byte, error)
 
 func (a *Archive) reader(ctx context.Context) reader {
-	return func(name string) ([]byte, error) { return a.place.Read(ctx, name, maxFile) }
+	return func(name string) ([]byte, error) { return a.place.Read(ctx, name, limitOf(name)) }
 }
 
 // content returns what a file holds, or Damage.
 func (read reader) content(name string) ([]byte, error) {
 	data, err := read(name)
 	if err == nil && strings.HasSuffix(name, tiles.GzipSuffix) {
-		data, err = tiles.Inflate(data, maxFile)
+		data, err = tiles.Inflate(data, limitOf(name))
 	}
 	if err != nil {
 		return nil, Damage{faultIn(name, err)}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive/place"
 	"pim-ssh/broker/audit/replay"
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
@@ -136,6 +137,13 @@ func TestAnArchiveHoldsTheRecordAndNamesItsDamage(t *testing.T) {
 				})
 			})
 		}
+	})
+	t.Run("no more of a file is read than such a file can have", func(t *testing.T) {
+		with(t, dir, "tile/0/000", func(b []byte) []byte { return append(b, 0) }, func() {
+			if _, err := a.Source(t.Context())("tile/0/000"); !errors.Is(err, place.ErrTooLarge) {
+				t.Errorf("got %v", err)
+			}
+		})
 	})
 	t.Run("another deployment does not take it for its own", func(t *testing.T) {
 		if _, err := Open(t.Context(), placeAt(t, dir), brokertest.New(t, nil).Chain); !errors.Is(err, ErrForeign) {

@@ -84,6 +84,9 @@ func readIndex[T links | []*thread](ctx context.Context, a *Archive, p Period, b
 		return *new(T), err
 	}
 	index, err := parseIndex(data, threads)
+	if err == nil && slices.ContainsFunc(threads(index), func(t *thread) bool { return t.Events[0] < p.First || t.Events[0] >= p.Size }) {
+		err = errors.New("it is the index of another period")
+	}
 	if err != nil {
 		return index, Damage{faultIn(p.file(base), err)}
 	}

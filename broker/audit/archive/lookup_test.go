@@ -1,6 +1,9 @@
 package archive
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"sort"
 	"testing"
@@ -52,6 +55,13 @@ func TestTheIndexGivesTheAnswersOfTheWholeRecordFromFewEvents(t *testing.T) {
 			t.Errorf("%+v reads %v too, and gives\n%s\nwant\n%s", l, found, got, want)
 		}
 	}
+	other, err := os.ReadFile(filepath.Join(dir, a.Newest().file(threadsFile)))
+	must(t, err)
+	with(t, dir, a.Periods()[0].file(threadsFile), func([]byte) []byte { return other }, func() {
+		if _, err := a.EventsFor(t.Context(), lookups[1], a.Newest().Size, nil); !errors.As(err, new(Damage)) {
+			t.Errorf("with the index of another period in its place: %v", err)
+		}
+	})
 	with(t, dir, a.Newest().file(threadsFile), remove, func() {
 		if _, err := a.EventsFor(t.Context(), lookups[2], a.Newest().Size, nil); err != nil {
 			t.Errorf("the first week needs the requests of the last period: %v", err)

@@ -50,7 +50,7 @@ func (a *Archive) readerOf(ctx context.Context, p Period) (reader, error) {
 		return nil, Damage{faultIn(p.file(sumsFile), err)}
 	}
 	return func(name string) ([]byte, error) {
-		data, err := a.place.Read(ctx, name, maxFile)
+		data, err := a.place.Read(ctx, name, limitOf(name))
 		if want, isListed := listed[name]; err == nil && isListed && statement.HashOf(data) != want {
 			return nil, errAltered
 		}
@@ -64,7 +64,7 @@ func (a *Archive) findDamage(ctx context.Context, p Period) (damage Damage, err 
 	hashes, failures := make([]statement.Hash, len(names)), make([]error, len(names))
 	var text []byte
 	err = forEach(len(names), func(i int) error {
-		data, err := a.place.Read(ctx, names[i], maxFile)
+		data, err := a.place.Read(ctx, names[i], limitOf(names[i]))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, place.ErrTooLarge) {
 			return fmt.Errorf("%s: %w", names[i], err)
 		}

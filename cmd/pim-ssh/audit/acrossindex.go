@@ -7,10 +7,12 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"pim-ssh/broker/audit"
+	"pim-ssh/broker/audit/archive"
 	"pim-ssh/broker/audit/carryover"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
 )
 
 // acrossIndex joins the archive's index to that of a broker, which names only a few dropped events: those that its later
@@ -137,7 +139,8 @@ func (x *acrossIndex) leafOfLost(index uint64) []byte {
 }
 
 // around returns between which indexes the first event at or after a time is. A time behind the archive needs none.
-func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool) (first, end uint64, err error) {
+func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool,
+	read func(index uint64) (event.Event, error)) (first, end uint64, err error) {
 	d, size := x.record.dropped, x.record.Signed.Size
 	if d.Until != 0 && d.Until < at || d.Until == 0 && d.Size < size && !isLate(d.Size) {
 		return d.Size, size, nil
@@ -146,7 +149,21 @@ func (x *acrossIndex) around(at statement.Time, isLate func(index uint64) bool) 
 	if err != nil {
 		return 0, 0, err
 	}
-	if p := a.Around(at); p.Number > 0 {
+	before, p := a.Around(at)
+	for _, next := range []archive.Period{before, p} { // nothing but its last event proves a manifest's time
+		if next.Number == 0 || next.Lost || next.Size > d.Size {
+			continue
+		}
+		last, err := read(next.Size - 1)
+		if err != nil {
+			return 0, 0, err
+		}
+		if last.Head().At != next.Until {
+			return 0, 0, cli.Invalid("pim-ssh audit verify", "%s in the archive was altered: the period ends at %s, and not at %s",
+				archive.ManifestName(next.Number), last.Head().At, next.Until)
+		}
+	}
+	if p.Number > 0 {
 		return min(p.First, d.Size), min(p.Size, d.Size), nil
 	}
 	return d.Size, size, nil

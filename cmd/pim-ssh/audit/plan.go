@@ -133,7 +133,7 @@ func (s *Selection) firstAt(at statement.Time, without uint64) (index uint64, er
 	}
 	first, end := uint64(0), s.Record.Head.Size
 	if s.across != nil && s.across.record.dropped.Size > 0 {
-		if first, end, err = s.across.around(at, isLate); err != nil {
+		if first, end, err = s.across.around(at, isLate, s.Event); err != nil {
 			return 0, err
 		}
 	}
