@@ -112,6 +112,9 @@ func (r *archiveRun) do(ctx context.Context, drop bool) error {
 		p := r.archive.Newest()
 		r.Term.Info("period %d: events %d to %d, until %s, written and read back", p.Number, p.First, p.Size-1, p.Until)
 	}
+	if err := r.archive.CheckHas(r.result.Dropped); err != nil { // closeGap counted on this run
+		return err
+	}
 	if r.result.Added = r.archive.Newest().Size - first; drop {
 		if err := r.drop(ctx); err != nil {
 			return err
@@ -148,23 +151,43 @@ func (r *archiveRun) open(ctx context.Context) (err error) {
 	return r.closeGap(ctx)
 }
 
-// closeGap makes sure that the archive reaches as far as brokers have dropped events.
+// closeGap deals with an archive that lacks events which some broker has dropped. What another one still has is copied
+// from there. Only the rest can be declared lost.
 func (r *archiveRun) closeGap(ctx context.Context) error {
-	lacking := r.archive.CheckHas(r.result.Dropped)
+	if r.archive.CheckHas(r.result.Dropped) == nil {
+		return nil
+	}
+	r.record = leastDropped(r.all, r.result.Dropped)
+	if r.record.First() < r.result.Dropped {
+		r.Term.Warn("the archive lacks events that brokers have dropped; %s still has those from %d on", r.record.Name, r.record.First())
+	}
+	lacking := r.archive.CheckHas(r.record.First())
 	if lacking == nil {
 		return nil
 	}
 	if !r.declaresLost {
-		return cli.Invalid("put the missing periods back from a copy; if there is none: pim-ssh audit archive --declare-lost",
+		return cli.Invalid("mount it, or put the missing periods back from a copy; if there is none: pim-ssh audit archive --declare-lost",
 			"the archive %s: %v", r.result.Archive, lacking)
 	}
-	furthest := r.all[slices.IndexFunc(r.all, func(one Record) bool { return one.First() == r.result.Dropped })]
-	from, err := furthest.Carryover()
+	from, err := r.record.Carryover()
 	if err != nil {
 		return err
 	}
 	r.Term.Warn("declaring the events %d to %d lost", r.archive.Newest().Size, from.Size()-1)
 	return r.archive.AppendLost(ctx, r.record.Source, r.record.Signed, from)
+}
+
+// leastDropped returns the record that begins earliest, of those that have a size and agree with the longest.
+func leastDropped(all []Record, size uint64) Record {
+	newest := longest(all)
+	least := newest
+	for _, r := range all {
+		if r.Err == nil && r.First() < least.First() && r.Signed.Size >= size &&
+			audit.Extends(newest.Source, r.Signed.LogHead, newest.Signed.LogHead) == nil {
+			least = r
+		}
+	}
+	return least
 }
 
 // chooseEnds verifies the record behind the archive, unless not even its first bundle is old enough.
