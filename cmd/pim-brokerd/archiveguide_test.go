@@ -236,9 +236,17 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s.want(s.frank, 1, "audit verify"+copied, "period/000002.json: it is missing")
 	move("aside", "period/000002.json")
 
+	manifest, err := os.ReadFile(filepath.Join(s.place, "period/000001.json"))
+	s.must(err)
+	move("period/000001.json", "aside")
+	write(t, s.place, "period/000001.json", regexp.MustCompile(`"until": "\d+`).ReplaceAllString(string(manifest), `"until": "2001`))
+	s.want(s.frank, 1, "audit export --since 1d", "period/000001.json in the archive was altered")
+	move("aside", "period/000001.json")
+
 	away := " --archive " + filepath.Join(s.place, "unmounted")
 	s.want(s.frank, 0, "audit export --person erin --host web1 --since "+since+away, "/bin/echo")
 	s.want(s.frank, 0, "audit show "+young+away, "verified from event 512 on")
+	s.want(s.frank, 0, "audit show -o json "+young, `"from":512}`)
 	for _, command := range []string{"audit list", "audit export --format csv", "audit show " + old, "play --list " + old, "report"} {
 		if out, talk, code := s.frank.run(strings.Fields(command + away)...); code != 1 || out != "" || !strings.Contains(talk, "only in the archive") {
 			t.Errorf("pim-ssh %s without the archive: exit %d\n%s%s", command, code, out, talk)

@@ -72,6 +72,8 @@ type Event struct {
 	event.Event
 	Chain policy.Chain // in force when it happened
 	Last  bool         // of the events that follow from one command: a carryover can stand behind it. Never after a fault.
+
+	Unsound bool // it is the first event that does not follow from those before it, or a later one
 }
 
 // claim is a head that a host reports it was shown.
@@ -180,7 +182,7 @@ func (run *verification) take(index uint64, leaf []byte, e event.Event) {
 func (run *verification) show(index uint64, e event.Event) {
 	if run.each != nil {
 		run.each(Event{Index: index, Event: e, Chain: run.replay.State().Chain(),
-			Last: run.failed == nil && run.replay.Done() == nil})
+			Last: run.failed == nil && run.replay.Done() == nil, Unsound: run.failed != nil})
 	}
 }
 

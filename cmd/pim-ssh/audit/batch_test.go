@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"pim-ssh/broker/audit/replay"
-	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/event"
 	"pim-ssh/broker/history"
@@ -139,20 +137,17 @@ func TestBatchesGiveFeedsTheSameRowsAndAlerts(t *testing.T) {
 
 func TestAListPrintsTheProofOfABatchOnce(t *testing.T) {
 	d := brokertest.New(t, nil)
-	log := eventLog{chain: d.Chain, result: replay.Verified{Failed: tiles.NoIndex}}
-	for _, e := range playbookStory(d).InBatches().Events[:6] {
-		log.events = append(log.events, loggedEvent{Event: replay.Event{Event: e, Index: e.Head().Index}})
-	}
 	var out bytes.Buffer
 	env := &cli.Env{Term: term.New(&out, &out, term.Options{})}
-	var last event.Event
-	for e, row := range log.all {
-		if row.Place() > 0 {
-			if err := printJSON(env, e.Event, row, e.Event != last); err != nil {
+	for _, e := range playbookStory(d).InBatches().Events[:6] {
+		for row := range summary.Of(e).Each {
+			if row.Place() == 0 {
+				continue
+			}
+			if err := printJSON(env, e, row, row.Place() == 1); err != nil {
 				t.Fatal(err)
 			}
 		}
-		last = e.Event
 	}
 	for text, want := range map[string]int{"\n": 8, `"proof"`: 1, `"index":5,`: 8, `"host":"db1"`: 16, `"id":"5.8"`: 1, `"command":"/bin/task 2"`: 1} {
 		if got := strings.Count(out.String(), text); got != want {

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/spf13/cobra"
 
 	"pim-ssh/broker"
@@ -19,50 +18,12 @@ import (
 	"pim-ssh/broker/audit/tiles"
 	"pim-ssh/broker/client"
 	"pim-ssh/broker/event"
-	"pim-ssh/broker/policy"
 	"pim-ssh/broker/statement"
 	"pim-ssh/broker/summary"
 	"pim-ssh/cmd/pim-ssh/cli"
 	"pim-ssh/cmd/pim-ssh/hosts"
 	"pim-ssh/cmd/pim-ssh/term"
 )
-
-func listCommand(env *cli.Env, dir *string) *cobra.Command {
-	var flags SelectionFlags
-	cmd := &cobra.Command{
-		Use:     "list",
-		Short:   "list every event, or those of a time, person, host or role, one a line",
-		Example: "  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02",
-		Args:    cli.NoArgs("pim-ssh audit list"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			read := flags.readLog
-			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
-				read = readLog
-			}
-			log, err := read(cmd.Context(), env, *dir)
-			if err != nil {
-				return err
-			}
-			return log.printAll(env)
-		},
-	}
-	flags.Add(cmd)
-	return cmd
-}
-
-func (f SelectionFlags) readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
-	log := eventLog{result: replay.Verified{Failed: tiles.NoIndex}}
-	s, err := f.open(ctx, env, dir)
-	if err != nil {
-		return log, err
-	}
-	s.Late = true
-	log.err = s.Each(func(e event.Event, row summary.Event) error {
-		log.events = append(log.events, loggedEvent{replay.Event{Event: e, Index: row.Index}, &row})
-		return nil
-	})
-	return log, nil
-}
 
 func showCommand(env *cli.Env, dir *string) *cobra.Command {
 	return &cobra.Command{
@@ -87,28 +48,22 @@ func showCommand(env *cli.Env, dir *string) *cobra.Command {
 	}
 }
 
-// eventLog is the longest record, with as many of its events as could be read.
+// eventLog is what the longest record has about the requests or entries that an id fits.
 type eventLog struct {
 	events []loggedEvent
-	chain  policy.Chain
+	from   uint64 // the events before this one were not read
 	result replay.Verified
 	err    error // why the record is not sound; nil when it is
 }
 
-// loggedEvent is an event of the whole record, or one of a Selection: that has its row, and no chain.
 type loggedEvent struct {
 	replay.Event
-	row *summary.Event
+	row summary.Event
 }
 
 // all yields the rows with their events.
 func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
-	f := summary.NewFollower(l.chain)
 	for _, e := range l.events {
-		if e.row == nil {
-			row, _ := f.Row(e.Event.Event)
-			e.row = &row
-		}
 		for row := range e.row.Each {
 			if !yield(e.Event, row) {
 				return
@@ -117,125 +72,82 @@ func (l eventLog) all(yield func(replay.Event, summary.Event) bool) {
 	}
 }
 
-func readLog(ctx context.Context, env *cli.Env, dir string) (eventLog, error) {
-	return readLogOf(ctx, env, dir, "")
+func openLongest(ctx context.Context, env *cli.Env, dir string) (*cli.Connection, Record, error) {
+	c, all, err := openRecords(ctx, env, dir)
+	if err != nil {
+		return nil, Record{}, err
+	}
+	r := longest(all)
+	if r.Err != nil {
+		return nil, r, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
+	}
+	return c, r, nil
 }
 
 // readLogOf leaves out the archive if a broker has the request or entry with an id from its first event on.
 func readLogOf(ctx context.Context, env *cli.Env, dir, id string) (eventLog, error) {
-	c, all, err := openRecords(ctx, env, dir)
+	c, r, err := openLongest(ctx, env, dir)
 	if err != nil {
 		return eventLog{}, err
 	}
-	r := longest(all)
-	if r.Err != nil {
-		return eventLog{}, cli.Invalid("pim-ssh audit verify", "the record of %s: %v", r.Name, r.Err)
-	}
-	if id != "" && dir == "" && r.dropped.Size > 0 {
+	if dir == "" && r.dropped.Size > 0 {
 		from, err := r.Carryover()
 		if err != nil {
 			return eventLog{}, err
 		}
-		if log, err := replayLog(c, r, from); err != nil || log.begins(id, from.Size()) {
-			env.Term.Info("the record was verified from event %d on, without the archive", from.Size())
+		log, err := replayLog(c, r, from, id)
+		if err != nil {
 			return log, err
 		}
-	}
-	return replayLog(c, r, nil)
-}
-
-// begins reports whether a request or entry begins at an event or later.
-func (l eventLog) begins(id string, first uint64) bool {
-	return slices.ContainsFunc(l.events, func(e loggedEvent) bool {
-		row := summary.Of(e.Event.Event)
-		return e.Index >= first && row.BeginsThread() && summary.Question{ID: id}.HasThread(row.Thread())
-	})
-}
-
-// replayLog reads a record behind a carryover, which may be nil. The log begins with the policies and enrolments in it.
-func replayLog(c *cli.Connection, r Record, from *carryover.Carryover) (log eventLog, err error) {
-	log.chain = c.Chain()
-	for _, kept := range from.Kept() {
-		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" {
-			log.events = append(log.events, loggedEvent{Event: replay.Event{Index: kept.Index, Event: e}})
+		if slices.ContainsFunc(log.events, func(e loggedEvent) bool { return e.row.BeginsThread() }) {
+			env.Term.Info("the record was verified from event %d on, without the archive", from.Size())
+			return log, nil
 		}
 	}
-	record := replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}
-	log.result, err = replay.Verify(record, func(e replay.Event) { log.events = append(log.events, loggedEvent{Event: e}) })
-	if refusal := new(broker.Error); errors.Is(err, errNeedsArchive) && errors.As(err, &refusal) {
-		return eventLog{}, refusal
+	return replayLog(c, r, nil, id)
+}
+
+// replayLog reads a record behind a carryover, which may be nil.
+func replayLog(c *cli.Connection, r Record, from *carryover.Carryover, id string) (eventLog, error) {
+	log, f, isEmpty := eventLog{from: from.Size()}, summary.NewFollower(c.Chain()), true
+	for _, kept := range from.Kept() {
+		if e, err := event.Decode(kept.Leaf); err == nil && summary.Of(e).Thread() == "" { // policies and enrolments
+			f.Row(e)
+		}
 	}
-	if err != nil {
-		log.err = cli.Invalid("pim-ssh audit verify", "the record of %s is not sound: %v", r.Name, err)
-	}
-	if len(log.events) == 0 {
+	log.result, log.err = replayRecord(c, r, from, func(e replay.Event) {
+		isEmpty = false
+		log.addIfAbout(id, f, e)
+	})
+	if isEmpty || errors.Is(log.err, errNeedsArchive) {
 		return log, log.err
 	}
 	return log, nil
 }
 
-// printJSON prints an event as the record has it, with its texts and with what only its row has. Of the rows of a
-// batch only the first that is printed has the proof, which holds them all.
-func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
-	leaf, err := encodeForRow(e, row, isFirst)
-	if err != nil {
-		return err
+// addIfAbout shows the follower no other request or entry, so that memory does not grow with the record.
+func (l *eventLog) addIfAbout(id string, f *summary.Follower, e replay.Event) {
+	q, row := summary.Question{ID: id}, summary.Of(e.Event)
+	refused := refusedStem(e.Event)
+	isAbout := q.HasThread(row.Thread()) || row.Entry == id || refused != "" && q.HasThread(string(refused.Request()))
+	if isAbout || row.Thread() == "" {
+		row, _ = f.Row(e.Event)
 	}
-	var id string
-	var report statement.Report
-	if row.Place() > 0 {
-		id, report = row.ID, row.Report()
+	if isAbout {
+		l.events = append(l.events, loggedEvent{e, row})
 	}
-	more, err := json.Marshal(struct {
-		Happened   statement.Time     `json:"happened"`
-		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
-		Custodians []statement.Person `json:"custodians,omitempty"`
-		Passkey    string             `json:"passkey,omitzero"`
-		ID         string             `json:"id,omitzero"`
-		Report     statement.Report   `json:"report,omitzero"`
-	}{row.When(), row.Person, row.Custodians, row.Passkey, id, report})
-	if err != nil {
-		return err
-	}
-	return env.Term.JSON(struct {
-		Event  jsontext.Value  `json:",embed"`
-		SignIn *summary.SignIn `json:"sign_in,omitzero"`
-	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // the record's members stay in their place
 }
 
-func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error) {
-	if isFirst {
-		return event.Encode(event.WithTexts(e))
+// replayRecord is replay.Verify with errors for people. errNeedsArchive is no verdict on the record.
+func replayRecord(c *cli.Connection, r Record, from *carryover.Carryover, each func(replay.Event)) (replay.Verified, error) {
+	result, err := replay.Verify(replay.Record{Source: r.Source, Signed: r.Signed, Pinned: c.Chain(), Now: c.Clock(), From: from}, each)
+	if refusal := new(broker.Error); errors.Is(err, errNeedsArchive) && errors.As(err, &refusal) {
+		return result, refusal
 	}
-	return json.Marshal(struct {
-		event.Header `json:",embed"`
-		Host         string `json:"host"`
-	}{e.Head(), row.Actor})
-}
-
-// printAll prints every event. It returns why the record is not sound.
-func (l eventLog) printAll(env *cli.Env) error {
-	var rows [][]string
-	var last event.Event
-	for e, row := range l.all {
-		if env.JSON() {
-			if err := printJSON(env, e.Event, row, e.Event != last); err != nil {
-				return err
-			}
-			last = e.Event
-			continue
-		}
-		mark := ""
-		if e.Index >= l.result.Failed {
-			mark = "!"
-		}
-		rows = append(rows, []string{idOf(e, row) + mark, row.At.String(), string(row.Kind),
-			row.Actor, cli.ShortID(row.Request), whatOf(row)})
+	if err != nil {
+		err = cli.Invalid("pim-ssh audit verify", "the record of %s is not sound: %v", r.Name, err)
 	}
-	if len(rows) > 0 {
-		env.Term.WholeTable([]string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"}, rows)
-	}
-	return l.err
+	return result, err
 }
 
 // idOf returns the id of a row by the event's place in the record, which a forged event need not state.
@@ -246,39 +158,12 @@ func idOf(e replay.Event, row summary.Event) string {
 	return strconv.FormatUint(e.Index, 10)
 }
 
-// whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
-// with when it happened: scripts count on the columns and words before it.
-func whatOf(row summary.Event) string {
-	what, notes := row.What+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
-	if row.Why != "" {
-		what += ": " + row.Why
-	}
-	if row.Kind == "HostReported" {
-		what += sessionOf(row.Report())
-		notes = append(notes, "at "+row.When().String())
-	} else if len(notes) == 0 || notes[0] == row.Actor {
-		return what
-	}
-	return what + " [" + strings.Join(notes, " ") + "]"
-}
-
-// sessionOf tells a login from a sudo run, and gives the name by which a recording refers to it.
-func sessionOf(r statement.Report) string {
-	names := slices.Concat(cli.NonEmpty(r.Session), cli.NonEmpty(r.Service))
-	switch r.What {
-	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused:
-		if len(names) > 0 {
-			return " (" + strings.Join(names, ", ") + ")"
-		}
-	}
-	return ""
-}
-
 // historyJSON is what `audit show -o json` prints of one request or entry.
 type historyJSON struct {
 	ID     string      `json:"id"`
-	Sound  bool        `json:"sound"` // the whole record is
+	Sound  bool        `json:"sound"` // the record is, behind From
 	Events []eventJSON `json:"events"`
+	From   uint64      `json:"from,omitzero"` // the events before this one were not verified
 }
 
 type eventJSON struct {
@@ -304,9 +189,9 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 	if err != nil {
 		return err
 	}
-	history := historyJSON{ID: string(stem.Request()), Sound: l.err == nil}
+	history := historyJSON{ID: string(stem.Request()), Sound: l.err == nil, From: l.from}
 	for e, row := range l.all {
-		if row.Thread() != history.ID && !refusesFor(e.Event, stem) {
+		if row.Thread() != history.ID && refusedStem(e.Event) != stem {
 			continue
 		}
 		if row.Request == "" && row.Thread() != "" {
@@ -319,7 +204,7 @@ func (l eventLog) printRequest(env *cli.Env, id string) error {
 
 // printEntry prints who entered a host by break-glass or at its console, when that was over, and who reviewed it.
 func (l eventLog) printEntry(env *cli.Env, id string) error {
-	history := historyJSON{ID: id, Sound: l.err == nil}
+	history := historyJSON{ID: id, Sound: l.err == nil, From: l.from}
 	for e, row := range l.all {
 		if row.Entry == id {
 			history.Events = l.appendRow(history.Events, e, row)
@@ -376,26 +261,26 @@ func (e eventJSON) sentence() string {
 	return summary.Event{Kind: e.Kind, Actor: e.Who, What: e.What, Passkey: e.Passkey}.Sentence()
 }
 
-// refusesFor reports whether an event refuses a statement about a request.
-func refusesFor(e event.Event, stem broker.Stem) bool {
+// refusedStem returns the request about which an event refuses a statement; "" for any other event.
+func refusedStem(e event.Event) broker.Stem {
 	refused, is := e.(*event.StatementRefused)
 	if !is {
-		return false
+		return ""
 	}
 	if refused.Statement == statement.KindRequest {
-		return broker.StemOf(refused.Hash) == stem
+		return broker.StemOf(refused.Hash)
 	}
 	var about struct {
 		Request string `json:"request"`
 		Grant   string `json:"grant"`
 	}
 	if err := json.Unmarshal(refused.Proof.Payload, &about); err != nil { // the payload has more members
-		return false
+		return ""
 	}
 	if hash, err := statement.ParseHash(about.Request); err == nil {
-		return broker.StemOf(hash) == stem
+		return broker.StemOf(hash)
 	}
-	return about.Request == string(stem.Request()) || about.Grant == string(stem.Grant())
+	return cmp.Or(broker.RequestID(about.Request).Stem(), broker.GrantID(about.Grant).Stem())
 }
 
 // stemOf finds the one request whose id begins with what was typed.

@@ -1,0 +1,190 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+
+	"pim-ssh/broker/audit/replay"
+	"pim-ssh/broker/audit/tiles"
+	"pim-ssh/broker/event"
+	"pim-ssh/broker/statement"
+	"pim-ssh/broker/summary"
+	"pim-ssh/cmd/pim-ssh/cli"
+)
+
+func listCommand(env *cli.Env, dir *string) *cobra.Command {
+	var flags SelectionFlags
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "list every event, or those of a time, person, host or role, one a line",
+		Example: "  pim-ssh audit list --host db1 --since 2026-12-01 --until 2026-12-02",
+		Args:    cli.NoArgs("pim-ssh audit list"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list := listing{env: env}
+			if flags == (SelectionFlags{noIndex: flags.noIndex}) {
+				return list.printAll(cmd.Context(), *dir)
+			}
+			return list.printSelected(cmd.Context(), flags, *dir)
+		},
+	}
+	flags.Add(cmd)
+	return cmd
+}
+
+// alignedRows is how many rows of a list wait in memory to be aligned with each other.
+const alignedRows = 100_000
+
+// listing prints rows as they are read.
+type listing struct {
+	env      *cli.Env
+	last     event.Event // of the row before
+	waiting  []listedRow
+	hasBegun bool // the header is printed
+}
+
+type listedRow struct {
+	index   uint64
+	unsound bool
+	cells   []string
+}
+
+// printAll prints every event. It returns why the record is not sound.
+func (l *listing) printAll(ctx context.Context, dir string) error {
+	c, r, err := openLongest(ctx, l.env, dir)
+	if err != nil {
+		return err
+	}
+	var failed error
+	f := summary.NewFollower(c.Chain())
+	result, err := replayRecord(c, r, nil, func(e replay.Event) {
+		whole, _ := f.Row(e.Event)
+		for row := range whole.Each {
+			if failed == nil {
+				failed = l.add(e, row)
+			}
+		}
+	})
+	if !errors.Is(err, errNeedsArchive) {
+		l.flush(result.Failed)
+	}
+	return cmp.Or(failed, err)
+}
+
+func (l *listing) printSelected(ctx context.Context, flags SelectionFlags, dir string) error {
+	s, err := flags.open(ctx, l.env, dir)
+	if err != nil {
+		return err
+	}
+	defer l.flush(tiles.NoIndex)
+	s.Late = true
+	return s.Each(func(e event.Event, row summary.Event) error {
+		return l.add(replay.Event{Event: e, Index: row.Index}, row)
+	})
+}
+
+func (l *listing) add(e replay.Event, row summary.Event) error {
+	if l.env.JSON() {
+		isFirst := e.Event != l.last
+		l.last = e.Event
+		return printJSON(l.env, e.Event, row, isFirst)
+	}
+	l.waiting = append(l.waiting, listedRow{e.Index, e.Unsound,
+		[]string{idOf(e, row), row.At.String(), string(row.Kind), row.Actor, cli.ShortID(row.Request), whatOf(row)}})
+	if len(l.waiting) == alignedRows {
+		l.flush(tiles.NoIndex)
+	}
+	return nil
+}
+
+// flush prints the rows that wait. It marks those from a fault on, also from one that shows only at the record's end.
+func (l *listing) flush(failed uint64) {
+	if len(l.waiting) == 0 {
+		return
+	}
+	var rows [][]string
+	if !l.hasBegun {
+		rows = append(rows, []string{"EVENT", "AT", "KIND", "WHO", "ABOUT", "WHAT"})
+	}
+	for _, row := range l.waiting {
+		if row.unsound || row.index >= failed {
+			row.cells[0] += "!"
+		}
+		rows = append(rows, row.cells)
+	}
+	l.env.Term.WholeTable(rows[0], rows[1:])
+	l.waiting, l.hasBegun = nil, true
+}
+
+// printJSON prints an event as the record has it, with its texts and with what only its row has. Of the rows of a
+// batch only the first that is printed has the proof, which holds them all.
+func printJSON(env *cli.Env, e event.Event, row summary.Event, isFirst bool) error {
+	leaf, err := encodeForRow(e, row, isFirst)
+	if err != nil {
+		return err
+	}
+	var id string
+	var report statement.Report
+	if row.Place() > 0 {
+		id, report = row.ID, row.Report()
+	}
+	more, err := json.Marshal(struct {
+		Happened   statement.Time     `json:"happened"`
+		About      statement.Person   `json:"about,omitzero"` // many events have a "person" who acted
+		Custodians []statement.Person `json:"custodians,omitempty"`
+		Passkey    string             `json:"passkey,omitzero"`
+		ID         string             `json:"id,omitzero"`
+		Report     statement.Report   `json:"report,omitzero"`
+	}{row.When(), row.Person, row.Custodians, row.Passkey, id, report})
+	if err != nil {
+		return err
+	}
+	return env.Term.JSON(struct {
+		Event  jsontext.Value  `json:",embed"`
+		SignIn *summary.SignIn `json:"sign_in,omitzero"`
+	}{slices.Concat(leaf[:len(leaf)-1], []byte(","), more[1:]), row.SignIn}) // the record's members stay in their place
+}
+
+func encodeForRow(e event.Event, row summary.Event, isFirst bool) ([]byte, error) {
+	if isFirst {
+		return event.Encode(event.WithTexts(e))
+	}
+	return json.Marshal(struct {
+		event.Header `json:",embed"`
+		Host         string `json:"host"`
+	}{e.Head(), row.Actor})
+}
+
+// whatOf returns the last cell of a row. It ends with whom the event is about, unless that is who acted, and for a report
+// with when it happened: scripts count on the columns and words before it.
+func whatOf(row summary.Event) string {
+	what, notes := row.What+row.ByPasskey(), cli.NonEmpty(cli.List(row.About()))
+	if row.Why != "" {
+		what += ": " + row.Why
+	}
+	if row.Kind == "HostReported" {
+		what += sessionOf(row.Report())
+		notes = append(notes, "at "+row.When().String())
+	} else if len(notes) == 0 || notes[0] == row.Actor {
+		return what
+	}
+	return what + " [" + strings.Join(notes, " ") + "]"
+}
+
+// sessionOf tells a login from a sudo run, and gives the name by which a recording refers to it.
+func sessionOf(r statement.Report) string {
+	names := slices.Concat(cli.NonEmpty(r.Session), cli.NonEmpty(r.Service))
+	switch r.What {
+	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused:
+		if len(names) > 0 {
+			return " (" + strings.Join(names, ", ") + ")"
+		}
+	}
+	return ""
+}
