@@ -8,8 +8,8 @@ import (
 	"pim-ssh/broker/statement"
 )
 
-// maxArchived is how many statements about the archive the state keeps. A broker may be some of them behind.
-const maxArchived = 16
+// MaxArchived is how many statements about the archive the state keeps. A broker may be some of them behind.
+const MaxArchived = 16
 
 // Archived is an operator's statement that brokers may drop the record's first events. The rules cannot tell whether
 // it is true of this record: each broker compares it with its own events before it drops any.
@@ -54,5 +54,5 @@ func (t *transition) archiveRecord(a statement.Archive, p statement.Proof) error
 
 func (s *State) addArchived(e *event.RecordArchived) {
 	all := append(slices.Clone(s.cluster.Archived), Archived{e.Index, e.Proof})
-	s.cluster.Archived = all[max(0, len(all)-maxArchived):]
+	s.cluster.Archived = all[max(0, len(all)-MaxArchived):]
 }

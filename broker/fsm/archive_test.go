@@ -46,11 +46,11 @@ func TestOnlyAnOperatorArchivesWhatThePolicyLetsGo(t *testing.T) {
 	if got := dep.state.Archived(); len(got) > 0 {
 		t.Fatalf("%d statements are kept after refusals", len(got))
 	}
-	for range maxArchived + 1 {
+	for range MaxArchived + 1 {
 		dep.accept(dep.signArchive("dave", 256, old))
 	}
 	got := dep.fromSnapshot().Archived()
-	if len(got) != maxArchived || got[maxArchived-1].Index != dep.state.Index()-1 || got[0].Body().Until != old {
+	if len(got) != MaxArchived || got[MaxArchived-1].Index != dep.state.Index()-1 || got[0].Body().Until != old {
 		t.Errorf("%d statements are kept", len(got))
 	}
 }
