@@ -21,7 +21,7 @@ import (
 const (
 	reachedDrop      = "drop"
 	reachedLie       = "false statement recorded"
-	reachedFailure   = "disk fails at a step"
+	reachedFailure   = "failed step"
 	reachedCarryover = "start from a peer's carryover"
 	reachedRestore   = "restore from a carryover"
 	reachedResume    = "host resumes from the archive"

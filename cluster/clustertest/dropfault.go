@@ -16,7 +16,8 @@ import (
 // dropFaults join the others in a run with an archive.
 var dropFaults = []fault{
 	{"die at a step", 18, (*Run).dieAtStep},
-	{"disk full at a step", 10, (*Run).diskFullAtStep},
+	{"disk full at a step", 14, (*Run).diskFullAtStep},
+	{"disk fails at a step", 12, (*Run).diskFailsAtStep},
 	{"feed down", 5, (*Run).feedDown},
 	{"away for a drop", 10, (*Run).awayForDrop},
 }
@@ -42,6 +43,10 @@ func (f stepFault) before(step storage.Step) string { return string(f) + " befor
 func (r *Run) dieAtStep(_ context.Context, d *dice) { r.planStepFault(d, stepDeath, allSteps) }
 
 func (r *Run) diskFullAtStep(_ context.Context, d *dice) { r.planStepFault(d, stepFull, writingSteps) }
+
+func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
+	r.failDisk(r.anyBroker(d), 5*time.Second+d.upTo(10*time.Second), diskFaults{stepsFail: true})
+}
 
 // planStepFault plans a fault for one broker or for all, who take their steps at about the same time.
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {

@@ -241,11 +241,10 @@ func (r *Run) rejoin(b *Broker) error {
 
 // diskFails has writes fail for good: the broker ends, never uses that disk again, and comes back with an empty one.
 func (r *Run) diskFails(_ context.Context, d *dice) {
-	b := r.anyBroker(d)
-	long, failure := 10*time.Millisecond+d.upTo(300*time.Millisecond), diskFaults{fails: syscall.EIO}
-	if r.options.Keep > 0 && d.IntN(2) == 0 {
-		long, failure = d.upTo(10*time.Second), diskFaults{stepsFail: true}
-	}
+	r.failDisk(r.anyBroker(d), 10*time.Millisecond+d.upTo(300*time.Millisecond), diskFaults{fails: syscall.EIO})
+}
+
+func (r *Run) failDisk(b *Broker, long time.Duration, failure diskFaults) {
 	r.operate(func() error {
 		if !r.canLose(b) {
 			return nil
