@@ -94,6 +94,9 @@ func (d directory) List(ctx context.Context, folder string) (names []string, err
 		if name == folder && errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
+		if failed, is := errors.AsType[*fs.PathError](err); is {
+			failed.Path = d.path(name) // it was relative
+		}
 		if err == nil && !entry.IsDir() && !strings.HasSuffix(name, "~") {
 			names = append(names, name)
 		}

@@ -82,6 +82,15 @@ func TestADirectoryIsAPlace(t *testing.T) {
 	checkPlace(t, p, 3)
 }
 
+func TestAFolderThatCannotBeListedIsNamedByItsWholePath(t *testing.T) {
+	dir := t.TempDir()
+	folder := filepath.Join(dir, "period")
+	must(t, os.Symlink("period", folder)) // root too cannot follow it
+	if _, err := directory(dir).List(t.Context(), "period"); err == nil || !strings.Contains(err.Error(), folder+": ") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestOpenSaysWhatIsWrong(t *testing.T) {
 	keys := []string{"AWS_ACCESS_KEY_ID", "id", "AWS_SECRET_ACCESS_KEY", "secret"}
 	for _, c := range []struct {
