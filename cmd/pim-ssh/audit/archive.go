@@ -279,7 +279,7 @@ func (r *archiveRun) explain(err error) error {
 	case errors.Is(err, audit.ErrForked) || errors.Is(err, archive.ErrTaken):
 		return broker.Refusef(broker.Conflict, r.newPlaceHint(), "the archive %s has another record than the brokers: %v", at, err)
 	case errors.As(err, new(archive.Damage)):
-		return cli.Invalid("pim-ssh audit verify, which names every such file; put them back from a copy of the archive",
+		return cli.Invalid("ask an auditor for pim-ssh audit verify, which names every such file; put them back from a copy",
 			"nothing more is dropped: the archive %s: %v", at, err)
 	}
 	return cli.Invalid("the same command again once that is mended; nothing more was dropped", "the archive %s: %v", at, err)
@@ -301,7 +301,11 @@ func (r *archiveRun) print() error {
 		return r.Term.JSON(r.result)
 	}
 	if r.result.Added == 0 {
-		r.Term.Info("nothing is old enough: a period takes at least %d events from before %s", audit.Width, r.latest+1)
+		none := "nothing is old enough"
+		if newest.Size > 0 { // this run may have dropped what an earlier one archived
+			none = "nothing more is old enough to archive"
+		}
+		r.Term.Info("%s: a period takes at least %d events from before %s", none, audit.Width, r.latest+1)
 	}
 	r.Term.Result("%s: %d events in %s", r.result.Archive, newest.Size, cli.Count(newest.Number, "period"))
 	if r.result.Dropped > 0 {

@@ -183,9 +183,11 @@ func needsArchive(c *cli.Connection, err error) error {
 	if err == nil {
 		return nil
 	}
-	hint := "name a copy of it with --archive, or ask about a later time with --since"
+	hint := "get access to it, or name a copy with --archive; a question with a later --since may not need it"
 	if errors.As(err, new(archive.Damage)) {
-		hint = "pim-ssh audit verify"
+		if hint = "pim-ssh audit verify"; c.Archive != "" {
+			hint += " --archive " + c.Archive
+		}
 	}
 	return broker.Refusef(broker.Invalid, hint, "%w %s: %v", errNeedsArchive, archivePlace(c), err)
 }

@@ -52,7 +52,7 @@ func verifyArchive(ctx context.Context, c *cli.Connection, all []Record, isCopy 
 	}
 	var more, lacking archive.Damage
 	if !errors.As(err, &more) && err != nil {
-		return sound, []error{cli.Invalid("the same command again", "cannot read the archive %s: %v", at, err)}
+		return sound, []error{cli.Invalid("the same command again once that is mended", "cannot read the archive %s: %v", at, err)}
 	}
 	if errors.As(a.CheckHas(dropped), &lacking) && !slices.ContainsFunc(damage, func(f *tiles.Fault) bool { return f.Where >= lacking[0].Where }) {
 		more = append(more, lacking...)
