@@ -230,6 +230,7 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	s.want(s.frank, 1, "audit verify", "NOT SOUND", "tile/entries/000.gz: it is missing")
 	s.want(s.frank, 1, "audit grants", "only in the archive … tile/entries/000.gz: it is missing")
 	s.want(s.frank, 1, "audit grants --archive "+s.place, "try: pim-ssh audit verify --archive "+s.place)
+	s.want(s.dave, 3, "audit archive --drop --archive "+t.TempDir(), "where auditors will look")
 	s.want(s.dave, 1, "audit archive --drop", "tile/entries/000.gz: it is missing", "ask an auditor")
 	move("aside", "tile/entries/000.gz")
 	move("period/000002.json", "aside")

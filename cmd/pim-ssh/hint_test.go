@@ -60,7 +60,7 @@ func checkHint(t *testing.T, root *cobra.Command, place string, words []string, 
 
 // prose are words that follow the program's name where no command is meant.
 var prose = map[string]bool{"command": true, "has": true, "itself": true, "sign": true, "this": true, "at": true, "does": true,
-	"sign-in": true}
+	"sign-in": true, "carryover": true}
 
 // eachText visits every string literal of the Go files below a folder, except tests.
 func eachText(t *testing.T, folder string, visit func(place, text string)) {

@@ -84,7 +84,8 @@ func newArchiveRun(ctx context.Context, env *cli.Env, before statement.Time, dro
 	case doc.Archive == nil:
 		return nil, cli.Denied("add archive: {at: PLACE} to policy.yaml, and sign it", "the policy names no archive")
 	case drop && archivePlace(c) != doc.Archive.At:
-		c.Term.Warn("auditors will look for the dropped events in %s, which the policy names", doc.Archive.At)
+		return nil, cli.Denied("leave out --archive, or have stewards name that place in the policy",
+			"brokers drop only what is in %s, where auditors will look for it", doc.Archive.At)
 	}
 	run := &archiveRun{Connection: c, latest: c.Clock().Add(-doc.Archive.Keep), result: archiveJSON{Archive: archivePlace(c)}}
 	if before != 0 {
