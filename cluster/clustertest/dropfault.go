@@ -51,6 +51,9 @@ func (r *Run) diskFailsAtStep(_ context.Context, d *dice) {
 // planStepFault plans a fault for one broker or for all, who take their steps at about the same time.
 func (r *Run) planStepFault(d *dice, f stepFault, among []storage.Step) {
 	step, names := among[d.IntN(len(among))], []statement.BrokerName{r.anyBroker(d).Name}
+	if step == storage.StepPrune && r.options.Shape.Rewrites { // nothing is pruned then
+		step = storage.StepReplace
+	}
 	if d.IntN(3) == 0 {
 		names = r.cluster.Names
 	}
