@@ -21,7 +21,7 @@ const File = "disk-use.json"
 
 const (
 	sampleEvery statement.Seconds = 3600
-	daysKept                      = 7
+	samplesKept statement.Seconds = 7*statement.Day + sampleEvery
 )
 
 // MostDays is the forecast for a disk that does not fill, or takes longer.
@@ -86,7 +86,7 @@ func (d *Disk) takeSample() error {
 	}
 	d.mu.Lock()
 	d.samples = slices.DeleteFunc(d.samples, func(s sample) bool {
-		return s.At > now.At || now.At.Sub(s.At) > daysKept*statement.Day+sampleEvery
+		return s.At > now.At || now.At.Sub(s.At) > samplesKept
 	})
 	if len(d.samples) == 0 || now.At.Sub(d.samples[len(d.samples)-1].At) >= sampleEvery/2 { // not at each restart
 		d.samples = append(d.samples, now)

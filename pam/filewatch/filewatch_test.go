@@ -71,8 +71,11 @@ func TestEachChangeIsNoticed(t *testing.T) {
 			tr := newTree(t)
 			for _, step := range steps {
 				tr.awaitQuiet(":")
-				if tr.run(step); !tr.watch.Changed() || !tr.watch.Changed() {
-					t.Fatalf("%q is not noticed until the next Add", step)
+				tr.run(step)
+				for range 2 {
+					if !tr.watch.Changed() {
+						t.Fatalf("%q is not noticed until the next Add", step)
+					}
 				}
 			}
 		})
