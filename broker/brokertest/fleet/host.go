@@ -50,6 +50,7 @@ type host struct {
 	position *uint64
 	seen     *statement.LogHead
 	provedAt time.Time
+	hadBeat  bool // on any stream: a later one resumes, and may begin with what a step waits for
 
 	// Only steps use these.
 	lastEnded statement.Hash
@@ -107,13 +108,13 @@ func (h *host) followOnce(endTurn func()) error {
 		return err
 	}
 	defer stream.Close()
-	for connected := false; ; {
+	for {
 		line, err := stream.NextLine()
 		if err != nil {
 			return err
 		}
 		// To judge the opening list is work for the host's own processor, and no broker notices it.
-		if !connected && !bytes.Contains(line[:min(len(line), 64)], []byte(`"beat":`)) {
+		if !h.hadBeat && !bytes.Contains(line[:min(len(line), 64)], []byte(`"beat":`)) {
 			continue
 		}
 		frame, err := watch.Parse(line)
@@ -128,7 +129,7 @@ func (h *host) followOnce(endTurn func()) error {
 		case frame.Ended != nil:
 			signal(h.ended, frame.Ended.Request)
 		case frame.Beat != 0 && h.takeCheckpoint([]byte(frame.Checkpoint), h.client.Record(context.Background())) == nil:
-			connected = true
+			h.hadBeat = true
 			endTurn()
 			signal(h.connected, struct{}{})
 		}
