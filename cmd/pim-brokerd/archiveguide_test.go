@@ -221,6 +221,10 @@ func TestTheGuideToTheArchive(t *testing.T) {
 	if page := s.localPage("record?person=alice&since=1d"); !strings.Contains(page, old[:9]) {
 		t.Errorf("the local page lacks %s:\n%s", old, page)
 	}
+	s.waitFor("b2's record loses the dropped bundles, some seconds after its log", func() bool {
+		left, err := filepath.Glob(filepath.Join(s.brokers["b2"].dir, "record/tile/entries/00[01]*"))
+		return err == nil && len(left) == 0
+	})
 	copied := " --dir " + filepath.Join(s.brokers["b2"].dir, "record")
 	s.want(s.frank, 0, "audit verify"+copied, "record: sound: ")
 	s.want(s.frank, 0, "audit grants"+copied, old[:9], young[:9])
