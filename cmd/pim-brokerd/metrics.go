@@ -71,7 +71,8 @@ func (o *oversight) metrics(config metrics.Config, srv *server.Server, decisions
 		s.Flag("pim_broker_leader", "This broker leads.", o.Leads())
 		s.Flag("pim_broker_disk_low", "The disk is almost full.", node.Low())
 		if room, known := o.disk.Forecast(); known {
-			s.Add("pim_broker_disk_room_days", "Days until the disk is full, if it fills as in the last week.", float64(room.Days()))
+			s.Add("pim_broker_disk_room_seconds", "Time until the disk is full if it fills as in the last week, in whole days.",
+				float64(room.Days())*float64(statement.Day))
 			s.Add("pim_broker_disk_growth_bytes", "By how much it fills in a day.", float64(room.PerDay))
 		}
 		s.Add("pim_broker_record_first_event", "This broker holds the record from this event on.", float64(node.First()))

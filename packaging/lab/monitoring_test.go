@@ -96,6 +96,8 @@ func (s *monitored) serveMetrics(t *testing.T) {
 				echo 'notify: [{name: chat, url_credential: chat}]' >>broker.yaml
 				echo mattermost://127.0.0.1:1/token >/root/chat
 				[ $0 = pim-hostd ] || printf '[Service]\nLoadCredential=chat:/root/chat\n' >/etc/systemd/system/$0.service.d/c.conf
+				# A broker forecasts its room only from a sample that is an hour old.
+				[ $0 = pim-hostd ] || date -u -d '2 hours ago' '+[{"at":"%FT%TZ","used":1000000000000000}]' >/var/lib/pim-ssh/broker/disk-use.json
 				systemctl daemon-reload; systemctl restart $0`, service).Want(t, 0)
 		}
 	}

@@ -23,7 +23,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "A broker's disk is almost full. Free space on the file system of /var/lib/pim-ssh/broker."}
       - alert: PimBrokerDiskFilling
-        expr: pim_broker_disk_room_days < 30
+        expr: pim_broker_disk_room_seconds / 86400 < 30
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "A broker's disk is full in {{ $value }} days. Make it larger, or type: pim-ssh audit archive --drop"}
