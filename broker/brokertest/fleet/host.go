@@ -123,6 +123,7 @@ func (h *host) followOnce(endTurn func()) error {
 			h.position = frame.Index
 		}
 		switch {
+		case frame.Dossier != nil && frame.Dossier.Ended != nil: // in the list of a stream that begins anew
 		case frame.Dossier != nil:
 			exitIf(h.prove(*frame.Dossier))
 			signal(h.opened, struct{}{})
