@@ -117,7 +117,8 @@ func (d *cliUser) timed(says string, words ...string) time.Duration {
 
 // grantByLabel opens and revokes grants on all hosts, and returns the figures by their units.
 func (r *testCluster) grantByLabel(enrolled []fleet.Host) map[string]float64 {
-	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), AtOnce: hostsAtOnce}, enrolled)
+	hosts := fleet.Start(r.t, fleet.Config{Chain: r.deployment.Chain.Proofs(), AtOnce: hostsAtOnce,
+		Sparing: len(enrolled) > 1000}, enrolled)
 	defer hosts.Stop()
 	hosts.Connect()
 	id, opened := r.openByLabel(hosts)

@@ -27,6 +27,10 @@ type Config struct {
 	// AtOnce is how many hosts of one process connect, or report an end, at the same time; 0: all. Simulated hosts wait
 	// for each other's processor, and with several brokers they give a handshake only a second.
 	AtOnce int
+
+	// Sparing is for a fleet that would take more processor than the machine has, so that a leader among the brokers
+	// loses its lease. Its hosts run at the lowest priority, and prove the record only once.
+	Sparing bool
 }
 
 // Host is an enrolled host.
@@ -80,6 +84,9 @@ func Start(t testing.TB, config Config, hosts []Host) *Fleet {
 	t.Cleanup(f.Stop)
 	for some := range slices.Chunk(hosts, hostsPerProcess) {
 		cmd := exec.Command(os.Args[0])
+		if config.Sparing {
+			cmd = exec.Command("nice", "-n", "19", os.Args[0])
+		}
 		cmd.Env, cmd.Stderr = append(os.Environ(), processEnv+"=1"), os.Stderr
 		to, errTo := cmd.StdinPipe()
 		from, errFrom := cmd.StdoutPipe()

@@ -39,6 +39,7 @@ type host struct {
 	chain    policy.Chain
 	client   *api.Client
 	states   hoststate.Feed
+	sparing  bool
 	attempts atomic.Int32
 	turns    chan struct{} // has an element for each host of the process that connects or reports
 
@@ -64,7 +65,8 @@ func newHost(c Config, chain policy.Chain, enrolled Host, number int, turns chan
 	client, err := api.NewClient(api.Config{Policy: chain.Current(), Address: c.Address, Identity: enrolled.Identity,
 		Blocks: broker.BlocksDigest(nil), Dial: dialer.DialContext})
 	return &host{Host: enrolled, chain: chain, client: client, position: c.After, seen: c.Seen, turns: turns,
-		connected: make(chan struct{}, 1), opened: make(chan struct{}, 1), ended: make(chan statement.Hash, 1)}, err
+		sparing: c.Sparing, connected: make(chan struct{}, 1), opened: make(chan struct{}, 1),
+		ended: make(chan statement.Hash, 1)}, err
 }
 
 // retry calls try until it succeeds, with the agent's pauses.
@@ -160,7 +162,7 @@ func (h *host) proveNewRecord() {
 
 // takeCheckpoint proves that the record continues the one that was seen, at most once in provePause.
 func (h *host) takeCheckpoint(text []byte, source audit.Source) error {
-	if time.Since(h.provedAt) < provePause {
+	if time.Since(h.provedAt) < provePause || h.sparing && !h.provedAt.IsZero() {
 		return nil
 	}
 	shown, err := audit.Open(text, h.chain.Deployment(), h.chain.Current().LogKeys())
