@@ -76,6 +76,8 @@ Wants=lab-ldap.service
 After=lab-ldap.service
 Before=lab.service
 [Service]
+# With Type=simple, ExecStartPost= may run while the main process is still root's, and is refused its kill -0.
+Type=exec
 User=www-data
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 ExecStartPre=+/usr/local/sbin/lab-directory _provider-starts

@@ -99,6 +99,10 @@ new_signing_key() {
   chown www-data /etc/lab-directory/signing.*
 }
 
+provider() { # VERB of systemctl
+  systemctl "$1" lab-provider || die "$(journalctl -q -n 20 -u lab-provider)"
+}
+
 await_port() { # PORT: a unit counts as started when its program listens
   until [ -n "$(ss -Hltn "sport = :$1")" ]; do
     kill -0 "$MAINPID"
@@ -118,8 +122,8 @@ case $verb:$# in
   subject:1) values "(uid=$1)" entryUUID ;;
   account:2) printf 'dn: %s\nchangetype: modify\nreplace: description\ndescription: %s\n' "$(dn_of "$1")" "$2" | change ;;
   crowd:1) crowd "$1" ;;
-  rotate:0) new_signing_key; systemctl try-restart lab-provider ;;
-  stop:0 | start:0) systemctl "$verb" lab-provider ;;
+  rotate:0) new_signing_key; provider try-restart ;;
+  stop:0 | start:0) provider "$verb" ;;
   _ldap-started:0) await_port 636; fill ;;
   _provider-starts:0) [ -e /etc/lab-directory/signing.pem ] || new_signing_key ;;
   _provider-started:0) await_port 443 ;;
