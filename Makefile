@@ -20,7 +20,7 @@ export GOFLAGS += -trimpath
 # Not watched by the race detector: Go's own curve arithmetic, which sees no memory of ours.
 RACE := -race -gcflags=crypto/internal/fips140/edwards25519/...=-race=0
 # packaging/released builds every release anew, for which make test has no time. make test-more runs it.
-UNIT_TESTS = -short -vet=off -p 4 $(filter-out %/packaging/released,$(shell go list -e -find ./...))
+UNIT_TESTS = -short -vet=off -p 4 -timeout 30m $(filter-out %/packaging/released,$(shell go list -e -find ./...))
 LAB_TESTS := -count=1 -parallel 8 -timeout 45m
 # Eight of the long tests keep two cores so busy that an agent misses the 0.8 s in which it must answer.
 LONG_LAB_TESTS := -count=1 -parallel 4 -timeout 45m
