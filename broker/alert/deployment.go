@@ -14,8 +14,8 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 	by := func(next string) Alert {
 		return Alert{Person: row.Person, Actors: []statement.Person{statement.Person(row.Actor)}, Next: next}
 	}
-	if _, restored := ev.(*event.EpochBegun); restored {
-		d.observeRestore()
+	if e, restored := ev.(*event.EpochBegun); restored {
+		d.observeRestore(e.At)
 	}
 	switch e := ev.(type) {
 	case *event.PolicyAdopted:
@@ -55,7 +55,9 @@ func (d *Detector) observeDeployment(ev event.Event, row summary.Event) {
 		d.occurred(policy.DailyBudgetSpent, about, "%s", row.Sentence())
 	case *event.HostEnrolled:
 		how := summary.EnrolmentOf(e)
-		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At, Restored: how.Pool != ""}
+		mayBeForgotten := summary.TokenIn(e.Proof).Created < d.LastRestore // it may have enrolled after the backup
+		d.Hosts[e.Host] = &host{Enrolled: e.Index, Labels: how.Labels, Pool: how.Pool, Reported: e.At,
+			Restored: how.Pool != "" || mayBeForgotten}
 	case *event.HostRenewed:
 		if h := getOrAdd(d.Hosts, e.Host); e.Returned {
 			h.Dropped, h.Reported, h.Pool = 0, e.At, summary.TokenIn(e.Proof).Pool

@@ -23,6 +23,8 @@ type Detector struct {
 	Policy  []byte            // the payload in force
 	Keep    statement.Seconds `json:",omitzero"` // of recordings, by the last policy that had any
 
+	LastRestore statement.Time `json:",omitzero"`
+
 	Alerts []Alert            // sorted by id
 	Due    []event.GrantAlert // on which a role has not acted yet
 

@@ -35,7 +35,8 @@ var entryTexts = map[string]string{
 }
 
 // observeRestore keeps a restore from raising reports_missing for each host: every backup lacks reports.
-func (d *Detector) observeRestore() {
+func (d *Detector) observeRestore(at statement.Time) {
+	d.LastRestore = at
 	for _, h := range d.Hosts {
 		h.Restored = true
 	}

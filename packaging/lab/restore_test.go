@@ -151,6 +151,11 @@ func (r *lostCluster) lifeGoesOn(t *testing.T) {
 	r.pim(t, "dave", "revoke", r.revoked).Want(t, 0)
 	r.enterAtConsole(t, "e-2@db1")
 	r.enrolWeb1(t, "24h")
+	labtest.WaitFor(t, "a report of web1 that the backup lacks", time.Minute, func() bool {
+		list := r.pim(t, "frank", "audit", "list", "--host", "web1").Want(t, 0).Out
+		return strings.LastIndex(list, "HostReported") > strings.LastIndex(list, "HostEnrolled") &&
+			strings.Count(list, "HostEnrolled") == 2
+	})
 	r.Kill(t, "web1") // db1 alone learns of the next revision
 	r.pim(t, "dave", "cluster", "backup", "/home/dave/burnt", "--to", r.public).Want(t, 0)
 	const pinned = "/home/dave/.local/state/pim-ssh/chain"
