@@ -120,7 +120,9 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 		g, err = a.judgePrincipals(ctx, q)
 	}
 	isClosed := errors.Is(err, errNotOpen)
-	if err != nil && (isCatchingUp || isClosed) && a.isNew(q) || isClosed && a.isOpening(g.Stem) {
+	mayBeUnderWay := errors.Is(err, ledger.ErrUnknownGrant) && a.isYounger(q, dossierDelay)
+	if mayBeUnderWay || err != nil && (isCatchingUp || isClosed) && a.isYounger(q, newGrant) ||
+		isClosed && a.isOpening(g.Stem) {
 		return wire.Answer{Seconds: 1} // pim-principals asks again
 	}
 	if err == nil {
@@ -145,11 +147,15 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 // a busy host may need some seconds for a provider's keys and the unit.
 const newGrant statement.Seconds = 10
 
-// isNew reports whether the certificate's window has only just begun.
-func (a *Agent) isNew(q *wire.Principals) bool {
+// dossierDelay is how long after its start a grant may be unknown although the stream works. It is short, because ssh
+// may also offer the certificate of another host's grant, and waits that long for the refusal.
+const dossierDelay statement.Seconds = 3
+
+// isYounger reports whether the certificate's window began less than age ago.
+func (a *Agent) isYounger(q *wire.Principals, age statement.Seconds) bool {
 	cert, err := certs.Parse([]byte(q.KeyType + " " + q.Certificate))
 	now := a.clock.Now()
-	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(newGrant)
+	return err == nil && cert.ValidAfter <= uint64(now) && now < statement.Time(cert.ValidAfter).Add(age)
 }
 
 // isOpening reports whether the loop has only just begun to open a grant. It opens old ones too: after a restart, and

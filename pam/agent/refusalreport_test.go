@@ -57,7 +57,9 @@ func TestCertificateOfAnotherGrantIsReportedAsOffered(t *testing.T) {
 	const offered = "ssh offered a certificate that does not fit (it offers each that it has): grant "
 	x := newRecordedHost(t, policy.RecordOn, true)
 	d, key := x.deployment, brokertest.Key(t)
-	recordedHost{x.grantHost, d.Certificate(d.Dossier("alice", "db-admin", "db2", 600, key, "bob"), key, nil)}.askPrincipals()
+	other := recordedHost{x.grantHost, d.Certificate(d.Dossier("alice", "db-admin", "db2", 600, key, "bob"), key, nil)}
+	x.m.Clock.Pass(newGrant.Std())
+	other.askPrincipals()
 	x.askPrincipalsAs("root")
 	recordedHost{x.grantHost, d.Certificate(x.first, key, nil)}.askPrincipals()
 

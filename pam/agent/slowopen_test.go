@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"pim-ssh/broker/brokertest"
+	"pim-ssh/broker/statement"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
@@ -61,5 +62,27 @@ func TestALoginWaitsForAnOldGrantThatIsBeingOpened(t *testing.T) {
 	m.Clock.Pass(10 * time.Second)
 	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not ready yet") {
 		t.Errorf("10 s later: %+v", got)
+	}
+}
+
+// A script logs in as soon as the broker has answered, which can be before the stream has brought the dossier.
+func TestALoginWaitsBrieflyForADossierThatIsUnderWay(t *testing.T) {
+	d := brokertest.New(t, nil)
+	m := newMachine(t, d)
+	m.Enforce()
+	m.Clock.Stop()
+	s := m.serve()
+	s.settle()
+	dossier := hosttest.DBAdminDossier("alice", "db1")(d)
+	cert := d.Certificate(dossier, d.Keys["alice"], nil)
+	m.Clock.Pass(statement.Seconds(statement.Time(cert.ValidAfter) - s.clock.Now()).Std()) // to the start of the window
+	q := &wire.Principals{Account: "postgres", KeyType: cert.Type(), Certificate: base64.StdEncoding.EncodeToString(cert.Marshal()),
+		CA: base64.StdEncoding.EncodeToString(cert.SignatureKey.Marshal())}
+	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got != (wire.Answer{Seconds: 1}) {
+		t.Errorf("at first: %+v", got)
+	}
+	m.Clock.Pass(dossierDelay.Std())
+	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not known here") {
+		t.Errorf("later: %+v", got)
 	}
 }
