@@ -148,7 +148,7 @@ func (a *Agent) answerPrincipals(ctx context.Context, q *wire.Principals, p *sys
 const newGrant statement.Seconds = 10
 
 // dossierDelay is how long after its start a grant may be unknown although the stream works. It is short, because ssh
-// may also offer the certificate of another host's grant, and waits that long for the refusal.
+// may also offer the certificate of another host's grant, and waits up to twice that for the refusal.
 const dossierDelay statement.Seconds = 3
 
 // isYounger reports whether the certificate's window began less than age ago.
