@@ -21,7 +21,7 @@ type host struct {
 	Pool       statement.PoolName `json:",omitzero"`
 	Dropped    statement.Time     `json:",omitzero"` // from its pool, until it returns
 	Skewed     bool               `json:",omitzero"` // the same
-	Restored   bool               `json:",omitzero"` // it has not reported since a restore, or an enrolment in a pool or by a token from before one: its numbers may jump
+	Restored   bool               `json:",omitzero"` // its next number may jump: after a restore, or an enrolment in a pool or with an older token than the last restore
 	Enforcing  bool               `json:",omitzero"`
 	Listed     bool               `json:",omitzero"`  // it has reported its standing privileges
 	Privileges []uint64           `json:",omitempty"` // their hashes
