@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"pim-ssh/broker/brokertest"
 	"pim-ssh/broker/statement"
+	"pim-ssh/broker/watch"
 	"pim-ssh/pam/hosttest"
 	"pim-ssh/pam/system"
 	"pim-ssh/pam/wire"
@@ -71,18 +74,33 @@ func TestALoginWaitsBrieflyForADossierThatIsUnderWay(t *testing.T) {
 	m := newMachine(t, d)
 	m.Enforce()
 	m.Clock.Stop()
-	s := m.serve()
+	b := hosttest.NewScriptedBroker(t, d, d.BrokerKey)
+	s := m.serveWithBroker(b)
+	b.SendFrame(watch.Frame{Policy: &d.Chain.Proofs()[0]})
+	b.SendFrame(watch.Frame{Index: hosttest.Index(7), Beat: statement.TimeOf(m.Clock.Wall())})
 	s.settle()
-	dossier := hosttest.DBAdminDossier("alice", "db1")(d)
-	cert := d.Certificate(dossier, d.Keys["alice"], nil)
-	m.Clock.Pass(statement.Seconds(statement.Time(cert.ValidAfter) - s.clock.Now()).Std()) // to the start of the window
-	q := &wire.Principals{Account: "postgres", KeyType: cert.Type(), Certificate: base64.StdEncoding.EncodeToString(cert.Marshal()),
-		CA: base64.StdEncoding.EncodeToString(cert.SignatureKey.Marshal())}
-	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got != (wire.Answer{Seconds: 1}) {
+	ask := func(cert *ssh.Certificate) wire.Answer {
+		return s.answerPrincipals(t.Context(), &wire.Principals{Account: "postgres", KeyType: cert.Type(),
+			Certificate: base64.StdEncoding.EncodeToString(cert.Marshal()),
+			CA:          base64.StdEncoding.EncodeToString(cert.SignatureKey.Marshal())}, &system.Peer{})
+	}
+	ofNever := d.Certificate(hosttest.DBAdminDossier("alice", "db1")(d), d.Keys["alice"], nil)
+	late := hosttest.DBAdminDossier("alice", "db1")(d)
+	ofLate := d.Certificate(late, d.Keys["alice"], nil)
+	m.Clock.Pass(statement.Seconds(statement.Time(ofLate.ValidAfter) - s.clock.Now()).Std()) // to the start of the window
+	if got := ask(ofLate); got != (wire.Answer{Seconds: 1}) {
 		t.Errorf("at first: %+v", got)
 	}
+	b.SendFrame(watch.Frame{Index: hosttest.Index(8), Dossier: &late})
+	hosttest.WaitFor(t, "the login once the dossier has come", func() bool {
+		got := ask(ofLate)
+		if !got.Allow && got.Seconds == 0 {
+			t.Fatalf("refused meanwhile: %+v", got)
+		}
+		return got.Allow
+	})
 	m.Clock.Pass(dossierDelay.Std())
-	if got := s.answerPrincipals(t.Context(), q, &system.Peer{}); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not known here") {
+	if got := ask(ofNever); got.Allow || got.Seconds != 0 || !strings.Contains(got.Text, "not known here") {
 		t.Errorf("later: %+v", got)
 	}
 }
