@@ -289,6 +289,10 @@ func (a *Access) tellReport(r statement.Report) {
 	case statement.ReportsSummed:
 		what = "it summed up " + summary.SumText(r)
 	case statement.GrantEnded:
+		if r.IsCaughtUp() {
+			a.say("%s signed that no report from before the end was waiting any more.", r.Host)
+			return
+		}
 		what = fmt.Sprintf("the grant was over; sessions that it ended: %d", r.Sessions)
 	case statement.ResidueFound:
 		what = "this was left behind: " + items

@@ -195,6 +195,9 @@ func reportText(r statement.Report) string {
 	case statement.LogRefused:
 		return "refused a broker's record: " + r.Why
 	case statement.GrantEnded:
+		if r.IsCaughtUp() {
+			return r.Why
+		}
 		return fmt.Sprintf("ended %s and %s: %s", count(r.Sessions, "session", "sessions"),
 			count(r.Processes, "process", "processes"), cmp.Or(r.Why, "over"))
 	case statement.SessionRecorded:

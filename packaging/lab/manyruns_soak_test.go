@@ -4,6 +4,7 @@ package lab
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 func TestManySudoRuns(t *testing.T) {
 	t.Parallel()
 	s := fullLab{labtest.Up(t, "--hosts", "1")}
+	t.Run("an end overtakes them", s.endAheadOfRuns)
 	grant := s.grantSudo(t)
 	t.Run("each is on record once", func(t *testing.T) { s.playbookOnRecord(t, grant) })
 	t.Run("past the daily budget", func(t *testing.T) { s.runsPastTheBudget(t, grant) })
@@ -22,6 +24,35 @@ func TestManySudoRuns(t *testing.T) {
 		t.Error("the record has a gap")
 	}
 	s.pim(t, "frank", "audit", "verify").Want(t, 0)
+}
+
+// endAheadOfRuns lets a grant lapse on a host that is cut off, with so many runs waiting that its end is sent first.
+func (s fullLab) endAheadOfRuns(t *testing.T) {
+	grant := s.grant(t, "alice", "db-admin@db1", "1m", "bob")
+	s.awaitSuccess(t, "db1", "alice", "sudo -n -u postgres true")
+	s.Cut(t, "db1")
+	waiting := func() string { return s.Exec(t, "db1", "ls", hostSpool+"/reports").Want(t, 0).Out }
+	runs := 0
+	labtest.WaitFor(t, "enough waiting reports", time.Minute, func() bool {
+		runs++
+		s.ExecAs(t, "db1", "alice", "sudo", "-n", "-u", "postgres", "true", fmt.Sprint("cut-", runs)).Want(t, 0)
+		return strings.Count(waiting(), ".json") >= 15
+	})
+	labtest.WaitFor(t, "the end in the spool", 2*time.Minute, func() bool { return strings.Contains(waiting(), "-end") })
+	s.Heal(t, "db1")
+	s.awaitReport(t, "db1", "the second end", 2*time.Minute, statement.GrantEnded, statement.Report.IsCaughtUp)
+
+	reports := s.reportsOf(t, "db1", statement.CommandRan, statement.GrantEnded)
+	ahead := slices.IndexFunc(reports, statement.Report.IsEndAhead)
+	if ahead < 0 || reports[ahead+1].What != statement.CommandRan || !reports[len(reports)-1].IsCaughtUp() {
+		t.Errorf("want the end, runs and the second end, in that order: %+v", reports)
+	}
+	if rows := s.exportedRuns(t, "cut"); len(rows) != runs {
+		t.Errorf("%d of %d runs are on record", len(rows), runs)
+	}
+	if said := s.pim(t, "frank", "evidence", grant, "-o", "cut-off").Want(t, 0); strings.Contains(said.Err, "may come") {
+		t.Errorf("evidence still warns:\n%s", said.Err)
+	}
 }
 
 func (s fullLab) playbookOnRecord(t *testing.T, grant string) {
@@ -40,6 +71,9 @@ func (s fullLab) playbookOnRecord(t *testing.T, grant string) {
 	}
 	sessions := map[string]bool{"": true}
 	for _, r := range s.reportsOf(t, "db1", statement.CommandRan) {
+		if !strings.Contains(r.Command, " run-") {
+			continue
+		}
 		if sessions[r.Session] || r.Grant != grant || r.Why != "" {
 			t.Errorf("it has no session of its own under %s: %+v", grant, r)
 		}

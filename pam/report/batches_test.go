@@ -206,8 +206,11 @@ func TestEachRunArrivesOnceOrIsSummedUp(t *testing.T) {
 		h.send(1000, false)
 		h.later += time.Hour
 		h.send(1000, false)
+		if err := h.checkEnds(); err != nil {
+			r.Fatalf("%v: sent %q", err, h.sessions())
+		}
 		rows, summed, last := 0, 0, ""
-		for _, report := range h.taken {
+		for _, report := range h.firstTaken() {
 			switch report.What {
 			case statement.ReportsSummed:
 				summed += report.Sum.Runs

@@ -221,7 +221,7 @@ func (o *outbox) write(report statement.Report, coming int, mark string) (err er
 		return err
 	}
 	o.count += name.places()
-	if isUrgent(report.What) {
+	if isUrgent(report) {
 		o.urgentSaved.Store(true)
 	}
 	return nil

@@ -30,6 +30,9 @@ import (
 // A report whose answer was lost must be sent again before any other, with the same number. The same report and number
 // give the same bytes, which brokers count once. That report is always known: it is the one marked as overtaking, or
 // else the first; or a sum, which sums.go keeps.
+//
+// Readers take the end of a grant to show that all its reports have come. So an end that overtakes is signed as one that
+// is ahead, and a second one takes its turn behind all that wait.
 
 // Marks in the name of a report's file, between its number and ".json".
 const (
@@ -43,13 +46,13 @@ const (
 )
 
 // isUrgent reports whether somebody waits for a report, or an alert comes from it.
-func isUrgent(what statement.ReportWhat) bool {
-	switch what {
+func isUrgent(report statement.Report) bool {
+	switch report.What {
 	case statement.SessionOpened, statement.SessionClosed, statement.SessionRefused, statement.CommandRan,
 		statement.HostPrivileges, statement.SessionRecorded, statement.ReportsBatched:
 		return false
 	default:
-		return true
+		return !report.IsCaughtUp()
 	}
 }
 
@@ -58,7 +61,7 @@ type file string
 
 func fileOf(report statement.Report) file {
 	name := fmt.Sprintf("%016d", report.Sequence)
-	if isUrgent(report.What) {
+	if isUrgent(report) {
 		name += markUrgent
 	}
 	if report.What == statement.GrantEnded || report.What == statement.HostLeft {
@@ -138,7 +141,7 @@ func (o *outbox) list() (listing, error) {
 
 // leastOvertaken is how many files must wait before an urgent one for it to overtake them. Fewer take about a second,
 // and so the record of an ordinary day is in the order in which things happened. One batch is enough, because brokers
-// may keep each waiting for seconds; but not for an end, which readers take to show that all before it has come.
+// may keep each waiting for seconds; but not for an end, which would then need a second report.
 const leastOvertaken = 10
 
 // next returns the position of the report to send next. That is the first, or a part of it, unless mayOvertake.
@@ -237,6 +240,9 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	submit func(context.Context, statement.Proof) error) error {
 	name := l.files[at]
 	if at > 0 && !name.has(markOvertaking) {
+		if name.has(markEnd) && o.saveSecondEnd(name) != nil { // on a full disk, sending an earlier report makes room
+			return o.sendNext(ctx, l, l.next(false), submit)
+		}
 		if err := o.rename(name, name.with(markOvertaking)); err != nil {
 			return err
 		}
@@ -269,6 +275,22 @@ func (o *outbox) sendNext(ctx context.Context, l *listing, at int,
 	return o.removeFile(name)
 }
 
+// saveSecondEnd writes, if a file holds the end of a grant, the report that follows those which it is about to overtake.
+func (o *outbox) saveSecondEnd(name file) error {
+	end, err := o.read(string(name))
+	if err != nil || end.What != statement.GrantEnded {
+		return nil // sending the file meets the same error
+	}
+	o.filesMu.Lock()
+	defer o.filesMu.Unlock()
+	end.Why, end.Sessions, end.Processes = statement.WhyCaughtUp, 0, 0
+	if err := o.writeSingle(end, 1); err != nil {
+		return err
+	}
+	o.urgentSaved.Store(true) // so that it is listed
+	return nil
+}
+
 func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
 	submit func(context.Context, statement.Proof) error) error {
 	proof, err := o.signedAs(name, number)
@@ -283,7 +305,7 @@ func (o *outbox) submitAs(ctx context.Context, name file, number uint64,
 
 // signedAs returns the report in a file, signed with a number.
 func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
-	if name.number() == number {
+	if name.number() == number && !name.has(markOvertaking) {
 		return o.spool.ReadProof(spool.ReportDir, string(name))
 	}
 	report, err := o.read(string(name))
@@ -291,6 +313,9 @@ func (o *outbox) signedAs(name file, number uint64) (statement.Proof, error) {
 		return statement.Proof{}, err
 	}
 	report.Sequence = number
+	if report.What == statement.GrantEnded && name.has(markOvertaking) {
+		report.Why += statement.WhyAhead
+	}
 	return statement.Sign(report, o.signer)
 }
 

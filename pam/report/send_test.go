@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -133,8 +134,32 @@ func (h *testHost) send(most int, answerLost bool) {
 	}
 }
 
+// firstTaken leaves out the second reports of ends.
+func (h *testHost) firstTaken() []statement.Report {
+	return slices.DeleteFunc(slices.Clone(h.taken), statement.Report.IsCaughtUp)
+}
+
+// checkEnds returns an error if an end lets readers believe that all earlier reports have come when they have not, or
+// if one that was sent ahead has no second one.
+func (h *testHost) checkEnds() error {
+	for i, end := range h.taken {
+		later := h.taken[i+1:]
+		switch {
+		case end.IsEndAhead():
+			if !slices.ContainsFunc(later, func(r statement.Report) bool { return r.IsCaughtUp() && r.Session == end.Session }) {
+				return fmt.Errorf("the end %s is not reported again", end.Session)
+			}
+		case end.What == statement.GrantEnded:
+			if slices.ContainsFunc(later, func(r statement.Report) bool { return r.What.IsRoutine() && r.Session < end.Session }) {
+				return fmt.Errorf("the end %s is ahead and does not say so", end.Session)
+			}
+		}
+	}
+	return nil
+}
+
 func (h *testHost) sessions() (all []string) {
-	for _, report := range h.taken {
+	for _, report := range h.firstTaken() {
 		all = append(all, report.Session)
 	}
 	return all
@@ -162,6 +187,41 @@ func TestEndsOvertakeRoutineReports(t *testing.T) {
 	}
 }
 
+func TestAnEndThatOvertakesSaysSoAndComesAgainInItsTurn(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionOpened, 20)
+	h.Ended(broker.GrantID(someGrant).Stem(), spool.EndedHow(broker.EndedByRevoke), 2, 5)
+	h.Flush()
+	h.send(1, true)
+	h.restart()
+	h.send(100, false)
+	if len(h.taken) != 22 || h.missed != 0 || h.count != 0 {
+		t.Fatalf("%d taken, %d missing, %d left", len(h.taken), h.missed, h.count)
+	}
+	ahead, again := h.taken[1], h.taken[21]
+	if ahead.Why != "revoked; earlier reports follow" || !ahead.IsEndAhead() || ahead.Sessions != 2 {
+		t.Errorf("the first is %+v", ahead)
+	}
+	if !again.IsCaughtUp() || again.Grant != someGrant || again.At != ahead.At || again.Sessions+again.Processes != 0 {
+		t.Errorf("the second is %+v", again)
+	}
+}
+
+// An end that went ahead without a second one would leave its grant incomplete for ever.
+func TestAnEndStaysInItsTurnWhileItsSecondReportCannotBeSaved(t *testing.T) {
+	h := newTestHost(t, brokertest.New(t, nil))
+	h.add(statement.SessionOpened, 20)
+	h.add(statement.GrantEnded, 1)
+	numbers := h.spool.Path("sequence")
+	if err := errors.Join(os.Remove(numbers), os.Mkdir(numbers, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	h.send(100, false)
+	if err := h.checkEnds(); err != nil || len(h.taken) != 21 || !slices.IsSorted(h.sessions()) || h.missed != 0 {
+		t.Errorf("%v: sent %q, %d missing", err, h.sessions(), h.missed)
+	}
+}
+
 func TestAFewReportsStayInOrder(t *testing.T) {
 	h := newTestHost(t, brokertest.New(t, nil))
 	h.add(statement.SessionClosed, leastOvertaken-1)
@@ -181,8 +241,8 @@ func TestRemovedReportsLeaveAGapAlsoAfterOvertaking(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if h.send(100, false); len(h.taken) != 30 || h.missed != 2 {
-		t.Errorf("%d taken and %d missing, want 30 and 2", len(h.taken), h.missed)
+	if h.send(100, false); len(h.firstTaken()) != 30 || h.missed != 2 {
+		t.Errorf("%d taken and %d missing, want 30 and 2", len(h.firstTaken()), h.missed)
 	}
 }
 
@@ -202,15 +262,18 @@ func TestEachReportArrivesOnce(t *testing.T) {
 			}
 		}
 		h.send(1000, false)
+		if err := h.checkEnds(); err != nil {
+			r.Fatalf("%v: sent %q", err, h.sessions())
+		}
 		last := map[statement.ReportWhat]string{}
-		for _, report := range h.taken {
+		for _, report := range h.firstTaken() {
 			if report.Session <= last[report.What] {
 				r.Fatalf("sent %q", h.sessions())
 			}
 			last[report.What] = report.Session
 		}
-		if len(h.taken) != h.written || h.missed != 0 || h.count != 0 {
-			r.Fatalf("%d of %d taken, %d missing, %d left", len(h.taken), h.written, h.missed, h.count)
+		if len(h.firstTaken()) != h.written || h.missed != 0 || h.count != 0 {
+			r.Fatalf("%d of %d taken, %d missing, %d left", len(h.firstTaken()), h.written, h.missed, h.count)
 		}
 	})
 }

@@ -306,7 +306,8 @@ func (r *reader) isOver() bool {
 // endedOn reports whether a machine said a while ago that the grant is over, and the session of a recording too.
 func (a *Access) endedOn(m *machine, rec *Recording) bool {
 	return rec.closed != 0 && slices.ContainsFunc(m.reports, func(r placed) bool {
-		return a.isAbout(r) && r.What == statement.GrantEnded && a.now > max(r.At, rec.closed).Add(reportDelay)
+		return a.isAbout(r) && r.What == statement.GrantEnded && !r.IsEndAhead() &&
+			a.now > max(r.At, rec.closed).Add(reportDelay)
 	})
 }
 

@@ -111,13 +111,16 @@ func (a *Access) changedWhileWaiting(m *machine) bool {
 // checkNumbers looks for holes in a machine's reports, from the last one that it signed before the access to the first
 // that shows the access to be over. Brokers who hide a whole session cannot hide that.
 func (a *Access) checkNumbers(m *machine) {
-	first, last, isEnded := 0, len(m.reports), false
+	first, last, isEnded, isBehind := 0, len(m.reports), false, false
 	previous := placed{Report: statement.Report{At: m.enrolled}}
 	for i, r := range m.reports {
 		switch {
+		case a.isAbout(r) && r.IsEndAhead():
+			last, isEnded, isBehind = len(m.reports), false, true
 		case a.isAbout(r) && isEnded:
 			last = i + 1
 		case isEnded:
+		case isBehind && !(a.isAbout(r) && r.What == statement.GrantEnded): // a later time proves nothing: others overtake too
 		case a.isEndedBy(r):
 			last, isEnded = i+1, true
 		case a.beginsAfter(r):
@@ -136,6 +139,11 @@ func (a *Access) checkNumbers(m *machine) {
 	silent := Remark{Host: m.Name, From: previous.At}
 	switch {
 	case isEnded:
+	case isBehind && a.isOver():
+		a.remark(Remark{Host: m.Name}.saying(ReportsMissing,
+			"%s reported the end of %s ahead of earlier reports, which have not all come: whole sessions may be missing", m.Name, a.ID))
+	case isBehind:
+		a.remark(silent.saying(Running, "%s reported the end of %s ahead of earlier reports: more may come", m.Name, a.ID))
 	case a.isOver():
 		a.remark(silent.saying(ReportsMissing, "%s has reported nothing since %s, and not the end of %s: whole sessions may be missing",
 			m.Name, previous.At, a.ID))

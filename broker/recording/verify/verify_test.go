@@ -168,6 +168,35 @@ func TestWhatTheRecordLacksIsNamed(t *testing.T) {
 	})
 }
 
+func TestAnEndAheadOfOtherReportsDoesNotShowThatAllHaveCome(t *testing.T) {
+	// The host sends the end, the end of another grant, the session, and the end again. The record has the first so many.
+	arrived := func(count int, now statement.Seconds) func(*story) {
+		return func(s *story) {
+			ahead, other, again := s.reports[4], s.reports[4], s.reports[4]
+			ahead.Why, again.Why = "lapsed"+statement.WhyAhead, statement.WhyCaughtUp
+			other.Grant, other.At, other.Created, other.NotAfter = "g-"+string(firstID), s.at(4000), s.at(4000), s.at(4060)
+			s.reports = slices.Concat([]statement.Report{ahead, other}, s.reports[:4], []statement.Report{again})[:count]
+			for i := range s.reports {
+				s.reports[i].Sequence = uint64(i + 1)
+			}
+			s.in.Now = s.at(now)
+		}
+	}
+	runStories(t, map[string]storyCase{
+		"it has just come":         {arrived(1, 3601), "", "running"},
+		"nothing follows":          {arrived(1, 7200), "", "reports-missing"},
+		"a later report overtakes": {arrived(2, 7200), "", "reports-missing"},
+		"the second end is due":    {arrived(6, 7200), "12345", "reports-missing"},
+		"all have come":            {arrived(7, 7200), "12345", ""},
+		"the last pieces still wait": {func(s *story) {
+			s.reports[2], s.reports[3], s.reports[4].At = s.reports[3], s.reports[2], s.at(100)
+			arrived(5, 200)(s)
+			dropPieces(3, 5)(s)
+		}, "12", "running, running"},
+		"the session is withheld": {func(s *story) { arrived(7, 7200)(s); dropReports(3, 6)(s) }, "", "reports-missing 3-6"},
+	})
+}
+
 func TestALoginThatMayOnlyForwardPortsNeedsNoRecording(t *testing.T) {
 	d, key := brokertest.New(t, func(doc *policy.Document) {
 		withRecordings(doc)

@@ -202,8 +202,11 @@ func (x *export) finish(ctx context.Context) (evidence.Verdict, error) {
 
 // tellWritten succeeds with faults too: evidence of a fault is evidence.
 func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) error {
-	var faults []string
+	var faults, unfinished []string
 	for _, a := range v.Accesses {
+		if wasRunning(a) {
+			unfinished = append(unfinished, fmt.Sprintf("more of %s may come: write a new folder later", a.ID))
+		}
 		for _, r := range a.Findings {
 			if r.Kind.IsFault() {
 				faults = append(faults, fmt.Sprintf("whoever verifies it will see a fault of %s: %s", a.ID, r.Text))
@@ -211,7 +214,7 @@ func tellWritten(env *cli.Env, dir string, v evidence.Verdict, allReports bool) 
 		}
 	}
 	command := fmt.Sprintf("pim-ssh evidence verify %s --deployment %s", dir, v.Deployment)
-	env.Term.WarnSome(faults, command)
+	env.Term.WarnSome(append(faults, unfinished...), command)
 	if env.JSON() {
 		return env.Term.JSON(verdictJSON{Intact: true, Verdict: v})
 	}
