@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"sync/atomic"
+	"time"
 
 	"pim-ssh/broker/policy"
 	"pim-ssh/broker/summary"
@@ -29,6 +31,7 @@ type syslog struct {
 	dialer            tls.Dialer
 	format            format
 	maxLine           int
+	wasReset          atomic.Bool // the last connection ended so. A receiver that resets every one must not get a batch for ever.
 }
 
 func newSyslog(e Feed, address string, dir credentials, f format) (*syslog, error) {
@@ -42,8 +45,8 @@ func newSyslog(e Feed, address string, dir credentials, f format) (*syslog, erro
 	}
 	config, err := e.tls(dir)
 	hostname, _ := os.Hostname()
-	return &syslog{net.JoinHostPort(parsed.Hostname(), cmp.Or(parsed.Port(), "6514")), cmp.Or(hostname, "-"),
-		tls.Dialer{Config: config}, f, maxLine}, err
+	return &syslog{address: net.JoinHostPort(parsed.Hostname(), cmp.Or(parsed.Port(), "6514")), hostname: cmp.Or(hostname, "-"),
+		dialer: tls.Dialer{Config: config}, format: f, maxLine: maxLine}, err
 }
 
 const authpriv = 10
@@ -90,6 +93,22 @@ func (s *syslog) write(ctx context.Context, frames []byte) error {
 	if err := conn.(*tls.Conn).CloseWrite(); err != nil {
 		return err
 	}
-	_, err = io.Copy(io.Discard, conn)
-	return err
+	if _, err := io.Copy(io.Discard, conn); err != nil {
+		return err
+	}
+	if isReset := endsInReset(conn.(*tls.Conn).NetConn()); !s.wasReset.Swap(isReset) && isReset {
+		return errors.New("the receiver closed the connection before it had read everything")
+	}
+	return nil
+}
+
+// resetWait is how long a receiver that has ended TLS gets to end the connection.
+const resetWait = time.Second
+
+// endsInReset reports whether the receiver left bytes unread. An rsyslog that stops ends TLS in good order all the same.
+func endsInReset(conn net.Conn) bool {
+	_ = conn.(*net.TCPConn).CloseWrite() // after a reset it fails, and so does the read
+	_ = conn.SetReadDeadline(time.Now().Add(resetWait))
+	_, err := io.Copy(io.Discard, conn)
+	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
 }

@@ -35,7 +35,14 @@ feed:
 
 	first, alice := len(r.log("")), r.as("alice")
 	killLeader := func() { leader := r.leader(); r.kill(leader); r.leader(); r.start(leader) }
-	faults := map[int]func(){30: killLeader, 60: func() { down.Store(true); stopSyslog() }, 90: killLeader,
+	stopReceivers := func() {
+		down.Store(true)
+		// Syslog has no acknowledgement, so an rsyslog that stops may lose what it has just read.
+		sent := len(r.idsSince(first))
+		r.waitFor("all so far at syslog", func() bool { return len(distinct(t, syslog(), first)) >= sent })
+		stopSyslog()
+	}
+	faults := map[int]func(){30: killLeader, 60: stopReceivers, 90: killLeader,
 		120: func() { down.Store(false); r.startSyslog(dir, syslogAt) }, 150: killLeader,
 		180: func() { r.kill("b1"); r.kill("b2"); r.kill("b3"); r.startAll() }}
 	for i := range 250 {
