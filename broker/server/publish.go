@@ -41,21 +41,23 @@ type EventLog interface {
 // Timing of publishing: hosts get a checkpoint with each beat, so one is enough for a burst of events.
 const (
 	publishEvery = 200 * time.Millisecond
-	publishBusy  = time.Second     // the pause grows to this while publishing takes long
-	publishRetry = 5 * time.Second // after a failure
-	tileDir      = "tile"          // has all files but the checkpoint
+	publishBusy  = time.Second           // the pause grows to this while publishing takes long
+	publishRetry = 5 * time.Second       // after a failure
+	publishFirst = 20 * time.Millisecond // until there is a checkpoint: hosts wait for it
+	tileDir      = "tile"                // has all files but the checkpoint
 )
 
 // Publisher publishes the events as files that nobody can change unnoticed: tiles, and a signed checkpoint over them.
 // After a crash it continues from the checkpoint. It signs nothing that contradicts what it signed before. A damaged
 // record blocks no decision. Only one Publisher may use a directory.
 type Publisher struct {
-	Dir     string // created if missing
-	Key     ssh.Signer
-	Events  EventLog
-	Bundles Bundles // of the same events; without them all bundles are written plain
-	Log     *slog.Logger
-	Others  func(path string) iter.Seq[[]byte] // yields other brokers' copies of a tile; may be nil
+	Dir       string // created if missing
+	Key       ssh.Signer
+	Events    EventLog
+	Bundles   Bundles // of the same events; without them all bundles are written plain
+	Log       *slog.Logger
+	Others    func(path string) iter.Seq[[]byte] // yields other brokers' copies of a tile; may be nil
+	Published chan<- struct{}                    // Run closes it once there is a checkpoint; may be nil
 
 	head     statement.LogHead // what the files hold
 	epoch    uint64            // of the state that is being published
@@ -73,6 +75,9 @@ type Publisher struct {
 func (r *Publisher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause := publishEvery
+		if r.newest.Load() == nil {
+			pause = publishFirst
+		}
 		_, grown, err := r.Events.Events(max(r.head.Size, r.Events.First()), 1)
 		if err == nil {
 			begun := time.Now()
@@ -85,6 +90,9 @@ func (r *Publisher) Run(ctx context.Context) {
 		}
 		if r.newest.Load() == nil {
 			grown = nil // before the first state: a snapshot may come without new events
+		} else if r.Published != nil {
+			close(r.Published)
+			r.Published = nil
 		}
 		if grown != nil {
 			select {

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"net/http"
 	"strings"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -59,6 +61,19 @@ func (s *Server) checkRecordAccess(r *http.Request, entries bool) error {
 		})
 	}
 	return s.checkRecordReader(r, func(*fsm.State) {})
+}
+
+// awaitCheckpoint waits a moment for the first checkpoint after a start. A host counts no beat without one as contact,
+// and might refuse people until the next. The wait is bounded because hosts must hear of ends without a record too.
+func (s *Server) awaitCheckpoint(ctx context.Context) {
+	if s.published == nil {
+		return
+	}
+	select {
+	case <-s.published:
+	case <-time.After(s.publishWait):
+	case <-ctx.Done():
+	}
 }
 
 // newestCheckpoint is the record's newest signed checkpoint, which hosts get with each beat; "" before there is one.

@@ -1,7 +1,10 @@
 package server
 
 import (
+	"context"
+	"sync"
 	"testing"
+	"time"
 
 	"pim-ssh/broker"
 	"pim-ssh/broker/api"
@@ -92,6 +95,45 @@ func TestBeatsToHostsHaveTheCheckpoint(t *testing.T) {
 	}
 	if frame := beat(s.clientOf("frank")); frame.Checkpoint != "" {
 		t.Errorf("a person gets %q", frame.Checkpoint)
+	}
+}
+
+// A host that was waiting for this broker connects before the broker has published anything.
+func TestAHostsFirstBeatWaitsForTheFirstCheckpoint(t *testing.T) {
+	for name, publishes := range map[string]bool{"it comes": true, "it never comes": false} {
+		t.Run(name, func(t *testing.T) {
+			published := make(chan struct{})
+			s := newTestBroker(t, nil, func(s *Server, _ *Listener) {
+				if s.published, s.publishWait = published, time.Millisecond; publishes {
+					s.publishWait = time.Hour
+				}
+			})
+			ctx, stop := context.WithCancel(t.Context())
+			var publisher sync.WaitGroup
+			defer publisher.Wait()
+			defer stop()
+			if s.record.Published = published; publishes {
+				publisher.Go(func() {
+					for isAsked := false; !isAsked && ctx.Err() == nil; <-time.After(time.Millisecond) {
+						s.server.streams.mu.Lock()
+						isAsked = s.server.streams.total > 0
+						s.server.streams.mu.Unlock()
+					}
+					s.record.Run(ctx)
+				})
+			}
+			stream, err := s.hostClient("db1").Watch(ctx, nil)
+			s.must(err)
+			defer stream.Close()
+			var frame api.Frame
+			for frame.Beat == 0 {
+				frame, err = stream.Next()
+				s.must(err)
+			}
+			if (frame.Checkpoint != "") != publishes {
+				t.Errorf("the first beat has the checkpoint %q", frame.Checkpoint)
+			}
+		})
 	}
 }
 

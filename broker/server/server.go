@@ -85,8 +85,9 @@ type Config struct {
 	Seeds   ed25519.PrivateKey // this broker's identity key, which decrypts the seeds of codes; nil: it checks no codes
 	// FormerSeeds are identity keys that this broker or a lost one had. They only open seeds to seal them again.
 	FormerSeeds []ed25519.PrivateKey
-	Record      audit.Source // this broker's record: its newest checkpoint and its tiles
-	OwnRecord   audit.Source // the same, but it asks no other broker; nil: Record
+	Record      audit.Source    // this broker's record: its newest checkpoint and its tiles
+	OwnRecord   audit.Source    // the same, but it asks no other broker; nil: Record
+	Published   <-chan struct{} // closed once Record has a checkpoint; nil: hosts do not wait for that
 	Now         func() statement.Time
 	Random      io.Reader
 	Log         *slog.Logger
@@ -108,6 +109,8 @@ type Server struct {
 	hooks        *hookCaller
 	record       audit.Source
 	ownRecord    audit.Source
+	published    <-chan struct{}
+	publishWait  time.Duration // how long a host's stream waits for it
 	kept         keptEvents
 	now          func() statement.Time
 	random       io.Reader
@@ -168,6 +171,7 @@ func New(config Config) *Server {
 		formerKeys: config.FormerSeeds,
 		stopping:   make(chan struct{}), history: config.History, deliveries: config.Deliveries,
 	}
+	s.published, s.publishWait = config.Published, 2*time.Second
 	if s.ownRecord = config.OwnRecord; s.ownRecord == nil {
 		s.ownRecord = s.record
 	}

@@ -181,6 +181,9 @@ func (s *Server) serveStream(w http.ResponseWriter, r *http.Request, who streamR
 		return err
 	}
 	admitted()
+	if !isPerson {
+		s.awaitCheckpoint(r.Context())
+	}
 	if err := st.start(opening); err != nil {
 		return err
 	}

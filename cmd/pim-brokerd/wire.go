@@ -146,14 +146,15 @@ func (m *member) run(stopSignal context.Context, node *cluster.Node, ready func(
 	running, stop := context.WithCancel(context.WithoutCancel(stopSignal))
 	defer stop()
 	parts, ctx := errgroup.WithContext(running)
+	published := make(chan struct{})
 	record := &server.Publisher{Dir: filepath.Join(m.config.Dir, recordDir), Key: m.secrets.log, Events: node,
-		Bundles: node, Log: m.log, Others: m.othersTiles}
+		Bundles: node, Log: m.log, Others: m.othersTiles, Published: published}
 	oversight, decisions := newOversight(m, os.Getenv("CREDENTIALS_DIRECTORY")), newTimedCluster(node)
 	m.pieces = m.openPieces()
 	srv := server.New(server.Config{Cluster: decisions, Peer: m, Peers: m.calls, Member: m, CA: m.secrets.ca,
 		Seeds: m.secrets.private, Record: record.Read, OwnRecord: record.ReadOwn, Now: clock, Random: rand.Reader, Log: m.log,
 		FormerSeeds: m.formerIdentities(), History: oversight.history.History,
-		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces})
+		Deliveries: oversight.notifier.Deliveries, Pieces: m.pieces, Published: published})
 	sweep := &server.Sweep{Cluster: node, Now: clock, Every: sweepEvery, Log: m.log}
 	parts.Go(func() error { return m.front.Run(ctx) })
 	parts.Go(func() error { return srv.Serve(ctx, m.front.HTTP()) })
